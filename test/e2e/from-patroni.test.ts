@@ -109,9 +109,12 @@ describeLife(
         expect(shown).toMatchObject({ exitCode: 0 });
         return JSON.parse(shown.stdout) as ExistingServerDocument;
       };
-      await life.until("the members have seen what is there", async () => (await look()).others.length === 2);
+      // Patroni makes a standby's slot in its next round only: until then it runs, and does not stream.
+      await life.until("the members have seen two standbys that stream", async () => {
+        const { others, standbys } = await look();
+        return others.length === 2 && standbys.length === 2;
+      });
       const seen = await look();
-      expect(seen.standbys).toHaveLength(2);
       expect(seen.kept).toContainEqual({ name: "max_connections", value: "150" });
       expect(seen.others.join()).toMatch(/standby is taken over as it is.*standby is taken over as it is/);
       expect(seen.obstacles.filter((text) => text.includes("patroni"))).toHaveLength(3);

@@ -46,7 +46,7 @@ export class PatroniCluster {
       writeFileSync(configOf(member), JSON.stringify(this.#configuration(member), null, 2));
       this.#managers.set(member.name, this.#spawn(member, "patroni", [PROGRAMS.patroni, configOf(member)]));
     }
-    await this.#cluster.until("Patroni's standbys stream", 0, async () => {
+    await this.#cluster.until("Patroni's standbys run", 0, async () => {
       const seen = await this.#members();
       return (
         seen.length === members.length &&
