@@ -83,7 +83,7 @@ export const FailoverPolicySchema = t.Object(
     restartMsMax: t.Integer({
       minimum: 0,
       maximum: 3_600_000,
-      description: "How long a failover waits for a crashed primary that may restart",
+      description: "How long a failover waits for a primary that may restart, after a crash or when it is heard again",
     }),
     calmMs: t.Integer({
       minimum: 0,

@@ -153,7 +153,7 @@ export interface FailoverSpec {
    * it, otherwise `restart`.
    */
   readonly onCrash: "auto" | "failover" | "restart";
-  /** How long a failover waits for a crashed primary that may restart. */
+  /** How long a failover waits for a primary that may restart, after a crash or when it is heard again. */
   readonly restartMsMax: number;
   /**
    * For this long after an automatic failover, a silent primary must be silent for twice as long before the next one.

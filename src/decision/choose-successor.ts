@@ -19,7 +19,14 @@ import {
   mayDegrade,
   synchronousStandbysOf,
 } from "../cluster/spec.ts";
-import { type Cohort, isNamedByReign, memberById, type Reign, rulesOf } from "../cluster/state.ts";
+import {
+  type Cohort,
+  type Fence,
+  isNamedByReign,
+  memberById,
+  type Reign,
+  rulesOf,
+} from "../cluster/state.ts";
 import type { TimelineEpoch } from "../cluster/timelines.ts";
 import {
   compareWal,
@@ -31,6 +38,7 @@ import {
 import { type ClusterView, dataMembers, heardStandby, isHeard, stayingDataMembers } from "./cluster-view.ts";
 import { type Relation, relate } from "./lineage.ts";
 import { areEnoughPledged, isLeasedReign, mayLackCommits, needsLease } from "./quorum.ts";
+import type { Reason } from "./reasons.ts";
 
 /** A pledged member whose WAL is completely known and cannot grow in the old epoch. */
 interface Candidate {
@@ -330,14 +338,20 @@ function isOutsiderAboutToPledge(view: ClusterView, reign: Reign, id: MemberId):
   return standby !== null && (pledgedEpoch < reign.epoch || standby.walReceiver !== null);
 }
 
-/** The primary crashed, its member is heard, and the policy is to restart it first. */
+/** The primary was gone, its member is heard, and the policy is to let it come back first. */
 function isToComeBack(view: ClusterView, reign: Reign): boolean {
-  if (reign.fence?.reason !== "postmaster-died" || !isRestartFirst(view.state.spec)) return false;
-  return isHeard(view, reign.primaryId);
+  return isRestartFirst(view.state.spec, reign.fence) && isHeard(view, reign.primaryId);
 }
 
-/** Whether a crashed primary is restarted first instead of replaced. */
-export function isRestartFirst(spec: ClusterSpec): boolean {
+/** What says only that the primary was gone, and not that something is wrong with its host. */
+const ABSENCES: ReadonlySet<string> = new Set<Reason>(["postmaster-died", "member-gone", "member-lost"]);
+
+/**
+ * Whether a primary that crashed, or was out of reach, is restarted instead of replaced. With a lease it may have commits that nobody else
+ * has: also if it stopped because its whole network failed for a moment.
+ */
+export function isRestartFirst(spec: ClusterSpec, fence: Fence | null): boolean {
+  if (fence === null || !ABSENCES.has(fence.reason)) return false;
   const { onCrash } = failoverOf(spec);
   return onCrash === "auto" ? isLeasedSpec(spec) : onCrash === "restart";
 }
@@ -503,7 +517,7 @@ function pledgedMembers(
   });
 }
 
-/** The preferred one of several members with every commit: the named target, or a crashed primary that is restarted first. */
+/** The preferred one of several members with every commit: the named target, or a primary that comes back first. */
 function preferredOf(view: ClusterView, reign: Reign): MemberId | null {
   return reign.fence?.preferredId ?? (isToComeBack(view, reign) ? reign.primaryId : null);
 }

@@ -333,7 +333,7 @@ const YIELD_MS = 500;
 function mayHinderFailover({ state, selfId, reignKnownMs, fenceKnownMs }: MemberView, reign: Reign): boolean {
   if (reign.primaryId === selfId) {
     const hasReigned = reign.lineage !== null;
-    if (isRestartFirst(state.spec) && reign.fence?.reason === "postmaster-died") return false;
+    if (isRestartFirst(state.spec, reign.fence)) return false;
     return hasReigned && (fenceKnownMs === null || fenceKnownMs < YIELD_MS);
   }
   return reign.lineage === null && reign.appointedAt !== null && reignKnownMs < YIELD_MS;

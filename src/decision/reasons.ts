@@ -39,7 +39,7 @@ export const REASONS = {
   "crash-loop": "Each new primary crashes soon after its promotion: another failover would not help.",
   "waiting-for-lease-end":
     "The old primary may still accept writes until its lease expires; only then is a new primary appointed.",
-  "primary-restarting": "The primary crashed and gets a moment to restart: it has every commit.",
+  "primary-restarting": "The old primary gets a moment to come back: it has every commit.",
   "standbys-pledging":
     "The failover waits a moment until other standbys have stopped receiving from the old primary, too.",
   "successor-too-far-behind": "Every standby is behind the old primary by more than `maxLagBytes`.",

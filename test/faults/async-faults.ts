@@ -76,4 +76,19 @@ export const ASYNC_FAULTS: readonly Fault[] = [
     mayLose: true,
     inject: host(({ cluster }, victim) => void cluster.signal(victim, "everything", "SIGSTOP")),
   },
+  {
+    // As when a switch restarts: around the end of the lease the primary stops, and comes back with every commit.
+    name: "nobody reaches anybody (async)",
+    setup,
+    expects: "nothing",
+    inject: (scene) => {
+      const { cluster, random } = scene;
+      for (const member of cluster.members) isolate(scene, member, cluster.othersThan(member));
+      return {
+        what: "all from all",
+        lastsMs: random.integer(LASTS_MS / 2, LASTS_MS),
+        mend: () => cluster.network.mend(),
+      };
+    },
+  },
 ];

@@ -263,10 +263,6 @@ describe("an epoch under a lease", () => {
   const leased = clusterState({ spec: async, reign: reign({ cohort: LEASED }) });
   const fence: Fence = { reason: "member-lost", preferredId: null, fencedAtWallMs: 0 };
   const fenced = { ...leased, reign: reign({ cohort: LEASED, fence }) };
-  const crashed = {
-    ...leased,
-    reign: reign({ cohort: LEASED, fence: { ...fence, reason: "postmaster-died" } }),
-  };
   const pledged = (at: number): Seen => ({
     postgres: pledgedStandby(at),
     promises: { pledgedEpoch: epoch(1) },
@@ -297,27 +293,40 @@ describe("an epoch under a lease", () => {
     expect(decide(leased, { m1: gone, m2: lost, m3: lost })).toBe("fence member-lost");
   });
 
+  const endedFor = (reason: string) => ({
+    ...leased,
+    reign: reign({ cohort: LEASED, fence: { ...fence, reason } }),
+  });
+
   test("ends with the primary, once that has stopped and pledged", () => {
     const view = { leaseUntilMs: NOW_MS + 10_000, fenceSinceMs: NOW_MS - 2_000 };
     const m1: Seen = { postgres: stopped, promises: { pledgedEpoch: epoch(1) } };
-    expect(decide(fenced, { m1, ...both }, view)).toBe("appoint m2 leased with a loss");
+    const stalled = endedFor("disk-stalled");
+    expect(decide(stalled, { m1, ...both }, view)).toBe("appoint m2 leased with a loss");
     const unpledged = { ...m1, promises: { pledgedEpoch: epoch(0) } };
-    expect(decide(fenced, { m1: unpledged, ...both }, view)).toBe("hold waiting-for-lease-end");
+    expect(decide(stalled, { m1: unpledged, ...both }, view)).toBe("hold waiting-for-lease-end");
   });
 
-  test("gives a crashed primary time to come back with everything", () => {
-    const m1: Seen = { postgres: stopped, promises: { pledgedEpoch: epoch(1) } };
-    const early = { fenceSinceMs: NOW_MS - 500 };
-    expect(decide(crashed, { m1, ...both }, early)).toBe("hold primary-restarting");
-    const back: Seen = { postgres: pledgedStandby(120), promises: { pledgedEpoch: epoch(1) } };
-    expect(decide(crashed, { m1: back, ...both }, early)).toBe("appoint m1 leased");
-    const late = { fenceSinceMs: NOW_MS - DEFAULT_FAILOVER.restartMsMax };
-    expect(decide(crashed, { m1, ...both }, late)).toBe("appoint m2 leased with a loss");
-    const policy = { ...async, failover: { ...DEFAULT_FAILOVER, onCrash: "failover" } } as const;
-    expect(decide({ ...crashed, spec: policy }, { m1, ...both }, { fenceSinceMs: NOW_MS - 2_000 })).toBe(
-      "appoint m2 leased with a loss",
-    );
-  });
+  test.each(["postmaster-died", "member-gone", "member-lost"])(
+    "gives a primary that was gone time to come back with everything: %s",
+    (reason) => {
+      const ended = endedFor(reason);
+      const m1: Seen = { postgres: stopped, promises: { pledgedEpoch: epoch(1) } };
+      const early = { fenceSinceMs: NOW_MS - 500 };
+      expect(decide(ended, { m1, ...both }, early)).toBe("hold primary-restarting");
+      const back: Seen = { postgres: pledgedStandby(120), promises: { pledgedEpoch: epoch(1) } };
+      expect(decide(ended, { m1: back, ...both }, early)).toBe("appoint m1 leased");
+      const late = { fenceSinceMs: NOW_MS - DEFAULT_FAILOVER.restartMsMax };
+      expect(decide(ended, { m1, ...both }, late)).toBe("appoint m2 leased with a loss");
+      expect(decide(ended, { m1: gone, ...both }, { fenceSinceMs: NOW_MS - 4_500 })).toBe(
+        "appoint m2 leased with a loss",
+      );
+      const policy = { ...async, failover: { ...DEFAULT_FAILOVER, onCrash: "failover" } } as const;
+      expect(decide({ ...ended, spec: policy }, { m1, ...both }, { fenceSinceMs: NOW_MS - 2_000 })).toBe(
+        "appoint m2 leased with a loss",
+      );
+    },
+  );
 
   test("gives standbys that are heard a moment to pledge, so that the most advanced takes over", () => {
     const seen = { m1: gone, m2: pledged(100), m3: { postgres: standby() } };
