@@ -4,12 +4,7 @@ import { chownSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import type { LocalMember } from "../../src/demo/local-cluster.ts";
 import { postgresUser } from "../../src/demo/postgres-user.ts";
-import { type ClusterLife, describeLife, makeCluster } from "../support/cluster-life.ts";
-
-async function asked(life: ClusterLife, ...args: readonly string[]): Promise<void> {
-  const { exitCode, stderr } = await life.ask(await life.primary(), ...args);
-  expect({ exitCode, stderr: exitCode === 0 ? "" : stderr }).toEqual({ exitCode: 0, stderr: "" });
-}
+import { describeLife, makeCluster } from "../support/cluster-life.ts";
 
 describeLife(
   "a delayed standby",
@@ -30,12 +25,12 @@ describeLife(
       const { uid, gid } = postgresUser();
       chownSync(archive, uid, gid);
       const commands = [`archive_command=cp %p ${archive}/%f`, `restore_command=cp ${archive}/%f %p`];
-      await asked(life, "config", "set", "archive_mode=on", ...commands, "--restart");
+      await life.command("config", "set", "archive_mode=on", ...commands, "--restart");
       await life.untilWhole();
       await life.startWriting();
       // The last restart may have made it primary.
       late = (await life.standbys())[0] ?? late;
-      await asked(life, "topology", "set", "--apply-delay", `${late.name}=1h`);
+      await life.command("topology", "set", "--apply-delay", `${late.name}=1h`);
       const { members } = await life.seen("it replays late", (seen) =>
         seen.members.some(({ name, reason }) => name === late.name && reason === "delayed"),
       );
@@ -56,7 +51,7 @@ describeLife(
         await life.sql(primary, "drop table orders");
         await life.sql(primary, "select pg_switch_wal()");
         expect(await life.sql(late, "select to_regclass('orders')")).toBe("");
-        await asked(life, "member", "replay", late.name, "--until", moment);
+        await life.command("member", "replay", late.name, "--until", moment);
         const isThere = async () => (await life.sql(late, "select to_regclass('orders')")) === "orders";
         await life.until("the table is there", () => isThere().catch(() => false));
 
@@ -71,11 +66,11 @@ describeLife(
     );
 
     part("follows the primary again when its delay ends", async (life) => {
-      await asked(life, "member", "replay", late.name, "--continue");
+      await life.command("member", "replay", late.name, "--continue");
       await life.seen("it replays on, late", (seen) =>
         seen.members.some(({ name, detail }) => name === late.name && detail === "1h late"),
       );
-      await asked(life, "topology", "set", "--apply-delay", `${late.name}=0`);
+      await life.command("topology", "set", "--apply-delay", `${late.name}=0`);
       await life.untilWhole();
       expect(await life.sql(late, "select to_regclass('orders')")).toBe("");
       await life.expectNothingLost();

@@ -10,12 +10,6 @@ import { postgresMajors } from "../support/postgres-majors.ts";
 /** Of each kind. */
 const CHANGES = Number(process.env["CHANGES_OF_PRIMARY"] ?? 2);
 
-async function asked(life: ClusterLife, ...args: readonly string[]): Promise<string> {
-  const { exitCode, stdout, stderr } = await life.ask(await life.primary(), ...args);
-  expect({ exitCode, stderr: exitCode === 0 ? "" : stderr }).toEqual({ exitCode: 0, stderr: "" });
-  return stdout;
-}
-
 /** As an application names all members. */
 function placeOf({ cluster }: ClusterLife): string {
   const hosts = cluster.members.map(({ host }) => host.address).join(",");
@@ -59,13 +53,12 @@ for (const installation of postgresMajors().filter(({ major }) => major >= 17)) 
     (part) => {
       part("reaches its consumers", async (life) => {
         await life.bringUp();
-        await asked(life, "config", "set", "wal_level=logical", "--restart");
+        await life.command("config", "set", "wal_level=logical", "--restart");
         await life.untilWhole();
         await life.startWriting();
         const primary = await life.primary();
         await life.sql(primary, "ALTER ROLE ledger REPLICATION");
-        await asked(
-          life,
+        await life.command(
           "slot",
           "add",
           "changes",
@@ -75,7 +68,7 @@ for (const installation of postgresMajors().filter(({ major }) => major >= 17)) 
           "test_decoding",
         );
         before = Number(await life.sql(primary, "SELECT max(row) FROM ledger", LOGIN.database));
-        await asked(life, "publication", "set", LOGIN.database, "everything", "--all-tables");
+        await life.command("publication", "set", LOGIN.database, "everything", "--all-tables");
         reader = new ChangeReader(
           life.binDirectory,
           join(life.cluster.root, "changes"),
@@ -102,7 +95,7 @@ for (const installation of postgresMajors().filter(({ major }) => major >= 17)) 
           "--tls",
           "disable",
         ];
-        await asked(life, "subscription", "set", "postgres", "news", ...from, "--publication", "news");
+        await life.command("subscription", "set", "postgres", "news", ...from, "--publication", "news");
         subscriber?.sql("INSERT INTO news VALUES (0)");
         await untilNews(life, "0");
       });
@@ -112,7 +105,7 @@ for (const installation of postgresMajors().filter(({ major }) => major >= 17)) 
           await untilCopied(life);
           const primary = await life.primary();
           if (count % 2 === 0) life.cluster.killPostmaster(primary);
-          else await asked(life, "switchover");
+          else await life.command("switchover");
           await life.successorOf(primary);
           await life.untilWritesGoOn();
           subscriber?.sql(`INSERT INTO news VALUES (${count + 1})`);

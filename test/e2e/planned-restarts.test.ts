@@ -16,20 +16,14 @@ function pids(life: ClusterLife): readonly (number | null)[] {
   return life.cluster.members.map((member) => life.cluster.postmasterPid(member));
 }
 
-async function asked(life: ClusterLife, ...args: readonly string[]): Promise<string> {
-  const { exitCode, stdout, stderr } = await life.ask(await life.primary(), ...args);
-  expect({ exitCode, stderr: exitCode === 0 ? "" : stderr }).toEqual({ exitCode: 0, stderr: "" });
-  return stdout;
-}
-
 /** Begins one, and returns at once. */
 async function begun(life: ClusterLife, ...args: readonly string[]): Promise<OperationDocument> {
   const all = [...args, "--no-wait", "--output", "json"];
-  return JSON.parse(await asked(life, ...all)) as OperationDocument;
+  return JSON.parse(await life.command(...all)) as OperationDocument;
 }
 
 async function operation(life: ClusterLife, id: string): Promise<OperationDocument> {
-  return JSON.parse(await asked(life, "operation", "show", id, "--output", "json")) as OperationDocument;
+  return JSON.parse(await life.command("operation", "show", id, "--output", "json")) as OperationDocument;
 }
 
 async function ended(life: ClusterLife, id: string): Promise<OperationDocument> {
@@ -61,9 +55,9 @@ describeLife(
       await life.startWriting();
       const before = await life.now();
       const [m1, m2, m3] = pids(life);
-      await asked(life, "member", "restart", "m2");
+      await life.command("member", "restart", "m2");
       expect(pids(life)[1]).not.toBe(m2);
-      await asked(life, "member", "restart", "m1", "--if-role", "primary");
+      await life.command("member", "restart", "m1", "--if-role", "primary");
       expect(pids(life)[0]).not.toBe(m1);
       expect(pids(life)[2]).toBe(m3);
       await life.untilWhole();
@@ -81,12 +75,12 @@ describeLife(
         "standby",
       );
       expect(refused).toMatchObject({ exitCode: 3 });
-      await asked(life, "member", "reload", "m3");
+      await life.command("member", "reload", "m3");
       await life.expectNothingLost();
     });
 
     part("raise a shared limit: standbys first, the primary after a switchover", async (life) => {
-      await asked(life, "config", "set", "max_connections=150", "--restart");
+      await life.command("config", "set", "max_connections=150", "--restart");
       expect(await shown(life)).toEqual(["150", "150", "150"]);
       await life.untilWhole();
       await life.untilWritesGoOn();
@@ -99,7 +93,7 @@ describeLife(
     part("lower a shared limit: the primary first, in place", async (life) => {
       const primary = await life.primary();
       const { reign } = await life.now();
-      await asked(life, "config", "set", "max_connections=120", "--restart");
+      await life.command("config", "set", "max_connections=120", "--restart");
       expect(await shown(life)).toEqual(["120", "120", "120"]);
       const after = await life.now();
       expect(after.reign?.epoch).toBe(reign?.epoch ?? -1);
@@ -116,7 +110,7 @@ describeLife(
     part("can be paused, resumed and cancelled through any member", async (life) => {
       const before = pids(life);
       const { id } = await begun(life, "restart");
-      await asked(life, "operation", "pause", id);
+      await life.command("operation", "pause", id);
       await life.until("it stands still", async () => {
         const { restart } = await operation(life, id);
         return restart?.isPaused === true && restart.members.every(({ state }) => state !== "restarting");
@@ -126,11 +120,11 @@ describeLife(
       expect(held.filter((pid, index) => pid !== before[index]).length).toBeLessThan(held.length);
       await life.untilWritesGoOn();
       expect(pids(life)).toEqual(held);
-      await asked(life, "operation", "resume", id);
+      await life.command("operation", "resume", id);
       expect((await ended(life, id)).status).toBe("succeeded");
       expect(pids(life).every((pid, index) => pid !== before[index])).toBe(true);
       const { id: second } = await begun(life, "restart");
-      await asked(life, "operation", "cancel", second);
+      await life.command("operation", "cancel", second);
       const cancelled = await ended(life, second);
       expect([cancelled.status, told(cancelled)]).toEqual([
         "failed",

@@ -146,6 +146,13 @@ export class ClusterLife extends ClusterStory {
     return guacamole(...args, "--socket", socketOf(member));
   }
 
+  /** The same on the primary's host, where it must succeed. @returns what it printed. */
+  async command(...args: readonly string[]): Promise<string> {
+    const { exitCode, stdout, stderr } = await this.ask(await this.primary(), ...args);
+    if (exitCode !== 0) throw new Error(`'guacamole ${args.join(" ")}' ended with ${exitCode}: ${stderr}`);
+    return stdout;
+  }
+
   /** The audit trail as one member has it; `args` select from it. */
   async trail(member: LocalMember, ...args: readonly string[]): Promise<readonly AuditRecordDocument[]> {
     const { stdout } = await this.ask(member, "audit", "--output", "jsonl", ...args);
