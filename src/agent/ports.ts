@@ -45,7 +45,7 @@ export interface CatalogPort {
 
 /** Replication slots on the local PostgreSQL. Each rejects if it cannot be asked. */
 export interface SlotsPort {
-  /** The slots with these names. */
+  /** The slots with these names, and those that keep WAL for members. */
   slots(names: readonly string[], deadlineMs: number): Promise<SeenSlots>;
   changeSlot(step: SlotStep, deadlineMs: number): Promise<void>;
 }

@@ -1,6 +1,6 @@
 /**
- * Keeps the declared replication slots on the local PostgreSQL as `planSlots` says. Nothing waits for it: a failover goes on without slots,
- * and they follow.
+ * Keeps the declared replication slots, and those that keep WAL for members, on the local PostgreSQL as `planSlots` says. Nothing waits for
+ * it: a failover goes on without slots, and they follow.
  */
 import type { Clock } from "../base/clock.ts";
 import type { MemberId } from "../base/ids.ts";
@@ -9,8 +9,16 @@ import type { Lsn } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 import type { MemberStatus } from "../cluster/observation.ts";
-import { declaredSlots, type SlotStep, type SlotsStatus } from "../cluster/replication-slots.ts";
+import {
+  declaredSlots,
+  type SeenSlots,
+  type SlotStep,
+  type SlotsStatus,
+} from "../cluster/replication-slots.ts";
+import { isRetentionSlot, retainingMembers } from "../cluster/retention-slots.ts";
+import type { ClusterState } from "../cluster/state.ts";
 import { describeSlots, planSlots, type SlotsView } from "../decision/plan-slots.ts";
+import { retentionView } from "../decision/retention-view.ts";
 import type { SlotsPort } from "./ports.ts";
 import { Turning } from "./turning.ts";
 
@@ -32,6 +40,8 @@ export class SlotLoop {
   readonly #options: SlotLoopOptions;
   readonly #turning: Turning;
   #status: SlotsStatus | null = null;
+  /** Slots for members may be left from before this member started, so it looks for them once even if none is wanted. */
+  #mayRetain = true;
   /** Why the last step for a slot failed. */
   readonly #failures = new Map<string, string>();
 
@@ -40,7 +50,7 @@ export class SlotLoop {
     this.#turning = new Turning(options.clock, () => this.#turn());
   }
 
-  /** Null: no slot is declared, or nothing is known yet. */
+  /** Null: there is no such slot, or nothing is known yet. */
   get status(): SlotsStatus | null {
     return this.#status;
   }
@@ -56,35 +66,47 @@ export class SlotLoop {
 
   /** @returns milliseconds until the next look. */
   async #turn(): Promise<number> {
-    const { generation, spec, droppedSlots = [] } = this.#options.consensus.state;
-    const declared = declaredSlots(spec);
-    const dropped = droppedSlots.map(({ name }) => name);
-    if (declared.length + dropped.length === 0) {
+    const { state } = this.#options.consensus;
+    const names = [...declaredSlots(state.spec), ...(state.droppedSlots ?? []).map(({ name }) => name)];
+    if (retainingMembers(state).length > 0) this.#mayRetain = true;
+    if (names.length === 0 && !this.#mayRetain) {
       this.#status = null;
       return IDLE_MS;
     }
     const primary = this.#primary();
     if (primary === undefined) return IDLE_MS;
     try {
-      const look = async (): Promise<SlotsView> => {
-        const { slots: seen, redoLsn } = await this.#options.server.slots(
-          [...declared, ...dropped],
-          DEADLINE_MS,
-        );
-        return { declared, dropped, seen, primary, redoLsn, heldElsewhere: this.#heldElsewhere() };
-      };
-      const view = await look();
-      const steps = planSlots(view);
+      const look = async () =>
+        this.#views(state, primary, await this.#options.server.slots(names, DEADLINE_MS));
+      const before = await look();
+      const steps = before.flatMap(planSlots);
       for (const step of steps) await this.#carryOut(step);
-      this.#status = {
-        generation,
-        slots: describeSlots(steps.length === 0 ? view : await look(), this.#failures),
-      };
+      const slots = (steps.length === 0 ? before : await look()).flatMap((view) =>
+        describeSlots(view, this.#failures),
+      );
+      this.#mayRetain = slots.some(({ name }) => isRetentionSlot(name));
+      this.#status = names.length + slots.length === 0 ? null : { generation: state.generation, slots };
     } catch (error) {
       // PostgreSQL ends or hangs: the member's own look says so.
       this.#options.log.info("slots.look-failed", { error: messageOf(error) });
     }
     return TURN_MS;
+  }
+
+  /** The declared slots, and those for members. */
+  #views(state: ClusterState, positions: SlotsView["positions"], seen: SeenSlots): readonly SlotsView[] {
+    const { selfId, consensus } = this.#options;
+    return [
+      {
+        declared: declaredSlots(state.spec),
+        dropped: (state.droppedSlots ?? []).map(({ name }) => name),
+        seen: seen.slots,
+        redoLsn: seen.redoLsn,
+        positions,
+        heldElsewhere: this.#heldElsewhere(),
+      },
+      retentionView(state, selfId, consensus.observations, seen),
+    ];
   }
 
   /** The slots' positions on the primary. Null: it is here. Undefined: there is none, or PostgreSQL does not run here. */

@@ -1,39 +1,60 @@
-/** Declared replication slots, with their state on each member. */
+/** Declared replication slots and those for members, with their state on each member. */
 import { formatLsn } from "../base/lsn.ts";
 import type { Member } from "../cluster/member.ts";
 import { declaredSlots, type SlotStatus } from "../cluster/replication-slots.ts";
+import { retainingMembers, retentionSlotOf } from "../cluster/retention-slots.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "./cluster-snapshot.ts";
 import type { SlotsDocument } from "./slot-documents.ts";
 
 export function describeSlots(snapshot: ClusterSnapshot): SlotsDocument {
-  const { members, spec, droppedSlots = [] } = snapshot.state;
+  const { members, spec, reign, droppedSlots = [] } = snapshot.state;
   const data = members.filter(({ kind }) => kind === "data");
   const names = [
     ...declaredSlots(spec).map((name) => ({ name, isDeclared: true })),
     ...droppedSlots.map(({ name }) => ({ name, isDeclared: false })),
   ];
-  return names.map(({ name, isDeclared }) => ({
-    name,
-    isDeclared,
-    members: data.map((member) => describeOn(snapshot, member, name)),
-  }));
+  const forOthers = names.map(({ name, isDeclared }) => {
+    const neededLsn = reign === null ? null : (slotOn(snapshot, reign.primaryId, name)?.restartLsn ?? null);
+    return {
+      name,
+      owner: null,
+      isDeclared,
+      members: data.map((member) => describeOn(snapshot, member, name, neededLsn)),
+    };
+  });
+  return [...forOthers, ...describeRetention(snapshot)];
 }
 
+/** A slot for a member is never moved past it, so it is ready wherever it keeps WAL. */
+function describeRetention(snapshot: ClusterSnapshot): SlotsDocument {
+  const members = retainingMembers(snapshot.state);
+  return members.map((owner) => {
+    const name = retentionSlotOf(owner.id);
+    const others = members.filter((member) => member !== owner);
+    return {
+      name,
+      owner: owner.name,
+      isDeclared: true,
+      members: others.map((member) => describeOn(snapshot, member, name, Number.POSITIVE_INFINITY)),
+    };
+  });
+}
+
+/** @param neededLsn from where on the slot's user needs WAL. Null: unknown. */
 function describeOn(
   snapshot: ClusterSnapshot,
   { id, name }: Member,
   slot: string,
+  neededLsn: number | null,
 ): SlotsDocument[number]["members"][number] {
   const seen = slotOn(snapshot, id, slot);
-  const { primaryId } = snapshot.state.reign ?? {};
-  const onPrimary = primaryId === undefined ? undefined : slotOn(snapshot, primaryId, slot);
   const restartLsn = seen?.restartLsn ?? null;
   return {
     member: name,
     position: restartLsn === null ? null : formatLsn(restartLsn),
     keptBytes: seen?.keptBytes ?? null,
     isActive: seen?.isActive ?? false,
-    isReady: restartLsn !== null && onPrimary?.restartLsn != null && restartLsn <= onPrimary.restartLsn,
+    isReady: restartLsn !== null && neededLsn !== null && restartLsn <= neededLsn,
     problem: seen?.problem ?? null,
   };
 }

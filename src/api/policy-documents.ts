@@ -83,7 +83,8 @@ export const FailoverPolicySchema = t.Object(
     restartMsMax: t.Integer({
       minimum: 0,
       maximum: 3_600_000,
-      description: "How long a failover waits for a primary that may restart, after a crash or when it is heard again",
+      description:
+        "How long a failover waits for a primary that may restart, after a crash or when it is heard again",
     }),
     calmMs: t.Integer({
       minimum: 0,
@@ -136,6 +137,11 @@ export const cloneRateMax = t.Integer({
   description: "How many bytes a second a clone copies at most. Absent: as many as it can",
 });
 
+export const memberSlots = t.Boolean({
+  description:
+    "Every member keeps the WAL that another one still needs, up to `max_slot_wal_keep_size`. False: as much as `wal_keep_size` says",
+});
+
 export const DelaySchema = t.Object(
   {
     ms: t.Integer({ minimum: 1_000, maximum: DELAY_MS_MAX, description: "How late it replays each commit" }),
@@ -163,6 +169,7 @@ export const TopologySchema = t.Object(
     failover: FailoverPolicySchema,
     timing: TimingSchema,
     cloneRateMax: orNull(cloneRateMax),
+    memberSlots,
     notice: orNull(t.String({ description: "The disadvantages of these settings. Null: none" })),
     primary: orNull(t.String()),
     cohort: orNull(CohortSchema),
@@ -203,6 +210,7 @@ export const TopologyChangeSchema = t.Object(
     upstreams: t.Optional(upstreamsOf(orNull(upstreamName))),
     delays: t.Optional(delaysOf(orNull(DelaySchema))),
     cloneRateMax: t.Optional(orNull(cloneRateMax)),
+    memberSlots: t.Optional(memberSlots),
     durability: t.Optional(DurabilityChangeSchema),
     failover: t.Optional(t.Partial(FailoverPolicySchema, { ...closed, minProperties: 1 })),
     timing: t.Optional(

@@ -38,7 +38,12 @@ import {
   TopologySchema,
 } from "./policy-documents.ts";
 import type { ApiPorts } from "./ports.ts";
-import { changedReplication, describeDelays, requireReplication } from "./replication-checks.ts";
+import {
+  changedReplication,
+  describeDelays,
+  requireRaisedQuorum,
+  requireReplication,
+} from "./replication-checks.ts";
 import { callerOf, describeRoute, describeShared } from "./route-context.ts";
 import { etagOf, specChangeHeaders } from "./spec-version.ts";
 import { changeRequestOf, submit } from "./submit.ts";
@@ -192,8 +197,9 @@ function changedSpec(state: ClusterState, change: TopologyChange): ClusterSpec {
   const { replication: _replication, ...others } = spec;
   const changed = { ...others, durability, timing, ...(change.failover === undefined ? {} : { failover }) };
   const wanted = changedReplication(state, change);
-  if (change.upstreams !== undefined || change.delays !== undefined)
-    requireReplication(state, { ...spec, durability, replication: wanted });
+  const target = { ...spec, durability, replication: wanted };
+  if (change.upstreams !== undefined || change.delays !== undefined) requireReplication(state, target);
+  requireRaisedQuorum(state, target);
   const replicated = replicationWithoutDefaults(wanted);
   return replicated === null ? changed : { ...changed, replication: replicated };
 }
@@ -213,6 +219,7 @@ function describeTopology(snapshot: ClusterSnapshot): TopologyDocument {
     failover: { ...failoverOf(spec) },
     timing: effectiveTiming(snapshot.state),
     cloneRateMax: spec.replication?.cloneRateMax ?? null,
+    memberSlots: spec.replication?.memberSlots ?? false,
     notice: noticeOf(spec, members),
     primary: reign === null ? null : memberName(snapshot.state, reign.primaryId),
     cohort: reign === null ? null : describeCohort(snapshot, reign.cohort),

@@ -20,7 +20,7 @@ type Changes<T> = Readonly<Record<string, T | null>>;
 /** Null removes an entry. */
 export function changedReplication(
   { spec: { replication = {} }, members }: ClusterState,
-  change: Pick<TopologyChange, "upstreams" | "delays" | "cloneRateMax">,
+  change: Pick<TopologyChange, "upstreams" | "delays" | "cloneRateMax" | "memberSlots">,
 ): ReplicationSpec {
   const { cloneRateMax: present, ...others } = replication;
   const cloneRateMax = change.cloneRateMax === undefined ? present : change.cloneRateMax;
@@ -35,6 +35,7 @@ export function changedReplication(
   return {
     ...others,
     ...(cloneRateMax == null ? {} : { cloneRateMax }),
+    ...(change.memberSlots === undefined ? {} : { memberSlots: change.memberSlots }),
     upstreams: merged(replication.upstreams, change.upstreams),
     delays: merged(replication.delays, requestedDelays(change.delays)),
   };
@@ -74,7 +75,19 @@ export function requireReplication(state: ClusterState, wanted: ClusterSpec): vo
   const [whyNoDelays, whyNoUpstreams] = [whyNotDelays(state, wanted), whyNotUpstreams(after, upstreams)];
   if (whyNoDelays !== null) throw contradiction("delays", whyNoDelays);
   if (whyNoUpstreams !== null) throw contradiction("upstreams", whyNoUpstreams);
-  const { reign, members } = state;
+  requireAcknowledging(after, Object.keys(upstreams).length > 0 ? "upstreams" : "delays");
+}
+
+/** @throws {ApiProblem} 422 if commits are to wait for more standbys than before, and delays or upstreams leave too few. */
+export function requireRaisedQuorum(state: ClusterState, wanted: ClusterSpec): void {
+  const { upstreams, delays } = wanted.replication ?? {};
+  const isRaised = synchronousStandbysOf(wanted) > synchronousStandbysOf(state.spec);
+  if (isRaised && Object.keys({ ...upstreams, ...delays }).length > 0)
+    requireAcknowledging({ ...state, spec: wanted }, "durability.synchronousStandbys");
+}
+
+function requireAcknowledging(after: ClusterState, field: string): void {
+  const { reign, members, spec } = after;
   if (reign === null) return;
   const standbys = members.filter(
     (each) => each.kind === "data" && each.isLeaving !== true && each.id !== reign.primaryId,
@@ -82,10 +95,10 @@ export function requireReplication(state: ClusterState, wanted: ClusterSpec): vo
   const able = standbys.filter(
     (each) => !isCascaded(after, reign.primaryId, each) && !isNeverSynchronous(after, each),
   );
-  const needed = synchronousStandbysOf(wanted);
+  const needed = synchronousStandbysOf(spec);
   if (able.length >= Math.min(needed, standbys.length)) return;
   throw contradiction(
-    Object.keys(upstreams).length > 0 ? "upstreams" : "delays",
+    field,
     `a commit waits for ${needed} ${needed === 1 ? "standby" : "standbys"}, and only ${able.length} would follow the primary at once. Add a standby, or require fewer ('guacamole topology set --synchronous-standbys')`,
   );
 }

@@ -1,11 +1,12 @@
 /** Schemas of declared replication slots. */
 import { type Static, t } from "elysia";
+import { MEMBER_SLOT_PREFIX } from "../cluster/logical-slots.ts";
 import { SLOT_NAME, SLOTS_MAX } from "../cluster/replication-slots.ts";
 import { orNull } from "./schema.ts";
 
 export const slotName = t.String({
-  pattern: SLOT_NAME.source,
-  description: "PostgreSQL allows small letters, digits and underscores",
+  pattern: `^(?!${MEMBER_SLOT_PREFIX})${SLOT_NAME.source.slice(1)}`,
+  description: `PostgreSQL allows small letters, digits and underscores. Names that begin with '${MEMBER_SLOT_PREFIX}' are those of members`,
   examples: ["nightly_backup"],
 });
 
@@ -19,6 +20,9 @@ export const SlotsSchema = t.Array(
   t.Object(
     {
       name: t.String(),
+      owner: orNull(
+        t.String({ description: "The member that it keeps WAL for. Null: it is for somebody else" }),
+      ),
       isDeclared: t.Boolean({ description: "False: it is being dropped" }),
       members: t.Array(
         t.Object({

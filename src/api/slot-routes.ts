@@ -23,7 +23,7 @@ export function slotRoutes(ports: ApiPorts) {
       detail: describeRoute(
         "viewer",
         "postgres",
-        "List the declared replication slots, with their state on each member",
+        "List the declared replication slots and those for members, with their state on each member",
       ),
     })
     .put(

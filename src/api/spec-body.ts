@@ -24,6 +24,7 @@ import {
   DurabilitySchema,
   delaysOf,
   FailoverPolicySchema,
+  memberSlots,
   TimingSchema,
   upstreamName,
   upstreamsOf,
@@ -84,6 +85,7 @@ export const SpecBodySchema = t.Object(
       t.Object(
         {
           slots: t.Optional(slotNames),
+          memberSlots: t.Optional(memberSlots),
           upstreams: t.Optional(upstreamsOf(upstreamName)),
           delays: t.Optional(delaysOf(DelaySchema)),
           cloneRateMax: t.Optional(cloneRateMax),
@@ -169,6 +171,7 @@ export function describeSpec(state: ClusterState, spec: ClusterSpec, hides: Hide
     },
     replication: {
       slots: [...declaredSlots(spec)],
+      ...(spec.replication?.memberSlots === true ? { memberSlots: true } : {}),
       ...(spec.replication?.upstreams === undefined ? {} : { upstreams: { ...spec.replication.upstreams } }),
       ...(spec.replication?.cloneRateMax === undefined
         ? {}

@@ -277,16 +277,18 @@ function describeIdleSlots(snapshot: ClusterSnapshot): ClusterDocument["warnings
 function describeDeclaredSlots(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
   const { reign } = snapshot.state;
   const primary = reign === null ? null : memberName(snapshot.state, reign.primaryId);
-  return describeSlots(snapshot).flatMap(({ name, isDeclared, members }) => {
+  return describeSlots(snapshot).flatMap(({ name, owner, isDeclared, members }) => {
     const problem = members.find((each) => isDeclared && each.problem !== null);
     const kept = members.find((each) => each.member === primary)?.keptBytes ?? 0;
-    const remove = `'guacamole slot remove ${name}'`;
+    const slot = owner === null ? name : `for ${owner}`;
+    const remove =
+      owner === null ? `'guacamole slot remove ${name}'` : "'guacamole topology set --member-slots no'";
     const warnings = [
       ...(problem === undefined
         ? []
         : [
             {
-              text: `The replication slot ${name} is missing on ${problem.member}: ${problem.problem}.`,
+              text: `The replication slot ${slot} is missing on ${problem.member}: ${problem.problem}.`,
               hint: `It is tried again by itself. ${remove} gives it up.`,
             },
           ]),
@@ -294,7 +296,7 @@ function describeDeclaredSlots(snapshot: ClusterSnapshot): ClusterDocument["warn
         ? []
         : [
             {
-              text: `The replication slot ${name} keeps ${Math.round(kept / 2 ** 20)} MB of WAL on the primary ${primary}: whatever uses it is behind, or away.`,
+              text: `The replication slot ${slot} keeps ${Math.round(kept / 2 ** 20)} MB of WAL on the primary ${primary}: ${owner ?? "whatever uses it"} is behind, or away.`,
               hint: `If nothing needs it: ${remove}. PostgreSQL keeps at most max_slot_wal_keep_size ('guacamole config show').`,
             },
           ]),

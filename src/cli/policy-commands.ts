@@ -120,6 +120,12 @@ function setCommand(ports: CliPorts) {
       "how much a second a clone copies at most, to spare the network: 50MB; 0 for no limit",
       bytes,
     )
+    .addOption(
+      new Option(
+        "--member-slots <choice>",
+        "keep WAL for members that are away, up to max_slot_wal_keep_size, so that they need no clone",
+      ).choices(["yes", "no"] as const),
+    )
     .option("--yes", "do not ask for confirmation")
     .addHelpText(
       "after",
@@ -157,6 +163,7 @@ interface Wanted {
   readonly lease?: number | undefined;
   readonly upstream?: Readonly<Record<string, string | null>> | undefined;
   readonly applyDelay?: Delays | undefined;
+  readonly memberSlots?: "yes" | "no" | undefined;
   readonly cloneRateMax?: number | undefined;
 }
 
@@ -208,6 +215,7 @@ function changeOf(wanted: Wanted, { durability }: TopologyDocument): TopologyCha
     ...(wanted.upstream === undefined ? {} : { upstreams: wanted.upstream }),
     ...(wanted.applyDelay === undefined ? {} : { delays: wanted.applyDelay }),
     ...(wanted.cloneRateMax === undefined ? {} : { cloneRateMax: wanted.cloneRateMax || null }),
+    ...(wanted.memberSlots === undefined ? {} : { memberSlots: wanted.memberSlots === "yes" }),
   };
   if (Object.keys(change).length === 0)
     throw new CliError(EXIT.usage, "name something to change", "See 'guacamole topology set --help'.");
@@ -277,6 +285,9 @@ function renderTopology(topology: TopologyDocument): string {
     ...(topology.cloneRateMax == null
       ? []
       : [`clones     at most ${renderBytes(topology.cloneRateMax)} a second`]),
+    ...(topology.memberSlots
+      ? ["slots      keep WAL for members that are away, up to max_slot_wal_keep_size"]
+      : []),
     ...(notice === null ? [] : ["", notice]),
   ];
   const table = renderTable(

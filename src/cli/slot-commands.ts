@@ -31,7 +31,9 @@ export function slotCommand(ports: CliPorts) {
 function listCommand(ports: CliPorts) {
   return clientCommand("list")
     .summary("list the declared slots, with the WAL that each member keeps for them")
-    .description("Lists the declared slots, and on each member how much WAL is kept for them.")
+    .description(
+      "Lists the declared slots and those for members, and on each member how much WAL is kept for them.",
+    )
     .action(async (options) => {
       const client = await openClient(ports, options);
       const slots = await client.get<SlotsDocument>(PATH);
@@ -156,9 +158,9 @@ function renderConsumers(consumers: readonly ConsumerDocument[]): string {
 
 function renderSlots(slots: SlotsDocument): string {
   if (slots.length === 0) return "No replication slot is declared.\n";
-  const rows = slots.flatMap(({ name, isDeclared, members }) =>
+  const rows = slots.flatMap(({ name, owner, isDeclared, members }) =>
     members.map(({ member, position, keptBytes, isActive, isReady, problem }) => [
-      name,
+      owner === null ? name : `(for ${owner})`,
       member,
       position ?? "-",
       keptBytes === null ? "-" : renderBytes(keptBytes),

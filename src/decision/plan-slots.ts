@@ -14,8 +14,8 @@ export interface SlotsView {
   readonly dropped: readonly string[];
   /** The slots with these names. */
   readonly seen: readonly SeenSlot[];
-  /** On a standby: the positions of the slots on the present primary. Null: this is the primary. */
-  readonly primary: ReadonlyMap<string, Lsn> | null;
+  /** How far the slots' users are, where that is known. Null: they move the slots themselves, as on the primary. */
+  readonly positions: ReadonlyMap<string, Lsn> | null;
   /** Slots for which another member keeps WAL. */
   readonly heldElsewhere: ReadonlySet<string>;
   /** As in `SeenSlots`. */
@@ -23,7 +23,7 @@ export interface SlotsView {
 }
 
 export function planSlots(view: SlotsView): readonly SlotStep[] {
-  const { declared, dropped, seen, primary, heldElsewhere, redoLsn } = view;
+  const { declared, dropped, seen, positions, heldElsewhere, redoLsn } = view;
   const slotOf = (name: string) => seen.find((slot) => slot.name === name);
   const mayDrop = (slot: SeenSlot | undefined) => slot?.isPhysical === true && !slot.isActive;
   const gone = dropped.filter((name) => mayDrop(slotOf(name)));
@@ -31,9 +31,9 @@ export function planSlots(view: SlotsView): readonly SlotStep[] {
     ...gone.map((name) => ({ kind: "drop", name }) as const),
     ...declared.flatMap((name): readonly SlotStep[] => {
       const slot = slotOf(name);
-      const wantedLsn = primary?.get(name);
+      const wantedLsn = positions?.get(name);
       if (slot === undefined) {
-        if (primary === null) return [{ kind: "create", name, isReserving: !heldElsewhere.has(name) }];
+        if (positions === null) return [{ kind: "create", name, isReserving: !heldElsewhere.has(name) }];
         // A slot that begins later than its user is would be of no use to it.
         const isCovering = wantedLsn !== undefined && redoLsn <= wantedLsn;
         return isCovering ? [{ kind: "create", name, isReserving: true }] : [];

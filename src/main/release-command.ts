@@ -1,9 +1,10 @@
 /** `guacamole release`: leaves a plain PostgreSQL on this host, with its configuration in its usual files. */
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { err, ok, type Result } from "../base/result.ts";
 import type { Released } from "../cli/released.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
+import { isRetentionSlot } from "../cluster/retention-slots.ts";
 import { renameDurably, writeDurably } from "../disk/durable-file.ts";
 import { inspectDataDirectory, majorOfData, unmarkDataDirectory } from "../postgres/data-directory.ts";
 import { renderReleasedConf, usualPlaces } from "../postgres/released-config.ts";
@@ -106,6 +107,7 @@ function letGo(paths: StatePaths, binDirectory: string): Result<Released, string
   }
   const base = keepFormer(places.configFile) ?? "";
   writeDurably(places.configFile, renderReleasedConf(settings, base, places));
+  dropRetentionSlots(dataDirectory);
   unmarkDataDirectory(dataDirectory);
   const keptIn = freeName(`${stateDirectory}.released`);
   renameDurably(stateDirectory, keptIn);
@@ -118,6 +120,14 @@ function letGo(paths: StatePaths, binDirectory: string): Result<Released, string
     startCommand: `${join(binDirectory, "pg_ctl")} -D ${dataDirectory} -l ${dataDirectory}.log start`,
     keptIn,
   });
+}
+
+/** Nobody would move them on. PostgreSQL is stopped, and at its start removes the slots whose directories end in `.tmp`. */
+function dropRetentionSlots(dataDirectory: string): void {
+  const slots = join(dataDirectory, "pg_replslot");
+  for (const name of readdirSync(slots))
+    if (isRetentionSlot(name) && !name.endsWith(".tmp"))
+      renameDurably(join(slots, name), join(slots, `${name}.tmp`));
 }
 
 /** Keeps the first version of a file that is about to be replaced. @returns that version. Null: there was none. */

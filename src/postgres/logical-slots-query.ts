@@ -1,6 +1,6 @@
 /**
- * Logical slots, and the physical ones of members, by a prefix (`$1`). The columns `failover` and `synced` exist since 17. A copy is
- * temporary until it is complete.
+ * Logical slots, and the physical ones that members stream through: with the prefix `$1`, but not `$2`. The columns `failover` and `synced`
+ * exist since 17. A copy is temporary until it is complete.
  *
  * @see https://www.postgresql.org/docs/current/logicaldecoding-explanation.html#LOGICALDECODING-REPLICATION-SLOTS-SYNCHRONIZATION
  */
@@ -23,7 +23,8 @@ export const LOGICAL_SLOTS_QUERY = `
       FROM slots WHERE slot_type = 'logical' AND (NOT temporary OR row->>'synced' = 'true')) AS logical,
     (SELECT coalesce(json_agg(json_build_object(
         'name', slot_name, 'isActive', active, 'isLost', is_lost, 'keptBytes', kept)), '[]')
-      FROM slots WHERE slot_type = 'physical' AND starts_with(slot_name::text, $1)) AS members`;
+      FROM slots
+      WHERE slot_type = 'physical' AND starts_with(slot_name::text, $1) AND NOT starts_with(slot_name::text, $2)) AS members`;
 
 /**
  * A copy is complete once the consumer has passed a point at which PostgreSQL wrote down the running transactions. It does so every 15

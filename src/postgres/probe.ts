@@ -12,6 +12,7 @@ import type {
   ProbedStatus,
 } from "../cluster/probed-server.ts";
 import type { SeenSlots, SlotStep } from "../cluster/replication-slots.ts";
+import { RETENTION_SLOT_PREFIX } from "../cluster/retention-slots.ts";
 import type { ServerSettings } from "../cluster/server-settings.ts";
 import { LOGICAL_SLOTS_QUERY, MARK_STATEMENT } from "./logical-slots-query.ts";
 import { mayStand, openSession, plainSession, type SuperuserHome, superuserSession } from "./own-session.ts";
@@ -169,9 +170,13 @@ export class Probe {
     return row;
   }
 
-  /** The replication slots with these names. Rejects if it took too long. */
+  /** The replication slots with these names, and those that keep WAL for members. Rejects if it took too long. */
   async slots(names: readonly string[], deadlineMs: number): Promise<SeenSlots> {
-    const [row] = await this.#ask<SeenSlots>(SLOTS_QUERY, [JSON.stringify(names)], deadlineMs);
+    const [row] = await this.#ask<SeenSlots>(
+      SLOTS_QUERY,
+      [JSON.stringify(names), RETENTION_SLOT_PREFIX],
+      deadlineMs,
+    );
     if (row === undefined) throw new Error("the query for replication slots answers with no row");
     return row;
   }
@@ -186,7 +191,11 @@ export class Probe {
 
   /** Logical replication slots, and the physical ones of members. Rejects if it took too long. */
   async logicalSlots(deadlineMs: number): Promise<SeenLogicalSlots> {
-    const [row] = await this.#ask<SeenLogicalSlots>(LOGICAL_SLOTS_QUERY, [MEMBER_SLOT_PREFIX], deadlineMs);
+    const [row] = await this.#ask<SeenLogicalSlots>(
+      LOGICAL_SLOTS_QUERY,
+      [MEMBER_SLOT_PREFIX, RETENTION_SLOT_PREFIX],
+      deadlineMs,
+    );
     if (row === undefined) throw new Error("the query for logical replication slots answers with no row");
     return row;
   }

@@ -1,7 +1,7 @@
 import type { SlotStep } from "../cluster/replication-slots.ts";
 
 /**
- * Replication slots by their names (`$1`, as a JSON list).
+ * Replication slots by their names (`$1`, as a JSON list), or by a prefix (`$2`).
  *
  * @see https://www.postgresql.org/docs/current/view-pg-replication-slots.html
  */
@@ -12,7 +12,8 @@ export const SLOTS_QUERY = `
         'isLost', coalesce(wal_status = 'lost', false), 'restartLsn', pg_wal_lsn_diff(restart_lsn, '0/0'),
         'keptBytes', greatest(0, coalesce(pg_wal_lsn_diff(
           CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END, restart_lsn), 0)))), '[]')
-      FROM pg_replication_slots WHERE slot_name IN (SELECT json_array_elements_text($1::text::json))) AS slots,
+      FROM pg_replication_slots
+      WHERE slot_name IN (SELECT json_array_elements_text($1::text::json)) OR starts_with(slot_name::text, $2)) AS slots,
     (SELECT pg_wal_lsn_diff(redo_lsn, '0/0') FROM pg_control_checkpoint())::float8 AS "redoLsn"`;
 
 /** A step as a statement with its parameters. */

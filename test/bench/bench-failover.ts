@@ -45,7 +45,7 @@ const PAGE_END = "<!-- failovers, measured: end -->";
 const HELP = `make bench-failover ARGS="[rival …] [options]"
 
 Rivals: ${[...new Set(ENTRANTS.map(nameOf))].join(", ")}, and, only if named, ${nameOf(REPLICATING)}:
-ours with a standby that follows another one, a backup tool's slot, and a logical one
+ours with a standby that follows another one, slots for members and a backup tool, and a logical one
 
 Failures, each done to whoever is the primary:
 ${SCENARIOS.map((scenario) => `  ${scenario.padEnd(16)} ${SCENARIO_TEXTS[scenario].how}`).join("\n")}

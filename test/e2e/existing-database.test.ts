@@ -162,6 +162,9 @@ describeLife(
 
     part("is let go as a plain PostgreSQL, with its settings and its standbys", async (life) => {
       const primary = await life.primary();
+      await life.command("topology", "set", "--member-slots", "yes");
+      const slots = "SELECT count(*) FROM pg_replication_slots WHERE slot_name LIKE 'guacamole%'";
+      await life.until("WAL is kept for its standbys", async () => (await life.sql(primary, slots)) === "2");
       const release = (member: LocalMember) =>
         guacamole("release", "--config", member.configPath, "--yes", "--output", "json");
       expect((await release(primary)).stderr).toContain("stop it first");
@@ -189,6 +192,7 @@ describeLife(
         await life.sql(primary, "INSERT INTO kept VALUES (1001) RETURNING current_setting('work_mem')"),
       ).toBe("7MB");
       expect(readFileSync(join(primary.dataDirectory, "pg_hba.conf"), "utf8")).toContain("10.9.0.0/16");
+      expect(await life.sql(primary, slots)).toBe("0");
       expect((await release(primary)).stderr).toContain("it is released already");
       for (const { dataDirectory } of life.cluster.members)
         runAs(life, "pg_ctl", "-D", dataDirectory, "stop");

@@ -10,14 +10,14 @@ import { bareEnvironment } from "../support/tested-binary.ts";
 const SLOT = "nightly_backup";
 const SEGMENT = /^[0-9A-F]{24}$/;
 
-async function asked(life: ClusterLife, ...args: readonly string[]): Promise<string> {
-  const { exitCode, stdout, stderr } = await life.ask(await life.primary(), ...args);
-  expect({ exitCode, stderr: exitCode === 0 ? "" : stderr }).toEqual({ exitCode: 0, stderr: "" });
-  return stdout;
-}
-
 const listed = async (life: ClusterLife) =>
-  JSON.parse(await asked(life, "slot", "list", "--output", "json")) as SlotsDocument;
+  JSON.parse(await life.command("slot", "list", "--output", "json")) as SlotsDocument;
+
+const untilAllReady = (life: ClusterLife) =>
+  life.until("every member has its slots", async () => {
+    const slots = await listed(life);
+    return slots.length > 0 && slots.every(({ members }) => members.every(({ isReady }) => isReady));
+  });
 
 const slotsOn = (life: ClusterLife, member: LocalMember) =>
   life.sql(member, "SELECT string_agg(slot_name, ',') FROM pg_replication_slots");
@@ -56,17 +56,15 @@ describeLife(
   (part) => {
     part("a backup tool goes on with the next primary, and misses nothing", async (life) => {
       await life.bringUp("slots");
-      await asked(life, "config", "set", "wal_keep_size=0", "max_wal_size=32MB", "min_wal_size=32MB");
-      await asked(life, "slot", "add", SLOT);
+      await life.command("config", "set", "wal_keep_size=0", "max_wal_size=32MB", "min_wal_size=32MB");
+      await life.command("slot", "add", SLOT);
       const directory = join(life.cluster.root, "received");
       mkdirSync(directory);
       await receive(life, directory);
-      await life.until("every member has the slot", async () =>
-        (await listed(life)).every(({ members }) => members.every(({ isReady }) => isReady)),
-      );
+      await untilAllReady(life);
       await fill(life);
       const former = await life.primary();
-      await asked(life, "switchover");
+      await life.command("switchover");
       await life.untilWhole();
       expect((await life.primary()).name).not.toBe(former.name);
       await fill(life);
@@ -84,7 +82,7 @@ describeLife(
     });
 
     part("a slot that is no longer declared is gone from every member", async (life) => {
-      await asked(life, "slot", "remove", SLOT);
+      await life.command("slot", "remove", SLOT);
       await life.until("nobody has it", async () => {
         const left = await Promise.all(life.cluster.members.map((member) => slotsOn(life, member)));
         return left.every((names) => names === "") && (await listed(life)).length === 0;
@@ -94,11 +92,85 @@ describeLife(
     part("a slot that somebody made by hand is taken over", async (life) => {
       const primary = await life.primary();
       await life.sql(primary, "SELECT pg_create_physical_replication_slot('by_hand', true)");
-      await asked(life, "slot", "add", "by_hand");
+      await life.command("slot", "add", "by_hand");
       await life.until("every member has it", async () => {
         const left = await Promise.all(life.cluster.members.map((member) => slotsOn(life, member)));
         return left.every((names) => names === "by_hand");
       });
+    });
+  },
+);
+
+const untilSlotCount = (life: ClusterLife, members: readonly LocalMember[], count: number) =>
+  life.until(`each has ${count} slots`, async () => {
+    const counts = await Promise.all(
+      members.map((member) => life.sql(member, "SELECT count(*) FROM pg_replication_slots")),
+    );
+    return counts.every((each) => each === String(count));
+  });
+
+/** One standby, and all other members. */
+async function oneStandby(life: ClusterLife): Promise<readonly [LocalMember, readonly LocalMember[]]> {
+  const [standby] = await life.standbys();
+  if (standby === undefined) throw new Error("there is no standby");
+  return [standby, life.cluster.members.filter((member) => member !== standby)];
+}
+
+describeLife(
+  "replication slots for members",
+  () => makeCluster(3),
+  (part) => {
+    part("spare a standby the clone, although the primary changed while it was away", async (life) => {
+      await life.bringUp("members");
+      await life.startWriting();
+      await life.command("topology", "set", "--member-slots", "yes");
+      await untilAllReady(life);
+      await life.command("config", "set", "wal_keep_size=0");
+      const [away] = await oneStandby(life);
+      const clones = life.countEvents(away, "supervisor.clone.started");
+      await life.command("member", "stop", away.name);
+      await fill(life);
+      await life.command("switchover");
+      await fill(life);
+      await life.until("the list shows for whom WAL is kept", async () =>
+        new RegExp(`\\(for ${away.name}\\) .* MB`).test(await life.command("slot", "list")),
+      );
+      await life.command("member", "start", away.name);
+      await life.until("no slot keeps a megabyte", async () =>
+        (await listed(life)).every(({ members }) =>
+          members.every(({ keptBytes }) => keptBytes !== null && keptBytes < 2 ** 20),
+        ),
+      );
+      expect(life.countEvents(away, "supervisor.clone.started")).toBe(clones);
+    });
+
+    part("keep no more than max_slot_wal_keep_size, and are there again after the clone", async (life) => {
+      await life.command("config", "set", "max_slot_wal_keep_size=64MB");
+      await life.untilWhole();
+      const [away, others] = await oneStandby(life);
+      const clones = life.countEvents(away, "supervisor.clone.started");
+      await life.cluster.killEverything(away);
+      for (let count = 0; count < 3; count += 1) {
+        await fill(life);
+        await life.untilWritesGoOn();
+      }
+      await untilSlotCount(life, [await life.primary()], others.length - 1);
+      await life.cluster.start(away);
+      await life.until(
+        "it is cloned",
+        async () => life.countEvents(away, "supervisor.clone.started") > clones,
+      );
+      await life.untilWhole();
+      await untilAllReady(life);
+      await life.expectNothingLost();
+    });
+
+    part("go with their member, and with the setting", async (life) => {
+      const [leaving, others] = await oneStandby(life);
+      await life.command("member", "remove", leaving.name, "--yes");
+      await untilSlotCount(life, others, 1);
+      await life.command("topology", "set", "--member-slots", "no");
+      await untilSlotCount(life, others, 0);
     });
   },
 );

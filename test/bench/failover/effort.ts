@@ -20,7 +20,7 @@ export function nameOf({ system, tuning }: Entrant): string {
 /** Another build of guacamole, where one is given. */
 export const BESIDE: Entrant = { system: "guacamole", tuning: "beside" };
 
-/** Ours, where one standby follows another, and a backup tool and a consumer of logical replication have slots. */
+/** Ours, where one standby follows another, and members, a backup tool and a consumer of logical replication have slots. */
 export const REPLICATING: Entrant = { system: "guacamole", tuning: "replicating" };
 
 export const ENTRANTS: readonly Entrant[] = [

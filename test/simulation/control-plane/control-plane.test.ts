@@ -126,14 +126,14 @@ test(`F21 with backups that somebody restores by hand: ${someSeeds.length} histo
   }
 });
 
-test(`U4 with a backup tool and little WAL kept: ${someSeeds.length} histories`, () => {
+test(`U4 and U9 with a backup tool, slots for members, and little WAL kept: ${someSeeds.length} histories`, () => {
   let continued = 0;
   for (const seed of someSeeds) continued += liveWhole(seed, "slots").backupsContinued;
   // Between two looks of the members, or after a clone, the next primary has no slot yet.
   if (someSeeds.length >= ENOUGH_SEEDS) expect(continued).toBeGreaterThan(someSeeds.length / 10);
 });
 
-test(`U9 with a consumer of logical replication: ${someSeeds.length} histories`, () => {
+test(`L1 with a consumer of logical replication: ${someSeeds.length} histories`, () => {
   let received = 0;
   for (const seed of someSeeds) received += liveWhole(seed, "consumers").changesReceived;
   if (ONE_SEED === undefined) expect(received).toBeGreaterThan(someSeeds.length * 10);
@@ -177,6 +177,7 @@ const THEMES: Partial<Readonly<Record<Sabotage, Theme>>> = {
   "report-no-new-address": "moves",
   "forget-where-others-are": "moves",
   "move-slots-on-too-far": "slots",
+  "move-slots-past-their-members": "slots",
   "send-consumers-what-no-standby-has": "consumers",
 };
 

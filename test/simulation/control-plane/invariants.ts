@@ -123,7 +123,7 @@ export class Invariants {
     }
   }
 
-  /** U9: what a consumer of logical replication got counts like a commit that a client was told of. */
+  /** L1: what a consumer of logical replication got counts like a commit that a client was told of. */
   tellConsumer({ wal }: ModelPostgres, end: number, epoch: Epoch): void {
     for (const record of wal.slice(0, end).toReversed()) {
       if (this.#acknowledged.has(record)) return;

@@ -3,6 +3,7 @@ import type { LogicalSlotsPort, SlotsPort } from "../../../src/agent/ports.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
 import { isMemberSlot, type SeenLogicalSlots } from "../../../src/cluster/logical-slots.ts";
 import type { SeenSlots, SlotStep } from "../../../src/cluster/replication-slots.ts";
+import { isRetentionSlot, retentionSlotOf } from "../../../src/cluster/retention-slots.ts";
 import type { Host } from "./host.ts";
 import type { Invariants } from "./invariants.ts";
 import type { MemberProcess } from "./member-process.ts";
@@ -37,7 +38,7 @@ export class ModelSlotsPort implements SlotsPort {
     return this.ask((postgres) => ({
       redoLsn: postgres.redo as Lsn,
       slots: [...postgres.slots]
-        .filter(([name]) => names.includes(name))
+        .filter(([name]) => names.includes(name) || isRetentionSlot(name))
         .map(([name, { restart }]) => ({
           name,
           restartLsn: restart as Lsn | null,
@@ -57,10 +58,30 @@ export class ModelSlotsPort implements SlotsPort {
       if (step.kind === "drop") postgres.slots.delete(step.name);
       else if (step.kind === "create") postgres.createSlot(step.name, step.isReserving);
       else {
-        const isTooFar = this.#world.sabotage === "move-slots-on-too-far";
+        const isTooFar =
+          this.#world.sabotage ===
+          (isRetentionSlot(step.name) ? "move-slots-past-their-members" : "move-slots-on-too-far");
         postgres.advanceSlot(step.name, isTooFar ? Number.POSITIVE_INFINITY : step.toLsn);
       }
+      this.#checkRetention(step.name);
     });
+  }
+
+  /** U9: the primary's slot for a member lets go of no WAL that this member lacks. */
+  #checkRetention(name: string): void {
+    const { latest, hosts } = this.#world;
+    const { id, postgres } = this.#host;
+    const owner = hosts.find((host) => retentionSlotOf(host.id) === name);
+    const { restart = null, began } = postgres.slots.get(name) ?? {};
+    // Where a slot begins, PostgreSQL's last checkpoint decides.
+    if (restart === began) return;
+    const isPrimary = latest.reign?.primaryId === id && latest.reign.fence === null;
+    if (owner === undefined || restart === null || !isPrimary || !owner.postgres.isOpen) return;
+    if (owner.postgres.wal[restart - 1] !== postgres.wal[restart - 1])
+      this.#world.broken(
+        "U9",
+        `${this.#host.name} keeps WAL for ${owner.name} from ${restart} on, and it needs more`,
+      );
   }
 
   protected ask<T>(answer: (postgres: ModelPostgres) => T): Promise<T> {

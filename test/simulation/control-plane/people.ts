@@ -63,12 +63,13 @@ export class People {
     }
   }
 
-  /** The backup tool's slot is no longer declared, or is again. */
+  /** The slots for the backup tool and for members are no longer declared, or are again. */
   declareSlot(): void {
     const { spec, generation } = this.#world.latest;
     if (!this.#group.isLed) return;
     const { replication, ...others } = spec;
-    const changed = replication === undefined ? { ...others, replication: { slots: [TOOL] } } : others;
+    const changed =
+      replication === undefined ? { ...others, replication: { slots: [TOOL], memberSlots: true } } : others;
     this.#group.agree({ kind: "change-spec", generation, spec: changed }, ASKED);
   }
 

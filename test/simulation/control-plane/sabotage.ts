@@ -33,6 +33,7 @@ export const SABOTAGES = [
   "report-no-new-address",
   "forget-where-others-are",
   "move-slots-on-too-far",
+  "move-slots-past-their-members",
   "send-consumers-what-no-standby-has",
 ] as const;
 

@@ -143,7 +143,7 @@ export class World {
           ...(theme === "consumers"
             ? { postgres: { parameters: { cluster: { wal_level: "logical" } } } }
             : {}),
-          ...(theme === "slots" ? { replication: { slots: [TOOL] } } : {}),
+          ...(theme === "slots" ? { replication: { slots: [TOOL], memberSlots: seed % 2 === 0 } } : {}),
           ...(theme === "cascades" ? { replication: { upstreams: CASCADES[size === 3 ? 0 : 1] ?? {} } } : {}),
         },
         // Some clusters come from an older release, and rise as soon as their members are heard.

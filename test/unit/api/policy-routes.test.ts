@@ -82,6 +82,12 @@ describe("PATCH /v1/topology", () => {
     expect(await set({ delays: noTime })).toContain("delays.m3.until: it is not a time");
     expect(await set({ upstreams: { m2: "m3" } })).toContain("m3 replays WAL with a delay, and sends none");
     expect(await set({ delays: { m2: { ms: 3_600_000 } } })).toContain("no standby would be left");
+    const durability = { mode: "quorum", synchronousStandbys: 2, onQuorumLoss: "block" };
+    expect(await set({ durability })).toContain("a commit waits for 2 standbys, and only 1");
+    const raised = await ask(fake, "PUT", "/v1/spec", { durability });
+    expect((await read<ProblemDocument>(raised)).detail).toContain(
+      "a commit waits for 2 standbys, and only 1",
+    );
     expect(await set({ delays: { m3: null }, cloneRateMax: null })).toEqual({
       delay: null,
       cloneRateMax: null,

@@ -5,6 +5,7 @@ import type { SlotsDocument } from "../../../src/api/slot-documents.ts";
 import type { SpecDocument } from "../../../src/api/spec-documents.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
 import type { SlotStatus } from "../../../src/cluster/replication-slots.ts";
+import { retentionSlotOf } from "../../../src/cluster/retention-slots.ts";
 import {
   type Fake,
   living,
@@ -87,9 +88,29 @@ describe("/v1/replication/slots", () => {
     ]);
   });
 
+  test("lists the slots for members, and names the member that much WAL is kept for", async () => {
+    const fake = ready();
+    expect((await request(fake, "PUT", "/v1/spec", { replication: { memberSlots: true } })).status).toBe(200);
+    const { spec } = await read<SpecDocument>(await request(fake, "GET", "/v1/spec"));
+    expect(spec.replication).toEqual({ slots: [], memberSlots: true });
+    report(fake, { name: retentionSlotOf(M2), keptBytes: 2 ** 31 }, {});
+    const slots = await read<SlotsDocument>(await ask(fake, "GET"));
+    expect(slots.find(({ owner }) => owner === "m2")?.members).toMatchObject([
+      { member: "m1", isReady: true },
+      { member: "m3", isReady: false },
+    ]);
+    const { warnings } = await read<ClusterDocument>(await request(fake, "GET", "/v1/cluster"));
+    expect(warnings.map(({ text }) => text)).toContain(
+      "The replication slot for m2 keeps 2048 MB of WAL on the primary m1: m2 is behind, or away.",
+    );
+    await request(fake, "PATCH", "/v1/topology", { memberSlots: false });
+    expect(fake.state?.spec.replication).toBeUndefined();
+  });
+
   test("refuses what cannot be", async () => {
     const fake = ready();
     expect(await problem(fake, "PUT", "/Nightly-Backup")).toEqual([422, "invalid-request"]);
+    expect(await problem(fake, "PUT", "/guacamole_backup")).toEqual([422, "invalid-request"]);
     expect(await problem(fake, "DELETE", "/backup")).toEqual([404, "slot-unknown"]);
     expect(await problem(fake, "PUT", "/backup", VIEWER)).toEqual([403, "scope-insufficient"]);
     expect(await problem(living({ featureLevel: 4 }), "PUT", "/backup")).toEqual([409, "feature-level-low"]);

@@ -21,12 +21,12 @@ function plan(
   at: Readonly<Record<string, number>> | null,
   over: Partial<SlotsView> = {},
 ) {
-  const primary = at === null ? null : new Map(Object.entries(at) as [string, Lsn][]);
+  const positions = at === null ? null : new Map(Object.entries(at) as [string, Lsn][]);
   return planSlots({
     declared: ["a"],
     dropped: [],
     seen,
-    primary,
+    positions,
     heldElsewhere: new Set<string>(),
     redoLsn: 4 as Lsn,
     ...over,

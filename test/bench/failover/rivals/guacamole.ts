@@ -94,7 +94,7 @@ export class GuacamoleServers implements Rival {
       const seen = await this.#cluster.anyCluster();
       return seen !== null && seen.runningOperations.length === 0 && (await this.isSettled(null));
     });
-    await api.patch("/v1/topology", { upstreams: { m3: "m2" } });
+    await api.patch("/v1/topology", { upstreams: { m3: "m2" }, memberSlots: true });
     await api.put("/v1/replication/consumers/postgres/warehouse", {});
     await this.#cluster.until("standbys stream through their slots", WHOLE_MS_MAX, async () => {
       const consumers = await api.get<ConsumerDocument[]>("/v1/replication/consumers");
