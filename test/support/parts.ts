@@ -143,7 +143,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
       "stale-reads",
       "swagger-browser",
     ],
-    ...["replication-slots", "stopped-members", "trouble", "upstreams", "virtual-address"],
+    ...["replication-slots", "stopped-members", "trouble", "virtual-address"],
   ),
   majors: [
     [
@@ -153,7 +153,10 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
         environment: { GUACAMOLE_TEST_MAJORS: "17,18", CHANGES_OF_PRIMARY: "10" },
       },
     ],
-    [{ path: "test/e2e/failover.test.ts", environment: { GUACAMOLE_TEST_MAJORS: "others" } }],
+    [
+      { path: "test/e2e/failover.test.ts", environment: { GUACAMOLE_TEST_MAJORS: "others" } },
+      { path: "test/e2e/upstreams.test.ts" },
+    ],
   ],
   faults: [paths("test/faults/break-glass.test.ts", FAULTS)],
   packages: [paths(PACKAGES)],
