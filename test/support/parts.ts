@@ -18,8 +18,8 @@ export type Lanes = readonly (readonly TestRun[])[];
 const paths = (...all: readonly string[]): readonly TestRun[] => all.map((path) => ({ path }));
 
 const HISTORIES = "test/simulation/control-plane/control-plane.test.ts";
-/** Without the sabotages, each of which takes up to 300 histories to be found. */
-const NO_SABOTAGES = "F1|F7|members know|same seed";
+/** Without themes and sabotages, which take many histories to show anything. */
+const GENERAL = "F1 to F10: |same seed";
 const FAULTS = "test/faults/faults.test.ts";
 /** On hosts that are made before, because tests have no network. */
 const PACKAGES = "test/packages";
@@ -31,10 +31,9 @@ const units = (...names: readonly string[]): readonly TestRun[] =>
 
 /** Two halves that take about as long as each other, with the small simulations in the first. */
 const LIGHT_UNITS = [
-  units("cluster", "decision", "peer", "raft", "supervisor"),
+  units("cluster", "decision"),
   units(
     "api",
-    "cli",
     "agent",
     "base",
     "demo",
@@ -42,14 +41,17 @@ const LIGHT_UNITS = [
     "faults",
     "founding",
     "packaging",
+    "peer",
     "postgres",
+    "raft",
+    "supervisor",
     "support",
   ),
 ] as const;
-const HEAVY_UNITS = units("consensus", "main", "store");
+const HEAVY_UNITS = units("cli", "consensus", "main", "store");
 const SMALL_SIMULATIONS: readonly TestRun[] = [
   { path: "test/simulation/raft", environment: { SEEDS: "20" } },
-  { path: HISTORIES, only: NO_SABOTAGES, environment: { CLUSTER_SEEDS: "12" } },
+  { path: HISTORIES, only: GENERAL, environment: { CLUSTER_SEEDS: "12" } },
 ];
 
 export const CHECK: Lanes = [

@@ -470,8 +470,13 @@ export async function request(
     headers: { authorization: `Bearer ${token}`, "content-type": "application/json", ...headers },
     ...(body === undefined ? {} : { body: typeof body === "string" ? body : JSON.stringify(body) }),
   });
-  return createApi(fake.ports).handle(asked, "network");
+  const api = apis.get(fake.ports) ?? createApi(fake.ports);
+  apis.set(fake.ports, api);
+  return api.handle(asked, "network");
 }
+
+/** Building the routes takes much longer than a request. */
+const apis = new WeakMap<Fake["ports"], ReturnType<typeof createApi>>();
 
 export const read = async <T>(response: Response): Promise<T> => (await response.json()) as T;
 
