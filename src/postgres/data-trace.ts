@@ -1,4 +1,4 @@
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
@@ -18,7 +18,10 @@ export interface ReadTrace {
 }
 
 /**
- * What a data directory is like now. Null: its control file or its WAL cannot be read.
+ * What a data directory is like now. Null: its control file or its WAL cannot be read, or the control file changed meanwhile.
+ *
+ * PostgreSQL writes the control file before it removes `backup_label` or WAL. So what is read beside an unchanged one belongs together.
+ * Otherwise a clone that starts could show its source's checkpoint, from which it goes back, without the label that says so.
  *
  * @param pageLsn where the page is that was noted before. Null: none was.
  */
@@ -27,6 +30,7 @@ export async function readDataTrace(
   dataDirectory: string,
   pageLsn: Lsn | null = null,
 ): Promise<ReadTrace | null> {
+  const before = controlBytes(dataDirectory);
   const control = await readControlData(binDirectory, dataDirectory);
   const walDirectory = join(dataDirectory, "pg_wal");
   if (!control.ok || !existsSync(walDirectory)) return null;
@@ -45,5 +49,12 @@ export async function readDataTrace(
     isToRecover: isToRecover(dataDirectory),
     pages: pageLsn === null ? [] : walPagesAt(walDirectory, pageLsn, form),
   };
-  return { found, newest: newestWalPage(walDirectory, form) };
+  const newest = newestWalPage(walDirectory, form);
+  return controlBytes(dataDirectory).equals(before) ? { found, newest } : null;
+}
+
+/** Empty: there is no control file. */
+function controlBytes(dataDirectory: string): Buffer {
+  const file = join(dataDirectory, "global", "pg_control");
+  return existsSync(file) ? readFileSync(file) : Buffer.alloc(0);
 }

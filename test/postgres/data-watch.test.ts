@@ -1,6 +1,6 @@
 /** What a member's data was is compared with what is there, while the same data is noted again. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { utimesSync, writeFileSync } from "node:fs";
+import { readFileSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Lsn } from "../../src/base/lsn.ts";
 import type { NotedData } from "../../src/cluster/noted-data.ts";
@@ -79,6 +79,20 @@ test("a note that is written meanwhile makes no other data of it", async () => {
   changeControlFile();
   await look();
   expect(found).toEqual([expect.stringContaining("is other than this member had")]);
+});
+
+test("data is not noted while its control file changes, as at the first start of a clone", async () => {
+  const notes = new Notes();
+  const { look } = watch(notes);
+  const file = join(server.paths.dataDirectory, "global", "pg_control");
+  const looked = look();
+  // The last byte is padding, so the file stays valid.
+  const bytes = readFileSync(file);
+  writeFileSync(file, bytes.fill(1, bytes.length - 1), { flag: "r+" });
+  await looked;
+  expect(notes.noted).toBeNull();
+  await look();
+  expect(notes.noted).not.toBeNull();
 });
 
 test("a standby that does not run is not noted: told to promote just before, it may still end as a primary", async () => {
