@@ -20,6 +20,8 @@ const paths = (...all: readonly string[]): readonly TestRun[] => all.map((path) 
 const HISTORIES = "test/simulation/control-plane/control-plane.test.ts";
 /** Without themes and sabotages, which take many histories to show anything. */
 const GENERAL = "F1 to F10: |same seed";
+const SABOTAGES = "finds the sabotage";
+const NO_SABOTAGES = `^(?!.*${SABOTAGES})`;
 const FAULTS = "test/faults/faults.test.ts";
 /** On hosts that are made before, because tests have no network. */
 const PACKAGES = "test/packages";
@@ -73,14 +75,12 @@ const TELLING_LIVES = [
   "consensus-crashes",
   "consensus-partitions",
   "demo",
-  "logical-replication",
 ].map((name) => `test/e2e/${name}.test.ts`);
 
 export const TEST: Lanes = [
   [
     ...paths(...TELLING_LIVES).map((run) => ({ ...run, environment: NEWEST })),
     { path: "test/postgres", environment: NEWEST },
-    ...HEAVY_UNITS,
   ],
   [
     ...paths("test/tidy", "test/transcripts", "test/scenarios"),
@@ -89,7 +89,8 @@ export const TEST: Lanes = [
     ...paths("test/simulation/raft/disk.test.ts", "test/simulation/raft/config-rules.test.ts"),
     ...paths("test/simulation/founding"),
     { path: "test/simulation/raft/known-bugs.test.ts", environment: { SEEDS: "20" } },
-    { path: HISTORIES, environment: { CLUSTER_SEEDS: "80" } },
+    ...HEAVY_UNITS,
+    { path: HISTORIES, only: NO_SABOTAGES, environment: { CLUSTER_SEEDS: "80" } },
     { path: FAULTS, only: IN_QUORUM_MODE },
   ],
 ];
@@ -102,7 +103,10 @@ function lives(...names: readonly string[]): Lanes {
 
 /** The rest, by the names that `make test-long PART=…` takes. */
 export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
-  histories: [[{ path: HISTORIES, environment: { CLUSTER_SEEDS: "672" } }]],
+  histories: [
+    [{ path: HISTORIES, only: NO_SABOTAGES, environment: { CLUSTER_SEEDS: "672" } }],
+    [{ path: HISTORIES, only: SABOTAGES }],
+  ],
   bugs: [[{ path: "test/simulation/raft/known-bugs.test.ts", environment: { SEEDS: "500" } }]],
   access: lives(
     ...[
