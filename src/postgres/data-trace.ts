@@ -18,7 +18,7 @@ export interface ReadTrace {
 }
 
 /**
- * What a data directory is like now. Null: its control file or its WAL cannot be read, or the control file changed meanwhile.
+ * What a data directory is like now. Null: its control file or its WAL cannot be read.
  *
  * PostgreSQL writes the control file before it removes `backup_label` or WAL. So what is read beside an unchanged one belongs together.
  * Otherwise a clone that starts could show its source's checkpoint, from which it goes back, without the label that says so.
@@ -50,7 +50,9 @@ export async function readDataTrace(
     pages: pageLsn === null ? [] : walPagesAt(walDirectory, pageLsn, form),
   };
   const newest = newestWalPage(walDirectory, form);
-  return controlBytes(dataDirectory).equals(before) ? { found, newest } : null;
+  return controlBytes(dataDirectory).equals(before)
+    ? { found, newest }
+    : readDataTrace(binDirectory, dataDirectory, pageLsn);
 }
 
 /** Empty: there is no control file. */

@@ -1,10 +1,11 @@
 /** What a member's data was is compared with what is there, while the same data is noted again. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { readFileSync, utimesSync, writeFileSync } from "node:fs";
+import { utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Lsn } from "../../src/base/lsn.ts";
 import type { NotedData } from "../../src/cluster/noted-data.ts";
 import { inspectDataDirectory } from "../../src/postgres/data-directory.ts";
+import { readDataTrace } from "../../src/postgres/data-trace.ts";
 import { DataWatch } from "../../src/supervisor/data-watch.ts";
 import { PromiseBook } from "../../src/supervisor/promises.ts";
 import { realClock, stderrLog } from "../support/postgres-clock.ts";
@@ -81,20 +82,6 @@ test("a note that is written meanwhile makes no other data of it", async () => {
   expect(found).toEqual([expect.stringContaining("is other than this member had")]);
 });
 
-test("data is not noted while its control file changes, as at the first start of a clone", async () => {
-  const notes = new Notes();
-  const { look } = watch(notes);
-  const file = join(server.paths.dataDirectory, "global", "pg_control");
-  const looked = look();
-  // The last byte is padding, so the file stays valid.
-  const bytes = readFileSync(file);
-  writeFileSync(file, bytes.fill(1, bytes.length - 1), { flag: "r+" });
-  await looked;
-  expect(notes.noted).toBeNull();
-  await look();
-  expect(notes.noted).not.toBeNull();
-});
-
 test("a standby that does not run is not noted: told to promote just before, it may still end as a primary", async () => {
   writeFileSync(join(server.paths.dataDirectory, "standby.signal"), "");
   await server.ask({ kind: "start", epoch: epoch(1) });
@@ -104,4 +91,19 @@ test("a standby that does not run is not noted: told to promote just before, it 
   const { look } = watch(notes);
   await look();
   expect(notes.noted).toBeNull();
+});
+
+test("data is read again if its control file changes meanwhile, as when a clone starts", async () => {
+  const { dataDirectory, stateDirectory } = server.paths;
+  const { binDirectory } = farm.installation;
+  const other = await farm.addPrimary("m2");
+  await other.ask({ kind: "stop", mode: "fast", deadlineMs: 20_000 });
+  const script = `#!/bin/sh
+    "${binDirectory}/pg_controldata" "$@"
+    cp "${other.paths.dataDirectory}/global/pg_control" "${dataDirectory}/global"`;
+  writeFileSync(join(stateDirectory, "pg_controldata"), script, { mode: 0o755 });
+  const before = await readDataTrace(binDirectory, dataDirectory);
+  const read = await readDataTrace(stateDirectory, dataDirectory);
+  expect(read).not.toEqual(before);
+  expect(read).toEqual(await readDataTrace(binDirectory, dataDirectory));
 });
