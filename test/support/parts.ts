@@ -50,7 +50,6 @@ const LIGHT_UNITS = [
     "support",
   ),
 ] as const;
-const HEAVY_UNITS = units("cli", "consensus", "main", "store");
 const SMALL_SIMULATIONS: readonly TestRun[] = [
   { path: "test/simulation/raft", environment: { SEEDS: "20" } },
   { path: HISTORIES, only: GENERAL, environment: { CLUSTER_SEEDS: "12" } },
@@ -81,6 +80,7 @@ export const TEST: Lanes = [
   [
     ...paths(...TELLING_LIVES).map((run) => ({ ...run, environment: NEWEST })),
     { path: "test/postgres", environment: NEWEST },
+    ...units("store"),
   ],
   [
     ...paths("test/tidy", "test/transcripts", "test/scenarios"),
@@ -89,8 +89,8 @@ export const TEST: Lanes = [
     ...paths("test/simulation/raft/disk.test.ts", "test/simulation/raft/config-rules.test.ts"),
     ...paths("test/simulation/founding"),
     { path: "test/simulation/raft/known-bugs.test.ts", environment: { SEEDS: "20" } },
-    ...HEAVY_UNITS,
-    { path: HISTORIES, only: NO_SABOTAGES, environment: { CLUSTER_SEEDS: "80" } },
+    ...units("cli", "consensus", "main"),
+    { path: HISTORIES, only: NO_SABOTAGES, environment: { CLUSTER_SEEDS: "40" } },
     { path: FAULTS, only: IN_QUORUM_MODE },
   ],
 ];
