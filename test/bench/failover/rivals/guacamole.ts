@@ -45,7 +45,7 @@ export class GuacamoleServers implements Rival {
     const said = Bun.spawnSync([binary, "version"]).stdout.toString().trim();
     this.version = said.split("\n")[0] ?? "";
     const durability = mode === "sync" ? "as it comes (quorum, ANY 1)" : "as it comes, durability async";
-    const more = tuning === "replicating" ? ", m3 follows m2, a physical and a logical slot" : "";
+    const more = tuning === "replicating" ? ", m3 follows m2, physical and logical slots" : "";
     this.settings = `${durability}${more}`;
     this.#logsDirectory = logsDirectory;
     this.hosts = new BenchHosts(3, clock);
