@@ -24,7 +24,7 @@ import type { ApiPorts } from "./ports.ts";
 import { ApiProblem } from "./problem.ts";
 import { proveParameters } from "./prove-parameters.ts";
 import { proveRules } from "./prove-rules.ts";
-import { requireRaisedQuorum, requireReplication } from "./replication-checks.ts";
+import { requireFreeSlotNames, requireRaisedQuorum, requireReplication } from "./replication-checks.ts";
 import { requireRole } from "./role-requests.ts";
 import { withoutUnchangedRoles } from "./submit.ts";
 import { withAuthor } from "./trusted-access.ts";
@@ -157,6 +157,7 @@ function requirePolicies(state: ClusterState, target: ClusterSpec): void {
   ];
   if (!isSameJson(followed(target), followed(state.spec))) requireReplication(state, target);
   requireRaisedQuorum(state, target);
+  requireFreeSlotNames(target.replication?.slots ?? []);
 }
 
 async function provenParameters(

@@ -1,6 +1,7 @@
 /** Checks who follows whom, and how late, for all routes that set it. */
 import type { Static } from "elysia";
 import { whyNotDelays } from "../cluster/delays.ts";
+import { isMemberSlot, MEMBER_SLOT_PREFIX } from "../cluster/logical-slots.ts";
 import { isCascaded, isNeverSynchronous } from "../cluster/outside-cohort.ts";
 import {
   type ClusterSpec,
@@ -84,6 +85,16 @@ export function requireRaisedQuorum(state: ClusterState, wanted: ClusterSpec): v
   const isRaised = synchronousStandbysOf(wanted) > synchronousStandbysOf(state.spec);
   if (isRaised && Object.keys({ ...upstreams, ...delays }).length > 0)
     requireAcknowledging({ ...state, spec: wanted }, "durability.synchronousStandbys");
+}
+
+/** @throws {ApiProblem} 422 if members would take one of these slots for their own, and drop it. */
+export function requireFreeSlotNames(names: readonly string[]): void {
+  const taken = names.find(isMemberSlot);
+  if (taken !== undefined)
+    throw contradiction(
+      `slots.${taken}`,
+      `names that begin with '${MEMBER_SLOT_PREFIX}' are those of members: choose another one`,
+    );
 }
 
 function requireAcknowledging(after: ClusterState, field: string): void {

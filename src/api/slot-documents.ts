@@ -1,12 +1,11 @@
 /** Schemas of declared replication slots. */
 import { type Static, t } from "elysia";
-import { MEMBER_SLOT_PREFIX } from "../cluster/logical-slots.ts";
 import { SLOT_NAME, SLOTS_MAX } from "../cluster/replication-slots.ts";
 import { orNull } from "./schema.ts";
 
 export const slotName = t.String({
-  pattern: `^(?!${MEMBER_SLOT_PREFIX})${SLOT_NAME.source.slice(1)}`,
-  description: `PostgreSQL allows small letters, digits and underscores. Names that begin with '${MEMBER_SLOT_PREFIX}' are those of members`,
+  pattern: SLOT_NAME.source,
+  description: "PostgreSQL allows small letters, digits and underscores",
   examples: ["nightly_backup"],
 });
 

@@ -8,6 +8,7 @@ import { consistencyQuery, readSnapshotWith } from "./consistency.ts";
 import { describeSlots } from "./describe-slots.ts";
 import type { ApiPorts } from "./ports.ts";
 import { ApiProblem } from "./problem.ts";
+import { requireFreeSlotNames } from "./replication-checks.ts";
 import { callerOf, describeRoute } from "./route-context.ts";
 import { SlotsSchema, slotName } from "./slot-documents.ts";
 import { specChangeHeaders } from "./spec-version.ts";
@@ -33,6 +34,7 @@ export function slotRoutes(ports: ApiPorts) {
         await changeSpec(ports, asked, async ({ state: { spec } }, generation) => {
           const slots = declaredSlots(spec);
           if (slots.includes(name)) return { change: null, told: null };
+          requireFreeSlotNames([name]);
           if (slots.length >= SLOTS_MAX) throw tooMany();
           return {
             change: { kind: "change-spec", generation, spec: withSlots(spec, [...slots, name]) },

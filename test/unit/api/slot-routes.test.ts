@@ -110,7 +110,12 @@ describe("/v1/replication/slots", () => {
   test("refuses what cannot be", async () => {
     const fake = ready();
     expect(await problem(fake, "PUT", "/Nightly-Backup")).toEqual([422, "invalid-request"]);
-    expect(await problem(fake, "PUT", "/guacamole_backup")).toEqual([422, "invalid-request"]);
+    const reserved = { replication: { slots: ["guacamole_backup"] } };
+    for (const answer of [
+      await ask(fake, "PUT", "/guacamole_backup"),
+      await request(fake, "PUT", "/v1/spec", reserved),
+    ])
+      expect((await read<ProblemDocument>(answer)).detail).toContain("are those of members");
     expect(await problem(fake, "DELETE", "/backup")).toEqual([404, "slot-unknown"]);
     expect(await problem(fake, "PUT", "/backup", VIEWER)).toEqual([403, "scope-insufficient"]);
     expect(await problem(living({ featureLevel: 4 }), "PUT", "/backup")).toEqual([409, "feature-level-low"]);
