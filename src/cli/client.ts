@@ -6,6 +6,8 @@ import { CliError, EXIT, type ExitCode } from "./exit-code.ts";
 
 /** Reads are answered from memory, so a longer silence means that nothing answers. */
 const READ_DEADLINE_MS = 5_000;
+/** The whole spec can have megabytes, which take a busy host seconds to describe. */
+const SPEC_DEADLINE_MS = 20_000;
 /** Longer than the API's own deadline for a write, so that its answer arrives. */
 const WRITE_DEADLINE_MS = 20_000;
 /** How long every member may be away. One that restarts, or is busy, is back sooner. */
@@ -29,7 +31,10 @@ export class ApiClient {
   }
 
   /** @throws {CliError} */
-  async get<T>(path: string, deadlineMs = READ_DEADLINE_MS): Promise<T> {
+  async get<T>(
+    path: string,
+    deadlineMs = path.startsWith("/v1/spec") ? SPEC_DEADLINE_MS : READ_DEADLINE_MS,
+  ): Promise<T> {
     const response = await this.#send("GET", path, { deadlineMs });
     return (await response.json()) as T;
   }
