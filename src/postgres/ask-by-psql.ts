@@ -2,6 +2,7 @@ import { join } from "node:path";
 import { err, ok, type Result } from "../base/result.ts";
 import { type ReplicationConnection, renderConninfo } from "./conninfo.ts";
 import { runProgram } from "./program.ts";
+import { PSQL_SESSION } from "./session-settings.ts";
 
 /** The lines that a server answers to these statements. The error is for people: not every installation has `psql`. */
 export async function askByPsql(
@@ -20,6 +21,7 @@ export async function askByPsql(
       `--dbname=${renderConninfo(source)}`,
       ...statements.flatMap((statement) => ["-c", statement]),
     ],
+    environment: PSQL_SESSION,
     onOutputLine: (line) => lines.push(line),
     signal,
   });

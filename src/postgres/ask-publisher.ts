@@ -9,8 +9,9 @@ import {
   splitHost,
   type TableForm,
 } from "../cluster/logical-replication.ts";
-import { PUBLISHER_QUERY } from "./logical-catalog-query.ts";
+import { publisherQuery } from "./logical-catalog-query.ts";
 import { OWN_NAME } from "./own-session.ts";
+import { GUEST_STATEMENTS, superuserSession } from "./session-settings.ts";
 import { SUPERUSER } from "./ways-in.ts";
 
 /** What a publisher says of its publications. */
@@ -20,6 +21,12 @@ export interface PublisherFacts {
   readonly system: string;
   readonly publications: readonly string[];
   readonly tables: readonly TableForm[];
+}
+
+/** The server on this host, which is the publisher of a subscription without hosts. */
+export interface OwnServer extends OwnPlace {
+  /** Null: not known. */
+  readonly major: number | null;
 }
 
 const DEADLINE_MS = 4_000;
@@ -32,11 +39,12 @@ interface Address {
 /** Asks the publisher of a subscription, as the subscription itself will. The error says why it does not answer. */
 export async function askPublisher(
   spec: SubscriptionSpec,
-  own: OwnPlace,
+  own: OwnServer,
   clock: Clock,
 ): Promise<Result<PublisherFacts, string>> {
   const addresses = spec.source.hosts?.map(splitHost) ?? [{ host: own.socketDirectory, port: own.port }];
-  const answers = await Promise.all(addresses.map((address) => ask(spec, address, clock)));
+  const settings = spec.source.hosts === undefined ? superuserSession(own.major) : {};
+  const answers = await Promise.all(addresses.map((address) => ask(spec, address, settings, clock)));
   // Of several servers the one that takes writes publishes.
   const isPrimary = (answer: Result<PublisherFacts, string>) => answer.ok && !answer.value.isStandby;
   return (
@@ -47,6 +55,7 @@ export async function askPublisher(
 async function ask(
   { source, password, publications }: SubscriptionSpec,
   address: Address,
+  settings: Readonly<Record<string, string>>,
   clock: Clock,
 ): Promise<Result<PublisherFacts, string>> {
   const { hosts, database, user = SUPERUSER, tls = "require" } = source;
@@ -61,11 +70,12 @@ async function ask(
     backoff: () => 0,
     fetch_types: false,
     onnotice: () => undefined,
-    connection: { application_name: OWN_NAME },
+    connection: { application_name: OWN_NAME, ...settings },
   });
   try {
-    const asked = sql.unsafe<PublisherFacts[]>(PUBLISHER_QUERY, [JSON.stringify(publications)]);
-    const [row] = await within(asked, DEADLINE_MS, { clock, what: "the publisher" });
+    const asked = sql.unsafe<PublisherFacts[][]>(GUEST_STATEMENTS + publisherQuery(publications)).simple();
+    const results = await within(asked, DEADLINE_MS, { clock, what: "the publisher" });
+    const row = results.at(-1)?.[0];
     return row === undefined ? err("it answers with no row") : ok(row);
   } catch (error) {
     return err(messageOf(error));

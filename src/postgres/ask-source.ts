@@ -10,8 +10,6 @@ export interface SourceFacts {
 }
 
 const STATEMENTS = [
-  // A standby answers in no other.
-  "SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL READ COMMITTED",
   "SELECT current_setting('server_version_num')",
   "SELECT pg_tablespace_location(oid) FROM pg_tablespace",
 ];

@@ -1,6 +1,7 @@
 import postgres from "postgres";
 import { BREAK_GLASS_PREFIX, type BreakGlassRole } from "../cluster/break-glass.ts";
-import { openSession, type SuperuserHome, superuserSession } from "./own-session.ts";
+import { openSession, type SuperuserHome } from "./own-session.ts";
+import { superuserSession } from "./session-settings.ts";
 import { SUPERUSER } from "./ways-in.ts";
 
 export interface BreakGlassRolesOptions {

@@ -25,7 +25,8 @@ import {
 import { renderCatalogStatement } from "./catalog-sql.ts";
 import { carryOutLogical, createOwnSlot, readLogical } from "./logical-catalog.ts";
 import { DATABASES_QUERY, SUBSCRIPTIONS_QUERY } from "./logical-catalog-query.ts";
-import { eventsSeen, mayStand, openSession, type SuperuserHome, superuserSession } from "./own-session.ts";
+import { mayStand, openSession, type SuperuserHome } from "./own-session.ts";
+import { eventsSeen, superuserSession } from "./session-settings.ts";
 import { OLDEST_MAJOR } from "./versions.ts";
 import { SUPERUSER } from "./ways-in.ts";
 
@@ -132,7 +133,8 @@ export class Catalog {
         if (row === undefined) return null;
         const inside = parseInsideRow(row);
         if (logical === undefined) return inside;
-        const replication = readLogical(sql, logical, this.#options.clock);
+        const { home, clock } = this.#options;
+        const replication = readLogical(sql, logical, home().major, clock);
         return { ...inside, logical: await this.#race(replication, DEADLINE_MS) };
       } catch (error) {
         if (error instanceof postgres.PostgresError) return null;

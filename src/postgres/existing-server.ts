@@ -38,6 +38,11 @@ const EXISTING_QUERY = `
         -- Settings of applications: pg_settings does not have them.
         SELECT name, setting, false, sourcefile
           FROM pg_file_settings WHERE applied AND name LIKE '%.%' AND name NOT IN (SELECT name FROM pg_settings)
+        UNION ALL
+        -- Where this session has a value of its own, pg_settings does not show that of the files.
+        SELECT name, setting, false, sourcefile
+          FROM pg_file_settings WHERE applied AND lower(name) IN (
+            SELECT lower(name) FROM pg_settings WHERE source IN ('global', 'database', 'user', 'database user', 'client'))
       ) AS every) AS settings,
     (SELECT coalesce(json_agg(json_build_object('name', datname, 'bytes', pg_database_size(oid)) ORDER BY datname), '[]')
       FROM pg_database WHERE NOT datistemplate AND datallowconn) AS databases,

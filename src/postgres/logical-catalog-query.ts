@@ -1,6 +1,7 @@
 /** What is read of declared publications, subscriptions and logical slots in the connected database. */
 import type { ObservedLogical, ObservedPublication, ObservedSubscription } from "../cluster/catalog.ts";
 import type { PublishedOperation } from "../cluster/logical-replication.ts";
+import { literal } from "./quote-sql.ts";
 
 const namesIn = (parameter: string) => `(SELECT json_array_elements_text(${parameter}::text::json))`;
 
@@ -106,15 +107,18 @@ export const TABLES_QUERY = `
   WHERE relkind IN ('r', 'p')
     AND (nspname, relname) IN (SELECT each->>0, each->>1 FROM json_array_elements($1::text::json) AS each)`;
 
-/** On the publisher: what its publications (\`$1\`) contain. \`attnames\` exists since 15. */
-export const PUBLISHER_QUERY = `
+/** On the publisher: what these publications contain. `attnames` exists since 15. */
+export function publisherQuery(publications: readonly string[]): string {
+  const asked = namesIn(literal(JSON.stringify(publications)));
+  return `
   SELECT pg_is_in_recovery() AS "isStandby",
     current_setting('server_version_num')::int / 10000 AS major,
     (SELECT system_identifier::text FROM pg_control_system()) AS system,
-    (SELECT coalesce(json_agg(pubname), '[]') FROM pg_publication WHERE pubname IN ${namesIn("$1")}) AS publications,
+    (SELECT coalesce(json_agg(pubname), '[]') FROM pg_publication WHERE pubname IN ${asked}) AS publications,
     (SELECT coalesce(json_agg(json_build_object('schema', nspname, 'table', relname, 'columns',
         ${columnsOf("(names IS NULL OR names ? attname::text)")})), '[]')
       FROM (SELECT DISTINCT ON (schemaname, tablename) schemaname, tablename, to_jsonb(pg_publication_tables)->'attnames' AS names
-          FROM pg_publication_tables WHERE pubname IN ${namesIn("$1")}) AS published
+          FROM pg_publication_tables WHERE pubname IN ${asked}) AS published
         JOIN pg_namespace ON nspname = schemaname
         JOIN pg_class ON relnamespace = pg_namespace.oid AND relname = tablename) AS tables`;
+}

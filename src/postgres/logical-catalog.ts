@@ -5,7 +5,7 @@ import { err, ok, type Result } from "../base/result.ts";
 import type { LogicalStatement, ObservedLogical, ObservedPublisher } from "../cluster/catalog.ts";
 import type { InsideQuestion } from "../cluster/declared.ts";
 import { type SubscriptionSpec, type TableForm, whyNotStored } from "../cluster/logical-replication.ts";
-import { askPublisher } from "./ask-publisher.ts";
+import { askPublisher, type OwnServer } from "./ask-publisher.ts";
 import { LOGICAL_QUERY, type LogicalRow, parseLogicalRow, TABLES_QUERY } from "./logical-catalog-query.ts";
 import { renderLogicalStatement } from "./logical-sql.ts";
 
@@ -13,6 +13,7 @@ import { renderLogicalStatement } from "./logical-sql.ts";
 export async function readLogical(
   sql: postgres.Sql,
   { publications = {}, subscriptions = {}, logicalSlots = {} }: NonNullable<InsideQuestion["logical"]>,
+  major: number | null,
   clock: Clock,
 ): Promise<ObservedLogical> {
   const names = [publications, subscriptions, logicalSlots].map((each) => JSON.stringify(Object.keys(each)));
@@ -24,7 +25,8 @@ export async function readLogical(
   );
   const publishers = await Promise.all(
     wanted.map(
-      async ({ name, spec }) => [name, await describePublisher(sql, spec, own.place, clock)] as const,
+      async ({ name, spec }) =>
+        [name, await describePublisher(sql, spec, { ...own.place, major }, clock)] as const,
     ),
   );
   return { ...own, publishers: new Map(publishers) };
@@ -33,10 +35,10 @@ export async function readLogical(
 async function describePublisher(
   sql: postgres.Sql,
   spec: SubscriptionSpec,
-  place: ObservedLogical["place"],
+  own: OwnServer,
   clock: Clock,
 ): Promise<Result<ObservedPublisher, string>> {
-  const facts = await askPublisher(spec, place, clock);
+  const facts = await askPublisher(spec, own, clock);
   if (!facts.ok) return err(facts.error);
   const { major, system, publications, tables } = facts.value;
   const [row] = await sql.unsafe<{ tables: readonly TableForm[]; system: string }[]>(TABLES_QUERY, [

@@ -15,7 +15,7 @@ import type { SeenSlots, SlotStep } from "../cluster/replication-slots.ts";
 import { RETENTION_SLOT_PREFIX } from "../cluster/retention-slots.ts";
 import type { ServerSettings } from "../cluster/server-settings.ts";
 import { LOGICAL_SLOTS_QUERY, MARK_STATEMENT } from "./logical-slots-query.ts";
-import { mayStand, openSession, plainSession, type SuperuserHome, superuserSession } from "./own-session.ts";
+import { mayStand, openSession, type SuperuserHome } from "./own-session.ts";
 import {
   CHECK_QUERY,
   type CheckRow,
@@ -29,6 +29,7 @@ import {
   WRITE_STATEMENTS,
 } from "./probe-query.ts";
 import { parseOutside, parseProbeRow, type SystemRow } from "./probe-row.ts";
+import { plainSession, superuserSession } from "./session-settings.ts";
 import {
   ARCHIVER_QUERY,
   type ArchiverRow,

@@ -4,6 +4,7 @@ import type { Log } from "../base/log.ts";
 import type { GuardedGrant, GuardedStatus } from "../cluster/break-glass.ts";
 import { type OwnProcess, signalOwn } from "../postgres/own-processes.ts";
 import { programEnvironment } from "../postgres/program.ts";
+import { PSQL_SESSION } from "../postgres/session-settings.ts";
 import {
   breakGlassRules,
   type Clocks,
@@ -209,7 +210,7 @@ export class BreakGlassAccess {
         stdin: "ignore",
         stdout: "ignore",
         stderr: "ignore",
-        env: programEnvironment(process.env),
+        env: { ...programEnvironment(process.env), ...PSQL_SESSION },
         timeout: 15_000,
         killSignal: "SIGKILL",
         onExit: (_process, code) =>
@@ -243,7 +244,6 @@ export class BreakGlassAccess {
 function closingStatements(role: string): readonly string[] {
   return [
     "SET synchronous_commit = local",
-    "SET default_transaction_read_only = off",
     "SET lock_timeout = '5s'",
     `ALTER ROLE ${role} NOLOGIN NOSUPERUSER NOCREATEROLE NOREPLICATION NOBYPASSRLS PASSWORD NULL`,
   ];
