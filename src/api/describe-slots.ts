@@ -2,7 +2,7 @@
 import { formatLsn } from "../base/lsn.ts";
 import type { Member } from "../cluster/member.ts";
 import { declaredSlots, type SlotStatus } from "../cluster/replication-slots.ts";
-import { retainingMembers, retentionSlotOf } from "../cluster/retention-slots.ts";
+import { neededFrom, retainingMembers, retentionSlotOf } from "../cluster/retention-slots.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "./cluster-snapshot.ts";
 import type { SlotsDocument } from "./slot-documents.ts";
 
@@ -25,17 +25,18 @@ export function describeSlots(snapshot: ClusterSnapshot): SlotsDocument {
   return [...forOthers, ...describeRetention(snapshot)];
 }
 
-/** A slot for a member is never moved past it, so it is ready wherever it keeps WAL. */
+/** A slot is never moved past its member, but one that was made while the member was away may begin too late. */
 function describeRetention(snapshot: ClusterSnapshot): SlotsDocument {
   const members = retainingMembers(snapshot.state);
   return members.map((owner) => {
     const name = retentionSlotOf(owner.id);
+    const neededLsn = neededFrom(snapshot.state, statusOf(snapshot, owner.id) ?? undefined);
     const others = members.filter((member) => member !== owner);
     return {
       name,
       owner: owner.name,
       isDeclared: true,
-      members: others.map((member) => describeOn(snapshot, member, name, Number.POSITIVE_INFINITY)),
+      members: others.map((member) => describeOn(snapshot, member, name, neededLsn)),
     };
   });
 }

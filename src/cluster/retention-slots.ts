@@ -3,9 +3,11 @@
  * hold up a standby or a failover.
  */
 import type { MemberId } from "../base/ids.ts";
+import type { Lsn } from "../base/lsn.ts";
 import { delayOf } from "./delays.ts";
 import { MEMBER_SLOT_PREFIX } from "./logical-slots.ts";
 import type { Member } from "./member.ts";
+import type { MemberStatus } from "./observation.ts";
 import type { ClusterState } from "./state.ts";
 
 export const RETENTION_SLOT_PREFIX = `${MEMBER_SLOT_PREFIX}for_`;
@@ -26,4 +28,12 @@ export function retainingMembers({ spec, members }: ClusterState): readonly Memb
   return members.filter(
     ({ name, kind, isLeaving }) => kind === "data" && isLeaving !== true && delayOf(spec, name) === null,
   );
+}
+
+/** From where on a member needs WAL. Null: unknown, since a position of another epoch may lie beyond that point. */
+export function neededFrom({ reign }: ClusterState, status: MemberStatus | undefined): Lsn | null {
+  if (status === undefined || status.promises.walEpoch !== reign?.epoch) return null;
+  const { postgres } = status;
+  if (postgres.kind === "primary") return postgres.writtenLsn;
+  return postgres.kind === "standby" ? postgres.replayedLsn : null;
 }

@@ -1,8 +1,12 @@
 import type { MemberId } from "../base/ids.ts";
-import type { Lsn } from "../base/lsn.ts";
-import type { MemberStatus, Observation } from "../cluster/observation.ts";
+import type { Observation } from "../cluster/observation.ts";
 import type { SeenSlots } from "../cluster/replication-slots.ts";
-import { isRetentionSlot, retainingMembers, retentionSlotOf } from "../cluster/retention-slots.ts";
+import {
+  isRetentionSlot,
+  neededFrom,
+  retainingMembers,
+  retentionSlotOf,
+} from "../cluster/retention-slots.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { SlotsView } from "./plan-slots.ts";
 
@@ -26,12 +30,4 @@ export function retentionView(
     .map(({ name }) => name)
     .filter((name) => isRetentionSlot(name) && !declared.includes(name));
   return { declared, dropped, seen, positions, redoLsn, heldElsewhere: new Set() };
-}
-
-/** Null: unknown. A position of another epoch may lie beyond the point from which the member needs this epoch's WAL. */
-function neededFrom({ reign }: ClusterState, status: MemberStatus | undefined): Lsn | null {
-  if (status === undefined || status.promises.walEpoch !== reign?.epoch) return null;
-  const { postgres } = status;
-  if (postgres.kind === "primary") return postgres.writtenLsn;
-  return postgres.kind === "standby" ? postgres.replayedLsn : null;
 }

@@ -103,6 +103,9 @@ describe("/v1/replication/slots", () => {
     expect(warnings.map(({ text }) => text)).toContain(
       "The replication slot for m2 keeps 2048 MB of WAL on the primary m1: m2 is behind, or away.",
     );
+    report(fake, { name: retentionSlotOf(M2), restartLsn: (2 ** 40) as Lsn }, {});
+    const tooLate = await read<SlotsDocument>(await ask(fake, "GET"));
+    expect(tooLate.find(({ owner }) => owner === "m2")?.members[0]?.isReady).toBe(false);
     await request(fake, "PATCH", "/v1/topology", { memberSlots: false });
     expect(fake.state?.spec.replication).toBeUndefined();
   });
