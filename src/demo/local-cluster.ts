@@ -7,6 +7,7 @@ import {
   chmodSync,
   chownSync,
   existsSync,
+  fstatSync,
   mkdirSync,
   openSync,
   readdirSync,
@@ -100,6 +101,7 @@ export class LocalCluster {
   /** Starts a member's own process (which starts its supervisor) and waits until its API answers. */
   async start(member: LocalMember): Promise<void> {
     const output = openSync(member.logPath, "a");
+    const earlierBytes = fstatSync(output).size;
     member.process = Bun.spawn(
       [...member.host.enter, ...this.#command, "run", "--config", member.configPath],
       {
@@ -112,8 +114,11 @@ export class LocalCluster {
     );
     const { process: child } = member;
     await this.until(`${member.name} answers`, 20_000, async () => {
-      if (child.exitCode !== null)
-        throw new Error(`${member.name} ended: ${readFileSync(member.logPath, "utf8").slice(-2000)}`);
+      const end = child.exitCode ?? child.signalCode;
+      if (end !== null) {
+        const printed = readFileSync(member.logPath).subarray(earlierBytes).toString();
+        throw new Error(`${member.name} ended with ${end}: ${printed.slice(-2000)}`);
+      }
       return (await this.#status(`${member.name} liveness`, member, "/liveness")) !== null;
     });
   }

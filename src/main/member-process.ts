@@ -21,6 +21,7 @@ import { loadIdentity } from "../store/identity.ts";
 import { storePaths } from "../store/marker.ts";
 import { ConnectionLimit } from "../supervisor/connection-limit.ts";
 import { STAND_IN_VARIABLE } from "../supervisor/member-guard.ts";
+import { NextRelease } from "../supervisor/next-release.ts";
 import { openingFor } from "../supervisor/shared-port.ts";
 import { firstTls, readOwnCertificate } from "./api-certificate.ts";
 import { apiPorts } from "./api-ports.ts";
@@ -110,12 +111,17 @@ export class MemberProcess {
     this.#startingPlane.abort(new CannotStart("the member is being stopped"));
     this.#founder?.stop();
     const plane = this.#plane;
-    // First: it would have the API listen again.
+    // While the member still works: on a busy host the answer takes seconds, and a lease must be renewed meanwhile.
+    const next = new NextRelease();
+    if (this.#healthRelay !== null) await next.look(process.execPath);
+    // Before the listener: it would have the API listen again.
     await plane?.certificates.stop();
     this.#certificateListener?.stop();
     await this.#listener?.stop();
     this.#connectionLimit?.stop();
     this.#healthRelay?.stop();
+    // The supervisor finds that out too, but perhaps only after the next member has tried to listen.
+    if (!next.sharesPorts) await freePorts(this.#options.config.supervisorSocket, this.#options.clock);
     await this.#syslogForwarder?.stop();
     if (plane !== null) {
       await stopLoops(plane);

@@ -65,7 +65,6 @@ export class HealthResponder {
   /** The member listens there, and answers from now on. */
   share(place: HealthPlace | null, line: number): void {
     this.#close();
-    if (place !== null && line !== this.#line) this.#next.isNow(place.program);
     this.#place = place;
     this.#line = place === null ? null : line;
     this.#noteHeard();
@@ -107,7 +106,7 @@ export class HealthResponder {
     this.#tickedAtMs = nowMs;
     this.#steer();
     if (this.#place === null) return;
-    this.#next.look(this.#place.program);
+    void this.#next.look(this.#place.program);
     if (this.#line !== null) return;
     if (this.#next.sharesPorts) {
       if (this.#ports.length === 0) this.#open();

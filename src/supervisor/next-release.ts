@@ -2,45 +2,50 @@ import { statSync } from "node:fs";
 
 /** The first release wants its ports for itself. Every later one shares them with its supervisor. */
 const SHARES_NO_PORTS = "0.2.0";
+/** A member that ends waits for the answer. */
+const VERSION_MS_MAX = 10_000;
 
 /**
- * Whether the member that is started next shares its ports: somebody may have put the release before in the program's place, to go back to
- * it. That is looked at while the present member still runs, since the next one is there a moment after it.
+ * Whether the member that is started next shares its ports: for a downgrade, the first release may be in the program's place. It ends at
+ * once if the supervisor still listens.
  */
 export class NextRelease {
-  #seen: string | null = null;
+  /** Only the file that this process runs from is known to share. Its path may name another file already. */
+  #seen = keyOf("/proc/self/exe");
   sharesPorts = true;
 
-  /** A member that shares its ports was started from this program. */
-  isNow(program: string): void {
-    this.#seen = keyOf(program);
-    this.sharesPorts = true;
-  }
-
-  /** Asks the program for its version if it is another one than before. */
-  look(program: string): void {
+  /** Asks the program for its version if it is another file than before. */
+  async look(program: string): Promise<void> {
     const key = keyOf(program);
     if (key === this.#seen || key === null) return;
     this.#seen = key;
-    void versionOf(program).then((version) => {
-      if (this.#seen === key) this.sharesPorts = version !== SHARES_NO_PORTS;
-    });
+    this.sharesPorts = true;
+    const output = await versionOutputOf(program);
+    if (this.#seen !== key) return;
+    if (output === null) this.#seen = null;
+    else this.sharesPorts = /\d+\.\d+\.\d+/.exec(output)?.[0] !== SHARES_NO_PORTS;
   }
 }
 
+/** Null: it is missing, or out of this user's reach. */
 function keyOf(program: string): string | null {
-  const found = statSync(program, { throwIfNoEntry: false });
-  return found === undefined ? null : `${found.ino} ${found.size} ${found.mtimeMs}`;
+  try {
+    const { ino, size, mtimeMs } = statSync(program);
+    return `${ino} ${size} ${mtimeMs}`;
+  } catch {
+    return null;
+  }
 }
 
-/** Null: it does not say one. */
-async function versionOf(program: string): Promise<string | null> {
+/** Null: it has to be asked again. */
+async function versionOutputOf(program: string): Promise<string | null> {
   try {
-    const run = Bun.spawn([program, "--version"], { stdin: "ignore", stdout: "pipe", stderr: "ignore" });
-    const text = await run.stdout.text();
-    return /\d+\.\d+\.\d+/.exec(text)?.[0] ?? null;
+    const signal = AbortSignal.timeout(VERSION_MS_MAX);
+    const run = Bun.spawn([program, "--version"], { stderr: "ignore", signal, killSignal: "SIGKILL" });
+    const output = await run.stdout.text();
+    return signal.aborted ? null : output;
   } catch {
-    // It is being written just now, or is not ours to run.
+    // It is still open for writing, or not executable yet.
     return null;
   }
 }

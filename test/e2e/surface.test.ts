@@ -1,28 +1,15 @@
 /** Whatever a program was written against at the first release is still there. (Keys of `guacamole.toml`: `config.test.ts`.) */
 import { expect, test } from "bun:test";
-import { LocalCluster } from "../../src/demo/local-cluster.ts";
-import { ClusterLife, newestPostgres } from "../support/cluster-life.ts";
-import { nextPort } from "../support/ports-in-turn.ts";
-import { realClock } from "../support/postgres-clock.ts";
+import { ClusterLife, makeCluster, newestPostgres } from "../support/cluster-life.ts";
 import { FIRST_RELEASE, releasedBinary, whyNoHistory } from "../support/released-binary.ts";
 import { apiSurface, commandSurface } from "../support/surface.ts";
-import { bareEnvironment, testedBinary } from "../support/tested-binary.ts";
+import { testedBinary } from "../support/tested-binary.ts";
 
 /** Mistakes that were corrected: what was said there was never so. */
 const CORRECTED: readonly string[] = [];
 
 async function surfaceOf(binary: string): Promise<ReadonlySet<string>> {
-  const life = new ClusterLife(
-    new LocalCluster({
-      size: 1,
-      command: [binary],
-      binDirectory: newestPostgres().binDirectory,
-      environment: bareEnvironment(),
-      clock: realClock,
-      integer: nextPort,
-      prefix: "guacamole-e2e-",
-    }),
-  );
+  const life = new ClusterLife(makeCluster(1, newestPostgres(), undefined, binary));
   try {
     await life.form("orders");
     return new Set([...(await commandSurface(binary)), ...(await apiSurface(life.cluster.member("m1")))]);

@@ -4,11 +4,10 @@
  * is finished, the same steps lead back.
  */
 import { afterAll, describe, expect } from "bun:test";
-import { LocalCluster, type LocalMember } from "../../src/demo/local-cluster.ts";
-import { type ClusterLife, describeLife, newestPostgres } from "../support/cluster-life.ts";
+import type { LocalCluster, LocalMember } from "../../src/demo/local-cluster.ts";
+import { tryPort } from "../../src/main/try-port.ts";
+import { type ClusterLife, describeLife, makeCluster, newestPostgres } from "../support/cluster-life.ts";
 import { InstalledBinary, testedRelease } from "../support/installed-binary.ts";
-import { nextPort } from "../support/ports-in-turn.ts";
-import { realClock } from "../support/postgres-clock.ts";
 import { FIRST_RELEASE, releasedBinary, whyNoHistory } from "../support/released-binary.ts";
 import { bareEnvironment, testedBinary } from "../support/tested-binary.ts";
 
@@ -20,33 +19,38 @@ afterAll(() => installed.remove());
 
 function makeOldCluster(): LocalCluster {
   installed.replace(releasedBinary(FIRST_RELEASE));
-  return new LocalCluster({
-    size: 3,
-    command: [installed.path],
-    binDirectory: newestPostgres().binDirectory,
-    environment: bareEnvironment(),
-    clock: realClock,
-    integer: nextPort,
-    prefix: "guacamole-e2e-",
-  });
+  return makeCluster(3, newestPostgres(), undefined, installed.path);
 }
 
 function supervisorsOf({ cluster }: ClusterLife): readonly (number | null)[] {
   return cluster.members.map((member) => cluster.supervisorPid(member));
 }
 
-async function startAgain(life: ClusterLife, member: LocalMember): Promise<void> {
+async function stop(member: LocalMember): Promise<void> {
   member.process?.kill("SIGTERM");
   await member.process?.exited;
-  await life.cluster.start(member);
+}
+
+/** The first release cannot share it with the supervisor. */
+function isApiPortFree({ host, apiPort }: LocalMember): boolean {
+  return tryPort({ host: host.address, port: apiPort }) === null;
 }
 
 /** The way back is the same way. */
 async function goBack(life: ClusterLife): Promise<void> {
   const postmasters = life.cluster.members.map((member) => life.cluster.postmasterPid(member));
+  const primary = await life.primary();
+  const standbys = await life.standbys();
   installed.replace(releasedBinary(FIRST_RELEASE));
-  for (const member of [...(await life.standbys()), await life.primary()]) {
-    await startAgain(life, member);
+  for (const member of [...standbys, primary]) {
+    if (member === standbys.at(-1)) {
+      await life.cluster.killMemberProcess(member);
+      await life.until("the supervisor of a killed member frees the port", async () => isApiPortFree(member));
+    } else {
+      await stop(member);
+      expect(isApiPortFree(member)).toBe(true);
+    }
+    await life.cluster.start(member);
     await life.untilWhole();
   }
   await life.untilWritesGoOn();
@@ -61,7 +65,8 @@ async function upgrade(life: ClusterLife): Promise<LocalMember> {
   expect(postmasters).not.toContain(null);
   installed.replace(testedBinary());
   for (const member of [...(await life.standbys()), primary]) {
-    await startAgain(life, member);
+    await stop(member);
+    await life.cluster.start(member);
     await life.untilOfRelease(member, release);
     await life.untilWhole();
     if (member === primary) continue;
@@ -109,8 +114,7 @@ describe("an upgrade from the first release", () => {
         expect(JSON.parse(finished.stdout)).toMatchObject({ featureLevel: 5, finishesAt: null });
         await life.untilWhole();
         installed.replace(releasedBinary(FIRST_RELEASE));
-        standby.process?.kill("SIGTERM");
-        await standby.process?.exited;
+        await stop(standby);
         const old = Bun.spawn(
           [...standby.host.enter, installed.path, "run", "--config", standby.configPath],
           {
@@ -149,6 +153,8 @@ describe("an upgrade from the first release", () => {
         async (life) => {
           const primary = await life.primary();
           const supervisor = life.cluster.supervisorPid(primary);
+          // Otherwise a supervisor that runs as the member's user starts the member again.
+          installed.remove();
           await life.cluster.killMemberProcess(primary);
           await life.until("PostgreSQL has ended", async () => life.cluster.postmasterPid(primary) === null);
           expect(life.cluster.supervisorPid(primary)).toBe(supervisor);
