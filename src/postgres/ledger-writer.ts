@@ -88,15 +88,31 @@ export class LedgerWriter {
 
   /** The acknowledged rows that are missing on the present primary. There must be none. */
   async missing(): Promise<readonly number[]> {
-    const { server } = await this.#findPrimary();
-    // Writers drop theirs when it is slow.
+    const { clock } = this.#options;
+    const deadlineMs = clock.nowMs() + FIND_DEADLINE_MS;
+    // Taken before the rows are read: later acknowledged rows may not be among them.
+    const acknowledged = this.#acknowledged.map(({ row }) => row);
+    for (;;) {
+      const { server } = await this.#findPrimary();
+      try {
+        const stored = await this.#rowsOn(server);
+        return acknowledged.filter((row) => !stored.has(row));
+      } catch (error) {
+        // For some seconds a load balancer may still lead to the old primary.
+        if (clock.nowMs() >= deadlineMs) throw error;
+        await clock.sleep(RECONNECT_MS);
+      }
+    }
+  }
+
+  /** Over a connection of its own: writers drop theirs when it is slow. */
+  async #rowsOn(server: LedgerServer): Promise<ReadonlySet<number>> {
     const own = connect(this.#options, server);
     try {
-      // Taken before the rows are read: later acknowledged rows may not be among them.
-      const acknowledged = this.#acknowledged.map(({ row }) => row);
-      const rows = await own<{ row: string }[]>`select row::text from ledger`;
-      const stored = new Set(rows.map(({ row }) => Number(row)));
-      return acknowledged.filter((row) => !stored.has(row));
+      const [found] = await own<{ standby: boolean; rows: string | null }[]>`
+        select pg_is_in_recovery() as standby, string_agg(row::text, ',') as rows from ledger`;
+      if (found?.standby !== false) throw new Error(`${server.name} leads to a standby`);
+      return new Set(found.rows?.split(",").map(Number));
     } finally {
       await own.end({ timeout: 1 });
     }

@@ -252,6 +252,7 @@ describeLife(
 
     part("keep the address when the primary's host freezes: HAProxy ends its sessions", async (life) => {
       const primary = await life.primary();
+      const loggedBefore = balancer().said.length;
       life.cluster.freezeEverything(primary);
       try {
         await life.until("another takes writes", async () => {
@@ -259,11 +260,16 @@ describeLife(
           const seen = await Promise.all(others.map((member) => life.cluster.cluster(member)));
           return seen.some((each) => each?.isWritable === true && each.reign?.primary !== primary.name);
         });
+        await life.until("HAProxy takes the frozen host out", async () =>
+          balancer().said.includes(`orders_write/${primary.name} is DOWN`, loggedBefore),
+        );
         await life.untilWritesGoOn();
         await life.until("a standby reads", async () => (await standbyAnswers(balancer().readPort)) === true);
       } finally {
         life.cluster.thawEverything(primary);
       }
+      // At first the thawed member reports the cluster as it was before.
+      await life.successorOf(primary);
       await life.untilWhole();
       await life.expectNothingLost();
     });
