@@ -8,6 +8,7 @@ import { join, relative } from "node:path";
 import { type PostgresUser, postgresUser, succeedsAs } from "../../src/demo/postgres-user.ts";
 import { makeReachablePlace } from "../../src/demo/reachable.ts";
 import { fetchPostgres } from "./fetch-postgres.ts";
+import { removeAfterExit } from "./janitor.ts";
 import { ROOT } from "./source-tree.ts";
 
 export interface Clone {
@@ -39,6 +40,7 @@ export function openClone(): Clone {
     `tests: ${ROOT} is closed to the user '${user.name}': the tests run in an open copy\n`,
   );
   const directory = makeReachablePlace(user, "guacamole-clone-");
+  removeAfterExit(directory);
   const remove = (): void => rmSync(directory, { recursive: true, force: true });
   try {
     const sources = readdirSync(ROOT).filter((name) => !NOT_COPIED.includes(name));
