@@ -81,12 +81,18 @@ describeLife(
  * what follows the record.) @returns where recovery begins.
  */
 async function slowCheckpoint(life: ClusterLife, primary: LocalMember): Promise<string> {
-  await life.until("a checkpoint takes long", async () => {
-    await life.sql(primary, FILL);
-    await Promise.all([life.sql(primary, FILL), life.sql(primary, "checkpoint")]);
-    const isLong = "select checkpoint_lsn - redo_lsn > 3 * (4 << 20) from pg_control_checkpoint()";
-    return (await life.sql(primary, isLong)) === "t";
+  await life.sql(primary, FILL);
+  // A backup begins with a checkpoint that is spread over minutes, until the target for its completion is lowered.
+  const checkpoint = life.sql(primary, "select pg_backup_start('slow', fast => false)");
+  await life.until("the checkpoint has begun", async () => {
+    const pausing = "select count(*) from pg_stat_activity where wait_event = 'CheckpointWriteDelay'";
+    return (await life.sql(primary, pausing)) === "1";
   });
+  await life.sql(primary, FILL);
+  await life.command("config", "set", "checkpoint_completion_target=0");
+  await checkpoint;
+  const isLong = "select checkpoint_lsn - redo_lsn > 3 * (4 << 20) from pg_control_checkpoint()";
+  expect(await life.sql(primary, isLong)).toBe("t");
   return life.sql(primary, "select redo_lsn from pg_control_checkpoint()");
 }
 

@@ -3,7 +3,7 @@
 import type { LocalMember } from "../../src/demo/local-cluster.ts";
 import type { Fault, Injected, Scene } from "./fault.ts";
 import type { Part } from "./host-processes.ts";
-import { isolate } from "./network-faults.ts";
+import { cutAll, isolate } from "./network-faults.ts";
 
 const LASTS_MS = 6_000;
 const setup = "three, async";
@@ -81,14 +81,6 @@ export const ASYNC_FAULTS: readonly Fault[] = [
     name: "nobody reaches anybody (async)",
     setup,
     expects: "nothing",
-    inject: (scene) => {
-      const { cluster, random } = scene;
-      for (const member of cluster.members) isolate(scene, member, cluster.othersThan(member));
-      return {
-        what: "all from all",
-        lastsMs: random.integer(LASTS_MS / 2, LASTS_MS),
-        mend: () => cluster.network.mend(),
-      };
-    },
+    inject: cutAll,
   },
 ];

@@ -22,6 +22,16 @@ export function isolate(
   }
 }
 
+export function cutAll(scene: Scene): Injected {
+  const { cluster, random } = scene;
+  for (const member of cluster.members) isolate(scene, member, cluster.othersThan(member));
+  return {
+    what: "all from all",
+    lastsMs: random.integer(LASTS_MS.min, LASTS_MS.max),
+    mend: () => cluster.network.mend(),
+  };
+}
+
 function cut(
   choose: (scene: Scene) => { readonly victim: LocalMember; readonly others?: readonly LocalMember[] },
   way: Way = "both",
@@ -66,14 +76,6 @@ export const NETWORK_FAULTS: readonly Fault[] = [
   {
     name: "nobody reaches anybody",
     expects: "nothing",
-    inject: (scene) => {
-      const { cluster, random } = scene;
-      for (const member of cluster.members) isolate(scene, member, cluster.othersThan(member));
-      return {
-        what: "all from all",
-        lastsMs: random.integer(LASTS_MS.min, LASTS_MS.max),
-        mend: () => cluster.network.mend(),
-      };
-    },
+    inject: cutAll,
   },
 ];

@@ -1,6 +1,7 @@
 /** Something dies in the middle of something else: the phase is waited for, and then it is killed. */
 
 import type { LocalMember } from "../../src/demo/local-cluster.ts";
+import { WAIT_MS_MAX } from "../support/limits.ts";
 import { realClock } from "../support/postgres-clock.ts";
 import type { Fault, Injected, Scene } from "./fault.ts";
 import { isolate } from "./network-faults.ts";
@@ -11,8 +12,11 @@ const LOOK_MS = 2;
 const APART_MS = 4_000;
 
 /** @returns whether it was seen in time. Where it was not, the fault comes a little late. */
-async function caught(condition: () => Promise<boolean> | boolean): Promise<boolean> {
-  const untilMs = performance.now() + CAUGHT_MS_MAX;
+async function caught(
+  condition: () => Promise<boolean> | boolean,
+  limitMs = CAUGHT_MS_MAX,
+): Promise<boolean> {
+  const untilMs = performance.now() + limitMs;
   while (performance.now() < untilMs) {
     if (await condition()) return true;
     await realClock.sleep(LOOK_MS);
@@ -83,13 +87,15 @@ async function sourceDiesInClone(scene: Scene): Promise<Injected> {
 async function primaryDiesInCohortChange(scene: Scene): Promise<Injected> {
   const { cluster, primary, standbys } = scene;
   const lost = standbys[0] ?? primary;
-  cluster.signal(lost, "postmaster", "SIGKILL");
+  // With its supervisor: a standby that is started again at once stays in the cohort.
+  await cluster.killAllOf(lost);
   const wasCaught = await caught(async () => {
     const reign = (await cluster.seen())?.reign;
     return reign != null && (reign.pendingCohort !== null || !reign.cohort.standbys.includes(lost.name));
-  });
+  }, WAIT_MS_MAX);
+  if (!wasCaught) throw new Error(`${lost.name} did not leave the cohort`);
   cluster.signal(primary, "postmaster", "SIGKILL");
-  return { what: `${primary.name}, while ${lost.name} left${wasCaught ? "" : " (not seen)"}` };
+  return { what: `${primary.name}, while ${lost.name} left`, mend: () => cluster.boot(lost) };
 }
 
 async function switchoverThen(
