@@ -7,12 +7,14 @@ import { Suite } from "./suite.ts";
 
 /** One cluster for each group, and as many faults as one test has time for. */
 const TELLING: Readonly<Record<string, readonly string[]>> = {
-  "three members": [
-    "postmaster of the primary killed",
-    "member and supervisor of the primary killed",
+  "one of each kind": [
     "host of the primary dies",
     "host of the leader frozen",
     "host of the primary cut off",
+  ],
+  "processes, partial cuts and double faults": [
+    "postmaster of the primary killed",
+    "member and supervisor of the primary killed",
     "host of the leader mute",
     "primary and one standby cut from each other",
     "all of PostgreSQL frozen on the primary",
@@ -28,9 +30,10 @@ const TELLING: Readonly<Record<string, readonly string[]>> = {
 };
 const FREEZE_MS = 10_000;
 
+const seed = Number(process.env["SEED"] ?? Math.floor(Math.random() * 0xffff_ffff));
 const refusal = NamespaceNetwork.refusal();
 
-test("the faults that 'make test' relies on exist", () => {
+test("the faults that are named here exist", () => {
   const names = FAULTS.map(({ name }) => name);
   expect(
     Object.values(TELLING)
@@ -46,7 +49,6 @@ test("no two faults have the same name", () => {
 test.skipIf(refusal !== null).each(Object.entries(TELLING))(
   `through every fault no promise is broken, one primary at a time acknowledges, and the cluster recovers by itself: %s${refusal === null ? "" : ` (${refusal})`}`,
   async (_group, names) => {
-    const seed = Number(process.env["SEED"] ?? Math.floor(Math.random() * 0xffff_ffff));
     const say = (line: string) => process.stdout.write(`${line}\n`);
     say(`SEED=${seed}`);
     const suite = new Suite({ seed, freezeMs: FREEZE_MS, rollingMs: 0, reportFile: null, say });

@@ -7,7 +7,14 @@ import { TEST_MS_MAX, WAIT_MS_MAX } from "./limits.ts";
 import type { Clone } from "./open-clone.ts";
 import type { TestRun } from "./parts.ts";
 import { ROOT } from "./source-tree.ts";
-import { type Counts, countOutput, judgeRun, storiesOf } from "./test-report.ts";
+import {
+  type Counts,
+  commandToRepeat,
+  countOutput,
+  judgeRun,
+  storiesOf,
+  storyOutsideTests,
+} from "./test-report.ts";
 
 /** For as long a run may say nothing: longer than its longest test, whose end it says. What is silent then has hung. */
 const SILENCE_MS_MAX = TEST_MS_MAX + WAIT_MS_MAX;
@@ -26,6 +33,7 @@ export interface Surroundings {
 
 export interface Outcome {
   readonly counts: Counts;
+  /** What failed, why, and how to run it again. At least one, if anything failed. */
   readonly stories: readonly string[];
   /** What was not shown as it came. */
   readonly output: string;
@@ -72,11 +80,13 @@ export async function runBunTest(run: TestRun, surroundings: Surroundings): Prom
       cpuSeconds,
     };
   const counts = judgeRun(report, child.exitCode === 0);
-  const ending = child.exitCode === 0 ? "" : describeEnd(run, child);
+  const ending = counts.failed === 0 ? "" : describeEnd(run, child);
+  const told = storiesOf(report ?? "");
+  const stories = told.length === 0 && counts.failed > 0 ? [storyOutsideTests(ending, output)] : told;
   return {
     // The report calls skipped what the pattern left out, too.
     counts: run.only === undefined ? counts : { ...counts, skipped: countOutput(output).skipped },
-    stories: report === null ? [`FAILED ${ending.trimEnd()}`] : storiesOf(report),
+    stories: stories.map((story) => `${story}\nagain: ${commandToRepeat(run, story, output)}`),
     output: `${isShown ? "" : output}${ending}`,
     isCut: false,
     cpuSeconds,

@@ -17,6 +17,7 @@ export type Lanes = readonly (readonly TestRun[])[];
 
 const paths = (...all: readonly string[]): readonly TestRun[] => all.map((path) => ({ path }));
 
+const RAFT_HISTORIES = "test/simulation/raft/raft-simulation.test.ts";
 const HISTORIES = "test/simulation/control-plane/control-plane.test.ts";
 /** Without themes and sabotages, which take many histories to show anything. */
 const GENERAL = "F1 to F10: |same seed";
@@ -25,7 +26,7 @@ const NO_SABOTAGES = `^(?!.*${SABOTAGES})`;
 const FAULTS = "test/faults/faults.test.ts";
 /** On hosts that are made before, because tests have no network. */
 const PACKAGES = "test/packages";
-const IN_QUORUM_MODE = "by itself: (three members|power cuts)";
+const ONE_OF_EACH_KIND = "by itself: (one of each kind|power cuts)";
 const NEWEST = { GUACAMOLE_TEST_MAJORS: "newest" };
 
 const units = (...names: readonly string[]): readonly TestRun[] =>
@@ -66,32 +67,30 @@ const TELLING_LIVES = [
   "life-of-a-cluster",
   "divergence",
   "membership",
-  "wal-gone",
   "who-may-do-what",
   "outlived-lease",
   "upgrade",
   "surface",
-  "consensus-crashes",
   "consensus-partitions",
   "demo",
 ].map((name) => `test/e2e/${name}.test.ts`);
 
+/** Short runs come last, where the other lane can take them over. */
 export const TEST: Lanes = [
   [
     ...paths(...TELLING_LIVES).map((run) => ({ ...run, environment: NEWEST })),
     { path: "test/postgres", environment: NEWEST },
-    ...units("store"),
   ],
   [
     ...paths("test/tidy", "test/transcripts", "test/scenarios"),
-    ...LIGHT_UNITS.flat(),
-    { path: "test/simulation/raft/raft-simulation.test.ts", environment: { SEEDS: "500" } },
+    { path: RAFT_HISTORIES, environment: { SEEDS: "100" } },
     ...paths("test/simulation/raft/disk.test.ts", "test/simulation/raft/config-rules.test.ts"),
     ...paths("test/simulation/founding"),
     { path: "test/simulation/raft/known-bugs.test.ts", environment: { SEEDS: "20" } },
-    ...units("cli", "consensus", "main"),
-    { path: HISTORIES, only: NO_SABOTAGES, environment: { CLUSTER_SEEDS: "40" } },
-    { path: FAULTS, only: IN_QUORUM_MODE },
+    { path: HISTORIES, only: NO_SABOTAGES, environment: { CLUSTER_SEEDS: "24" } },
+    { path: FAULTS, only: ONE_OF_EACH_KIND },
+    ...units("consensus", "store", "cli", "main"),
+    ...LIGHT_UNITS.flat(),
   ],
 ];
 
@@ -107,7 +106,10 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     [{ path: HISTORIES, only: NO_SABOTAGES, environment: { CLUSTER_SEEDS: "672" } }],
     [{ path: HISTORIES, only: SABOTAGES }],
   ],
-  bugs: [[{ path: "test/simulation/raft/known-bugs.test.ts", environment: { SEEDS: "500" } }]],
+  bugs: [
+    [{ path: "test/simulation/raft/known-bugs.test.ts", environment: { SEEDS: "500" } }],
+    [{ path: RAFT_HISTORIES, environment: { SEEDS: "500" } }, { path: "test/e2e/consensus-crashes.test.ts" }],
+  ],
   access: lives(
     ...[
       "break-glass",
@@ -149,7 +151,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
       "stale-reads",
       "swagger-browser",
     ],
-    ...["replication-slots", "stopped-members", "trouble", "virtual-address"],
+    ...["replication-slots", "stopped-members", "trouble", "virtual-address", "wal-gone"],
   ),
   majors: [
     [
@@ -173,6 +175,15 @@ export function lanesOf(name: string): Lanes | null {
   if (name === "check") return CHECK;
   if (name === "test") return TEST;
   return LONG_PARTS[name] ?? null;
+}
+
+/** The runs of each lane, and after them the last ones that another lane has not begun: on every machine all end together. */
+export function shareOut(lanes: Lanes): readonly IterableIterator<TestRun>[] {
+  const waiting = lanes.map((lane) => [...lane]);
+  return waiting.map(function* (own) {
+    const next = () => own.shift() ?? waiting.find(({ length }) => length > 0)?.pop();
+    for (let run = next(); run !== undefined; run = next()) yield run;
+  });
 }
 
 /** Whether a run needs Debian hosts. */

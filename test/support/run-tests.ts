@@ -11,7 +11,15 @@ import { type Outcome, runBunTest, type Surroundings } from "./bun-test.ts";
 import { makeDebianBase, whyNoDebian } from "./debian-base.ts";
 import { findEnclosure } from "./enclosure.ts";
 import { type Clone, openClone, ownClone } from "./open-clone.ts";
-import { type Lanes, LONG_PARTS, lanesOf, needsDebian, partOfCommit, type TestRun } from "./parts.ts";
+import {
+  type Lanes,
+  LONG_PARTS,
+  lanesOf,
+  needsDebian,
+  partOfCommit,
+  shareOut,
+  type TestRun,
+} from "./parts.ts";
 import { add, type Counts, closingLine, isSuccess, NOTHING } from "./test-report.ts";
 
 const PART_MINUTES_MAX = 20;
@@ -20,7 +28,6 @@ const USAGE = `usage: bun test/support/run-tests.ts [--then-part-of COMMIT] NAME
 NAME is check, test, long (all that test leaves out), or a part of it: ${Object.keys(LONG_PARTS).join(", ")}.
 --then-part-of runs one of these parts afterwards, chosen by the commit's hash, for ${PART_MINUTES_MAX} minutes at most.
 `;
-const STORIES_SHOWN = 2;
 
 /** Their tests start a real PostgreSQL, as its own system user where root runs them. */
 const REAL_FOLDERS: readonly string[] = ["test/postgres", "test/e2e", "test/faults"];
@@ -43,7 +50,7 @@ class Tests {
     if (lanes.flat().some(needsDebian) && whyNoDebian() === null) prepareDebian();
     const isShown = lanes.flat().length === 1;
     await Promise.all(
-      lanes.map(async (lane) => {
+      shareOut(lanes).map(async (lane) => {
         for (const run of lane) {
           if (stop.aborted) return say(`tests: ${run.path}: not begun`);
           const clone = isReal(run) ? this.#openClone : ownClone;
@@ -62,13 +69,11 @@ class Tests {
   }
 
   close(): void {
-    const more = this.#stories.length - STORIES_SHOWN;
-    if (this.#stories.length > 0) {
-      say(`\n${this.#stories.slice(0, STORIES_SHOWN).join("\n")}`);
-      if (more > 0) say(`and ${more} more, above`);
-      say("One file again: make test-some TESTS=test/…");
-    }
-    say(`${this.#stories.length > 0 ? "" : "\n"}${closingLine(this.counts)}`);
+    // The first failure is the likeliest cause of the others, and only one fits into ten lines.
+    const [first, ...more] = this.#stories;
+    say(first === undefined ? "" : `\n${first}`);
+    if (more.length > 0) say(`and ${more.length} more, above`);
+    say(closingLine(this.counts));
   }
 }
 

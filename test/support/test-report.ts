@@ -1,5 +1,7 @@
 /** What a run of `bun test` says of itself in its JUnit report: how many passed, and the story of each that did not. */
 
+import type { TestRun } from "./parts.ts";
+
 export interface Counts {
   readonly passed: number;
   readonly failed: number;
@@ -8,6 +10,7 @@ export interface Counts {
 
 export const NOTHING: Counts = { passed: 0, failed: 0, skipped: 0 };
 const REASON_LINES = 3;
+const END_LINES = 2;
 const LINE_LENGTH = 200;
 
 /**
@@ -63,18 +66,37 @@ export function add(one: Counts, other: Counts): Counts {
 export function storiesOf(report: string): readonly string[] {
   const failures = report.matchAll(/(<testcase\b[^>]*[^/]>)\s*(<failure\b[^>]*>)/g);
   return [...failures].map(([, testcase = "", failure = ""]) => {
-    const title = [attribute(testcase, "classname"), attribute(testcase, "name")].filter(Boolean).join(" > ");
+    // Bun names the innermost group first.
+    const groups = (attribute(testcase, "classname") ?? "").split(" > ").reverse();
+    const title = [...groups, attribute(testcase, "name")].filter(Boolean).join(" > ");
     const place = `${attribute(testcase, "file")}:${attribute(testcase, "line")}`;
     const reason = telling(attribute(failure, "message") ?? "").map((line) => `  ${line}`);
     return [`FAILED ${place}: ${title}`, ...reason].map((line) => line.slice(0, LINE_LENGTH)).join("\n");
   });
 }
 
-/** Of a difference what differs, of any other message its beginning. */
+/** The story of a run that failed although none of its tests did: a file would not load, or an error came between two tests. */
+export function storyOutsideTests(ending: string, output: string): string {
+  const errors = output.match(/^\w*error: .*/gim)?.slice(0, REASON_LINES) ?? [];
+  return [`FAILED ${ending.trimEnd()}`, ...errors.map((line) => `  ${line}`.slice(0, LINE_LENGTH))].join(
+    "\n",
+  );
+}
+
+/** Of a difference what differs, of any other message its beginning and its end: a quoted log ends with the cause. */
 function telling(message: string): readonly string[] {
   const lines = message.split("\n").filter((line) => line.trim() !== "");
   const different = lines.filter((line) => /^(?:[-+] {2,}|Expected|Received)/.test(line));
-  return (different.length > 0 ? different : lines).slice(0, REASON_LINES);
+  if (different.length > 0) return different.slice(0, REASON_LINES);
+  return [...lines.slice(0, REASON_LINES), ...lines.slice(REASON_LINES).slice(-END_LINES)];
+}
+
+/** The command that runs the file of a story again, with the variables of its run and the seed that the run printed last. */
+export function commandToRepeat({ path, environment }: TestRun, story: string, output: string): string {
+  const file = /^FAILED (\S+\.test\.ts):/.exec(story)?.[1] ?? path;
+  const variables = Object.entries(environment ?? {}).map(([name, value]) => `${name}=${value}`);
+  const seed = output.match(/^SEED=\d+$/gm)?.slice(-1) ?? [];
+  return [`make test-some TESTS=${file}`, ...variables, ...seed].join(" ");
 }
 
 export function closingLine({ passed, failed, skipped }: Counts): string {

@@ -3,7 +3,7 @@
 import { describe, expect, test } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { CHECK, type Lanes, LONG_PARTS, partOfCommit, TEST } from "../support/parts.ts";
+import { CHECK, type Lanes, LONG_PARTS, partOfCommit, shareOut, TEST } from "../support/parts.ts";
 import { ROOT, readTypeScript } from "../support/source-tree.ts";
 
 const files = readTypeScript("test")
@@ -34,6 +34,12 @@ describe("the parts of the tests", () => {
     expect(chosen(true)).toEqual(new Set(Object.keys(LONG_PARTS)));
     expect(chosen(false)).toEqual(new Set(Object.keys(LONG_PARTS).filter((name) => name !== "packages")));
     expect(() => partOfCommit("unknown", true)).toThrow("no hash");
+  });
+
+  test("are each run once, by whichever lane is free", () => {
+    const [quick, slow] = shareOut([[{ path: "a" }], [{ path: "b" }, { path: "c" }, { path: "d" }]]);
+    const taken = [quick, slow, quick, slow, quick, slow].map((lane) => lane?.next().value?.path);
+    expect(taken).toEqual(["a", "b", "d", "c", undefined, undefined]);
   });
 
   test("are in the manual", () => {

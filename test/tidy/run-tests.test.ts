@@ -4,11 +4,13 @@ import { describe, expect, test } from "bun:test";
 import { choosePostgres } from "../support/find-postgres.ts";
 import {
   closingLine,
+  commandToRepeat,
   countJunit,
   countOutput,
   isSuccess,
   judgeRun,
   storiesOf,
+  storyOutsideTests,
 } from "../support/test-report.ts";
 
 const report = (tests: number, failures: number, skipped: number): string =>
@@ -37,16 +39,41 @@ describe("run-tests", () => {
     const failure = (message: string) => `<failure type="Error" message="${message}">long</failure>`;
     const xml = `${report(3, 2, 0)}
       <testcase name="is well" classname="a &gt; b" file="x.test.ts" line="3" assertions="1" />
-      <testcase name="is &quot;ill&quot;" classname="a" file="x.test.ts" line="7" assertions="1">
+      <testcase name="is &quot;ill&quot;" classname="b &gt; a" file="x.test.ts" line="7" assertions="1">
         ${failure("waited in vain&#10;&#10;until it came&#10;and more")}
       </testcase>
       <testcase name="hangs" classname="" file="y.test.ts" line="1">
         ${failure("expect(received).toEqual(expected)&#10;&#10;  {&#10;-   a: 2,&#10;+   a: 1,&#10;  }&#10;- Expected  - 1")}
       </testcase>`;
     expect(storiesOf(xml)).toEqual([
-      'FAILED x.test.ts:7: a > is "ill"\n  waited in vain\n  until it came\n  and more',
+      'FAILED x.test.ts:7: a > b > is "ill"\n  waited in vain\n  until it came\n  and more',
       "FAILED y.test.ts:1: hangs\n  -   a: 2,\n  +   a: 1,",
     ]);
+  });
+
+  test("storiesOf() keeps the end of a long message, where a quoted log has the cause", () => {
+    const message = ["m2 ended", "1", "2", "3", "4", "the port is in use"].join("&#10;");
+    const xml = `<testcase name="starts" file="x.test.ts" line="1"><failure message="${message}">`;
+    expect(storiesOf(xml)).toEqual([
+      "FAILED x.test.ts:1: starts\n  m2 ended\n  1\n  2\n  4\n  the port is in use",
+    ]);
+  });
+
+  test("storyOutsideTests() names the error of a file that would not load", () => {
+    const said = "x.test.ts:\n# Unhandled error between tests\nSyntaxError: no export 'a'\n 1 error\n";
+    expect(storyOutsideTests("x: exit code 1\n", said)).toBe(
+      "FAILED x: exit code 1\n  SyntaxError: no export 'a'",
+    );
+  });
+
+  test("commandToRepeat() has the file, the variables and the last seed", () => {
+    const run = { path: "test/x", environment: { SEEDS: "20" } };
+    expect(commandToRepeat(run, "FAILED test/x/y.test.ts:7: a", "SEED=1\nwell\nSEED=2\n")).toBe(
+      "make test-some TESTS=test/x/y.test.ts SEEDS=20 SEED=2",
+    );
+    expect(commandToRepeat({ path: "test/x" }, "FAILED test/x: crashed", "")).toBe(
+      "make test-some TESTS=test/x",
+    );
   });
 
   test("countOutput() counts the results of a run that was interrupted", () => {
