@@ -9,7 +9,10 @@ describePrimary(
     const untilArchiving = async (isFailing: boolean) => {
       const untilMs = realClock.nowMs() + WAIT_MS_MAX;
       while (realClock.nowMs() < untilMs) {
-        const checked = await primary.server.probe.check({ isPrimary: true, withParameters: true }, 10_000);
+        const checked = await primary.server.probe.check(
+          { isPrimary: true, withParameters: true },
+          WAIT_MS_MAX,
+        );
         if ((checked.archiveFailure != null) === isFailing) return checked.archiveFailure;
         await realClock.sleep(50);
       }

@@ -1,6 +1,7 @@
 /** Whose sessions end on a primary that is cut off: those of clients, and not of whoever looks after it. */
 import { expect, test } from "bun:test";
 import postgres from "postgres";
+import { WAIT_MS_MAX } from "../support/limits.ts";
 import { describePrimary } from "../support/one-primary.ts";
 
 describePrimary((primary) => {
@@ -28,9 +29,9 @@ describePrimary((primary) => {
       return Object.entries(sessions).flatMap(([name, { pid }]) => (pids.has(String(pid)) ? [name] : []));
     };
     try {
-      await server.probe.endClients("waiting-clients", 5_000);
+      await server.probe.endClients("waiting-clients", WAIT_MS_MAX);
       expect(left()).toEqual(Object.keys(sessions));
-      await server.probe.endClients("clients", 5_000);
+      await server.probe.endClients("clients", WAIT_MS_MAX);
       while (left().length > 2) await Bun.sleep(10);
       expect(left()).toEqual(["dbaOnHost", "breakGlass"]);
     } finally {

@@ -1,7 +1,9 @@
 /** A clone where there is no room for two copies of the data. */
+
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { WAIT_MS_MAX } from "../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
 import { mountRefusal } from "../support/small-disk.ts";
@@ -31,7 +33,7 @@ describe.skipIf(noMount !== null)(
       if (installation === undefined) throw new Error("there is a PostgreSQL to test with");
       farm = await PostgresFarm.create(installation);
       [m1, m2] = await Promise.all([farm.addPrimary("m1"), farm.add("m2", DISK_MEGABYTES)]);
-      await m1.probe.provision(5_000);
+      await m1.probe.provision(WAIT_MS_MAX);
       await farm.installCertificates(m2);
       await m2.ask({ ...anew, source: m1.upstream, replace: null });
     });

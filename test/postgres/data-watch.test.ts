@@ -1,4 +1,5 @@
 /** What a member's data was is compared with what is there, while the same data is noted again. */
+
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,6 +9,7 @@ import { inspectDataDirectory } from "../../src/postgres/data-directory.ts";
 import { readDataTrace } from "../../src/postgres/data-trace.ts";
 import { DataWatch } from "../../src/supervisor/data-watch.ts";
 import { PromiseBook } from "../../src/supervisor/promises.ts";
+import { WAIT_MS_MAX } from "../support/limits.ts";
 import { realClock, stderrLog } from "../support/postgres-clock.ts";
 import { epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
@@ -20,7 +22,7 @@ beforeAll(async () => {
   if (installation === undefined) throw new Error("there is no PostgreSQL");
   farm = await PostgresFarm.create(installation);
   server = await farm.addPrimary("m1");
-  await server.ask({ kind: "stop", mode: "fast", deadlineMs: 20_000 });
+  await server.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
 });
 afterAll(() => farm.remove());
 
@@ -86,7 +88,7 @@ test("a standby that does not run is not noted: told to promote just before, it 
   writeFileSync(join(server.paths.dataDirectory, "standby.signal"), "");
   await server.ask({ kind: "start", epoch: epoch(1) });
   await server.probed("standby");
-  await server.ask({ kind: "stop", mode: "fast", deadlineMs: 20_000 });
+  await server.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
   const notes = new Notes();
   const { look } = watch(notes);
   await look();
@@ -97,7 +99,7 @@ test("data is read again if its control file changes meanwhile, as when a clone 
   const { dataDirectory, stateDirectory } = server.paths;
   const { binDirectory } = farm.installation;
   const other = await farm.addPrimary("m2");
-  await other.ask({ kind: "stop", mode: "fast", deadlineMs: 20_000 });
+  await other.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
   const script = `#!/bin/sh
     "${binDirectory}/pg_controldata" "$@"
     cp "${other.paths.dataDirectory}/global/pg_control" "${dataDirectory}/global"`;

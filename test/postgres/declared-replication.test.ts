@@ -9,6 +9,7 @@ import {
 import { StoredConditions } from "../../src/cluster/row-filter.ts";
 import { planCatalog } from "../../src/decision/plan-catalog.ts";
 import { describePrimary, type OnePrimary } from "../support/one-primary.ts";
+import { until } from "../support/postgres-farm.ts";
 
 const declare = (databases: Readonly<Record<string, Omit<DatabaseSpec, "since">>>): DeclaredSpec => {
   const spec = changedDeclaration(undefined, { databases }, 1);
@@ -33,6 +34,7 @@ async function settle(primary: OnePrimary, spec: DeclaredSpec, conditions = new 
 describePrimary(
   (primary) => {
     const sql = (database: string, text: string) => primary.sqlIn(database, text);
+    const firstRows = (query: string) => until(query, async () => sql("copy", query) || null);
 
     test("publications have the declared tables, columns and rows", async () => {
       sql("postgres", "CREATE DATABASE shop");
@@ -102,12 +104,11 @@ describePrimary(
       sql("copy", "ALTER TABLE orders DROP extra; CREATE TABLE customers (id int PRIMARY KEY, country text)");
       expect(await settle(primary, spec)).toEqual({ done: ["create-subscription"], impossible: [] });
       sql("shop", "INSERT INTO orders VALUES (1, 10, 'first')");
-      const copied = () => sql("copy", "SELECT count(*) FROM orders");
-      for (let count = 0; count < 200 && copied() !== "1"; count += 1) await Bun.sleep(50);
-      expect(copied()).toBe("1");
+      expect(await firstRows("SELECT id FROM orders")).toBe("1");
     });
 
     test("the state of subscriptions is reported", async () => {
+      await firstRows("SELECT 1 FROM pg_subscription_rel HAVING bool_and(srsubstate = 'r')");
       const { databases, subscriptions } = await primary.catalog.replication(["copy", "gone"]);
       expect(databases).toEqual(["copy", "postgres", "shop"]);
       expect(subscriptions).toMatchObject([
@@ -122,9 +123,7 @@ describePrimary(
       expect((await settle(primary, declare({ copy: { subscriptions } }))).done).toEqual([
         "set-subscription",
       ]);
-      const copied = () => sql("copy", "SELECT id FROM later");
-      for (let count = 0; count < 200 && copied() !== "7"; count += 1) await Bun.sleep(50);
-      expect(copied()).toBe("7");
+      expect(await firstRows("SELECT id FROM later")).toBe("7");
     });
 
     test("what PostgreSQL says of a publisher holds no password", async () => {

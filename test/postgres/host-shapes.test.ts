@@ -6,6 +6,7 @@ import { defined } from "../../src/base/assert.ts";
 import { allPostgresIn, directoryId } from "../../src/postgres/own-processes.ts";
 import { LogRotation } from "../../src/supervisor/log-rotation.ts";
 import { processTitle } from "../../src/supervisor/process-table.ts";
+import { WAIT_MS_MAX } from "../support/limits.ts";
 import { stderrLog } from "../support/postgres-clock.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
@@ -46,8 +47,8 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       farm = await PostgresFarm.create(installation);
       [m1, m2] = await Promise.all([farm.addPrimary("m1"), farm.add("m2")]);
       for (const name of Object.keys(ENVIRONMENT)) delete process.env[name];
-      await m1.probe.provision(5_000);
-      await m1.probe.checkpoint(20_000);
+      await m1.probe.provision(WAIT_MS_MAX);
+      await m1.probe.checkpoint(WAIT_MS_MAX);
       await m2.endSupervisor("SIGTERM");
       target = join(dirname(m2.paths.dataDirectory), "big-disk", "orders");
       m2.runAsOwner(["mkdir", "-p", target]);
@@ -72,7 +73,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
     });
 
     test("it starts with the modes that a volume brings", async () => {
-      await m2.ask({ kind: "stop", mode: "fast", deadlineMs: 10_000 });
+      await m2.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
       chmodSync(target, 0o2770);
       chmodSync(m2.paths.keyFile, 0o660);
       await streams();
@@ -115,7 +116,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       process.kill(pid, "SIGSTOP");
       try {
         m1.sql("CREATE TABLE t AS SELECT 1");
-        await m1.ask({ kind: "stop", mode: "fast", deadlineMs: 60_000 });
+        await m1.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
         expect((await m1.look()).dataDirectory).toMatchObject({ state: "shut down" });
         expect(readFileSync(m1.paths.supervisorLogFile, "utf8")).not.toContain("stop.escalated");
       } finally {

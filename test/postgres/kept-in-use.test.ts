@@ -1,5 +1,6 @@
 /** What a server keeps needs parameters that a change may take away: refused by name, and survived where it was not asked. */
 import { expect, test } from "bun:test";
+import { WAIT_MS_MAX } from "../support/limits.ts";
 import { describePrimary } from "../support/one-primary.ts";
 import { epoch } from "../support/postgres-farm.ts";
 
@@ -25,7 +26,10 @@ describePrimary(
     });
 
     test("slots that nobody uses are told, with the WAL that is kept for them", async () => {
-      const checked = await primary.server.probe.check({ isPrimary: true, withParameters: true }, 10_000);
+      const checked = await primary.server.probe.check(
+        { isPrimary: true, withParameters: true },
+        WAIT_MS_MAX,
+      );
       expect(checked.idleSlots?.map(({ name }) => name).sort()).toEqual(["cdc", "nightly"]);
       expect(checked.idleSlots?.every(({ keptBytes }) => keptBytes >= 0)).toBe(true);
     });
@@ -34,7 +38,7 @@ describePrimary(
       const { server } = primary;
       const settings = server.settings({ parameters: { max_replication_slots: "1" } });
       await server.ask({ kind: "configure", epoch: epoch(1), timelines: [], settings });
-      await server.ask({ kind: "stop", mode: "fast", deadlineMs: 10_000 });
+      await server.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
       await server.ask({ kind: "start", epoch: epoch(1) });
       await server.probed("standby");
       const slots = "SELECT string_agg(slot_name, ' ' ORDER BY slot_name) FROM pg_replication_slots";

@@ -4,6 +4,7 @@ import { join, resolve } from "node:path";
 import { defined } from "../../src/base/assert.ts";
 import type { TimelineEpoch } from "../../src/cluster/timelines.ts";
 import { hostTime } from "../../src/supervisor/host-time.ts";
+import { WAIT_MS_MAX } from "../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer, until } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
 
@@ -120,7 +121,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       const renewal = new Renewal(m1, 3);
       await until("there is a lease", async () => (await m1.look()).lease ?? null);
       await promote(m1, 3);
-      await m1.probe.provision(5_000);
+      await m1.probe.provision(WAIT_MS_MAX);
       await m2.ask({
         kind: "clone",
         clusterId: CLUSTER_ID,
@@ -183,7 +184,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       await promote(m1, 5);
       await m1.endSupervisor("SIGKILL");
       await until("the lease is over", async () => (host.nowMs() > untilMs ? true : null));
-      expect((await m1.probe.look(2_000)).kind).toBe("primary");
+      expect((await m1.probe.look(WAIT_MS_MAX)).kind).toBe("primary");
       await m1.supervise();
       await isGone(m1);
     });

@@ -1,18 +1,18 @@
 /** A primary and its standby let their members into no database: what the members know of them all the same. */
+
 import { expect, test } from "bun:test";
 import { OutsideView } from "../../src/agent/outside-view.ts";
 import { Probe } from "../../src/postgres/probe.ts";
+import { WAIT_MS_MAX } from "../support/limits.ts";
 import { realClock } from "../support/postgres-clock.ts";
 import { epoch, PostgresFarm, type TestServer, until } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
-
-const STEP_MS = 240_000;
 
 /** As a member does that was started just now. */
 async function lookAnew({ socketDirectory, port }: TestServer) {
   const probe = new Probe({ socketDirectory, port, clock: realClock });
   try {
-    const look = await probe.look(10_000);
+    const look = await probe.look(WAIT_MS_MAX);
     if (look.kind !== "closed" || look.outside === null) throw new Error(`it is ${JSON.stringify(look)}`);
     return look.outside;
   } finally {
@@ -26,7 +26,7 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
     const farm = await PostgresFarm.create(installation);
     try {
       const m1 = await farm.addPrimary("m1");
-      await m1.probe.provision(10_000);
+      await m1.probe.provision(WAIT_MS_MAX);
       const m2 = await farm.add("m2");
       await farm.installCertificates(m2);
       const { clusterId } = m1.settings();
@@ -71,5 +71,4 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
       await farm.remove();
     }
   },
-  STEP_MS,
 );

@@ -1,6 +1,8 @@
 /** A newer PostgreSQL is installed beside the one whose data is there, as by an upgrade of the host's distribution. */
+
 import { expect, test } from "bun:test";
 import { delimiter } from "node:path";
+import { WAIT_MS_MAX } from "../support/limits.ts";
 import { epoch, PostgresFarm } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
 
@@ -14,7 +16,7 @@ test.if(newer !== undefined)(
     const { PATH = "" } = process.env;
     try {
       const m1 = await farm.addPrimary("m1");
-      await m1.ask({ kind: "stop", mode: "fast", deadlineMs: 10_000 });
+      await m1.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
       await m1.endSupervisor("SIGTERM");
       process.env["PATH"] = [older.binDirectory, PATH].join(delimiter);
       await m1.supervise(undefined, newer.binDirectory);

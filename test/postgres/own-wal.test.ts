@@ -2,8 +2,10 @@
  * A standby that crashed takes connections long before it has replayed the WAL that it has. How far it has come by then is not how much
  * it has, and a successor chosen by that lacks commits that were acknowledged.
  */
+
 import { expect, test } from "bun:test";
 import { type Lsn, parseLsn } from "../../src/base/lsn.ts";
+import { WAIT_MS_MAX } from "../support/limits.ts";
 import { epoch, PostgresFarm, type TestServer, until } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
 
@@ -17,7 +19,7 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
     const farm = await PostgresFarm.create(installation);
     try {
       const m1 = await farm.addPrimary("m1");
-      await m1.probe.provision(10_000);
+      await m1.probe.provision(WAIT_MS_MAX);
       m1.sql("CREATE TABLE rows (x int)");
       const m2 = await farm.add("m2");
       await farm.installCertificates(m2);

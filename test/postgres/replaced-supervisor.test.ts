@@ -10,7 +10,6 @@ import { newestPostgres } from "../support/cluster-life.ts";
 import { epoch, PostgresFarm, type TestServer, until } from "../support/postgres-farm.ts";
 import { FIRST_RELEASE, releasedBinary, whyNoHistory } from "../support/released-binary.ts";
 
-const STEP_MS = 120_000;
 /** So long that nobody has to renew it meanwhile. */
 const LONG_LEASE_MS = 60_000;
 const SHORT_LEASE_MS = 3_000;
@@ -60,66 +59,54 @@ describe.skipIf(noHistory !== null)(
       m1 = await farm.addPrimary("m1");
       await m1.endSupervisor("SIGTERM");
       await m1.supervise([releasedBinary(FIRST_RELEASE), "supervise"]);
-    }, STEP_MS);
+    });
 
-    afterAll(() => farm.remove(), STEP_MS);
+    afterAll(() => farm.remove());
 
-    test(
-      "it continues if the next one could not read the pledges",
-      async () => {
-        const isThere = whoIs(m1.supervisorPid);
-        const promises = readFileSync(m1.paths.promisesFile);
-        writeFileSync(m1.paths.promisesFile, "{}");
-        const replaced = await m1.replaceSupervisor("next");
-        writeFileSync(m1.paths.promisesFile, promises);
+    test("it continues if the next one could not read the pledges", async () => {
+      const isThere = whoIs(m1.supervisorPid);
+      const promises = readFileSync(m1.paths.promisesFile);
+      writeFileSync(m1.paths.promisesFile, "{}");
+      const replaced = await m1.replaceSupervisor("next");
+      writeFileSync(m1.paths.promisesFile, promises);
 
-        expect(replaced).toMatchObject({ ok: false });
-        expect(replaced.ok ? "" : replaced.error).toContain("is damaged");
-        expect(isThere()).toBe(true);
-        expect((await m1.look()).supervisor).toBeUndefined();
-      },
-      STEP_MS,
-    );
+      expect(replaced).toMatchObject({ ok: false });
+      expect(replaced.ok ? "" : replaced.error).toContain("is damaged");
+      expect(isThere()).toBe(true);
+      expect((await m1.look()).supervisor).toBeUndefined();
+    });
 
-    test(
-      "the next one takes over lease, pledges and PostgreSQL while clients write",
-      async () => {
-        await extend(m1, 1, LONG_LEASE_MS);
-        const before = await m1.look();
-        const isThere = whoIs(m1.supervisorPid);
-        const writer = writeInto(m1);
-        await until("rows come in", async () => ((await countRows(m1)) > 100 ? true : null));
-        expect(await m1.replaceSupervisor("next")).toMatchObject({ ok: true });
+    test("the next one takes over lease, pledges and PostgreSQL while clients write", async () => {
+      await extend(m1, 1, LONG_LEASE_MS);
+      const before = await m1.look();
+      const isThere = whoIs(m1.supervisorPid);
+      const writer = writeInto(m1);
+      await until("rows come in", async () => ((await countRows(m1)) > 100 ? true : null));
+      expect(await m1.replaceSupervisor("next")).toMatchObject({ ok: true });
 
-        expect(isThere()).toBe(false);
-        const report = await m1.look();
-        expect(report.supervisor).toEqual({ pid: m1.supervisorPid, release: "next" });
-        expect(report.promises).toEqual(before.promises);
-        expect(report.postmaster?.pid).toBe(defined(before.postmaster?.pid, "PostgreSQL runs"));
-        expect(report.lease?.epoch).toBe(epoch(1));
-        expect(report.lease?.remainingMs).toBeLessThan(LONG_LEASE_MS);
-        const rows = await countRows(m1);
-        await until("rows still come in", async () => ((await countRows(m1)) > rows + 100 ? true : null));
-        const acknowledged = await writer.stop();
-        expect(acknowledged).toBeGreaterThan(200);
-        expect(await countRows(m1)).toBeGreaterThanOrEqual(acknowledged);
-      },
-      STEP_MS,
-    );
+      expect(isThere()).toBe(false);
+      const report = await m1.look();
+      expect(report.supervisor).toEqual({ pid: m1.supervisorPid, release: "next" });
+      expect(report.promises).toEqual(before.promises);
+      expect(report.postmaster?.pid).toBe(defined(before.postmaster?.pid, "PostgreSQL runs"));
+      expect(report.lease?.epoch).toBe(epoch(1));
+      expect(report.lease?.remainingMs).toBeLessThan(LONG_LEASE_MS);
+      const rows = await countRows(m1);
+      await until("rows still come in", async () => ((await countRows(m1)) > rows + 100 ? true : null));
+      const acknowledged = await writer.stop();
+      expect(acknowledged).toBeGreaterThan(200);
+      expect(await countRows(m1)).toBeGreaterThanOrEqual(acknowledged);
+    });
 
-    test(
-      "the next one stops PostgreSQL before its lease ends",
-      async () => {
-        const untilMs = await extend(m1, 2, SHORT_LEASE_MS);
-        await until(
-          "the lease ended",
-          async () => m1.events.find(({ kind }) => kind === "lease-ended") ?? null,
-        );
-        expect(host.nowMs()).toBeLessThan(untilMs);
-        expect((await m1.look()).postmaster).toBeNull();
-      },
-      STEP_MS,
-    );
+    test("the next one stops PostgreSQL before its lease ends", async () => {
+      const untilMs = await extend(m1, 2, SHORT_LEASE_MS);
+      await until(
+        "the lease ended",
+        async () => m1.events.find(({ kind }) => kind === "lease-ended") ?? null,
+      );
+      expect(host.nowMs()).toBeLessThan(untilMs);
+      expect((await m1.look()).postmaster).toBeNull();
+    });
   },
 );
 
@@ -130,76 +117,60 @@ describe("of a release that hands over", () => {
   beforeAll(async () => {
     farm = await PostgresFarm.create(newestPostgres());
     m1 = await farm.addPrimary("m1");
-  }, STEP_MS);
+  });
 
-  afterAll(() => farm.remove(), STEP_MS);
+  afterAll(() => farm.remove());
 
-  test(
-    "the next one takes over PostgreSQL, its lease and the pledges",
-    async () => {
-      await extend(m1, 1, LONG_LEASE_MS);
-      const { promises, postmaster } = await m1.look();
-      const isThere = whoIs(m1.supervisorPid);
-      expect(await m1.replaceSupervisor("next")).toMatchObject({ ok: true });
+  test("the next one takes over PostgreSQL, its lease and the pledges", async () => {
+    await extend(m1, 1, LONG_LEASE_MS);
+    const { promises, postmaster } = await m1.look();
+    const isThere = whoIs(m1.supervisorPid);
+    expect(await m1.replaceSupervisor("next")).toMatchObject({ ok: true });
 
-      const report = await m1.look();
-      expect(report).toMatchObject({ promises, lease: { epoch: epoch(1) }, supervisor: { release: "next" } });
-      expect(report.postmaster?.pid).toBe(defined(postmaster?.pid, "PostgreSQL runs"));
-      expect(isThere()).toBe(false);
-      await m1.ask({ kind: "release-lease", epoch: epoch(1) });
-    },
-    STEP_MS,
-  );
+    const report = await m1.look();
+    expect(report).toMatchObject({ promises, lease: { epoch: epoch(1) }, supervisor: { release: "next" } });
+    expect(report.postmaster?.pid).toBe(defined(postmaster?.pid, "PostgreSQL runs"));
+    expect(isThere()).toBe(false);
+    await m1.ask({ kind: "release-lease", epoch: epoch(1) });
+  });
 
-  test(
-    "a supervisor of the same release is not replaced",
-    async () => {
-      const isThere = whoIs(m1.supervisorPid);
-      const replaced = await m1.replaceSupervisor("next");
-      expect(replaced.ok ? "" : replaced.error).toContain("restart the member");
-      expect(isThere()).toBe(true);
-    },
-    STEP_MS,
-  );
+  test("a supervisor of the same release is not replaced", async () => {
+    const isThere = whoIs(m1.supervisorPid);
+    const replaced = await m1.replaceSupervisor("next");
+    expect(replaced.ok ? "" : replaced.error).toContain("restart the member");
+    expect(isThere()).toBe(true);
+  });
 
-  test(
-    "it continues if the next one crashes with the lock, or never takes it",
-    async () => {
-      const isThere = whoIs(m1.supervisorPid);
-      const lock = new StateLock(m1.paths);
-      for (const mayTake of [true, false]) {
-        await m1.ask({ kind: "hand-over" });
-        if (mayTake) await until("the lock is free", async () => (lock.take() ? true : null));
-        await Bun.sleep(200);
-        lock.release();
-        await m1.reconnect();
-        expect(isThere()).toBe(true);
-        expect(lock.take()).toBe(false);
-        expect((await m1.look()).supervisor?.pid).toBe(m1.supervisorPid);
-      }
-    },
-    STEP_MS,
-  );
-
-  test(
-    "a supervisor that no member has started is left alone",
-    async () => {
-      await m1.endSupervisor("SIGTERM");
-      const { dataDirectory, socketFile } = m1.paths;
-      const places = ["--socket", socketFile, "--data-dir", dataDirectory, "--bin-dir", m1.binDirectory];
-      const program = join(import.meta.dir, "../support/postgres-supervise.ts");
-      m1.spawnAsOwner([process.execPath, program, ...places]);
+  test("it continues if the next one crashes with the lock, or never takes it", async () => {
+    const isThere = whoIs(m1.supervisorPid);
+    const lock = new StateLock(m1.paths);
+    for (const mayTake of [true, false]) {
+      await m1.ask({ kind: "hand-over" });
+      if (mayTake) await until("the lock is free", async () => (lock.take() ? true : null));
+      await Bun.sleep(200);
+      lock.release();
       await m1.reconnect();
-      const pid = defined((await m1.look()).supervisor?.pid, "it says who it is");
-      const isThere = whoIs(pid);
-
-      const replaced = await m1.replaceSupervisor("other");
-      expect(replaced.ok ? "" : replaced.error).toContain(`it was started separately (process ${pid})`);
       expect(isThere()).toBe(true);
-      process.kill(pid, "SIGTERM");
-      await until("it has ended", async () => (isThere() ? null : true));
-      await m1.supervise();
-    },
-    STEP_MS,
-  );
+      expect(lock.take()).toBe(false);
+      expect((await m1.look()).supervisor?.pid).toBe(m1.supervisorPid);
+    }
+  });
+
+  test("a supervisor that no member has started is left alone", async () => {
+    await m1.endSupervisor("SIGTERM");
+    const { dataDirectory, socketFile } = m1.paths;
+    const places = ["--socket", socketFile, "--data-dir", dataDirectory, "--bin-dir", m1.binDirectory];
+    const program = join(import.meta.dir, "../support/postgres-supervise.ts");
+    m1.spawnAsOwner([process.execPath, program, ...places]);
+    await m1.reconnect();
+    const pid = defined((await m1.look()).supervisor?.pid, "it says who it is");
+    const isThere = whoIs(pid);
+
+    const replaced = await m1.replaceSupervisor("other");
+    expect(replaced.ok ? "" : replaced.error).toContain(`it was started separately (process ${pid})`);
+    expect(isThere()).toBe(true);
+    process.kill(pid, "SIGTERM");
+    await until("it has ended", async () => (isThere() ? null : true));
+    await m1.supervise();
+  });
 });

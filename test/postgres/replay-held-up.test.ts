@@ -1,5 +1,7 @@
 /** A standby may let its readers hold up replay for as long as it likes. Once it is to reign, all writes would wait for them. */
+
 import { expect, test } from "bun:test";
+import { WAIT_MS_MAX } from "../support/limits.ts";
 import { epoch, PostgresFarm, until } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
 
@@ -9,7 +11,7 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
     const farm = await PostgresFarm.create(installation);
     try {
       const m1 = await farm.addPrimary("m1");
-      await m1.probe.provision(10_000);
+      await m1.probe.provision(WAIT_MS_MAX);
       m1.sql("CREATE TABLE seen AS SELECT generate_series(1, 1000) AS x; CREATE TABLE other (x int)");
       const m2 = await farm.add("m2");
       await farm.installCertificates(m2);
@@ -40,8 +42,8 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
       await m2.ask({ kind: "configure", epoch: epoch(2), timelines: [], settings: reigns });
       await m2.ask({ kind: "reload" });
       await m2.ask({ kind: "promote", epoch: epoch(2), timelines: [], needsLease: false });
-      expect(await m2.probe.look(10_000)).toMatchObject({ kind: "standby", isHeldUp: true });
-      await m2.probe.freeReplay(10_000);
+      expect(await m2.probe.look(WAIT_MS_MAX)).toMatchObject({ kind: "standby", isHeldUp: true });
+      await m2.probe.freeReplay(WAIT_MS_MAX);
       await m2.probed("primary");
       expect(m2.sql(count)).toBe("1");
       expect(await readers[0]).toContain("terminating connection");

@@ -1,7 +1,9 @@
 /** Restores that meet trouble on the host: no data is lost, and the supervisor goes on. */
+
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { existsSync, linkSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { WAIT_MS_MAX } from "../support/limits.ts";
 import { epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
 import { mountRefusal } from "../support/small-disk.ts";
@@ -20,7 +22,7 @@ describe.skipIf(noMount !== null)(
       if (installation === undefined) throw new Error("there is a PostgreSQL to test with");
       farm = await PostgresFarm.create(installation);
       m1 = await farm.addPrimary("m1");
-      await m1.ask({ kind: "stop", mode: "fast", deadlineMs: 5_000 });
+      await m1.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
       const { dataDirectory } = m1.paths;
       Bun.spawnSync(["mount", "--bind", dataDirectory, dataDirectory]);
     });
@@ -73,7 +75,7 @@ describe("data that only a clone can repair", () => {
     m1.sql("CREATE TABLE kept AS SELECT 1 AS x");
     const from = ["-h", m1.socketDirectory, "-p", String(m1.port), "-U", "postgres"];
     m1.runAsOwner([join(m1.binDirectory, "pg_basebackup"), "-D", backup, "-c", "fast", ...from]);
-    await m1.ask({ kind: "stop", mode: "fast", deadlineMs: 10_000 });
+    await m1.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
     await m1.endSupervisor("SIGKILL");
 
     const directory = { kind: "foreign", detail: "half rewound" };

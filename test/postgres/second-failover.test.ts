@@ -2,10 +2,12 @@
  * The second of two failovers in a row. A standby that follows the first successor receives again, from the beginning of a segment, what
  * it replayed long ago; if that successor is lost meanwhile, nothing of it may be gone (F1).
  */
+
 import { expect, test } from "bun:test";
 import { existsSync } from "node:fs";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { join } from "node:path";
+import { WAIT_MS_MAX } from "../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer, until } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
 
@@ -20,7 +22,7 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
     const lines: Line[] = [];
     try {
       const m1 = await farm.addPrimary("m1");
-      await m1.probe.provision(10_000);
+      await m1.probe.provision(WAIT_MS_MAX);
       const [m2, m3, m4] = await Promise.all(["m2", "m3", "m4"].map((name) => follower(farm, name, m1)));
       if (m2 === undefined || m3 === undefined || m4 === undefined) throw new Error("no standbys");
       m1.sql("CREATE TABLE told (x int)");

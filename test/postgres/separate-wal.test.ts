@@ -13,6 +13,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
+import { WAIT_MS_MAX } from "../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
 
@@ -34,7 +35,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
         source: m1.upstream,
         replace,
       });
-    const stop = () => m2.ask({ kind: "stop", mode: "fast", deadlineMs: 10_000 });
+    const stop = () => m2.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
     const streams = async () => {
       await m2.follow(m1, epoch(1));
       await m2.ask({ kind: "start", epoch: epoch(1) });
@@ -58,8 +59,8 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       await m1.probed("standby");
       await m1.ask({ kind: "promote", epoch: epoch(1), timelines: [], needsLease: false });
       await m1.probed("primary", ({ timeline }) => timeline === 2);
-      await m1.probe.provision(5_000);
-      await m1.probe.checkpoint(20_000);
+      await m1.probe.provision(WAIT_MS_MAX);
+      await m1.probe.checkpoint(WAIT_MS_MAX);
       await clone(null);
       expect(lstatSync(link()).isDirectory()).toBe(true);
       m2.runAsOwner(["mkdir", "-p", dirname(walDirectory)]);

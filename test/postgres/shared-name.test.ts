@@ -1,11 +1,12 @@
 /** PostgreSQL counts whoever bears a synchronous standby's name: a copied host, and any other program that may replicate. */
+
 import { expect, test } from "bun:test";
 import { PrimaryWatch } from "../../src/agent/primary-watch.ts";
+import { WAIT_MS_MAX } from "../support/limits.ts";
 import { epoch, PostgresFarm, type TestServer, until } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
 
 const installation = postgresMajors().at(-1);
-const STEP_MS = 120_000;
 const LOOK_EVERY_MS = 200;
 
 test.if(installation !== undefined)(
@@ -15,7 +16,7 @@ test.if(installation !== undefined)(
     const farm = await PostgresFarm.create(installation);
     try {
       const m1 = await farm.addPrimary("m1");
-      await m1.probe.provision(10_000);
+      await m1.probe.provision(WAIT_MS_MAX);
       const standbyOf = async (name: string): Promise<TestServer> => {
         const server = await farm.add(name);
         await farm.installCertificates(server);
@@ -54,5 +55,4 @@ test.if(installation !== undefined)(
       await farm.remove();
     }
   },
-  STEP_MS,
 );

@@ -1,8 +1,10 @@
 /** What PostgreSQL cannot start with: found before it is wanted, and survived where it was not. */
+
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Parameters } from "../../src/cluster/parameters.ts";
+import { WAIT_MS_MAX } from "../support/limits.ts";
 import { epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
 
@@ -23,7 +25,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
         settings: server.settings({ parameters }),
       });
     const startAgain = async () => {
-      await server.ask({ kind: "stop", mode: "fast", deadlineMs: 10_000 });
+      await server.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
       return server.ask({ kind: "start", epoch: epoch(1) });
     };
 
@@ -88,7 +90,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
     });
 
     test("a failed first start is not blamed on the data, and is forgotten once it starts", async () => {
-      await server.ask({ kind: "stop", mode: "fast", deadlineMs: 10_000 });
+      await server.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
       const baseFile = join(server.paths.dataDirectory, "postgresql.conf");
       const before = readFileSync(baseFile, "utf8");
       appendFileSync(baseFile, "\nunix_socket_group = 'no_such_group'\n");

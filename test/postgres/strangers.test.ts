@@ -1,9 +1,11 @@
 /** Somebody else's PostgreSQL is left alone, however much it looks like ours; and ours is known wherever it lies. */
+
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "bun:test";
 import { readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { allPostgresIn, directoryId, type OwnProcess, signalOwn } from "../../src/postgres/own-processes.ts";
 import { processState } from "../../src/supervisor/process-table.ts";
+import { WAIT_MS_MAX } from "../support/limits.ts";
 import { MountNamespace } from "../support/mount-namespace.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer, until } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
@@ -14,7 +16,7 @@ const INITDB = {
   options: { encoding: "UTF8", locale: "C.UTF-8" },
 } as const;
 const START = { kind: "start", epoch: epoch(1) } as const;
-const STOP = { kind: "stop", mode: "fast", deadlineMs: 10_000 } as const;
+const STOP = { kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX } as const;
 const noNamespace = MountNamespace.refusal();
 const skipped = noNamespace === null ? "" : ` (${noNamespace})`;
 

@@ -15,6 +15,7 @@ import type { TimelineId } from "../../src/base/ids.ts";
 import type { Lsn } from "../../src/base/lsn.ts";
 import type { TimelineEpoch } from "../../src/cluster/timelines.ts";
 import { hashSettings } from "../../src/postgres/render-config.ts";
+import { WAIT_MS_MAX } from "../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer, until } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
 
@@ -129,9 +130,9 @@ describe.each(majors.map((installation) => [installation.major, installation] as
       expect(m1.sql("SHOW max_wal_senders")).toBe("10");
       expect(m1.sql("SHOW data_checksums")).toBe("on");
 
-      await m1.probe.provision(5_000);
-      await m1.probe.provision(5_000);
-      await m1.probe.checkpoint(20_000);
+      await m1.probe.provision(WAIT_MS_MAX);
+      await m1.probe.provision(WAIT_MS_MAX);
+      await m1.probe.checkpoint(WAIT_MS_MAX);
       expect(await m1.probed("primary")).toMatchObject({ isProvisioned: true, checkpointTimeline: 2 });
     });
 
@@ -278,7 +279,7 @@ describe.each(majors.map((installation) => [installation.major, installation] as
       expect(report.postmaster).toBeNull();
       expect(report.lastExit?.signal).toBe("SIGKILL");
       expect(report.dataDirectory).toMatchObject({ state: "in production", timeline: 2 });
-      expect((await m1.probe.look(1_000)).kind).toBe("starting");
+      expect((await m1.probe.look(WAIT_MS_MAX)).kind).toBe("starting");
     });
 
     test("only an appointment for a new epoch promotes", async () => {
@@ -300,7 +301,7 @@ describe.each(majors.map((installation) => [installation.major, installation] as
       expect(
         await m2.refusal({ kind: "configure", epoch: epoch(1), timelines: NONE, settings: m2.settings() }),
       ).toBe("stale-epoch");
-      await m2.probe.checkpoint(20_000);
+      await m2.probe.checkpoint(WAIT_MS_MAX);
 
       await m3.follow(m2, epoch(2));
       await m3.ask({ kind: "reload" });
@@ -363,7 +364,7 @@ describe.each(majors.map((installation) => [installation.major, installation] as
     });
 
     test("after an interrupted rewind only a clone helps, and the old directory is kept", async () => {
-      await m1.ask({ kind: "stop", mode: "fast", deadlineMs: 10_000 });
+      await m1.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
       await m1.endSupervisor("SIGKILL");
       const directory = { kind: "foreign", detail: "half rewound" };
       writeFileSync(
@@ -447,7 +448,7 @@ describe.each(majors.map((installation) => [installation.major, installation] as
       await m2.endSupervisor("SIGTERM");
       await m2.supervise();
       expect((await m2.look()).postmaster?.pid).toBe(before?.pid);
-      expect((await m2.probe.look(2_000)).kind).toBe("primary");
+      expect((await m2.probe.look(WAIT_MS_MAX)).kind).toBe("primary");
 
       expect(before).toMatchObject({ state: "running" });
       expect(before?.startTicks).toBeGreaterThan(0);

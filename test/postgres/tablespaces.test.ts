@@ -4,6 +4,7 @@ import { existsSync, readdirSync, readlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { defined } from "../../src/base/assert.ts";
 import type { TimelineId } from "../../src/base/ids.ts";
+import { WAIT_MS_MAX } from "../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
 
@@ -39,8 +40,8 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
     beforeAll(async () => {
       farm = await PostgresFarm.create(installation);
       [m1, m2] = await Promise.all([farm.addPrimary("m1"), farm.add("m2")]);
-      await m1.probe.provision(5_000);
-      await m1.probe.checkpoint(20_000);
+      await m1.probe.provision(WAIT_MS_MAX);
+      await m1.probe.checkpoint(WAIT_MS_MAX);
       await farm.installCertificates(m2);
       location = join(dirname(m1.paths.dataDirectory), "fast=disk");
       m1.runAsOwner(["mkdir", "-p", join(location, "lost+found")]);
@@ -94,12 +95,12 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       await m3.follow(m1, epoch(1));
       await m3.ask({ kind: "start", epoch: epoch(1) });
       await m3.isStreaming();
-      await m1.ask({ kind: "stop", mode: "fast", deadlineMs: 10_000 });
+      await m1.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
       const promote = async (server: TestServer, at: number, timeline: number) => {
         await server.ask({ kind: "pledge", epoch: epoch(at - 1) });
         await server.ask({ kind: "promote", epoch: epoch(at), timelines: [], needsLease: false });
         await server.probed("primary", (primary) => primary.timeline === timeline);
-        await server.probe.checkpoint(20_000);
+        await server.probe.checkpoint(WAIT_MS_MAX);
       };
       await promote(m3, 2, 3);
       await m2.follow(m3, epoch(2));
@@ -109,7 +110,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       m2.sql("INSERT INTO big VALUES (2000)");
       // The primary before goes on for a while.
       m3.sql("INSERT INTO big SELECT 3000 FROM generate_series(1, 5000)");
-      await m3.ask({ kind: "stop", mode: "fast", deadlineMs: 10_000 });
+      await m3.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
 
       const { ancestors } = await m2.look();
       const forkLsn = defined(ancestors.at(-1), "m2 left timeline 3").endLsn;

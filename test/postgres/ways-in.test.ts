@@ -1,6 +1,7 @@
 /** Whatever people do to roles, databases, settings and triggers, a member gets into its own PostgreSQL, and says what is wrong. */
 import { beforeAll, expect, test } from "bun:test";
 import { Probe } from "../../src/postgres/probe.ts";
+import { WAIT_MS_MAX } from "../support/limits.ts";
 import { describePrimary } from "../support/one-primary.ts";
 import { realClock } from "../support/postgres-clock.ts";
 
@@ -107,7 +108,7 @@ describePrimary((primary) => {
   }
 
   beforeAll(async () => {
-    await primary.server.probe.provision(10_000);
+    await primary.server.probe.provision(WAIT_MS_MAX);
     primary.server.sql("CREATE ROLE nobody");
     primary.server.sql("CREATE ROLE rescuer SUPERUSER LOGIN PASSWORD 'pass'");
     primary.server.sql("CREATE DATABASE rescue");
@@ -118,23 +119,25 @@ describePrimary((primary) => {
       const isTrigger = done.some((statement) => statement.includes("EVENT TRIGGER"));
       const place = isTrigger ? "postgres" : "rescue";
       const standing = primary.server.probe;
-      await standing.look(10_000);
+      await standing.look(WAIT_MS_MAX);
       asRescuer(done, place);
       const { socketDirectory, port } = primary.server;
       // As a member does that was started just now, and one that was in before.
       const fresh = new Probe({ socketDirectory, port, clock: realClock });
       try {
-        const seen = await fresh.look(10_000);
+        const seen = await fresh.look(WAIT_MS_MAX);
         // Functions are granted in each database.
-        if (seen.kind === "primary" && !seen.isProvisioned && why === null) await fresh.provision(10_000);
-        expect(await fresh.look(10_000)).toMatchObject({ kind: "primary", isProvisioned: true });
+        if (seen.kind === "primary" && !seen.isProvisioned && why === null)
+          await fresh.provision(WAIT_MS_MAX);
+        expect(await fresh.look(WAIT_MS_MAX)).toMatchObject({ kind: "primary", isProvisioned: true });
         const question = { isPrimary: true, withParameters: true };
-        const checked = await fresh.check(question, 10_000);
+        const checked = await fresh.check(question, WAIT_MS_MAX);
         expect(checked).toMatchObject({ connection: "works", write: "works" });
         expect(checked.entry?.why ?? null).toEqual(why === null ? null : expect.stringMatching(why));
-        await fresh.checkpoint(60_000);
-        expect(await standing.look(10_000)).toMatchObject({ kind: "primary" });
-        if (why === null) expect((await fresh.settings(null, 10_000)).settings.length).toBeGreaterThan(0);
+        await fresh.checkpoint(WAIT_MS_MAX);
+        expect(await standing.look(WAIT_MS_MAX)).toMatchObject({ kind: "primary" });
+        if (why === null)
+          expect((await fresh.settings(null, WAIT_MS_MAX)).settings.length).toBeGreaterThan(0);
       } finally {
         await fresh.close();
         if (isTrigger) primary.sqlIn("postgres options='-c event_triggers=off'", undone.join(";"));

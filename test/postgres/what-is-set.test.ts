@@ -6,6 +6,7 @@ import { PrimaryWatch } from "../../src/agent/primary-watch.ts";
 import { defined } from "../../src/base/assert.ts";
 import { isReceivingFrom } from "../../src/cluster/observation.ts";
 import { Probe } from "../../src/postgres/probe.ts";
+import { WAIT_MS_MAX } from "../support/limits.ts";
 import { realClock } from "../support/postgres-clock.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer, until } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
@@ -32,7 +33,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       farm = await PostgresFarm.create(installation);
       const listenAddresses = hasIpv6 ? "127.0.0.1,::1" : "127.0.0.1";
       [m1, m2] = await Promise.all([farm.addPrimary("m1", { listenAddresses }), farm.add("m2")]);
-      await m1.probe.provision(10_000);
+      await m1.probe.provision(WAIT_MS_MAX);
       await farm.installCertificates(m2);
       const source = m1.upstream;
       await m2.ask({
@@ -75,11 +76,14 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
         const fresh = new Probe({ socketDirectory, port, clock: realClock });
         try {
           const streaming = { kind: "standby", walReceiver: { status: "streaming" } };
-          expect(await fresh.look(10_000)).toMatchObject(streaming);
-          expect(await m2.probe.look(10_000)).toMatchObject(streaming);
+          expect(await fresh.look(WAIT_MS_MAX)).toMatchObject(streaming);
+          expect(await m2.probe.look(WAIT_MS_MAX)).toMatchObject(streaming);
           const question = { isPrimary: false, withParameters: true };
-          expect(await fresh.check(question, 10_000)).toMatchObject({ connection: "works", entry: null });
-          const { settings } = await fresh.settings([ISOLATION], 10_000);
+          expect(await fresh.check(question, WAIT_MS_MAX)).toMatchObject({
+            connection: "works",
+            entry: null,
+          });
+          const { settings } = await fresh.settings([ISOLATION], WAIT_MS_MAX);
           expect(settings.map(({ name }) => name)).toContain(ISOLATION);
         } finally {
           await fresh.close();
@@ -145,10 +149,10 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
     test("what a restore has left in the files stops neither a standby nor its promotion", async () => {
       for (const left of ["recovery_target_time = '2020-01-01'", "restore_command = 'false'"])
         expect(m2.sql(`ALTER SYSTEM SET ${left}`)).toBe("");
-      await m2.ask({ kind: "stop", mode: "fast", deadlineMs: 10_000 });
+      await m2.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
       await m2.ask({ kind: "start", epoch: epoch(1) });
       await m2.isStreaming();
-      await m1.ask({ kind: "stop", mode: "fast", deadlineMs: 10_000 });
+      await m1.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
       await m2.ask({ kind: "pledge", epoch: epoch(1) });
       await m2.ask({ kind: "promote", epoch: epoch(2), timelines: [], needsLease: false });
       await m2.probed("primary");
