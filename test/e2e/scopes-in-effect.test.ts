@@ -204,7 +204,7 @@ describeLife(
       const [standby] = await life.standbys();
       if (standby === undefined) throw new Error("there are two members");
       expect(await sqlAsMember(standby, primary, "SELECT 'in'")).toBe("in");
-      const standing = sqlAsMember(standby, primary, "SELECT pg_sleep(3600)");
+      const standing = sqlAsMember(standby, primary, "SELECT pg_sleep('infinity')");
       const removed = await life.ask(primary, "member", "remove", standby.name);
       expect(removed.stdout).toContain("guacamole certificates rotate-authority");
       await life.until("its certificate is refused", async () =>

@@ -206,10 +206,10 @@ interface Session {
   readonly ended: Promise<string>;
 }
 
-/** A session that would go on for long; resolves once it is in. */
+/** A session that goes on until it is ended; resolves once it is in. */
 async function openSession(server: TestServer, user: string): Promise<Session> {
   const run = await until(`${user} is in`, async () => {
-    const psql = Bun.spawn(command(server, user, {}, "SELECT pg_sleep(600)"), {
+    const psql = Bun.spawn(command(server, user, {}, "SELECT pg_sleep('infinity')"), {
       env: { PATH: process.env["PATH"] ?? "" },
       stdout: "ignore",
       stderr: "pipe",

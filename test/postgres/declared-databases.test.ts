@@ -124,7 +124,7 @@ describePrimary((primary) => {
       [
         `${primary.server.binDirectory}/psql`,
         "-Xqc",
-        "SELECT pg_sleep(60)",
+        "SELECT pg_sleep('infinity')",
         `host=${primary.server.socketDirectory} port=${primary.server.port} user=postgres dbname=orders options=-cstatement_timeout=0`,
       ],
       { stdout: "ignore", stderr: "ignore" },

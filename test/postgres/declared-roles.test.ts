@@ -188,7 +188,7 @@ describePrimary((primary) => {
     primary.server.sql("SELECT pg_reload_conf()");
     await converge({ hurried: { login: true } });
     const locked = primary.server.sqlInBackground(
-      "SET synchronous_commit = local; BEGIN; LOCK TABLE pg_authid IN SHARE ROW EXCLUSIVE MODE; SELECT pg_sleep(8); COMMIT",
+      "SET synchronous_commit = local; BEGIN; LOCK TABLE pg_authid IN SHARE ROW EXCLUSIVE MODE; SELECT pg_sleep('infinity')",
     );
     await until("it is locked", async () =>
       primary.server.sql("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'") === "1"
@@ -197,6 +197,7 @@ describePrimary((primary) => {
     );
     const late = { kind: "alter-role", role: "hurried", attributes: { connectionLimit: 2 } } as const;
     expect(await primary.catalog.run([late])).toMatchObject([{ isPassing: true }]);
+    primary.server.sql("SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'PgSleep'");
     await locked;
     expect(await primary.catalog.run([late])).toEqual([null]);
     primary.server.sql("SET synchronous_commit = local; ALTER SYSTEM RESET ALL");

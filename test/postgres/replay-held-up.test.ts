@@ -30,7 +30,7 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
       await m2.isStreaming();
 
       const readers = ["seen", "other"].map((table) =>
-        m2.sqlInBackground(`BEGIN; SELECT count(*) FROM ${table}; SELECT pg_sleep(600)`),
+        m2.sqlInBackground(`BEGIN; SELECT count(*) FROM ${table}; SELECT pg_sleep('infinity')`),
       );
       const count = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
       await until("both read", async () => (m2.sql(count) === "2" ? true : null));

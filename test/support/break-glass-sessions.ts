@@ -54,7 +54,7 @@ export interface Session {
   readonly isOpen: () => boolean;
 }
 
-/** A session that goes on for an hour unless it is ended; resolves once it is in. */
+/** A session that goes on until it is ended, whatever the wall clock does; resolves once it is in. */
 export async function openSession(stage: Stage, member: LocalMember, key: Key): Promise<Session> {
   const session = await trySession(stage, member, key, async () => false);
   if (session === null) throw new Error(`the session of ${key.role} has ended at once`);
@@ -74,7 +74,7 @@ export async function trySession(
     return isIn || (await isOver());
   });
   if (!isIn) return null;
-  const run = Bun.spawn(psql(stage, member, key, "SELECT pg_sleep(3600)"), {
+  const run = Bun.spawn(psql(stage, member, key, "SELECT pg_sleep('infinity')"), {
     env: bareEnvironment(),
     stdout: "ignore",
     stderr: "pipe",
