@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { connect as connectSecurely } from "node:tls";
 import { nextPort } from "../support/ports-in-turn.ts";
 import { bareEnvironment, testedBinary } from "../support/tested-binary.ts";
+import { untilTrue } from "../support/until.ts";
 
 const DESCRIPTORS = 300;
 const CROWD = 700;
@@ -25,7 +26,7 @@ afterAll(async () => {
 });
 
 test("a load balancer is answered while another host opens more connections than the member can have", async () => {
-  const [api, peer] = [nextPort(20_000, 30_000), nextPort(20_000, 30_000)];
+  const [api, peer] = [nextPort(), nextPort()];
   const file = join(directory, "guacamole.toml");
   writeFileSync(
     file,
@@ -36,10 +37,10 @@ test("a load balancer is answered while another host opens more connections than
     {
       env: bareEnvironment(),
       stdout: "ignore",
-      stderr: "ignore",
+      stderr: "inherit",
     },
   );
-  while ((await check(api)) !== 200) await Bun.sleep(50);
+  await untilTrue("the member answers", async () => (await check(api)) === 200);
   await Promise.all(Array.from({ length: CROWD }, () => crowd(api)));
   for (let checks = 0; checks < 10; checks += 1) {
     expect(await check(api)).toBe(200);

@@ -11,7 +11,7 @@ import { InstalledBinary } from "../support/installed-binary.ts";
 import { nextPort } from "../support/ports-in-turn.ts";
 import { testedBinary } from "../support/tested-binary.ts";
 
-const OLD_WRITE_PORT = nextPort(10_000, 30_000);
+const OLD_WRITE_PORT = nextPort();
 const FAILOVERS = 10;
 /** How often a standby is asked whether it takes readers. */
 const ASKED_EVERY_MS = 50;

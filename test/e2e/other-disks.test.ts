@@ -35,7 +35,7 @@ function copyHost(member: LocalMember): LocalMember {
   copyDisk(directory, copy);
   const there = (path: string) => path.replace(directory, copy);
   const config = [apiPort, peerPort, postgresPort].reduce(
-    (text, port) => text.replaceAll(`:${port}"`, `:${nextPort(10_000, 30_000)}"`),
+    (text, port) => text.replaceAll(`:${port}"`, `:${nextPort()}"`),
     readFileSync(member.configPath, "utf8").replaceAll(`${directory}/`, `${copy}/`),
   );
   writeFileSync(there(member.configPath), config);

@@ -11,8 +11,8 @@ import { nextPort } from "../support/ports-in-turn.ts";
 import { bareEnvironment } from "../support/tested-binary.ts";
 
 const RSYSLOG = ["/usr/sbin/rsyslogd", Bun.which("rsyslogd") ?? ""].find((path) => existsSync(path));
-const TCP_PORT = nextPort(10_000, 30_000);
-const UDP_PORT = nextPort(10_000, 30_000);
+const TCP_PORT = nextPort();
+const UDP_PORT = nextPort();
 
 let directory = "";
 let daemon: Bun.Subprocess | null = null;

@@ -9,8 +9,9 @@ import type { AccessLines } from "../../src/cluster/managed-settings.ts";
 import { hashSettings } from "../../src/postgres/render-config.ts";
 import type { SupervisorRequest } from "../../src/supervisor/protocol.ts";
 import { HBA_FILES } from "../support/hba-files.ts";
-import { epoch, PostgresFarm, type TestServer, until } from "../support/postgres-farm.ts";
+import { epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
+import { until } from "../support/until.ts";
 
 function rulesOf(text: string) {
   const parsed = parseHba(text);

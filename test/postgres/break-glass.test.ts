@@ -7,8 +7,9 @@ import { defined } from "../../src/base/assert.ts";
 import { SCRAM_SALT_BYTES, scramVerifier } from "../../src/base/scram.ts";
 import type { GuardedGrant } from "../../src/cluster/break-glass.ts";
 import { BreakGlassRoles } from "../../src/postgres/break-glass-roles.ts";
-import { epoch, PostgresFarm, type TestServer, until } from "../support/postgres-farm.ts";
+import { epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
+import { until } from "../support/until.ts";
 
 const PASSWORD = "only-for-this-test";
 const LONG_MS = 3_600_000;

@@ -3,6 +3,7 @@ import { expect, test } from "bun:test";
 import postgres from "postgres";
 import { WAIT_MS_MAX } from "../support/limits.ts";
 import { describePrimary } from "../support/one-primary.ts";
+import { untilTrue } from "../support/until.ts";
 
 describePrimary((primary) => {
   const open = async (host: string, username: string) => {
@@ -32,7 +33,7 @@ describePrimary((primary) => {
       await server.probe.endClients("waiting-clients", WAIT_MS_MAX);
       expect(left()).toEqual(Object.keys(sessions));
       await server.probe.endClients("clients", WAIT_MS_MAX);
-      while (left().length > 2) await Bun.sleep(10);
+      await untilTrue("the clients' sessions have ended", () => left().length <= 2);
       expect(left()).toEqual(["dbaOnHost", "breakGlass"]);
     } finally {
       await Promise.all(Object.values(sessions).map(({ sql }) => sql.end({ timeout: 0 })));

@@ -10,7 +10,7 @@ import {
 import type { CatalogPlan } from "../../src/decision/catalog-step.ts";
 import { planCatalog } from "../../src/decision/plan-catalog.ts";
 import { describePrimary } from "../support/one-primary.ts";
-import { until } from "../support/postgres-farm.ts";
+import { until } from "../support/until.ts";
 
 type Wishes = Readonly<Record<string, Omit<DatabaseSpec, "since">>>;
 

@@ -9,7 +9,7 @@ import {
 import { StoredConditions } from "../../src/cluster/row-filter.ts";
 import { planCatalog } from "../../src/decision/plan-catalog.ts";
 import { describePrimary, type OnePrimary } from "../support/one-primary.ts";
-import { until } from "../support/postgres-farm.ts";
+import { until } from "../support/until.ts";
 
 const declare = (databases: Readonly<Record<string, Omit<DatabaseSpec, "since">>>): DeclaredSpec => {
   const spec = changedDeclaration(undefined, { databases }, 1);

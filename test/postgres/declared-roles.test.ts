@@ -7,7 +7,7 @@ import { changedDeclaration, type RoleSpec } from "../../src/cluster/declared.ts
 import type { CatalogPlan } from "../../src/decision/catalog-step.ts";
 import { planCatalog } from "../../src/decision/plan-catalog.ts";
 import { describePrimary } from "../support/one-primary.ts";
-import { until } from "../support/postgres-farm.ts";
+import { until } from "../support/until.ts";
 
 /** MANY_ROLES=10000 measures: PostgreSQL needs milliseconds for each verifier that it is given. */
 const MANY = Number(process.env["MANY_ROLES"] ?? 1_000);

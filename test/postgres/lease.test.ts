@@ -5,8 +5,9 @@ import { defined } from "../../src/base/assert.ts";
 import type { TimelineEpoch } from "../../src/cluster/timelines.ts";
 import { hostTime } from "../../src/supervisor/host-time.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
-import { CLUSTER_ID, epoch, PostgresFarm, type TestServer, until } from "../support/postgres-farm.ts";
+import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
+import { until } from "../support/until.ts";
 
 const NONE: readonly TimelineEpoch[] = [];
 /** Long enough that a busy machine renews it in time, and short enough to wait for its end. */

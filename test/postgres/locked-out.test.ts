@@ -5,8 +5,9 @@ import { OutsideView } from "../../src/agent/outside-view.ts";
 import { Probe } from "../../src/postgres/probe.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
 import { realClock } from "../support/postgres-clock.ts";
-import { epoch, PostgresFarm, type TestServer, until } from "../support/postgres-farm.ts";
+import { epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
+import { until } from "../support/until.ts";
 
 /** As a member does that was started just now. */
 async function lookAnew({ socketDirectory, port }: TestServer) {

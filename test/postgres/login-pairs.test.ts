@@ -5,7 +5,7 @@ import { changedDeclaration, type RoleSpec } from "../../src/cluster/declared.ts
 import { rotated } from "../../src/cluster/login-pair.ts";
 import { planCatalog } from "../../src/decision/plan-catalog.ts";
 import { describePrimary } from "../support/one-primary.ts";
-import { until } from "../support/postgres-farm.ts";
+import { until } from "../support/until.ts";
 
 const HOUR_MS = 3_600_000;
 const SHORT_MS = 4_000;

@@ -6,8 +6,9 @@
 import { expect, test } from "bun:test";
 import { type Lsn, parseLsn } from "../../src/base/lsn.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
-import { epoch, PostgresFarm, type TestServer, until } from "../support/postgres-farm.ts";
+import { epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
+import { until } from "../support/until.ts";
 
 /** It writes nothing of its own accord into data files, so that these are consistent with the WAL of long before. */
 const LAZY = { bgwriter_lru_maxpages: "0" };

@@ -5,8 +5,9 @@ import { readFileSync } from "node:fs";
 import type { TimelineEpoch } from "../../src/cluster/timelines.ts";
 import { allPostgresIn, directoryId, type OwnProcess, signalOwn } from "../../src/postgres/own-processes.ts";
 import { processTitle } from "../../src/supervisor/process-table.ts";
-import { CLUSTER_ID, epoch, PostgresFarm, type TestServer, until } from "../support/postgres-farm.ts";
+import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
+import { until } from "../support/until.ts";
 
 const NONE: readonly TimelineEpoch[] = [];
 

@@ -7,8 +7,9 @@ import { hostTime } from "../../src/supervisor/host-time.ts";
 import { isSameProcess, processStartTicks } from "../../src/supervisor/process-table.ts";
 import { StateLock } from "../../src/supervisor/state-directory.ts";
 import { newestPostgres } from "../support/cluster-life.ts";
-import { epoch, PostgresFarm, type TestServer, until } from "../support/postgres-farm.ts";
+import { epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
 import { FIRST_RELEASE, releasedBinary, whyNoHistory } from "../support/released-binary.ts";
+import { until } from "../support/until.ts";
 
 /** So long that nobody has to renew it meanwhile. */
 const LONG_LEASE_MS = 60_000;

@@ -2,8 +2,9 @@
 
 import { expect, test } from "bun:test";
 import { WAIT_MS_MAX } from "../support/limits.ts";
-import { epoch, PostgresFarm, until } from "../support/postgres-farm.ts";
+import { epoch, PostgresFarm } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
+import { until } from "../support/until.ts";
 
 test.each(postgresMajors().map((installation) => [installation.major, installation] as const))(
   "PostgreSQL %d: sessions that delay replay are ended, no others are, and the promotion completes",

@@ -8,8 +8,9 @@ import { existsSync } from "node:fs";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { join } from "node:path";
 import { WAIT_MS_MAX } from "../support/limits.ts";
-import { CLUSTER_ID, epoch, PostgresFarm, type TestServer, until } from "../support/postgres-farm.ts";
+import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
+import { until } from "../support/until.ts";
 
 const ROWS = 100_000;
 /** Little enough that what is on its way when the line is cut ends long before the fork. */

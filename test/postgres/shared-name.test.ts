@@ -3,8 +3,9 @@
 import { expect, test } from "bun:test";
 import { PrimaryWatch } from "../../src/agent/primary-watch.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
-import { epoch, PostgresFarm, type TestServer, until } from "../support/postgres-farm.ts";
+import { epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
+import { until } from "../support/until.ts";
 
 const installation = postgresMajors().at(-1);
 const LOOK_EVERY_MS = 200;

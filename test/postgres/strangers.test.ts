@@ -7,8 +7,9 @@ import { allPostgresIn, directoryId, type OwnProcess, signalOwn } from "../../sr
 import { processState } from "../../src/supervisor/process-table.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
 import { MountNamespace } from "../support/mount-namespace.ts";
-import { CLUSTER_ID, epoch, PostgresFarm, type TestServer, until } from "../support/postgres-farm.ts";
+import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
+import { until } from "../support/until.ts";
 
 const INITDB = {
   kind: "initdb",

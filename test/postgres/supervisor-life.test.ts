@@ -16,8 +16,9 @@ import type { Lsn } from "../../src/base/lsn.ts";
 import type { TimelineEpoch } from "../../src/cluster/timelines.ts";
 import { hashSettings } from "../../src/postgres/render-config.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
-import { CLUSTER_ID, epoch, PostgresFarm, type TestServer, until } from "../support/postgres-farm.ts";
+import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
+import { until } from "../support/until.ts";
 
 const INITDB = {
   kind: "initdb",

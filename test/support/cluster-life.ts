@@ -50,7 +50,7 @@ export function makeCluster(
 export function addApiPort(cluster: LocalCluster, key: string): ReadonlyMap<string, number> {
   return new Map(
     cluster.members.map(({ name, configPath }) => {
-      const port = nextPort(10_000, 30_000);
+      const port = nextPort();
       const config = readFileSync(configPath, "utf8");
       writeFileSync(configPath, config.replace("[api]\n", `[api]\n${key} = "127.0.0.1:${port}"\n`));
       return [name, port];
@@ -60,7 +60,7 @@ export function addApiPort(cluster: LocalCluster, key: string): ReadonlyMap<stri
 
 /** The host of a member that is stopped gets another address for the connections between members. @returns its port. */
 export function movePeerPort({ configPath }: LocalMember): number {
-  const port = nextPort(10_000, 30_000);
+  const port = nextPort();
   const config = readFileSync(configPath, "utf8");
   writeFileSync(configPath, config.replace(/(?<=\[peer\]\nlisten = "[^":]+:)\d+/, String(port)));
   return port;

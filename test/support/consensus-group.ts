@@ -287,7 +287,7 @@ export class ConsensusGroup {
     const directory = join(this.#root, name);
     const dataDirectory = join(directory, "member");
     mkdirSync(dataDirectory, { recursive: true });
-    const apiPort = nextPort(1_024, 65_000);
+    const apiPort = nextPort();
     const apiAddress = `${host.address}:${apiPort}`;
     const configPath = join(directory, "guacamole.toml");
     writeFileSync(

@@ -30,8 +30,8 @@ export interface HaproxyOptions {
 }
 
 export class Haproxy {
-  readonly writePort = nextPort(10_000, 30_000);
-  readonly readPort = nextPort(10_000, 30_000);
+  readonly writePort = nextPort();
+  readonly readPort = nextPort();
   readonly #log: string;
   readonly #process: Bun.Subprocess;
 

@@ -2,6 +2,7 @@
 import { expect } from "bun:test";
 import postgres from "postgres";
 import { LOGIN } from "./cluster-story.ts";
+import { untilTrue } from "./until.ts";
 
 const PAUSE_MS = 50;
 /** As many as are answered while HAProxy takes a server out that answers with an error, and more. */
@@ -72,7 +73,7 @@ export async function holdReader(wanted: {
   let found: HeldSession | null = null;
   await wanted.until(async () => {
     const session = new HeldSession(wanted.port, READING);
-    while (session.answered === 0 && session.problem === null) await Bun.sleep(PAUSE_MS);
+    await untilTrue("the session is answered", () => session.answered > 0 || session.problem !== null);
     if (session.problem === null && session.server === wanted.server) found = session;
     else await session.end();
     return found !== null;

@@ -62,7 +62,7 @@ export class ChangeReader {
 
 /** A PostgreSQL that belongs to no cluster. */
 export class LoneServer {
-  readonly port = nextPort(10_000, 30_000);
+  readonly port = nextPort();
   readonly #binDirectory: string;
   readonly #directory: string;
 

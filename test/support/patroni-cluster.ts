@@ -28,7 +28,7 @@ const ETCD_PORT = 2379;
 const ETCD_PEER_PORT = 2380;
 
 export class PatroniCluster {
-  readonly balancerPort = nextPort(10_000, 30_000);
+  readonly balancerPort = nextPort();
   readonly #cluster: LocalCluster;
   readonly #managers = new Map<string, Bun.Subprocess>();
   readonly #others: Bun.Subprocess[] = [];

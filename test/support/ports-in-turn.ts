@@ -1,7 +1,5 @@
-/**
- * Which ports the next test cluster tries: clusters of one process never draw the same ones, although nobody listens on
- * them yet when they are drawn.
- */
+/** Ports for tests. One process never gets the same one twice, although nobody listens on it yet when it is drawn. */
+import { freePorts } from "../../src/demo/free-ports.ts";
 
 const FIRST = 10_000;
 const COUNT = 20_000;
@@ -9,8 +7,14 @@ const STRIDE = 16;
 
 let cursor = Math.floor((Math.random() * COUNT) / STRIDE) * STRIDE;
 
-/** In place of a random integer, for `LocalCluster`: at most 16 ports at a time are taken from where it points. */
-export function nextPort(min: number, max: number): number {
+/** The first of 16 ports in a row. `LocalCluster` takes it in place of a random integer. */
+export function nextPort(): number {
   cursor = (cursor + STRIDE) % COUNT;
-  return Math.min(Math.max(FIRST + cursor, min), max);
+  return FIRST + cursor;
+}
+
+/** One that nobody listens on now. */
+export function freePort(): number {
+  const [port = 0] = freePorts(1, nextPort);
+  return port;
 }

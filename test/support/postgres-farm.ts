@@ -42,8 +42,10 @@ import {
 } from "../../src/supervisor/spawn.ts";
 import { type StatePaths, statePaths } from "../../src/supervisor/state-directory.ts";
 import { WAIT_MS_MAX } from "./limits.ts";
+import { freePort } from "./ports-in-turn.ts";
 import { realClock } from "./postgres-clock.ts";
 import { TinyDisk } from "./small-disk.ts";
+import { until } from "./until.ts";
 
 export const CLUSTER_ID = "11111111-2222-4333-8444-555555555555" as ClusterId;
 
@@ -374,21 +376,6 @@ export class TestServer {
   }
 }
 
-/** Looks again and again until there is something. */
-export async function until<T>(
-  what: string,
-  look: () => Promise<T | null>,
-  lastSeen: () => string = () => "",
-): Promise<T> {
-  const deadlineMs = realClock.nowMs() + WAIT_MS_MAX;
-  while (realClock.nowMs() < deadlineMs) {
-    const found = await look();
-    if (found !== null) return found;
-    await realClock.sleep(10);
-  }
-  throw new Error(`never came: ${what} ${lastSeen()}`);
-}
-
 function isOfKind<K extends ProbedStatus["kind"]>(
   result: ProbedStatus,
   kind: K,
@@ -412,18 +399,4 @@ function asOwner(): readonly string[] {
 function giveTo(user: string, path: string): void {
   const id = (option: string): number => Number(Bun.spawnSync(["id", option, user]).stdout.toString());
   chownSync(path, id("-u"), id("-g"));
-}
-
-/** Below the ephemeral range, where a poller cannot connect to itself. */
-function freePort(): number {
-  for (let tries = 0; tries < 100; tries += 1) {
-    const port = 21_000 + Math.floor(Math.random() * 9_000);
-    try {
-      Bun.listen({ hostname: "127.0.0.1", port, socket: { data: () => undefined } }).stop(true);
-      return port;
-    } catch {
-      // Taken: another one then.
-    }
-  }
-  throw new Error("no free port between 21000 and 30000");
 }

@@ -18,7 +18,7 @@ export interface Trial {
 export async function startWith(write: (trial: Trial) => string): Promise<Run & { readonly trial: Trial }> {
   const directory = mkdtempSync(join(tmpdir(), "guacamole-e2e-trial-"));
   try {
-    const first = nextPort(10_000, 30_000);
+    const first = nextPort();
     const trial = { directory, apiPort: first, peerPort: first + 1, postgresPort: first + 2 };
     mkdirSync(join(directory, "member"));
     const file = join(directory, "guacamole.toml");

@@ -18,7 +18,7 @@ const CLIENT = {
 
 beforeAll(async () => {
   const { privateKey } = await generateKeyPair("ES256", { extractable: true });
-  const port = nextPort(10_000, 30_000);
+  const port = nextPort();
   issuer = `http://127.0.0.1:${port}`;
   const provider = new Provider(issuer, {
     clients: [{ ...CLIENT, grant_types: ["client_credentials"], redirect_uris: [], response_types: [] }],

@@ -95,7 +95,7 @@ describe("a request", () => {
 describe("a port for health checks", () => {
   let opened: Fake | null = null;
   async function listenInClear(): Promise<number> {
-    const health = { hostname: "127.0.0.1", port: nextPort(10_000, 30_000) };
+    const health = { hostname: "127.0.0.1", port: nextPort() };
     opened = living();
     const listener = await listenApi(createApi(opened.ports), { tcp: null, health, unixPath });
     if (!listener.ok) throw new Error(listener.error);
@@ -205,7 +205,7 @@ describe("the HTTPS port", () => {
     const trail: AuditRecordDocument[] = [];
     const fake = createFake({ onAttempt: (record) => void trail.push(record) });
     const tls = await selfSigned("m1");
-    const port = nextPort(10_000, 30_000);
+    const port = nextPort();
     await listen({ hostname: "127.0.0.1", port, tls }, fake);
     const signed = `${btoa('{"alg":"ES256"}')}.${btoa('{"iss":"https://nobody.test"}')}.AAAA`.replaceAll(
       "=",

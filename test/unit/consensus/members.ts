@@ -16,7 +16,8 @@ import { bootstrapEntries } from "../../../src/raft/node.ts";
 import { formStore, joinStore } from "../../../src/store/identity.ts";
 import { storePaths } from "../../../src/store/marker.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
-import { freePort, identityFor } from "../peer/identities.ts";
+import { freePort } from "../../support/ports-in-turn.ts";
+import { identityFor } from "../peer/identities.ts";
 import { CLUSTER, command, formCommand, M1, member } from "../store/sample.ts";
 
 export const CLOCK: Clock = {

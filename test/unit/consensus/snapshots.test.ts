@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import type { MemberId } from "../../../src/base/ids.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
-import { freePort } from "../peer/identities.ts";
+import { freePort } from "../../support/ports-in-turn.ts";
 import { command, M1, M2, tokenCommand } from "../store/sample.ts";
 import { CuttingProxy } from "./cutting-proxy.ts";
 import { eventually, logged, Members, until } from "./members.ts";

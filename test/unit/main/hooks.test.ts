@@ -9,7 +9,7 @@ import type { PrimaryChange } from "../../../src/decision/primary-changes.ts";
 import type { HooksConfig } from "../../../src/main/config.ts";
 import { Hooks } from "../../../src/main/hooks.ts";
 import { realClock } from "../../support/postgres-clock.ts";
-import { until } from "../../support/postgres-farm.ts";
+import { until } from "../../support/until.ts";
 
 let directory: string;
 /** Of the last `hooksWith`: hooks of a test before may still end. */

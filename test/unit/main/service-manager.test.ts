@@ -6,6 +6,7 @@ import type { Clock } from "../../../src/base/clock.ts";
 import { ServiceManager } from "../../../src/main/service-manager.ts";
 import { STAND_IN_VARIABLE } from "../../../src/supervisor/member-guard.ts";
 import { receiveUnix, type SyslogReceiver } from "../../support/syslog-receivers.ts";
+import { untilTrue } from "../../support/until.ts";
 import { createFake } from "../api/fixture.ts";
 
 const WATCHED = { WATCHDOG_USEC: "40000", WATCHDOG_PID: "7" };
@@ -64,7 +65,7 @@ function managed(environment: Readonly<Record<string, string>>, stepped = clock(
 
 /** All that was told, in its order: nothing comes after the end. */
 async function all(): Promise<readonly string[]> {
-  while (!told.messages.includes("STOPPING=1")) await Bun.sleep(5);
+  await untilTrue("systemd hears of the stop", () => told.messages.includes("STOPPING=1"));
   return told.messages;
 }
 

@@ -12,7 +12,6 @@ import { SyslogForwarder } from "../../../src/main/syslog-forwarder.ts";
 import { openSyslog } from "../../../src/main/syslog-link.ts";
 import { parseSyslogTarget, type SyslogConfig } from "../../../src/main/syslog-target.ts";
 import { realClock } from "../../support/postgres-clock.ts";
-import { until } from "../../support/postgres-farm.ts";
 import {
   parseLocalSyslog,
   parseSyslog,
@@ -21,6 +20,7 @@ import {
   receiveUnix,
   type SyslogReceiver,
 } from "../../support/syslog-receivers.ts";
+import { until } from "../../support/until.ts";
 import { selfSigned } from "../api/certificates.ts";
 import { ADMIN, createFake, type Fake, M1, M2, OPERATOR, stateOf } from "../api/fixture.ts";
 

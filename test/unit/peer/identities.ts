@@ -23,17 +23,3 @@ export async function identityFor(
     authorityPem: authority.certificatePem,
   };
 }
-
-/** A port on 127.0.0.1 that is free now, below the range from which outgoing connections take theirs. */
-export function freePort(): number {
-  for (let attempt = 0; attempt < 100; attempt += 1) {
-    const port = 20_000 + Math.floor(Math.random() * 12_000);
-    try {
-      Bun.listen({ hostname: "127.0.0.1", port, socket: { data: () => undefined } }).stop(true);
-      return port;
-    } catch {
-      // In use: another one.
-    }
-  }
-  throw new Error("no port below 32768 is free");
-}

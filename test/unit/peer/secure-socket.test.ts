@@ -11,6 +11,7 @@ import {
   type SecureSocket,
 } from "../../../src/peer/secure-socket.ts";
 import { ROOT } from "../../support/source-tree.ts";
+import { untilTrue } from "../../support/until.ts";
 import { CLUSTER, M1, M2 } from "../store/sample.ts";
 import { identityFor } from "./identities.ts";
 
@@ -119,7 +120,10 @@ test("data for a slow receiver is kept in order", async () => {
     });
   });
   expect(sent).toContain(false);
-  while (server.heard.reduce((sum, bytes) => sum + bytes, 0) < total) await Bun.sleep(1);
+  await untilTrue(
+    "all bytes have arrived",
+    () => server.heard.reduce((sum, bytes) => sum + bytes, 0) >= total,
+  );
 });
 
 const WITHOUT_NETWORK = ["unshare", "--user", "--map-root-user", "--net"];

@@ -12,8 +12,9 @@ import type { DiskFacts } from "../../../src/peer/other-disk.ts";
 import { PeerError } from "../../../src/peer/peer-error.ts";
 import { type PeerIdentity, PeerTransport, type TransportEvents } from "../../../src/peer/transport.ts";
 import type { Message } from "../../../src/raft/engine/message.ts";
+import { freePort } from "../../support/ports-in-turn.ts";
 import { CLUSTER, M1, M2 } from "../store/sample.ts";
-import { freePort, identityFor } from "./identities.ts";
+import { identityFor } from "./identities.ts";
 
 const authority = await createAuthority(CLUSTER, Date.now());
 const open: { close(): void }[] = [];

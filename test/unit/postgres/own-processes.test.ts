@@ -16,6 +16,7 @@ import {
   signalOwn,
   signalProcess,
 } from "../../../src/postgres/own-processes.ts";
+import { untilTrue } from "../../support/until.ts";
 
 let root = "";
 let data = "";
@@ -41,7 +42,7 @@ afterEach(async () => {
 async function work(directory: string, program = "postgres"): Promise<Bun.Subprocess> {
   const child = Bun.spawn([join(root, program), "60"], { cwd: directory });
   children.push(child);
-  while (readProcess(child.pid, "comm")?.trim() !== program) await Bun.sleep(1);
+  await untilTrue(`${program} runs`, () => readProcess(child.pid, "comm")?.trim() === program);
   return child;
 }
 
@@ -131,9 +132,9 @@ test("a program is ended together with all its children, even after it has ended
     const { value } = await shell.stdout.getReader().read();
     const pid = Number(Buffer.from(value ?? []).toString());
     if (how === "goes") await shell.exited;
-    while (postgresIn(idOf(root), pid) === null) await Bun.sleep(2);
+    await untilTrue("it is found", () => postgresIn(idOf(root), pid) !== null);
     killGroup(leader);
     await shell.exited;
-    while (postgresIn(idOf(root), pid) !== null) await Bun.sleep(2);
+    await untilTrue("it is gone", () => postgresIn(idOf(root), pid) === null);
   }
 });

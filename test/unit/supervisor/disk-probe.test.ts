@@ -6,8 +6,8 @@ import { DiskProbe, PROBE_FILE } from "../../../src/supervisor/disk-probe.ts";
 import { DiskWatch } from "../../../src/supervisor/disk-watch.ts";
 import { createStateDirectory, statePaths } from "../../../src/supervisor/state-directory.ts";
 import { realClock } from "../../support/postgres-clock.ts";
-import { until } from "../../support/postgres-farm.ts";
 import { FreezableDisk, freezeRefusal, mountRefusal, TinyDisk } from "../../support/small-disk.ts";
+import { until } from "../../support/until.ts";
 
 let root: string;
 beforeEach(() => {

@@ -3,6 +3,7 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 import type { Log } from "../../../src/base/log.ts";
 import { OrphanUndertaker } from "../../../src/supervisor/orphans.ts";
 import { zombiesOf } from "../../../src/supervisor/process-table.ts";
+import { untilTrue } from "../../support/until.ts";
 
 /** Makes orphans below this process its children, as those of a container are the first process's. */
 const PR_SET_CHILD_SUBREAPER = 36;
@@ -16,7 +17,7 @@ async function orphan(): Promise<number> {
   const parent = Bun.spawn(["sh", "-c", "sleep 0.01 >/dev/null 2>&1 & echo $!"]);
   const pid = Number((await new Response(parent.stdout).text()).trim());
   await parent.exited;
-  while (!zombiesOf(process.pid).includes(pid)) await Bun.sleep(2);
+  await untilTrue(`${pid} is a zombie`, () => zombiesOf(process.pid).includes(pid));
   return pid;
 }
 

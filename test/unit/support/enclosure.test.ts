@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { findEnclosure } from "../../support/enclosure.ts";
+import { untilTrue } from "../../support/until.ts";
 
 const found = findEnclosure();
 const why = "refusal" in found ? ` (${found.refusal})` : "";
@@ -37,6 +38,6 @@ test.skipIf("refusal" in found).each<[string, NodeJS.Signals | null]>([
     runner.kill(signal);
   }
   await runner.exited;
-  while (runs(word)) await Bun.sleep(5);
+  await untilTrue(`${word} has ended`, () => !runs(word));
   expect(existsSync(file)).toBe(false);
 });
