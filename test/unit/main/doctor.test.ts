@@ -9,6 +9,7 @@ import { judgeDisk } from "../../../src/main/doctor/disk.ts";
 import { examineHost } from "../../../src/main/doctor/examine-host.ts";
 import { selfSigned } from "../../../src/peer/certificates.ts";
 import { markDataDirectory } from "../../../src/postgres/data-directory.ts";
+import { freePort } from "../../support/ports-in-turn.ts";
 
 const PROGRAMS = ["initdb", "pg_basebackup", "pg_rewind", "pg_controldata"];
 
@@ -42,23 +43,14 @@ async function taken(place: number | string): Promise<number> {
   return typeof address === "object" ? (address?.port ?? 0) : 0;
 }
 
-/** A port that was free a moment ago. */
-async function freePort(): Promise<number> {
-  const port = await taken(0);
-  const { promise, resolve } = Promise.withResolvers<unknown>();
-  servers.pop()?.close(resolve);
-  await promise;
-  return port;
-}
-
 async function examine(over: Readonly<Record<string, string>> = {}): Promise<readonly HostFinding[]> {
-  const listen = async () => `127.0.0.1:${await freePort()}`;
+  const listen = () => `127.0.0.1:${freePort()}`;
   return examineHost(null, {
     GUACAMOLE_NAME: "m1",
     GUACAMOLE_DATA_DIR: join(root, "member"),
-    GUACAMOLE_API_LISTEN: await listen(),
-    GUACAMOLE_PEER_LISTEN: await listen(),
-    GUACAMOLE_POSTGRES_LISTEN: await listen(),
+    GUACAMOLE_API_LISTEN: listen(),
+    GUACAMOLE_PEER_LISTEN: listen(),
+    GUACAMOLE_POSTGRES_LISTEN: listen(),
     GUACAMOLE_POSTGRES_BIN_DIR: join(root, "bin"),
     GUACAMOLE_POSTGRES_DATA_DIR: join(root, "pg/data"),
     ...over,
