@@ -5,7 +5,8 @@ import { bareEnvironment } from "./tested-binary.ts";
 
 const HELPS_AT_ONCE = 4;
 
-export async function commandSurface(binary: string): Promise<readonly string[]> {
+/** @param wanted if given, only commands that have a choice among these lines are asked for their help: each is a process. */
+export async function commandSurface(binary: string, wanted?: readonly string[]): Promise<readonly string[]> {
   const script = await run(binary, "completion", "bash");
   const commands = [...script.matchAll(/^ {4}"([^"]*)"\) words="([^"]*)"/gm)];
   const lines = commands.flatMap(([, path = "", words = ""]) =>
@@ -14,7 +15,11 @@ export async function commandSurface(binary: string): Promise<readonly string[]>
   const exitCodes = [...(await run(binary, "--help")).matchAll(/^ {2}(\d+) {2}/gm)].map(
     ([, code]) => `exit ${code}`,
   );
-  const paths = commands.map(([, path = ""]) => path);
+  const listed = new Set(lines);
+  const missing = wanted?.filter((line) => !listed.has(line));
+  const paths = commands
+    .map(([, path = ""]) => path)
+    .filter((path) => missing?.some((line) => line.startsWith(`guacamole ${path} `)) ?? true);
   const lanes = Array.from({ length: HELPS_AT_ONCE }, async (_, lane) => {
     const choices: string[] = [];
     for (const path of paths.filter((_path, at) => at % HELPS_AT_ONCE === lane))
