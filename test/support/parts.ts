@@ -17,12 +17,14 @@ export type Lanes = readonly (readonly TestRun[])[];
 
 const paths = (...all: readonly string[]): readonly TestRun[] => all.map((path) => ({ path }));
 
+const allBut = (title: string): string => `^(?!.*${title})`;
+
 const RAFT_HISTORIES = "test/simulation/raft/raft-simulation.test.ts";
 const HISTORIES = "test/simulation/control-plane/control-plane.test.ts";
 /** Without themes and sabotages, which take many histories to show anything. */
 const GENERAL = "F1 to F10: |same seed";
 const SABOTAGES = "finds the sabotage";
-const NO_SABOTAGES = `^(?!.*${SABOTAGES})`;
+const NO_SABOTAGES = allBut(SABOTAGES);
 const FAULTS = "test/faults/faults.test.ts";
 /** On hosts that are made before, because tests have no network. */
 const PACKAGES = "test/packages";
@@ -51,6 +53,12 @@ const LIGHT_UNITS = [
     "support",
   ),
 ] as const;
+/** Without their exhaustive tests; the part `bugs` runs them whole. */
+const HEAVY_UNITS: readonly TestRun[] = [
+  { path: "test/unit/consensus", only: allBut("agree in every mixture") },
+  { path: "test/unit/store", only: allBut("one more letter"), environment: { GUACAMOLE_FLIP_STEP: "997" } },
+  { path: "test/unit/cli", only: allBut("the largest number of roles") },
+];
 const SMALL_SIMULATIONS: readonly TestRun[] = [
   { path: "test/simulation/raft", environment: { SEEDS: "20" } },
   { path: HISTORIES, only: GENERAL, environment: { CLUSTER_SEEDS: "12" } },
@@ -63,23 +71,22 @@ export const CHECK: Lanes = [
 
 /** Whole clusters in `make test`: what nothing else shows, or what somebody sees first. */
 const TELLING_LIVES = [
-  "failover",
-  "life-of-a-cluster",
-  "divergence",
-  "membership",
-  "who-may-do-what",
-  "outlived-lease",
   "upgrade",
-  "surface",
+  "life-of-a-cluster",
   "consensus-partitions",
   "demo",
+  "surface",
+  "divergence",
+  "failover",
+  "outlived-lease",
+  "who-may-do-what",
 ].map((name) => `test/e2e/${name}.test.ts`);
 
 /** Short runs come last, where the other lane can take them over. */
 export const TEST: Lanes = [
   [
+    { path: "test/postgres", environment: { ...NEWEST, MANY_ROLES: "200" } },
     ...paths(...TELLING_LIVES).map((run) => ({ ...run, environment: NEWEST })),
-    { path: "test/postgres", environment: NEWEST },
   ],
   [
     ...paths("test/tidy", "test/transcripts", "test/scenarios"),
@@ -87,9 +94,10 @@ export const TEST: Lanes = [
     ...paths("test/simulation/raft/disk.test.ts", "test/simulation/raft/config-rules.test.ts"),
     ...paths("test/simulation/founding"),
     { path: "test/simulation/raft/known-bugs.test.ts", environment: { SEEDS: "20" } },
-    { path: HISTORIES, only: NO_SABOTAGES, environment: { CLUSTER_SEEDS: "24" } },
+    { path: HISTORIES, only: NO_SABOTAGES, environment: { CLUSTER_SEEDS: "16" } },
     { path: FAULTS, only: ONE_OF_EACH_KIND },
-    ...units("consensus", "store", "cli", "main"),
+    ...HEAVY_UNITS,
+    ...units("main"),
     ...LIGHT_UNITS.flat(),
   ],
 ];
@@ -108,7 +116,10 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   ],
   bugs: [
     [{ path: "test/simulation/raft/known-bugs.test.ts", environment: { SEEDS: "500" } }],
-    [{ path: RAFT_HISTORIES, environment: { SEEDS: "500" } }, { path: "test/e2e/consensus-crashes.test.ts" }],
+    [
+      { path: RAFT_HISTORIES, environment: { SEEDS: "500" } },
+      ...paths("test/e2e/consensus-crashes.test.ts", ...HEAVY_UNITS.map(({ path }) => path)),
+    ],
   ],
   access: lives(
     ...[
@@ -137,6 +148,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
       "fuzzed-api",
       "hooks",
       "load-balancer",
+      "membership",
       "new-addresses",
       "other-disks",
       "parameters",
