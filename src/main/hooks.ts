@@ -3,7 +3,8 @@
  * PostgreSQL's system user, with a time limit. Nothing waits for them except a switchover for before-switchover. Each result is in the
  * member's status and in an event.
  *
- * A primary that is being replaced is told so at once (`none`), before its successor is promoted: an address must not be on two hosts.
+ * A primary that is being replaced is told so at once (`none`): an address must not be on two hosts. If its hook for `primary` still
+ * runs, that is ended first.
  *
  * The order: first the hook for a new role, then the one for the change that caused it. Each runs one at a time, and is retried if it
  * fails. Files record what has run, so after a restart missed hooks run. A hook can run twice, but it is never left out.
@@ -27,7 +28,7 @@ export interface HooksOptions {
   readonly user: string;
   readonly member: string;
   readonly cluster: () => string;
-  /** The role of the last run, and the `place` where it ran. */
+  /** The role of the last run, and the `place` where it ran. Without a place the run has not ended. */
   readonly toldRoleFile: string;
   /** What a hook set up is gone in another one: the boot of the host, and its network. */
   readonly place: string;
@@ -59,12 +60,16 @@ interface Run {
   /** Arguments after the action, the role and the cluster. */
   readonly words: readonly string[];
   readonly environment: Readonly<Record<string, string>>;
+  /** Ends the program. */
+  readonly stop?: AbortSignal;
 }
 
 export class Hooks implements HooksPort {
   readonly #options: HooksOptions;
   #told: ServedRole | null;
   #wanted: ServedRole | null;
+  /** Aborted when another role is wanted. */
+  #outdated = new AbortController();
   /** What a primary has, such as an address, may still be here. */
   #mayHold: boolean;
   /** Resolved when no hook for a role is due. */
@@ -113,6 +118,8 @@ export class Hooks implements HooksPort {
   tellRole(role: ServedRole | null): void {
     if (role === null || role === this.#wanted || (role === "none" && !this.#mayHold)) return;
     this.#wanted = role;
+    this.#outdated.abort();
+    this.#outdated = new AbortController();
     this.#mayHold = role === "primary";
     this.#rolesTold ??= this.#tellRoles().finally(() => {
       this.#rolesTold = null;
@@ -144,9 +151,17 @@ export class Hooks implements HooksPort {
     while (program !== null && this.#wanted !== null && this.#wanted !== this.#told) {
       const role = this.#wanted;
       const run: Run = { hook: "on-role-change", program, role, words: [], environment: {} };
-      await this.#run(run, config.attempts, () => this.#wanted === role);
-      this.#told = role;
-      this.#note(toldRoleFile, [role, place]);
+      const outdated = this.#outdated.signal;
+      // Noted before: the next member must give an address back, even if this one dies before the hook ends.
+      if (role === "primary") this.#note(toldRoleFile, [role]);
+      // A hook for another role may be giving an address back, so it runs to its end.
+      const ran = await this.#run(
+        role === "primary" ? { ...run, stop: outdated } : run,
+        config.attempts,
+        outdated,
+      );
+      this.#told = ran.ok || !outdated.aborted ? role : null;
+      if (this.#told !== null) this.#note(toldRoleFile, [role, place]);
     }
   }
 
@@ -156,8 +171,7 @@ export class Hooks implements HooksPort {
     for (let change = this.#waiting[0]; change !== undefined; change = this.#waiting[0]) {
       const program = this.#programOf(change);
       await this.#rolesTold;
-      if (program !== null)
-        await this.#run(this.#runOf(change, program), this.#options.config.attempts, () => true);
+      if (program !== null) await this.#run(this.#runOf(change, program), this.#options.config.attempts);
       this.#waiting.shift();
       const waiting = this.#waiting.map(({ key }) => key);
       const told = [...this.#seen].filter((key) => !waiting.includes(key));
@@ -198,14 +212,19 @@ export class Hooks implements HooksPort {
     }
   }
 
-  /** Runs the program until it succeeds, with a limit for the attempts, and only while it is still needed. */
-  async #run(run: Run, attemptsMax: number, isWanted = () => true): Promise<Result<null, string>> {
+  /** Runs the program until it succeeds, with a limit for the attempts, and only until it is outdated. */
+  async #run(
+    run: Run,
+    attemptsMax: number,
+    outdated = new AbortController().signal,
+  ): Promise<Result<null, string>> {
     const { clock, onResult } = this.#options;
     for (let attempts = 1; ; attempts += 1) {
       const outcome = await this.#runOnce(run, attempts);
-      if (!outcome.ok && attempts < attemptsMax && isWanted()) {
-        await clock.sleep(RETRY_MS * 2 ** (attempts - 1));
-        if (isWanted()) continue;
+      if (!outcome.ok && attempts < attemptsMax && !outdated.aborted) {
+        // It rejects only when it is aborted.
+        await clock.sleep(RETRY_MS * 2 ** (attempts - 1), outdated).catch(() => undefined);
+        if (!outdated.aborted) continue;
       }
       const detail = outcome.ok ? outcome.value : outcome.error;
       this.#last = { hook: run.hook, isOk: outcome.ok, attempts, detail, atMs: clock.wallMs() };
@@ -215,7 +234,7 @@ export class Hooks implements HooksPort {
     }
   }
 
-  async #runOnce({ hook, program, role, words, environment }: Run, attempt: number) {
+  async #runOnce({ hook, program, role, words, environment, stop }: Run, attempt: number) {
     const { config, user, member, cluster, clock, log } = this.#options;
     const startedAtMs = clock.nowMs();
     const command = asSystemUser(user, [program, ACTIONS[hook], role ?? "none", cluster(), ...words]);
@@ -227,7 +246,7 @@ export class Hooks implements HooksPort {
       ...environment,
     };
     const outcome = command.ok
-      ? await runLimited(command.value, told, config.timeoutMs, program)
+      ? await runLimited(command.value, told, config.timeoutMs, program, stop)
       : err(`${program} was not run: ${command.error}`);
     const detail = outcome.ok ? outcome.value : outcome.error;
     const durationMs = Math.round(clock.nowMs() - startedAtMs);
@@ -244,12 +263,15 @@ async function runLimited(
   environment: Readonly<Record<string, string>>,
   timeoutMs: number,
   program: string,
+  stop: AbortSignal | undefined,
 ): Promise<Result<string, string>> {
   const limit = new AbortController();
   const timer = setTimeout(() => limit.abort(), timeoutMs);
-  const ran = await runProgram({ command, environment, signal: limit.signal });
+  const signal = stop === undefined ? limit.signal : AbortSignal.any([limit.signal, stop]);
+  const ran = await runProgram({ command, environment, signal });
   clearTimeout(timer);
   if (ran.ok) return ok(ran.value.stdout.trim().slice(-TOLD_CHARACTERS));
+  if (stop?.aborted) return err(`${program} was stopped, because the member's role has changed`);
   if (ran.error.wasCancelled)
     return err(`${program} took longer than ${timeoutMs / 1_000} s and was stopped`);
   return err(ran.error.message.slice(0, TOLD_CHARACTERS));

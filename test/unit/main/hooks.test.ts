@@ -8,8 +8,9 @@ import type { HookResult } from "../../../src/cluster/observation.ts";
 import type { PrimaryChange } from "../../../src/decision/primary-changes.ts";
 import type { HooksConfig } from "../../../src/main/config.ts";
 import { Hooks } from "../../../src/main/hooks.ts";
+import { TEST_MS_MAX, WAIT_MS_MAX } from "../../support/limits.ts";
 import { realClock } from "../../support/postgres-clock.ts";
-import { until } from "../../support/until.ts";
+import { until, untilTrue } from "../../support/until.ts";
 
 let directory: string;
 /** Of the last `hooksWith`: hooks of a test before may still end. */
@@ -41,7 +42,7 @@ const NONE: HooksConfig = {
   beforeSwitchover: null,
   afterSwitchover: null,
   afterFailover: null,
-  timeoutMs: 5_000,
+  timeoutMs: WAIT_MS_MAX,
   attempts: 1,
 };
 const results: HookResult[] = [];
@@ -71,7 +72,8 @@ function hooksWith(over: Partial<HooksConfig>, place = "this boot"): Hooks {
   });
 }
 
-const toldRole = () => readFileSync(join(directory, "told-role"), "utf8").split("\n")[0];
+/** The role of the last run that has ended. */
+const toldRole = () => /^(\w+)\n./.exec(readFileSync(join(directory, "told-role"), "utf8"))?.[1];
 const said = () => readFileSync(join(directory, "said"), "utf8");
 
 describe("the hook on-role-change", () => {
@@ -121,6 +123,41 @@ describe("the hook on-role-change on a host that had the primary", () => {
     hooks.tellRole("replica");
     await hooks.beforeSwitchover("m2");
     expect(said()).toBe("primary\nnone\nreplica\n");
+  });
+
+  /** Its first run for `primary` lasts until somebody ends it. */
+  const lingering = (): Partial<HooksConfig> => {
+    const lingers = `[ "$2" != primary ] || ! mkdir ${join(directory, "once")} || sleep infinity`;
+    const onRoleChange = script("on-role-change", `echo "$2" >> ${join(directory, "said")}; ${lingers}`);
+    return { onRoleChange, timeoutMs: TEST_MS_MAX, attempts: 3 };
+  };
+  const untilLingering = () => untilTrue("it lingers", () => existsSync(join(directory, "once")));
+
+  test.each([
+    [["none"], "primary\nnone\n"],
+    [["none", "primary"], "primary\nprimary\n"],
+  ] as const)("is ended if it still runs for `primary` when the role becomes %j", async (roles, expected) => {
+    const hooks = hooksWith(lingering());
+    hooks.tellRole("primary");
+    await untilLingering();
+    for (const role of roles) hooks.tellRole(role);
+    await untilTrue("both have ended", () => results.length === 2);
+    expect(said()).toBe(expected);
+    expect(results).toMatchObject([
+      { isOk: false, attempts: 1, detail: expect.stringContaining("role has changed") },
+      { isOk: true },
+    ]);
+  });
+
+  test("is told `none` by the next member, if this one dies while it runs for `primary`", async () => {
+    writeFileSync(join(directory, "told-role"), "replica\nthis boot\n");
+    const dying = hooksWith(lingering());
+    dying.tellRole("primary");
+    await untilLingering();
+    hooksWith({ onRoleChange: script("next", `echo "$2" >> ${join(directory, "said")}`) }).tellRole("none");
+    await untilSaid("primary\nnone\n");
+    dying.tellRole("none");
+    await untilTrue("all have ended", () => results.length === 3);
   });
 
   test("is told its role again after a reboot, also when it is the same", async () => {
@@ -261,8 +298,8 @@ describe("the hooks after a change of the primary", () => {
     expect(
       hooksWith({ beforeSwitchover: program, afterFailover: program, attempts: 4 }).status.named,
     ).toEqual([
-      { hook: "before-switchover", program, timeoutMs: 5_000, attempts: 1 },
-      { hook: "after-failover", program, timeoutMs: 5_000, attempts: 4 },
+      { hook: "before-switchover", program, timeoutMs: WAIT_MS_MAX, attempts: 1 },
+      { hook: "after-failover", program, timeoutMs: WAIT_MS_MAX, attempts: 4 },
     ]);
   });
 });
