@@ -48,6 +48,8 @@ function connectToClient({ hosts }: NamespaceNetwork): void {
     const port = `port${index}`;
     ip("-netns", CLIENT, "link", "add", port, "type", "veth", "peer", "name", "lan", "netns", name);
     ip("-netns", CLIENT, "link", "set", port, "master", "lan", "up");
+    // The virtual address is a /32: the way back to the client comes with the host's own address.
+    ip("-netns", name, "address", "add", `198.51.100.${index + 2}/24`, "dev", "lan");
     ip("-netns", name, "link", "set", "lan", "up");
   }
 }
@@ -90,7 +92,7 @@ const holders = (life: ClusterLife) =>
 
 /** Only one host listens on this port: who answers is the one that is meant. */
 async function asked(life: ClusterLife, { postgresPort }: LocalMember, host: string): Promise<string> {
-  const place = `host=${host} hostaddr=${ADDRESS} port=${postgresPort} user=${LOGIN.username} dbname=${LOGIN.database} connect_timeout=2 sslmode=verify-full sslrootcert=${join(life.cluster.root, "ca.crt")}`;
+  const place = `host=${host} hostaddr=${ADDRESS} port=${postgresPort} user=${LOGIN.username} dbname=${LOGIN.database} sslmode=verify-full sslrootcert=${join(life.cluster.root, "ca.crt")}`;
   const psql = [join(life.cluster.binDirectory, "psql"), "-XAtqc", "select pg_is_in_recovery()", place];
   const run = Bun.spawn(["nsenter", `--net=/run/netns/${CLIENT}`, ...psql], {
     env: { ...bareEnvironment(), PGPASSWORD: LOGIN.password },
@@ -122,7 +124,9 @@ describeLife(
       const untilMoved = async (from: LocalMember): Promise<LocalMember> => {
         let to = from;
         await life.until(`it has left ${from.name}`, async () => {
-          const now = holders(life);
+          // Hosts are asked one after the other: two have it at once only if both still have it afterwards.
+          const before = holders(life);
+          const now = holders(life).filter((name) => before.includes(name));
           seen.add(now.join(" and "));
           to = life.cluster.member(now[0] ?? from.name);
           return to !== from;
