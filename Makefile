@@ -78,7 +78,7 @@ $(PACKAGES_STAMP): $(BUN_STAMP) package.json bun.lock
 demo: build ## Three members here, two failures, every acknowledged row checked (ARGS=--keep leaves it running)
 	@bin_dir="$$($(BUN) test/support/find-postgres.ts)" && dist/guacamole demo --bin-dir "$$bin_dir" $(ARGS)
 
-check: static ## Before each commit: form, types, dead code, unit tests, stories, a short simulation (under a minute)
+check: static ## Before each commit: form, types, dead code, quick unit tests, stories, a short simulation (under a minute)
 	@$(RUN_TESTS) check
 
 static: setup

@@ -34,25 +34,22 @@ const NEWEST = { GUACAMOLE_TEST_MAJORS: "newest" };
 const units = (...names: readonly string[]): readonly TestRun[] =>
   paths(...names.map((name) => `test/unit/${name}`));
 
-/** Two halves that take about as long as each other, with the small simulations in the first. */
-const LIGHT_UNITS = [
-  units("cluster", "decision"),
-  units(
-    "api",
-    "agent",
-    "base",
-    "demo",
-    "disk",
-    "faults",
-    "founding",
-    "packaging",
-    "peer",
-    "postgres",
-    "raft",
-    "supervisor",
-    "support",
-  ),
-] as const;
+/** The longest first. */
+const LIGHT_UNITS = units(
+  "decision",
+  "raft",
+  "cluster",
+  "supervisor",
+  "agent",
+  "postgres",
+  "founding",
+  "support",
+  "base",
+  "demo",
+  "disk",
+  "faults",
+  "packaging",
+);
 /** Without their exhaustive tests; the part `bugs` runs them whole. */
 const HEAVY_UNITS: readonly TestRun[] = [
   { path: "test/unit/consensus", only: allBut("agree in every mixture") },
@@ -61,12 +58,12 @@ const HEAVY_UNITS: readonly TestRun[] = [
 ];
 const SMALL_SIMULATIONS: readonly TestRun[] = [
   { path: "test/simulation/raft", environment: { SEEDS: "20" } },
-  { path: HISTORIES, only: GENERAL, environment: { CLUSTER_SEEDS: "12" } },
+  { path: HISTORIES, only: GENERAL, environment: { CLUSTER_SEEDS: "6" } },
 ];
 
 export const CHECK: Lanes = [
-  [...paths("test/tidy", "test/transcripts", "test/scenarios"), ...SMALL_SIMULATIONS, ...LIGHT_UNITS[0]],
-  LIGHT_UNITS[1],
+  [...paths("test/scenarios"), ...SMALL_SIMULATIONS],
+  [...paths("test/tidy", "test/transcripts"), ...LIGHT_UNITS],
 ];
 
 /** Whole clusters in `make test`: what nothing else shows, or what somebody sees first. */
@@ -97,8 +94,8 @@ export const TEST: Lanes = [
     { path: HISTORIES, only: NO_SABOTAGES, environment: { CLUSTER_SEEDS: "16" } },
     { path: FAULTS, only: ONE_OF_EACH_KIND },
     ...HEAVY_UNITS,
-    ...units("main"),
-    ...LIGHT_UNITS.flat(),
+    ...units("api", "main", "peer"),
+    ...LIGHT_UNITS,
   ],
 ];
 
