@@ -89,7 +89,7 @@ test(`F16 with virtual machines that are paused or set back to a snapshot: ${som
     paused += trace.filter((line) => line.includes("as if no time had passed")).length;
   }
   if (someSeeds.length >= ENOUGH_SEEDS) {
-    expect(setBack).toBeGreaterThan(0);
+    expect(setBack).toBeGreaterThan(someSeeds.length / 30);
     expect(paused).toBeGreaterThan(someSeeds.length / 10);
   }
 });

@@ -172,6 +172,7 @@ export class Faults {
   end(): void {
     if (this.#world.theme === "losses") this.#lose();
     this.#copies.endAll();
+    this.#snapshots.end();
     this.#world.network.mendAll();
     for (const host of this.#world.hosts) {
       this.boot(host);
@@ -209,7 +210,7 @@ export class Faults {
   }
 
   boot(host: Host): void {
-    if (host.isUp || this.#world.lost.has(host)) return;
+    if (host.isUp || this.#world.lost.has(host) || this.#snapshots.keepsOff(host)) return;
     if (this.#snapshots.refuses(host)) {
       if (!this.#replaced.has(host)) this.#replace(host);
       this.#replaced.add(host);

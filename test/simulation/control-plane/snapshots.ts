@@ -26,19 +26,32 @@ export class Snapshots {
     this.#world = world;
   }
 
-  /** @returns false for a host that has no snapshot yet: it has one now. */
+  /** @returns false for a host that has no snapshot that is old enough. */
   plan(host: Host): boolean {
-    if (host.postgres.kind !== "standby" || this.#world.latest.featureLevel < NOTING_LEVEL) return false;
-    if (!this.#taken.has(host)) {
-      this.#taken.set(host, host.known);
-      return false;
-    }
+    if (this.#world.latest.featureLevel < NOTING_LEVEL) return false;
+    const taken = this.#taken.get(host) ?? host.known;
+    if (host.postgres.kind !== "standby" || host.known - taken < FORGOTTEN_MIN) return false;
+    // A majority must stay up, or nobody leads.
+    if (this.#world.hosts.some(({ isUp }) => !isUp)) return false;
     this.#planned.set(host, { ledMs: 0, known: host.known });
     return true;
   }
 
-  /** Some time has passed. */
+  /** Whether a host stays off for now: few would be off for long enough by chance. */
+  keepsOff(host: Host): boolean {
+    const planned = this.#planned.get(host);
+    return planned !== undefined && planned.ledMs < LED_MS_MIN;
+  }
+
+  /** Hosts that still wait come back as they are. */
+  end(): void {
+    for (const host of this.#planned.keys()) if (this.keepsOff(host)) this.#planned.delete(host);
+  }
+
+  /** Some time has passed. Each host's snapshot is taken as soon as it has a log, since histories have few entries. */
   run(passedMs: number, isLed: boolean): void {
+    for (const host of this.#world.hosts)
+      if (host.known > 0 && !this.#taken.has(host)) this.#taken.set(host, host.known);
     if (!isLed) return;
     const observations = this.#world.leader.process?.consensus.observations;
     for (const [host, planned] of this.#planned) if (observations?.has(host.id)) planned.ledMs += passedMs;
@@ -51,7 +64,6 @@ export class Snapshots {
     const known = this.#taken.get(host);
     const member = memberById(this.#world.latest, host.id);
     if (planned === undefined || known === undefined || member === undefined) return this.#refused.has(host);
-    if (planned.ledMs < LED_MS_MIN || planned.known - known < FORGOTTEN_MIN) return false;
     this.#world.note(`${host.name} is set back from entry ${planned.known} to ${known}`);
     if (known >= (member.logIndex ?? 0))
       this.#world.broken("F16", `${host.name} takes part, and has forgotten what it acknowledged`);
