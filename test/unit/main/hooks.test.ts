@@ -45,7 +45,8 @@ const NONE: HooksConfig = {
   timeoutMs: WAIT_MS_MAX,
   attempts: 1,
 };
-const results: HookResult[] = [];
+/** Of the last `hooksWith`, too. */
+let results: HookResult[] = [];
 /** How long was waited between attempts. */
 const slept: number[] = [];
 const hastyClock = {
@@ -56,7 +57,8 @@ const hastyClock = {
 };
 
 function hooksWith(over: Partial<HooksConfig>, place = "this boot"): Hooks {
-  results.length = 0;
+  const own: HookResult[] = [];
+  results = own;
   slept.length = 0;
   return new Hooks({
     config: { ...NONE, ...over },
@@ -66,7 +68,7 @@ function hooksWith(over: Partial<HooksConfig>, place = "this boot"): Hooks {
     toldRoleFile: join(directory, "told-role"),
     place,
     toldChangesFile: join(directory, "told-changes"),
-    onResult: (result) => results.push(result),
+    onResult: (result) => own.push(result),
     clock: hastyClock,
     log: newLog(),
   });
@@ -157,7 +159,7 @@ describe("the hook on-role-change on a host that had the primary", () => {
     hooksWith({ onRoleChange: script("next", `echo "$2" >> ${join(directory, "said")}`) }).tellRole("none");
     await untilSaid("primary\nnone\n");
     dying.tellRole("none");
-    await untilTrue("all have ended", () => results.length === 3);
+    await untilTrue("both have ended", () => results.length === 1 && dying.status.last?.isOk === true);
   });
 
   test("is told its role again after a reboot, also when it is the same", async () => {
