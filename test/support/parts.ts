@@ -53,7 +53,7 @@ const LIGHT_UNITS = units(
 /** Without their exhaustive tests; the part `bugs` runs them whole. */
 const HEAVY_UNITS: readonly TestRun[] = [
   { path: "test/unit/consensus", only: allBut("agree in every mixture") },
-  { path: "test/unit/store", only: allBut("one more letter"), environment: { GUACAMOLE_FLIP_STEP: "997" } },
+  { path: "test/unit/store", only: allBut("one more letter"), environment: { GUACAMOLE_FLIP_STEP: "701" } },
   { path: "test/unit/cli", only: allBut("the largest number of roles") },
 ];
 const SMALL_SIMULATIONS: readonly TestRun[] = [
