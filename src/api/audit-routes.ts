@@ -19,7 +19,7 @@ export function auditRoutes(ports: ApiPorts, remembered: RememberedAttempts) {
     "/v1/audit",
     async ({ query }) => {
       const consensus = ports.consensus();
-      if (consensus === null) throw notReadyProblem(ports.memberId() !== null);
+      if (consensus === null) throw notReadyProblem(ports);
       if (query.consistency === "linearizable") await readSnapshotWith(ports, query);
       const { after = "0.0", limit = 100, by, since } = query;
       const filter = filterOf(by, since);

@@ -37,7 +37,7 @@ export function tryReadSnapshot(ports: ApiPorts): ClusterSnapshot | null {
 /** @throws {ApiProblem} 409 `not-formed`; 503 `starting` until this member's control plane runs. */
 export function readSnapshot(ports: ApiPorts): ClusterSnapshot {
   const snapshot = tryReadSnapshot(ports);
-  if (snapshot === null) throw notReadyProblem(ports.memberId() !== null);
+  if (snapshot === null) throw notReadyProblem(ports);
   return snapshot;
 }
 

@@ -32,7 +32,7 @@ export function consensusRoutes(ports: ApiPorts) {
       "/v1/backup",
       async () => {
         const consensus = ports.consensus();
-        if (consensus === null) throw notReadyProblem(ports.memberId() !== null);
+        if (consensus === null) throw notReadyProblem(ports);
         return sendBackup(ports, await writeBackup(ports, consensus));
       },
       {

@@ -31,7 +31,7 @@ export async function readSnapshotWith(
 ): Promise<ClusterSnapshot> {
   if (consistency === "linearizable") {
     const consensus = ports.consensus();
-    if (consensus === null) throw notReadyProblem(ports.memberId() !== null);
+    if (consensus === null) throw notReadyProblem(ports);
     const reached = await consensus.barrier(PROPOSE_DEADLINE_MS);
     if (reached.kind === "unknown") {
       throw new ApiProblem({

@@ -31,7 +31,7 @@ import { PATRONI_METRICS_PATH } from "./patroni-metrics.ts";
 import { policyRoutes } from "./policy-routes.ts";
 import type { ApiPorts } from "./ports.ts";
 import { isHealthCheck, probeRoutes } from "./probe-routes.ts";
-import { ApiProblem, notReadyProblem, tlsRequired } from "./problem.ts";
+import { ApiProblem, startingProblem, tlsRequired } from "./problem.ts";
 import { readInTime } from "./request-body.ts";
 import { Attempt, RequestWatch } from "./request-watch.ts";
 import { restartRoutes } from "./restart-routes.ts";
@@ -132,7 +132,7 @@ export function createApi(ports: ApiPorts): Api {
     const tokens = ports.consensus()?.state.tokens ?? null;
     // While this member starts it does not know the tokens yet, so it must not call one wrong.
     const isAsked = origin === "network" && need !== "none" && need !== "local";
-    if (tokens === null && isAsked && ports.memberId() !== null) throw notReadyProblem(true);
+    if (tokens === null && isAsked && ports.memberId() !== null) throw startingProblem();
     const authorization = request.headers.get("authorization");
     const vouched = isAsked ? gate.callerIn(authorization, shown) : null;
     if (vouched !== null || !isShared) attempt.learnAddress();

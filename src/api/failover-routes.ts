@@ -258,7 +258,7 @@ function describeExplanation(
 
 function explainOf(ports: ApiPorts, lostIds: readonly MemberId[]): ExplainedLoss {
   const explained = ports.explain(new Set(lostIds));
-  if (explained === null) throw notReadyProblem(ports.memberId() !== null);
+  if (explained === null) throw notReadyProblem(ports);
   return explained;
 }
 

@@ -56,7 +56,7 @@ export function historyRoutes(ports: ApiPorts) {
       "/v1/events",
       async ({ query, request, headers }) => {
         const consensus = ports.consensus();
-        if (consensus === null) throw notReadyProblem(ports.memberId() !== null);
+        if (consensus === null) throw notReadyProblem(ports);
         const lastSeen = headers["last-event-id"];
         const after = lastSeen === undefined ? (query.after ?? 0) : Number(lastSeen);
         if (!Number.isSafeInteger(after) || after < 0) {

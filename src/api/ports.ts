@@ -44,6 +44,8 @@ export interface ApiPorts {
   localStatus(): MemberStatus | null;
   /** Why this process should be restarted; null while its loops run. For `/liveness`. */
   stalledReason(): string | null;
+  /** Why `form` or `join` stopped halfway. Null: neither did. */
+  startFailure(): Refusal | null;
   /** Starts a new cluster with this member as its first voter. Only over the Unix socket. */
   form(request: FormRequest): Promise<Result<Formed, Refusal>>;
   /** Joins an existing cluster. Only over the Unix socket. */
@@ -114,6 +116,8 @@ export interface ApiPorts {
 export interface FormRequest {
   /** The name that people see. */
   readonly clusterName: string;
+  /** By the default rules, clients on other hosts need TLS. */
+  readonly requiresTls: boolean;
   readonly asked: RequestOrigin;
 }
 
@@ -190,11 +194,11 @@ export interface Admission {
 
 /**
  * Why a request was refused. `code` is a RefusalCode or another stable word. `status` is the HTTP status: 409 unless
- * the fault lies elsewhere (422 bad input, 502 the other member, 503 no leader, 504 unknown result).
+ * the fault lies elsewhere (422 bad input, 500 this host, 502 the other member, 503 no leader, 504 unknown result).
  */
 export interface Refusal {
   readonly code: string;
   readonly message: string;
   readonly hint: string | null;
-  readonly status: 401 | 403 | 409 | 422 | 502 | 503 | 504;
+  readonly status: 401 | 403 | 409 | 422 | 500 | 502 | 503 | 504;
 }

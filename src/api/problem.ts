@@ -1,5 +1,5 @@
 import type { LossOfferDocument } from "./failover-documents.ts";
-import type { Refusal } from "./ports.ts";
+import type { ApiPorts, Refusal } from "./ports.ts";
 import { type RefusedOutcome, refusalText } from "./refusal-sentences.ts";
 
 /** The body of an error, `application/problem+json` (RFC 9457). `code` is stable, for scripts. */
@@ -105,12 +105,15 @@ function notFormedProblem(): ApiProblem {
   });
 }
 
-/** This member belongs to no cluster yet, or is still starting. */
-export function notReadyProblem(isMember: boolean): ApiProblem {
-  return isMember ? startingProblem() : notFormedProblem();
+/** This member belongs to no cluster yet, is still starting, or could not start. */
+export function notReadyProblem(ports: Pick<ApiPorts, "memberId" | "startFailure">): ApiProblem {
+  const failure = ports.startFailure();
+  if (failure !== null) return refusalProblem({ ...failure, status: 503 });
+  return ports.memberId() === null ? notFormedProblem() : startingProblem();
 }
 
-function startingProblem(): ApiProblem {
+/** Names no cause, so it also suits a client whose token cannot be checked yet. */
+export function startingProblem(): ApiProblem {
   return new ApiProblem({
     status: 503,
     code: "starting",

@@ -56,7 +56,6 @@ export async function requestAdmission(
     );
   }
   const body: AdmitRequestDocument = { ...joiner, tokenId: token.id, secret: token.secret };
-  let response: Response;
   try {
     const join = () =>
       fetch(`https://${address}/v1/members/join`, {
@@ -70,7 +69,9 @@ export async function requestAdmission(
         keepalive: false,
         signal: AbortSignal.timeout(JOIN_DEADLINE_MS),
       });
-    response = await askWhenAwake(join, AWAY_MS);
+    const response = await askWhenAwake(join, AWAY_MS);
+    if (!response.ok) return err(await readRefusal(response, address));
+    return ok({ ...((await response.json()) as AdmissionDocument), caPem });
   } catch (error) {
     if (isUntrusted(error)) {
       return refuse(
@@ -87,8 +88,6 @@ export async function requestAdmission(
       "Check with 'guacamole member list' there. If this member is missing, join again; if the token is used, create a new one.",
     );
   }
-  if (!response.ok) return err(await readRefusal(response, address));
-  return ok({ ...((await response.json()) as AdmissionDocument), caPem });
 }
 
 async function fetchCa(address: string): Promise<Result<{ caPem: string; clusterName: string }, Refusal>> {
@@ -121,7 +120,10 @@ async function readRefusal(response: Response, address: string): Promise<Refusal
   try {
     const problem = JSON.parse(text) as ProblemDocument;
     const status = ([401, 403, 409, 422, 503, 504] as const).find((each) => each === response.status) ?? 502;
-    return { status, code: problem.code, message: problem.detail, hint: problem.hint ?? null };
+    // The log with the details is on the other host.
+    const message =
+      response.status === 500 ? `The member at ${address} failed: ${problem.detail}` : problem.detail;
+    return { status, code: problem.code, message, hint: problem.hint ?? null };
   } catch {
     return {
       status: 502,

@@ -47,8 +47,15 @@ export const FormRequestSchema = t.Object(
         default: "main",
       }),
     ),
+    requireTls: t.Optional(
+      t.Boolean({
+        description:
+          "Whether clients on other hosts need TLS to connect to PostgreSQL, until other rules are set",
+        default: false,
+      }),
+    ),
   },
-  { ...closed, title: "FormRequest", examples: [{ name: "orders" }] },
+  { ...closed, title: "FormRequest", examples: [{ name: "orders", requireTls: true }] },
 );
 
 export const FormedSchema = t.Object(
@@ -57,6 +64,11 @@ export const FormedSchema = t.Object(
     memberId: t.String(),
     token: t.String({ description: "The first admin token. Shown once, kept nowhere" }),
     caPem: t.String(),
+    advice: t.Optional(
+      t.Array(t.Object({ text: t.String(), hint: t.String() }), {
+        description: "What could be safer, as in the cluster's status",
+      }),
+    ),
   },
   { title: "Formed" },
 );

@@ -16,6 +16,7 @@ import {
   MeetingQuery,
   MeetingSchema,
 } from "./setup-documents.ts";
+import { TLS_ADVICE } from "./warnings.ts";
 
 /**
  * Forming and joining a cluster: on the member's own host over the Unix socket, and over the network with a join
@@ -26,13 +27,13 @@ export function setupRoutes(ports: ApiPorts) {
     .post(
       "/v1/form",
       async ({ body, request, set }) => {
-        refuseIfFormed(ports);
         const { asked } = callerOf(request);
-        const formed = await ports.form({ clusterName: body.name ?? "main", asked });
+        const requiresTls = body.requireTls ?? false;
+        const formed = await ports.form({ clusterName: body.name ?? "main", requiresTls, asked });
         if (!formed.ok) throw refusalProblem(formed.error);
         set.status = 201;
         const { clusterId, memberId, token, caPem } = formed.value;
-        return { clusterId, memberId, token, caPem };
+        return { clusterId, memberId, token, caPem, advice: requiresTls ? [] : [TLS_ADVICE] };
       },
       {
         body: FormRequestSchema,
@@ -43,7 +44,6 @@ export function setupRoutes(ports: ApiPorts) {
     .post(
       "/v1/join",
       async ({ body, set }) => {
-        refuseIfFormed(ports);
         const token = parseJoinToken(body.token);
         if (!token.ok) {
           throw new ApiProblem({
@@ -165,15 +165,5 @@ function tooOldProblem(version: string): ApiProblem {
     code: "release-too-old",
     detail: "The joining member's release is too old for this cluster; it was refused.",
     hint: `Install the release that the cluster runs (this member runs ${version}), and join again with the same token.`,
-  });
-}
-
-function refuseIfFormed(ports: ApiPorts): void {
-  if (ports.memberId() === null) return;
-  throw new ApiProblem({
-    status: 409,
-    code: "already-formed",
-    detail: "This member belongs to a cluster already.",
-    hint: "'guacamole status' shows it.",
   });
 }

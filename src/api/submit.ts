@@ -84,7 +84,7 @@ export async function outcomeBefore(
  */
 export async function submit(ports: ApiPorts, changeRequest: ChangeRequest, change: Change): Promise<void> {
   const consensus = ports.consensus();
-  if (consensus === null) throw notReadyProblem(ports.memberId() !== null);
+  if (consensus === null) throw notReadyProblem(ports);
   const command: Command = {
     id: changeRequest.commandId,
     atMs: ports.clock.wallMs(),

@@ -81,14 +81,14 @@ function adviceOnConsumers(snapshot: ClusterSnapshot): ClusterDocument["advice"]
   );
 }
 
+/** For a cluster with the default rules that was formed without `--require-tls`. */
+export const TLS_ADVICE = {
+  text: "Clients on other hosts can connect to PostgreSQL without TLS, and then send their data in clear.",
+  hint: "'guacamole hba change 3 hostssl all all all scram-sha-256' requires TLS. If clients on a member's host use none, first run 'guacamole hba add host all all samehost scram-sha-256', and change rule 4 instead.",
+};
+
 function adviceOnTls({ spec, initialization, requiresTls }: ClusterState): ClusterDocument["advice"] {
-  if (requiresTls === true || spec.access !== undefined || initialization === null) return [];
-  return [
-    {
-      text: "Clients on other hosts can connect to PostgreSQL without TLS, and then send their data in clear.",
-      hint: "'guacamole hba change 3 hostssl all all all scram-sha-256' requires TLS. If clients on a member's host use none, first run 'guacamole hba add host all all samehost scram-sha-256', and change rule 4 instead.",
-    },
-  ];
+  return requiresTls === true || spec.access !== undefined || initialization === null ? [] : [TLS_ADVICE];
 }
 
 function describeBreakGlass({ breakGlass = [], tokens }: ClusterState): ClusterDocument["warnings"] {

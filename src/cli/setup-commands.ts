@@ -14,15 +14,17 @@ export function formCommand(ports: CliPorts) {
       "Starts a new cluster. This host is its first member. PostgreSQL is not touched. Prints the first admin token, which is shown once and never stored.",
     )
     .option("--name <cluster>", "name of the cluster", "main")
+    .option("--require-tls", "clients on other hosts need TLS to connect to PostgreSQL")
     .addHelpText(
       "after",
-      "\nExamples:\n  guacamole form --name orders\n  guacamole form --output json | jq -r .token",
+      "\nExamples:\n  guacamole form --name orders --require-tls\n  guacamole form --output json | jq -r .token",
     )
     .action(async (options) => {
+      const { name, requireTls = false } = options;
       const client = await openClient(ports, options);
       const formed = await client.post<FormedDocument>(
         "/v1/form",
-        { name: options.name },
+        { name, ...(requireTls ? { requireTls } : {}) },
         { deadlineMs: JOIN_DEADLINE_MS },
       );
       printResult(ports, options.output, formed, () =>
@@ -34,6 +36,11 @@ export function formCommand(ports: CliPorts) {
           "",
           "Next: 'guacamole member add' here prints the join command for another host.",
           "When all hosts have joined, 'guacamole init' creates PostgreSQL.",
+          ...(formed.advice ?? []).flatMap(({ text, hint }) => [
+            "",
+            `advice: ${text}`,
+            `  After 'init': ${hint}`,
+          ]),
           "",
         ].join("\n"),
       );

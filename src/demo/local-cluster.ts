@@ -124,10 +124,10 @@ export class LocalCluster {
   }
 
   /** The first member forms, the others join. @returns the admin token. */
-  async form(clusterName: string): Promise<string> {
+  async form(clusterName: string, switches: { readonly requireTls?: true } = {}): Promise<string> {
     const [first, ...others] = this.members;
     if (first === undefined) throw new Error("a cluster has members");
-    const { token } = await first.api.post<{ token: string }>("/v1/form", { name: clusterName });
+    const { token } = await first.api.post<{ token: string }>("/v1/form", { name: clusterName, ...switches });
     await this.until(
       "the first member leads",
       20_000,

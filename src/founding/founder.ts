@@ -63,6 +63,8 @@ export class Founder {
   readonly #stopping = new AbortController();
   #appoints: string | null = null;
   #told: string | null = null;
+  /** The last `form` or `join`. If it stops halfway, only the same request finishes it. */
+  #lastAttempt: (() => Promise<unknown>) | null = null;
 
   constructor(options: FounderOptions) {
     this.#options = options;
@@ -100,6 +102,7 @@ export class Founder {
   async #turn(): Promise<boolean> {
     const member = this.#options.member();
     if (member === null) await this.#lookForCluster();
+    if (member === "entering") await this.#lastAttempt?.();
     return member !== null && member !== "entering" && this.#lookAfter(member);
   }
 
@@ -122,8 +125,10 @@ export class Founder {
   }
 
   async #form(): Promise<void> {
+    this.#lastAttempt = () => this.#form();
     const formed = await this.#options.asOwner("POST", "/v1/form", {
       name: this.#options.config.clusterName,
+      requireTls: true,
     });
     if (!formed.ok) return this.#tell("founding.needs-a-person", formed.error);
     // Nobody has seen the admin token of the new cluster, so it is revoked.
@@ -143,9 +148,12 @@ export class Founder {
         continue;
       }
       const body = { address: through, token: asked.value.token, expectedName: config.clusterName };
-      const joined = await this.#options.asOwner("POST", "/v1/join", body);
+      const join = () => this.#options.asOwner("POST", "/v1/join", body);
+      this.#lastAttempt = join;
+      const joined = await join();
       if (joined.ok) return;
       problems.push(`${through}: ${joined.error}`);
+      if (this.#options.member() !== null) break;
     }
     this.#tell("founding.not-let-in", problems.join("; "));
   }

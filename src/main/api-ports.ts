@@ -30,7 +30,7 @@ import { newId, newSecret } from "./system-random.ts";
 
 /** The member as it is at the moment of a request. */
 export interface ServedMember
-  extends Pick<ApiPorts, "memberId" | "stalledReason" | "form" | "join" | "admit" | "meet"> {
+  extends Pick<ApiPorts, "memberId" | "startFailure" | "stalledReason" | "form" | "join" | "admit" | "meet"> {
   /** Null: it is starting, or belongs to no cluster. */
   readonly plane: () => ControlPlane | null;
   readonly certificateListener: () => ClientCertificateListener | null;
@@ -47,6 +47,7 @@ export function apiPorts(
     certificateListener,
     syslogForwarder,
     memberId,
+    startFailure,
     stalledReason,
     form,
     join,
@@ -69,6 +70,7 @@ export function apiPorts(
     clock,
     log,
     memberId,
+    startFailure,
     stalledReason,
     form,
     join,

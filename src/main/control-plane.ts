@@ -76,18 +76,33 @@ export interface Surroundings {
   readonly signal: AbortSignal;
 }
 
-/** Resolves with everything running. @throws {CannotStart} */
+/** Resolves with everything running. @throws {CannotStart} with everything closed again, so that it can be called once more. */
 export async function startControlPlane(
   options: MemberProcessOptions,
   surroundings: Surroundings,
 ): Promise<ControlPlane> {
+  const { postgres } = options.config;
+  const supervisor =
+    postgres === null ? null : linkSupervisor(options, postgres, supervisorStart(options, postgres));
+  const consensus = await openConsensus(options, surroundings);
+  try {
+    return await startLoops(options, surroundings, consensus, supervisor);
+  } catch (error) {
+    supervisor?.close();
+    await consensus.close();
+    throw error;
+  }
+}
+
+/** No loop is started before the last step that can fail. */
+async function startLoops(
+  options: MemberProcessOptions,
+  surroundings: Surroundings,
+  consensus: MemberConsensus,
+  supervisor: SupervisorLink | null,
+): Promise<ControlPlane> {
   const { config, clock, log, version } = options;
   const { memberId, listener, certificateListener, own, syslogForwarder } = surroundings;
-  const consensus = await openConsensus(options, surroundings);
-  const supervisor =
-    config.postgres === null
-      ? null
-      : linkSupervisor(options, config.postgres, supervisorStart(options, config.postgres));
   const certificates = keepCertificates(options, surroundings, consensus, supervisor);
   // Before anything is said to anybody: after a long absence the certificate may have ended.
   await certificates.look();

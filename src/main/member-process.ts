@@ -10,10 +10,10 @@ import { closeSync } from "node:fs";
 import { join } from "node:path";
 import { type Api, createApi } from "../api/create-api.ts";
 import { type ApiListener, listenApi } from "../api/listen-api.ts";
-import type { Refusal } from "../api/ports.ts";
+import type { Formed, FormRequest, Joined, JoinRequest, Refusal } from "../api/ports.ts";
 import { defined } from "../base/assert.ts";
 import type { LogIndex, MemberId } from "../base/ids.ts";
-import { err, ok, type Result } from "../base/result.ts";
+import { err, type Result } from "../base/result.ts";
 import { whyRemoved } from "../consensus/removal-note.ts";
 import { EXIT_REMOVED } from "../consensus/worker-protocol.ts";
 import type { Founder } from "../founding/founder.ts";
@@ -29,12 +29,13 @@ import { ClientCertificateListener } from "./client-certificate-listener.ts";
 import { apiSocketPath } from "./config.ts";
 import { type ControlPlane, startControlPlane, stopLoops } from "./control-plane.ts";
 import { lockDataDirectory } from "./data-lock.ts";
+import { Enrolment } from "./enrolment.ts";
 import { founderOf } from "./founder-of.ts";
 import { freePorts, HealthRelay, sharedPorts } from "./health-relay.ts";
 import { formatHostPort } from "./host-port.ts";
 import { linkSupervisor, stopForGood, supervisorStart } from "./local-postgres.ts";
 import { CannotStart, type MemberProcessOptions } from "./member-options.ts";
-import { admitMember, formCluster, joinCluster, type Membership, refusal } from "./membership.ts";
+import { admitMember, formCluster, joinCluster, refusal } from "./membership.ts";
 import type { OwnCertificateFiles } from "./own-certificate.ts";
 import { peerPortProblem } from "./peer-port.ts";
 import { type SyslogForwarder, syslogForwarderOf } from "./syslog-forwarder.ts";
@@ -64,12 +65,25 @@ export class MemberProcess {
   readonly #syslogForwarder: SyslogForwarder | null;
   /** How often the group was recovered from one survivor. */
   #recoveryEpoch = 0;
-  #isChanging = false;
+  readonly #enrolment: Enrolment;
   #startingPlane = new AbortController();
 
   constructor(options: MemberProcessOptions) {
     this.#options = options;
     this.#syslogForwarder = syslogForwarderOf(options);
+    this.#enrolment = new Enrolment({
+      isMember: () => this.#memberId !== null,
+      obstacle: () => {
+        const noPort = peerPortProblem(options.config.peer.listen);
+        return noPort === null ? null : refusal(409, "peer-port-unavailable", noPort, PEER_PORT_HINT);
+      },
+      start: ({ memberId, readyFromIndex, recoveryEpoch }) => {
+        this.#recoveryEpoch = recoveryEpoch;
+        return this.#startControlPlane(memberId, readyFromIndex);
+      },
+      dataDirectory: options.config.dataDir,
+      log: options.log,
+    });
   }
 
   /** @throws {CannotStart} or a `StoreError`, with what is wrong and what to do. */
@@ -164,8 +178,9 @@ export class MemberProcess {
         syslogForwarder: this.#syslogForwarder,
         memberId: () => this.#memberId,
         stalledReason: () => this.stalledReason(),
-        form: (request) => this.#enter(() => formCluster(this.#options, request)),
-        join: (request) => this.#enter(() => joinCluster(this.#options, request)),
+        form: (request) => this.#form(request),
+        join: (request) => this.#join(request),
+        startFailure: () => this.#enrolment.failure,
         admit: async (request) => {
           const consensus = this.#plane?.consensus;
           if (consensus === undefined)
@@ -176,7 +191,7 @@ export class MemberProcess {
       }),
     );
     this.#founder = founderOf(this.#options, api, () => {
-      if (this.#memberId === null) return this.#isChanging ? "entering" : null;
+      if (this.#memberId === null) return this.#enrolment.isBegun ? "entering" : null;
       if (this.#plane === null) return "entering";
       const { consensus, memberLoop } = this.#plane;
       return { consensus, selfId: this.#memberId, status: memberLoop.status };
@@ -215,27 +230,18 @@ export class MemberProcess {
       });
   }
 
-  /** Forming and joining happen once, one at a time. */
-  async #enter<Told>(
-    change: () => Promise<Result<Membership<Told>, Refusal>>,
-  ): Promise<Result<Told, Refusal>> {
-    if (this.#memberId !== null)
-      return err(refusal(409, "already-formed", "This member belongs to a cluster already."));
-    if (this.#isChanging)
-      return err(refusal(409, "operation-running", "This member is already forming or joining a cluster."));
-    const noPort = peerPortProblem(this.#options.config.peer.listen);
-    if (noPort !== null) return err(refusal(409, "peer-port-unavailable", noPort, PEER_PORT_HINT));
-    this.#isChanging = true;
-    try {
-      const entered = await change();
-      if (!entered.ok) return entered;
-      const { memberId, readyFromIndex, recoveryEpoch, told } = entered.value;
-      this.#recoveryEpoch = recoveryEpoch;
-      await this.#startControlPlane(memberId, readyFromIndex);
-      return ok(told);
-    } finally {
-      this.#isChanging = false;
-    }
+  #form(request: FormRequest): Promise<Result<Formed, Refusal>> {
+    const command = `guacamole form --name ${request.clusterName}${request.requiresTls ? " --require-tls" : ""}`;
+    const makeMembership = () => formCluster(this.#options, request);
+    return this.#enrolment.enrol({ command, key: command, makeMembership });
+  }
+
+  #join(request: JoinRequest): Promise<Result<Joined, Refusal>> {
+    return this.#enrolment.enrol({
+      command: `guacamole join ${request.address}`,
+      key: JSON.stringify([request.token, request.expectedName]),
+      makeMembership: () => joinCluster(this.#options, request),
+    });
   }
 
   async #startControlPlane(memberId: MemberId, readyFromIndex: LogIndex): Promise<void> {

@@ -25,10 +25,10 @@ import { DEFAULT_SPEC } from "../cluster/spec.ts";
 import { trustedAuthorities } from "../cluster/trusted-authorities.ts";
 import { createAuthority, createKeyAndRequest, signMember } from "../peer/certificates.ts";
 import { bootstrapEntries } from "../raft/node.ts";
-import { formStore, joinStore } from "../store/identity.ts";
+import { formStore, joinStore, loadIdentity } from "../store/identity.ts";
 import { storePaths } from "../store/marker.ts";
 import type { MemberConfig } from "./config.ts";
-import { writeMemberTls } from "./member-files.ts";
+import { type MemberTls, writeMemberTls } from "./member-files.ts";
 import type { MemberProcessOptions } from "./member-options.ts";
 import { newId, newSecret } from "./system-random.ts";
 
@@ -42,12 +42,14 @@ export interface Membership<Told> {
   /** How often the group was recovered from one survivor. */
   readonly recoveryEpoch: number;
   readonly told: Told;
+  /** Writes it to this host's disk. It can be called again after it has thrown. */
+  store(): void;
 }
 
-/** Creates a cluster with only this member, on disk. */
+/** Creates a cluster with only this member. */
 export async function formCluster(
   { config, clock, log }: MemberProcessOptions,
-  { clusterName, asked }: FormRequest,
+  { clusterName, requiresTls, asked }: FormRequest,
 ): Promise<Result<Membership<Formed>, Refusal>> {
   const clusterId = newId() as ClusterId;
   const memberId = newId() as MemberId;
@@ -56,12 +58,8 @@ export async function formCluster(
   const subject = { memberId, name: config.name, hosts: hostsOf(config) };
   const signed = await signMember(authority, key.csrPem, subject, clock.wallMs());
   if (!signed.ok) return err(refusal(409, "certificate", signed.error));
-  writeMemberTls(config.dataDir, {
-    caPem: authority.certificatePem,
-    certificatePem: signed.value,
-    privateKeyPem: key.privateKeyPem,
-    revocationsPem: null,
-  });
+  const caPem = authority.certificatePem;
+  const tls = { caPem, certificatePem: signed.value, privateKeyPem: key.privateKeyPem };
   const token = { id: newId().slice(0, 8), secret: newSecret() };
   const command: Command = {
     id: newId(),
@@ -81,23 +79,21 @@ export async function formCluster(
         createdAtMs: clock.wallMs(),
       },
       featureLevel: FEATURE_LEVEL,
-      requiresTls: true,
+      ...(requiresTls ? { requiresTls } : {}),
     },
     asked: { ...asked, member: memberId },
   };
-  formStore({
-    databasePath: storePaths(config.dataDir).database,
-    clusterId,
-    memberId,
-    entries: bootstrapEntries(memberId, encodeCommand(command)),
-    rules: { apply },
-  });
-  log.info("member.formed", { clusterId, memberId, clusterName });
-  const told = { clusterId, memberId, token: formatToken(token), caPem: authority.certificatePem };
-  return ok({ memberId, readyFromIndex: 0 as LogIndex, recoveryEpoch: 0, told });
+  const entries = bootstrapEntries(memberId, encodeCommand(command));
+  const store = () =>
+    storeOnce(config, memberId, tls, (databasePath) => {
+      formStore({ databasePath, clusterId, memberId, entries, rules: { apply } });
+      log.info("member.formed", { clusterId, memberId, clusterName });
+    });
+  const told = { clusterId, memberId, token: formatToken(token), caPem };
+  return ok({ memberId, readyFromIndex: 0 as LogIndex, recoveryEpoch: 0, told, store });
 }
 
-/** Asks a member of the cluster to admit this one, and stores its answer. */
+/** Asks a member of the cluster to admit this one. */
 export async function joinCluster(
   { config, log }: MemberProcessOptions,
   request: JoinRequest,
@@ -125,17 +121,28 @@ export async function joinCluster(
   const memberId = admitted.value.memberId as MemberId;
   const promotableFrom = admitted.value.promotableFrom as LogIndex;
   const peers = admitted.value.peers.map((peer) => ({ id: peer.id as MemberId, address: peer.address }));
-  // The revocations come with the cluster state, before PostgreSQL gets any certificate.
-  writeMemberTls(config.dataDir, { caPem: trustedPem, certificatePem, privateKeyPem, revocationsPem: null });
-  const databasePath = storePaths(config.dataDir).database;
-  joinStore({ databasePath, clusterId, memberId, promotableFrom, peers, recoveryEpoch });
-  log.info("member.joined", { clusterId, memberId, clusterName, address: request.address });
-  return ok({
-    memberId,
-    readyFromIndex: promotableFrom,
-    recoveryEpoch,
-    told: { clusterId, clusterName, memberId },
-  });
+  const store = () =>
+    storeOnce(config, memberId, { caPem: trustedPem, certificatePem, privateKeyPem }, (databasePath) => {
+      joinStore({ databasePath, clusterId, memberId, promotableFrom, peers, recoveryEpoch });
+      log.info("member.joined", { clusterId, memberId, clusterName, address: request.address });
+    });
+  const told = { clusterId, clusterName, memberId };
+  return ok({ memberId, readyFromIndex: promotableFrom, recoveryEpoch, told, store });
+}
+
+function storeOnce(
+  { dataDir }: MemberConfig,
+  memberId: MemberId,
+  tls: Omit<MemberTls, "revocationsPem">,
+  beginStore: (databasePath: string) => void,
+): void {
+  const { database } = storePaths(dataDir);
+  const stored = loadIdentity(database);
+  if (stored?.memberId === memberId) return;
+  // Another member's keys stay, and its store refuses. The revocations come with the cluster state, before PostgreSQL gets any
+  // certificate.
+  if (stored === null) writeMemberTls(dataDir, { ...tls, revocationsPem: null });
+  beginStore(database);
 }
 
 /** Any member can admit another, because the CA's key and the join tokens are in the cluster state. */
@@ -236,7 +243,7 @@ export function hostsOf({ api, peer, postgres }: MemberConfig): readonly string[
   ];
 }
 
-/** The API's answer when nothing was changed. */
+/** The API's answer to a request that was not carried out. */
 export function refusal(
   status: Refusal["status"],
   code: string,

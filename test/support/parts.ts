@@ -72,6 +72,7 @@ const TELLING_LIVES = [
   "life-of-a-cluster",
   "consensus-partitions",
   "demo",
+  "forming",
   "surface",
   "divergence",
   "failover",

@@ -517,12 +517,8 @@ describe("forming and joining", () => {
     expect((await ask(fake, "/v1/cluster")).status).toBe(401);
   });
 
-  test("a second form or join is refused, and an invalid join token is not repeated", async () => {
+  test("an invalid join token is not repeated", async () => {
     const local = { token: null, origin: "local" } as const;
-    const formed = createFake();
-    expect((await problemOf(await ask(formed, "/v1/form", { ...local, body: "{}" }))).code).toBe(
-      "already-formed",
-    );
     const fresh = createFake();
     fresh.state = null;
     const body = JSON.stringify({ address: "10.0.0.1:8008", token: "gcm_join.SECRETPART" });
@@ -727,8 +723,6 @@ test("a member that is still starting says so, and does not ask to form a cluste
   const fake = createFake({ consensus: () => null });
   const response = await ask(fake, "/v1/cluster", { token: null, origin: "local" });
   expect([response.status, (await problemOf(response)).code]).toEqual([503, "starting"]);
-  const form = await ask(fake, "/v1/form", { token: null, origin: "local", body: "{}" });
-  expect([form.status, (await problemOf(form)).code]).toEqual([409, "already-formed"]);
 });
 
 test("a member that is still starting knows no tokens yet, and calls none of them wrong", async () => {

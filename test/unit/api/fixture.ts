@@ -292,6 +292,7 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
       consensus: () => (fake.state === null ? null : consensus),
       localStatus: () => fake.local,
       stalledReason: () => null,
+      startFailure: () => null,
       explain: (lost) => (fake.state === null ? null : explain(consensus, fake.selfId, clock, lost, null)),
       reasonOf,
       mayHandOver: async (_primaryId, to) => (to === "m3" ? err("the batch run is not over") : ok(null)),

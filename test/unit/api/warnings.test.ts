@@ -25,7 +25,7 @@ test("a lost majority is reported with the way out, and an election is not", () 
   expect(seen([], M2)).toEqual([]);
 });
 
-test("of a cluster of the first release let in clients without TLS, and status says how to change that", () => {
+test("of a cluster that does not require TLS let in clients without TLS, and status says how to change that", () => {
   const state = stateOf();
   const advice = (of: ClusterState) =>
     describeAdvice({ state: of, observations: new Map() } as unknown as ClusterSnapshot);
