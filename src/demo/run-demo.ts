@@ -10,6 +10,7 @@ import { renderStatus } from "../cli/render-status.ts";
 import type { Terminal } from "../cli/terminal.ts";
 import { createLedgerDatabase, LedgerWriter } from "../postgres/ledger-writer.ts";
 import { installationOf } from "../postgres/versions.ts";
+import { describeLogs, keepLogs } from "./failure-logs.ts";
 import { doAllStream, LocalCluster, type LocalMember } from "./local-cluster.ts";
 import { Pgbench } from "./pgbench.ts";
 
@@ -55,21 +56,30 @@ export async function runDemo(options: DemoOptions, ports: DemoPorts): Promise<n
   }
   const demo = new Demo(cluster, options, ports);
   let isLeftRunning = false;
+  let exitCode = EXIT_FAILED;
   try {
     demo.say(`PostgreSQL ${installation.value.version}, ${MEMBERS} members in ${cluster.root}`);
-    const exitCode = await demo.play();
+    exitCode = await demo.play();
     isLeftRunning = options.isKept && !ports.interrupted.aborted;
-    return exitCode;
   } catch (error) {
     if (ports.interrupted.aborted) demo.say("interrupted");
     else demo.say(`the demo failed: ${messageOf(error)}`);
-    return EXIT_FAILED;
+  }
+  try {
+    if (exitCode !== EXIT_OK && !ports.interrupted.aborted) showLogs(cluster, ports.terminal);
+    await demo.close();
   } finally {
-    try {
-      await demo.close();
-    } finally {
-      if (!isLeftRunning) await cluster.remove();
-    }
+    if (!isLeftRunning) await cluster.remove();
+  }
+  return exitCode;
+}
+
+function showLogs(cluster: LocalCluster, terminal: Terminal): void {
+  try {
+    terminal.out(`\n${describeLogs(cluster)}`);
+    terminal.out(`All logs are kept in ${keepLogs(cluster)}\n`);
+  } catch (error) {
+    terminal.err(`guacamole: the demo's logs cannot be kept: ${messageOf(error)}\n`);
   }
 }
 
@@ -133,7 +143,7 @@ class Demo {
     const begunAtMs = this.#ports.clock.nowMs();
     await Promise.all(this.#cluster.members.map((member) => this.#cluster.start(member)));
     this.say("three members run; PostgreSQL is not touched before 'init'");
-    this.#token = await this.#cluster.form("demo");
+    this.#token = await this.#cluster.form("demo", { requireTls: true });
     this.say("m1 formed a control plane, m2 and m3 joined it");
     let phase = "";
     await this.#cluster.initialize((operation) => {

@@ -77,7 +77,7 @@ describeLife(
   () => makeCluster(3),
   (part) => {
     part("are guacamole's defaults at first", async (life) => {
-      await life.bringUp("orders");
+      await life.bringUp("orders", { requireTls: true });
       await life.startWriting();
       const primary = await life.primary();
       for (const sql of [

@@ -8,7 +8,9 @@ import {
   mkdirSync,
   mkdtempSync,
   readdirSync,
+  readFileSync,
   rmSync,
+  symlinkSync,
   writeFileSync,
 } from "node:fs";
 import { basename, dirname, join } from "node:path";
@@ -58,6 +60,29 @@ test("the demo loses nothing and leaves nothing, started from a directory that P
   expect(existsSync(place)).toBe(false);
   expect(existsSync(join(home, "missing"))).toBe(false);
   expect(["tmp", "cwd"].flatMap((each) => readdirSync(join(home, each)))).toEqual([]);
+});
+
+test("a demo that fails shows why, and keeps its logs and nothing else", async () => {
+  const { binDirectory } = newestPostgres();
+  const programs = mkdtempSync("/tmp/gcm-programs-");
+  chmodSync(programs, 0o755);
+  for (const name of readdirSync(binDirectory).filter((each) => each !== "initdb"))
+    symlinkSync(join(binDirectory, name), join(programs, name));
+  const initdb = `#!/bin/sh\n[ "$1" = --version ] && exec '${binDirectory}/initdb' --version\necho 'no room for a cluster' >&2\nexit 1\n`;
+  writeFileSync(join(programs, "initdb"), initdb, { mode: 0o755 });
+
+  const { exitCode, stdout } = await demo({}, "--bin-dir", programs);
+  const place = /members in (.+)$/m.exec(stdout)?.[1] ?? "";
+  const kept = /^All logs are kept in (.+)$/m.exec(stdout)?.[1] ?? "";
+  try {
+    expect(exitCode).toBe(EXIT_FAILED);
+    expect(stdout).toMatch(/^m1, \w+\.log:\n( {2}.*\n)* {2}.*no room for a cluster/m);
+    expect(readdirSync(kept)).toContain("m3-guacamole.log");
+    expect(readFileSync(join(kept, "m1-guacamole.log"), "utf8")).toContain("member.formed");
+    expect(existsSync(place)).toBe(false);
+  } finally {
+    for (const each of [programs, kept]) rmSync(each, { recursive: true, force: true });
+  }
 });
 
 test("the demo says in one sentence that the host has no user to run PostgreSQL as", async () => {

@@ -4,6 +4,7 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ClusterDocument } from "../../src/api/cluster-documents.ts";
 import type { AuditRecordDocument } from "../../src/api/event-documents.ts";
+import { logsOf } from "../../src/demo/failure-logs.ts";
 import type { LocalCluster, LocalMember, MemberHost } from "../../src/demo/local-cluster.ts";
 import { createLedgerDatabase, type LedgerServer } from "../../src/postgres/ledger-writer.ts";
 import type { Installation } from "../../src/postgres/versions.ts";
@@ -17,6 +18,8 @@ import { postgresMajors } from "./postgres-majors.ts";
 import { bareEnvironment, guacamole, type Run, testedBinary } from "./tested-binary.ts";
 
 const LOG_LINES_SHOWN = 40;
+
+type FormSwitches = Parameters<LocalCluster["form"]>[1];
 
 export function newestPostgres(): Installation {
   const newest = postgresMajors().at(-1);
@@ -81,13 +84,13 @@ export class ClusterLife extends ClusterStory {
   }
 
   /** From nothing to a control plane of all members. PostgreSQL is untouched. */
-  async form(name = "e2e"): Promise<void> {
+  async form(name = "e2e", switches: FormSwitches = {}): Promise<void> {
     await Promise.all(this.cluster.members.map((member) => this.cluster.start(member)));
-    this.token = await this.cluster.form(name);
+    this.token = await this.cluster.form(name, switches);
   }
 
-  async bringUp(name = "e2e"): Promise<void> {
-    await this.form(name);
+  async bringUp(name = "e2e", switches: FormSwitches = {}): Promise<void> {
+    await this.form(name, switches);
     await this.cluster.initialize();
     await this.untilWhole();
   }
@@ -188,8 +191,7 @@ export class ClusterLife extends ClusterStory {
 
   protected async printLogs(part: string): Promise<void> {
     for (const member of this.cluster.members) {
-      for (const file of [member.logPath, supervisorLogOf(member), postgresLogOf(member)]) {
-        if (!existsSync(file)) continue;
+      for (const file of logsOf(member)) {
         const lines = readFileSync(file, "utf8").trimEnd().split("\n").slice(-LOG_LINES_SHOWN);
         process.stdout.write(`\n'${part}' failed; the end of ${file}:\n${lines.join("\n")}\n`);
       }
@@ -208,10 +210,6 @@ export function stateDirectoryOf(member: LocalMember): string {
 
 function supervisorLogOf(member: LocalMember): string {
   return join(stateDirectoryOf(member), "supervisor.log");
-}
-
-function postgresLogOf(member: LocalMember): string {
-  return join(stateDirectoryOf(member), "postgresql.log");
 }
 
 type Part = (sentence: string, body: (life: ClusterLife) => Promise<void>) => void;
