@@ -1,3 +1,4 @@
+import { shortened } from "../base/shortened.ts";
 import type { LossOfferDocument } from "./failover-documents.ts";
 import type { ApiPorts, Refusal } from "./ports.ts";
 import { type RefusedOutcome, refusalText } from "./refusal-sentences.ts";
@@ -65,9 +66,16 @@ export class ApiProblem extends Error {
       title: TITLES[status] ?? "Problem",
       status,
       code,
-      detail,
-      ...(hint == null ? {} : { hint }),
-      ...(errors === undefined ? {} : { errors }),
+      detail: shortened(detail),
+      ...(hint == null ? {} : { hint: shortened(hint) }),
+      ...(errors === undefined
+        ? {}
+        : {
+            errors: errors.map(({ field, message }) => ({
+              field: shortened(field),
+              message: shortened(message),
+            })),
+          }),
       ...(lossOffer === undefined ? {} : { lossOffer }),
     };
   }

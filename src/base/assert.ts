@@ -1,3 +1,5 @@
+import { shortened } from "./shortened.ts";
+
 /** A failed assertion about guacamole's own code. Nobody catches it: the process ends and prints the message. */
 export class AssertionError extends Error {
   override readonly name = "AssertionError";
@@ -16,7 +18,9 @@ export function assert(condition: boolean, promise: string): asserts condition {
 
 /** Ends a `switch` over a union: a missing case does not compile, and throws if it happens nevertheless. */
 export function unreachable(value: never): never {
-  throw new AssertionError(`broken promise: every case is handled, but got ${JSON.stringify(value)}`);
+  throw new AssertionError(
+    `broken promise: every case is handled, but got ${shortened(String(JSON.stringify(value)))}`,
+  );
 }
 
 /** Returns the value, and asserts that it exists. */

@@ -1,3 +1,5 @@
+import { shortened } from "../base/shortened.ts";
+
 /** The exit codes. `guacamole --help` documents them, so scripts rely on them. */
 export const EXIT = {
   ok: 0,
@@ -28,10 +30,10 @@ export class CliError extends Error {
     problem: unknown = null,
     others: readonly string[] = [],
   ) {
-    super(message);
+    super(shortened(message));
     this.others = others;
     this.exitCode = exitCode;
-    this.hint = hint;
+    this.hint = hint === null ? null : shortened(hint);
     this.problem = problem;
   }
 }

@@ -36,7 +36,9 @@ export function nearest(word: string, candidates: readonly string[]): string | n
   for (const candidate of candidates) {
     // A valid key in the wrong section also counts as similar.
     const sameTail = candidate.split(".").at(-1) === tail ? 1 : Number.POSITIVE_INFINITY;
-    const distance = Math.min(editDistance(word, candidate), sameTail);
+    // The distance is at least the difference in length, which spares comparing a word of a megabyte.
+    const isFar = Math.abs(word.length - candidate.length) >= bestDistance;
+    const distance = Math.min(isFar ? bestDistance : editDistance(word, candidate), sameTail);
     if (distance < bestDistance) {
       best = candidate;
       bestDistance = distance;

@@ -1,6 +1,7 @@
 import { fstatSync } from "node:fs";
 import pino from "pino";
-import type { Log } from "../base/log.ts";
+import type { Log, LogFields } from "../base/log.ts";
+import { shortened } from "../base/shortened.ts";
 import { textLine } from "./text-line.ts";
 
 export type LogLevel = "debug" | "info" | "warn" | "error";
@@ -26,7 +27,7 @@ export function processLog(
       base: bound,
       timestamp: pino.stdTimeFunctions.isoTime,
       messageKey: "event",
-      formatters: { level: (label) => ({ level: label }) },
+      formatters: { level: (label) => ({ level: label }), log: withShortTexts },
     },
     toLines(output, format, isJournal(process.env["JOURNAL_STREAM"])),
   );
@@ -36,6 +37,15 @@ export function processLog(
     info: (event, fields) => logger.info(fields ?? {}, event),
     debug: (event, fields) => logger.debug(fields ?? {}, event),
   };
+}
+
+function withShortTexts(fields: LogFields): LogFields {
+  return Object.fromEntries(
+    Object.entries(fields).map(([name, value]) => [
+      name,
+      typeof value === "string" ? shortened(value) : value,
+    ]),
+  );
 }
 
 /** Whether standard output goes to systemd's journal, which the variable names by its device and inode. */

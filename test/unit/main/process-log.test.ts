@@ -39,6 +39,19 @@ test("the journal is told the level of each line, and nobody else", async () => 
   expect(lines.map((line) => line.slice(0, line.indexOf("{")))).toEqual(["<6>", "<4>", "<3>", "", "", ""]);
 });
 
+test("a line does not repeat a whole value", async () => {
+  const log = resolve(import.meta.dir, "../../../src/main/process-log.ts");
+  const script = `
+    const { processLog } = await import(${JSON.stringify(log)});
+    processLog("info", "json", {}).warn("refused", { why: "x".repeat(100_000), left: 3 });
+  `;
+  const child = Bun.spawn([process.execPath, "-e", script], { stdout: "pipe" });
+  expect(await new Response(child.stdout).json()).toMatchObject({
+    why: `${"x".repeat(500)}…(99000 more characters)…${"x".repeat(500)}`,
+    left: 3,
+  });
+});
+
 test("people get a line without punctuation, and nothing in it controls their terminal", () => {
   const record = { level: "warn", time: "2027-01-31T14:03:00.000Z", member: "m1", path: "/a b", left: 3 };
   const line = textLine(JSON.stringify({ ...record, name: "\u001b[2J", event: "disk.full" }));

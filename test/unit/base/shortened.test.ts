@@ -1,0 +1,26 @@
+import { expect, test } from "bun:test";
+import { ApiProblem } from "../../../src/api/problem.ts";
+import { MESSAGE_CHARACTERS_MAX, shortened } from "../../../src/base/shortened.ts";
+import { CliError, EXIT } from "../../../src/cli/exit-code.ts";
+
+const LONG = `'${"😀".repeat(500_000)}' is not a name.`;
+
+test("a message of a usual length stays as it is", () => {
+  const message = "x".repeat(MESSAGE_CHARACTERS_MAX);
+  expect(shortened(message)).toBe(message);
+});
+
+test("a long one keeps its beginning and its end, and says how much is left out", () => {
+  expect(shortened(LONG)).toMatch(/^'😀+.?…\(999017 more characters\)….?😀+' is not a name\.$/u);
+  expect(shortened(LONG).isWellFormed()).toBe(true);
+});
+
+test("neither an answer nor the command line repeats a whole value", () => {
+  const errors = [{ field: LONG, message: LONG }];
+  const problem = new ApiProblem({ status: 422, code: "invalid-request", detail: LONG, hint: LONG, errors });
+  expect(JSON.stringify(problem.toDocument()).length).toBeLessThan(5_000);
+  expect(new CliError(EXIT.usage, LONG, LONG)).toMatchObject({
+    message: shortened(LONG),
+    hint: shortened(LONG),
+  });
+});
