@@ -2,6 +2,7 @@
 
 import type { JSONWebKeySet, JWK } from "jose";
 import { messageOf } from "../base/message-of.ts";
+import { parseJson, TOO_DEEP, TooDeepError } from "../base/nesting.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import { type IdentityProvider, validateUrl } from "../cluster/identity.ts";
 
@@ -52,10 +53,11 @@ async function fetchJson(
     });
     if (!response.ok) return err(`${url} answers with status ${response.status}`);
     const text = await readBounded(response);
-    const value: unknown = text === null ? null : JSON.parse(text);
+    const value: unknown = text === null ? null : parseJson(text);
     const isObject = typeof value === "object" && value !== null && !Array.isArray(value);
     return isObject ? ok(value as Json) : err(`${url} does not answer with a JSON object of a fitting size`);
   } catch (error) {
+    if (error instanceof TooDeepError) return err(`the answer of ${url} ${TOO_DEEP}`);
     if (error instanceof SyntaxError) return err(`${url} does not answer with JSON`);
     if (error instanceof Error && error.name === "TimeoutError")
       return err(`${url} does not answer within ${DEADLINE_MS / 1_000} s`);

@@ -9,6 +9,7 @@ import {
   jwtVerify,
   type ProtectedHeaderParameters,
 } from "jose";
+import { requireShallowJson, TOO_DEEP, TooDeepError } from "../base/nesting.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import type { Scope } from "../cluster/identity.ts";
 import { authorOf, type IdentityProvider } from "../cluster/identity.ts";
@@ -61,8 +62,8 @@ export async function identify(
   wallMs: number,
 ): Promise<Result<Identified, NotIdentified>> {
   const read = readUnverified(jwt);
-  if (read === null) return refuse("it cannot be read as a signed token");
-  const { header, issuer } = read;
+  if (!read.ok) return refuse(read.error);
+  const { header, issuer } = read.value;
   const provider = providers.find((each) => each.issuer === issuer);
   if (provider === undefined) return refuse(`its issuer is not trusted: ${shown(issuer)}`);
   const flaw = validateHeader(header, provider);
@@ -105,14 +106,15 @@ async function verify(
 
 function readUnverified(
   jwt: string,
-): { readonly header: ProtectedHeaderParameters; readonly issuer: string | undefined } | null {
+): Result<{ readonly header: ProtectedHeaderParameters; readonly issuer: string | undefined }, string> {
   try {
+    for (const part of jwt.split(".", 2)) requireShallowJson(Buffer.from(part, "base64url").toString());
     const header = decodeProtectedHeader(jwt);
     const { iss } = decodeJwt(jwt);
-    return { header, issuer: typeof iss === "string" ? iss : undefined };
-  } catch {
+    return ok({ header, issuer: typeof iss === "string" ? iss : undefined });
+  } catch (error) {
     // Nothing in an unverified token can be trusted.
-    return null;
+    return err(error instanceof TooDeepError ? `it ${TOO_DEEP}` : "it cannot be read as a signed token");
   }
 }
 

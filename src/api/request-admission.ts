@@ -1,4 +1,5 @@
 import { messageOf } from "../base/message-of.ts";
+import { parseJson } from "../base/nesting.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import { memberIdOf } from "../cluster/common-name.ts";
 import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
@@ -71,7 +72,7 @@ export async function requestAdmission(
       });
     const response = await askWhenAwake(join, AWAY_MS);
     if (!response.ok) return err(await readRefusal(response, address));
-    return ok({ ...((await response.json()) as AdmissionDocument), caPem });
+    return ok({ ...(parseJson(await response.text()) as AdmissionDocument), caPem });
   } catch (error) {
     if (isUntrusted(error)) {
       return refuse(
@@ -118,7 +119,7 @@ async function fetchCa(address: string): Promise<Result<{ caPem: string; cluster
 async function readRefusal(response: Response, address: string): Promise<Refusal> {
   const text = await response.text();
   try {
-    const problem = JSON.parse(text) as ProblemDocument;
+    const problem = parseJson(text) as ProblemDocument;
     const status = ([401, 403, 409, 422, 503, 504] as const).find((each) => each === response.status) ?? 502;
     // The log with the details is on the other host.
     const message =

@@ -1,3 +1,4 @@
+import { parseJson } from "../base/nesting.ts";
 import { describeAttempt } from "./describe-audit.ts";
 import { FailedAuthentication, plainAddress } from "./failed-authentication.ts";
 import { namedIn } from "./named-in-body.ts";
@@ -145,7 +146,7 @@ export class RequestWatch {
 
 async function codeOf(answer: Response): Promise<string | null> {
   if (answer.headers.get("content-type") !== "application/problem+json") return null;
-  const { code } = (await answer.clone().json()) as ProblemDocument;
+  const { code } = parseJson(await answer.clone().text()) as ProblemDocument;
   return code;
 }
 

@@ -1,6 +1,7 @@
 import { isAway, Patience } from "../api/away.ts";
 import type { ProblemDocument } from "../api/problem.ts";
 import { messageOf } from "../base/message-of.ts";
+import { parseJson, TOO_DEEP, TooDeepError } from "../base/nesting.ts";
 import { type Connection, type Target, targetName } from "./connection.ts";
 import { CliError, EXIT, type ExitCode } from "./exit-code.ts";
 
@@ -36,7 +37,7 @@ export class ApiClient {
     deadlineMs = path.startsWith("/v1/spec") ? SPEC_DEADLINE_MS : READ_DEADLINE_MS,
   ): Promise<T> {
     const response = await this.#send("GET", path, { deadlineMs });
-    return (await response.json()) as T;
+    return readAnswer<T>(response);
   }
 
   /** @throws {CliError} */
@@ -73,7 +74,7 @@ export class ApiClient {
       },
       isRepeatable: idempotencyKey !== undefined,
     });
-    return (await response.json()) as T;
+    return readAnswer<T>(response);
   }
 
   /** Downloads a file, without a time limit. @throws {CliError} */
@@ -207,9 +208,20 @@ function otherFaults({ errors = [] }: ProblemDocument): readonly string[] {
   return [...others.slice(0, FAULTS_SHOWN), ...(untold > 0 ? [`and ${untold} more: --output json`] : [])];
 }
 
+/** @throws {CliError} */
+async function readAnswer<T>(response: Response): Promise<T> {
+  const text = await response.text();
+  try {
+    return parseJson(text) as T;
+  } catch (error) {
+    const why = error instanceof TooDeepError ? TOO_DEEP : "is not JSON";
+    throw new CliError(EXIT.failed, `The answer ${why}.`, "Is this the address of guacamole's API?");
+  }
+}
+
 function readProblem(text: string): ProblemDocument | null {
   try {
-    const value: unknown = JSON.parse(text);
+    const value = parseJson(text);
     const isProblem = typeof value === "object" && value !== null && "code" in value && "detail" in value;
     return isProblem ? (value as ProblemDocument) : null;
   } catch {

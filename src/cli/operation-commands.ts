@@ -1,5 +1,6 @@
 import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
 import type { EventDocument, EventPageDocument, OperationDocument } from "../api/event-documents.ts";
+import { parseJson } from "../base/nesting.ts";
 import type { ApiClient } from "./client.ts";
 import { clientCommand, type OutputFormat, openClient, printResult } from "./client-command.ts";
 import { CliError, EXIT } from "./exit-code.ts";
@@ -107,7 +108,7 @@ async function follow(
       const stream = await client.stream("/v1/events", last, ports.interrupted);
       isFirst = false;
       for await (const { data } of readServerSentEvents(stream)) {
-        const event = JSON.parse(data) as EventDocument;
+        const event = parseJson(data) as EventDocument;
         last = event.id;
         ports.terminal.out(format === "json" ? `${JSON.stringify(event)}\n` : renderEvent(event));
       }

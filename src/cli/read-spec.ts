@@ -1,16 +1,20 @@
 /** Reads a spec in YAML. Names and values keep their exact spelling. */
+
 import {
   type Alias,
   isAlias,
   isMap,
   isScalar,
   isSeq,
+  Lexer,
   LineCounter,
   type Node,
+  Parser,
   parseDocument,
   Scalar,
 } from "yaml";
 import { SPEC_BYTES_MAX } from "../api/spec-size.ts";
+import { DEPTH_MAX, TOO_DEEP } from "../base/nesting.ts";
 import { hiddenCharacter } from "../base/plain-text.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 import { nameOfFile, readText } from "./read-text.ts";
@@ -32,12 +36,9 @@ export function parseSpecFile(text: string, name: string): SpecSections {
     return new SpecReader(text).read();
   } catch (error) {
     if (error instanceof SpecFault) throw new CliError(EXIT.usage, `${name}${error.message}`, error.hint);
-    if (error instanceof RangeError) throw new CliError(EXIT.usage, `${name}${TOO_DEEP}`);
     throw error;
   }
 }
-
-const TOO_DEEP = " is nested deeper than any spec: is a bracket never closed?";
 
 /** The message continues after the file's name. */
 class SpecFault extends Error {
@@ -49,10 +50,33 @@ class SpecFault extends Error {
   }
 }
 
-/** A value, and its length with all aliases written out. */
+function tooDeep(at: string): SpecFault {
+  return new SpecFault(`${at} this ${TOO_DEEP}`, "No spec is that deep. Is a bracket never closed?");
+}
+
+function place(lines: LineCounter, offset: number): string {
+  const { line, col } = lines.linePos(offset);
+  return `: line ${line}, column ${col}:`;
+}
+
+/** Stops at the first level too many. `parseDocument` has no limit: it builds the whole tree, and then recurses. */
+function requireShallow(text: string): void {
+  const lines = new LineCounter();
+  lines.addNewLine(0);
+  const parser = new Parser(lines.addNewLine);
+  for (const lexeme of new Lexer().lex(text)) {
+    // The parser works only while its results are taken.
+    Array.from(parser.next(lexeme));
+    // Besides the open lists and maps, the stack holds the document and a scalar.
+    if (parser.stack.length > DEPTH_MAX + 2) throw tooDeep(place(lines, parser.offset));
+  }
+}
+
+/** A value, and its length and depth with all aliases written out. */
 interface Read {
   readonly value: unknown;
   readonly size: number;
+  readonly depth: number;
 }
 
 class SpecReader {
@@ -68,11 +92,10 @@ class SpecReader {
   }
 
   read(): SpecSections {
+    requireShallow(this.#text);
     // Duplicate keys are found below: the parser's own check takes quadratic time.
     const document = parseDocument(this.#text, { lineCounter: this.#lines, uniqueKeys: false });
     const [first] = [...document.errors, ...document.warnings];
-    // Very deep nesting overflows the parser's stack.
-    if (first?.code === "RESOURCE_EXHAUSTION") throw new SpecFault(TOO_DEEP);
     if (first !== undefined)
       throw new SpecFault(`: ${first.message.trimEnd()}`, this.#hiddenNear(first.pos[0]));
     const root = document.contents;
@@ -85,9 +108,10 @@ class SpecReader {
   }
 
   #readNode(part: Node | null, path: readonly string[]): Read {
-    if (part === null) return { value: null, size: 4 };
+    if (part === null) return { value: null, size: 4, depth: 0 };
     if (isAlias(part)) return this.#readAlias(part);
     const read = this.#readPlain(part, path);
+    if (read.depth > DEPTH_MAX) throw tooDeep(this.#at(part));
     if (read.size > SPEC_BYTES_MAX)
       throw new SpecFault(
         `${this.#at(part)} its aliases (*name) stand for more than ${SPEC_BYTES_MAX / 1024 / 1024} MiB`,
@@ -100,7 +124,7 @@ class SpecReader {
     if (isScalar(part)) return this.#readScalar(part, path);
     if (isSeq(part)) {
       const items = part.items.map((item) => this.#readNode(item as Node, path));
-      return { value: items.map(({ value }) => value), size: sizeOf(items) };
+      return { value: items.map(({ value }) => value), size: sizeOf(items), depth: 1 + depthOf(items) };
     }
     if (isMap(part)) return this.#readMap(part.items as readonly YamlPair[], path);
     throw new SpecFault(`${this.#at(part)} this does not belong in a spec`);
@@ -127,7 +151,9 @@ class SpecReader {
     const own = [...named].map(([name, { value }]) => [name, value] as const);
     const others = merged.toReversed().flatMap(({ value }) => Object.entries(value ?? {}));
     const size = named.keys().reduce((sum, name) => sum + name.length, sizeOf(merged));
-    return { value: Object.fromEntries([...others, ...own]), size: size + sizeOf([...named.values()]) };
+    const parts = [...named.values()];
+    const depth = Math.max(depthOf(merged), 1 + depthOf(parts));
+    return { value: Object.fromEntries([...others, ...own]), size: size + sizeOf(parts), depth };
   }
 
   /** `004711` is a name and keeps its zeros. */
@@ -141,15 +167,15 @@ class SpecReader {
     const { value, source = "" } = part;
     const size = source.length + 2;
     this.#requireSeen(part);
-    if (typeof value !== "number" || String(value) === source) return { value, size };
+    if (typeof value !== "number" || String(value) === source) return { value, size, depth: 0 };
     // PostgreSQL reads 0440 as octal, and 1.10 may be a version, so parameters keep their spelling.
-    if (isParameterValue(path)) return { value: source, size };
+    if (isParameterValue(path)) return { value: source, size, depth: 0 };
     if (!Number.isFinite(value) || /^[+-]?0\d/.test(source))
       throw new SpecFault(
         `${this.#at(part)} '${source}' may be a number or a name`,
         "Put a name in quotes, or write a number without leading zeros.",
       );
-    return { value, size };
+    return { value, size, depth: 0 };
   }
 
   /** Refuses invisible characters at the end of a word, unless it is in quotes. */
@@ -170,8 +196,7 @@ class SpecReader {
   }
 
   #at(part: Node | null): string {
-    const { line, col } = this.#lines.linePos(part?.range?.[0] ?? 0);
-    return `: line ${line}, column ${col}:`;
+    return place(this.#lines, part?.range?.[0] ?? 0);
   }
 
   #hiddenNear(offset: number): string | null {
@@ -194,6 +219,10 @@ function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
 function isParameterValue([section, group, , field]: readonly string[]): boolean {
   if (section === "postgres") return group === "parameters";
   return section === "declared" && (field === "settings" || field === "databaseSettings");
+}
+
+function depthOf(parts: readonly Read[]): number {
+  return parts.reduce((most, { depth }) => Math.max(most, depth), 0);
 }
 
 function sizeOf(parts: readonly Read[]): number {

@@ -1,5 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { messageOf } from "../base/message-of.ts";
+import { parseJson } from "../base/nesting.ts";
 import type { Result } from "../base/result.ts";
 import { type OutputFormat, printResult } from "./client-command.ts";
 import { CliError, EXIT } from "./exit-code.ts";
@@ -206,7 +207,7 @@ function renderMoved(moved: readonly MovedMember[]): string {
 async function readInspection(path: string): Promise<Inspection> {
   const text = await readText(path);
   try {
-    const value: unknown = JSON.parse(text);
+    const value = parseJson(text);
     const isOne = typeof value === "object" && value !== null && "lastTerm" in value && "lastIndex" in value;
     if (isOne) return value as Inspection;
   } catch (error) {

@@ -1,4 +1,5 @@
 import type { MemberId } from "../base/ids.ts";
+import { parseJson } from "../base/nesting.ts";
 
 /** A record of `guacamole break-glass local` on a host: access started, or ended. */
 export interface LocalAccess {
@@ -31,7 +32,7 @@ const TEXT_MAX = 500;
 /** The record in a file. Null: it is none. */
 export function parseLocalAccess(text: string): LocalAccess | null {
   try {
-    const { id, session, what, who, systemUser, reason, atMs, exitCode } = JSON.parse(text) as LocalAccess;
+    const { id, session, what, who, systemUser, reason, atMs, exitCode } = parseJson(text) as LocalAccess;
     const texts = [id, session, who, systemUser, reason];
     const isWhole = texts.every((each) => typeof each === "string" && each.length <= TEXT_MAX);
     if (!isWhole || (what !== "opened" && what !== "closed") || typeof atMs !== "number") return null;

@@ -2,8 +2,10 @@
  * A file beside the database that says that this member was removed from its cluster. The next start reads it and reports it, instead
  * of trying to take part.
  */
+
 import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { parseJson } from "../base/nesting.ts";
 import { writeDurably } from "../disk/durable-file.ts";
 import type { OtherDisk } from "../peer/other-disk.ts";
 
@@ -24,7 +26,7 @@ export function writeRemovalNote(databasePath: string, index: number): void {
 export function whyRemoved(databasePath: string): string | null {
   let index: unknown;
   try {
-    index = (JSON.parse(readFileSync(pathOf(databasePath), "utf8")) as { removedAtIndex?: unknown })
+    index = (parseJson(readFileSync(pathOf(databasePath), "utf8")) as { removedAtIndex?: unknown })
       .removedAtIndex;
   } catch {
     // No file, or an incomplete one.

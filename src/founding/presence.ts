@@ -1,4 +1,5 @@
 /** The messages between hosts with the same secret that look for their cluster. */
+import { parseJson } from "../base/nesting.ts";
 import { err, ok, type Result } from "../base/result.ts";
 
 /** What a host reports about itself. */
@@ -75,7 +76,7 @@ type Unknowns = Readonly<Record<string, unknown>>;
 
 function parseObject(text: string): Unknowns | null {
   try {
-    const value: unknown = JSON.parse(text);
+    const value = parseJson(text);
     return isObject(value) ? value : null;
   } catch {
     return null;

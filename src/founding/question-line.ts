@@ -2,6 +2,7 @@
 
 import { lookup } from "node:dns/promises";
 import { messageOf } from "../base/message-of.ts";
+import { parseJson } from "../base/nesting.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import { type Answer, parseAnswer, parseQuestion, type Question } from "./presence.ts";
 import type { Seal } from "./sealed.ts";
@@ -32,7 +33,7 @@ export async function askMember(
     });
     const text = await response.text();
     if (!response.ok) return err(whyRefused(response.status, text));
-    answered = (JSON.parse(text) as { answer: string }).answer;
+    answered = (parseJson(text) as { answer: string }).answer;
   } catch (error) {
     return err(`nothing answers (${codeOf(error)})`);
   }
@@ -83,7 +84,7 @@ function codeOf(error: unknown): string {
 
 function whyRefused(status: number, text: string): string {
   try {
-    const { detail } = JSON.parse(text) as { readonly detail?: unknown };
+    const { detail } = parseJson(text) as { readonly detail?: unknown };
     if (typeof detail === "string") return detail.replace(/\.$/, "");
   } catch {
     // The body is not a problem document, so only the status is known.

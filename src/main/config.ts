@@ -1,7 +1,9 @@
 import { parse, TomlError } from "smol-toml";
 import { parseMemberName } from "../base/ids.ts";
+import { DEPTH_MAX, isTooDeep, TOO_DEEP } from "../base/nesting.ts";
 import { plainValue } from "../base/plain-text.ts";
 import { err, ok, type Result } from "../base/result.ts";
+import { shortened } from "../base/shortened.ts";
 import type { Balancing } from "../cluster/health.ts";
 import { DEFAULT_TAGS, type MemberTags, ZONE } from "../cluster/member.ts";
 import type { FoundingConfig } from "../founding/founder.ts";
@@ -133,7 +135,7 @@ export function parseMemberConfig(
   readFile(tree.value, text, values, problems);
   const warnings = readEnvironment(env, values, problems);
   const config = build(new Reader(values, problems, placesIn(text, env)), facts, warnings);
-  return problems.length === 0 ? ok(config) : err(problems);
+  return problems.length === 0 ? ok(config) : err(problems.map(shortened));
 }
 
 /** Only where the member keeps its things: for a command line that looks for the socket. */
@@ -152,14 +154,20 @@ export function apiSocketPath(dataDir: string): string {
 
 type Tree = Readonly<Record<string, unknown>>;
 
+const FLAT = "write [section], and below it key = value";
+
 /** The error names the line. */
 export function parseToml(text: string): Result<Tree, string> {
   try {
-    return ok(parse(text));
+    const tree = parse(text, { maxDepth: DEPTH_MAX });
+    // The parser counts brackets and braces, but not the dots in a key.
+    return isTooDeep(tree) ? err(`a key or its value ${TOO_DEEP}: ${FLAT}`) : ok(tree);
   } catch (error) {
     if (!(error instanceof TomlError)) throw error;
     const [first = "cannot be read"] = error.message.split("\n");
     const why = first.replace(/^Invalid TOML document: /, "");
+    if (why.includes("excessively nested"))
+      return err(`line ${error.line}, column ${error.column}: the value ${TOO_DEEP}: ${FLAT}`);
     const hint = hintFor(text.split("\n")[error.line - 1] ?? "");
     return err(`line ${error.line}, column ${error.column}: ${why}${hint}`);
   }

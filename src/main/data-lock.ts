@@ -4,6 +4,7 @@ import { closeSync, ftruncateSync, mkdirSync, openSync, readFileSync, writeSync 
 import { join } from "node:path";
 import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/message-of.ts";
+import { parseJson } from "../base/nesting.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import { type StartedProcess, signalProcess } from "../postgres/own-processes.ts";
 import { tryLock } from "../supervisor/libc.ts";
@@ -76,7 +77,7 @@ export async function lockDataDirectory(options: DataLockOptions): Promise<Resul
 function standInOf(path: string): StartedProcess | null {
   let holder: Partial<Holder> | null;
   try {
-    holder = JSON.parse(readFileSync(path, "utf8")) as Partial<Holder> | null;
+    holder = parseJson(readFileSync(path, "utf8")) as Partial<Holder> | null;
   } catch {
     return null;
   }

@@ -1,6 +1,8 @@
 /** What finds or forms the cluster, with the member's own API as its hands: it can do what a person on this host can, and no more. */
+
 import type { Api } from "../api/create-api.ts";
 import type { ProblemDocument } from "../api/problem.ts";
+import { parseJson } from "../base/nesting.ts";
 import { err, ok } from "../base/result.ts";
 import { Founder, type FounderOptions } from "../founding/founder.ts";
 import type { MemberProcessOptions } from "./member-options.ts";
@@ -28,7 +30,7 @@ export function founderOf(
         body: JSON.stringify(body),
       });
       const response = await api.handle(request, "local");
-      const answer: unknown = await response.json();
+      const answer = parseJson(await response.text());
       if (response.ok) return ok(answer as Readonly<Record<string, unknown>>);
       const { detail, hint } = answer as ProblemDocument;
       return err(hint === undefined ? detail : `${detail} ${hint}`);

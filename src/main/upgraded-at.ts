@@ -1,6 +1,8 @@
 /** Since when a host has run only releases of the present feature level. */
+
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { parseJson } from "../base/nesting.ts";
 import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
 import { writeDurably } from "../disk/durable-file.ts";
 import type { Incarnation } from "./incarnation.ts";
@@ -34,7 +36,7 @@ export function noteUpgrade(
 function read(path: string): Partial<Upgraded> {
   if (!existsSync(path)) return {};
   try {
-    return JSON.parse(readFileSync(path, "utf8")) as Partial<Upgraded>;
+    return parseJson(readFileSync(path, "utf8")) as Partial<Upgraded>;
   } catch {
     return {};
   }

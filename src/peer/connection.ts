@@ -5,6 +5,7 @@
 
 import type { MemberId } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
+import { parseJson, TOO_DEEP, TooDeepError } from "../base/nesting.ts";
 import { encodeFrame, type Frame, type FrameKind, FrameReader } from "./frame.ts";
 import { type Hello, parseHello, whyRefused } from "./hello.ts";
 import { MalformedError } from "./malformed.ts";
@@ -171,11 +172,11 @@ export class Connection {
       case "pong":
         return;
       case "call":
-        this.#onCall(parseJson(frame.payload));
+        this.#onCall(parsePayload(frame.payload));
         return;
       case "reply":
       case "failure":
-        this.#onAnswer(frame.kind, parseJson(frame.payload));
+        this.#onAnswer(frame.kind, parsePayload(frame.payload));
         return;
       case "bytes":
         this.#onBytes(frame.payload);
@@ -187,7 +188,7 @@ export class Connection {
 
   #onHello(frame: Frame): void {
     if (frame.kind !== "hello") throw new MalformedError(`${frame.kind} before hello`);
-    const hello = parseHello(parseJson(frame.payload));
+    const hello = parseHello(parsePayload(frame.payload));
     if (hello === null) throw new MalformedError("a hello that does not say who speaks");
     const why = whyRefused(hello, this.#own, this.peerId);
     if (why !== null) {
@@ -294,12 +295,12 @@ export class Connection {
   }
 }
 
-/** @throws {MalformedError} if it is not JSON. */
-export function parseJson(payload: Uint8Array): unknown {
+/** @throws {MalformedError} if it is not JSON, or too deep. */
+export function parsePayload(payload: Uint8Array): unknown {
   try {
-    return JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(payload));
-  } catch {
-    throw new MalformedError("a payload that is not JSON");
+    return parseJson(new TextDecoder("utf-8", { fatal: true }).decode(payload));
+  } catch (error) {
+    throw new MalformedError(`a payload that ${error instanceof TooDeepError ? TOO_DEEP : "is not JSON"}`);
   }
 }
 

@@ -14,7 +14,7 @@ import {
   type ConnectionEvents,
   type ConnectionLimits,
   DEFAULT_CONNECTION_LIMITS,
-  parseJson,
+  parsePayload,
 } from "./connection.ts";
 import { dialMember, whoIs } from "./dial-member.ts";
 import type { Frame } from "./frame.ts";
@@ -570,10 +570,10 @@ export class PeerTransport implements Transport {
         events.onMessage(decodeMessage(payload, from, this.#hello.memberId));
         return;
       case "status":
-        events.onStatus(from, parseAgedStatus(parseJson(payload), from));
+        events.onStatus(from, parseAgedStatus(parsePayload(payload), from));
         return;
       case "digest":
-        events.onDigest(from, parseDigest(parseJson(payload)));
+        events.onDigest(from, parseDigest(parsePayload(payload)));
         return;
       default:
         throw new MalformedError(`a ${kind} where none can be`);

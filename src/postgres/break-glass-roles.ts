@@ -1,4 +1,5 @@
 import postgres from "postgres";
+import { parseJson } from "../base/nesting.ts";
 import { BREAK_GLASS_PREFIX, type BreakGlassRole } from "../cluster/break-glass.ts";
 import { openSession, type SuperuserHome } from "./own-session.ts";
 import { superuserSession } from "./session-settings.ts";
@@ -139,7 +140,7 @@ async function leftBehind(sql: postgres.Sql, role: string): Promise<readonly str
 
 function parseNames(text: string): readonly unknown[] {
   try {
-    const names: unknown = JSON.parse(text);
+    const names = parseJson(text);
     return Array.isArray(names) ? names : [];
   } catch {
     return [];

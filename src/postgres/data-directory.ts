@@ -1,6 +1,7 @@
 import { chmodSync, existsSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { type ClusterId, parseClusterId } from "../base/ids.ts";
+import { parseJson } from "../base/nesting.ts";
 import { removeDurably, writeDurably } from "../disk/durable-file.ts";
 import { isMountPoint } from "../disk/mount-point.ts";
 import { type DirectoryId, directoryId } from "./own-processes.ts";
@@ -119,7 +120,7 @@ function readIfAllowed(read: () => string): string | null {
 
 function readMarker(dataDirectory: string): ClusterId | null {
   try {
-    const marker: unknown = JSON.parse(readFileSync(join(dataDirectory, MARKER), "utf8"));
+    const marker = parseJson(readFileSync(join(dataDirectory, MARKER), "utf8"));
     if (typeof marker !== "object" || marker === null || !("clusterId" in marker)) return null;
     const clusterId = typeof marker.clusterId === "string" ? parseClusterId(marker.clusterId) : null;
     return clusterId?.ok ? clusterId.value : null;

@@ -1,5 +1,7 @@
 /** Reads what a PostgreSQL that guacamole did not start says of itself. Changes nothing. */
+
 import { join } from "node:path";
+import { parseJson } from "../base/nesting.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import { quoteConninfoValue } from "../cluster/conninfo-value.ts";
 import type { ExistingServer, ExistingSetting } from "../cluster/existing-server.ts";
@@ -71,7 +73,7 @@ export async function readExistingServer(
   const read = await ask(binDirectory, socket, [`SELECT row_to_json(r) FROM (${EXISTING_QUERY}) AS r`]);
   if (!read.ok) return read;
   // The server's own answer to our own query: its form is known.
-  const server = JSON.parse(read.value[0] ?? "") as Omit<ExistingServer, OfHost | "extensions">;
+  const server = parseJson(read.value[0] ?? "") as Omit<ExistingServer, OfHost | "extensions">;
   const inEach = server.databases.flatMap(({ name }) => [
     `\\connect -reuse-previous=on "dbname=${quoteConninfoValue(name).replaceAll('"', '""')}"`,
     EXTENSIONS_QUERY,

@@ -2,8 +2,10 @@
  * Gives a database its identity, once: when the member forms or joins a cluster. Everything that belongs to the start is one
  * transaction, and the marker beside the database is written right after it.
  */
+
 import { existsSync, statSync } from "node:fs";
 import type { ClusterId, LogIndex, MemberId } from "../base/ids.ts";
+import { parseJson } from "../base/nesting.ts";
 import type { Entry } from "../raft/engine/message.ts";
 import { openDatabase, type StoreDatabase, transactOnce } from "./database.ts";
 import { beginLog } from "./log-rows.ts";
@@ -227,7 +229,7 @@ export function readIdentity(database: StoreDatabase): StoreIdentity | null {
     memberId: row.memberId as MemberId,
     origin: row.origin,
     promotableFrom: row.promotableFrom as LogIndex,
-    peers: JSON.parse(row.peers) as readonly KnownPeer[],
+    peers: parseJson(row.peers) as readonly KnownPeer[],
     recoveryEpoch: row.recoveryEpoch,
   };
 }

@@ -7,6 +7,7 @@ import { mkdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type ClusterId, type MemberId, parseClusterId, parseMemberId } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
+import { parseJson } from "../base/nesting.ts";
 import { writeDurably } from "../disk/durable-file.ts";
 import { StoreError } from "./store-error.ts";
 
@@ -66,7 +67,7 @@ export function writeMarker(path: string, marker: Marker): void {
 function parseMarker(text: string): Marker | null {
   let value: unknown;
   try {
-    value = JSON.parse(text);
+    value = parseJson(text);
   } catch {
     return null;
   }

@@ -1,4 +1,5 @@
 import type { LogIndex } from "../base/ids.ts";
+import { parseJson } from "../base/nesting.ts";
 import type { ClusterConfig, Entry, PlacedConfig } from "../raft/engine/message.ts";
 
 /** The configuration of an entry. Null for other kinds of entries. */
@@ -9,7 +10,7 @@ export function configOf(entry: Entry): PlacedConfig | null {
 
 /** A configuration from the log or the floor. */
 export function parseConfig(json: string): ClusterConfig {
-  return JSON.parse(json) as ClusterConfig;
+  return parseJson(json) as ClusterConfig;
 }
 
 /** The configuration of the floor's row. Null if none was ever stored. */

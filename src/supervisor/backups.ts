@@ -6,6 +6,7 @@ import { join } from "node:path";
 import type { Clock } from "../base/clock.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
+import { parseJson } from "../base/nesting.ts";
 import type { Backup, BackupQuestion, BackupReport } from "../cluster/backup.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import { renameDurably, writeDurably } from "../disk/durable-file.ts";
@@ -144,7 +145,7 @@ async function namesIn(directory: string): Promise<readonly string[]> {
 /** Null: it is something else. */
 async function readBackup(file: string): Promise<Backup | null> {
   try {
-    const value: unknown = JSON.parse(await readFile(file, "utf8"));
+    const value = parseJson(await readFile(file, "utf8"));
     return isBackup(value) ? value : null;
   } catch (error) {
     if (error instanceof SyntaxError) return null;

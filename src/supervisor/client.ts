@@ -1,5 +1,6 @@
 import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/message-of.ts";
+import { parseJson } from "../base/nesting.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import { LineFraming } from "./line-framing.ts";
 import type { MemberNotice, SupervisorEvent, SupervisorRequest, SupervisorResponse } from "./protocol.ts";
@@ -112,7 +113,7 @@ export class SupervisorClient {
 
   #received(line: string): void {
     // guacamole's own supervisor wrote the complete line, so its form is trusted.
-    const message = JSON.parse(line) as
+    const message = parseJson(line) as
       | { readonly id: number; readonly response: SupervisorResponse }
       | { readonly event: SupervisorEvent };
     if ("event" in message) for (const listener of this.#eventListeners) listener(message.event);

@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs";
 import { messageOf } from "../base/message-of.ts";
+import { parseJson } from "../base/nesting.ts";
 import { err, ok, type Result } from "../base/result.ts";
 
 /**
@@ -8,7 +9,7 @@ import { err, ok, type Result } from "../base/result.ts";
  */
 export function readJson(file: string): Result<unknown, string> {
   try {
-    return ok(JSON.parse(readFileSync(file, "utf8")));
+    return ok(parseJson(readFileSync(file, "utf8")));
   } catch (error) {
     if (error instanceof Error && "code" in error && error.code === "ENOENT") return ok(null);
     return err(`${file} cannot be read (${messageOf(error)})`);

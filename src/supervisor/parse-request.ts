@@ -9,6 +9,7 @@ import {
 import { parseIpNetwork } from "../base/ip-network.ts";
 import type { Lsn } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
+import { parseJson } from "../base/nesting.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import { WAL_FILE } from "../cluster/archive.ts";
 import { BREAK_GLASS_PREFIX, type GuardedGrant } from "../cluster/break-glass.ts";
@@ -43,7 +44,7 @@ export interface MalformedRequest {
 export function parseEnvelope(line: string): Result<Envelope, MalformedRequest> {
   let id: number | null = null;
   try {
-    const envelope = record(JSON.parse(line), "message");
+    const envelope = record(parseJson(line), "message");
     id = whole(envelope["id"], "id");
     return ok({ id, request: parseRequest(record(envelope["request"], "request")) });
   } catch (error) {
@@ -55,7 +56,7 @@ export function parseEnvelope(line: string): Result<Envelope, MalformedRequest> 
 export function parseNotice(line: string): MemberNotice | null {
   if (!line.startsWith(NOTICE_BEGINNING)) return null;
   // Our own member wrote it, whole. One of another release may see things otherwise: whoever reads it is ready for that.
-  return JSON.parse(line) as MemberNotice;
+  return parseJson(line) as MemberNotice;
 }
 
 const NOTICE_BEGINNING = '{"health":';

@@ -1,5 +1,6 @@
 import { existsSync, readFileSync } from "node:fs";
 import { EPOCH_ZERO, type Epoch, type TimelineId } from "../base/ids.ts";
+import { parseJson } from "../base/nesting.ts";
 import type { Promises } from "../cluster/observation.ts";
 import type { TimelineEpoch } from "../cluster/timelines.ts";
 import { reserveRoom, writeReserved } from "../disk/durable-file.ts";
@@ -102,7 +103,7 @@ export function parsePromises(text: string, file: string): Promises {
   );
   let value: unknown;
   try {
-    value = JSON.parse(text);
+    value = parseJson(text);
   } catch {
     throw damaged;
   }

@@ -1,5 +1,6 @@
 import { assert, defined } from "../../base/assert.ts";
 import type { LogIndex, MemberId } from "../../base/ids.ts";
+import { parseJson } from "../../base/nesting.ts";
 import type { ClusterConfig, Entry, PlacedConfig } from "./message.ts";
 import { votersOf } from "./quorum.ts";
 
@@ -72,7 +73,7 @@ export function encodeConfig(config: ClusterConfig): Uint8Array {
 
 /** @throws {AssertionError} if `encodeConfig` has not made these bytes: then the log is damaged. */
 export function decodeConfig(data: Uint8Array): ClusterConfig {
-  const value: unknown = JSON.parse(new TextDecoder().decode(data));
+  const value = parseJson(new TextDecoder().decode(data));
   assert(typeof value === "object" && value !== null, "a configuration entry holds a configuration");
   return {
     voters: memberIds("voters" in value ? value.voters : null),

@@ -297,6 +297,12 @@ describe("a refused token of an identity provider", () => {
       "it is neither an ID token nor an access token (typ)",
     ],
     [
+      "one with a header that is too deep",
+      () => sign({ header: { deep: JSON.parse(`${"[".repeat(64)}${"]".repeat(64)}`) } }),
+      "token-invalid",
+      "it is nested deeper than 64 levels",
+    ],
+    [
       "what only looks like one",
       async () => "aaaa.bbbb.cccc",
       "token-invalid",
@@ -442,6 +448,7 @@ describe("the keys of an identity provider", () => {
     ],
     ["a redirection", "/keys", () => Response.redirect(`${issuer.url}/elsewhere`), "cannot be reached"],
     ["no JSON", "/keys", () => new Response("<html>"), "does not answer with JSON"],
+    ["JSON that is too deep", "/keys", () => new Response("[".repeat(65)), "deeper than 64 levels"],
     ["more than keys can be", "/keys", () => new Response("x".repeat(300_000)), "fitting size"],
     ["no keys", "/keys", () => Response.json({}), "a key set"],
     [

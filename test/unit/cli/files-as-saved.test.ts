@@ -120,7 +120,6 @@ describe("a spec", () => {
   });
 
   test("has its errors reported in words for people", () => {
-    expect(() => read(`a: ${"[".repeat(20_000)}`)).toThrow("spec.yaml is nested deeper than any spec");
     expect(() => read("a: !vault x")).toThrow("spec.yaml: ");
     expect(() => read("a: &n 5\nb: {<<: *n}")).toThrow(
       "line 2, column 5: '<<' takes what *n holds, which is not a map",

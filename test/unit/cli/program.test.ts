@@ -327,6 +327,15 @@ describe("exit codes", () => {
     expect(err).toContain("other than guacamole");
     await other.stop(true);
   });
+
+  test("an answer that is too deep is not read", async () => {
+    const path = `${member.socketPath}.deep`;
+    const other = Bun.serve({ unix: path, fetch: () => new Response("[".repeat(100_000)) });
+    const { code, err } = await member.guacamole(["status", "--socket", path]);
+    expect(code).toBe(5);
+    expect(err).toContain("The answer is nested deeper than 64 levels.");
+    await other.stop(true);
+  });
 });
 
 describe("long operations", () => {

@@ -540,6 +540,10 @@ describe("strangers", () => {
       [[hello(M2), encodeFrame("raft", new Uint8Array([3]))], "ends too early"],
       [[hello(M2), encodeFrame("status", Buffer.from("{}"))], "is not an object"],
       [[hello(M2), encodeFrame("digest", Buffer.from("{"))], "is not JSON"],
+      [
+        [hello(M2), encodeFrame("status", Buffer.from("[".repeat(100_000)))],
+        "is nested deeper than 64 levels",
+      ],
       [[encodeFrame("ping", new Uint8Array())], "before hello"],
     ];
     for (const [frames, reason] of attempts) {
