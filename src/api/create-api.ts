@@ -1,10 +1,12 @@
-import { Elysia } from "elysia";
+import { Elysia, type TSchema } from "elysia";
+import { parseJson } from "../base/nesting.ts";
 import type { HealthNotice } from "../cluster/health-notice.ts";
 import { authorize, type Need, NOBODY, type Origin } from "./access.ts";
 import { accessRoutes } from "./access-routes.ts";
 import { auditRoutes } from "./audit-routes.ts";
 import { authorityRoutes } from "./authority-routes.ts";
 import { backupRoutes } from "./backup-routes.ts";
+import { bodyCheck } from "./body-check.ts";
 import { breakGlassRoutes } from "./break-glass-routes.ts";
 import { clientCertificateRoutes } from "./client-certificate-routes.ts";
 import { clusterRoutes } from "./cluster-routes.ts";
@@ -47,7 +49,7 @@ import {
   TAKES_SPEC_KEY,
   TAKES_TEXT_KEY,
 } from "./route-context.ts";
-import { RouteTable } from "./route-table.ts";
+import { type RouteEntry, RouteTable } from "./route-table.ts";
 import { setupRoutes } from "./setup-routes.ts";
 import type { ShownCertificate } from "./shown-certificate.ts";
 import { slotRoutes } from "./slot-routes.ts";
@@ -109,6 +111,7 @@ export function createApi(ports: ApiPorts): Api {
         takesText: isSaid(hooks, TAKES_TEXT_KEY),
         takesSpec: isSaid(hooks, TAKES_SPEC_KEY),
         isShared: isSaid(hooks, SHARED_KEY),
+        ...checkOf(hooks),
       })),
   );
 
@@ -151,7 +154,8 @@ export function createApi(ports: ApiPorts): Api {
     const body = attempt.isWrite
       ? await readInTime(ports, request, { ...route, isFromStranger: need === "none" })
       : null;
-    attempt.body = body;
+    attempt.body = body?.text ?? null;
+    if (body !== null) route.checkBody?.(body.value);
     // Without `accept` there is no HTML page. Its links would not work on a port without TLS.
     if (origin === "in-clear") headers.delete("accept");
     if (attempt.isWrite) {
@@ -159,7 +163,7 @@ export function createApi(ports: ApiPorts): Api {
       headers.delete("content-length");
       headers.delete("transfer-encoding");
     }
-    const checked = new Request(url, { method, headers, body });
+    const checked = new Request(url, { method, headers, body: attempt.body });
     const member = ports.memberId();
     const asked = {
       address: attempt.address,
@@ -172,9 +176,9 @@ export function createApi(ports: ApiPorts): Api {
     const key = headers.get("idempotency-key");
     if (key === null || body === null) return app.handle(checked);
     const whose = `${caller.by} ${method} ${pathname}`;
-    usedKeys.refuseOther(whose, key, body);
+    usedKeys.refuseOther(whose, key, body.value);
     const answered = await app.handle(checked);
-    if (answered.ok) usedKeys.note(whose, key, body);
+    if (answered.ok) usedKeys.note(whose, key, body.value);
     return answered;
   }
 
@@ -196,7 +200,10 @@ export function createApi(ports: ApiPorts): Api {
       attempt.why = problem.parts.why ?? null;
       // The caller is known but lacks the scope: the audit trail names what the request would have changed.
       if (problem.parts.status === 403 && attempt.isWrite && attempt.by !== null)
-        attempt.body ??= await readInTime(ports, request, { takesText: true }).catch(() => null);
+        attempt.body ??= await readInTime(ports, request, { takesText: true }).then(
+          ({ text }) => text,
+          () => null,
+        );
       answered = problem.toResponse();
     }
     return watch.see(attempt, answered);
@@ -309,13 +316,17 @@ async function describe(ports: ApiPorts, shared: Shared): Promise<Json> {
     }),
   );
   const raw = await described.handle(new Request(`http://localhost${RAW_DOCUMENT_PATH}`));
-  return normalizeOpenApi((await raw.json()) as Json);
+  return normalizeOpenApi(parseJson(await raw.text()) as Json);
 }
 
 /** The scope that a route requires. A route without one needs `admin`. */
 function needOf(hooks: unknown): Need {
   const need = detailOf(hooks)?.[NEED_KEY];
   return NEEDS.find((each) => each === need) ?? "admin";
+}
+
+function checkOf({ body }: { readonly body?: TSchema }): Pick<RouteEntry, "checkBody"> {
+  return body === undefined ? {} : { checkBody: bodyCheck(body) };
 }
 
 function isSaid(hooks: unknown, key: string): boolean {
@@ -328,15 +339,6 @@ function detailOf(hooks: unknown): Readonly<Record<string, unknown>> | undefined
 
 function toProblem(ports: ApiPorts, error: unknown): ApiProblem {
   if (error instanceof ApiProblem) return error;
-  if (isUnprintable(error)) {
-    ports.log.warn("api.request-unprintable", {});
-    return new ApiProblem({
-      status: 422,
-      code: "invalid-request",
-      detail: "The request is not valid: a field has the wrong type.",
-      hint: "/openapi.json describes the expected request.",
-    });
-  }
   ports.log.error("api.request-failed", {
     error: error instanceof Error ? (error.stack ?? error.message) : String(error),
   });
@@ -345,13 +347,6 @@ function toProblem(ports: ApiPorts, error: unknown): ApiProblem {
     code: "internal-error",
     detail: "Internal error. The member's log has the details.",
   });
-}
-
-/** The router puts the request's value into its error message, which fails for an object with a field `toString`. */
-function isUnprintable(error: unknown): boolean {
-  return (
-    error instanceof TypeError && /^(No default value|Cannot convert object to primitive)/.test(error.message)
-  );
 }
 
 const REASON_LENGTH_MAX = 200;

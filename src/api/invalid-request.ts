@@ -8,25 +8,34 @@ interface Invalid {
   readonly all: readonly unknown[];
 }
 
+/** A body can have a wrong value in every second byte. */
+const ERRORS_MAX = 1_000;
+
+/** If an answer does not match its schema, that is a bug: the client gets 500, and the log has the field. */
+export function explainInvalid(error: unknown, log: Log): ApiProblem {
+  const { type, all } = error as Invalid;
+  if (type !== "response") return invalidRequest(type, all);
+  log.error("api.answer-invalid", { errors: dedupe(explainSome(all)) });
+  return new ApiProblem({
+    status: 500,
+    code: "internal-error",
+    detail: "Internal error. The member's log has the details.",
+  });
+}
+
 /**
  * Names the invalid fields and their errors. Never repeats a value: it may be a secret in the wrong field.
  *
- * If an answer does not match its schema, that is a bug: the client gets 500, and the log has the field.
+ * @param type the part of the request, like `body` or `query`.
+ * @param all the validator's errors.
  */
-export function explainInvalid(error: unknown, log: Log): ApiProblem {
-  const { type, all } = error as Invalid;
-  const errors = dedupe(all.flatMap(explainOne));
-  if (type === "response") {
-    log.error("api.answer-invalid", { errors });
-    return new ApiProblem({
-      status: 500,
-      code: "internal-error",
-      detail: "Internal error. The member's log has the details.",
-    });
-  }
+export function invalidRequest(type: string, all: Iterable<unknown>): ApiProblem {
+  const found = explainSome(all);
+  const errors = dedupe(found);
+  const atLeast = found.length === ERRORS_MAX ? "at least " : "";
   const place = type === "body" ? "" : ` (${type})`;
   const first = errors[0];
-  const more = errors.length > 1 ? `; and ${errors.length - 1} more` : "";
+  const more = errors.length > 1 ? `; and ${atLeast}${errors.length - 1} more` : "";
   return new ApiProblem({
     status: 422,
     code: "invalid-request",
@@ -42,7 +51,11 @@ interface FieldError {
   readonly message: string;
 }
 
-function explainOne(each: unknown): FieldError[] {
+function explainSome(all: Iterable<unknown>): readonly FieldError[] {
+  return Iterator.from(all).flatMap(explainOne).take(ERRORS_MAX).toArray();
+}
+
+function explainOne(each: unknown): Iterable<FieldError> {
   const { path, schema, message } = each as {
     path?: unknown;
     schema?: Readonly<Record<string, unknown>>;
@@ -52,7 +65,7 @@ function explainOne(each: unknown): FieldError[] {
   // The field's name comes from the request, too, so only its beginning is shown.
   const field = path.replace(/^\//, "").replaceAll("/", ".").slice(0, 60) || "body";
   const inside = insideOf(each);
-  if (inside.length > 0) return inside.flatMap(explainOne);
+  if (inside !== null) return Iterator.from(inside).flatMap(explainOne);
   const missed = kindMissed(each);
   if (missed !== null)
     return [{ field: `${field}.${missed.name}`, message: `must be one of ${missed.kinds.join(", ")}` }];
@@ -69,11 +82,11 @@ interface Option {
 
 /**
  * The errors inside an object of several kinds (or null), for the kind that the client meant. A constant identifies
- * the kind, like `mode` for durability.
+ * the kind, like `mode` for durability. Null: no one kind was meant.
  */
-function insideOf(each: unknown): readonly unknown[] {
+function insideOf(each: unknown): Iterable<unknown> | null {
   const { value, errors } = each as { value?: unknown; errors?: readonly Iterable<unknown>[] };
-  if (typeof value !== "object" || value === null || !Array.isArray(errors)) return [];
+  if (typeof value !== "object" || value === null || !Array.isArray(errors)) return null;
   const sent = value as Readonly<Record<string, unknown>>;
   const possible = optionsOf(each).flatMap((option, index) =>
     option.type === "object" && constantsOf(option).every(([name, constant]) => sent[name] === constant)
@@ -82,7 +95,7 @@ function insideOf(each: unknown): readonly unknown[] {
   );
   const fitting = possible.filter(({ option }) => hasFieldsOf(option, sent));
   const [only, ...others] = fitting.length > 0 ? fitting : possible;
-  return only === undefined || others.length > 0 ? [] : [...(errors[only.index] ?? [])];
+  return only === undefined || others.length > 0 ? null : (errors[only.index] ?? null);
 }
 
 /** Whether exactly this kind's fields were sent, and none of the required ones is missing. */

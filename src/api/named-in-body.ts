@@ -1,3 +1,5 @@
+import { parseJson } from "../base/nesting.ts";
+
 /** The limits of what is recorded of a request. */
 const NAMES_MAX = 20;
 const NAME_CHARACTERS_MAX = 100;
@@ -6,9 +8,7 @@ const NAME_CHARACTERS_MAX = 100;
 export function namedIn(body: string | null): readonly string[] {
   if (body === null || body === "") return [];
   try {
-    const names = pathsIn(JSON.parse(body) as unknown, "")
-      .take(NAMES_MAX)
-      .toArray();
+    const names = pathsIn(parseJson(body), "").take(NAMES_MAX).toArray();
     return names.map((name) => name.slice(0, NAME_CHARACTERS_MAX));
   } catch {
     return [];
@@ -16,12 +16,18 @@ export function namedIn(body: string | null): readonly string[] {
 }
 
 function* pathsIn(value: unknown, path: string): Generator<string> {
-  const isLeaf = typeof value !== "object" || value === null || Object.keys(value).length === 0;
-  if (isLeaf) {
-    if (path !== "") yield path;
-    return;
+  let isLeaf = true;
+  for (const [inner, each] of partsOf(value, path)) {
+    isLeaf = false;
+    yield* pathsIn(each, inner);
   }
-  const isList = Array.isArray(value);
-  for (const [name, each] of Object.entries(value))
-    yield* pathsIn(each, isList ? `${path}[${name}]` : path === "" ? name : `${path}.${name}`);
+  if (isLeaf && path !== "") yield path;
+}
+
+/** One at a time, since only the first few of millions are wanted. */
+function* partsOf(value: unknown, path: string): Generator<readonly [string, unknown]> {
+  if (Array.isArray(value)) for (const [index, each] of value.entries()) yield [`${path}[${index}]`, each];
+  else if (typeof value === "object" && value !== null)
+    for (const name of Object.keys(value))
+      yield [path === "" ? name : `${path}.${name}`, Reflect.get(value, name)];
 }

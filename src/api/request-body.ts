@@ -1,4 +1,5 @@
 import type { Clock } from "../base/clock.ts";
+import { countContainers, parseJson, TOO_DEEP, TooDeepError } from "../base/nesting.ts";
 import { decodeText } from "../base/plain-text.ts";
 import { DeadlineExceeded, within } from "../base/within.ts";
 import { ApiProblem } from "./problem.ts";
@@ -8,6 +9,8 @@ import { SPEC_BYTES_MAX } from "./spec-size.ts";
 export const BODY_BYTES_MAX = 1024 * 1024;
 /** The limit without a token. Only requests to join arrive like that, and they need less than a quarter of it. */
 const STRANGER_BYTES_MAX = 32 * 1024;
+/** An empty list is two bytes of text and a hundred of memory. A spec of the largest size has fewer. */
+const CONTAINERS_MAX = 2_000_000;
 /** So that a client that sends single bytes cannot hold a connection for ever. */
 const BODY_DEADLINE_MS = 30_000;
 
@@ -21,12 +24,18 @@ export interface TakenBody {
   readonly isFromStranger?: boolean | undefined;
 }
 
+/** A JSON object, as text and parsed. */
+export interface JsonBody {
+  readonly text: string;
+  readonly value: object;
+}
+
 /** `readJsonBody` with a time limit. @throws {ApiProblem} 408 after that time, and as `readJsonBody` does. */
 export async function readInTime(
   { clock }: { readonly clock: Clock },
   request: Request,
   taken: TakenBody = {},
-): Promise<string> {
+): Promise<JsonBody> {
   try {
     return await within(readJsonBody(request, taken), BODY_DEADLINE_MS, { clock, what: "the body" });
   } catch (error) {
@@ -43,19 +52,18 @@ export async function readInTime(
 /**
  * Reads a JSON body. An empty one counts as `{}`, so that `curl -X POST` works.
  *
- * @returns the text of a JSON object.
- * @throws {ApiProblem} 413 too large (also without a length), 415 another type, 400 invalid JSON, 422 not an object.
+ * @throws {ApiProblem} 413 too large (also without a length), 415 another type, 400 invalid or too deep, 422 not an object.
  */
 async function readJsonBody(
   request: Request,
   { takesText = false, takesSpec = false, isFromStranger = false }: TakenBody,
-): Promise<string> {
+): Promise<JsonBody> {
   const bytesMax = isFromStranger ? STRANGER_BYTES_MAX : takesSpec ? SPEC_BYTES_MAX : BODY_BYTES_MAX;
   if (Number(request.headers.get("content-length") ?? 0) > bytesMax) throw tooLarge(bytesMax);
   const text = await readBounded(request, bytesMax);
-  if (text.trim() === "") return "{}";
+  if (text.trim() === "") return { text: "{}", value: {} };
   const type = (request.headers.get("content-type") ?? "").split(";")[0]?.trim().toLowerCase();
-  if (type === "text/plain" && takesText) return JSON.stringify({ text });
+  if (type === "text/plain" && takesText) return { text: JSON.stringify({ text }), value: { text } };
   if (type !== "application/json") {
     throw new ApiProblem({
       status: 415,
@@ -64,24 +72,32 @@ async function readJsonBody(
       hint: "Send 'Content-Type: application/json'.",
     });
   }
-  if (!isJsonObject(text)) {
+  const value = parseBody(text);
+  if (typeof value !== "object" || value === null || Array.isArray(value))
     throw new ApiProblem({ status: 422, code: "invalid-request", detail: "The body must be a JSON object." });
-  }
-  return text;
+  return { text, value };
 }
 
-/** @throws {ApiProblem} 400 for invalid JSON. */
-function isJsonObject(text: string): boolean {
+/** @throws {ApiProblem} 400 for JSON that is invalid or too deep, 413 for too many lists and objects. */
+function parseBody(text: string): unknown {
   try {
-    const value: unknown = JSON.parse(text);
-    return typeof value === "object" && value !== null && !Array.isArray(value);
-  } catch {
+    if (countContainers(text) <= CONTAINERS_MAX) return parseJson(text);
+  } catch (error) {
+    if (!(error instanceof TooDeepError))
+      throw new ApiProblem({ status: 400, code: "bad-json", detail: "The body is not valid JSON." });
     throw new ApiProblem({
       status: 400,
-      code: "bad-json",
-      detail: "The body is not valid JSON.",
+      code: "body-too-deep",
+      detail: `The body ${TOO_DEEP}; nothing was done.`,
+      hint: "No request has that many lists and objects inside each other. /openapi.json describes the expected request.",
     });
   }
+  throw new ApiProblem({
+    status: 413,
+    code: "body-too-large",
+    detail: `The body has more than ${CONTAINERS_MAX} lists and objects; nothing was done.`,
+    hint: "Send the sections of the spec one by one.",
+  });
 }
 
 async function readBounded(request: Request, bytesMax: number): Promise<string> {

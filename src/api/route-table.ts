@@ -1,4 +1,5 @@
 import type { Need } from "./access.ts";
+import type { BodyCheck } from "./body-check.ts";
 import { ApiProblem } from "./problem.ts";
 
 /** A route, with what must be known before its handler runs. */
@@ -13,6 +14,8 @@ export interface RouteEntry {
   readonly takesSpec?: boolean;
   /** The answer does not depend on the caller. Absent: it may. */
   readonly isShared?: boolean;
+  /** Absent: the route reads no body. */
+  readonly checkBody?: BodyCheck;
 }
 
 /** Finds a route and its required scope before anything else of the request is read. */

@@ -11,9 +11,9 @@ export class UsedKeys {
   readonly #bodies = new Map<string, string>();
 
   /** @param whose who asks, and for what. @throws {ApiProblem} 422 if the key stands for another request. */
-  refuseOther(whose: string, key: string, body: string): void {
+  refuseOther(whose: string, key: string, body: object): void {
     const known = this.#bodies.get(`${whose} ${key}`);
-    if (known === undefined || known === hashJson(JSON.parse(body))) return;
+    if (known === undefined || known === hashJson(body)) return;
     throw new ApiProblem({
       status: 422,
       code: "idempotency-key-used",
@@ -23,10 +23,10 @@ export class UsedKeys {
   }
 
   /** It was accepted. */
-  note(whose: string, key: string, body: string): void {
+  note(whose: string, key: string, body: object): void {
     const name = `${whose} ${key}`;
     this.#bodies.delete(name);
-    this.#bodies.set(name, hashJson(JSON.parse(body)));
+    this.#bodies.set(name, hashJson(body));
     const [oldest] = this.#bodies.keys();
     if (this.#bodies.size > KEYS_MAX && oldest !== undefined) this.#bodies.delete(oldest);
   }
