@@ -22,33 +22,23 @@ export function tablespacesOf(dataDirectory: string): readonly string[] {
 }
 
 /**
- * A place for a copy of a tablespace, for each location at the source, emptied of what a copy that was cut short left there.
- *
- * @param inUse data directories whose tablespaces stay as they are.
+ * A place for a copy of a tablespace, for each location at the source. None of them exists yet: one that does may belong to data that
+ * an operator keeps under another name.
  */
 export function placesForCopies(
   locations: readonly string[],
-  inUse: readonly string[],
 ): readonly (readonly [location: string, place: string])[] {
-  const taken = new Set(inUse.flatMap(tablespacesOf));
   return locations.map((location) => {
-    const home = homeOf(location);
     let number = 1;
-    const place = () => join(home, `guacamole-${number}`);
-    while (existsSync(place()) && taken.has(realpathSync(place()))) number += 1;
-    if (isCopy(place())) rmSync(place(), { recursive: true, force: true });
+    const place = () => join(homeOf(location), `guacamole-${number}`);
+    while (existsSync(place())) number += 1;
     return [location, place()];
   });
 }
 
-/** Removes what copies that were cut short left beside the tablespaces that are in use. */
-export function removeLeftOverCopies(inUse: readonly string[]): void {
-  const taken = new Set(inUse.flatMap(tablespacesOf));
-  for (const home of new Set([...taken].map(homeOf)))
-    for (const name of readdirSync(home)) {
-      const place = join(home, name);
-      if (isCopy(place) && !taken.has(realpathSync(place))) rmSync(place, { recursive: true, force: true });
-    }
+/** Removes the places that a copy which was cut short had chosen. */
+export function removeCopies(places: readonly string[]): void {
+  for (const place of places.filter(isCopy)) rmSync(place, { recursive: true, force: true });
 }
 
 /** Removes the tablespaces of a data directory, but none that `others` have too. What else lies on their disks stays. */

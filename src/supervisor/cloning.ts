@@ -10,7 +10,7 @@ import { askSource } from "../postgres/ask-source.ts";
 import { type CloneRun, runBaseBackup, tryBaseBackup } from "../postgres/clone.ts";
 import { ownDirectory } from "../postgres/data-directory.ts";
 import { initdbWorkDirectory, runInitdb } from "../postgres/initdb.ts";
-import { homeOf, placesForCopies, removeLeftOverCopies, tablespacesOf } from "../postgres/tablespaces.ts";
+import { homeOf, placesForCopies, removeCopies, tablespacesOf } from "../postgres/tablespaces.ts";
 import { isReachable, removeData, whyNoRoomBeside } from "./clone-room.ts";
 import type { Configuration } from "./configuration.ts";
 import { type CurrentTask, requireSuccess } from "./current-task.ts";
@@ -52,7 +52,20 @@ export class Cloning {
     rmSync(initdbWorkDirectory(this.#paths.dataDirectory), { recursive: true, force: true });
     rmSync(this.#paths.cloneWorkDirectory, { recursive: true, force: true });
     removeWalWork(this.#paths.dataDirectory);
-    removeLeftOverCopies([this.#paths.dataDirectory, this.#paths.asideDirectory]);
+    this.#removeUnfinishedCopies();
+  }
+
+  /** Only places that a clone has recorded are removed: a name proves nothing. */
+  #removeUnfinishedCopies(): void {
+    const read = readJson(this.#paths.clonePlacesFile);
+    if (!read.ok)
+      this.#options.log.warn("supervisor.file.damaged", {
+        message: read.error,
+        taken: "copies of tablespaces stay",
+      });
+    else if (read.value === null) return;
+    else removeCopies(read.value as readonly string[]);
+    removeDurably(this.#paths.clonePlacesFile);
   }
 
   /** The present data is complete, so the replaced copy is removed. */
@@ -114,7 +127,10 @@ export class Cloning {
       if (controller.signal.aborted) throw new RequestRefused("unavailable", "the clone was cancelled");
     };
     try {
+      this.#removeUnfinishedCopies();
       const run = await this.#howToCopy(request, walDirectory, controller.signal);
+      const places = run.tablespaces.map(([, place]) => place);
+      if (places.length > 0) writeDurably(this.#paths.clonePlacesFile, `${JSON.stringify(places)}\n`);
       const mustRemoveFirst = await this.#mustRemoveFirst(request);
       if (data.isRunning) {
         // If the present data must be removed first, there may be no space even for the first bytes.
@@ -158,7 +174,7 @@ export class Cloning {
     signal: AbortSignal,
   ): Promise<CloneRun> {
     const { configuration, installation, bench, log } = this.#options;
-    const { dataDirectory, asideDirectory, cloneWorkDirectory, stateDirectory } = this.#paths;
+    const { dataDirectory, cloneWorkDirectory, stateDirectory } = this.#paths;
     const connection = (database: string | null) =>
       configuration.connection(source, "guacamole_clone", database);
     const [first, second] = MEMBER_DATABASES;
@@ -175,7 +191,7 @@ export class Cloning {
       binDirectory: programs.value.binDirectory,
       workDirectory: cloneWorkDirectory,
       walDirectory: walDirectory === null ? null : walWorkDirectory(walDirectory),
-      tablespaces: placesForCopies(tablespaces, [dataDirectory, asideDirectory]),
+      tablespaces: placesForCopies(tablespaces),
       clusterId,
       source: connection(null),
       rateMax: rateMax ?? null,
@@ -224,6 +240,8 @@ export class Cloning {
   #putInPlace(): void {
     const { promises, data, installation, log } = this.#options;
     const read = readJson(this.#paths.cloneMarkFile);
+    // The copy is complete, and its tablespaces are data from here on.
+    if (!read.ok || read.value !== null) removeDurably(this.#paths.clonePlacesFile);
     if (!read.ok) {
       // The data directory may already contain the copy, of an unknown epoch.
       log.warn("supervisor.file.damaged", { message: read.error, taken: "the member must be cloned again" });

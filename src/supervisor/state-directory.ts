@@ -61,6 +61,8 @@ export interface StatePaths {
   readonly distrustedFile: string;
   /** Exists from when a clone is complete until it is in its place. */
   readonly cloneMarkFile: string;
+  /** Where a clone that is not complete copies tablespaces to. */
+  readonly clonePlacesFile: string;
   /** The present program, so that one that survived its supervisor is found and ended. */
   readonly programFile: string;
   readonly asideDirectory: string;
@@ -118,6 +120,7 @@ export function statePaths(namedDirectory: string): StatePaths {
     trialDirectory: inside("trial"),
     rewindMarkFile: inside("rewind-in-progress.json"),
     cloneMarkFile: inside("clone-complete.json"),
+    clonePlacesFile: inside("clone-places.json"),
     programFile: inside("program.json"),
     asideDirectory: `${dataDirectory}.aside`,
     cloneWorkDirectory: `${dataDirectory}.clone-tmp`,

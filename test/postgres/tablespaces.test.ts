@@ -80,12 +80,39 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       expect(m1.sql("SELECT count(*) FROM big")).toBe("1000");
     });
 
-    test("what a copy that was cut short left there is removed", async () => {
+    test("what a copy that was cut short left there is removed, and nothing else of such a name", async () => {
+      const [cutShort = "", kept = ""] = ["guacamole-1", "guacamole-3"].map((name) => join(location, name));
       await m2.endSupervisor("SIGKILL");
-      m2.runAsOwner(["mkdir", "-p", join(location, "guacamole-1", "PG_99_1")]);
+      for (const place of [cutShort, kept]) m2.runAsOwner(["mkdir", "-p", join(place, "PG_99_1")]);
+      m2.runAsOwner([
+        "sh",
+        "-c",
+        'printf %s "$1" >"$2"',
+        "sh",
+        JSON.stringify([cutShort]),
+        m2.paths.clonePlacesFile,
+      ]);
       await m2.supervise();
-      expect(existsSync(join(location, "guacamole-1"))).toBe(false);
+      expect([cutShort, kept].map(existsSync)).toEqual([false, true]);
       await m2.isStreaming();
+    });
+
+    test("data that an operator has put aside keeps its tablespace when the member is cloned", async () => {
+      await m2.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
+      await m2.endSupervisor("SIGKILL");
+      const kept = `${m2.paths.dataDirectory}.keep`;
+      m2.runAsOwner(["mv", m2.paths.dataDirectory, kept]);
+      const files = () => readdirSync(placeOf(kept), { recursive: true }).toSorted();
+      const before = files();
+      await m2.supervise();
+      await m2.ask(clone());
+      expect(existsSync(m2.paths.clonePlacesFile)).toBe(false);
+      await m2.endSupervisor("SIGKILL");
+      await m2.supervise();
+      await streams();
+      expect(placeOf(m2.paths.dataDirectory)).not.toBe(placeOf(kept));
+      expect(files()).toEqual(before);
+      expect(m2.sql("SELECT count(*) FROM big")).toBe("1000");
     });
 
     test("it is rewound in its place", async () => {
