@@ -86,13 +86,13 @@ const PROMISES_LEFT_BEHIND =
  * when the data was moved. The promises in it still count, so until it is back this member neither follows a primary
  * nor pledges.
  */
-function isWithoutPromises({ state, selfId, postgres, promises }: MemberView): boolean {
+function isWithoutPromises({ state, selfId, postgres, promises, isRestored }: MemberView): boolean {
   const hasOthers = state.members.some(({ id, kind }) => id !== selfId && kind === "data");
   const isRunningPrimary = postgres.kind === "primary";
   const isReady = memberById(state, selfId)?.data === "ready";
-  return (
-    isReady && hasOthers && !isRunningPrimary && postgres.kind !== "absent" && promises.newestEpoch === 0
-  );
+  // A pledge that was given while there was no data says nothing about data that appears later. Restored data is no witness anyway.
+  const isRecorded = (isRestored === true ? promises.newestEpoch : promises.walEpoch) > 0;
+  return isReady && hasOthers && !isRunningPrimary && postgres.kind !== "absent" && !isRecorded;
 }
 
 /**

@@ -3,11 +3,13 @@ import {
   closeSync,
   constants,
   existsSync,
+  fstatSync,
   lstatSync,
   mkdirSync,
   openSync,
   readlinkSync,
   realpathSync,
+  statSync,
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { messageOf } from "../base/message-of.ts";
@@ -169,6 +171,14 @@ export class StateLock {
     if (tryLock(file)) this.#file = file;
     else closeSync(file);
     return this.#file !== null;
+  }
+
+  /** Another state directory, with a lock of its own, has taken the place of this one: a volume was mounted over it. */
+  isCovered(): boolean {
+    const there = statSync(this.#path, { throwIfNoEntry: false });
+    if (this.#file === null || there === undefined) return false;
+    const held = fstatSync(this.#file);
+    return there.dev !== held.dev || there.ino !== held.ino;
   }
 
   release(): void {

@@ -127,7 +127,16 @@ export async function runSupervisor(options: RunSupervisorOptions): Promise<void
     server: () => supervisor.server,
   });
   const { isContainer } = options;
-  const open = () => listen(socketPath, connections, { supervisor, handOver, health, log, isContainer });
+  const covered = new AbortController();
+  const endIfCovered = (): boolean => {
+    if (!covered.signal.aborted && supervisor.server === null && lock.isCovered()) {
+      log.warn("supervisor.directory-covered", { directory: paths.stateDirectory });
+      covered.abort();
+    }
+    return covered.signal.aborted;
+  };
+  const services = { supervisor, handOver, health, log, isContainer, endIfCovered };
+  const open = () => listen(socketPath, connections, services);
   let listener = open();
   // Before the first answer: the old supervisor would not know of new pledges, and might still run.
   if (before !== null) end(before);
@@ -136,7 +145,7 @@ export async function runSupervisor(options: RunSupervisorOptions): Promise<void
   const undertaker = new OrphanUndertaker(process.pid, options.log);
   if (options.isContainer) undertaker.start();
 
-  const shutdown = aborted(options.shutdown);
+  const shutdown = aborted(AbortSignal.any([options.shutdown, covered.signal]));
   while ((await Promise.race([shutdown, handOver.granted])) === "granted") {
     listener.stop(true);
     rmSync(socketPath, { force: true });
@@ -166,6 +175,11 @@ interface Services {
   readonly health: HealthResponder;
   readonly log: Log;
   readonly isContainer: boolean;
+  /**
+   * True: the data's volume was mounted after this supervisor began. Its promises are not those of that data, and must not be written
+   * beside it. So it ends, and the next one reads the real ones.
+   */
+  readonly endIfCovered: () => boolean;
 }
 
 function listen(
@@ -217,7 +231,7 @@ function answer(
   socket: Bun.Socket<Connection>,
   text: string,
   lines: MemberLines,
-  { supervisor, handOver, health, log }: Services,
+  { supervisor, handOver, health, log, endIfCovered }: Services,
 ): void {
   const notice = parseNotice(text);
   if (notice !== null) {
@@ -233,6 +247,7 @@ function answer(
     else socket.data.writer.send(socket, { id, response: { ok: false, code: "unavailable", message } });
     return;
   }
+  if (endIfCovered()) return;
   const { id, request } = envelope.value;
   const respond = (response: SupervisorResponse): void => socket.data.writer.send(socket, { id, response });
   const { line } = socket.data;

@@ -239,7 +239,7 @@ const table: readonly (readonly [string, MemberView, string])[] = [
   ],
   [
     "starts receiving nothing at first, as a standby",
-    view(STOPPED, clusterState(), { promises: promises({ walEpoch: epoch(0) }) }),
+    view(STOPPED, clusterState({ reign: reign({ epoch: epoch(2) }) })),
     "starting: configure none/m1,m3, start",
   ],
   [
@@ -1021,6 +1021,8 @@ test("data whose promises were left behind is neither started nor counted as ple
   const fenced = clusterState({ reign: reign({ fence: FENCE }) });
   for (const state of [clusterState(), fenced])
     expect(say(decideMember(view(STOPPED, state, { promises: promised })))).toBe("promises-missing");
+  const pledgedWithoutData = { ...promised, newestEpoch: epoch(1), pledgedEpoch: epoch(1) };
+  expect(say(decideMember(view(STOPPED, fenced, { promises: pledgedWithoutData })))).toBe("promises-missing");
   const replaced = clusterState({ members: [member("m1"), member("m2", { data: "replace" }), member("m3")] });
   expect(say(decideMember(view(STOPPED, replaced, { promises: promised })))).toContain("clone m1 replacing");
 });
