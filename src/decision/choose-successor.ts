@@ -39,6 +39,7 @@ import { type ClusterView, dataMembers, heardStandby, isHeard, stayingDataMember
 import { type Relation, relate } from "./lineage.ts";
 import { areEnoughPledged, isLeasedReign, mayLackCommits, needsLease } from "./quorum.ts";
 import type { Reason } from "./reasons.ts";
+import { isRecovering, recoveringStandbys, startsUntilMs } from "./recovering.ts";
 
 /** A pledged member whose WAL is completely known and cannot grow in the old epoch. */
 interface Candidate {
@@ -66,6 +67,8 @@ export type Succession =
       readonly reason: "primary-restarting" | "standbys-pledging";
       readonly untilMs: number;
     }
+  /** These members may have commits that the chosen one lacks, and are about to show it (`recovering.ts`). */
+  | { readonly kind: "recovering"; readonly memberIds: readonly MemberId[]; readonly offer: LossOffer | null }
   /** As `waiting`, and of those that have pledged nobody may be promoted, not even with a loss. */
   | { readonly kind: "excluded"; readonly byId: MemberId; readonly missing: readonly MemberId[] }
   /** The only member with every commit may not be promoted. */
@@ -125,16 +128,14 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   const isLeased = isLeasedReign(reign);
   const isLeaseOver = hasPrimaryStopped(view, reign) || view.nowMs >= view.leaseUntilMs;
   const [furthest] = ranked;
-  const isDiscovered =
-    furthest !== undefined &&
-    (pledged.has(reign.primaryId) ||
-      areEnoughPledged(
-        reign,
-        pledged,
-        isLeaseOver,
-        inside.some((each) => hasBeginning(reign, each)),
-      ) ||
-      ranked.some((candidate) => hasEnd(candidate) && candidate.isEligible));
+  const isShownByStandbys =
+    areEnoughPledged(
+      reign,
+      pledged,
+      isLeaseOver,
+      inside.some((each) => hasBeginning(reign, each)),
+    ) || ranked.some((candidate) => hasEnd(candidate) && candidate.isEligible);
+  const isDiscovered = furthest !== undefined && (isShownByStandbys || pledged.has(reign.primaryId));
   if (!isDiscovered) {
     // An operator accepted the loss that was shown, not what the old primary acknowledges or answers meanwhile (F6).
     const isWaitedFor = isLeased || (taken !== undefined && needsLease(view.state));
@@ -151,6 +152,23 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   if (needsLease(view.state) && !isLeaseOver) return { kind: "lease", untilMs: view.leaseUntilMs };
   const patience = givePatience(view, reign, pledged, isLeased);
   if (patience !== null && taken === undefined) return patience;
+
+  // A primary that was stopped for a switchover has not failed: it comes back with the commits that no standby has received.
+  const isPrimaryAwaited =
+    isPlanned(reign) &&
+    mayLackCommits(reign) &&
+    !ranked.some(hasEnd) &&
+    isRecovering(view, reign, reign.primaryId);
+  const awaited = isPrimaryAwaited
+    ? [reign.primaryId]
+    : isShownByStandbys
+      ? []
+      : recoveringStandbys(view, reign);
+  if (awaited.length > 0) {
+    return taken === undefined
+      ? { kind: "recovering", memberIds: awaited, offer: offerOf(offered) }
+      : choose(view, reign, taken, offered, "a person took the loss");
+  }
 
   const holdsEverything = ({ position }: Candidate) => compareWal(position, furthest.position) === 0;
   // Under a lease alone no commit was promised to survive. Every other rule must be kept.
@@ -169,7 +187,9 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   }
   if (chosen === taken && !holdsEverything(chosen))
     return choose(view, reign, chosen, offered, "a person took the loss");
-  if (!mayLackCommits(reign) || chosen.memberId === reign.primaryId || hasEnd(chosen))
+  const primary = inside.find(({ memberId }) => memberId === reign.primaryId);
+  const hasAllOfPrimary = primary !== undefined && covers(chosen, primary.position, primary.timelines);
+  if (!mayLackCommits(reign) || hasAllOfPrimary || hasEnd(chosen))
     return choose(view, reign, chosen, candidates, null);
   const lacksBytes = lackOf(view, reign, chosen);
   if (lacksBytes > lackAllowed(view) && chosen !== taken)
@@ -179,6 +199,10 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
       offer: { memberId: chosen.memberId, position: chosen.position },
     };
   return choose(view, reign, chosen, candidates, leaseLoss(lacksBytes));
+}
+
+function isPlanned({ fence }: Reign): boolean {
+  return fence?.reason === "switchover";
 }
 
 /** Data of an earlier time, of which a person said that it counts from now on. */
@@ -290,7 +314,7 @@ function givePatience(
   isLeased: boolean,
 ): Extract<Succession, { kind: "patience" }> | null {
   const sinceMs = view.fenceSinceMs ?? view.nowMs;
-  const restartUntilMs = sinceMs + failoverOf(view.state.spec).restartMsMax;
+  const restartUntilMs = startsUntilMs(view);
   if (isToComeBack(view, reign) && !pledged.has(reign.primaryId) && view.nowMs < restartUntilMs)
     return { kind: "patience", reason: "primary-restarting", untilMs: restartUntilMs };
   const targetId = reign.fence?.preferredId;
@@ -507,6 +531,8 @@ function pledgedMembers(
         priority: member.tags.failoverPriority,
         isEligible:
           whyNeverPrimary(view.state.spec, member) === null ||
+          // A switchover that would lose commits is undone, whatever tags the primary has.
+          (isPlanned(reign) && memberId === reign.primaryId) ||
           // Its delay is not in force yet: a commit may rest on it.
           (!member.tags.isNoFailover && isNamedByReign(view.state, memberId)),
         isPreferred: preferredOf(view, reign) === memberId,

@@ -44,6 +44,7 @@ import { decideStop } from "./decide-stop.ts";
 import { isFed } from "./is-fed.ts";
 import { isLeasedReign } from "./quorum.ts";
 import type { Reason } from "./reasons.ts";
+import { startsUntilMs } from "./recovering.ts";
 import { isShuttingDown, judgePrimary, type Lost, PROMOTION_MS_MAX, type Suspect } from "./suspicion.ts";
 
 export function decideCluster(view: ClusterView): ClusterDecision {
@@ -125,6 +126,11 @@ function decideSuccession(view: ClusterView, reign: Reign): ClusterDecision {
       return hold("waiting-for-lease-end", nameOf(reign.primaryId), succession.untilMs);
     case "patience":
       return hold(succession.reason, nameOf(reign.primaryId), succession.untilMs);
+    case "recovering": {
+      const untilMs = startsUntilMs(view);
+      const names = succession.memberIds.map(nameOf).join(", ");
+      return hold("waiting-for-recovery", names, untilMs > view.nowMs ? untilMs : null);
+    }
     case "excluded":
       return hold(
         "standbys-not-eligible",
@@ -396,11 +402,8 @@ function decideOperation(
 ): ClusterDecision | null {
   const { state } = view;
   const name = memberName(state, operation.memberId);
-  const done = (message: string) =>
-    propose(
-      { kind: "finish-operation", operationId: operation.id, status: "succeeded", message },
-      "operation-done",
-    );
+  const done = (message: string, status: "succeeded" | "failed" = "succeeded") =>
+    propose({ kind: "finish-operation", operationId: operation.id, status, message }, "operation-done");
   switch (operation.kind) {
     case "initialize": {
       if (!isServing) return null;
@@ -420,10 +423,13 @@ function decideOperation(
         "operation-progress",
       );
     }
-    case "switchover":
-      return isServing && state.reign?.primaryId === operation.memberId
+    case "switchover": {
+      if (!isServing || state.reign?.primaryId !== operation.memberId) return null;
+      const record = recordOf(state, state.reign.epoch);
+      return record?.loss == null
         ? done(`${name} accepts writes`)
-        : null;
+        : done(`${name} accepts writes, but ${record.from} did not hand over: ${record.loss}`, "failed");
+    }
     case "reinitialize": {
       const isReady = state.members.some(({ id, data }) => id === operation.memberId && data === "ready");
       return isReady ? done(`${name} streams`) : null;

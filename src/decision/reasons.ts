@@ -63,6 +63,7 @@ export const REASONS = {
   "most-members-silent":
     "Nothing is heard from most members at once: the leader's own network may be at fault.",
   "majority-lost": "Too few members reach each other to decide anything.",
+  "waiting-for-recovery": "PostgreSQL is still starting on members that may have the latest commits.",
   "waiting-for-pledges": "Too few standbys have confirmed that they stopped receiving from the old primary.",
   "standbys-not-eligible":
     "Too few standbys have confirmed that they stopped receiving from the old primary, and those are excluded from failover.",

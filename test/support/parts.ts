@@ -145,6 +145,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
       "from-patroni",
       "fuzzed-api",
       "hooks",
+      "late-data",
       "load-balancer",
       "membership",
       "new-addresses",
