@@ -6,12 +6,15 @@ import type { ClusterState } from "./state.ts";
  * cluster has that level (`upgrade.ts`), so that members can be upgraded one after another, and be put back.
  *
  * 4: release 0.2.0, the first.
- * 5: codes instead of sentences in answers, events and the logs of operations; an error in the rules costs one command; names of
+ * 5: release 0.3.0. Codes instead of sentences in answers, events and the logs of operations; an error in the rules costs one command; names of
  *    standbys that nobody else has; members report new addresses; a PostgreSQL that ran before is taken over; which rules for
  *    connections an `admin` said, and which roles are powerful; members that operators stop; declared replication slots, publications and subscriptions. Below it
  *    everything is written as release 0.2.0 writes it (`release-0-2-0`).
+ * 6: release 0.4.0, and all that is new in it. Below it everything is written and answered as release 0.3.0 does it.
+ *
+ * A cluster may skip levels, so rules ask whether it has at least a level, never whether it has exactly that one.
  */
-export const FEATURE_LEVEL = 5;
+export const FEATURE_LEVEL = 6;
 
 interface Addition {
   readonly kind: Change["kind"];

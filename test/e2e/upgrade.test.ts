@@ -4,6 +4,7 @@
  * is finished, the same steps lead back.
  */
 import { afterAll, describe, expect } from "bun:test";
+import { FEATURE_LEVEL } from "../../src/cluster/feature-level.ts";
 import type { LocalCluster, LocalMember } from "../../src/demo/local-cluster.ts";
 import { tryPort } from "../../src/main/try-port.ts";
 import { type ClusterLife, describeLife, makeCluster, newestPostgres } from "../support/cluster-life.ts";
@@ -111,7 +112,7 @@ describe("an upgrade from the first release", () => {
         if (standby === undefined) throw new Error("there are standbys");
         expect((await life.ask(standby, "status")).stdout).toContain("a downgrade is possible until");
         const finished = await life.ask(standby, "upgrade", "finish", "--output", "json");
-        expect(JSON.parse(finished.stdout)).toMatchObject({ featureLevel: 5, finishesAt: null });
+        expect(JSON.parse(finished.stdout)).toMatchObject({ featureLevel: FEATURE_LEVEL, finishesAt: null });
         await life.untilWhole();
         installed.replace(releasedBinary(FIRST_RELEASE));
         await stop(standby);
@@ -123,7 +124,7 @@ describe("an upgrade from the first release", () => {
             stderr: "pipe",
           },
         );
-        expect(await old.stderr.text()).toContain("has agreed on feature level 5");
+        expect(await old.stderr.text()).toContain(`has agreed on feature level ${FEATURE_LEVEL}`);
         expect(await old.exited).not.toBe(0);
         installed.replace(testedBinary());
         await life.cluster.start(standby);

@@ -2,7 +2,7 @@
 # Each member is a pair: PostgreSQL, and guacamole beside it in the same network. kubernetes.yaml has the same settings.
 
 x-postgres: &postgres
-  image: ${GUACAMOLE_IMAGE:-guacamole:0.3.0}-postgres
+  image: ${GUACAMOLE_IMAGE:-guacamole:0.4.0}-postgres
   user: "999:999"
   read_only: true
   tmpfs: [/tmp]
@@ -11,7 +11,7 @@ x-postgres: &postgres
   stop_grace_period: 2m
 
 x-member: &member
-  image: ${GUACAMOLE_IMAGE:-guacamole:0.3.0}-sidecar
+  image: ${GUACAMOLE_IMAGE:-guacamole:0.4.0}-sidecar
   user: "999:999"
   read_only: true
   tmpfs: [/tmp]

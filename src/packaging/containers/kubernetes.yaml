@@ -66,7 +66,7 @@ spec:
                   app: orders
       containers:
         - name: postgres
-          image: guacamole:0.3.0-postgres
+          image: guacamole:0.4.0-postgres
           securityContext: &restricted
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false
@@ -78,7 +78,7 @@ spec:
             - { name: supervisor, mountPath: /run/guacamole }
             - { name: tmp, mountPath: /tmp }
         - name: member
-          image: guacamole:0.3.0-sidecar
+          image: guacamole:0.4.0-sidecar
           securityContext: *restricted
           env:
             - { name: GUACAMOLE_INIT, value: auto }

@@ -74,12 +74,16 @@ export const CASCADES: readonly Upstreams[] = [
   { m2: "m3" },
 ];
 
-/** What they are about, an older release does not know. */
+/** What they are about, release 0.2.0 does not know. */
 const SINCE_LEVEL_5: ReadonlySet<Theme> = new Set(["slots", "cascades", "consumers"]);
 const FIRST_AUTHORITY = { certificatePem: "authority 1", privateKeyPem: "" };
 
-/** Of the first release. */
-const OLDEST_LEVEL = 4;
+/** Of ten clusters two were formed by release 0.2.0, and two by 0.3.0. */
+function firstLevel(seed: number, theme: Theme): number {
+  if (seed % 5 === 2) return SINCE_LEVEL_5.has(theme) ? 5 : 4;
+  return seed % 5 === 4 ? 5 : FEATURE_LEVEL;
+}
+
 const LEASE_MS = 3_000;
 const WORK_MS = 50;
 const LONG_WORK_MS = 4_000;
@@ -147,7 +151,7 @@ export class World {
           ...(theme === "cascades" ? { replication: { upstreams: CASCADES[size === 3 ? 0 : 1] ?? {} } } : {}),
         },
         // Some clusters come from an older release, and rise as soon as their members are heard.
-        featureLevel: seed % 5 === 2 && !SINCE_LEVEL_5.has(theme) ? OLDEST_LEVEL : FEATURE_LEVEL,
+        featureLevel: firstLevel(seed, theme),
         members: hosts.map(({ name }, index) => {
           const isNoFailover = theme === "losses" && index === seed % (size + 2);
           const isNoSync = theme === "outsider" && name === hosts.at(-1)?.name;

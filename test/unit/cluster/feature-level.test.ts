@@ -49,7 +49,7 @@ test.each<[string, Change]>([
   ["a value in a list", setScope("dba")],
   ["a field deep inside", setAccess({ ...ACCESS, untrusted: { hba: [0], identMaps: [] } })],
 ])("%s that release 0.2.0 does not know waits for feature level 5", (_what, change) => {
-  expect([4, FEATURE_LEVEL].map((level) => understoodAt(level, change))).toEqual([false, true]);
+  expect([4, 5, FEATURE_LEVEL].map((level) => understoodAt(level, change))).toEqual([false, true, true]);
 });
 
 test("without such fields the older kinds are understood by all", () => {
