@@ -1,3 +1,4 @@
+import { dirname } from "node:path";
 import { Command, Option } from "@commander-js/extra-typings";
 import { messageOf } from "../base/message-of.ts";
 import { parseJson } from "../base/nesting.ts";
@@ -47,18 +48,41 @@ function offlineCommand(name: string) {
   );
 }
 
+/** One that works on a member's data-dir. */
+function memberCommand(name: string) {
+  return offlineCommand(name)
+    .option("--data-dir <dir>", "the member's data-dir", USUAL_DATA_DIR)
+    .addOption(
+      new Option("--config <file>", "the member's configuration file, to find its data-dir").conflicts(
+        "dataDir",
+      ),
+    );
+}
+
+/** @throws {CliError} if the configuration file cannot be used. */
+async function dataDirOf(
+  ports: CliPorts,
+  { dataDir, config }: { readonly dataDir: string; readonly config?: string },
+): Promise<string> {
+  if (config === undefined) return dataDir;
+  const socket = await ports.socketPathOf(config);
+  if (!socket.ok) throw new CliError(EXIT.usage, socket.error);
+  // The API's socket lies in it.
+  return dirname(socket.value);
+}
+
 function inspectCommand(ports: CliPorts) {
-  return offlineCommand("inspect")
+  return memberCommand("inspect")
     .summary("check the log of a stopped member")
     .description(
       "Checks the log of a stopped member, and shows how much it contains. Changes nothing. Exit code 5 means that something is damaged.",
     )
-    .option("--data-dir <dir>", "the member's data-dir", USUAL_DATA_DIR)
     .addHelpText(
       "after",
       "\nExample:\n  guacamole recover inspect --data-dir /var/lib/guacamole --output json",
     )
-    .action(async ({ dataDir, output }) => {
+    .action(async ({ output, ...place }) => {
+      const dataDir = await dataDirOf(ports, place);
       const inspection = unwrap(await ports.recover.inspect(dataDir));
       printResult(ports, output, inspection, renderInspection);
       if (inspection.flaws.length > 0) {
@@ -88,12 +112,11 @@ function compareCommand(ports: CliPorts) {
 }
 
 function forceCommand(ports: CliPorts) {
-  return offlineCommand("force-new-group")
+  return memberCommand("force-new-group")
     .summary("make the member on this host a new cluster of one")
     .description(
       "Makes the stopped member on this host a new cluster of one, with everything in its log. All other members are removed, and must never run again with their old data. Asks for the cluster's name first.",
     )
-    .option("--data-dir <dir>", "the member's data-dir", USUAL_DATA_DIR)
     .option(
       "--dry-run",
       "show what would be kept and lost, and what to do on the other hosts; change nothing",
@@ -101,7 +124,8 @@ function forceCommand(ports: CliPorts) {
     .option("--make-primary", "promote its PostgreSQL; commits that it has not received are lost")
     .option("--yes-i-lose-the-others <cluster>", "the cluster's name, for scripts, instead of the question")
     .addHelpText("after", "\nExample:\n  guacamole recover force-new-group --dry-run")
-    .action(async ({ dataDir, dryRun, makePrimary, yesILoseTheOthers, output }) => {
+    .action(async ({ dryRun, makePrimary, yesILoseTheOthers, output, ...place }) => {
+      const dataDir = await dataDirOf(ports, place);
       const request = { dataDir, makePrimary: makePrimary === true };
       const plan = unwrap(await ports.recover.plan(request));
       if (dryRun === true) {
@@ -115,24 +139,24 @@ function forceCommand(ports: CliPorts) {
 }
 
 function restoreCommand(ports: CliPorts) {
-  return offlineCommand("restore")
+  return memberCommand("restore")
     .summary("the same, from a file of 'guacamole backup-state'")
     .description(
       "Makes this host a new cluster of one, from a file of 'guacamole backup-state' and with an empty data-dir. Changes since the backup are lost. Use it only if no member's data-dir is left.",
     )
     .argument("<file>", "the backup file")
     .requiredOption("--member <name>", "the member of the backup that this host becomes")
-    .option("--data-dir <dir>", "the member's data-dir: empty or missing", USUAL_DATA_DIR)
     .option("--make-primary", "promote its PostgreSQL; commits that it has not received are lost")
     .addHelpText("after", "\nExample:\n  guacamole recover restore /backup/guacamole.state --member m1")
-    .action(async (file, { dataDir, member, makePrimary, output }) => {
+    .action(async (file, { member, makePrimary, output, ...place }) => {
+      const dataDir = await dataDirOf(ports, place);
       const request = { file, dataDir, memberName: member, makePrimary: makePrimary === true };
       printResult(ports, output, unwrap(await ports.recover.restore(request)), renderNewGroup);
     });
 }
 
 function setAddressCommand(ports: CliPorts) {
-  return offlineCommand("set-address")
+  return memberCommand("set-address")
     .summary("tell a stopped member the new addresses of the others")
     .description(
       "Tells the stopped member on this host where the other members are, after several hosts got new addresses at once. Correct 'advertise' in guacamole.toml on each host, stop guacamole on all of them, run the same command on each, and start them again. Nothing is lost.",
@@ -141,12 +165,12 @@ function setAddressCommand(ports: CliPorts) {
       "<member=address...>",
       "new address of each member that moved; with the port, if that changed, too",
     )
-    .option("--data-dir <dir>", "the member's data-dir", USUAL_DATA_DIR)
     .addHelpText(
       "after",
       "\nExample:\n  guacamole recover set-address m1=10.0.1.1 m2=10.0.1.2 m3=10.0.1.3:8009",
     )
-    .action(async (given, { dataDir, output }) => {
+    .action(async (given, { output, ...place }) => {
+      const dataDir = await dataDirOf(ports, place);
       const addresses = new Map(given.map(readMoved));
       const moved = unwrap(await ports.recover.setAddresses({ dataDir, addresses }));
       printResult(ports, output, moved, renderMoved);

@@ -14,6 +14,8 @@
  *   the usual steps, and no second way to make a primary.
  *
  * The next epoch is far above the one that the survivor knows, so that a lost member that comes back never looks like the new history.
+ * Supervisors remember epochs that an old state does not know, and refuse older ones. So with `makePrimary` the epoch that ends is
+ * already the one just below, and it ends also if the state names the survivor as primary.
  */
 
 import { type Epoch, type MemberId, nextEpoch } from "../base/ids.ts";
@@ -28,6 +30,8 @@ import { withoutOther } from "./trusted-authorities.ts";
 
 /** More epochs than a lost majority can have used since the survivor last heard of one. */
 const EPOCHS_SKIPPED = 1_000;
+/** Below it the epoch that ends keeps its number, as members of 0.3.0 apply the command. */
+const RENEWING_LEVEL = 6;
 
 /** The next epoch: never one that a lost part of the cluster can have used. */
 export function followingEpoch(state: ClusterState, previous: Epoch): Epoch {
@@ -48,6 +52,7 @@ export function recoverGroup(
   // Members that still had to trust the other CA are left behind.
   const alone = withoutMembers(withoutOther(endOperations(state, command)), command, lost);
   const { isLeaving: _isLeaving, voting: _voting, stopped: _stopped, ...staying } = survivor;
+  const epochFloor = ((state.epochFloor ?? state.reign?.epoch ?? 0) + EPOCHS_SKIPPED) as Epoch;
   const recovered: ClusterState = {
     ...alone,
     clusterId: change.clusterId,
@@ -56,8 +61,8 @@ export function recoverGroup(
     switchover: null,
     ...(alone.restart == null ? {} : { restart: null }),
     initialization: keepInitialization(state, survivor.id),
-    reign: recoverReign(state.reign, command, survivor.id, change.makePrimary),
-    epochFloor: ((state.epochFloor ?? state.reign?.epoch ?? 0) + EPOCHS_SKIPPED) as Epoch,
+    reign: recoverReign(state, command, change, epochFloor),
+    epochFloor,
   };
   return accept(
     tell(recovered, command, survivor, lost, state.clusterId),
@@ -72,18 +77,20 @@ export function recoverGroup(
 }
 
 function recoverReign(
-  reign: Reign | null,
+  { reign, featureLevel }: ClusterState,
   command: Command,
-  survivorId: MemberId,
-  makePrimary: boolean,
+  { memberId: survivorId, makePrimary }: ChangeOf<"recover-group">,
+  epochFloor: Epoch,
 ): Reign | null {
   if (reign === null) return null;
   const { isAbandoned: wasAbandoned, ...known } = reign;
   const goesOn = reign.primaryId === survivorId && reign.fence === null && wasAbandoned !== true;
-  if (goesOn) return reign;
+  const isRenewed = makePrimary && featureLevel >= RENEWING_LEVEL;
+  if (goesOn && !isRenewed) return reign;
   if (!makePrimary) return { ...known, isAbandoned: true };
   return {
     ...known,
+    epoch: isRenewed ? ((epochFloor - 1) as Epoch) : reign.epoch,
     cohort: { standbyIds: [survivorId], k: 1 },
     pendingCohort: null,
     inheritedRules: [],

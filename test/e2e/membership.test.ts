@@ -198,7 +198,14 @@ describeLife(
         for (const each of [primary, survivor]) await life.sql(each, "checkpoint");
         for (const each of await membersOf(life)) await life.cluster.killEverything(each);
         const dataDir = join(survivor.directory, "member");
-        const inspected = await guacamole("recover", "inspect", "--data-dir", dataDir, "--output", "json");
+        const inspected = await guacamole(
+          "recover",
+          "inspect",
+          "--config",
+          survivor.configPath,
+          "--output",
+          "json",
+        );
         expect(JSON.parse(inspected.stdout)).toMatchObject({ memberName: survivor.name, flaws: [] });
         const yes = ["--data-dir", dataDir, "--yes-i-lose-the-others", "members"];
         const forced = await guacamole("recover", "force-new-group", ...yes);
