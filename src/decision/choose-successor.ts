@@ -39,7 +39,7 @@ import { type ClusterView, dataMembers, heardStandby, isHeard, stayingDataMember
 import { type Relation, relate } from "./lineage.ts";
 import { areEnoughPledged, isLeasedReign, mayLackCommits, needsLease } from "./quorum.ts";
 import type { Reason } from "./reasons.ts";
-import { isRecovering, recoveringStandbys, startsUntilMs } from "./recovering.ts";
+import { awaitedUntilMs, standbysAwaitedUntilMs } from "./recovering.ts";
 
 /** A pledged member whose WAL is completely known and cannot grow in the old epoch. */
 interface Candidate {
@@ -64,11 +64,11 @@ export type Succession =
   /** The old primary, or a standby that is about to pledge, gets time to do so. */
   | {
       readonly kind: "patience";
-      readonly reason: "primary-restarting" | "standbys-pledging";
+      readonly reason: "primary-restarting" | "standbys-pledging" | "standbys-recovering";
       readonly untilMs: number;
     }
-  /** These members may have commits that the chosen one lacks, and are about to show it (`recovering.ts`). */
-  | { readonly kind: "recovering"; readonly memberIds: readonly MemberId[]; readonly offer: LossOffer | null }
+  /** The primary was stopped for a switchover, has commits that no standby has received, and is on its way back. */
+  | { readonly kind: "undoing"; readonly untilMs: number; readonly offer: LossOffer }
   /** As `waiting`, and of those that have pledged nobody may be promoted, not even with a loss. */
   | { readonly kind: "excluded"; readonly byId: MemberId; readonly missing: readonly MemberId[] }
   /** The only member with every commit may not be promoted. */
@@ -150,25 +150,11 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   }
   // Its commits are safe, but its readers would get old data once there is another primary.
   if (needsLease(view.state) && !isLeaseOver) return { kind: "lease", untilMs: view.leaseUntilMs };
-  const patience = givePatience(view, reign, pledged, isLeased);
+  const patience =
+    givePatience(view, reign, pledged, isLeased) ??
+    (isShownByStandbys ? null : awaitStandbys(view, reign)) ??
+    (ranked.some(hasEnd) ? null : awaitPrimary(view, reign, offerOf(offered)));
   if (patience !== null && taken === undefined) return patience;
-
-  // A primary that was stopped for a switchover has not failed: it comes back with the commits that no standby has received.
-  const isPrimaryAwaited =
-    isPlanned(reign) &&
-    mayLackCommits(reign) &&
-    !ranked.some(hasEnd) &&
-    isRecovering(view, reign, reign.primaryId);
-  const awaited = isPrimaryAwaited
-    ? [reign.primaryId]
-    : isShownByStandbys
-      ? []
-      : recoveringStandbys(view, reign);
-  if (awaited.length > 0) {
-    return taken === undefined
-      ? { kind: "recovering", memberIds: awaited, offer: offerOf(offered) }
-      : choose(view, reign, taken, offered, "a person took the loss");
-  }
 
   const holdsEverything = ({ position }: Candidate) => compareWal(position, furthest.position) === 0;
   // Under a lease alone no commit was promised to survive. Every other rule must be kept.
@@ -203,6 +189,19 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
 
 function isPlanned({ fence }: Reign): boolean {
   return fence?.reason === "switchover";
+}
+
+/** The old primary's word would stand alone. */
+function awaitStandbys(view: ClusterView, reign: Reign): Succession | null {
+  const untilMs = standbysAwaitedUntilMs(view, reign);
+  return view.nowMs < untilMs ? { kind: "patience", reason: "standbys-recovering", untilMs } : null;
+}
+
+/** No standby has the old primary's last record. In a switchover that primary has not failed, so nothing has to be lost. */
+function awaitPrimary(view: ClusterView, reign: Reign, offer: LossOffer | null): Succession | null {
+  if (!isPlanned(reign) || !mayLackCommits(reign) || offer === null) return null;
+  const untilMs = awaitedUntilMs(view, reign, reign.primaryId);
+  return view.nowMs < untilMs ? { kind: "undoing", untilMs, offer } : null;
 }
 
 /** Data of an earlier time, of which a person said that it counts from now on. */
@@ -314,7 +313,7 @@ function givePatience(
   isLeased: boolean,
 ): Extract<Succession, { kind: "patience" }> | null {
   const sinceMs = view.fenceSinceMs ?? view.nowMs;
-  const restartUntilMs = startsUntilMs(view);
+  const restartUntilMs = sinceMs + failoverOf(view.state.spec).restartMsMax;
   if (isToComeBack(view, reign) && !pledged.has(reign.primaryId) && view.nowMs < restartUntilMs)
     return { kind: "patience", reason: "primary-restarting", untilMs: restartUntilMs };
   const targetId = reign.fence?.preferredId;

@@ -44,7 +44,6 @@ import { decideStop } from "./decide-stop.ts";
 import { isFed } from "./is-fed.ts";
 import { isLeasedReign } from "./quorum.ts";
 import type { Reason } from "./reasons.ts";
-import { startsUntilMs } from "./recovering.ts";
 import { isShuttingDown, judgePrimary, type Lost, PROMOTION_MS_MAX, type Suspect } from "./suspicion.ts";
 
 export function decideCluster(view: ClusterView): ClusterDecision {
@@ -126,10 +125,9 @@ function decideSuccession(view: ClusterView, reign: Reign): ClusterDecision {
       return hold("waiting-for-lease-end", nameOf(reign.primaryId), succession.untilMs);
     case "patience":
       return hold(succession.reason, nameOf(reign.primaryId), succession.untilMs);
-    case "recovering": {
-      const untilMs = startsUntilMs(view);
-      const names = succession.memberIds.map(nameOf).join(", ");
-      return hold("waiting-for-recovery", names, untilMs > view.nowMs ? untilMs : null);
+    case "undoing": {
+      const { untilMs } = succession;
+      return hold("switchover-undoing", nameOf(reign.primaryId), Number.isFinite(untilMs) ? untilMs : null);
     }
     case "excluded":
       return hold(

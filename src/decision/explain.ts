@@ -184,8 +184,8 @@ function whyHeld(
       return { reason: "waiting-for-lease-end", detail: null };
     case "patience":
       return { reason: succession.reason, detail: null };
-    case "recovering":
-      return { reason: "waiting-for-recovery", detail: succession.memberIds.map(nameOf).join(", ") };
+    case "undoing":
+      return { reason: "switchover-undoing", detail: null };
     case "excluded":
       return { reason: "standbys-not-eligible", detail: nameOf(succession.byId) };
     case "blocked":

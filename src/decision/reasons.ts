@@ -63,7 +63,9 @@ export const REASONS = {
   "most-members-silent":
     "Nothing is heard from most members at once: the leader's own network may be at fault.",
   "majority-lost": "Too few members reach each other to decide anything.",
-  "waiting-for-recovery": "PostgreSQL is still starting on members that may have the latest commits.",
+  "standbys-recovering":
+    "Standbys that may have more commits than the old primary are still replaying their WAL.",
+  "switchover-undoing": "No standby has received all commits, so the old primary starts again.",
   "waiting-for-pledges": "Too few standbys have confirmed that they stopped receiving from the old primary.",
   "standbys-not-eligible":
     "Too few standbys have confirmed that they stopped receiving from the old primary, and those are excluded from failover.",

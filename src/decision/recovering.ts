@@ -7,31 +7,36 @@ import { failoverOf } from "../cluster/spec.ts";
 import { type Reign, rulesOf } from "../cluster/state.ts";
 import { type ClusterView, isHeard } from "./cluster-view.ts";
 
+/** A standby that was rewound cannot finish its recovery without a primary, and looks like any other. */
+const STANDBY_RECOVERY_MS_MAX = 60_000;
+
 /**
- * The standbys that may have acknowledged commits of this epoch, and still recover. Only they can show that the old primary's volume was
- * put back from a snapshot of the same epoch.
+ * Until when standbys that may have acknowledged commits of this epoch are waited for. Only they can show that the old primary's volume
+ * was put back from a snapshot of the same epoch.
  */
-export function recoveringStandbys(view: ClusterView, reign: Reign): readonly MemberId[] {
+export function standbysAwaitedUntilMs(view: ClusterView, reign: Reign): number {
   const ofThisEpoch = rulesOf(reign).filter(({ isOfBefore }) => isOfBefore !== true);
-  const standbyIds = new Set(ofThisEpoch.flatMap((rule) => rule.standbyIds));
-  return [...standbyIds].filter((id) => isRecovering(view, reign, id));
+  const ends = ofThisEpoch.flatMap(({ standbyIds }) =>
+    standbyIds.map((id) => awaitedUntilMs(view, reign, id)),
+  );
+  return Math.min(Math.max(...ends), fencedAtMs(view) + STANDBY_RECOVERY_MS_MAX);
 }
 
-/** A recovery takes as long as it takes. A server that does not even begin one is given up after `restartMsMax`. */
-export function isRecovering(view: ClusterView, reign: Reign, id: MemberId): boolean {
+/** Until when a member is waited for. A recovery takes as long as it takes, but it must begin within `restartMsMax`. */
+export function awaitedUntilMs(view: ClusterView, reign: Reign, id: MemberId): number {
   const status = view.observations.get(id)?.status;
-  if (status === undefined || !isHeard(view, id) || status.isRestored === true) return false;
+  if (status === undefined || !isHeard(view, id) || status.isRestored === true)
+    return Number.NEGATIVE_INFINITY;
   const { postgres, promises } = status;
-  if (postgres.kind === "starting") return true;
-  if (postgres.kind === "standby" && postgres.isReplayingOwnWal === true) return true;
+  if (postgres.kind === "starting" || (postgres.kind === "standby" && postgres.isReplayingOwnWal === true))
+    return Number.POSITIVE_INFINITY;
   const isOnItsWay =
     postgres.kind === "standby"
       ? promises.pledgedEpoch < reign.epoch || postgres.walReceiver !== null
       : postgres.kind === "stopped" || postgres.kind === "unknown";
-  return isOnItsWay && view.nowMs < startsUntilMs(view);
+  return isOnItsWay ? fencedAtMs(view) + failoverOf(view.state.spec).restartMsMax : Number.NEGATIVE_INFINITY;
 }
 
-/** Until when a server may begin its recovery. */
-export function startsUntilMs(view: ClusterView): number {
-  return (view.fenceSinceMs ?? view.nowMs) + failoverOf(view.state.spec).restartMsMax;
+function fencedAtMs(view: ClusterView): number {
+  return view.fenceSinceMs ?? view.nowMs;
 }

@@ -33,8 +33,9 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
     "Find out why each primary crashes: see the last lines of its log. The next attempt comes by itself; 'guacamole failover' starts it now.",
   "waiting-for-pledges":
     "Start one of the missing members; its supervisor is enough. If they are lost for good, 'guacamole failover --accept-loss' shows which commits would be lost, and continues without them.",
-  "waiting-for-recovery":
-    "It continues by itself when they have replayed their WAL. If one never does, 'guacamole failover --accept-loss' shows which commits would be lost, and continues without it.",
+  "standbys-recovering": "It continues by itself when they have, or after a minute.",
+  "switchover-undoing":
+    "It continues by itself when the old primary has replayed its WAL. If it never does, 'guacamole failover --accept-loss' shows which commits would be lost, and continues without them.",
   "waiting-for-lease": "Start members until more than half of them run: only they can grant a lease.",
   "waiting-for-lease-end": "It continues by itself when the lease expires.",
   "primary-restarting": "It continues by itself: the primary comes back, or another one is appointed.",

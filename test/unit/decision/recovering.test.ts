@@ -42,7 +42,7 @@ const LATE_MS = DEFAULT_FAILOVER.restartMsMax;
 
 function decide(state: ClusterState, seen: Readonly<Record<string, Seen>>, afterMs = LATE_MS): string {
   const decision = decideCluster(clusterView(state, seen, { fenceSinceMs: NOW_MS - afterMs }));
-  if (decision.kind === "hold") return `${decision.reason}: ${decision.detail}`;
+  if (decision.kind === "hold") return decision.reason;
   if (decision.kind !== "propose" || decision.change.kind !== "appoint") return decision.kind;
   const { memberId, loss } = decision.change;
   return `appoint ${state.members.find((each) => each.id === memberId)?.name}${loss ? " with a loss" : ""}`;
@@ -53,28 +53,22 @@ describe("an old primary that is back before its standbys", () => {
   const state = clusterState({ reign: reign({ fence }) });
 
   test("is not taken at its word while one that may have acknowledged more still recovers", () => {
-    expect(decide(state, { m1: pledged(60), m2: STARTING, m3: REPLAYING })).toBe(
-      "waiting-for-recovery: m2, m3",
-    );
-    expect(decide(state, { m1: pledged(60), m2: pledged(60), m3: STARTING })).toBe(
-      "waiting-for-recovery: m3",
-    );
+    expect(decide(state, { m1: pledged(60), m2: STARTING, m3: REPLAYING })).toBe("standbys-recovering");
+    expect(decide(state, { m1: pledged(60), m2: pledged(60), m3: STARTING })).toBe("standbys-recovering");
     expect(decide(state, { m1: pledged(60), m2: pledged(60), m3: pledged(100) })).toBe("appoint m3");
   });
 
   test("does not wait for a silent standby, nor for long for one that does not start", () => {
     const others = { m1: pledged(60), m2: pledged(60) };
     expect(decide(state, { ...others, m3: { ...STARTING, silentMs: 5_000 } })).toBe("appoint m1");
-    expect(decide(state, { ...others, m3: STOPPED }, SOON_MS)).toBe("waiting-for-recovery: m3");
+    expect(decide(state, { ...others, m3: STOPPED }, SOON_MS)).toBe("standbys-recovering");
     expect(decide(state, { ...others, m3: STOPPED })).toBe("appoint m1");
   });
 
-  test("is appointed if an operator accepts the loss that is offered, and the history says so", () => {
-    const seen = { m1: pledged(60), m2: STARTING, m3: STARTING };
-    const { offer } = explainLoss(clusterView(state, seen), new Set(), id("m2"));
-    if (offer === null) throw new Error("no loss is offered");
-    const acceptedLoss = { ...offer, epoch: epoch(1), expiresAtMs: NOW_MS + 1, by: "ann" };
-    expect(decide({ ...state, acceptedLoss }, seen)).toBe("appoint m1 with a loss");
+  test("waits for a minute at most, since a standby may need a primary to finish its recovery", () => {
+    const seen = { m1: pledged(60), m2: pledged(60), m3: STARTING };
+    expect(decide(state, seen, 59_999)).toBe("standbys-recovering");
+    expect(decide(state, seen, 60_000)).toBe("appoint m1");
   });
 });
 
@@ -90,8 +84,8 @@ describe("a switchover with async durability", () => {
   });
 
   test("waits for the old primary otherwise, and is undone, also if that has the tag no-failover", () => {
-    expect(decide(state, { m1: STOPPED, ...behind }, SOON_MS)).toBe("waiting-for-recovery: m1");
-    expect(decide(state, { m1: STARTING, ...behind })).toBe("waiting-for-recovery: m1");
+    expect(decide(state, { m1: STOPPED, ...behind }, SOON_MS)).toBe("switchover-undoing");
+    expect(decide(state, { m1: STARTING, ...behind })).toBe("switchover-undoing");
     expect(decide(state, { m1: pledged(220), ...behind })).toBe("appoint m1");
     const members = [
       member("m1", { tags: { ...DEFAULT_TAGS, isNoFailover: true } }),
@@ -99,6 +93,15 @@ describe("a switchover with async durability", () => {
       member("m3"),
     ];
     expect(decide({ ...state, members }, { m1: pledged(220), ...behind })).toBe("appoint m1");
+  });
+
+  test("goes on without an old primary that never finishes, if an operator accepts the loss that is offered", () => {
+    const seen = { m1: STARTING, ...behind };
+    expect(decide(state, seen, 3_600_000)).toBe("switchover-undoing");
+    const { offer } = explainLoss(clusterView(state, seen), new Set(), id("m2"));
+    if (offer === null) throw new Error("no loss is offered");
+    const acceptedLoss = { ...offer, epoch: epoch(1), expiresAtMs: NOW_MS + 1, by: "ann" };
+    expect(decide({ ...state, acceptedLoss }, seen)).toBe("appoint m2 with a loss");
   });
 
   test("becomes a failover if the old primary is lost meanwhile, and then its operation fails", () => {
