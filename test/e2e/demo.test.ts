@@ -66,17 +66,19 @@ test("a demo that fails shows why, and keeps its logs and nothing else", async (
   const { binDirectory } = newestPostgres();
   const programs = mkdtempSync("/tmp/gcm-programs-");
   chmodSync(programs, 0o755);
-  for (const name of readdirSync(binDirectory).filter((each) => each !== "initdb"))
+  for (const name of readdirSync(binDirectory).filter((each) => each !== "postgres"))
     symlinkSync(join(binDirectory, name), join(programs, name));
-  const initdb = `#!/bin/sh\n[ "$1" = --version ] && exec '${binDirectory}/initdb' --version\necho 'no room for a cluster' >&2\nexit 1\n`;
-  writeFileSync(join(programs, "initdb"), initdb, { mode: 0o755 });
+  // It breaks in the middle of `form`. Members work in the demo's directory.
+  const postgres = `#!/bin/sh\n[ ! -e m1/member/guacamole.db ] && exec '${binDirectory}/postgres' "$@"\n`;
+  writeFileSync(join(programs, "postgres"), postgres, { mode: 0o755 });
 
   const { exitCode, stdout } = await demo({}, "--bin-dir", programs);
   const place = /members in (.+)$/m.exec(stdout)?.[1] ?? "";
   const kept = /^All logs are kept in (.+)$/m.exec(stdout)?.[1] ?? "";
   try {
     expect(exitCode).toBe(EXIT_FAILED);
-    expect(stdout).toMatch(/^m1, \w+\.log:\n( {2}.*\n)* {2}.*no room for a cluster/m);
+    expect(stdout).toMatch(/the demo failed: 'guacamole form .* is not finished, .*postgres/);
+    expect(stdout).toMatch(/^m1, guacamole\.log:\n {2}.*member\.start-failed/m);
     expect(readdirSync(kept)).toContain("m3-guacamole.log");
     expect(readFileSync(join(kept, "m1-guacamole.log"), "utf8")).toContain("member.formed");
     expect(existsSync(place)).toBe(false);
