@@ -173,9 +173,11 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   }
   if (chosen === taken && !holdsEverything(chosen))
     return choose(view, reign, chosen, offered, "a person took the loss");
-  const primary = inside.find(({ memberId }) => memberId === reign.primaryId);
-  const hasAllOfPrimary = primary !== undefined && covers(chosen, primary.position, primary.timelines);
-  if (!mayLackCommits(reign) || hasAllOfPrimary || hasEnd(chosen))
+  // An old primary with less than a standby has lost WAL, and does not show where the epoch ended.
+  const endsAsPrimary = inside.some(
+    ({ memberId, position }) => memberId === reign.primaryId && compareWal(position, chosen.position) === 0,
+  );
+  if (!mayLackCommits(reign) || endsAsPrimary || hasEnd(chosen))
     return choose(view, reign, chosen, candidates, null);
   const lacksBytes = lackOf(view, reign, chosen);
   if (lacksBytes > lackAllowed(view) && chosen !== taken)

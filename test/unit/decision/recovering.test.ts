@@ -81,6 +81,7 @@ describe("a switchover with async durability", () => {
   test("goes to a target that has the old primary's last record", () => {
     expect(decide(state, { m1: STOPPED, ...behind, m2: pledged(201) }, 0)).toBe("appoint m2");
     expect(decide(state, { m1: pledged(220), ...behind, m2: pledged(220) })).toBe("appoint m2");
+    expect(decide(state, { m1: pledged(90), ...behind })).toBe("appoint m2 with a loss");
   });
 
   test("waits for the old primary otherwise, and is undone, also if that has the tag no-failover", () => {
