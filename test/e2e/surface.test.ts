@@ -1,7 +1,8 @@
-/** Whatever a program was written against at the first release is still there. (Keys of `guacamole.toml`: `config.test.ts`.) */
+/** Whatever a program was written against at any release is still there. (Keys of `guacamole.toml`: `released-keys.test.ts`.) */
 import { expect, test } from "bun:test";
 import { ClusterLife, makeCluster, newestPostgres } from "../support/cluster-life.ts";
-import { FIRST_RELEASE, releasedBinary, whyNoHistory } from "../support/released-binary.ts";
+import { releasedBinary } from "../support/released-binary.ts";
+import { RELEASES, whyNoHistory } from "../support/releases.ts";
 import { apiSurface, commandSurface } from "../support/surface.ts";
 import { testedBinary } from "../support/tested-binary.ts";
 
@@ -21,14 +22,21 @@ async function surfaceOf(binary: string, wanted?: readonly string[]): Promise<Re
   }
 }
 
-const noHistory = whyNoHistory(FIRST_RELEASE);
+const noHistory = RELEASES.map(whyNoHistory).find((why) => why !== null) ?? null;
 
 test.skipIf(noHistory !== null)(
-  `commands, options, routes, fields, values and metrics of release 0.2.0 still exist${noHistory === null ? "" : ` (${noHistory})`}`,
+  `commands, options, routes, fields, values and metrics of every release still exist${noHistory === null ? "" : ` (${noHistory})`}`,
   async () => {
-    const first = await surfaceOf(releasedBinary(FIRST_RELEASE));
-    const now = await surfaceOf(testedBinary(), [...first]);
-    expect(first.size).toBeGreaterThan(5_000);
-    expect([...first].filter((line) => !now.has(line) && !CORRECTED.includes(line))).toEqual([]);
+    const promised: (readonly [version: string, line: string])[] = [];
+    for (const release of RELEASES) {
+      const lines = [...(await surfaceOf(releasedBinary(release)))];
+      expect(lines.length).toBeGreaterThan(5_000);
+      promised.push(...lines.map((line) => [release.version, line] as const));
+    }
+    const now = await surfaceOf(
+      testedBinary(),
+      promised.map(([, line]) => line),
+    );
+    expect(promised.filter(([, line]) => !now.has(line) && !CORRECTED.includes(line))).toEqual([]);
   },
 );

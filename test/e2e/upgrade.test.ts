@@ -1,16 +1,18 @@
 /**
- * A cluster of the first release goes over to this build, member by member and under a writer, as an operator does it: the binary is
+ * A cluster of each earlier release goes over to this build, member by member and under a writer, as an operator does it: the binary is
  * replaced, and the member started again. PostgreSQL never is, and what looks after it is of this build afterwards. Until the upgrade
  * is finished, the same steps lead back.
  */
 import { afterAll, describe, expect } from "bun:test";
-import { FEATURE_LEVEL } from "../../src/cluster/feature-level.ts";
+import { rmSync } from "node:fs";
 import type { LocalCluster, LocalMember } from "../../src/demo/local-cluster.ts";
 import { tryPort } from "../../src/main/try-port.ts";
 import { type ClusterLife, describeLife, makeCluster, newestPostgres } from "../support/cluster-life.ts";
 import { InstalledBinary, testedRelease } from "../support/installed-binary.ts";
-import { FIRST_RELEASE, releasedBinary, whyNoHistory } from "../support/released-binary.ts";
-import { bareEnvironment, testedBinary } from "../support/tested-binary.ts";
+import { releasedBinary } from "../support/released-binary.ts";
+import { FIRST_RELEASE, RELEASES, type Release, whyNoHistory } from "../support/releases.ts";
+import { testedBinary } from "../support/tested-binary.ts";
+import { commandOf, finishUpgrade, postmastersOf, stopMember } from "../support/upgrade-steps.ts";
 
 /** A member is started again within it, on a busy machine too. */
 const LEASE_MS = 20_000;
@@ -18,18 +20,13 @@ const LEASE_MS = 20_000;
 const installed = new InstalledBinary(testedBinary());
 afterAll(() => installed.remove());
 
-function makeOldCluster(): LocalCluster {
-  installed.replace(releasedBinary(FIRST_RELEASE));
+function makeOldCluster(release: Release): LocalCluster {
+  installed.replace(releasedBinary(release));
   return makeCluster(3, newestPostgres(), undefined, installed.path);
 }
 
 function supervisorsOf({ cluster }: ClusterLife): readonly (number | null)[] {
   return cluster.members.map((member) => cluster.supervisorPid(member));
-}
-
-async function stop(member: LocalMember): Promise<void> {
-  member.process?.kill("SIGTERM");
-  await member.process?.exited;
 }
 
 /** The first release cannot share it with the supervisor. */
@@ -38,35 +35,37 @@ function isApiPortFree({ host, apiPort }: LocalMember): boolean {
 }
 
 /** The way back is the same way. */
-async function goBack(life: ClusterLife): Promise<void> {
-  const postmasters = life.cluster.members.map((member) => life.cluster.postmasterPid(member));
+async function goBack(life: ClusterLife, release: Release): Promise<void> {
+  const postmasters = postmastersOf(life);
   const primary = await life.primary();
   const standbys = await life.standbys();
-  installed.replace(releasedBinary(FIRST_RELEASE));
+  const needsPort = release === FIRST_RELEASE;
+  installed.replace(releasedBinary(release));
   for (const member of [...standbys, primary]) {
-    if (member === standbys.at(-1)) {
+    if (needsPort && member === standbys.at(-1)) {
       await life.cluster.killMemberProcess(member);
       await life.until("the supervisor of a killed member frees the port", async () => isApiPortFree(member));
     } else {
-      await stop(member);
-      expect(isApiPortFree(member)).toBe(true);
+      await stopMember(member);
+      if (needsPort) expect(isApiPortFree(member)).toBe(true);
     }
     await life.cluster.start(member);
+    if (!needsPort) await life.untilOfRelease(member, `${release.version} (${release.commit})`);
     await life.untilWhole();
   }
   await life.untilWritesGoOn();
-  expect(life.cluster.members.map((member) => life.cluster.postmasterPid(member))).toEqual(postmasters);
+  expect(postmastersOf(life)).toEqual(postmasters);
 }
 
 /** The standbys first. @returns the primary. */
 async function upgrade(life: ClusterLife): Promise<LocalMember> {
   const release = await testedRelease();
   const primary = await life.primary();
-  const postmasters = life.cluster.members.map((member) => life.cluster.postmasterPid(member));
+  const postmasters = postmastersOf(life);
   expect(postmasters).not.toContain(null);
   installed.replace(testedBinary());
   for (const member of [...(await life.standbys()), primary]) {
-    await stop(member);
+    await stopMember(member);
     await life.cluster.start(member);
     await life.untilOfRelease(member, release);
     await life.untilWhole();
@@ -77,7 +76,7 @@ async function upgrade(life: ClusterLife): Promise<LocalMember> {
   await life.seen("nobody is warned any more", ({ warnings }) => warnings.length === 0);
   await life.untilWritesGoOn();
 
-  expect(life.cluster.members.map((member) => life.cluster.postmasterPid(member))).toEqual(postmasters);
+  expect(postmastersOf(life)).toEqual(postmasters);
   const { reign, failoverCount } = await life.now();
   expect(reign).toMatchObject({ epoch: 1, primary: primary.name });
   expect(failoverCount).toBe(0);
@@ -85,50 +84,36 @@ async function upgrade(life: ClusterLife): Promise<LocalMember> {
   return primary;
 }
 
-const noHistory = whyNoHistory(FIRST_RELEASE);
+describe.each([...RELEASES])("an upgrade from release $version", (release) => {
+  const noHistory = whyNoHistory(release);
+  let exported = "";
 
-describe("an upgrade from the first release", () => {
   describeLife(
     "with quorum durability",
-    makeOldCluster,
+    () => makeOldCluster(release),
     (part) => {
       part("restarts no PostgreSQL and replaces each supervisor", async (life) => {
         await life.bringUp();
         await life.startWriting();
+        exported = await commandOf(release, life, "spec", "export");
         const supervisors = supervisorsOf(life);
         await upgrade(life);
+        expect(await life.command("spec", "export")).toBe(exported);
         for (const pid of supervisorsOf(life)) expect(supervisors).not.toContain(pid);
       });
 
       part("can be reverted and repeated", async (life) => {
-        await goBack(life);
+        await goBack(life, release);
         const primary = await life.primary();
-        expect((await life.ask(primary, "member", "list")).stdout).toContain("0.2.0");
+        expect((await life.ask(primary, "member", "list")).stdout).toContain(release.version);
         await upgrade(life);
       });
 
-      part("is finished by an operator; then the first release refuses to start", async (life) => {
+      part("is finished by an operator; then the old release refuses to start", async (life) => {
         const [standby] = await life.standbys();
         if (standby === undefined) throw new Error("there are standbys");
-        expect((await life.ask(standby, "status")).stdout).toContain("a downgrade is possible until");
-        const finished = await life.ask(standby, "upgrade", "finish", "--output", "json");
-        expect(JSON.parse(finished.stdout)).toMatchObject({ featureLevel: FEATURE_LEVEL, finishesAt: null });
-        await life.untilWhole();
-        installed.replace(releasedBinary(FIRST_RELEASE));
-        await stop(standby);
-        const old = Bun.spawn(
-          [...standby.host.enter, installed.path, "run", "--config", standby.configPath],
-          {
-            env: bareEnvironment(),
-            stdout: "ignore",
-            stderr: "pipe",
-          },
-        );
-        expect(await old.stderr.text()).toContain(`has agreed on feature level ${FEATURE_LEVEL}`);
-        expect(await old.exited).not.toBe(0);
-        installed.replace(testedBinary());
-        await life.cluster.start(standby);
-        await life.untilWhole();
+        await finishUpgrade(life, installed, release, standby);
+        expect(await life.command("spec", "export")).toBe(exported);
         await life.expectNothingLost();
       });
     },
@@ -137,7 +122,7 @@ describe("an upgrade from the first release", () => {
 
   describeLife(
     "with a primary under a lease",
-    makeOldCluster,
+    () => makeOldCluster(release),
     (part) => {
       part("restarts no PostgreSQL and replaces each supervisor", async (life) => {
         await life.bringUp();
@@ -155,7 +140,7 @@ describe("an upgrade from the first release", () => {
           const primary = await life.primary();
           const supervisor = life.cluster.supervisorPid(primary);
           // Otherwise a supervisor that runs as the member's user starts the member again.
-          installed.remove();
+          rmSync(installed.path);
           await life.cluster.killMemberProcess(primary);
           await life.until("PostgreSQL has ended", async () => life.cluster.postmasterPid(primary) === null);
           expect(life.cluster.supervisorPid(primary)).toBe(supervisor);

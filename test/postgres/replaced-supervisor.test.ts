@@ -8,7 +8,8 @@ import { isSameProcess, processStartTicks } from "../../src/supervisor/process-t
 import { StateLock } from "../../src/supervisor/state-directory.ts";
 import { newestPostgres } from "../support/cluster-life.ts";
 import { epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
-import { FIRST_RELEASE, releasedBinary, whyNoHistory } from "../support/released-binary.ts";
+import { releasedBinary } from "../support/released-binary.ts";
+import { FIRST_RELEASE, whyNoHistory } from "../support/releases.ts";
 import { until } from "../support/until.ts";
 
 /** So long that nobody has to renew it meanwhile. */

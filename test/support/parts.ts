@@ -29,6 +29,9 @@ const FAULTS = "test/faults/faults.test.ts";
 /** On hosts that are made before, because tests have no network. */
 const PACKAGES = "test/packages";
 const ONE_OF_EACH_KIND = "by itself: (one of each kind|power cuts)";
+const UPGRADE = "test/e2e/upgrade.test.ts";
+/** Each waits for a lease to end. `make test` has that of the first release, whose supervisor cannot hand over. */
+const LATER_LEASES = "release (?!0\\.2\\.0).*under a lease";
 const NEWEST = { GUACAMOLE_TEST_MAJORS: "newest" };
 
 const units = (...names: readonly string[]): readonly TestRun[] =>
@@ -53,7 +56,11 @@ const LIGHT_UNITS = units(
 /** Without their exhaustive tests; the part `bugs` runs them whole. */
 const HEAVY_UNITS: readonly TestRun[] = [
   { path: "test/unit/consensus", only: allBut("agree in every mixture") },
-  { path: "test/unit/store", only: allBut("one more letter"), environment: { GUACAMOLE_FLIP_STEP: "701" } },
+  {
+    path: "test/unit/store",
+    only: allBut("(one more letter|at feature level 4 entries|hashes are the same.*limits)"),
+    environment: { GUACAMOLE_FLIP_STEP: "701" },
+  },
   { path: "test/unit/cli", only: allBut("the largest number of roles") },
 ];
 const SMALL_SIMULATIONS: readonly TestRun[] = [
@@ -68,7 +75,6 @@ export const CHECK: Lanes = [
 
 /** Whole clusters in `make test`: what nothing else shows, or what somebody sees first. */
 const TELLING_LIVES = [
-  "upgrade",
   "life-of-a-cluster",
   "consensus-partitions",
   "demo",
@@ -84,6 +90,7 @@ const TELLING_LIVES = [
 export const TEST: Lanes = [
   [
     { path: "test/postgres", environment: { ...NEWEST, MANY_ROLES: "200" } },
+    { path: UPGRADE, only: allBut(LATER_LEASES), environment: NEWEST },
     ...paths(...TELLING_LIVES).map((run) => ({ ...run, environment: NEWEST })),
   ],
   [
@@ -133,6 +140,8 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   ),
   operations: lives(
     ...[
+      "upgrade-with-replication",
+      "upgrade",
       "accepted-loss",
       "archive",
       "automatic-initialization",

@@ -1,21 +1,12 @@
 /** The binary of an earlier release, built from the repository's own history and kept in `.tools`. */
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { join, resolve } from "node:path";
+import type { Release } from "./releases.ts";
 
 const REPOSITORY = resolve(import.meta.dir, "../..");
-/** The first commit whose supervisors are out there, and cannot be changed any more. */
-export const FIRST_RELEASE = "e14cd68ab0ea";
-
-/** Why there is none here: a copy of the sources without their history. Null: it can be built. */
-export function whyNoHistory(commit: string): string | null {
-  const isThere =
-    Bun.which("git") !== null &&
-    Bun.spawnSync(["git", "-C", REPOSITORY, "cat-file", "-e", `${commit}^{commit}`]).exitCode === 0;
-  return isThere ? null : `the history of the repository is not here, and with it not ${commit}`;
-}
 
 /** The path of the binary. Built once, with the packages that are installed now. */
-export function releasedBinary(commit: string): string {
+export function releasedBinary({ commit }: Release): string {
   const releases = join(REPOSITORY, ".tools", "released");
   const binary = join(releases, `guacamole-${commit}`);
   if (existsSync(binary)) return binary;

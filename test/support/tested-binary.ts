@@ -24,10 +24,15 @@ export function bareEnvironment(): Record<string, string> {
 }
 
 /** Runs a command of the binary to its end. One that does not end is killed, and then its exit code is not 0. */
-export async function guacamole(...args: readonly string[]): Promise<Run> {
+export function guacamole(...args: readonly string[]): Promise<Run> {
+  return runBinary(testedBinary(), ...args);
+}
+
+/** The same with any binary. */
+export async function runBinary(binary: string, ...args: readonly string[]): Promise<Run> {
   const emptyDirectory = mkdtempSync(join(tmpdir(), "guacamole-e2e-cwd-"));
   try {
-    const child = Bun.spawn([testedBinary(), ...args], {
+    const child = Bun.spawn([binary, ...args], {
       cwd: emptyDirectory,
       env: bareEnvironment(),
       stdin: "ignore",

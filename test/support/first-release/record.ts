@@ -13,11 +13,12 @@ import type { ClientSession } from "../../../src/cluster/command-codec.ts";
 import type * as database from "../../../src/store/database.ts";
 import type * as identity from "../../../src/store/identity.ts";
 import type * as store from "../../../src/store/sqlite-log-store.ts";
+import { loadRelease } from "../released-source.ts";
+import { FIRST_RELEASE } from "../releases.ts";
 import { ROOT } from "../source-tree.ts";
 import { CLUSTER, type EntryRequest, id, type Life } from "./life.ts";
 import { livesOfFirstRelease } from "./lives.ts";
 import { type RecordedLog, Witness, writeRecordedLog } from "./recorded-log.ts";
-import { extractFirstRelease } from "./release-source.ts";
 
 /** It asks for the feature level, where there is a session. */
 type Codec = Omit<typeof codec, "encodeCommand"> & {
@@ -32,12 +33,6 @@ const MODULES = [
   "store/identity",
   "store/sqlite-log-store",
 ];
-
-async function loadRelease(tree: string): Promise<Release> {
-  extractFirstRelease(tree);
-  const modules = await Promise.all(MODULES.map((path) => import(`${tree}/src/${path}.ts`)));
-  return Object.assign({}, ...modules) as Release;
-}
 
 function encoded(release: Release, request: EntryRequest): Uint8Array {
   if (request.kind === "open-session") return release.encodeOpenSession(request.client);
@@ -69,7 +64,7 @@ function record(release: Release, place: string, { requests, perTransaction }: L
 
 const root = mkdtempSync(join(tmpdir(), "guacamole-record-"));
 try {
-  const release = await loadRelease(join(root, "release"));
+  const release = await loadRelease<Release>(FIRST_RELEASE, join(root, "release"), MODULES);
   const fixtures = join(ROOT, "test/fixtures/release-0.2.0");
   mkdirSync(fixtures, { recursive: true });
   for (const [name, life] of Object.entries(livesOfFirstRelease())) {

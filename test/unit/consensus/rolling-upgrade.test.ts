@@ -1,15 +1,17 @@
 /**
- * Three members go over from release 0.2.0 to this one and back, one after another, through every mixture of the two. Whoever leads,
+ * Three members go over from an earlier release to this one and back, one after another, through every mixture of the two. Whoever leads,
  * all agree on everything and have equal hashes; whoever was away gets a snapshot, mostly from a member of the other release.
  */
-import { afterAll, beforeAll, expect, test } from "bun:test";
+import { afterAll, afterEach, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { MemberId } from "../../../src/base/ids.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
-import { extractFirstRelease, hasFirstRelease } from "../../support/first-release/release-source.ts";
+import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
+import { loadRelease } from "../../support/released-source.ts";
+import { FIRST_RELEASE, RELEASES, type Release, whyNoHistory } from "../../support/releases.ts";
 import { command, M1, M2, tokenCommand } from "../store/sample.ts";
 import { type Code, eventually, logged, Members, status, THIS_RELEASE } from "./members.ts";
 
@@ -22,28 +24,17 @@ const APPLIED = { kind: "applied", outcome: { ok: true } } as const;
 const STEPS = [M1, M2, M1, M3, M1, M2, M1, M3, M2, M1, M3] as const;
 
 const root = mkdtempSync(join(tmpdir(), "guacamole-upgrade-"));
+const modulesOf = (release: Release): readonly string[] => [
+  release === FIRST_RELEASE ? "main/consensus-client" : "consensus/consensus-client",
+  "store/identity",
+  "raft/node",
+  "cluster/command-codec",
+  "cluster/apply",
+];
 let members: Members;
-let firstRelease: Code;
 
-beforeAll(async () => {
-  if (!hasFirstRelease()) return;
-  const tree = join(root, "release");
-  extractFirstRelease(tree);
-  const modules = [
-    "main/consensus-client",
-    "store/identity",
-    "raft/node",
-    "cluster/command-codec",
-    "cluster/apply",
-  ];
-  const loaded = await Promise.all(modules.map((path) => import(`${tree}/src/${path}.ts`)));
-  firstRelease = Object.assign({}, ...loaded) as Code;
-  members = new Members(SHORT_LOG, firstRelease);
-});
-afterAll(async () => {
-  await members?.close();
-  rmSync(root, { recursive: true, force: true });
-});
+afterEach(() => members?.close());
+afterAll(() => rmSync(root, { recursive: true, force: true }));
 
 const memberOf = (id: MemberId): Consensus => {
   const found = members.running.get(id);
@@ -85,31 +76,42 @@ async function everybodyAgrees(): Promise<void> {
   );
 }
 
-test.skipIf(!hasFirstRelease())(
-  "members of release 0.2.0 and of this one agree in every mixture",
-  async () => {
-    await members.three();
-    await everybodyAgrees();
-    const isNew = new Set<MemberId>();
-    for (const id of STEPS) {
-      await members.stop(id);
-      const [other] = [...members.running.values()];
-      if (other === undefined) throw new Error("two others run");
-      for (let more = 0; more < 12; more += 1) await agree(other);
-      if (!isNew.delete(id)) isNew.add(id);
-      const setup = members.setups.get(id);
-      if (setup === undefined) throw new Error(`${id} was never started`);
-      await members.start(setup, isNew.has(id) ? THIS_RELEASE : firstRelease);
+async function raiseTo(level: number): Promise<void> {
+  const raise = command(`level ${level}`, { kind: "raise-feature-level", level });
+  expect(await memberOf(M1).propose(raise, WAIT_MS_MAX)).toEqual(APPLIED);
+}
+
+for (const release of RELEASES)
+  test.skipIf(whyNoHistory(release) !== null)(
+    `members of release ${release.version} and of this one agree in every mixture`,
+    async () => {
+      const released = await loadRelease<Code>(release, join(root, release.version), modulesOf(release));
+      members = new Members(SHORT_LOG, released);
+      count = 0;
+      await members.three();
+      if (memberOf(M1).state.featureLevel < release.featureLevel) await raiseTo(release.featureLevel);
       await everybodyAgrees();
-    }
-    expect(isNew.size).toBe(3);
-    const sent = IDS.flatMap((id) => members.journal(id)).filter((line) => line.startsWith("snapshot.sent"));
-    expect(sent.length).toBeGreaterThan(0);
-    const raise = command("level", { kind: "raise-feature-level", level: 5 });
-    expect(await memberOf(M1).propose(raise, WAIT_MS_MAX)).toEqual(APPLIED);
-    await everybodyAgrees();
-  },
-);
+      const isNew = new Set<MemberId>();
+      for (const id of STEPS) {
+        await members.stop(id);
+        const [other] = [...members.running.values()];
+        if (other === undefined) throw new Error("two others run");
+        for (let more = 0; more < 12; more += 1) await agree(other);
+        if (!isNew.delete(id)) isNew.add(id);
+        const setup = members.setups.get(id);
+        if (setup === undefined) throw new Error(`${id} was never started`);
+        await members.start(setup, isNew.has(id) ? THIS_RELEASE : released);
+        await everybodyAgrees();
+      }
+      expect(isNew.size).toBe(3);
+      const sent = IDS.flatMap((id) => members.journal(id)).filter((line) =>
+        line.startsWith("snapshot.sent"),
+      );
+      expect(sent.length).toBeGreaterThan(0);
+      await raiseTo(FEATURE_LEVEL);
+      await everybodyAgrees();
+    },
+  );
 
 process.on("exit", (code) => {
   if (code !== 0) process.stderr.write(`${logged()}\n`);

@@ -2,6 +2,7 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import { beginIncarnation } from "../../../src/main/incarnation.ts";
 import { noteUpgrade } from "../../../src/main/upgraded-at.ts";
 
@@ -24,6 +25,21 @@ test("the day for a downgrade starts with the first start after an older release
   expect([start(2_000), start(3_000)]).toEqual([2_000, 2_000]);
   startOlder(4_000);
   expect([start(5_000), start(6_000)]).toEqual([5_000, 5_000]);
+});
+
+test("after a release of the level before, that day starts anew, whatever that release noted", () => {
+  const startFormer = (wallMs: number): void => {
+    const noted = {
+      featureLevel: FEATURE_LEVEL - 1,
+      atMs: 0,
+      life: beginIncarnation(directory, wallMs).number,
+    };
+    writeFileSync(join(directory, "upgraded.json"), JSON.stringify(noted));
+  };
+  startFormer(1_000);
+  expect([start(2_000), start(3_000)]).toEqual([2_000, 2_000]);
+  startFormer(4_000);
+  expect(start(5_000)).toBe(5_000);
 });
 
 test("a damaged file makes that day start now", () => {

@@ -14,60 +14,18 @@ import type { Change, ClusterEvent, Command, Outcome } from "../../../src/cluste
 import { encodeCommand } from "../../../src/cluster/command-codec.ts";
 import type { OperationLine } from "../../../src/cluster/operation-lines.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
-import {
-  appointed,
-  formed,
-  id,
-  initialized,
-  joined,
-  Life,
-  member,
-} from "../../support/first-release/life.ts";
+import { formed, type Life } from "../../support/first-release/life.ts";
 import { livesOfFirstRelease } from "../../support/first-release/lives.ts";
 import { Witness } from "../../support/first-release/recorded-log.ts";
-import { command, inMemory, joinIn, M1, openStore } from "./sample.ts";
+import { livesOfLevel5, requestsAt } from "../../support/later-lives.ts";
+import { command, inMemory, joinIn, openStore } from "./sample.ts";
 
 const LEVEL = 5;
 const RAISE: Change = { kind: "raise-feature-level", level: LEVEL };
 
-/** The first release knows no such change. */
-const MOVE: Change = {
-  kind: "move-member",
-  memberId: M1,
-  addresses: { apiAddress: "h:1", peerAddress: "h:2", postgresAddress: "h:3" },
-};
-
-/** Nor this one. */
-const TAKE_OVER: Change = {
-  kind: "initialize",
-  memberId: M1,
-  operationId: "op-1",
-  options: { encoding: "UTF8", locale: "C.UTF-8", isExisting: true },
-};
-
-/** Nor does it know that operators stop a member. */
-function stopsLife(): Life {
-  const memberId = id(3);
-  return new Life().leader(
-    formed(LEVEL),
-    ...joined(member(2)),
-    ...joined(member(3)),
-    ...initialized(),
-    appointed(1, 0, [2, 3]),
-    { kind: "stop-member", memberId, operationId: "op-stop", reason: "new disk" },
-    { kind: "start-member", memberId, operationId: "op-start" },
-  );
-}
-
 /** What members of a cluster propose that was formed at level 5. */
-function commandsOf({ requests }: Life): readonly Command[] {
-  return requests.flatMap((request) => {
-    if (request.kind !== "command") return [];
-    const { change } = request.command;
-    return change.kind === "form"
-      ? [{ ...request.command, change: { ...change, featureLevel: LEVEL } }]
-      : [request.command];
-  });
+function commandsOf(life: Life): readonly Command[] {
+  return requestsAt(LEVEL, life).flatMap((request) => (request.kind === "command" ? [request.command] : []));
 }
 
 const lives = Object.entries(livesOfFirstRelease()).map(([name, life]) => [name, commandsOf(life)] as const);
@@ -179,8 +137,8 @@ describe("from feature level 5 on", () => {
   test("every event and every line of an operation has a sentence, with all the fields that it needs", () => {
     const all = [
       ...lives.map(([, commands]) => commands),
-      [command("a", formed(4)), command("b", RAISE), command("c", MOVE), command("d", TAKE_OVER)],
-      commandsOf(stopsLife()),
+      [command("a", formed(4)), command("b", RAISE)],
+      ...Object.values(livesOfLevel5()).map(commandsOf),
     ].map(agreedIn);
     const events = all.flatMap((agreed) => agreed.events).filter(({ audit }) => audit === undefined);
     const codes = new Set(all.flatMap(({ lines }) => lines.map(({ code }) => code)));

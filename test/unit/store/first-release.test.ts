@@ -12,8 +12,9 @@ import { join } from "node:path";
 import { decodeEntry, encodeCommand, encodeOpenSession } from "../../../src/cluster/command-codec.ts";
 import type { Entry } from "../../../src/raft/engine/message.ts";
 import { type RecordedLog, readRecordedLog, Witness } from "../../support/first-release/recorded-log.ts";
-import { extractFirstRelease, hasFirstRelease } from "../../support/first-release/release-source.ts";
 import { unheldTexts } from "../../support/first-release/unheld-texts.ts";
+import { extractRelease } from "../../support/released-source.ts";
+import { FIRST_RELEASE, whyNoHistory } from "../../support/releases.ts";
 import { ROOT } from "../../support/source-tree.ts";
 import { inMemory, joinIn, openStore } from "./sample.ts";
 
@@ -118,52 +119,55 @@ const NOT_HELD: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-describe.skipIf(!hasFirstRelease())("the logs contain everything that release 0.2.0 can answer", () => {
-  const root = mkdtempSync(join(tmpdir(), "guacamole-first-release-"));
-  const tree = join(root, "release");
-  const logs = files.map(recorded);
-  beforeAll(() => extractFirstRelease(tree));
-  afterAll(() => rmSync(root, { recursive: true, force: true }));
+describe.skipIf(whyNoHistory(FIRST_RELEASE) !== null)(
+  "the logs contain everything that release 0.2.0 can answer",
+  () => {
+    const root = mkdtempSync(join(tmpdir(), "guacamole-first-release-"));
+    const tree = join(root, "release");
+    const logs = files.map(recorded);
+    beforeAll(() => extractRelease(FIRST_RELEASE, tree));
+    afterAll(() => rmSync(root, { recursive: true, force: true }));
 
-  /** The names in a union of the release's `command.ts`. */
-  const namesIn = (type: string, name: RegExp): readonly string[] => {
-    const code = readFileSync(join(tree, "src/cluster/command.ts"), "utf8");
-    const [, rest = ""] = code.split(`export type ${type} =`);
-    const [union = ""] = rest.split("\nexport ");
-    return [...union.matchAll(name)].map(([, found = ""]) => found).sort();
-  };
+    /** The names in a union of the release's `command.ts`. */
+    const namesIn = (type: string, name: RegExp): readonly string[] => {
+      const code = readFileSync(join(tree, "src/cluster/command.ts"), "utf8");
+      const [, rest = ""] = code.split(`export type ${type} =`);
+      const [union = ""] = rest.split("\nexport ");
+      return [...union.matchAll(name)].map(([, found = ""]) => found).sort();
+    };
 
-  test("every kind of command, accepted", () => {
-    const kinds = logs.flatMap(({ transactions }) =>
-      transactions.flatMap(({ entries, told }) =>
-        entries.flatMap((entry, at) => {
-          const data = entry.kind === "command" ? decodeEntry(entry.data) : null;
-          const isAccepted = told.answers[at]?.includes('"ok":true') === true;
-          return data?.kind === "command" && isAccepted ? [data.command.change.kind] : [];
-        }),
-      ),
-    );
-    const known = namesIn("Change", /readonly kind: "([a-z-]+)"/g);
-    expect(known.length).toBeGreaterThan(40);
-    // A cluster of that release has its highest level from the beginning.
-    expect([...new Set<string>(kinds)].sort()).toEqual(
-      known.filter((kind) => kind !== "raise-feature-level"),
-    );
-  });
+    test("every kind of command, accepted", () => {
+      const kinds = logs.flatMap(({ transactions }) =>
+        transactions.flatMap(({ entries, told }) =>
+          entries.flatMap((entry, at) => {
+            const data = entry.kind === "command" ? decodeEntry(entry.data) : null;
+            const isAccepted = told.answers[at]?.includes('"ok":true') === true;
+            return data?.kind === "command" && isAccepted ? [data.command.change.kind] : [];
+          }),
+        ),
+      );
+      const known = namesIn("Change", /readonly kind: "([a-z-]+)"/g);
+      expect(known.length).toBeGreaterThan(40);
+      // A cluster of that release has its highest level from the beginning.
+      expect([...new Set<string>(kinds)].sort()).toEqual(
+        known.filter((kind) => kind !== "raise-feature-level"),
+      );
+    });
 
-  test("every code of a refusal", () => {
-    const answers = logs.flatMap(({ transactions }) => transactions.flatMap(({ told }) => told.answers));
-    const codes = answers.flatMap((answer) => /"ok":false,"code":"([a-z-]+)"/.exec(answer)?.[1] ?? []);
-    const known = namesIn("RefusalCode", /\| "([a-z-]+)"/g);
-    expect(known.length).toBeGreaterThan(40);
-    // That is said of what came after a cluster's level, and nothing did.
-    expect([...new Set(codes)].sort()).toEqual(known.filter((code) => code !== "feature-level-low"));
-  });
+    test("every code of a refusal", () => {
+      const answers = logs.flatMap(({ transactions }) => transactions.flatMap(({ told }) => told.answers));
+      const codes = answers.flatMap((answer) => /"ok":false,"code":"([a-z-]+)"/.exec(answer)?.[1] ?? []);
+      const known = namesIn("RefusalCode", /\| "([a-z-]+)"/g);
+      expect(known.length).toBeGreaterThan(40);
+      // That is said of what came after a cluster's level, and nothing did.
+      expect([...new Set(codes)].sort()).toEqual(known.filter((code) => code !== "feature-level-low"));
+    });
 
-  test("every text: one more letter changes some answer", async () => {
-    const unheld = await unheldTexts(tree, logs);
-    // Of levels below its own, which no cluster of that release has.
-    const ofLevels = /feature-level|feature level \$\{change.level\}`/;
-    expect(unheld.filter((text) => !ofLevels.test(text))).toEqual(Object.values(NOT_HELD).flat().sort());
-  });
-});
+    test("every text: one more letter changes some answer", async () => {
+      const unheld = await unheldTexts(tree, logs);
+      // Of levels below its own, which no cluster of that release has.
+      const ofLevels = /feature-level|feature level \$\{change.level\}`/;
+      expect(unheld.filter((text) => !ofLevels.test(text))).toEqual(Object.values(NOT_HELD).flat().sort());
+    });
+  },
+);
