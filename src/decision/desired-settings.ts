@@ -94,9 +94,13 @@ function lateReplay(view: MemberView, restoreCommand: string): LateReplay | null
   };
 }
 
-/** The standby has replayed more than that already. With such a target it would not start. */
-function isPassed({ postgres }: MemberView, untilMs: number): boolean {
-  if (postgres.kind !== "standby" || postgres.late?.untilMs === untilMs) return false;
+/** Fewer than lead to a clone, which would replace the older state that somebody is about to read. */
+const STARTS_WITH_TARGET_MAX = 5;
+
+/** The standby has replayed more than that already. With such a target it does not start, which is the only sign while it is stopped. */
+function isPassed({ postgres, failedStarts }: MemberView, untilMs: number): boolean {
+  if (postgres.kind !== "standby") return failedStarts >= STARTS_WITH_TARGET_MAX;
+  if (postgres.late?.untilMs === untilMs) return false;
   const { replayedAtMs } = postgres.late ?? { replayedAtMs: null };
   return replayedAtMs === null || replayedAtMs >= untilMs;
 }

@@ -1,7 +1,8 @@
 /** Somebody drops a table. A standby that replays late still has it, through a failover, too. */
 import { expect } from "bun:test";
-import { chownSync, mkdirSync } from "node:fs";
+import { chownSync, mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { logsOf } from "../../src/demo/failure-logs.ts";
 import type { LocalMember } from "../../src/demo/local-cluster.ts";
 import { postgresUser } from "../../src/demo/postgres-user.ts";
 import { describeLife, makeCluster } from "../support/cluster-life.ts";
@@ -40,6 +41,27 @@ describeLife(
       });
       await life.untilWritesGoOn();
     });
+
+    part(
+      "is not cloned if its host restarts after somebody named a moment that it has passed",
+      async (life) => {
+        const clones = life.countEvents(late, "supervisor.clone.started");
+        await life.command("member", "replay", late.name, "--until", "2020-01-01 00:00");
+        // A clean stop records how far the replay has come.
+        await life.command("member", "stop", late.name);
+        await life.cluster.killEverything(late);
+        await life.cluster.start(late);
+        await life.command("member", "start", late.name);
+        await life.until("it answers", async () => (await life.sql(late, "select 1")) === "1");
+        await life.command("member", "replay", late.name, "--continue");
+        await life.seen("it replays on, late", (seen) =>
+          seen.members.some(({ name, detail }) => name === late.name && detail === "1h late"),
+        );
+        const logs = logsOf(late).map((path) => readFileSync(path, "utf8"));
+        expect(logs.join("")).toContain("stop point is before consistent recovery point");
+        expect(life.countEvents(late, "supervisor.clone.started")).toBe(clones);
+      },
+    );
 
     part(
       "goes to the moment before a table was dropped, and stays there through a failover",
