@@ -55,6 +55,10 @@ export class Cloning {
     this.#removeUnfinishedCopies();
   }
 
+  get #inUse(): readonly string[] {
+    return [this.#paths.dataDirectory, this.#paths.asideDirectory];
+  }
+
   /** Only places that a clone has recorded are removed: a name proves nothing. */
   #removeUnfinishedCopies(): void {
     const read = readJson(this.#paths.clonePlacesFile);
@@ -64,7 +68,7 @@ export class Cloning {
         taken: "copies of tablespaces stay",
       });
     else if (read.value === null) return;
-    else removeCopies(read.value as readonly string[]);
+    else removeCopies(read.value as readonly string[], this.#inUse);
     removeDurably(this.#paths.clonePlacesFile);
   }
 
@@ -126,10 +130,11 @@ export class Cloning {
     const requireWanted = (): void => {
       if (controller.signal.aborted) throw new RequestRefused("unavailable", "the clone was cancelled");
     };
+    let places: readonly string[] = [];
     try {
       this.#removeUnfinishedCopies();
       const run = await this.#howToCopy(request, walDirectory, controller.signal);
-      const places = run.tablespaces.map(([, place]) => place);
+      places = run.tablespaces.map(([, place]) => place);
       if (places.length > 0) writeDurably(this.#paths.clonePlacesFile, `${JSON.stringify(places)}\n`);
       const mustRemoveFirst = await this.#mustRemoveFirst(request);
       if (data.isRunning) {
@@ -151,6 +156,8 @@ export class Cloning {
       this.#putInPlace();
     } finally {
       bench.finish();
+      // What appears under these names later is not this copy's.
+      if (places.length > 0 && !places.some(existsSync)) removeDurably(this.#paths.clonePlacesFile);
     }
   }
 
@@ -191,7 +198,7 @@ export class Cloning {
       binDirectory: programs.value.binDirectory,
       workDirectory: cloneWorkDirectory,
       walDirectory: walDirectory === null ? null : walWorkDirectory(walDirectory),
-      tablespaces: placesForCopies(tablespaces),
+      tablespaces: placesForCopies(tablespaces, this.#inUse),
       clusterId,
       source: connection(null),
       rateMax: rateMax ?? null,

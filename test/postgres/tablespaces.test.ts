@@ -4,6 +4,7 @@ import { existsSync, readdirSync, readlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { defined } from "../../src/base/assert.ts";
 import type { TimelineId } from "../../src/base/ids.ts";
+import { placesForCopies } from "../../src/postgres/tablespaces.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
@@ -63,6 +64,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       expect(await m2.refusal(clone({ replace: "because", port: 1 }))).toBe("program-failed");
       expect(await m2.postmasterPid()).toBe(before);
       await m2.isStreaming();
+      expect(existsSync(m2.paths.clonePlacesFile)).toBe(false);
       expect(places()).toEqual(["guacamole-1", "lost+found", expect.stringMatching(/^PG_/)].toSorted());
     });
 
@@ -82,6 +84,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
 
     test("what a copy that was cut short left there is removed, and nothing else of such a name", async () => {
       const [cutShort = "", kept = ""] = ["guacamole-1", "guacamole-3"].map((name) => join(location, name));
+      const inUse = placeOf(m2.paths.dataDirectory);
       await m2.endSupervisor("SIGKILL");
       for (const place of [cutShort, kept]) m2.runAsOwner(["mkdir", "-p", join(place, "PG_99_1")]);
       m2.runAsOwner([
@@ -89,12 +92,21 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
         "-c",
         'printf %s "$1" >"$2"',
         "sh",
-        JSON.stringify([cutShort]),
+        JSON.stringify([cutShort, inUse]),
         m2.paths.clonePlacesFile,
       ]);
       await m2.supervise();
-      expect([cutShort, kept].map(existsSync)).toEqual([false, true]);
+      expect([cutShort, kept, inUse].map(existsSync)).toEqual([false, true, true]);
       await m2.isStreaming();
+    });
+
+    test("the place of a tablespace whose disk is not there is not free", () => {
+      const { dataDirectory } = m2.paths;
+      const missing = join(dirname(dataDirectory), "not mounted");
+      const data = join(dirname(dataDirectory), "other");
+      m2.runAsOwner(["mkdir", "-p", join(data, "pg_tblspc")]);
+      m2.runAsOwner(["ln", "-s", join(missing, "guacamole-1"), join(data, "pg_tblspc", "1")]);
+      expect(placesForCopies([missing], [data])).toEqual([[missing, join(missing, "guacamole-2")]]);
     });
 
     test("data that an operator has put aside keeps its tablespace when the member is cloned", async () => {
