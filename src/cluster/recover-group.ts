@@ -15,7 +15,7 @@
  *
  * The next epoch is far above the one that the survivor knows, so that a lost member that comes back never looks like the new history.
  * Supervisors remember epochs that an old state does not know, and refuse older ones. So with `makePrimary` the epoch that ends is
- * already the one just below, and it ends also if the state names the survivor as primary.
+ * already the one just below.
  */
 
 import { type Epoch, type MemberId, nextEpoch } from "../base/ids.ts";
@@ -85,12 +85,12 @@ function recoverReign(
   if (reign === null) return null;
   const { isAbandoned: wasAbandoned, ...known } = reign;
   const goesOn = reign.primaryId === survivorId && reign.fence === null && wasAbandoned !== true;
-  const isRenewed = makePrimary && featureLevel >= RENEWING_LEVEL;
-  if (goesOn && !isRenewed) return reign;
+  // Also with `makePrimary`: a new epoch would restart it as a standby, which empties its unlogged tables.
+  if (goesOn) return reign;
   if (!makePrimary) return { ...known, isAbandoned: true };
   return {
     ...known,
-    epoch: isRenewed ? ((epochFloor - 1) as Epoch) : reign.epoch,
+    epoch: featureLevel >= RENEWING_LEVEL ? ((epochFloor - 1) as Epoch) : reign.epoch,
     cohort: { standbyIds: [survivorId], k: 1 },
     pendingCohort: null,
     inheritedRules: [],

@@ -165,17 +165,18 @@ test("no epoch that the lost members may have used is used again (F2)", () => {
   expect(twice.epochFloor).toBe(epoch(2_001));
 });
 
-test.each(["m1", "m2"])(
-  "%s becomes primary from a state that is older than its supervisor's promises",
-  (name) => {
-    const state = recovered({ ...STATE, featureLevel: 6 }, name, true);
-    const promises = { ...NO_PROMISES, newestEpoch: epoch(7), walEpoch: epoch(7) };
-    const ending = state.reign?.epoch ?? epoch(0);
-    expect(refuseStale(promises, ending)).toBeNull();
-    const seen = { [name]: { postgres: pledgedStandby(), promises: withPledge(promises, ending) } };
-    const decision = decideCluster(clusterView(state, seen, { selfId: id(name) }));
-    if (decision.kind !== "propose") throw new Error(decision.kind);
-    const appointed = apply(state, { id: "a", atMs: 1, by: "leader", change: decision.change }).state;
-    expect(appointed?.reign).toMatchObject({ epoch: 1_001, primaryId: id(name) });
-  },
-);
+test("the survivor becomes primary from a state that is older than its supervisor's promises", () => {
+  const state = recovered({ ...STATE, featureLevel: 6 }, "m2", true);
+  const promises = { ...NO_PROMISES, newestEpoch: epoch(7), walEpoch: epoch(7) };
+  const ending = state.reign?.epoch ?? epoch(0);
+  expect(refuseStale(promises, ending)).toBeNull();
+  const seen = { m2: { postgres: pledgedStandby(), promises: withPledge(promises, ending) } };
+  const decision = decideCluster(clusterView(state, seen));
+  if (decision.kind !== "propose") throw new Error(decision.kind);
+  const appointed = apply(state, { id: "a", atMs: 1, by: "leader", change: decision.change }).state;
+  expect(appointed?.reign).toMatchObject({ epoch: 1_001, primaryId: id("m2") });
+});
+
+test("a survivor that is primary is not restarted, whatever is asked", () => {
+  expect(recovered({ ...STATE, featureLevel: 6 }, "m1", true).reign).toEqual(STATE.reign);
+});
