@@ -39,7 +39,7 @@ import { type ClusterView, dataMembers, heardStandby, isHeard, stayingDataMember
 import { type Relation, relate } from "./lineage.ts";
 import { areEnoughPledged, isLeasedReign, mayLackCommits, needsLease } from "./quorum.ts";
 import type { Reason } from "./reasons.ts";
-import { awaitedUntilMs, standbysAwaitedUntilMs } from "./recovering.ts";
+import { primaryAwaitedUntilMs, standbysAwaitedUntilMs } from "./recovering.ts";
 
 /** A pledged member whose WAL is completely known and cannot grow in the old epoch. */
 interface Candidate {
@@ -128,13 +128,14 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   const isLeased = isLeasedReign(reign);
   const isLeaseOver = hasPrimaryStopped(view, reign) || view.nowMs >= view.leaseUntilMs;
   const [furthest] = ranked;
+  const hasSuccessorWithEnd = ranked.some((candidate) => hasEnd(candidate) && candidate.isEligible);
   const isShownByStandbys =
     areEnoughPledged(
       reign,
       pledged,
       isLeaseOver,
       inside.some((each) => hasBeginning(reign, each)),
-    ) || ranked.some((candidate) => hasEnd(candidate) && candidate.isEligible);
+    ) || hasSuccessorWithEnd;
   const isDiscovered = furthest !== undefined && (isShownByStandbys || pledged.has(reign.primaryId));
   if (!isDiscovered) {
     // An operator accepted the loss that was shown, not what the old primary acknowledges or answers meanwhile (F6).
@@ -153,7 +154,7 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   const patience =
     givePatience(view, reign, pledged, isLeased) ??
     (isShownByStandbys ? null : awaitStandbys(view, reign)) ??
-    (ranked.some(hasEnd) ? null : awaitPrimary(view, reign, offerOf(offered)));
+    (hasSuccessorWithEnd ? null : awaitPrimary(view, reign, offerOf(offered)));
   if (patience !== null && taken === undefined) return patience;
 
   const holdsEverything = ({ position }: Candidate) => compareWal(position, furthest.position) === 0;
@@ -199,10 +200,10 @@ function awaitStandbys(view: ClusterView, reign: Reign): Succession | null {
   return view.nowMs < untilMs ? { kind: "patience", reason: "standbys-recovering", untilMs } : null;
 }
 
-/** No standby has the old primary's last record. In a switchover that primary has not failed, so nothing has to be lost. */
+/** No standby that may be promoted has the old primary's last record. In a switchover that primary has not failed, so nothing has to be lost. */
 function awaitPrimary(view: ClusterView, reign: Reign, offer: LossOffer | null): Succession | null {
   if (!isPlanned(reign) || !mayLackCommits(reign) || offer === null) return null;
-  const untilMs = awaitedUntilMs(view, reign, reign.primaryId);
+  const untilMs = primaryAwaitedUntilMs(view, reign);
   return view.nowMs < untilMs ? { kind: "undoing", untilMs, offer } : null;
 }
 

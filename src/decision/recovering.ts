@@ -3,12 +3,14 @@
  * they may have commits that no pledged member has.
  */
 import type { MemberId } from "../base/ids.ts";
-import { failoverOf } from "../cluster/spec.ts";
 import { type Reign, rulesOf } from "../cluster/state.ts";
 import { type ClusterView, isHeard } from "./cluster-view.ts";
 
 /** A standby that was rewound cannot finish its recovery without a primary, and looks like any other. */
 const STANDBY_RECOVERY_MS_MAX = 60_000;
+/** How long a server may take to begin its recovery. Not `restartMsMax`, which is about crashes, and may be 0. */
+const STANDBY_START_MS_MAX = 10_000;
+const PRIMARY_START_MS_MAX = 60_000;
 
 /**
  * Until when standbys that may have acknowledged commits of this epoch are waited for. Only they can show that the old primary's volume
@@ -17,13 +19,17 @@ const STANDBY_RECOVERY_MS_MAX = 60_000;
 export function standbysAwaitedUntilMs(view: ClusterView, reign: Reign): number {
   const ofThisEpoch = rulesOf(reign).filter(({ isOfBefore }) => isOfBefore !== true);
   const ends = ofThisEpoch.flatMap(({ standbyIds }) =>
-    standbyIds.map((id) => awaitedUntilMs(view, reign, id)),
+    standbyIds.map((id) => awaitedUntilMs(view, reign, id, STANDBY_START_MS_MAX)),
   );
   return Math.min(Math.max(...ends), fencedAtMs(view) + STANDBY_RECOVERY_MS_MAX);
 }
 
-/** Until when a member is waited for. A recovery takes as long as it takes, but it must begin within `restartMsMax`. */
-export function awaitedUntilMs(view: ClusterView, reign: Reign, id: MemberId): number {
+/** Until when a primary that was stopped for a switchover is waited for. Its recovery needs nobody, and takes as long as it takes. */
+export function primaryAwaitedUntilMs(view: ClusterView, reign: Reign): number {
+  return awaitedUntilMs(view, reign, reign.primaryId, PRIMARY_START_MS_MAX);
+}
+
+function awaitedUntilMs(view: ClusterView, reign: Reign, id: MemberId, startMsMax: number): number {
   const status = view.observations.get(id)?.status;
   if (status === undefined || !isHeard(view, id) || status.isRestored === true)
     return Number.NEGATIVE_INFINITY;
@@ -34,7 +40,7 @@ export function awaitedUntilMs(view: ClusterView, reign: Reign, id: MemberId): n
     postgres.kind === "standby"
       ? promises.pledgedEpoch < reign.epoch || postgres.walReceiver !== null
       : postgres.kind === "stopped" || postgres.kind === "unknown";
-  return isOnItsWay ? fencedAtMs(view) + failoverOf(view.state.spec).restartMsMax : Number.NEGATIVE_INFINITY;
+  return isOnItsWay ? fencedAtMs(view) + startMsMax : Number.NEGATIVE_INFINITY;
 }
 
 function fencedAtMs(view: ClusterView): number {

@@ -38,7 +38,7 @@ const STOPPED: Seen = {
   promises: PLEDGE,
 };
 const SOON_MS = 5_000;
-const LATE_MS = DEFAULT_FAILOVER.restartMsMax;
+const LATE_MS = 10_000;
 
 function decide(state: ClusterState, seen: Readonly<Record<string, Seen>>, afterMs = LATE_MS): string {
   const decision = decideCluster(clusterView(state, seen, { fenceSinceMs: NOW_MS - afterMs }));
@@ -94,6 +94,16 @@ describe("a switchover with async durability", () => {
       member("m3"),
     ];
     expect(decide({ ...state, members }, { m1: pledged(220), ...behind })).toBe("appoint m1");
+  });
+
+  test("waits for it, too, if only a standby that may not be promoted has that record, or crashes are not waited for", () => {
+    const tags = { ...DEFAULT_TAGS, isNoFailover: true };
+    const members = [member("m1"), member("m2"), member("m3", { tags })];
+    expect(decide({ ...state, members }, { m1: STOPPED, ...behind, m3: pledged(201) })).toBe(
+      "switchover-undoing",
+    );
+    const impatient = { ...spec, failover: { ...DEFAULT_FAILOVER, restartMsMax: 0 } };
+    expect(decide({ ...state, spec: impatient }, { m1: STOPPED, ...behind })).toBe("switchover-undoing");
   });
 
   test("goes on without an old primary that never finishes, if an operator accepts the loss that is offered", () => {
