@@ -28,6 +28,8 @@ export interface Application<Told> {
   readonly command: string;
   /** Equal only for requests that ask for the same. It may contain a secret. */
   readonly key: string;
+  /** The way out if this process ends before the command is finished, as the end of a sentence. */
+  readonly afterRestart: string;
   /** Writes nothing on this host. */
   readonly makeMembership: () => Promise<Result<Membership<Told>, Refusal>>;
 }
@@ -68,7 +70,7 @@ export class Enrolment {
         this.#unfinished = { key: application.key, membership: made.value, failure: null };
       }
       // The same key is the same command, with the same kind of answer.
-      return (await this.#finish(this.#unfinished, application.command)) as Result<Told, Refusal>;
+      return (await this.#finish(this.#unfinished, application)) as Result<Told, Refusal>;
     } finally {
       this.#isRunning = false;
     }
@@ -89,7 +91,10 @@ export class Enrolment {
     return refusal(409, "operation-running", `Another command must be finished first. ${message}`, hint);
   }
 
-  async #finish(unfinished: Unfinished, command: string): Promise<Result<unknown, Refusal>> {
+  async #finish(
+    unfinished: Unfinished,
+    { command, afterRestart }: Application<unknown>,
+  ): Promise<Result<unknown, Refusal>> {
     const { start, dataDirectory, log } = this.#options;
     const { membership } = unfinished;
     let step = `the files in ${dataDirectory} could not be written`;
@@ -104,7 +109,7 @@ export class Enrolment {
       // A founder repeats the command twice a second.
       if (message !== unfinished.failure?.message)
         log.error("member.start-failed", { message, stack: (error instanceof Error && error.stack) || null });
-      const hint = "Remove the cause, and run the same command again: it continues where it stopped.";
+      const hint = `Remove the cause, and run the same command again: it continues where it stopped. If guacamole is restarted first and ${afterRestart}.`;
       unfinished.failure = refusal(500, "start-failed", message, hint);
       return err(unfinished.failure);
     }

@@ -233,13 +233,16 @@ export class MemberProcess {
   #form(request: FormRequest): Promise<Result<Formed, Refusal>> {
     const command = `guacamole form --name ${request.clusterName}${request.requiresTls ? " --require-tls" : ""}`;
     const makeMembership = () => formCluster(this.#options, request);
-    return this.#enrolment.enrol({ command, key: command, makeMembership });
+    const afterRestart =
+      "the cluster exists then, 'guacamole token create NAME --scope admin' makes its token";
+    return this.#enrolment.enrol({ command, key: command, afterRestart, makeMembership });
   }
 
   #join(request: JoinRequest): Promise<Result<Joined, Refusal>> {
     return this.#enrolment.enrol({
       command: `guacamole join ${request.address}`,
       key: JSON.stringify([request.token, request.expectedName]),
+      afterRestart: `the token is refused then, 'guacamole member replace ${this.#options.config.name}' on another host prints a new one`,
       makeMembership: () => joinCluster(this.#options, request),
     });
   }
