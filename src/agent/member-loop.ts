@@ -152,6 +152,7 @@ export class MemberLoop {
   readonly #upstream = new UpstreamWatch();
   readonly #slot = new SlotWatch();
   #failedStarts = 0;
+  #isPastTarget = false;
   #isOutOfSpace = false;
   /** How often WAL was fetched from the archive since this member streamed last. */
   #fetches = 0;
@@ -226,6 +227,7 @@ export class MemberLoop {
           const isOfData = event.kind === "postmaster-exited" && event.isBeforeData !== true;
           // A full disk says nothing of the data either: with free space the same data starts.
           if (isOfData && wasStarting && !this.#isOutOfSpace) this.#failedStarts += 1;
+          if (event.kind === "postmaster-exited") this.#isPastTarget = event.isPastTarget === true;
           this.#turning.wake();
         }),
       );
@@ -290,7 +292,10 @@ export class MemberLoop {
     this.#outside.note(seen.postgres, seen.instance);
     const postgres = this.streaming.note(seen.postgres, this.#options.clock.nowMs());
     const status: LocalStatus = { ...seen, postgres, promises: this.#promises };
-    if (status.postgres.kind === "standby" || status.postgres.kind === "primary") this.#failedStarts = 0;
+    if (status.postgres.kind === "standby" || status.postgres.kind === "primary") {
+      this.#failedStarts = 0;
+      this.#isPastTarget = false;
+    }
     if (status.postgres.kind === "standby" && status.postgres.walReceiver?.status === "streaming")
       this.#fetches = 0;
     this.#isOutOfSpace = status.lacksWalRoom === true || status.disks.some(({ isFull }) => isFull);
@@ -336,6 +341,7 @@ export class MemberLoop {
       reignKnownMs: nowMs - this.#reign.sinceMs,
       fenceKnownMs: this.#reign.fenceSinceMs === null ? null : nowMs - this.#reign.fenceSinceMs,
       failedStarts: this.#failedStarts,
+      isPastTarget: this.#isPastTarget,
       ...this.#cutOff.look(consensus.raft.leaderId !== null, status, nowMs),
       settingsHash: status.settingsHash,
       instance: status.instance,

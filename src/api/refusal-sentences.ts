@@ -27,7 +27,7 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
   },
   "join-token-used": {
     message: "This join token was used already. Each is valid for one member.",
-    hint: "Create a new one with 'guacamole member add'.",
+    hint: "Create a new one with 'guacamole member add'. If this host used it and 'guacamole member list' shows it, use 'guacamole member replace NAME'.",
   },
   "join-token-expired": {
     message: "This join token has expired.",

@@ -94,12 +94,9 @@ function lateReplay(view: MemberView, restoreCommand: string): LateReplay | null
   };
 }
 
-/** Fewer than lead to a clone, which would replace the older state that somebody is about to read. */
-const STARTS_WITH_TARGET_MAX = 5;
-
-/** The standby has replayed more than that already. With such a target it does not start, which is the only sign while it is stopped. */
-function isPassed({ postgres, failedStarts }: MemberView, untilMs: number): boolean {
-  if (postgres.kind !== "standby") return failedStarts >= STARTS_WITH_TARGET_MAX;
+/** The standby has replayed more than that already. With such a target it would not start. */
+function isPassed({ postgres, isPastTarget = false }: MemberView, untilMs: number): boolean {
+  if (postgres.kind !== "standby") return isPastTarget;
   if (postgres.late?.untilMs === untilMs) return false;
   const { replayedAtMs } = postgres.late ?? { replayedAtMs: null };
   return replayedAtMs === null || replayedAtMs >= untilMs;

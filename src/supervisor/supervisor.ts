@@ -75,6 +75,8 @@ const PLEDGE_STOP_MS = 2_000;
 /** How long a standby that is replaced may take to end before it becomes an immediate stop. */
 const STANDBY_STOP_MS = 10_000;
 const NO_END = "processes of PostgreSQL do not end, even killed: is its disk gone?";
+/** Nothing but these last words shows that a stopped server has replayed more than its recovery target. */
+const TARGET_PASSED = "requested recovery stop point is before consistent recovery point";
 
 /**
  * Carries out requests on one data directory, and decides nothing.
@@ -547,7 +549,8 @@ export class Supervisor {
     this.#starting.forget();
     if (!wasStopped) this.#lastExit = { code, signal, logTail };
     const phase = isBeforeData ? ({ isBeforeData: true } as const) : {};
-    this.#options.onEvent({ kind: "postmaster-exited", code, signal, ...phase });
+    const cause = logTail.includes(TARGET_PASSED) ? ({ isPastTarget: true } as const) : {};
+    this.#options.onEvent({ kind: "postmaster-exited", code, signal, ...phase, ...cause });
     this.#options.log.info("supervisor.postmaster.exited", { code, signal, wasStopped });
   }
 
