@@ -29,7 +29,8 @@ test("of a cluster that does not require TLS let in clients without TLS, and sta
   const state = stateOf();
   const advice = (of: ClusterState) =>
     describeAdvice({ state: of, observations: new Map() } as unknown as ClusterSnapshot);
-  expect(advice(state)).toMatchObject([{ hint: expect.stringContaining("hba change 3 hostssl") }]);
+  // Not `toMatchObject`: it writes its matchers into the object, which all answers share.
+  expect(advice(state).map(({ hint }) => hint)).toEqual([expect.stringContaining("hba change 3 hostssl")]);
   expect(advice({ ...state, requiresTls: true })).toEqual([]);
   expect(advice({ ...state, spec: { ...state.spec, access: { revision: 2, hba: [] } } })).toEqual([]);
 });
