@@ -41,6 +41,7 @@ import { NO_REIGN_SEEN, type ReignSeen, seeReign } from "../decision/reign-seen.
 import { servedRole } from "../decision/served-role.ts";
 import { CutOffWatch } from "./cut-off-watch.ts";
 import { perform, saysOfArchive } from "./execute.ts";
+import { FailedStarts } from "./failed-starts.ts";
 import { HealthChecks } from "./health-checks.ts";
 import type { LeaseGrant } from "./lease-grants.ts";
 import {
@@ -151,8 +152,7 @@ export class MemberLoop {
   readonly #cutOff = new CutOffWatch();
   readonly #upstream = new UpstreamWatch();
   readonly #slot = new SlotWatch();
-  #failedStarts = 0;
-  #isPastTarget = false;
+  readonly #failedStarts = new FailedStarts();
   #isOutOfSpace = false;
   /** How often WAL was fetched from the archive since this member streamed last. */
   #fetches = 0;
@@ -223,11 +223,7 @@ export class MemberLoop {
         local.supervisor.onEvent((event) => {
           const wasStarting =
             this.#status?.postgres.kind === "starting" || this.#running?.plan.reason === "starting";
-          // What ends before it has looked at its data says nothing of that: a clone would end in the same way.
-          const isOfData = event.kind === "postmaster-exited" && event.isBeforeData !== true;
-          // A full disk says nothing of the data either: with free space the same data starts.
-          if (isOfData && wasStarting && !this.#isOutOfSpace) this.#failedStarts += 1;
-          if (event.kind === "postmaster-exited") this.#isPastTarget = event.isPastTarget === true;
+          this.#failedStarts.note(event, wasStarting, this.#isOutOfSpace);
           this.#turning.wake();
         }),
       );
@@ -292,10 +288,7 @@ export class MemberLoop {
     this.#outside.note(seen.postgres, seen.instance);
     const postgres = this.streaming.note(seen.postgres, this.#options.clock.nowMs());
     const status: LocalStatus = { ...seen, postgres, promises: this.#promises };
-    if (status.postgres.kind === "standby" || status.postgres.kind === "primary") {
-      this.#failedStarts = 0;
-      this.#isPastTarget = false;
-    }
+    if (status.postgres.kind === "standby" || status.postgres.kind === "primary") this.#failedStarts.forget();
     if (status.postgres.kind === "standby" && status.postgres.walReceiver?.status === "streaming")
       this.#fetches = 0;
     this.#isOutOfSpace = status.lacksWalRoom === true || status.disks.some(({ isFull }) => isFull);
@@ -340,8 +333,7 @@ export class MemberLoop {
       lacksWalRoom: status.lacksWalRoom === true,
       reignKnownMs: nowMs - this.#reign.sinceMs,
       fenceKnownMs: this.#reign.fenceSinceMs === null ? null : nowMs - this.#reign.fenceSinceMs,
-      failedStarts: this.#failedStarts,
-      isPastTarget: this.#isPastTarget,
+      ...this.#failedStarts.seen,
       ...this.#cutOff.look(consensus.raft.leaderId !== null, status, nowMs),
       settingsHash: status.settingsHash,
       instance: status.instance,
@@ -624,7 +616,7 @@ export class MemberLoop {
         await perform(action, local);
         // Other data: what the old could not do says nothing of it.
         if (action.kind === "clone") {
-          this.#failedStarts = 0;
+          this.#failedStarts.forget();
           this.#fetches = 0;
         }
         if (action.kind === "fetch-wal") this.#fetches += 1;
