@@ -173,7 +173,8 @@ export class LeaderLoop {
     const urgent = decideCluster(view);
     const decision =
       urgent.kind === "hold" && isInformed ? (decideMembership(view, group) ?? urgent) : urgent;
-    this.#note(decision);
+    // It comes every minute, and says nothing of the cluster.
+    this.#note(decision.reason === "log-noted" ? urgent : decision);
     return this.#carryOut(decision, nowMs);
   }
 

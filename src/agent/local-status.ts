@@ -2,7 +2,7 @@
 
 import { unreachable } from "../base/assert.ts";
 import { EPOCH_ZERO, type TimelineId } from "../base/ids.ts";
-import type { Lsn } from "../base/lsn.ts";
+import { type Lsn, mayBeInsideRecord, type Position } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
 import { givenAccess } from "../cluster/hba-own.ts";
 import { whyNoCopies } from "../cluster/logical-slots.ts";
@@ -19,7 +19,6 @@ import type {
   WorkProgress,
 } from "../cluster/observation.ts";
 import type { ProbedStatus, ServerStatus } from "../cluster/probed-server.ts";
-import type { FoundRestore } from "../cluster/restore.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { DataDirectory, SupervisorReport, SupervisorRequest } from "../supervisor/protocol.ts";
 import type { OutsideView } from "./outside-view.ts";
@@ -43,10 +42,8 @@ export interface LocalStatus {
   readonly access?: SupervisorReport["access"];
   /** As in `MemberView`. */
   readonly takesMembers?: boolean;
-  /** As in `MemberStatus`. */
-  readonly isRestored?: true;
-  /** As in `MemberStatus`. */
-  readonly foundRestore?: FoundRestore;
+  /** What the test of its data needs besides. Absent: nothing. */
+  readonly data?: Pick<MemberStatus, "isRestored" | "foundRestore" | "reach">;
   /** As in `SupervisorReport`. */
   readonly startProblem?: string;
   /** Null: not known. */
@@ -96,7 +93,11 @@ export async function readLocalStatus(
 ): Promise<LocalStatus> {
   const first = await askSupervisor(local);
   if (typeof first === "string") return unknown(first, await readBySql(local, watch));
-  const { postgres, supervisor } = await readPostgres(local, first, watch, outside);
+  const seen = await readPostgres(local, first, watch, outside);
+  const { supervisor } = seen;
+  const end = await readEnd(local, seen);
+  if (typeof end === "string") return unknown(end, await readBySql(local, watch));
+  const { postgres, reach } = end;
   const isStandby = postgres.kind === "standby" || (postgres.kind === "starting" && supervisor.work === null);
   return {
     walUntilLsn: wantsWal && isStandby ? await walUntil(local) : null,
@@ -116,8 +117,11 @@ export async function readLocalStatus(
     stampMs: first.stampMs ?? null,
     access: supervisor.access,
     takesMembers: supervisor.supervisor !== undefined,
-    ...(supervisor.isRestored === true ? { isRestored: true } : {}),
-    ...(supervisor.foundRestore === undefined ? {} : { foundRestore: supervisor.foundRestore }),
+    data: {
+      ...(supervisor.isRestored === true ? { isRestored: true } : {}),
+      ...(supervisor.foundRestore === undefined ? {} : { foundRestore: supervisor.foundRestore }),
+      ...(reach === undefined ? {} : { reach }),
+    },
     ...(supervisor.lacksWalRoom === true ? { lacksWalRoom: true } : {}),
     ...(supervisor.startProblem === undefined ? {} : { startProblem: supervisor.startProblem }),
     canCopySlots: whyNoCopies(supervisor.postgresVersion) === null,
@@ -125,6 +129,29 @@ export async function readLocalStatus(
       ? Number.parseInt(supervisor.postgresVersion, 10)
       : null,
   };
+}
+
+/**
+ * Asks the WAL's files where PostgreSQL does not tell the end of the last whole record. That is rare in a failover: only if the stream
+ * ended with a page.
+ *
+ * @returns why not, if the supervisor does not answer.
+ */
+async function readEnd(
+  local: LocalPostgres,
+  { postgres, supervisor }: Seen,
+): Promise<{ readonly postgres: PostgresStatus; readonly reach?: Position | undefined } | string> {
+  if (postgres.kind === "stopped") return { postgres, reach: supervisor.reach };
+  if (postgres.kind === "starting" || (postgres.kind === "standby" && postgres.isReplayingOwnWal === true)) {
+    const again = await askSupervisor(local, { kind: "look", wantsReach: true });
+    return { postgres, reach: typeof again === "string" || again.work !== null ? undefined : again.reach };
+  }
+  if (postgres.kind !== "standby" || postgres.walReceiver !== null) return { postgres };
+  const { timeline, receivedLsn: lsn, replayedLsn } = postgres;
+  if (lsn === replayedLsn || !mayBeInsideRecord(lsn)) return { postgres };
+  const again = await askSupervisor(local, { kind: "look", wholeUpTo: { timeline, lsn } });
+  if (typeof again === "string") return again;
+  return { postgres: { ...postgres, receivedLsn: Math.max(again.wholeLsn ?? lsn, replayedLsn) as Lsn } };
 }
 
 /** The supervisor may tell of another timeline than SQL does, where one has just come. */

@@ -316,8 +316,7 @@ export class MemberLoop {
       promises: status.promises,
       needsClone: status.needsClone,
       hasAside: status.hasAside,
-      isRestored: status.isRestored === true,
-      foundRestore: status.foundRestore ?? null,
+      ...status.data,
       walReach:
         status.walUntilLsn == null || primaryWal === null
           ? null
@@ -469,8 +468,7 @@ export class MemberLoop {
       postgres: status.postgres,
       promises: status.promises,
       isRebuilt: status.hasAside,
-      ...(status.isRestored === true ? { isRestored: true } : {}),
-      ...(status.foundRestore === undefined ? {} : { foundRestore: status.foundRestore }),
+      ...status.data,
       work: status.work,
       reason: plan.reason,
       detail,

@@ -1,5 +1,6 @@
 /** Makes restored data the cluster's, by a failover to the member that has it. */
 import type { Position } from "../base/lsn.ts";
+import { doubtOfMember } from "../cluster/known-data.ts";
 import type { Member } from "../cluster/member.ts";
 import type { RestoreQuestion, RestoreReport } from "../cluster/restore.ts";
 import type { Reign } from "../cluster/state.ts";
@@ -28,8 +29,11 @@ export async function adoptRestored(
 ): Promise<RestoreReport | null> {
   const untilMs = ports.clock.nowMs() + ACCEPTED_MS;
   while (true) {
-    const { epoch } = requireReign(readSnapshot(ports), "to replace");
-    const report = await askToRestore(ports, member, { kind: "adopt-restored", epoch });
+    const snapshot = readSnapshot(ports);
+    const { epoch } = requireReign(snapshot, "to replace");
+    const doubt = doubtOfMember(snapshot, member.id)?.why;
+    const question = { kind: "adopt-restored", epoch, ...(doubt === undefined ? {} : { doubt }) } as const;
+    const report = await askToRestore(ports, member, question);
     const position = await awaitRestored(ports, member);
     const isAccepted = await acceptLoss(ports, caller, member, { epoch, position });
     const next = await awaitSome(ports, () => reignAfter(ports, epoch));
@@ -114,7 +118,9 @@ async function giveUpOthers(ports: ApiPorts, caller: RequestCaller, member: Memb
   const snapshot = readSnapshot(ports);
   const others = snapshot.state.members.filter(
     ({ id, data }) =>
-      id !== member.id && data !== "replace" && statusOf(snapshot, id)?.foundRestore !== undefined,
+      id !== member.id &&
+      data !== "replace" &&
+      (statusOf(snapshot, id)?.foundRestore !== undefined || doubtOfMember(snapshot, id)?.kind === "other"),
   );
   for (const { id, name } of others) {
     const changeRequest = changeRequestOf(ports, caller, `reinitialize ${name}`, null);

@@ -3,12 +3,12 @@
 import { expiresAtMs } from "../cluster/break-glass.ts";
 import { isMemberSlot } from "../cluster/logical-slots.ts";
 import { loginName, previousState } from "../cluster/login-pair.ts";
-import type { FoundRestore } from "../cluster/restore.ts";
 import { type ClusterState, memberName, standbyNameOf } from "../cluster/state.ts";
 import type { ClusterDocument } from "./cluster-documents.ts";
 import { type ClusterSnapshot, statusOf } from "./cluster-snapshot.ts";
 import { describeAuthorityChange } from "./describe-authority.ts";
 import { describeConsumers } from "./describe-consumers.ts";
+import { describeKeptData } from "./describe-kept-data.ts";
 import { describeStop } from "./describe-member.ts";
 import { describeReleases } from "./describe-releases.ts";
 import { describeSlots } from "./describe-slots.ts";
@@ -31,7 +31,7 @@ export function describeWarnings(snapshot: ClusterSnapshot, now: string): Cluste
     ...describeDeclaredSlots(snapshot),
     ...describeArchiveFailure(snapshot),
     ...describeArchiveConflicts(snapshot),
-    ...describeFoundRestores(snapshot),
+    ...describeKeptData(snapshot),
     ...describeCertificateProblems(snapshot),
     ...describeSyslogProblems(snapshot),
     ...describeReleases(snapshot),
@@ -339,36 +339,6 @@ function describeArchiveConflicts(snapshot: ClusterSnapshot): ClusterDocument["w
     },
   ];
 }
-
-/** Whose data counts only people know. */
-function describeFoundRestores(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
-  const { members, reign } = snapshot.state;
-  return members.flatMap(({ id, name, data }) => {
-    const found = statusOf(snapshot, id)?.foundRestore;
-    if (found === undefined || data === "replace") return [];
-    const { phase, foundBy, reached, problem } = found;
-    const adopt = `'guacamole restore adopt ${name}' makes it the cluster's data: everything that was written since is lost.`;
-    const isElsewhere = reign !== null && reign.primaryId !== id;
-    const reject = isElsewhere
-      ? ` 'guacamole member reinit ${name}' gives it up, and clones ${name} from the primary.`
-      : "";
-    const state = FOUND_STATES[phase] ?? "It waits for your decision";
-    const ended = reached === null ? "" : ` Recovery ended: ${reached}.`;
-    const failed = problem === null ? "" : ` ${problem}.`;
-    return [
-      {
-        code: "restored-by-hand",
-        text: `Somebody has put other data in the data directory of ${name}: ${foundBy}. ${state}.${ended}${failed}`,
-        hint: `${adopt}${reject}`,
-      },
-    ];
-  });
-}
-
-const FOUND_STATES: Readonly<Partial<Record<FoundRestore["phase"], string>>> = {
-  recovering: "It is being recovered",
-  failed: "It could not be recovered",
-};
 
 function describeCertificateProblems(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
   return snapshot.state.members.flatMap(({ id, name }) =>

@@ -45,3 +45,11 @@ export function comparePositions(a: Position, b: Position): number {
 export function formatPosition({ timeline, lsn }: Position): string {
   return `${timeline}:${formatLsn(lsn)}`;
 }
+
+/** The smallest `wal_block_size`. */
+const PAGE_BYTES_MIN = 1_024;
+
+/** PostgreSQL flushes and sends WAL up to the end of a record, or of a page. Only in the second case can the rest of a record be missing. */
+export function mayBeInsideRecord(lsn: Lsn): boolean {
+  return lsn % PAGE_BYTES_MIN === 0;
+}

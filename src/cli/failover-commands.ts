@@ -175,7 +175,7 @@ async function confirmedLoss(ports: CliPorts, client: ApiClient): Promise<string
       EXIT.refused,
       `There is no loss to accept. ${sentence}`,
       outcome === "held"
-        ? "No member that is left can be promoted: start one that is missing. If none will come back, only a backup has the data."
+        ? "No member that is left can be promoted: start one that is missing. If none will come back, only a backup has the data, unless 'guacamole status' names other data that can be adopted."
         : "'guacamole failover' without --accept-loss loses no acknowledged commit.",
     );
   }

@@ -128,12 +128,19 @@ export function moveMember(
   );
 }
 
-/** Notes the end of the log on a member's disk. It never gets less, unless the disk is another one. */
+/** Notes the end of the log on a member's disk, and of the WAL in its data. Neither gets less, unless the disk is another one. */
 export function noteLog(state: ClusterState, { atMs }: Command, change: ChangeOf<"note-log">): Applied {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
   const index = Math.max(member.logIndex ?? 0, change.index) as LogIndex;
-  return accept(withMember(state, { ...member, logIndex: index, logNotedAtMs: atMs }));
+  return accept(
+    withMember(state, {
+      ...member,
+      logIndex: index,
+      logNotedAtMs: atMs,
+      ...(change.data === undefined ? {} : { noted: change.data }),
+    }),
+  );
 }
 
 /** Stores an operator's setting for a member's vote. The leader decides who votes. */

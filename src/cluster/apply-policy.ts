@@ -1,12 +1,13 @@
 /** Operators' settings for failovers, pauses, and accepted losses. */
 import type { Generation } from "../base/ids.ts";
 import { comparePositions, formatPosition } from "../base/lsn.ts";
-import { type Applied, accept, type ChangeOf, event, refuse } from "./applied.ts";
+import { type Applied, accept, type ChangeOf, event, refuse, withMember } from "./applied.ts";
 import { droppedSlotsAfter } from "./apply-slots.ts";
 import type { Command } from "./command.ts";
 import { changedDeclaration, countDeclared, DECLARED_MAX } from "./declared.ts";
 import type { EventFields } from "./event-fields.ts";
 import { beginFailover } from "./failover-history.ts";
+import { withoutNote } from "./member.ts";
 import type { ClusterSpec } from "./spec.ts";
 import { changesBetween } from "./spec-history.ts";
 import {
@@ -127,7 +128,7 @@ export function acceptLoss(state: ClusterState, command: Command, change: Change
           },
         };
   return accept(
-    { ...fenced, acceptedLoss },
+    { ...(change.isRestored === true ? withMember(fenced, withoutNote(member)) : fenced), acceptedLoss },
     event(command, "failover.loss-accepted", {
       epoch,
       member: member.name,

@@ -5,7 +5,7 @@ import type { BreakGlassEnd } from "./break-glass.ts";
 import type { DeclaredChanges, PowerfulRoles } from "./declared.ts";
 import type { Scope } from "./identity.ts";
 import type { NotedLocalAccess } from "./local-access.ts";
-import type { Member, MemberAddresses, MemberTags, VotingChoice } from "./member.ts";
+import type { DataNote, Member, MemberAddresses, MemberTags, VotingChoice } from "./member.ts";
 import type { ConfigDrift, HookResult } from "./observation.ts";
 import type { DroppedSlot } from "./replication-slots.ts";
 import type { RestartStep, RestartStrategy } from "./restart.ts";
@@ -85,7 +85,12 @@ export type Change =
   /** The member's host has new addresses. */
   | { readonly kind: "move-member"; readonly memberId: MemberId; readonly addresses: MemberAddresses }
   /** The log on the member's disk reaches this entry. */
-  | { readonly kind: "note-log"; readonly memberId: MemberId; readonly index: LogIndex }
+  | {
+      readonly kind: "note-log";
+      readonly memberId: MemberId;
+      readonly index: LogIndex;
+      readonly data?: DataNote;
+    }
   /** Starts the removal of a member. */
   | { readonly kind: "remove-member"; readonly memberId: MemberId; readonly operationId: string }
   /** Ends a removal, when no commit and no Raft configuration needs the member any more. */

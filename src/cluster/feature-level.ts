@@ -55,6 +55,7 @@ const ADDITIONS: readonly Addition[] = [
     value: "dba",
     level: 5,
   },
+  { kind: "note-log", field: ["data"], level: 6 },
 ];
 
 /** Whether every member can apply this change. Raising the level itself is for the leader, who has asked them all. */

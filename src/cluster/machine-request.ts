@@ -38,6 +38,10 @@ export type MachineRequest =
        * nothing that was acknowledged rests on it. Absent: it may not.
        */
       readonly mayRemoveFirst?: boolean;
+      /** The WAL of its last timeline is copied aside first, as for a rewind. Absent: it is not. */
+      readonly keepsFork?: boolean;
+      /** The directory that the Raft log has noted for this member: the copy takes its place. Absent: none. */
+      readonly formerDataId?: string;
       /** In bytes a second. Absent: as fast as it can. */
       readonly rateMax?: number;
     }

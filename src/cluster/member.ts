@@ -1,4 +1,5 @@
 import type { LogIndex, MemberId } from "../base/ids.ts";
+import type { EpochPosition } from "./timelines.ts";
 
 /** Each as host:port. */
 export interface MemberAddresses {
@@ -37,10 +38,23 @@ export interface Member extends MemberAddresses {
   readonly logIndex?: LogIndex;
   /** When that was noted, by the leader's wall clock. Absent: never. */
   readonly logNotedAtMs?: number;
+  /** Its data, as it was noted last (`known-data.ts`). Absent: never, or an operator has chosen other data since. */
+  readonly noted?: DataNote;
   /** The member is being removed, and belongs to no desired cohort or configuration any more. Absent: it stays. */
   readonly isLeaving?: boolean;
   /** An operator stopped its PostgreSQL, which stays stopped until one starts it. Absent: it runs. */
   readonly stopped?: StoppedMember;
+}
+
+/** A data directory, and the end of a record that it had on its disk. */
+export interface DataNote {
+  readonly dataId: string;
+  readonly position: EpochPosition;
+}
+
+/** The member after an operator has decided that its present data counts, whatever it had before. */
+export function withoutNote({ noted: _noted, ...member }: Member): Member {
+  return member;
 }
 
 export interface StoppedMember {

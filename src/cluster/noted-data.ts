@@ -1,10 +1,19 @@
 /**
- * What a member's data was when its supervisor saw it last. Whoever puts other data in its place, such as a restored backup, is noticed by
- * that: a server that nobody touched has everything that was noted, and changes from standby to primary only in an epoch of its own.
+ * The host's own evidence for the test in `known-data.ts`: what the data was when the supervisor saw it last. Data that nobody touched has
+ * the same id and everything that was noted, and changes from standby to primary only in an epoch of its own.
  */
 import type { ClusterId, Epoch, TimelineId } from "../base/ids.ts";
 import { formatLsn, formatPosition, type Lsn, type Position } from "../base/lsn.ts";
 import type { Ancestor } from "./timelines.ts";
+
+/** In the data directory, so that it is copied and moved with the data. */
+export interface Marker {
+  readonly clusterId: ClusterId;
+  /** As in `Promises`. Absent: the supervisor has not seen it yet, or is of an older release. */
+  readonly dataId?: string;
+  /** Why it was other data than the member had, before a start removed the signs of that. Absent: it was not. */
+  readonly foundBy?: string;
+}
 
 interface DataTrace {
   readonly systemIdentifier: string;
@@ -41,25 +50,49 @@ export interface FoundData extends DataTrace {
   readonly isBackup: boolean;
   /** Somebody wants it recovered from an archive (`recovery.signal`). guacamole leaves no such file behind. */
   readonly isToRecover: boolean;
+  readonly marker: Marker | null;
   /** What stands at the place of the page that was noted, on any timeline. */
   readonly pages: readonly WalPage[];
 }
 
+export interface OtherData {
+  /** A clause. */
+  readonly why: string;
+  /** The signs of it may be gone after a start. Otherwise it ends by itself, once a copy that was under way is complete. */
+  readonly isFading: boolean;
+}
+
 /**
- * What shows that this is other data than was noted, as a clause. Null: it is the same, as far as anybody can tell.
+ * Null: it is the same data as was noted, as far as anybody can tell.
  *
  * @param noted null: nothing was noted, or other data has been put there for a reason since.
+ * @param dataId as in `Promises`.
  */
-export function whyOther(noted: NotedData | null, found: FoundData): string | null {
-  if (found.isToRecover) return "it contains recovery.signal";
-  if (noted === null) return null;
-  if (!contains(found, noted))
-    return `it lacks WAL up to ${formatPosition(noted.checkpoint)}, which this member had`;
-  const isSamePrimary = noted.isPrimary && found.newestTimeline === noted.newestTimeline;
-  // The control file of a backup is that of the server it was made from.
-  if (found.isPrimary && !found.isBackup && !isSamePrimary)
-    return `it was promoted without guacamole, on timeline ${found.newestTimeline}`;
-  return whyOtherWal(noted.page, found);
+export function whyOther(noted: NotedData | null, found: FoundData, dataId?: string): OtherData | null {
+  const lasting = (why: string) => ({ why, isFading: found.marker === null });
+  const fading = (why: string) => ({ why, isFading: true });
+  if (found.isToRecover) return lasting("it contains recovery.signal");
+  if (found.marker?.foundBy !== undefined) return lasting(found.marker.foundBy);
+  if (noted !== null) {
+    const { checkpoint, page } = noted;
+    if (!contains(found, noted))
+      return lasting(`it lacks WAL up to ${formatPosition(checkpoint)}, which this member had`);
+    const isSamePrimary = noted.isPrimary && found.newestTimeline === noted.newestTimeline;
+    // The control file of a backup is that of the server it was made from.
+    if (found.isPrimary && !found.isBackup && !isSamePrimary)
+      return fading(`it was promoted without guacamole, on timeline ${found.newestTimeline}`);
+    // A backup that somebody has simply started goes on on the same timeline, with other WAL.
+    if (page !== null && !found.pages.some(({ hash }) => hash === page.hash)) {
+      const at = formatLsn(page.lsn);
+      if (found.pages.length > 0) return fading(`its WAL at ${at} is other than this member had`);
+      if (found.redoLsn <= page.lsn) return lasting(`it lacks WAL at ${at}, which this member had`);
+    }
+  }
+  if (found.marker === null) return fading("it has no guacamole.json");
+  const isAnother = dataId !== undefined && (found.marker.dataId ?? dataId) !== dataId;
+  // Somebody may build a standby again by hand, with a backup that has all that was noted.
+  const isNewerCopy = noted !== null && found.isBackup;
+  return isAnother && !isNewerCopy ? lasting("it is another directory than this member had") : null;
 }
 
 function contains(
@@ -70,11 +103,4 @@ function contains(
     return checkpoint.lsn >= lsn && (beganAt === null || notedAt === null || beganAt === notedAt);
   const left = ancestors.find((ancestor) => ancestor.timeline === timeline);
   return left !== undefined && left.endLsn >= lsn;
-}
-
-/** A backup that somebody has simply started goes on on the same timeline, with other WAL. */
-function whyOtherWal(page: WalPage | null, { pages, redoLsn }: FoundData): string | null {
-  if (page === null || pages.some(({ hash }) => hash === page.hash)) return null;
-  if (pages.length > 0) return `its WAL at ${formatLsn(page.lsn)} is other than this member had`;
-  return redoLsn <= page.lsn ? `it lacks WAL at ${formatLsn(page.lsn)}, which this member had` : null;
 }

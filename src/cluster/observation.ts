@@ -1,5 +1,5 @@
 import type { Epoch, LogIndex, MemberId, TimelineId } from "../base/ids.ts";
-import type { Lsn, Position } from "../base/lsn.ts";
+import { type Lsn, mayBeInsideRecord, type Position } from "../base/lsn.ts";
 import { isSameAddress } from "../base/same-address.ts";
 import type { ArchiveStatus } from "./archive.ts";
 import type { AuthorityStep } from "./authority-change.ts";
@@ -35,8 +35,10 @@ export interface MemberStatus {
    * all that came later. Absent: it was not.
    */
   readonly isRestored?: true;
-  /** Restored data that somebody put here by hand, and that waits for an operator. Absent: there is none. */
+  /** The host's own evidence says that this is other data than the member had. Absent: it does not. */
   readonly foundRestore?: FoundRestore;
+  /** The WAL ends here at the latest, by its files. Only while PostgreSQL cannot tell. Absent: it can, or that is not known. */
+  readonly reach?: Position;
   /** Long work that is running on this member. Null: none. */
   readonly work: WorkProgress | null;
   /** What the member does or waits for, as a code (`decision/reasons.ts`). */
@@ -298,6 +300,10 @@ export interface Promises {
   readonly walEpoch: Epoch;
   /** The epochs that wrote the timelines in this data directory's history (`cluster/timelines.ts`). */
   readonly timelines: readonly TimelineEpoch[];
+  /** The data directory that all this is about: its marker has the same id. Absent: it has no WAL yet, or an older release. */
+  readonly dataId?: string;
+  /** The latest directories that clones have replaced. Absent: none. */
+  readonly formerDataIds?: readonly string[];
 }
 
 export interface WorkProgress {
@@ -365,7 +371,7 @@ export interface StandbyStatus {
   readonly kind: "standby";
   readonly systemIdentifier: string;
   readonly timeline: TimelineId;
-  /** `greatest(received, replayed)`: the WAL that a promotion would keep, unless `isReplayingOwnWal`. */
+  /** The WAL that a promotion would keep, unless `isReplayingOwnWal`. Without a WAL receiver it is the end of a whole record. */
   readonly receivedLsn: Lsn;
   readonly replayedLsn: Lsn;
   readonly walReceiver: WalReceiver | null;
@@ -539,6 +545,13 @@ export function positionOf(postgres: PostgresStatus): Position | null {
     return { timeline: postgres.timeline, lsn: postgres.receivedLsn };
   if (postgres.kind === "primary") return { timeline: postgres.timeline, lsn: postgres.writtenLsn };
   return null;
+}
+
+/** The end of a whole record that a member has on its disk, so that it still has it after a crash. Null: none is known now. */
+export function wholePositionOf(postgres: PostgresStatus): Position | null {
+  const end = positionOf(postgres);
+  if (end !== null && !mayBeInsideRecord(end.lsn)) return end;
+  return postgres.kind === "standby" ? { timeline: postgres.timeline, lsn: postgres.replayedLsn } : null;
 }
 
 /** Somebody changed PostgreSQL's configuration on a host, without guacamole. */

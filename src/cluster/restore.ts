@@ -21,8 +21,11 @@ export type RestoreQuestion =
   /** Recovers a backup beside the data. */
   | { readonly kind: "begin-restore"; readonly restore: RestoreRequest }
   | { readonly kind: "describe-restore" }
-  /** The recovered data takes the place of this standby's, which pledges for `epoch` first. */
-  | { readonly kind: "adopt-restored"; readonly epoch: Epoch }
+  /**
+   * The recovered data takes the place of this standby's, which pledges for `epoch` first. Without any, it is about the data that is in
+   * place, if that is unknown: `doubt` says why the cluster thinks so.
+   */
+  | { readonly kind: "adopt-restored"; readonly epoch: Epoch; readonly doubt?: string }
   /** Removes the data from before, and what was recovered and not used. */
   | { readonly kind: "forget-restore" };
 
@@ -47,7 +50,7 @@ export interface RestoreReport {
   readonly foundBy?: string;
 }
 
-/** Restored data that somebody put in the place of a member's. It stays until an operator decides (F21). */
+/** Restored data that somebody put in the place of a member's. It stays until an operator decides (F7). */
 export type FoundRestore = Pick<RestoreReport, "phase" | "reached" | "problem"> & {
   readonly foundBy: string;
 };

@@ -6,9 +6,10 @@
 
 import { assert } from "../base/assert.ts";
 import type { MemberId } from "../base/ids.ts";
-import { comparePositions, type Lsn, type Position } from "../base/lsn.ts";
+import type { Lsn } from "../base/lsn.ts";
 import { isLossAccepted } from "../cluster/apply-policy.ts";
 import { whyNeverPrimary } from "../cluster/delays.ts";
+import { doubtOfMember } from "../cluster/known-data.ts";
 import { shouldRun } from "../cluster/member.ts";
 import { isNeverSynchronous } from "../cluster/outside-cohort.ts";
 import { followingEpoch } from "../cluster/recover-group.ts";
@@ -174,7 +175,6 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   }
   if (chosen === taken && !holdsEverything(chosen))
     return choose(view, reign, chosen, offered, "a person took the loss");
-  // An old primary with less than a standby has lost WAL, and does not show where the epoch ended.
   const endsAsPrimary = inside.some(
     ({ memberId, position }) => memberId === reign.primaryId && compareWal(position, chosen.position) === 0,
   );
@@ -285,8 +285,7 @@ function cleanEnd(view: ClusterView, reign: Reign): EpochPosition | null {
   const status = view.observations.get(reign.primaryId)?.status;
   // A stopped standby ends with an older checkpoint, after which there is more WAL.
   if (status?.postgres.kind !== "stopped" || status.postgres.isFinal !== true) return null;
-  // Restored data ends somewhere else.
-  if (status.isRestored === true) return null;
+  if (doubtOfMember(view, reign.primaryId) !== null) return null;
   const { promises, postgres } = status;
   // It must have ended this epoch, not an earlier one.
   if (promises.pledgedEpoch < reign.epoch || promises.walEpoch !== reign.epoch) return null;
@@ -492,17 +491,9 @@ function agree(one: readonly TimelineEpoch[], other: readonly TimelineEpoch[]): 
   });
 }
 
-/** Those who are witnesses of what was acknowledged: restored data is none. */
-function pledgedCandidates(
-  view: ClusterView,
-  reign: Reign,
-  memberIds: readonly MemberId[],
-): readonly Candidate[] {
-  const isWitness = (id: MemberId) => view.observations.get(id)?.status.isRestored !== true;
-  // The old primary counts by its own WAL, so it must still have what it was appointed with.
-  return pledgedMembers(view, reign, memberIds.filter(isWitness)).filter(
-    ({ memberId, position }) => memberId !== reign.primaryId || !isBehindAppointment(position, reign),
-  );
+/** The pledged members whose word counts. */
+function pledgedCandidates(view: ClusterView, reign: Reign, ids: readonly MemberId[]): readonly Candidate[] {
+  return pledgedMembers(view, reign, ids).filter(({ memberId }) => doubtOfMember(view, memberId) === null);
 }
 
 function pledgedMembers(
@@ -548,10 +539,6 @@ function pledgedMembers(
 /** The preferred one of several members with every commit: the named target, or a primary that comes back first. */
 function preferredOf(view: ClusterView, reign: Reign): MemberId | null {
   return reign.fence?.preferredId ?? (isToComeBack(view, reign) ? reign.primaryId : null);
-}
-
-function isBehindAppointment(position: Position, { appointedAt }: Reign): boolean {
-  return appointedAt !== null && comparePositions(position, appointedAt) < 0;
 }
 
 function byMerit(a: Candidate, b: Candidate): number {
@@ -628,6 +615,8 @@ function whyNot(view: ClusterView, chosen: Candidate, candidates: readonly Candi
 
 function whyAbsent(view: ClusterView, id: MemberId): string {
   if (!isHeard(view, id)) return "silent";
+  const doubt = doubtOfMember(view, id);
+  if (doubt !== null) return `its data is unknown: ${doubt.why}`;
   if (heardStandby(view, id)?.isReplayingOwnWal === true) return "still replaying the WAL that it has";
   const kind = view.observations.get(id)?.status.postgres.kind ?? "unknown";
   return `no pledged standby (${kind})`;

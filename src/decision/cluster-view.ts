@@ -1,6 +1,7 @@
 import type { MemberId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
 import type { Result } from "../base/result.ts";
+import { doubtOfMember } from "../cluster/known-data.ts";
 import { type Member, shouldRun } from "../cluster/member.ts";
 import type { Observation, StandbyStatus } from "../cluster/observation.ts";
 import { failoverOf } from "../cluster/spec.ts";
@@ -68,10 +69,12 @@ export function isHeard(view: ClusterView, id: MemberId): boolean {
   return view.observations.has(id) && silentMs(view, id) < view.state.spec.timing.suspectMs;
 }
 
-/** The standby status of a member that is heard, or null. */
+/** The standby status of a member that is heard and whose data is known, or null. */
 export function heardStandby(view: ClusterView, id: MemberId): StandbyStatus | null {
   const postgres = view.observations.get(id)?.status.postgres;
-  return isHeard(view, id) && postgres?.kind === "standby" ? postgres : null;
+  return isHeard(view, id) && postgres?.kind === "standby" && doubtOfMember(view, id) === null
+    ? postgres
+    : null;
 }
 
 /** Whether the member could pledge now: its supervisor answers, and the disk of its pledges accepts writes. */

@@ -124,10 +124,10 @@ function decideSuccession(view: ClusterView, reign: Reign): ClusterDecision {
     case "lease":
       return hold("waiting-for-lease-end", nameOf(reign.primaryId), succession.untilMs);
     case "patience":
-      return hold(succession.reason, nameOf(reign.primaryId), succession.untilMs);
     case "undoing": {
       const { untilMs } = succession;
-      return hold("switchover-undoing", nameOf(reign.primaryId), Number.isFinite(untilMs) ? untilMs : null);
+      const reason = succession.kind === "undoing" ? "switchover-undoing" : succession.reason;
+      return hold(reason, nameOf(reign.primaryId), Number.isFinite(untilMs) ? untilMs : null);
     }
     case "excluded":
       return hold(

@@ -17,6 +17,7 @@ import { chooseUpstream } from "./choose-upstream.ts";
 import { CLONE_REASONS } from "./clone-reasons.ts";
 import { cloneSource } from "./clone-source.ts";
 import { letClientsGo, settingsIfCutOff } from "./cut-off.ts";
+import { awaitOperator, keepData, mayHaveFork, ownDoubt } from "./data-gate.ts";
 import { decideDelayed } from "./decide-delayed.ts";
 import { decideForeign, decideTakeover, isTakingOver } from "./decide-existing.ts";
 import { decideStoppedMember, isSettled, STANDBY_STOP_MS_MAX } from "./decide-stopped-member.ts";
@@ -27,7 +28,6 @@ import {
   standbySettings,
   upstreamOf,
 } from "./desired-settings.ts";
-import { isKeptRestore } from "./kept-restore.ts";
 import { hasReignedBefore, mayHaveFollowedAlone, type Relation, relate, relateRecovery } from "./lineage.ts";
 import type { MemberView } from "./member-view.ts";
 import { fetchOf, type Lack, whatIsGone } from "./missing-wal.ts";
@@ -48,7 +48,8 @@ export function decideMember(view: MemberView): Plan {
   if (postgres.kind === "foreign" && !isBroken) return decideForeign(view, postgres, isPrimaryReady);
   if (isOtherSystem(view))
     return wait("data-directory-foreign", "its system identifier is not this cluster's");
-  if (isWithoutPromises(view)) return wait("promises-missing", PROMISES_LEFT_BEHIND);
+  if (ownDoubt(view)?.kind === "without-promises" && memberById(state, view.selfId)?.data === "ready")
+    return wait("promises-missing", PROMISES_LEFT_BEHIND);
   const promise = decidePromise(view);
   if (promise !== null) return promise;
   if (isReleased(view)) return decideLeaving(view);
@@ -82,20 +83,6 @@ const PROMISES_LEFT_BEHIND =
   "it is beside the old place of the data: stop guacamole and 'guacamole supervise' here, move it beside the data, and start guacamole. If it is lost, 'guacamole member reinit' makes a new clone";
 
 /**
- * The data belongs to this cluster, but the files of the supervisor are missing: `PGDATA.guacamole` was left behind
- * when the data was moved. The promises in it still count, so until it is back this member neither follows a primary
- * nor pledges.
- */
-function isWithoutPromises({ state, selfId, postgres, promises, isRestored }: MemberView): boolean {
-  const hasOthers = state.members.some(({ id, kind }) => id !== selfId && kind === "data");
-  const isRunningPrimary = postgres.kind === "primary";
-  const isReady = memberById(state, selfId)?.data === "ready";
-  // A pledge that was given while there was no data says nothing about data that appears later. Restored data is no witness anyway.
-  const isRecorded = (isRestored === true ? promises.newestEpoch : promises.walEpoch) > 0;
-  return isReady && hasOthers && !isRunningPrimary && postgres.kind !== "absent" && !isRecorded;
-}
-
-/**
  * Comes before everything else: pledges for an ending epoch, and stops a PostgreSQL that runs as primary without
  * being appointed.
  */
@@ -112,9 +99,8 @@ function decidePromise(view: MemberView): Plan | null {
     return mayStillReceive(view, reign) ? wait("draining", null, "urgent") : act("pledging", pledge);
   }
   if (mayReign && !isAppointed(view)) return act("superseded", { kind: "stop", mode: "immediate" });
-  // Somebody restored other data on the primary's host: its reign is over.
-  const isReplaced =
-    reign?.primaryId === view.selfId && view.foundRestore != null && isKeptRestore(view, reign);
+  // The primary's host has other data than it reigned with: its epoch is over.
+  const isReplaced = reign?.primaryId === view.selfId && awaitOperator(view, reign) !== null;
   if (isReplaced && view.promises.pledgedEpoch < reign.epoch)
     return act("pledging", { kind: "pledge", epoch: reign.epoch });
   return null;
@@ -214,11 +200,14 @@ function decideAbsent(view: MemberView): Plan {
 function decideClone(view: MemberView, why: string | null): Plan {
   const { reign } = view.state;
   if (reign === null || reign.fence !== null) return wait("waiting-for-initialization");
+  const kept = why === null ? null : keepData(view, reign, why);
+  if (kept !== null) return kept;
   if (view.isDiskFull) return wait("disk-full", "there is not enough space for a clone");
   if (!isPrimaryReady(view, reign)) return wait("waiting-for-primary");
   // The supervisor expects one line, but the message of PostgreSQL's programs may have several.
   const replace = why === null ? null : why.trim().replace(/\s*[\n\r\0]+\s*/g, "; ");
   const { cloneRateMax: rateMax } = view.state.spec.replication ?? {};
+  const formerDataId = memberById(view.state, view.selfId)?.noted?.dataId;
   const clone: Action = {
     kind: "clone",
     clusterId: view.state.clusterId,
@@ -227,6 +216,8 @@ function decideClone(view: MemberView, why: string | null): Plan {
     replace,
     ...(rateMax === undefined ? {} : { rateMax }),
     ...(replace === null || isNamedByReign(view.state, view.selfId) ? {} : { mayRemoveFirst: true }),
+    ...(replace !== null && mayHaveFork(view, reign) ? { keepsFork: true } : {}),
+    ...(formerDataId === undefined ? {} : { formerDataId }),
   };
   return replace === null ? act("cloning", clone) : { ...act("recloning", clone), detail: replace };
 }
@@ -250,27 +241,18 @@ function decideStart(view: MemberView): Plan {
   const replacement = whyReplace(view);
   if (replacement !== null) return decideClone(view, replacement);
   if (reign === null) return wait("initdb-done");
-  const isKept = isKeptRestore(view, reign);
+  const isKept = awaitOperator(view, reign) !== null;
   if (!isKept && mayHinderFailover(view, reign)) return wait("waiting-for-primary");
-  const isOther = reign.primaryId !== view.selfId;
-  if (
-    view.failedStarts >= FAILED_STARTS_MAX &&
-    isOther &&
-    !isKept &&
-    reign.fence === null &&
-    isPrimaryReady(view, reign)
-  ) {
-    return decideClone(view, `${CLONE_REASONS.failedStarts} ${view.failedStarts} times while it started`);
+  const isFollower = reign.primaryId !== view.selfId && reign.fence === null;
+  if (view.failedStarts >= FAILED_STARTS_MAX && isFollower && isPrimaryReady(view, reign)) {
+    const why = `${CLONE_REASONS.failedStarts} ${view.failedStarts} times while it started`;
+    if (keepData(view, reign, why) === null) return decideClone(view, why);
   }
   // If this server has followed the present primary before (after a clone, a rewind or a restart), it may need that
   // WAL to become consistent. Otherwise it starts without a connection, so that the end of its own WAL is known
   // before it receives anything.
   const mayReceive =
-    isOther &&
-    !isKept &&
-    reign.fence === null &&
-    view.promises.walEpoch === reign.epoch &&
-    !isPrimaryLeftBehind(view, reign);
+    isFollower && !isKept && view.promises.walEpoch === reign.epoch && !isPrimaryLeftBehind(view, reign);
   const isPledged = view.promises.pledgedEpoch >= reign.epoch;
   const settings =
     mayReceive && !isPledged ? followingSettings(view, reign.primaryId) : standbySettings(view, null);
@@ -299,7 +281,7 @@ function decideStarting(view: MemberView, { detail, recovery }: StartingStatus):
   if (recovery === undefined || !view.hasStandbySignal || reign === null || reign.fence !== null)
     return starting;
   if (reign.primaryId === view.selfId || isPrimaryLeftBehind(view, reign)) return starting;
-  if (isKeptRestore(view, reign)) return starting;
+  if (awaitOperator(view, reign) !== null) return starting;
   const relation = relateRecovery(recovery, view.promises, reign);
   if (relation.kind === "behind") {
     const { walEpoch, pledgedEpoch } = view.promises;
@@ -348,10 +330,9 @@ function whyReplace(view: MemberView): string | null {
   // While an epoch is ending, this data may be all that is left. Without a record of its epochs nobody can compare it with others.
   const mayBeNeeded = reign != null && reign.fence !== null && view.promises.walEpoch > 0;
   if (isAsked && !mayBeNeeded) return CLONE_REASONS.requested;
-  // Other restored data can have a timeline of the same number, and of no epoch either.
-  return view.isRestored === true && reign != null && !isKeptRestore(view, reign)
-    ? CLONE_REASONS.notAdopted
-    : null;
+  // Unknown data can have a timeline of the same number as the primary's.
+  const isPassedOver = reign != null && ownDoubt(view) !== null && awaitOperator(view, reign) === null;
+  return isPassedOver ? CLONE_REASONS.notAdopted : null;
 }
 
 function decideStandby(view: MemberView, postgres: StandbyStatus): Plan {
@@ -364,7 +345,8 @@ function decideStandby(view: MemberView, postgres: StandbyStatus): Plan {
       : wait("pledging", "the WAL receiver is ending", "urgent");
   }
   if (isPrimaryLeftBehind(view, reign)) return wait("primary-left-behind");
-  if (isKeptRestore(view, reign)) return wait("restored", view.foundRestore?.problem);
+  const waiting = awaitOperator(view, reign);
+  if (waiting !== null) return waiting;
   if (reign.primaryId === view.selfId) {
     // A member is promoted once per epoch. After a crash it waits for the leader, which ends the epoch and appoints a
     // primary for the next.
@@ -469,6 +451,8 @@ function decideFollow(view: MemberView, reign: Reign, postgres: StandbyStatus): 
     case "alien":
       return decideClone(view, relation.detail);
     case "forked": {
+      const kept = keepData(view, reign, `its WAL left the primary's at ${formatLsn(relation.atLsn)}`);
+      if (kept !== null) return kept;
       if (!isPrimaryReady(view, reign)) return wait("waiting-for-primary", REASONS.rewinding);
       const cutOff = cutOffFirst(view, reign, postgres);
       if (cutOff !== null) return cutOff;

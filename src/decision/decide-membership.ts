@@ -5,6 +5,7 @@
 import type { MemberId } from "../base/ids.ts";
 import type { RaftStatus } from "../cluster/consensus.ts";
 import { isUnderstoodByAll } from "../cluster/feature-level.ts";
+import { noteOf } from "../cluster/known-data.ts";
 import type { Member } from "../cluster/member.ts";
 import { isNamedByReign, type Operation } from "../cluster/state.ts";
 import { pendingUpgrade } from "../cluster/upgrade.ts";
@@ -25,17 +26,23 @@ export function decideMembership(view: ClusterView, group: GroupView): ClusterDe
 const AWAY_MS = 2_000;
 /** So old a snapshot lacks an entry, even if nothing else was agreed on meanwhile: the last note itself. */
 const NOTED_EVERY_MS = 10 * 60_000;
+/** The same for a member with data. A snapshot of that is recognised once it is so old. */
+const DATA_NOTED_EVERY_MS = 60_000;
 
-/** Notes in the log how much of it a member's disk has, so that every later leader recognises an older state of that disk. */
+/** Notes how much of the log a member's disk has, and how much WAL its data, so that every later leader recognises an older state of either. */
 function decideLogNote(view: ClusterView): ClusterDecision | null {
-  for (const { id, logIndex = 0, logNotedAtMs = 0 } of view.state.members) {
-    const index = view.observations.get(id)?.status.logIndex;
-    if (index === undefined || index <= logIndex) continue;
+  for (const { id, logIndex = 0, logNotedAtMs = 0, noted } of view.state.members) {
+    const status = view.observations.get(id)?.status;
+    if (status?.logIndex === undefined) continue;
+    const ofLog = { kind: "note-log", memberId: id, index: status.logIndex } as const;
+    const data = noteOf(view, status);
+    const withData = data !== null && isUnderstoodByAll(view.state, { ...ofLog, data });
     const isAway = silentMs(view, id) >= AWAY_MS;
-    if (!isAway && view.nowWallMs - logNotedAtMs < NOTED_EVERY_MS) continue;
-    const change = { kind: "note-log", memberId: id, index } as const;
-    if (isUnderstoodByAll(view.state, change))
-      return propose(change, isAway ? "departure-noted" : "log-noted");
+    const isOld = view.nowWallMs - logNotedAtMs >= (withData ? DATA_NOTED_EVERY_MS : NOTED_EVERY_MS);
+    const isOfOther = withData && data.dataId !== noted?.dataId;
+    const isDue = isOfOther || (ofLog.index > logIndex && (isAway || isOld));
+    if (isDue && isUnderstoodByAll(view.state, ofLog))
+      return propose(withData ? { ...ofLog, data } : ofLog, isAway ? "departure-noted" : "log-noted");
   }
   return null;
 }

@@ -1,8 +1,8 @@
 import type { Epoch, MemberId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
+import type { HeldData } from "../cluster/known-data.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
-import type { MemberStatus, Observation, PostgresStatus, Promises } from "../cluster/observation.ts";
-import type { FoundRestore } from "../cluster/restore.ts";
+import type { MemberStatus, Observation } from "../cluster/observation.ts";
 import type { ClusterState } from "../cluster/state.ts";
 
 export interface WalReach {
@@ -18,20 +18,14 @@ export interface WalReach {
 }
 
 /** Everything that a member's decisions about its own host may depend on. */
-export interface MemberView {
+export interface MemberView extends Omit<HeldData, "memberId"> {
   readonly state: ClusterState;
   readonly selfId: MemberId;
-  readonly postgres: PostgresStatus;
-  readonly promises: Promises;
   /** This process has just started, and has not heard a leader yet: its host may be a copy. Absent: it has. */
   readonly isUnproven?: boolean;
   /** Why only a clone can repair this data directory. Null: it is not so. */
   readonly needsClone: string | null;
   readonly hasAside: boolean;
-  /** The data was restored to an earlier time, and the cluster does not have it yet. Absent: it was not. */
-  readonly isRestored?: boolean;
-  /** As in `MemberStatus`. Absent or null: there is none. */
-  readonly foundRestore?: FoundRestore | null;
   /** How long this member has known the present epoch, and its fence if there is one. */
   readonly reignKnownMs: number;
   readonly fenceKnownMs: number | null;

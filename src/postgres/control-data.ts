@@ -6,6 +6,7 @@ import { LSN_ZERO, type Lsn, type Position, parseLsn } from "../base/lsn.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import { runProgram } from "./program.ts";
 import type { StandbyLimits } from "./standby-limits.ts";
+import type { WalForm } from "./wal-segments.ts";
 
 /** The control file of a stopped server's data directory, read by `pg_controldata`. */
 export interface ControlData {
@@ -30,6 +31,10 @@ export interface ControlData {
   readonly consistentAt: Position | null;
   /** The minimum parameters for a standby with this data. */
   readonly limits: StandbyLimits;
+}
+
+export function formOf({ walSegmentBytes, walPageBytes }: ControlData): WalForm {
+  return { segmentBytes: walSegmentBytes, pageBytes: walPageBytes };
 }
 
 /** Runs `pg_controldata`. The error is its message, for people. */

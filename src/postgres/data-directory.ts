@@ -2,6 +2,7 @@ import { chmodSync, existsSync, readdirSync, readFileSync, rmSync, statSync } fr
 import { join } from "node:path";
 import { type ClusterId, parseClusterId } from "../base/ids.ts";
 import { parseJson } from "../base/nesting.ts";
+import type { Marker } from "../cluster/noted-data.ts";
 import { removeDurably, writeDurably } from "../disk/durable-file.ts";
 import { isMountPoint } from "../disk/mount-point.ts";
 import { type DirectoryId, directoryId } from "./own-processes.ts";
@@ -47,8 +48,8 @@ export function inspectDataDirectory(dataDirectory: string, major: number): Dire
     const detail = describeStranger(dataDirectory);
     return { kind: "foreign", detail, ...(systemIdentifier === null ? {} : { systemIdentifier }) };
   }
-  const clusterId = readMarker(dataDirectory);
-  if (clusterId === null) {
+  const clusterId = readMarker(dataDirectory)?.clusterId;
+  if (clusterId === undefined) {
     return { kind: "foreign", detail: `${join(dataDirectory, MARKER)} does not name a cluster` };
   }
   const version = majorOfData(dataDirectory);
@@ -118,12 +119,18 @@ function readIfAllowed(read: () => string): string | null {
   }
 }
 
-function readMarker(dataDirectory: string): ClusterId | null {
+/** Null: there is none. */
+export function readMarker(dataDirectory: string): Marker | null {
   try {
     const marker = parseJson(readFileSync(join(dataDirectory, MARKER), "utf8"));
-    if (typeof marker !== "object" || marker === null || !("clusterId" in marker)) return null;
-    const clusterId = typeof marker.clusterId === "string" ? parseClusterId(marker.clusterId) : null;
-    return clusterId?.ok ? clusterId.value : null;
+    const { clusterId, dataId, foundBy } = marker as Readonly<Record<string, unknown>>;
+    const parsed = typeof clusterId === "string" ? parseClusterId(clusterId) : null;
+    if (parsed?.ok !== true) return null;
+    return {
+      clusterId: parsed.value,
+      ...(typeof dataId === "string" ? { dataId } : {}),
+      ...(typeof foundBy === "string" ? { foundBy } : {}),
+    };
   } catch {
     // An unreadable marker counts as a missing one: the caller reports it, and nothing touches the directory.
     return null;
@@ -131,8 +138,12 @@ function readMarker(dataDirectory: string): ClusterId | null {
 }
 
 /** Marks the directory as this cluster's. From then on it is not `foreign`. */
-export function markDataDirectory(dataDirectory: string, clusterId: ClusterId): void {
-  writeDurably(join(dataDirectory, MARKER), `${JSON.stringify({ clusterId })}\n`);
+export function markDataDirectory(
+  dataDirectory: string,
+  clusterId: ClusterId,
+  more: Omit<Marker, "clusterId"> = {},
+): void {
+  writeDurably(join(dataDirectory, MARKER), `${JSON.stringify({ clusterId, ...more })}\n`);
 }
 
 /** From here on the data is no cluster's, and guacamole does not touch it. */

@@ -3,8 +3,8 @@ import { join } from "node:path";
 import type { TimelineId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
 import type { FoundData, WalPage } from "../cluster/noted-data.ts";
-import { readControlData } from "./control-data.ts";
-import { isToRecover } from "./data-directory.ts";
+import { formOf, readControlData } from "./control-data.ts";
+import { isToRecover, readMarker } from "./data-directory.ts";
 import { newestHistory, readAncestors } from "./timeline-history.ts";
 import { newestWalPage, walPagesAt } from "./wal-pages.ts";
 
@@ -35,7 +35,7 @@ export async function readDataTrace(
   const walDirectory = join(dataDirectory, "pg_wal");
   if (!control.ok || !existsSync(walDirectory)) return null;
   const { systemIdentifier, state, timeline, checkpointTimeline, checkpointLsn, redoLsn } = control.value;
-  const form = { segmentBytes: control.value.walSegmentBytes, pageBytes: control.value.walPageBytes };
+  const form = formOf(control.value);
   const ancestors = readAncestors(dataDirectory, checkpointTimeline);
   const found = {
     systemIdentifier,
@@ -47,6 +47,7 @@ export async function readDataTrace(
     isPrimary: PRIMARY_STATES.has(state),
     isBackup: existsSync(join(dataDirectory, "backup_label")),
     isToRecover: isToRecover(dataDirectory),
+    marker: readMarker(dataDirectory),
     pages: pageLsn === null ? [] : walPagesAt(walDirectory, pageLsn, form),
   };
   const newest = newestWalPage(walDirectory, form);

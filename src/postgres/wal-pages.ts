@@ -1,4 +1,4 @@
-/** Pages of the WAL that are complete: they tell one history from another. */
+/** What the pages of the WAL show without a server: where it ends, and of which history it is. */
 import { createHash } from "node:crypto";
 import { closeSync, existsSync, readdirSync, readSync } from "node:fs";
 import { join } from "node:path";
@@ -11,6 +11,29 @@ export function newestWalPage(
   walDirectory: string,
   form: WalForm,
 ): { readonly page: WalPage; readonly file: string } | null {
+  // The last one that was written may be written further.
+  return inNewestSegment(walDirectory, form, 2, ({ path, file, startLsn, written }) => {
+    const at = (written - 2) * form.pageBytes;
+    return { page: { lsn: (startLsn + at) as Lsn, hash: hashOf(file, at, form) }, file: path };
+  });
+}
+
+/** The end of the last page that was begun, on any timeline. Null: there is none. */
+export function endOfWalPages(walDirectory: string, form: WalForm): Lsn | null {
+  return inNewestSegment(
+    walDirectory,
+    form,
+    1,
+    ({ startLsn, written }) => (startLsn + written * form.pageBytes) as Lsn,
+  );
+}
+
+function inNewestSegment<T>(
+  walDirectory: string,
+  form: WalForm,
+  writtenMin: number,
+  read: (segment: { path: string; file: number; startLsn: Lsn; written: number }) => T,
+): T | null {
   const segments = segmentsIn(walDirectory, form).sort(
     (one, other) => other.startLsn - one.startLsn || other.timeline - one.timeline,
   );
@@ -20,10 +43,7 @@ export function newestWalPage(
     if (file === null) continue;
     try {
       const written = countWritten(file, startLsn, form);
-      // The last one that was written may be written further.
-      if (written < 2) continue;
-      const at = (written - 2) * form.pageBytes;
-      return { page: { lsn: (startLsn + at) as Lsn, hash: hashOf(file, at, form) }, file: path };
+      if (written >= writtenMin) return read({ path, file, startLsn, written });
     } finally {
       closeSync(file);
     }

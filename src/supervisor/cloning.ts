@@ -1,3 +1,4 @@
+import { randomUUID } from "node:crypto";
 import { existsSync, readdirSync, rmSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import type { Clock } from "../base/clock.ts";
@@ -17,7 +18,7 @@ import { type CurrentTask, requireSuccess } from "./current-task.ts";
 import { readJson } from "./json-file.ts";
 import type { LocalData } from "./local-data.ts";
 import type { Programs } from "./programs.ts";
-import { type PromiseBook, refusePledged, withNewest, withWal } from "./promises.ts";
+import { type PromiseBook, refusePledged, withNewData, withNewest, withWal } from "./promises.ts";
 import type { SupervisorRequest } from "./protocol.ts";
 import { RequestRefused, refuseIf } from "./refused.ts";
 import { putWalInPlace, removeWalWork, separateWalOf, walWorkDirectory } from "./separate-wal.ts";
@@ -145,13 +146,15 @@ export class Cloning {
       }
       data.requireStopped();
       bench.begin("clone", "waiting for a checkpoint");
+      data.markOther();
+      if (request.keepsFork === true) await data.keepFork();
       if (mustRemoveFirst) await this.#removeFirst(request, requireWanted);
       requireSuccess(await runBaseBackup(run));
       await this.discardAside();
       // A pledge or a stop may have come while the old copy was removed.
       requireWanted();
-      const { epoch, timelines } = request;
-      const mark: CloneMark = { epoch, timelines, ...(walDirectory === null ? {} : { walDirectory }) };
+      const { epoch, timelines, formerDataId } = request;
+      const mark = { epoch, timelines, formerDataId, walDirectory: walDirectory ?? undefined };
       writeDurably(this.#paths.cloneMarkFile, `${JSON.stringify(mark)}\n`);
       this.#putInPlace();
     } finally {
@@ -274,7 +277,7 @@ export class Cloning {
     }
     if (reign.walDirectory !== undefined) putWalInPlace(reign.walDirectory, dataDirectory, asideDirectory);
     installation.follow(dataDirectory);
-    promises.keep(withWal(promises.current, reign));
+    promises.keep(withNewData(withWal(promises.current, reign), randomUUID(), reign.formerDataId));
     data.forgetControl();
     data.trust();
     removeDurably(this.#paths.cloneMarkFile);
@@ -286,6 +289,7 @@ type CloneRequest = Extract<SupervisorRequest, { kind: "clone" }>;
 interface CloneMark {
   readonly epoch: Epoch;
   readonly timelines: readonly TimelineEpoch[];
+  readonly formerDataId?: string;
   /** Absent: the WAL is in the data directory. */
   readonly walDirectory?: string;
 }

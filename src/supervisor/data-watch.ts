@@ -1,16 +1,17 @@
 /**
- * Notes what the member's data is, and notices when somebody has put other data in its place, such as a restored backup. That would
- * otherwise be taken for what this member has promised to have, and be replaced by a clone.
+ * Notes what the member's data is, and notices when other data is in its place, such as a restored backup. The verdict is computed anew
+ * before each start and writes nothing, so a copy that is under way, or a volume that comes late, leaves no trace.
  */
-import { existsSync, statSync } from "node:fs";
+import { randomUUID } from "node:crypto";
+import { statSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "../base/clock.ts";
-import type { ClusterId } from "../base/ids.ts";
+import { EPOCH_ZERO } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
-import { type FoundData, type NotedData, whyOther } from "../cluster/noted-data.ts";
-import { MARKER, majorOfData } from "../postgres/data-directory.ts";
+import { type NotedData, whyOther } from "../cluster/noted-data.ts";
+import { majorOfData, markDataDirectory } from "../postgres/data-directory.ts";
 import { type ReadTrace, readDataTrace } from "../postgres/data-trace.ts";
 import type { Installation } from "../postgres/versions.ts";
 import type { LocalData } from "./local-data.ts";
@@ -21,20 +22,22 @@ export interface DataWatchOptions {
   readonly paths: StatePaths;
   readonly installation: Installation;
   readonly promises: PromiseBook;
-  readonly data: Pick<LocalData, "contents" | "needsClone" | "note" | "noted">;
-  /** The data is being replaced or repaired, or somebody else's server works on it. */
+  readonly data: Pick<LocalData, "isDistrusted" | "needsClone" | "note" | "noted" | "other">;
+  /** The data is being replaced or repaired. */
   readonly isChanging: () => boolean;
+  /** Somebody else's server works on it. */
+  readonly hasStranger: () => boolean;
   readonly isRunning: () => boolean;
   /** A server runs that nobody told to promote. One that was told can end as a primary, even after its postmaster was killed. */
   readonly remainsStandby: () => boolean;
-  /** Other data was found. It must not count as this member's any more when the promise resolves. */
-  readonly onOther: (why: string, found: FoundData, clusterId: ClusterId) => Promise<void>;
   readonly clock: Clock;
   readonly log: Log;
 }
 
-/** How often the data of a running server is noted. */
-const NOTE_EVERY_MS = 5_000;
+/** How often the data of a running server is noted, and other data is tested again. */
+const EVERY_MS = 5_000;
+/** The Raft log notes nothing of data without an id. */
+const WITHOUT_ID_EVERY_MS = 500;
 
 /** A control file, as it was when its data was looked at. */
 interface ControlFile {
@@ -42,18 +45,20 @@ interface ControlFile {
   readonly writtenAtMs: number;
 }
 
+const NEVER: ControlFile = { inode: 0, writtenAtMs: 0 };
+
 export class DataWatch {
   readonly #options: DataWatchOptions;
   #checking: Promise<void> | null = null;
-  #checked: ControlFile = { inode: 0, writtenAtMs: 0 };
+  #checked = NEVER;
   #isNoting = false;
-  #notedAtMs = Number.NEGATIVE_INFINITY;
+  #readAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: DataWatchOptions) {
     this.#options = options;
   }
 
-  /** Call it at each look, and before each start. It never rejects: a look tells what is known. */
+  /** Call it at each look. It never rejects: a look tells what is known. */
   async look(): Promise<void> {
     try {
       await this.#look();
@@ -62,13 +67,29 @@ export class DataWatch {
     }
   }
 
+  /** Call it before the data is started or adopted: files may have changed beside an unchanged control file. */
+  async lookAnew(): Promise<void> {
+    await this.look();
+    this.#checked = { ...this.#checked, writtenAtMs: 0 };
+    await this.#look();
+  }
+
   /** It waits for the disk only if the data may be another. */
   async #look(): Promise<void> {
+    const { data, promises, clock, isChanging, hasStranger, isRunning } = this.#options;
     const file = this.#controlFile();
-    if (file === null || this.#options.isChanging()) return;
+    if (isChanging()) return;
+    if (file === null || data.isDistrusted || hasStranger()) {
+      data.other = null;
+      this.#checked = NEVER;
+      return;
+    }
     const isSame = file.inode === this.#checked.inode;
-    if (isSame && this.#options.isRunning()) return this.#noteInTurn();
-    if (isSame && file.writtenAtMs === this.#checked.writtenAtMs) return;
+    const everyMs = promises.current.dataId === undefined ? WITHOUT_ID_EVERY_MS : EVERY_MS;
+    const isDue = clock.nowMs() - this.#readAtMs >= everyMs;
+    const isUnchanged = isSame && (isRunning() || file.writtenAtMs === this.#checked.writtenAtMs);
+    if (isUnchanged && !isDue) return;
+    if (isUnchanged && data.other === null) return isRunning() ? this.#noteInTurn() : undefined;
     this.#checking ??= this.#check(file).finally(() => {
       this.#checking = null;
     });
@@ -76,44 +97,42 @@ export class DataWatch {
   }
 
   async #check(file: ControlFile): Promise<void> {
-    const { data, onOther, paths } = this.#options;
+    const { data, promises, clock, log } = this.#options;
     // A note of the running server may still be written meanwhile, with a page that was not looked for.
     const before = data.noted;
     const read = await this.#read(file, before);
     if (read === null) return;
     const { found } = read;
-    const noted = this.#isOf(before, found) ? before : null;
-    const contents = data.contents();
-    const clusterId = contents.kind === "ours" ? contents.clusterId : (noted?.clusterId ?? null);
-    if (clusterId === null) return;
+    const { walEpoch, dataId } = promises.current;
+    // Of this very system, in the epoch whose WAL the member has. Otherwise the note says nothing of the data.
+    const isOfData = before?.systemIdentifier === found.systemIdentifier && before.walEpoch === walEpoch;
+    const noted = isOfData ? before : null;
+    const clusterId = found.marker?.clusterId ?? noted?.clusterId;
+    const other = whyOther(noted, found, dataId);
+    const wasOther = data.other?.why;
+    data.other = other === null || clusterId === undefined ? null : { ...other, found, clusterId };
+    if (clusterId === undefined) return;
     this.#checked = file;
-    const isUnmarked = !existsSync(join(paths.dataDirectory, MARKER));
-    const why = whyOther(noted, found) ?? (isUnmarked ? `it has no ${MARKER}` : null);
-    if (why !== null) await onOther(why, found, clusterId);
+    if (other !== null) this.#readAtMs = clock.nowMs();
+    if (other !== null && other.why !== wasOther) log.warn("supervisor.restore.found", { why: other.why });
     // A damaged directory that was copied looks like this.
-    else if (data.needsClone === null) this.#note(read, clusterId);
+    if (other === null && data.needsClone === null) this.#note(read);
   }
 
   /** Null: it cannot be read, or other data has been put there for a reason meanwhile. */
   async #read({ inode }: ControlFile, noted: NotedData | null): Promise<ReadTrace | null> {
-    const { paths, installation, isChanging } = this.#options;
+    const { paths, installation, isChanging, data } = this.#options;
     const pageLsn = noted?.page?.lsn ?? null;
     const read = await readDataTrace(installation.binDirectory, paths.dataDirectory, pageLsn);
-    return isChanging() || this.#controlFile()?.inode !== inode ? null : read;
-  }
-
-  /** Of this very system, in the epoch whose WAL the member has. Otherwise the note says nothing of the data. */
-  #isOf(noted: NotedData | null, { systemIdentifier }: FoundData): boolean {
-    const { walEpoch } = this.#options.promises.current;
-    return noted?.systemIdentifier === systemIdentifier && noted.walEpoch === walEpoch;
+    return isChanging() || data.isDistrusted || this.#controlFile()?.inode !== inode ? null : read;
   }
 
   /** Beside everything else: a disk that hangs holds up nobody. */
   #noteInTurn(): void {
     const { clock, log } = this.#options;
-    if (this.#isNoting || clock.nowMs() - this.#notedAtMs < NOTE_EVERY_MS) return;
+    if (this.#isNoting) return;
     this.#isNoting = true;
-    this.#notedAtMs = clock.nowMs();
+    this.#readAtMs = clock.nowMs();
     this.#noteRunning()
       .catch((error: unknown) => log.info("supervisor.data.not-noted", { why: messageOf(error) }))
       .finally(() => {
@@ -122,25 +141,31 @@ export class DataWatch {
   }
 
   async #noteRunning(): Promise<void> {
-    const { data, promises, paths } = this.#options;
+    const { promises, paths, isChanging } = this.#options;
     const { walEpoch } = promises.current;
     const read = await this.#read(this.#checked, null);
     if (read === null) return;
     // What is noted must survive a power failure, or the data would seem to be another.
     for (const file of [join(paths.dataDirectory, "global", "pg_control"), read.newest?.file])
       if (file !== undefined) await sync(file);
-    const contents = data.contents();
-    const isSame = this.#controlFile()?.inode === this.#checked.inode && !this.#options.isChanging();
-    if (isSame && contents.kind === "ours" && walEpoch === promises.current.walEpoch)
-      this.#note(read, contents.clusterId);
+    const isSame = this.#controlFile()?.inode === this.#checked.inode && !isChanging();
+    if (isSame && walEpoch === promises.current.walEpoch) this.#note(read);
   }
 
-  #note({ found, newest }: ReadTrace, clusterId: ClusterId): void {
-    const { data, promises, remainsStandby } = this.#options;
-    // With its first start a server goes back to where the backup began, and with its promotion it becomes another.
-    if (found.isBackup || !(found.isPrimary || remainsStandby())) return;
-    const { systemIdentifier, checkpoint, beganAt, newestTimeline, isPrimary } = found;
+  #note({ found, newest }: ReadTrace): void {
+    const { data, promises, paths, remainsStandby } = this.#options;
+    const { systemIdentifier, checkpoint, beganAt, newestTimeline, isPrimary, marker } = found;
     const { walEpoch } = promises.current;
+    if (marker === null) return;
+    const { clusterId } = marker;
+    // Promises without a record of WAL are about no data yet.
+    if (walEpoch !== EPOCH_ZERO) {
+      const dataId = promises.current.dataId ?? marker.dataId ?? randomUUID();
+      promises.keep({ ...promises.current, dataId });
+      if (marker.dataId !== dataId) markDataDirectory(paths.dataDirectory, clusterId, { dataId });
+    }
+    // With its first start a server goes back to where the backup began, and with its promotion it becomes another.
+    if (found.isBackup || !(isPrimary || remainsStandby())) return;
     const trace = { systemIdentifier, checkpoint, beganAt, newestTimeline, isPrimary };
     data.note({ ...trace, clusterId, walEpoch, page: newest?.page ?? null });
   }

@@ -2,15 +2,21 @@ import { existsSync, linkSync, readFileSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { ClusterId, TimelineId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
+import { LSN_ZERO, type Position } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { Result } from "../base/result.ts";
 import { MAKE_ROOM } from "../cluster/make-room.ts";
-import type { NotedData } from "../cluster/noted-data.ts";
+import type { FoundData, NotedData, OtherData } from "../cluster/noted-data.ts";
 import { removeDurably, writeDurably, writeWhole } from "../disk/durable-file.ts";
 import { mountPointsUnder } from "../disk/mount-point.ts";
 import { completeBegunSegments } from "../postgres/begun-segments.ts";
-import { type ControlData, readControlData } from "../postgres/control-data.ts";
-import { type DirectoryContents, inspectDataDirectory } from "../postgres/data-directory.ts";
+import { type ControlData, formOf, readControlData } from "../postgres/control-data.ts";
+import {
+  type DirectoryContents,
+  inspectDataDirectory,
+  markDataDirectory,
+} from "../postgres/data-directory.ts";
+import { archiveFork } from "../postgres/rewind.ts";
 import { newestHistory, readAncestors } from "../postgres/timeline-history.ts";
 import { readTimelineMark } from "../postgres/timeline-mark.ts";
 import type { Installation } from "../postgres/versions.ts";
@@ -27,6 +33,14 @@ interface DistrustMark {
   readonly directory: DataDirectory;
 }
 
+/** Data of this cluster that is not what the member had. */
+export interface Other extends OtherData {
+  readonly found: FoundData;
+  readonly clusterId: ClusterId;
+}
+
+const FORKS_KEPT = 3;
+
 export interface LocalDataOptions {
   readonly paths: StatePaths;
   readonly installation: Installation;
@@ -42,6 +56,8 @@ export class LocalData {
   #control: { readonly key: string; readonly data: ControlData } | null = null;
   #mark: { readonly key: string; readonly mark: string } | null = null;
   #noted: NotedData | null;
+  /** The latest verdict of `data-watch.ts`. It is on no disk. Null: the data is the member's own, or there is none. */
+  other: Other | null = null;
 
   constructor(options: LocalDataOptions) {
     this.#options = options;
@@ -57,7 +73,7 @@ export class LocalData {
 
   /** Why only a clone can repair this directory. Null: it is not so. */
   get needsClone(): string | null {
-    return this.#needsClone;
+    return this.other === null ? this.#needsClone : null;
   }
 
   /** Only a clone can repair the present data. False also where somebody has put other data in its place. */
@@ -93,11 +109,13 @@ export class LocalData {
   giveUpOn(reason: string, directory: DataDirectory): void {
     this.distrust(reason, directory);
     this.#needsClone = reason;
+    this.other = null;
   }
 
   /** The data is complete again, and other data than before. */
   trust(): void {
     this.#needsClone = null;
+    this.other = null;
     this.forgetNoted();
     removeDurably(this.#paths.rewindMarkFile);
     rmSync(this.#paths.distrustedFile, { force: true });
@@ -127,7 +145,24 @@ export class LocalData {
   }
 
   contents(): DirectoryContents {
-    return inspectDataDirectory(this.#paths.dataDirectory, this.#options.installation.major);
+    const contents = inspectDataDirectory(this.#paths.dataDirectory, this.#options.installation.major);
+    // A backup from before guacamole came has no marker.
+    const isUnmarked = contents.kind === "foreign" && contents.systemIdentifier !== undefined;
+    return isUnmarked && contents.systemIdentifier === this.other?.found.systemIdentifier
+      ? { kind: "ours", clusterId: this.other.clusterId }
+      : contents;
+  }
+
+  /** Before other data is started or put aside. The reason goes into its own marker, and so goes away with it. */
+  markOther(): void {
+    const { other } = this;
+    if (other?.isFading === true)
+      markDataDirectory(this.#paths.dataDirectory, other.clusterId, { foundBy: other.why });
+  }
+
+  /** @throws {RequestRefused} if the data is not what the member had. */
+  refuseOther(what: string): void {
+    if (this.other !== null) throw new RequestRefused("unavailable", `${what}: ${this.other.why}`);
   }
 
   requireOurs(what: string): ClusterId {
@@ -149,7 +184,7 @@ export class LocalData {
   }
 
   requireTrusted(what: string): void {
-    if (this.#needsClone !== null) throw new RequestRefused("unavailable", `${what}: ${this.#needsClone}`);
+    if (this.needsClone !== null) throw new RequestRefused("unavailable", `${what}: ${this.needsClone}`);
   }
 
   get isRunning(): boolean {
@@ -184,7 +219,7 @@ export class LocalData {
   }
 
   async inspect(): Promise<DataDirectory> {
-    const read = this.#needsClone === null ? null : this.#readMark();
+    const read = this.needsClone === null ? null : this.#readMark();
     const mark = read?.ok === true ? read.value : null;
     const contents = this.contents();
     if (contents.kind === "absent") return contents;
@@ -215,6 +250,33 @@ export class LocalData {
     };
   }
 
+  /**
+   * Copies the WAL after a fork aside, before a rewind or a clone removes it.
+   *
+   * @param fork absent: all that is left of its newest timeline.
+   * @returns the directory.
+   */
+  async keepFork(fork?: Position): Promise<string> {
+    const { dataDirectory, forkedDirectory } = this.#paths;
+    const control = await this.readControl();
+    if (control === null)
+      throw new RequestRefused("unavailable", "pg_controldata cannot read the data directory");
+    const newest = newestHistory(dataDirectory) ?? control.timeline;
+    const { timeline, lsn } = fork ?? {
+      timeline: newest,
+      lsn: readAncestors(dataDirectory, newest).at(-1)?.endLsn ?? LSN_ZERO,
+    };
+    const { walSegmentBytes: segmentBytes } = control;
+    return archiveFork({
+      dataDirectory,
+      forkedDirectory,
+      timeline,
+      forkLsn: lsn,
+      segmentBytes,
+      keep: FORKS_KEPT,
+    });
+  }
+
   /** While PostgreSQL runs, the control file lags behind a promotion. So the newest history file counts. */
   history(timeline: TimelineId): Pick<SupervisorReport, "ancestors" | "ancestorsOf"> {
     const { dataDirectory } = this.#paths;
@@ -234,8 +296,12 @@ export class LocalData {
     if (this.#mark?.key === key) return this.#mark.mark;
     const control = await this.readControl();
     if (control === null) return null;
-    const form = { segmentBytes: control.walSegmentBytes, pageBytes: control.walPageBytes };
-    const mark = readTimelineMark(join(this.#paths.dataDirectory, "pg_wal"), ancestorsOf, beganAt, form);
+    const mark = readTimelineMark(
+      join(this.#paths.dataDirectory, "pg_wal"),
+      ancestorsOf,
+      beganAt,
+      formOf(control),
+    );
     this.#mark = mark === null ? null : { key, mark };
     return mark;
   }
@@ -249,9 +315,12 @@ export class LocalData {
   async completeWal(): Promise<void> {
     const control = await this.readControl();
     if (control === null) return;
-    const form = { segmentBytes: control.walSegmentBytes, pageBytes: control.walPageBytes };
     const isStopped = this.#options.postmaster.running === null;
-    const completed = completeBegunSegments(join(this.#paths.dataDirectory, "pg_wal"), form, isStopped);
+    const completed = completeBegunSegments(
+      join(this.#paths.dataDirectory, "pg_wal"),
+      formOf(control),
+      isStopped,
+    );
     if (completed.length > 0) this.#options.log.warn("supervisor.wal.completed", { segments: completed });
   }
 

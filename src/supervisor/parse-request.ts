@@ -7,7 +7,7 @@ import {
   type TimelineId,
 } from "../base/ids.ts";
 import { parseIpNetwork } from "../base/ip-network.ts";
-import type { Lsn } from "../base/lsn.ts";
+import type { Lsn, Position } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
 import { parseJson } from "../base/nesting.ts";
 import { err, ok, type Result } from "../base/result.ts";
@@ -71,6 +71,10 @@ function parseRequest(fields: Fields): SupervisorRequest {
         kind,
         ...(fields["isStarting"] === true ? { isStarting: true } : {}),
         ...(fields["wantsWal"] === true ? { wantsWal: true } : {}),
+        ...(fields["wantsReach"] === true ? { wantsReach: true } : {}),
+        ...(fields["wholeUpTo"] === undefined
+          ? {}
+          : { wholeUpTo: position(record(fields["wholeUpTo"], "wholeUpTo")) }),
       };
     case "reload":
     case "discard-aside":
@@ -176,6 +180,10 @@ function parseRequest(fields: Fields): SupervisorRequest {
         source: upstream(fields["source"], "source"),
         replace: fields["replace"] === null ? null : text(fields["replace"], "replace"),
         ...(fields["mayRemoveFirst"] === true ? { mayRemoveFirst: true } : {}),
+        ...(fields["keepsFork"] === true ? { keepsFork: true } : {}),
+        ...(fields["formerDataId"] === undefined
+          ? {}
+          : { formerDataId: text(fields["formerDataId"], "formerDataId") }),
         ...(fields["rateMax"] === undefined ? {} : { rateMax: whole(fields["rateMax"], "rateMax") }),
       };
     case "rewind":
@@ -236,6 +244,11 @@ function parseRequest(fields: Fields): SupervisorRequest {
     case "begin-restore":
       return { kind, restore: restoreRequest(record(fields["restore"], "restore")) };
     case "adopt-restored":
+      return {
+        kind,
+        epoch: epoch(fields["epoch"]),
+        ...(fields["doubt"] === undefined ? {} : { doubt: text(fields["doubt"], "doubt") }),
+      };
     case "start":
     case "release-lease":
     case "pledge":
@@ -442,6 +455,13 @@ function timelines(value: unknown): readonly TimelineEpoch[] {
       epoch: epoch(fields["epoch"]),
     };
   });
+}
+
+function position(fields: Fields): Position {
+  return {
+    timeline: whole(fields["timeline"], "timeline") as TimelineId,
+    lsn: whole(fields["lsn"], "lsn") as Lsn,
+  };
 }
 
 function ancestors(value: unknown): readonly Ancestor[] {

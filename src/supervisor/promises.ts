@@ -61,6 +61,16 @@ export function withWal(
   return { ...withNewest(promises, reign.epoch), walEpoch: reign.epoch, timelines: reign.timelines };
 }
 
+/** After a clone has taken the place of the data. @param notedId what the Raft log knows as this member's directory. */
+export function withNewData(promises: Promises, dataId: string, notedId?: string): Promises {
+  const ids = [...(promises.formerDataIds ?? []), promises.dataId, notedId].filter((id) => id !== undefined);
+  const formerDataIds = [...new Set(ids.reverse())].slice(0, FORMER_IDS_MAX).reverse();
+  return { ...promises, dataId, ...(formerDataIds.length === 0 ? {} : { formerDataIds }) };
+}
+
+/** The Raft log notes a new directory as soon as it streams, so few clones come in between. */
+const FORMER_IDS_MAX = 4;
+
 function later(a: Epoch, b: Epoch): Epoch {
   return a > b ? a : b;
 }
@@ -113,7 +123,17 @@ export function parsePromises(text: string, file: string): Promises {
   const { newestEpoch, pledgedEpoch, walEpoch, timelines } = value;
   if (!isEpoch(newestEpoch) || !isEpoch(pledgedEpoch) || !isEpoch(walEpoch)) throw damaged;
   if (!Array.isArray(timelines) || !timelines.every(isTimelineEpoch)) throw damaged;
-  return { newestEpoch, pledgedEpoch, walEpoch, timelines };
+  const { dataId, formerDataIds } = value as Pick<Promises, "dataId" | "formerDataIds">;
+  if (dataId !== undefined && typeof dataId !== "string") throw damaged;
+  if (formerDataIds !== undefined && !Array.isArray(formerDataIds)) throw damaged;
+  return {
+    newestEpoch,
+    pledgedEpoch,
+    walEpoch,
+    timelines,
+    ...(dataId === undefined ? {} : { dataId }),
+    ...(formerDataIds === undefined ? {} : { formerDataIds }),
+  };
 }
 
 function isEpoch(value: unknown): value is Epoch {

@@ -37,6 +37,10 @@ export type SupervisorRequest =
       readonly isStarting?: true;
       /** The answer has `walUntilLsn`: of a standby that gets nothing. */
       readonly wantsWal?: true;
+      /** The answer has `reach` although PostgreSQL runs. */
+      readonly wantsReach?: true;
+      /** The answer has `wholeLsn`: the end of the last whole record up to this end of a page. */
+      readonly wholeUpTo?: Position;
     }
   /**
    * PostgreSQL may reign under `epoch` until `stampMs + durationMs` by this host's own time, of which a look said `stampMs`. An
@@ -143,6 +147,10 @@ export interface SupervisorReport {
   readonly walFromLsn?: Lsn;
   /** Where the first WAL segment begins that this standby cannot replay from what it has. Absent: not asked for, or not known. */
   readonly walUntilLsn?: Lsn;
+  /** As in `MemberStatus`: of data without a server, or where it was asked for. */
+  readonly reach?: Position;
+  /** Absent: not asked for, or not known. */
+  readonly wholeLsn?: Lsn;
   /** Of a standby: the disk with its WAL has no room for another segment. Absent: it has, or that is not known. */
   readonly lacksWalRoom?: true;
   /** The data directory holds a `standby.signal`: its server starts, or runs, as a standby. */

@@ -10,11 +10,10 @@ import { rm, statfs } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { assert, unreachable } from "../base/assert.ts";
 import type { Clock } from "../base/clock.ts";
-import { type ClusterId, EPOCH_ZERO, type Epoch } from "../base/ids.ts";
+import { EPOCH_ZERO, type Epoch } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import type { Position } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
-import type { FoundData } from "../cluster/noted-data.ts";
 import type { FoundRestore, RestoreQuestion, RestoreReport, RestoreRequest } from "../cluster/restore.ts";
 import { renameDurably, writeDurably } from "../disk/durable-file.ts";
 import { hasInAutoConf } from "../postgres/auto-conf.ts";
@@ -31,7 +30,7 @@ import { runProgram, serverEnvironment } from "../postgres/program.ts";
 import { type BackupRecovery, recoverBackup } from "../postgres/recover-backup.ts";
 import { bytesIn, removeData } from "./clone-room.ts";
 import { readJson } from "./json-file.ts";
-import type { LocalData } from "./local-data.ts";
+import type { LocalData, Other } from "./local-data.ts";
 import type { Programs } from "./programs.ts";
 import type { PromiseBook } from "./promises.ts";
 import type { SupervisorRequest } from "./protocol.ts";
@@ -57,6 +56,8 @@ type Kept = Omit<RestoreReport, "keptIn">;
 /** How a backup is recovered. */
 type How = Pick<BackupRecovery, "target" | "restoreCommand">;
 
+type Taken = Omit<Other, "isFading">;
+
 const MEGABYTE = 2 ** 20;
 
 /** Whether a request is answered by `Restoring`. */
@@ -68,6 +69,11 @@ export function isOfRestore(request: SupervisorRequest): request is RestoreQuest
     kind === "adopt-restored" ||
     kind === "forget-restore"
   );
+}
+
+function keptOf({ why, found }: Taken): Kept & { readonly position: Position } {
+  const position = { timeline: found.newestTimeline, lsn: found.checkpoint.lsn };
+  return { phase: "in-place", target: null, reached: null, position, problem: null, foundBy: why };
 }
 
 /** Recovers data of an earlier time, and keeps what it replaces. */
@@ -108,18 +114,25 @@ export class Restoring {
   }
 
   /**
-   * Somebody has put other data in the place of this member's. It counts as restored data: nobody follows it, and it is no witness of
-   * acknowledged commits. If it is still to be recovered, that happens beside the place of the data, as in any restore.
+   * Before a start. Data with `recovery.signal` is recovered beside the place of the data, as in any restore.
+   *
+   * @throws {RequestRefused} if that has begun.
    */
-  async take(foundBy: string, data: FoundData, clusterId: ClusterId): Promise<void> {
-    const { log } = this.#options;
+  recoverOther(): void {
+    const { other } = this.#options.data;
+    if (other?.found.isToRecover !== true) return;
+    this.#take(other);
+    if (this.#kept?.phase === "recovering") throw new RequestRefused("unavailable", "it is recovered first");
+  }
+
+  /** Somebody wants the other data that is in place. From here on it is restored data. */
+  #take(other: Taken): void {
     const { dataDirectory, restoreDirectory } = this.#paths;
-    log.warn("supervisor.restore.found", { why: foundBy });
-    markDataDirectory(dataDirectory, clusterId);
-    const position = { timeline: data.newestTimeline, lsn: data.checkpoint.lsn };
-    const kept: Kept = { phase: "in-place", target: null, reached: null, position, problem: null, foundBy };
+    const { found: data, clusterId } = other;
+    const kept = keptOf(other);
     const obstacle = data.isToRecover ? this.#whyNotBeside() : null;
     if (data.isToRecover && obstacle === null) {
+      markDataDirectory(dataDirectory, clusterId);
       this.#keep({ ...kept, phase: "recovering" });
       renameDurably(dataDirectory, restoreDirectory);
       this.#options.data.forgetControl();
@@ -129,7 +142,8 @@ export class Restoring {
     }
     // First: whoever finds it half done finds the data again.
     this.#keep({ ...kept, problem: obstacle });
-    this.#countAsRestored(position);
+    this.#countAsRestored(kept.position);
+    markDataDirectory(dataDirectory, clusterId);
   }
 
   /** Why found data cannot be recovered beside the place of the data. */
@@ -146,6 +160,7 @@ export class Restoring {
 
   /** The data here is of an earlier time, and not the cluster's yet. */
   get isUnadopted(): boolean {
+    if (this.#options.data.other !== null) return true;
     const { phase, position = null } = this.#kept ?? {};
     if (phase !== "in-place" || position === null) return false;
     // A clone, or a reign that was followed, has replaced this entry.
@@ -156,6 +171,9 @@ export class Restoring {
   get report(): RestoreReport | null {
     const { beforeRestoreDirectory } = this.#paths;
     const keptIn = existsSync(beforeRestoreDirectory) ? beforeRestoreDirectory : null;
+    const { other } = this.#options.data;
+    if (other !== null)
+      return { ...keptOf(other), problem: other.found.isToRecover ? this.#whyNotBeside() : null, keptIn };
     if (this.#kept === null) return null;
     const isPassedOver = this.#kept.phase === "in-place" && !this.isUnadopted;
     if (isPassedOver && this.#kept.foundBy !== undefined) return null;
@@ -169,7 +187,7 @@ export class Restoring {
         await this.#begin(request.restore);
         break;
       case "adopt-restored":
-        await this.#replaceData(request.epoch);
+        await this.#replaceData(request);
         break;
       case "forget-restore":
         await this.#forget();
@@ -224,8 +242,9 @@ export class Restoring {
   }
 
   /** The cluster is to have the recovered data: this member's data changes places with it. */
-  async #replaceData(epoch: Epoch): Promise<void> {
-    await this.#takeWithoutPromises();
+  async #replaceData({ epoch, doubt }: { readonly epoch: Epoch; readonly doubt?: string }): Promise<void> {
+    const other = this.#options.data.other ?? (await this.#doubted(doubt));
+    if (other !== null) this.#take(other);
     const kept = this.#kept;
     if (this.isUnadopted) return this.#options.pledge(epoch);
     if (kept?.phase === "failed" && kept.foundBy !== undefined) {
@@ -244,13 +263,17 @@ export class Restoring {
     if (problem !== null) throw new RequestRefused("unavailable", problem);
   }
 
-  /** Somebody restored the data, and removed what was beside it. Who decides about the data says so. */
-  async #takeWithoutPromises(): Promise<void> {
+  /** The data in place, if only the cluster knows that it is not what the member had, and no restore is meant instead. */
+  async #doubted(doubt: string | undefined): Promise<Taken | null> {
     const { promises, data, installation } = this.#options;
+    // Members of 0.3.0 name no doubt.
+    const why =
+      doubt ?? (promises.current.newestEpoch === EPOCH_ZERO ? "the promises beside it are missing" : null);
     const contents = data.contents();
-    if (promises.current.newestEpoch !== EPOCH_ZERO || contents.kind !== "ours") return;
+    const isMeant = this.isUnadopted || ["copying", "recovering", "ready"].includes(this.#kept?.phase ?? "");
+    if (why === null || isMeant || contents.kind !== "ours") return null;
     const read = await readDataTrace(installation.binDirectory, this.#paths.dataDirectory);
-    if (read !== null) await this.take("the promises beside it are missing", read.found, contents.clusterId);
+    return read === null ? null : { why, found: read.found, clusterId: contents.clusterId };
   }
 
   /** Removes what is kept of a restore: the data from before, and data that was recovered and not used. */

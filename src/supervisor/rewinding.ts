@@ -3,7 +3,7 @@ import { messageOf } from "../base/message-of.ts";
 import { MEMBER_DATABASES } from "../cluster/hba-own.ts";
 import { forgetCommonWal, keepCommonWal, putCommonWalBack } from "../postgres/common-wal.ts";
 import { ensureStandbySignal, markDataDirectory } from "../postgres/data-directory.ts";
-import { archiveFork, failedBeforeTouching, mayGoElsewhere, runRewind } from "../postgres/rewind.ts";
+import { failedBeforeTouching, mayGoElsewhere, runRewind } from "../postgres/rewind.ts";
 import type { Installation } from "../postgres/versions.ts";
 import type { Configuration } from "./configuration.ts";
 import { type CurrentTask, requireSuccess } from "./current-task.ts";
@@ -23,8 +23,6 @@ export interface RewindingOptions {
   readonly bench: CurrentTask;
   readonly log: Log;
 }
-
-const FORKS_KEPT = 3;
 
 /** Makes a data directory that forked off a copy of another again, and keeps what it forked. */
 export class Rewinding {
@@ -48,6 +46,7 @@ export class Rewinding {
     configuration.requireCertificates();
     const clusterId = data.requireOurs("rewind");
     data.requireTrusted("not rewound");
+    data.refuseOther("not rewound");
     promises.keep(withNewest(promises.current, request.epoch));
     configuration.apply();
     bench.begin("rewind", "keeping the WAL after the fork");
@@ -56,14 +55,7 @@ export class Rewinding {
       if (control === null)
         throw new RequestRefused("unavailable", "pg_controldata cannot read the data directory");
       await data.completeWal();
-      const kept = await archiveFork({
-        dataDirectory: this.#paths.dataDirectory,
-        forkedDirectory: this.#paths.forkedDirectory,
-        timeline: request.forkTimeline,
-        forkLsn: request.forkLsn,
-        segmentBytes: control.walSegmentBytes,
-        keep: FORKS_KEPT,
-      });
+      const kept = await data.keepFork({ timeline: request.forkTimeline, lsn: request.forkLsn });
       data.requireStopped();
       const keptDirectory = this.#keepCommon(request, control.walSegmentBytes);
       log.info("supervisor.rewind.started", { epoch: request.epoch, kept });

@@ -6,6 +6,7 @@ import type { Epoch } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { BackupQuestion } from "../cluster/backup.ts";
+import { receivesWal } from "../cluster/managed-settings.ts";
 import type { WalReceiver } from "../cluster/observation.ts";
 import { USED_BY_GUACAMOLE } from "../cluster/parameter-rules.ts";
 import type { RestoreQuestion } from "../cluster/restore.ts";
@@ -42,7 +43,7 @@ import { startCommand } from "./start-command.ts";
 import { Starting } from "./starting.ts";
 import type { StateLock, StatePaths } from "./state-directory.ts";
 import type { KnownAlone } from "./view-alone.ts";
-import { WalReach } from "./wal-reach.ts";
+import { type Look, WalReach } from "./wal-reach.ts";
 import type { Watchdog } from "./watchdog.ts";
 
 export interface SupervisorOptions {
@@ -196,14 +197,13 @@ export class Supervisor {
     });
     this.#watch = new DataWatch({
       ...parts,
-      isChanging: () =>
-        this.#bench.work !== null || this.#data.isDistrusted || this.#postmaster.strangerPid !== null,
+      isChanging: () => this.#bench.work !== null,
+      hasStranger: () => this.#postmaster.strangerPid !== null,
       isRunning: () => this.#postmaster.running !== null,
       remainsStandby: () => {
         const { running } = this.#postmaster;
         return running !== null && !this.#promotion.isOn(running);
       },
-      onOther: (why, found, clusterId) => this.#restoring.take(why, found, clusterId),
     });
     this.#disks = new DiskWatch(paths, clock);
     this.#logs = new LogRotation([paths.postgresLogFile, paths.supervisorLogFile], LOG_BYTES_MAX, log);
@@ -310,7 +310,8 @@ export class Supervisor {
       if (isOfRestore(request)) {
         const answer = () => this.#restoring.answer(request);
         // Nothing may start, clone or rewind while the data changes places.
-        const restore = request.kind === "adopt-restored" ? this.#bench.enqueue(answer) : answer();
+        const adopt = () => this.#watch.lookAnew().then(answer);
+        const restore = request.kind === "adopt-restored" ? this.#bench.enqueue(adopt) : answer();
         return { ok: true, ...(await restore), look: await this.#look() };
       }
       await this.#carryOut(request, maySpeak);
@@ -458,6 +459,7 @@ export class Supervisor {
     // It says which reign's history the data is of. While other data takes its place, only who brings that can say (F1).
     if (this.#bench.isReplacingData)
       throw new RequestRefused("unavailable", "the data directory is just being cloned or rewound");
+    if (receivesWal(request.settings)) this.#data.refuseOther("it follows nobody");
     this.#configuration.configure(request);
   }
 
@@ -489,10 +491,14 @@ export class Supervisor {
   }
 
   async #start(epoch: Epoch, stopCountWhenAsked: number): Promise<void> {
-    await this.#watch.look();
+    await this.#watch.lookAnew();
     refuseIf(refuseStale(this.#promises.current, epoch));
     this.#data.requireOurs("start");
     this.#data.requireTrusted("PostgreSQL is not started");
+    this.#restoring.recoverOther();
+    const { effective } = this.#configuration;
+    if (effective !== null && receivesWal(effective)) this.#data.refuseOther("it follows nobody");
+    this.#data.markOther();
     this.#configuration.requireCertificates();
     this.#promises.keep(withNewest(this.#promises.current, epoch));
     await this.#access.recheck();
@@ -554,7 +560,7 @@ export class Supervisor {
     this.#options.log.info("supervisor.postmaster.exited", { code, signal, wasStopped });
   }
 
-  async #look({ wantsWal = false, isStarting = false } = {}): Promise<SupervisorReport> {
+  async #look(asked: Look = {}): Promise<SupervisorReport> {
     await this.#watch.look();
     // First: what is seen after it is as true as at that moment, or truer.
     const stampMs = this.#options.hostTime.nowMs();
@@ -563,7 +569,9 @@ export class Supervisor {
     const { takenOut, rewritten } = this.#configuration;
     const { problem } = this.#starting;
     const { found } = this.#restoring;
-    const wal = this.#postmaster.running === null ? {} : await this.#lookAtWal(wantsWal);
+    const isRunning = this.#postmaster.running !== null;
+    const wal =
+      isRunning || dataDirectory.kind === "present" ? await this.#walReach.look(asked, isRunning) : {};
     const isStandbyHere = dataDirectory.kind === "present" && isStandby(this.#paths.dataDirectory);
     const lacksWalRoom = isStandbyHere && (await this.#walReach.lacksRoom(this.#disks.status));
     const history =
@@ -577,7 +585,7 @@ export class Supervisor {
       supervisor: { pid: process.pid, release: this.#options.release },
       postgresVersion: this.#installation.version,
       dataDirectory,
-      postmaster: this.#lookAtPostmaster(isStarting),
+      postmaster: this.#lookAtPostmaster(asked.isStarting === true),
       hasStandbySignal: isStandby(this.#paths.dataDirectory),
       stampMs,
       lease: this.#leases.held,
@@ -599,15 +607,6 @@ export class Supervisor {
       ...(this.#restoring.isUnadopted ? { isRestored: true } : {}),
       ...(found === null ? {} : { foundRestore: found }),
     };
-  }
-
-  async #lookAtWal(wantsWal: boolean): Promise<Pick<SupervisorReport, "walFromLsn" | "walUntilLsn">> {
-    if (!isStandby(this.#paths.dataDirectory)) {
-      const walFromLsn = await this.#walReach.from();
-      return walFromLsn === null ? {} : { walFromLsn };
-    }
-    const walUntilLsn = wantsWal ? await this.#walReach.until() : null;
-    return walUntilLsn === null ? {} : { walUntilLsn };
   }
 
   #primarySocket(): { readonly directory: string; readonly port: number } | null {

@@ -1,14 +1,23 @@
 import { join } from "node:path";
-import type { Lsn } from "../base/lsn.ts";
+import type { TimelineId } from "../base/ids.ts";
+import type { Lsn, Position } from "../base/lsn.ts";
 import type { DiskStatus } from "../cluster/observation.ts";
+import { formOf } from "../postgres/control-data.ts";
+import { isStandby } from "../postgres/data-directory.ts";
+import { newestHistory } from "../postgres/timeline-history.ts";
 import { backupStart, completeWalUntil, oldestWal } from "../postgres/wal-held.ts";
+import { endOfWalPages } from "../postgres/wal-pages.ts";
+import { endOfWholeRecords } from "../postgres/whole-records.ts";
 import type { LocalData } from "./local-data.ts";
+import type { SupervisorReport, SupervisorRequest } from "./protocol.ts";
 
 export interface WalReachOptions {
   readonly dataDirectory: string;
   readonly data: LocalData;
   readonly nowMs: () => number;
 }
+
+export type Look = Omit<Extract<SupervisorRequest, { kind: "look" }>, "kind">;
 
 /** A directory of many segments is not listed at every look. */
 const LIST_EVERY_MS = 1_000;
@@ -22,8 +31,42 @@ export class WalReach {
     this.#options = options;
   }
 
+  /** What a look tells of the WAL. */
+  async look(
+    { wantsWal, wantsReach, wholeUpTo }: Look,
+    isRunning: boolean,
+  ): Promise<Pick<SupervisorReport, "walFromLsn" | "walUntilLsn" | "reach" | "wholeLsn">> {
+    const isPrimary = !isStandby(this.#options.dataDirectory);
+    const walFromLsn = isRunning && isPrimary ? await this.#oldest() : null;
+    const walUntilLsn = isRunning && !isPrimary && wantsWal === true ? await this.#until() : null;
+    const reach = !isRunning || wantsReach === true ? await this.#end() : null;
+    const wholeLsn = wholeUpTo === undefined ? null : await this.#whole(wholeUpTo);
+    return {
+      ...(walFromLsn === null ? {} : { walFromLsn }),
+      ...(walUntilLsn === null ? {} : { walUntilLsn }),
+      ...(reach === null ? {} : { reach }),
+      ...(wholeLsn === null ? {} : { wholeLsn }),
+    };
+  }
+
+  /** As `reach` in `MemberStatus`. Null: the data is damaged, or has no WAL at all. */
+  async #end(): Promise<Position | null> {
+    const { data, dataDirectory } = this.#options;
+    const control = data.needsClone === null ? await data.readControl() : null;
+    if (control === null) return null;
+    const lsn = endOfWalPages(join(dataDirectory, "pg_wal"), formOf(control));
+    const timeline = Math.max(control.timeline, newestHistory(dataDirectory) ?? 0) as TimelineId;
+    return lsn === null ? null : { timeline, lsn };
+  }
+
+  async #whole(upTo: Position): Promise<Lsn | null> {
+    const { data, dataDirectory } = this.#options;
+    const control = await data.readControl();
+    return control === null ? null : endOfWholeRecords(join(dataDirectory, "pg_wal"), upTo, formOf(control));
+  }
+
   /** Where the oldest WAL begins, as of a moment ago; null: there is none, or that is not known. */
-  async from(): Promise<Lsn | null> {
+  async #oldest(): Promise<Lsn | null> {
     const { data, dataDirectory, nowMs } = this.#options;
     if (this.#from !== null && nowMs() - this.#from.atMs < LIST_EVERY_MS) return this.#from.lsn;
     const control = await data.readControl();
@@ -43,14 +86,13 @@ export class WalReach {
    * Where the first segment begins that recovery cannot have from here. Null: not known, as where a restartpoint came between
    * two looks and removed what lay before it.
    */
-  async until(): Promise<Lsn | null> {
+  async #until(): Promise<Lsn | null> {
     const { data, dataDirectory } = this.#options;
     const label = backupStart(dataDirectory);
     data.forgetControl();
     const before = await data.readControl();
     if (before === null) return null;
-    const form = { segmentBytes: before.walSegmentBytes, pageBytes: before.walPageBytes };
-    const lsn = completeWalUntil(join(dataDirectory, "pg_wal"), label ?? before.redoLsn, form);
+    const lsn = completeWalUntil(join(dataDirectory, "pg_wal"), label ?? before.redoLsn, formOf(before));
     data.forgetControl();
     const after = await data.readControl();
     return after?.redoLsn === before.redoLsn ? lsn : null;

@@ -1,13 +1,14 @@
 /** What a member's data was is compared with what is there, while the same data is noted again. */
 
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { utimesSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, renameSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Lsn } from "../../src/base/lsn.ts";
 import type { NotedData } from "../../src/cluster/noted-data.ts";
-import { inspectDataDirectory } from "../../src/postgres/data-directory.ts";
+import { MARKER, readMarker } from "../../src/postgres/data-directory.ts";
 import { readDataTrace } from "../../src/postgres/data-trace.ts";
 import { DataWatch } from "../../src/supervisor/data-watch.ts";
+import type { Other } from "../../src/supervisor/local-data.ts";
 import { PromiseBook } from "../../src/supervisor/promises.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
 import { realClock, stderrLog } from "../support/postgres-clock.ts";
@@ -29,20 +30,17 @@ afterAll(() => farm.remove());
 /** What the supervisor has noted; somebody may note something else at any time. */
 class Notes {
   noted: NotedData | null = null;
+  other: Other | null = null;
   readonly needsClone = null;
+  readonly isDistrusted = false;
 
   note(noted: NotedData): void {
     this.noted = noted;
   }
-
-  contents() {
-    return inspectDataDirectory(server.paths.dataDirectory, farm.installation.major);
-  }
 }
 
-function watch(data: Notes): { readonly look: () => Promise<void>; readonly found: string[] } {
-  const found: string[] = [];
-  const watching = new DataWatch({
+function watch(data: Notes): DataWatch {
+  return new DataWatch({
     paths: server.paths,
     installation: farm.installation,
     promises: new PromiseBook(server.paths.promisesFile),
@@ -50,13 +48,10 @@ function watch(data: Notes): { readonly look: () => Promise<void>; readonly foun
     isChanging: () => false,
     isRunning: () => false,
     remainsStandby: () => false,
-    onOther: async (why) => {
-      found.push(why);
-    },
+    hasStranger: () => false,
     clock: realClock,
     log: stderrLog,
   });
-  return { look: () => watching.look(), found };
 }
 
 const changeControlFile = () => {
@@ -66,7 +61,8 @@ const changeControlFile = () => {
 
 test("a note that is written meanwhile makes no other data of it", async () => {
   const notes = new Notes();
-  const { look, found } = watch(notes);
+  const watching = watch(notes);
+  const look = () => watching.look();
   await look();
   const { noted } = notes;
   if (noted?.page == null) throw new Error("its WAL has pages");
@@ -76,12 +72,33 @@ test("a note that is written meanwhile makes no other data of it", async () => {
   const looked = look();
   notes.note({ ...noted, page: { lsn: (noted.page.lsn - 8_192) as Lsn, hash: "of the page before" } });
   await looked;
-  expect(found).toEqual([]);
+  expect(notes.other).toBeNull();
 
   notes.note({ ...noted, page: { ...noted.page, hash: "of other data" } });
   changeControlFile();
   await look();
-  expect(found).toEqual([expect.stringContaining("is other than this member had")]);
+  expect(notes.other?.why).toContain("is other than this member had");
+});
+
+test("a copy that is under way is other data only until it is complete, and nothing is written for it", async () => {
+  const { dataDirectory, stateDirectory, promisesFile } = server.paths;
+  const notes = new Notes();
+  const watching = watch(notes);
+  await watching.look();
+  const written = () => [readMarker(dataDirectory), readFileSync(promisesFile, "utf8"), notes.noted];
+  const before = written();
+  expect(readFileSync(promisesFile, "utf8")).toContain(`"dataId":"${readMarker(dataDirectory)?.dataId}"`);
+
+  const [marker, away] = [join(dataDirectory, MARKER), join(stateDirectory, "away")];
+  renameSync(marker, away);
+  await watching.lookAnew();
+  const { other } = notes;
+  const wasMarked = existsSync(marker);
+  renameSync(away, marker);
+  expect({ why: other?.why, wasMarked }).toEqual({ why: "it has no guacamole.json", wasMarked: false });
+  expect(written()).toEqual(before);
+  await watching.lookAnew();
+  expect(notes.other).toBeNull();
 });
 
 test("a standby that does not run is not noted: told to promote just before, it may still end as a primary", async () => {
@@ -90,8 +107,7 @@ test("a standby that does not run is not noted: told to promote just before, it 
   await server.probed("standby");
   await server.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
   const notes = new Notes();
-  const { look } = watch(notes);
-  await look();
+  await watch(notes).look();
   expect(notes.noted).toBeNull();
 });
 

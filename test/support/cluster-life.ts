@@ -184,6 +184,11 @@ export class ClusterLife extends ClusterStory {
     return existsSync(log) ? readFileSync(log, "utf8").split(`"${event}"`).length - 1 : 0;
   }
 
+  /** How often a member's own log has this word: an event or a reason. */
+  countMemberEvents(member: LocalMember, word: string): number {
+    return readFileSync(member.logPath, "utf8").split(`"${word}"`).length - 1;
+  }
+
   protected async removeCluster(): Promise<void> {
     await this.cluster.remove();
     removed(this.cluster);

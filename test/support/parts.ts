@@ -166,6 +166,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
       "pgbackrest",
       "planned-restarts",
       "restored-by-hand",
+      "set-back-data",
       "side-by-side",
       "spec",
       "stale-reads",

@@ -26,6 +26,7 @@ const FOLLOWER: StandbyData = {
   redoLsn: lsn(240),
   isBackup: false,
   isToRecover: false,
+  marker: null,
   pages: [],
   consistentAt: { timeline: timeline(3), lsn: lsn(260) },
   continuesAfter: () => false,

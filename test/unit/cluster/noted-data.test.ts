@@ -22,6 +22,7 @@ const SAME: FoundData = {
   redoLsn: lsn(98),
   isBackup: false,
   isToRecover: false,
+  marker: { clusterId: CLUSTER_ID, dataId: "own" },
   pages: [{ lsn: lsn(104), hash: "ours" }],
 };
 /** It has left timeline 3 at 120. */
@@ -32,6 +33,7 @@ const LATER: FoundData = {
   newestTimeline: timeline(4),
   ancestors: [parent, { timeline: timeline(3), endLsn: lsn(120) }],
 };
+const ANOTHER = { marker: { clusterId: CLUSTER_ID, dataId: "another" } };
 const at = (number: number, position: number): Partial<FoundData> => ({
   checkpoint: { timeline: timeline(number), lsn: lsn(position) },
 });
@@ -47,7 +49,12 @@ describe("a server's own data", () => {
       { ...SAME, isPrimary: false, newestTimeline: timeline(4) },
     ],
     ["a standby that followed to the next timeline", STANDBY, { ...LATER, isPrimary: false }],
-    ["a newer copy of the primary that nobody has started", STANDBY, { ...LATER, isBackup: true }],
+    [
+      "a newer copy of the primary that nobody has started",
+      STANDBY,
+      { ...LATER, ...ANOTHER, isBackup: true },
+    ],
+    ["with the marker of an older release", NOTED, { ...SAME, marker: { clusterId: CLUSTER_ID } }],
     ["of which nothing is noted", null, SAME],
     [
       "which has removed the WAL that was noted",
@@ -55,7 +62,7 @@ describe("a server's own data", () => {
       { ...SAME, ...at(3, 130), redoLsn: lsn(128), pages: [] },
     ],
   ])("%s", (_what, noted, found) => {
-    expect(whyOther(noted, found)).toBeNull();
+    expect(whyOther(noted, found, "own")).toBeNull();
   });
 });
 
@@ -80,7 +87,21 @@ describe("other data", () => {
     ],
     ["a little older", NOTED, { ...SAME, pages: [] }, "it lacks WAL at 0/68"],
     ["a standby's, promoted by hand", STANDBY, SAME, "promoted without guacamole, on timeline 3"],
+    ["another member's, however similar", NOTED, { ...SAME, ...ANOTHER }, "another directory"],
+    ["a backup that no note vouches for", null, { ...SAME, ...ANOTHER, isBackup: true }, "another directory"],
+    ["without a marker", NOTED, { ...SAME, marker: null }, "no guacamole.json"],
+    [
+      "that was started since",
+      NOTED,
+      { ...SAME, marker: { clusterId: CLUSTER_ID, foundBy: "it was so" } },
+      "it was so",
+    ],
   ])("%s", (_what, noted, found, why) => {
-    expect(whyOther(noted, found)).toContain(why);
+    expect(whyOther(noted, found, "own")?.why).toContain(why);
+  });
+
+  test("is marked for its start only if that removes the signs: a copy that lacks WAL may still be completed", () => {
+    expect(whyOther(STANDBY, SAME)?.isFading).toBe(true);
+    expect(whyOther(NOTED, { ...SAME, pages: [] })?.isFading).toBe(false);
   });
 });

@@ -36,7 +36,6 @@ const OF_BEFORE = { ...cohort(1, "m2", "m3"), isOfBefore: true };
 /** It has not followed the present reign yet. */
 const FROM_BEFORE = {
   ...PLEDGED,
-  walEpoch: epoch(0),
   timelines: [{ timeline: timeline(1), epoch: epoch(0) }],
 };
 const ZONES = [

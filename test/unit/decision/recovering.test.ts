@@ -25,7 +25,7 @@ import {
 const PLEDGE = { pledgedEpoch: epoch(1) };
 const pledged = (at: number): Seen => ({ postgres: pledgedStandby(at), promises: PLEDGE });
 const STARTING: Seen = { postgres: { kind: "starting", detail: "" }, promises: PLEDGE };
-const REPLAYING: Seen = { postgres: pledgedStandby(70, { isReplayingOwnWal: true }), promises: PLEDGE };
+const REPLAYING: Seen = { postgres: pledgedStandby(55, { isReplayingOwnWal: true }), promises: PLEDGE };
 const STOPPED: Seen = {
   postgres: {
     kind: "stopped",

@@ -159,7 +159,7 @@ describe("data that somebody restored by hand", () => {
     const timelines = [{ timeline: timeline(9), epoch: epoch(2) }];
     const next = reign({ epoch: epoch(2), timelines, appointedAt: { timeline: timeline(9), lsn: lsn(60) } });
     const own = promises({ ...RESTORED.promises, walEpoch: epoch(1), pledgedEpoch: epoch(1) });
-    const view = { ...memberView(clusterState({ reign: next })), isRestored: false, promises: own };
+    const view = { ...unrestored(clusterState({ reign: next })), promises: own };
     expect(decideMember(view)).toMatchObject({
       reason: "recloning",
       detail: "timeline 1 was written under epoch 0 here, but 2 there",
@@ -168,9 +168,9 @@ describe("data that somebody restored by hand", () => {
 
   test("leaves the member without data while it is recovered beside its place", () => {
     const postgres = { kind: "absent" } as const;
-    const recovering = { ...found, isRestored: false, postgres };
-    expect(decideMember({ ...memberView(clusterState()), ...recovering }).reason).toBe("restored");
-    expect(decideMember({ ...memberView(replaced), ...recovering }).reason).toBe("cloning");
+    const recovering = { ...found, postgres };
+    expect(decideMember({ ...unrestored(clusterState()), ...recovering }).reason).toBe("restored");
+    expect(decideMember({ ...unrestored(replaced), ...recovering }).reason).toBe("cloning");
   });
 
   test("of the old primary can be accepted, though it ends before its appointment", () => {
@@ -204,12 +204,15 @@ describe("data that somebody restored by hand", () => {
 
 /** m3, whose data is restored, and m1 is primary. */
 function memberView(state: ClusterState): MemberView {
+  return { ...unrestored(state), isRestored: true };
+}
+
+function unrestored(state: ClusterState): MemberView {
   const { epoch: walEpoch = epoch(1) } = state.reign ?? {};
   const seen = observation("m1", { postgres: primary(1, ["m2"]), promises: { walEpoch } });
   return {
     state,
     selfId: m3.id,
-    isRestored: true,
     postgres: RESTORED.postgres,
     promises: promises(RESTORED.promises),
     needsClone: null,
