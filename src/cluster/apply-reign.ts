@@ -44,24 +44,34 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
   const member = memberById(state, change.memberId);
   if (member === undefined || member.kind !== "data") return refuse(state, "member-unsuitable");
 
+  const epoch = followingEpoch(state, change.previousEpoch);
+  const { continues } = change;
+  const renumbered = [
+    ...(previous?.renumbered ?? []),
+    ...(continues === undefined ? [] : [{ from: continues.epoch, to: epoch, timeline: continues.timeline }]),
+  ];
+  // A primary that goes on has acknowledged commits since the position at which it began, so to have that position is not enough.
+  const inherit = continues === undefined ? rulesOfBefore : rulesOf;
   const reign: Reign = {
-    epoch: followingEpoch(state, change.previousEpoch),
+    epoch,
     primaryId: change.memberId,
     appointedAt: change.position,
     appointedAtWallMs: command.atMs,
     reason: change.reason,
     cohort: change.cohort,
     pendingCohort: null,
-    inheritedRules: previous === null ? [] : rulesOfBefore(previous),
+    inheritedRules: previous === null ? [] : inherit(previous),
     timelines: change.timelines,
     lineage: null,
     fence: null,
+    ...(renumbered.length === 0 ? {} : { renumbered }),
   };
   const wasPlanned = state.switchover !== null && previous?.fence?.preferredId === change.memberId;
   const appointed: ClusterState = {
     ...stayAfterAll(endSwitchover(state, command, change.memberId), command, change.memberId),
     reign,
-    failoverCount: state.failoverCount + (previous !== null && !wasPlanned ? 1 : 0),
+    failoverCount:
+      state.failoverCount + (previous !== null && !wasPlanned && continues === undefined ? 1 : 0),
     switchoverCount: state.switchoverCount + (wasPlanned ? 1 : 0),
     ...(state.acceptedLoss == null ? {} : { acceptedLoss: null }),
   };

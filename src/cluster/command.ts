@@ -107,6 +107,8 @@ export type Change =
       readonly memberId: MemberId;
       /** An operator wants this member's PostgreSQL as primary, whatever other members may have acknowledged. */
       readonly makePrimary: boolean;
+      /** The first epoch of the new cluster. Absent before feature level 6: a primary keeps its epoch, and the next one is 1,000 further. */
+      readonly epoch?: Epoch;
     }
   /** Creates the PostgreSQL cluster: initdb on this member, clones on the others. */
   | {
@@ -148,6 +150,8 @@ export type Change =
       readonly sinceFenceMs?: number | null;
       /** Why acknowledged commits may be lost. Absent: none are. */
       readonly loss?: string;
+      /** The member runs as primary on this timeline, under this epoch so far, and is not promoted. Absent: it is a standby. */
+      readonly continues?: TimelineEpoch;
     }
   | {
       readonly kind: "record-lineage";

@@ -1,27 +1,22 @@
 /**
  * A majority is gone for good: one member continues alone, as a new cluster of one, because an operator decided so.
  *
- * The survivor's state may be old: the others may have committed entries, an appointment among them, that never reached it. So nothing
- * here may make a primary automatically:
+ * The survivor's state may be old: the others may have committed entries, appointments among them, that never reached it, and a backup of
+ * the state may be from any time. Supervisors remember those epochs, and refuse older ones. So **every recovery ends the epoch, and the next
+ * one is above all that any host can know**. The epoch that ends gets the number just below, and one rule that names only the survivor.
  *
- * - If the survivor is the primary and its epoch is not fenced, it stays primary. The others are no members any more, so the leader removes
- *   them from the cohort in the usual order, and commits are acknowledged again.
- * - If another member was the primary, or the epoch was fenced, a successor may have been appointed, and may run. The epoch is *abandoned*:
- *   nobody fences it, nobody is appointed, and the survivor's PostgreSQL stays a standby. It does not matter that the survivor alone could
- *   satisfy the rules that it knows, because those may be old too.
- * - If the operator makes the survivor primary (`makePrimary`), he accepts the loss of commits that the others acknowledged. Then the epoch
- *   ends under one rule that names only the survivor: it pledges, has everything that the rule can ask for, and is appointed. These are
- *   the usual steps, and no second way to make a primary.
- *
- * The next epoch is far above the one that the survivor knows, so that a lost member that comes back never looks like the new history.
- * Supervisors remember epochs that an old state does not know, and refuse older ones. So with `makePrimary` the epoch that ends is
- * already the one just below.
+ * - If the operator makes the survivor primary (`makePrimary`), he accepts the loss of commits that the others acknowledged. It pledges, has
+ *   everything that the rule can ask for, and is appointed. These are the usual steps, and no second way to make a primary. A server that
+ *   runs as primary is appointed as it is (`decision/going-on.ts`).
+ * - The same happens unasked if the state names the survivor as primary, unless its supervisor shows that it has followed another since.
+ * - Otherwise a successor may have been appointed, and may run. The epoch is *abandoned*: nobody is appointed, and the survivor's PostgreSQL
+ *   stays a standby. It does not matter that the survivor alone could satisfy the rules that it knows, because those may be old too.
  */
 
-import { type Epoch, type MemberId, nextEpoch } from "../base/ids.ts";
+import { type ClusterId, type Epoch, type MemberId, nextEpoch } from "../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "./applied.ts";
 import { withoutMembers } from "./apply-removal.ts";
-import type { Command } from "./command.ts";
+import type { Change, Command } from "./command.ts";
 import type { Member } from "./member.ts";
 import { line } from "./operation-lines.ts";
 import { beginOperation, closeOperation, logOperation } from "./operations.ts";
@@ -30,8 +25,41 @@ import { withoutOther } from "./trusted-authorities.ts";
 
 /** More epochs than a lost majority can have used since the survivor last heard of one. */
 const EPOCHS_SKIPPED = 1_000;
-/** Below it the epoch that ends keeps its number, as members of 0.3.0 apply the command. */
-const RENEWING_LEVEL = 6;
+/** From here on members know a recovery that names its epoch. */
+const RECOVERY_LEVEL = 6;
+const RECOVERED = "recovered";
+
+export interface RecoveryRequest {
+  readonly clusterId: ClusterId;
+  readonly memberId: MemberId;
+  readonly makePrimary: boolean;
+  readonly wallMs: number;
+  /** The newest epoch that the survivor's supervisor knows. 0: nobody has looked. */
+  readonly promisedEpoch: number;
+}
+
+/**
+ * What a recovery writes to the log. Its epoch is the time: nothing else tells two recoveries from the same state apart, on one host or on
+ * two, and no cluster uses up an epoch each millisecond. A clock that is behind only adds to what is known.
+ */
+export function recoveryChanges(
+  state: ClusterState,
+  { wallMs, promisedEpoch, ...request }: RecoveryRequest,
+): readonly Change[] {
+  const known = Math.max(state.epochFloor ?? 0, state.reign?.epoch ?? 0, promisedEpoch);
+  const nowMs = Math.floor(wallMs);
+  const epoch = Math.max(nowMs, known + EPOCHS_SKIPPED + (nowMs % EPOCHS_SKIPPED)) as Epoch;
+  const recovery: Change = { kind: "recover-group", ...request, epoch };
+  // The survivor is the only member, and runs this release.
+  return state.featureLevel < RECOVERY_LEVEL
+    ? [{ kind: "raise-feature-level", level: RECOVERY_LEVEL }, recovery]
+    : [recovery];
+}
+
+/** Whether a recovery ends this epoch, so that this member is the next primary. */
+export function endsFor({ fence, isAbandoned }: Reign, memberId: MemberId): boolean {
+  return fence?.reason === RECOVERED && fence.preferredId === memberId && isAbandoned !== true;
+}
 
 /** The next epoch: never one that a lost part of the cluster can have used. */
 export function followingEpoch(state: ClusterState, previous: Epoch): Epoch {
@@ -52,16 +80,19 @@ export function recoverGroup(
   // Members that still had to trust the other CA are left behind.
   const alone = withoutMembers(withoutOther(endOperations(state, command)), command, lost);
   const { isLeaving: _isLeaving, voting: _voting, stopped: _stopped, ...staying } = survivor;
-  const epochFloor = ((state.epochFloor ?? state.reign?.epoch ?? 0) + EPOCHS_SKIPPED) as Epoch;
+  const epochFloor =
+    change.epoch ?? (((state.epochFloor ?? state.reign?.epoch ?? 0) + EPOCHS_SKIPPED) as Epoch);
+  // The operator's word counts for more than a tag: nobody else is left to be primary.
+  const isChosen = change.makePrimary && change.epoch !== undefined;
   const recovered: ClusterState = {
     ...alone,
     clusterId: change.clusterId,
-    members: [staying],
+    members: [isChosen ? { ...staying, tags: { ...staying.tags, isNoFailover: false } } : staying],
     joinTokens: [],
     switchover: null,
     ...(alone.restart == null ? {} : { restart: null }),
     initialization: keepInitialization(state, survivor.id),
-    reign: recoverReign(state, command, change, epochFloor),
+    reign: state.reign === null ? null : recoverReign(state.reign, command, change),
     epochFloor,
   };
   return accept(
@@ -76,26 +107,27 @@ export function recoverGroup(
   );
 }
 
-function recoverReign(
-  { reign, featureLevel }: ClusterState,
-  command: Command,
-  { memberId: survivorId, makePrimary }: ChangeOf<"recover-group">,
-  epochFloor: Epoch,
-): Reign | null {
-  if (reign === null) return null;
-  const { isAbandoned: wasAbandoned, ...known } = reign;
-  const goesOn = reign.primaryId === survivorId && reign.fence === null && wasAbandoned !== true;
-  // Also with `makePrimary`: a new epoch would restart it as a standby, which empties its unlogged tables.
-  if (goesOn) return reign;
-  if (!makePrimary) return { ...known, isAbandoned: true };
-  return {
+function recoverReign(reign: Reign, command: Command, change: ChangeOf<"recover-group">): Reign {
+  const { memberId: survivorId, makePrimary, epoch } = change;
+  const { isAbandoned, knownEpoch: _knownEpoch, ...known } = reign;
+  const isPrimary = reign.primaryId === survivorId && reign.fence === null && isAbandoned !== true;
+  const ending: Reign = {
     ...known,
-    epoch: featureLevel >= RENEWING_LEVEL ? ((epochFloor - 1) as Epoch) : reign.epoch,
     cohort: { standbyIds: [survivorId], k: 1 },
     pendingCohort: null,
     inheritedRules: [],
-    fence: { reason: "recovered", preferredId: survivorId, fencedAtWallMs: command.atMs },
+    fence: { reason: RECOVERED, preferredId: survivorId, fencedAtWallMs: command.atMs },
   };
+  if (epoch === undefined) {
+    if (isPrimary) return reign;
+    return makePrimary ? ending : { ...known, isAbandoned: true };
+  }
+  const below = { epoch: (epoch - 1) as Epoch };
+  // Its data may be of any time, so where the state saw an epoch begin says nothing about it.
+  if (makePrimary) return { ...ending, ...below, appointedAt: null };
+  if (isPrimary) return { ...ending, ...below, knownEpoch: reign.epoch };
+  // A recovery that is repeated takes nothing back.
+  return endsFor(reign, survivorId) ? { ...reign, ...below } : { ...known, ...below, isAbandoned: true };
 }
 
 /** An initdb that a lost member had started can be done again elsewhere. If it had created a PostgreSQL, it cannot (F7). */

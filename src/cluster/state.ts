@@ -280,6 +280,20 @@ export interface Reign {
    * Absent: it was not.
    */
   readonly isAbandoned?: boolean;
+  /**
+   * A recovery ends this epoch for the member that the state named as primary, of this epoch, and no operator has asked
+   * for that. Absent: an operator has, or no recovery ends it.
+   */
+  readonly knownEpoch?: Epoch;
+  /** The epochs of this history that went on under another number, oldest first. Absent: none did. */
+  readonly renumbered?: readonly Renumbering[];
+}
+
+/** A primary ran on through a recovery. Hosts that were left behind know its WAL up to `timeline` as that of epoch `from`. */
+export interface Renumbering {
+  readonly from: Epoch;
+  readonly to: Epoch;
+  readonly timeline: TimelineId;
 }
 
 export interface Fence {

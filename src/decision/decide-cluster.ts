@@ -41,6 +41,7 @@ import { awaitInPlace, awaitStreams, decideRestart, giveUpInPlace } from "./deci
 import { decideSchedule } from "./decide-schedule.ts";
 import { decideSlots } from "./decide-slots.ts";
 import { decideStop } from "./decide-stop.ts";
+import { decideAfterRecovery } from "./going-on.ts";
 import { isFed } from "./is-fed.ts";
 import { isLeasedReign } from "./quorum.ts";
 import type { Reason } from "./reasons.ts";
@@ -93,7 +94,7 @@ function decideBreakGlassEnd({ state, observations, nowWallMs }: ClusterView): C
 function decideUrgent(view: ClusterView): ClusterDecision {
   const { reign, initialization } = view.state;
   if (reign?.isAbandoned) return hold("reign-abandoned", memberName(view.state, reign.primaryId));
-  if (reign?.fence) return decideSuccession(view, reign);
+  if (reign?.fence) return decideAfterRecovery(view, reign) ?? decideSuccession(view, reign);
   const failover = reign === null ? null : decideEndOfReign(view, reign);
   if (failover !== null) return reign === null ? failover : besides(view, reign, failover);
   if (initialization === null) return hold("not-initialized");

@@ -6,7 +6,7 @@
  * only has the same *number* as one of the primary's but was written in another epoch, the member can neither follow nor be rewound:
  * PostgreSQL's own tools would believe the number.
  */
-import type { TimelineId } from "../base/ids.ts";
+import type { Epoch, TimelineId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
 import type { Promises, Recovery, StandbyStatus } from "../cluster/observation.ts";
 import type { Lineage, Reign } from "../cluster/state.ts";
@@ -101,10 +101,18 @@ function findConflict(own: OwnWal, reign: Reign): string | null {
   for (const timeline of historyOf(reign).filter((number) => number <= own.timeline)) {
     const here = epochOfTimeline(own.promises, timeline);
     const there = epochOfTimeline(theirs, timeline);
-    if (here !== there)
+    if (presentNumber(reign, timeline, here) !== presentNumber(reign, timeline, there))
       return `timeline ${timeline} was written under epoch ${here} here, but ${there} there`;
   }
   return null;
+}
+
+/** An epoch that went on through a recovery has several numbers, and one writer. */
+function presentNumber({ renumbered = [] }: Reign, timeline: TimelineId, epoch: Epoch): Epoch {
+  return renumbered.reduce(
+    (number, each) => (number === each.from && timeline <= each.timeline ? each.to : number),
+    epoch,
+  );
 }
 
 /** The numbers of all known timelines in the epoch's history. */

@@ -12,6 +12,7 @@ export const REASONS = {
   steady: "Nothing to do.",
   "promotion-under-way": "The new primary is being promoted.",
   "promotion-stuck": "The new primary did not leave recovery in time.",
+  "primary-goes-on": "The cluster was recovered: its primary goes on in a new epoch, without a restart.",
   "promotion-seen": "The new primary left recovery; its timeline is recorded.",
   "postmaster-died": "PostgreSQL died on the primary.",
   "promises-missing":

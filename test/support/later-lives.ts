@@ -1,5 +1,5 @@
 /** Lives with what the first release does not know (`first-release/lives.ts`), and any life at another feature level. */
-import type { LogIndex } from "../../src/base/ids.ts";
+import type { ClusterId, LogIndex } from "../../src/base/ids.ts";
 import type { Change } from "../../src/cluster/command.ts";
 import { DEFAULT_SPEC } from "../../src/cluster/spec.ts";
 import {
@@ -16,6 +16,7 @@ import {
   member,
   position,
   promoted,
+  timeline,
 } from "./first-release/life.ts";
 
 /** What is proposed in this life, in a cluster that was formed at this level. */
@@ -30,6 +31,21 @@ export function requestsAt(featureLevel: number, { requests }: Life): readonly E
 export function livesOfLevel5(): Readonly<Record<string, Life>> {
   const raised = new Life().leader(formed(4), { kind: "raise-feature-level", level: 5 });
   return { raised, stops: stopsLife(), "take-over": takeOverLife(), replication: replicationLife() };
+}
+
+export function livesOfLevel6(): Readonly<Record<string, Life>> {
+  return { "going-on": goingOnLife() };
+}
+
+function goingOnLife(): Life {
+  const clusterId = "22222222-2222-4222-8222-222222222222" as ClusterId;
+  const continues = { timeline: timeline(2), epoch: epoch(1) };
+  return threeMembers().leader(
+    promoted(1),
+    { kind: "raise-feature-level", level: 6 },
+    { kind: "recover-group", clusterId, memberId: id(1), makePrimary: false, epoch: epoch(5_000) },
+    { ...appointed(1, 4_999, []), continues } as Change,
+  );
 }
 
 function threeMembers(): Life {

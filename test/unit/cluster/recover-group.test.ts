@@ -1,4 +1,7 @@
-/** The day a majority is gone: what one survivor may go on with, and what it must not do by itself. */
+/**
+ * The day a majority is gone: what one survivor may go on with, and what it must not do by itself. As releases 0.2.0 and 0.3.0 write the
+ * command; `decision/going-on.test.ts` has the one that names its epoch.
+ */
 import { describe, expect, test } from "bun:test";
 import type { ClusterId } from "../../../src/base/ids.ts";
 import { apply } from "../../../src/cluster/apply.ts";
@@ -6,7 +9,6 @@ import type { Change, Command } from "../../../src/cluster/command.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { cohortNames } from "../../../src/cluster/writable.ts";
 import { decideCluster } from "../../../src/decision/decide-cluster.ts";
-import { NO_PROMISES, refuseStale, withPledge } from "../../../src/supervisor/promises.ts";
 import {
   clusterState,
   clusterView,
@@ -163,20 +165,4 @@ test("no epoch that the lost members may have used is used again (F2)", () => {
   expect(appointed?.reign?.epoch).toBe(epoch(1_001));
   const twice = recovered(recovered(STATE, "m2"), "m2");
   expect(twice.epochFloor).toBe(epoch(2_001));
-});
-
-test("the survivor becomes primary from a state that is older than its supervisor's promises", () => {
-  const state = recovered({ ...STATE, featureLevel: 6 }, "m2", true);
-  const promises = { ...NO_PROMISES, newestEpoch: epoch(7), walEpoch: epoch(7) };
-  const ending = state.reign?.epoch ?? epoch(0);
-  expect(refuseStale(promises, ending)).toBeNull();
-  const seen = { m2: { postgres: pledgedStandby(), promises: withPledge(promises, ending) } };
-  const decision = decideCluster(clusterView(state, seen));
-  if (decision.kind !== "propose") throw new Error(decision.kind);
-  const appointed = apply(state, { id: "a", atMs: 1, by: "leader", change: decision.change }).state;
-  expect(appointed?.reign).toMatchObject({ epoch: 1_001, primaryId: id("m2") });
-});
-
-test("a survivor that is primary is not restarted, whatever is asked", () => {
-  expect(recovered({ ...STATE, featureLevel: 6 }, "m1", true).reign).toEqual(STATE.reign);
 });

@@ -17,7 +17,7 @@ import type { ClusterState } from "../../../src/cluster/state.ts";
 import { formed, type Life } from "../../support/first-release/life.ts";
 import { livesOfFirstRelease } from "../../support/first-release/lives.ts";
 import { Witness } from "../../support/first-release/recorded-log.ts";
-import { livesOfLevel5, requestsAt } from "../../support/later-lives.ts";
+import { livesOfLevel5, livesOfLevel6, requestsAt } from "../../support/later-lives.ts";
 import { command, inMemory, joinIn, openStore } from "./sample.ts";
 
 const LEVEL = 5;
@@ -138,7 +138,7 @@ describe("from feature level 5 on", () => {
     const all = [
       ...lives.map(([, commands]) => commands),
       [command("a", formed(4)), command("b", RAISE)],
-      ...Object.values(livesOfLevel5()).map(commandsOf),
+      ...Object.values({ ...livesOfLevel5(), ...livesOfLevel6() }).map(commandsOf),
     ].map(agreedIn);
     const events = all.flatMap((agreed) => agreed.events).filter(({ audit }) => audit === undefined);
     const codes = new Set(all.flatMap(({ lines }) => lines.map(({ code }) => code)));
