@@ -1,4 +1,3 @@
-import { dirname } from "node:path";
 import { Command, Option } from "@commander-js/extra-typings";
 import { messageOf } from "../base/message-of.ts";
 import { parseJson } from "../base/nesting.ts";
@@ -7,7 +6,7 @@ import { type OutputFormat, printResult } from "./client-command.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
 import { readText } from "./read-text.ts";
-import type { Inspection, MovedMember, NewGroup, NewGroupPlan } from "./recover-ports.ts";
+import type { Inspection, MovedMember, NewGroup, NewGroupPlan, NewGroupRequest } from "./recover-ports.ts";
 import { compareInspections, renderComparison, renderInspection, renderPlan } from "./render-recovery.ts";
 
 const USUAL_DATA_DIR = "/var/lib/guacamole";
@@ -53,9 +52,10 @@ function memberCommand(name: string) {
   return offlineCommand(name)
     .option("--data-dir <dir>", "the member's data-dir", USUAL_DATA_DIR)
     .addOption(
-      new Option("--config <file>", "the member's configuration file, to find its data-dir").conflicts(
-        "dataDir",
-      ),
+      new Option(
+        "--config <file>",
+        "the member's configuration file, to find its data-dir and PostgreSQL's",
+      ).conflicts("dataDir"),
     );
 }
 
@@ -65,10 +65,13 @@ async function dataDirOf(
   { dataDir, config }: { readonly dataDir: string; readonly config?: string },
 ): Promise<string> {
   if (config === undefined) return dataDir;
-  const socket = await ports.socketPathOf(config);
-  if (!socket.ok) throw new CliError(EXIT.usage, socket.error);
-  // The API's socket lies in it.
-  return dirname(socket.value);
+  const named = await ports.recover.dataDirOf(config);
+  if (!named.ok) throw new CliError(EXIT.usage, named.error);
+  return named.value;
+}
+
+function configOf({ config }: { readonly config?: string }): Pick<NewGroupRequest, "configPath"> {
+  return config === undefined ? {} : { configPath: config };
 }
 
 function inspectCommand(ports: CliPorts) {
@@ -126,7 +129,7 @@ function forceCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole recover force-new-group --dry-run")
     .action(async ({ dryRun, makePrimary, yesILoseTheOthers, output, ...place }) => {
       const dataDir = await dataDirOf(ports, place);
-      const request = { dataDir, makePrimary: makePrimary === true };
+      const request = { dataDir, ...configOf(place), makePrimary: makePrimary === true };
       const plan = unwrap(await ports.recover.plan(request));
       if (dryRun === true) {
         printResult(ports, output, plan, renderPlan);
@@ -150,7 +153,13 @@ function restoreCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole recover restore /backup/guacamole.state --member m1")
     .action(async (file, { member, makePrimary, output, ...place }) => {
       const dataDir = await dataDirOf(ports, place);
-      const request = { file, dataDir, memberName: member, makePrimary: makePrimary === true };
+      const request = {
+        file,
+        dataDir,
+        ...configOf(place),
+        memberName: member,
+        makePrimary: makePrimary === true,
+      };
       printResult(ports, output, unwrap(await ports.recover.restore(request)), renderNewGroup);
     });
 }
@@ -209,6 +218,7 @@ async function confirm(
 function renderNewGroup(made: NewGroup): string {
   return [
     `${made.memberName} is now a cluster of its own: '${made.clusterName}' (${made.newClusterId}).`,
+    ...made.kept.map((each) => `  Kept: ${each}`),
     ...made.elsewhere.map((each) => `  ${each}`),
     "Start guacamole on this host; 'guacamole status' shows the rest.",
     "",

@@ -5,6 +5,8 @@ import type { Result } from "../base/result.ts";
  * line does not know the database. Every error is a sentence with the cause and the way out.
  */
 export interface RecoverPorts {
+  /** The data-dir that a member's configuration file names. */
+  dataDirOf(configPath: string): Promise<Result<string, string>>;
   /** Reads and checks everything, and changes nothing. Refused while the member runs. */
   inspect(dataDir: string): Promise<Result<Inspection, string>>;
   /** What `forceNewGroup` would do. Changes nothing. */
@@ -33,6 +35,8 @@ export interface MovedMember {
 
 export interface NewGroupRequest {
   readonly dataDir: string;
+  /** The member's configuration file, which says where PostgreSQL's data is. Absent: the usual one, if it is this member's. */
+  readonly configPath?: string;
   /** This member's PostgreSQL becomes primary, even if other members have newer commits. */
   readonly makePrimary: boolean;
 }

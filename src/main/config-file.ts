@@ -43,10 +43,16 @@ function withWarnings(config: MemberConfig, path: string, text: string): MemberC
   return { ...config, warnings: [...warnings, warning] };
 }
 
-/** Of the API, where the member of this file has it. */
-export function socketPathIn(configPath: string, environment: Environment): Result<string, string> {
+/** The member's own directory. The rest of the file need not be valid. */
+export function dataDirIn(configPath: string, environment: Environment): Result<string, string> {
   const text = readTextFile(configPath);
   if (!text.ok) return text;
   const directory = readDataDir(text.value, environment);
-  return directory.ok ? ok(apiSocketPath(directory.value)) : err(`${configPath}: ${directory.error}`);
+  return directory.ok ? directory : err(`${configPath}: ${directory.error}`);
+}
+
+/** Of the API, where the member of this file has it. */
+export function socketPathIn(configPath: string, environment: Environment): Result<string, string> {
+  const directory = dataDirIn(configPath, environment);
+  return directory.ok ? ok(apiSocketPath(directory.value)) : directory;
 }

@@ -34,6 +34,7 @@ const ports: CliPorts = {
   certificateRequest: async (commonName, presentKey) =>
     (await import("./certificate-request.ts")).certificateRequest(commonName, presentKey),
   recover: {
+    dataDirOf: async (configPath) => (await import("./config-file.ts")).dataDirIn(configPath, process.env),
     inspect: async (dataDir) => (await import("./recover-command.ts")).inspect(dataDir),
     plan: async (request) => (await import("./recover-command.ts")).plan(request),
     forceNewGroup: async (request) => (await import("./recover-command.ts")).forceNewGroup(request),

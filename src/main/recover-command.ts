@@ -12,16 +12,19 @@ import type {
   RestoreRequest,
 } from "../cli/recover-ports.ts";
 import { apply } from "../cluster/apply.ts";
+import type { Command } from "../cluster/command.ts";
 import { encodeCommand } from "../cluster/command-codec.ts";
 import { commonNameOf } from "../cluster/common-name.ts";
+import { recoveryChanges } from "../cluster/recover-group.ts";
 import { type ClusterState, memberById, memberByName, memberName } from "../cluster/state.ts";
 import { createKeyAndRequest, signMember } from "../peer/certificates.ts";
 import { storePaths } from "../store/marker.ts";
-import { type FollowUp, inspectStore, recoverGroup, restoreGroup } from "../store/recover.ts";
+import { inspectStore, recoverGroup, restoreGroup } from "../store/recover.ts";
 import { StoreError } from "../store/store-error.ts";
 import { tryLock } from "../supervisor/libc.ts";
 import { writeMemberTls } from "./member-files.ts";
 import { planOf } from "./recovery-plan.ts";
+import { lookAtSurvivor, type SurvivingData } from "./surviving-data.ts";
 import { systemClock } from "./system-clock.ts";
 import { newId } from "./system-random.ts";
 
@@ -80,11 +83,12 @@ export async function forceNewGroup(request: NewGroupRequest): Promise<Result<Ne
     const clusterId = newId() as ClusterId;
     const tried = tryRecovery(request, clusterId);
     if (!tried.ok) return tried;
-    const { plan: planned, state, memberId } = tried.value;
+    const { plan: planned, state, memberId, entries } = tried.value;
     // Before the identity changes, as when a member joins: whoever is somebody can prove it.
     const certified = await certify(request.dataDir, state, memberId, clusterId);
     if (!certified.ok) return certified;
-    recoverGroup({ ...recoveryOf(request, memberId, clusterId), isDryRun: false });
+    const databasePath = storePaths(request.dataDir).database;
+    recoverGroup({ databasePath, clusterId, followUp: () => entries, rules: RULES, isDryRun: false });
     return ok({ ...planned, newClusterId: clusterId });
   });
 }
@@ -104,22 +108,23 @@ export async function restore(request: RestoreRequest): Promise<Result<NewGroup,
       return err(`the backup knows no member '${request.memberName}': its members are ${names}`);
     }
     const clusterId = newId() as ClusterId;
-    const followUp = recoveryCommand(member.id, clusterId, request.makePrimary);
-    const tried = applied(backedUp, followUp);
+    const tried = recoveryOf(backedUp, request, member.id, clusterId);
     if (!tried.ok) return tried;
-    const certified = await certify(request.dataDir, tried.value, member.id, clusterId);
+    const { state, entries, data } = tried.value;
+    const certified = await certify(request.dataDir, state, member.id, clusterId);
     if (!certified.ok) return certified;
     const restored = restoreGroup({
       snapshotPath: request.file,
       databasePath: database,
       clusterId,
       memberId: member.id,
-      followUp: followUp.asEntries,
+      followUp: () => entries,
       rules: RULES,
     });
     const planned = planOf({
       before: backedUp,
-      after: tried.value,
+      after: state,
+      data,
       memberId: member.id,
       last: restored.lastBefore,
       adoptedCount: 0,
@@ -128,9 +133,17 @@ export async function restore(request: RestoreRequest): Promise<Result<NewGroup,
   });
 }
 
-interface Tried {
-  readonly plan: NewGroupPlan;
+/** What a recovery comes to. */
+interface Recovery {
   readonly state: ClusterState;
+  /** The first entries of the new group. */
+  readonly entries: readonly Uint8Array[];
+  /** Null: it was not found. */
+  readonly data: SurvivingData | null;
+}
+
+interface Tried extends Recovery {
+  readonly plan: NewGroupPlan;
   readonly memberId: MemberId;
 }
 
@@ -139,59 +152,46 @@ function tryRecovery(request: NewGroupRequest, clusterId: ClusterId): Result<Tri
   const { identity, flaws } = inspectStore(database);
   if (identity === null || flaws.length > 0) return err(whyUnreadable(database, flaws));
   const { memberId } = identity;
-  let before: ClusterState | null = null;
-  const recovery = recoveryOf(request, memberId, clusterId);
-  const { state, lastBefore, adoptedCount } = recoverGroup({
-    ...recovery,
-    followUp: (agreed) => {
-      before = agreed;
-      return recovery.followUp(agreed);
-    },
-    isDryRun: true,
-  });
-  const known = before as ClusterState | null;
-  if (state === null || known === null) return err(`${database} has no cluster state to continue with`);
-  const tried = applied(known, recoveryCommand(memberId, clusterId, request.makePrimary));
+  const whole = { databasePath: database, clusterId, followUp: () => [], rules: RULES, isDryRun: true };
+  const { state: before, lastBefore: last, adoptedCount } = recoverGroup(whole);
+  if (before === null) return err(`${database} has no cluster state to continue with`);
+  const tried = recoveryOf(before, request, memberId, clusterId);
   if (!tried.ok) return tried;
-  const planned = planOf({ before: known, after: state, memberId, last: lastBefore, adoptedCount });
-  return ok({ plan: planned, state, memberId });
+  const { state: after, data } = tried.value;
+  return ok({
+    ...tried.value,
+    memberId,
+    plan: planOf({ before, after, data, memberId, last, adoptedCount }),
+  });
 }
 
-function recoveryOf({ dataDir, makePrimary }: NewGroupRequest, memberId: MemberId, clusterId: ClusterId) {
-  return {
-    databasePath: storePaths(dataDir).database,
-    clusterId,
-    followUp: recoveryCommand(memberId, clusterId, makePrimary).asEntries,
-    rules: RULES,
-  };
-}
-
-function recoveryCommand(memberId: MemberId, clusterId: ClusterId, makePrimary: boolean) {
-  const command = {
-    id: newId(),
-    atMs: systemClock.wallMs(),
-    by: "offline",
-    change: { kind: "recover-group", clusterId, memberId, makePrimary },
-  } as const;
-  const asEntries: FollowUp = () => [encodeCommand(command)];
-  return { command, asEntries };
-}
-
-/** What the recovery comes to. A refusal is found out before anything is written. */
-function applied(
-  state: ClusterState,
-  { command }: ReturnType<typeof recoveryCommand>,
-): Result<ClusterState, string> {
-  const { state: after, outcome, error } = apply(state, command);
-  if (error !== undefined) throw error;
-  if (!outcome.ok || after === null) {
+/** A refusal is found out before anything is written. */
+function recoveryOf(
+  before: ClusterState,
+  request: NewGroupRequest,
+  memberId: MemberId,
+  clusterId: ClusterId,
+): Result<Recovery, string> {
+  const { makePrimary } = request;
+  const data = lookAtSurvivor(request, before.systemIdentifier);
+  const atMs = systemClock.wallMs();
+  const promisedEpoch = data?.promises.newestEpoch ?? 0;
+  const changes = recoveryChanges(before, { clusterId, memberId, makePrimary, wallMs: atMs, promisedEpoch });
+  const commands = changes.map((change): Command => ({ id: newId(), atMs, by: "offline", change }));
+  let state = before;
+  for (const command of commands) {
+    const { state: after, outcome, error } = apply(state, command);
+    if (error !== undefined) throw error;
+    if (!outcome.ok || after === null)
+      return err("this member cannot become primary: it has no PostgreSQL, or there was no primary yet");
+    state = after;
+  }
+  if (makePrimary && data?.problem != null) {
     return err(
-      outcome.ok
-        ? "the recovery leaves nothing"
-        : "this member cannot become primary: it has no PostgreSQL, or there was no primary yet",
+      `this member cannot become primary: ${data.problem}. Nothing was changed. Recover on another host. Or restore a backup of PostgreSQL's data here, run this command again, start guacamole, and run 'guacamole restore adopt'`,
     );
   }
-  return ok(after);
+  return ok({ state, entries: commands.map((command) => encodeCommand(command)), data });
 }
 
 /** What a backup holds, read through a store of its own that is gone afterwards. */

@@ -1,12 +1,15 @@
 /** The consequences of a recovery in sentences: what is kept, what is lost, and what is left to do. Pure. */
 import type { MemberId } from "../base/ids.ts";
 import type { NewGroupPlan } from "../cli/recover-ports.ts";
-import { type ClusterState, memberName } from "../cluster/state.ts";
+import { type ClusterState, memberById, memberName } from "../cluster/state.ts";
 import type { EntryId } from "../raft/engine/message.ts";
+import type { SurvivingData } from "./surviving-data.ts";
 
 export interface Recovery {
   readonly before: ClusterState;
   readonly after: ClusterState;
+  /** Null: nobody has looked at it. */
+  readonly data: SurvivingData | null;
   readonly memberId: MemberId;
   /** The newest entry of the old cluster. */
   readonly last: EntryId;
@@ -14,13 +17,14 @@ export interface Recovery {
   readonly adoptedCount: number;
 }
 
-export function planOf({ before, after, memberId, last, adoptedCount }: Recovery): NewGroupPlan {
+export function planOf({ before, after, data, memberId, last, adoptedCount }: Recovery): NewGroupPlan {
   const name = memberName(before, memberId);
   const lost = before.members.filter(({ id }) => id !== memberId).map((each) => each.name);
   const adopted =
     adoptedCount === 0
       ? ""
       : `, including ${adoptedCount} ${adoptedCount === 1 ? "entry" : "entries"} that may not have been committed`;
+  const isTagged = (state: ClusterState) => memberById(state, memberId)?.tags.isNoFailover;
   return {
     memberName: name,
     clusterName: before.name,
@@ -28,12 +32,16 @@ export function planOf({ before, after, memberId, last, adoptedCount }: Recovery
     kept: [
       `the cluster state up to entry ${last.index} of term ${last.term}${adopted}`,
       "the certificate authority, the API tokens, the settings",
-      postgresOf(after, memberId, name),
+      postgresOf(after, data, name),
     ],
     dropped: [
       ...lost.map((each) => `${each} is removed, and its id can never be used again`),
       "the cluster's id: the new cluster has another one, and ignores members of the old cluster",
       "join tokens, and running operations",
+      ...(isTagged(before) === isTagged(after) ? [] : [`the tag no-failover of ${name}`]),
+      ...(before.featureLevel === after.featureLevel
+        ? []
+        : ["the way back to an earlier release: hosts that join need this one"]),
     ],
     elsewhere: lost.flatMap((each) => {
       const isPrimary = before.reign !== null && memberName(before, before.reign.primaryId) === each;
@@ -45,12 +53,22 @@ export function planOf({ before, after, memberId, last, adoptedCount }: Recovery
   };
 }
 
-function postgresOf({ reign }: ClusterState, memberId: MemberId, name: string): string {
+function postgresOf({ reign }: ClusterState, data: SurvivingData | null, name: string): string {
   if (reign === null) return "PostgreSQL has no primary yet";
-  if (reign.isAbandoned) {
-    return `PostgreSQL of ${name}, as a standby, because another member was primary or a failover was running. --make-primary promotes it; commits that it has not received are lost`;
+  if (data?.problem != null)
+    return `no usable PostgreSQL on ${name}, so there will be no primary: ${data.problem}`;
+  const standby = (why: string) =>
+    `PostgreSQL of ${name}, as a standby, because ${why}. --make-primary promotes it; commits that it has not received are lost`;
+  if (reign.isAbandoned) return standby("another member was primary or a failover was running");
+  const { knownEpoch } = reign;
+  const primary = `PostgreSQL of ${name} as primary`;
+  const how =
+    "If it runs as primary, it is not restarted. Commits wait for no standby; those that it has not received are lost";
+  if (data === null) {
+    const unless = knownEpoch === undefined ? "" : " and it has followed no other primary since";
+    return `${primary}, if its data is complete${unless} (not checked: that needs --config with the member's valid file). ${how}`;
   }
-  return reign.primaryId === memberId && reign.fence === null
-    ? `PostgreSQL of ${name} as primary of epoch ${reign.epoch}; commits wait for no standby`
-    : `PostgreSQL of ${name}, which becomes primary; commits that it has not received are lost`;
+  return knownEpoch !== undefined && data.promises.walEpoch > knownEpoch
+    ? standby("the primary has changed since this state (unless it runs as primary now: then it goes on)")
+    : `${primary}. ${how}`;
 }

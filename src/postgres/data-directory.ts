@@ -101,7 +101,7 @@ function describeStranger(dataDirectory: string): string {
 }
 
 /** The control file starts with it, in the machine's byte order. */
-function identifierOf(dataDirectory: string): string | null {
+export function identifierOf(dataDirectory: string): string | null {
   return readIfAllowed(() => String(readFileSync(controlFileOf(dataDirectory)).readBigUInt64LE(0)));
 }
 

@@ -165,6 +165,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
       "patroni-scenarios",
       "pgbackrest",
       "planned-restarts",
+      "recover-group",
       "restored-by-hand",
       "set-back-data",
       "side-by-side",

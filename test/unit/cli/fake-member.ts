@@ -12,6 +12,7 @@ import { createFake, type Fake } from "../api/fixture.ts";
 
 const nothing = async () => err("nothing is there");
 const NOTHING_TO_RECOVER: RecoverPorts = {
+  dataDirOf: nothing,
   inspect: nothing,
   plan: nothing,
   forceNewGroup: nothing,

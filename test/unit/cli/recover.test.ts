@@ -60,6 +60,7 @@ function offline(over: Partial<RecoverPorts> = {}): {
 } {
   const asked: string[] = [];
   const recover: RecoverPorts = {
+    dataDirOf: async (configPath) => ok(`/named-by${configPath}`),
     inspect: async (dataDir) => {
       asked.push(`inspect ${dataDir}`);
       return ok(inspection("m3"));
@@ -201,6 +202,18 @@ test("recover restore creates a member from a backup", async () => {
   expect((await member.guacamole(argv, ports)).code).toBe(0);
   expect(asked).toEqual(["restore /b m3 /d"]);
   expect((await member.guacamole(["recover", "restore", "/b"], ports)).code).toBe(2);
+});
+
+test("--config names the data-dir, and is passed on, so that PostgreSQL's data is found", async () => {
+  const requests: unknown[] = [];
+  const { ports } = offline({
+    plan: async (request) => {
+      requests.push(request);
+      return ok(PLAN);
+    },
+  });
+  await member.guacamole(["recover", "force-new-group", "--dry-run", "--config", "/g.toml"], ports);
+  expect(requests).toEqual([{ dataDir: "/named-by/g.toml", configPath: "/g.toml", makePrimary: false }]);
 });
 
 test("recover set-address tells a member where the others are now", async () => {

@@ -1,10 +1,19 @@
 /** The offline tools on real directories: what they refuse, what they make, and that a group can be begun from it. */
 import { describe, expect, test } from "bun:test";
 import { X509Certificate } from "node:crypto";
-import { mkdirSync, mkdtempSync, openSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import {
+  linkSync,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { LogIndex, Term } from "../../../src/base/ids.ts";
+import type { Epoch, LogIndex, Term } from "../../../src/base/ids.ts";
 import type { Change } from "../../../src/cluster/command.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { readMemberTls } from "../../../src/main/member-files.ts";
@@ -13,6 +22,8 @@ import { createAuthority } from "../../../src/peer/certificates.ts";
 import { formStore, loadIdentity } from "../../../src/store/identity.ts";
 import { storePaths } from "../../../src/store/marker.ts";
 import { tryLock } from "../../../src/supervisor/libc.ts";
+import { NO_PROMISES } from "../../../src/supervisor/promises.ts";
+import { statePaths } from "../../../src/supervisor/state-directory.ts";
 import {
   CLUSTER,
   command,
@@ -148,6 +159,100 @@ describe("recover force-new-group", () => {
       const held = await forceNewGroup({ dataDir: directory, makePrimary: false });
       expect(held.ok ? "" : held.error).toContain("stop it first");
       expect(stateIn(directory)?.clusterId).toBe(CLUSTER);
+    }));
+});
+
+describe("recover force-new-group --make-primary looks at the data", () => {
+  const SYSTEM = 7n;
+
+  function writeControl(dataDirectory: string, system: bigint, rest = ""): string {
+    const file = join(dataDirectory, "global", "pg_control");
+    rmSync(file, { force: true });
+    writeFileSync(file, Buffer.concat([Buffer.from(BigUint64Array.of(system).buffer), Buffer.from(rest)]));
+    return file;
+  }
+
+  /** m1 is primary, and has the files of a PostgreSQL. */
+  async function hostIn(directory: string) {
+    const dataDir = join(directory, "member");
+    const paths = statePaths(join(directory, "data"));
+    for (const each of [dataDir, paths.stateDirectory, join(paths.dataDirectory, "global")])
+      mkdirSync(each, { recursive: true });
+    const store = openStore(storePaths(await stoppedMember(dataDir)).database);
+    const changes: readonly Change[] = [
+      { kind: "initialize", memberId: M1, operationId: "i", options: { encoding: "UTF8", locale: "C" } },
+      { kind: "record-system", memberId: M1, systemIdentifier: `${SYSTEM}` },
+      {
+        kind: "appoint",
+        memberId: M1,
+        previousEpoch: 0 as Epoch,
+        cohort: { standbyIds: [], k: 0 },
+        position: null,
+        timelines: [],
+        reason: "first-primary",
+        passedOver: [],
+      },
+    ];
+    write(store, {
+      entries: changes.map((change, at) => commandEntry(6 + at, 2, command(`c${at}`, change))),
+    });
+    store.close();
+    writeFileSync(join(paths.dataDirectory, "PG_VERSION"), "18\n");
+    const controlFile = writeControl(paths.dataDirectory, SYSTEM);
+    const configPath = join(directory, "guacamole.toml");
+    const listen = (port: number) => `listen = "127.0.0.1:${port}"`;
+    const own = ['name = "m1"', `data-dir = "${dataDir}"`, "[api]", listen(8008), "[peer]", listen(8009)];
+    writeFileSync(
+      configPath,
+      [...own, "[postgres]", listen(5432), `data-dir = "${paths.dataDirectory}"`].join("\n"),
+    );
+    return { paths, controlFile, request: { dataDir, configPath, makePrimary: true } };
+  }
+  type Host = Awaited<ReturnType<typeof hostIn>>;
+
+  function interruptRewind({ paths, controlFile }: Host): void {
+    writeFileSync(paths.rewindMarkFile, "{}");
+    linkSync(controlFile, paths.distrustedFile);
+  }
+
+  test.each<[string, (host: Host) => unknown]>([
+    ["did not finish", interruptRewind],
+    ["has no PostgreSQL data", ({ paths }) => rmSync(paths.dataDirectory, { recursive: true })],
+    ["system identifier", ({ paths }) => writeControl(paths.dataDirectory, SYSTEM + 1n)],
+    ["is damaged", ({ paths }) => writeFileSync(paths.promisesFile, "{")],
+  ])("and changes nothing if it cannot be primary: %s", (words, spoil) =>
+    inDirectory(async (directory) => {
+      const host = await hostIn(directory);
+      const { request } = host;
+      spoil(host);
+      for (const refused of [await plan(request), await forceNewGroup(request)])
+        expect(refused.ok ? "" : refused.error).toContain(words);
+      expect(stateIn(request.dataDir)?.clusterId).toBe(CLUSTER);
+      expect(unwrap(await plan({ ...request, makePrimary: false })).kept.join()).toContain("no primary");
+    }),
+  );
+
+  test("and accepts a backup that was put in place of a half-rewound directory", () =>
+    inDirectory(async (directory) => {
+      const host = await hostIn(directory);
+      interruptRewind(host);
+      writeControl(host.paths.dataDirectory, SYSTEM, "of a backup");
+      expect((await plan(host.request)).ok).toBe(true);
+    }));
+
+  test("and goes beyond its promises, also those of a clock that was ahead", () =>
+    inDirectory(async (directory) => {
+      const { paths, request } = await hostIn(directory);
+      const newestEpoch = 2 ** 50;
+      writeFileSync(paths.promisesFile, JSON.stringify({ ...NO_PROMISES, newestEpoch }));
+      unwrap(await forceNewGroup(request));
+      expect(stateIn(request.dataDir)?.reign?.epoch).toBeGreaterThan(newestEpoch);
+    }));
+
+  test("or says that it has not", () =>
+    inDirectory(async (directory) => {
+      const { dataDir } = (await hostIn(directory)).request;
+      expect(unwrap(await plan({ dataDir, makePrimary: true })).kept.join()).toContain("not checked");
     }));
 });
 
