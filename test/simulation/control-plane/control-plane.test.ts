@@ -126,6 +126,13 @@ test(`F21 with backups that somebody restores by hand: ${someSeeds.length} histo
   }
 });
 
+test(`F22 with recoveries, and former hosts that join: ${someSeeds.length} histories`, () => {
+  const lines = someSeeds.flatMap((seed) => liveWhole(seed, "recoveries").trace);
+  if (someSeeds.length * 3 < ENOUGH_SEEDS) return;
+  for (const what of ["is recovered as primary", "is recovered as it is", "primary-goes-on", "joins again"])
+    expect(lines.filter((line) => line.includes(what))).not.toEqual([]);
+});
+
 test(`U4 and U9 with a backup tool, slots for members, and little WAL kept: ${someSeeds.length} histories`, () => {
   let continued = 0;
   for (const seed of someSeeds) continued += liveWhole(seed, "slots").backupsContinued;
@@ -179,6 +186,7 @@ const THEMES: Partial<Readonly<Record<Sabotage, Theme>>> = {
   "move-slots-on-too-far": "slots",
   "move-slots-past-their-members": "slots",
   "send-consumers-what-no-standby-has": "consumers",
+  "recover-in-the-old-epoch": "recoveries",
 };
 
 test.each([...SABOTAGES])("finds the sabotage '%s' within 300 histories", (sabotage) => {

@@ -9,6 +9,7 @@ import type { Invariants } from "./invariants.ts";
 import { MemberProcess } from "./member-process.ts";
 import { Moves } from "./moves.ts";
 import type { People } from "./people.ts";
+import { Recoveries } from "./recoveries.ts";
 import { Restores } from "./restores.ts";
 import { Snapshots } from "./snapshots.ts";
 import { WaysOut } from "./ways-out.ts";
@@ -46,6 +47,7 @@ interface Shares {
   readonly moves?: number;
   readonly stops?: number;
   readonly restores?: number;
+  readonly recoveries?: number;
   readonly slots?: number;
   readonly cascades?: number;
 }
@@ -63,6 +65,7 @@ const MORE: Partial<Readonly<Record<Theme, Shares>>> = {
   moves: { moves: 30 },
   stops: { stops: 120 },
   restores: { restores: 40 },
+  recoveries: { recoveries: 8, replacements: 0, authorities: 0, doubts: 12 },
   slots: { slots: 5 },
   cascades: { cascades: 20 },
   losses: { authorities: 0, operations: 30 },
@@ -78,6 +81,7 @@ export class Faults {
   readonly #copies: Copies;
   readonly #snapshots: Snapshots;
   readonly #restores: Restores;
+  readonly recoveries: Recoveries;
   readonly #moves: Moves;
   readonly #waysOut: WaysOut;
   readonly #people: People;
@@ -93,6 +97,11 @@ export class Faults {
     this.#copies = new Copies(world);
     this.#snapshots = new Snapshots(world);
     this.#restores = new Restores(world, group);
+    this.recoveries = new Recoveries(world, invariants, group, {
+      powerOff: (host) => this.#powerOff(host),
+      boot: (host) => this.boot(host),
+      killMember: (host) => this.#killMember(host),
+    });
     this.#waysOut = new WaysOut(world, group);
     this.#moves = new Moves(world, (host) => this.#killMember(host));
     this.#people = people;
@@ -123,6 +132,7 @@ export class Faults {
       [more.moves ?? 0, (host) => this.#moves.make(host)],
       [more.stops ?? 0, () => people.stopOrStart()],
       [more.restores ?? 0, (host) => this.#restore(host)],
+      [more.recoveries ?? 0, (host) => this.recoveries.make(host)],
       [more.slots ?? 0, () => people.declareSlot()],
       [more.cascades ?? 0, () => people.changeUpstreams()],
     ];
@@ -143,6 +153,7 @@ export class Faults {
     this.#snapshots.run(passedMs, this.#group.isLed);
     this.#moves.run(passedMs, this.#group.isLed);
     this.#restores.run();
+    this.recoveries.run();
     const isLostForGood = this.#world.theme === "losses" || this.#world.theme === "snapshots";
     if (this.#world.isHealed && isLostForGood) this.#waysOut.run(passedMs);
   }
@@ -343,6 +354,7 @@ export class Faults {
     const { chance, hosts, network } = this.#world;
     const isWhole = chance.is(0.6);
     const others = hosts.filter((each) => each !== host);
+    if (others.length === 0) return;
     const isOneWay = !isWhole && chance.is(0.6);
     for (const { name } of isWhole ? others : [chance.pick(others)]) {
       network.cut(host.name, name);

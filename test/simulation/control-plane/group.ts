@@ -13,6 +13,7 @@ import type {
   FollowerStatus,
   ProposeResult,
 } from "../../../src/cluster/consensus.ts";
+import type { ClusterState } from "../../../src/cluster/state.ts";
 import { type Host, isAlive } from "./host.ts";
 import type { Invariants } from "./invariants.ts";
 import { dishonestState, LeaderSabotage } from "./leader-sabotage.ts";
@@ -82,6 +83,17 @@ export class Group {
     for (const { command } of leftOver) if (world.chance.is(0.5)) this.#agree(command, "left over");
     host.known = world.end;
     process.enter(() => process.consensus.lead(this.#term));
+  }
+
+  /** A recovery: this host is a group of its own, and no crash takes it back to an earlier state. */
+  beginAnew(host: Host, state: ClusterState): void {
+    const world = this.#world;
+    this.#pending = [];
+    this.#leading = null;
+    world.states.fill(state);
+    world.config = { voters: [host.id], learners: [] };
+    world.leader = host;
+    host.known = world.end;
   }
 
   transfer(from: Host, to: MemberId): void {

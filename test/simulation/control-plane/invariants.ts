@@ -4,6 +4,7 @@
  */
 import type { Epoch, TimelineId } from "../../../src/base/ids.ts";
 import type { Change } from "../../../src/cluster/command.ts";
+import { endsFor } from "../../../src/cluster/recover-group.ts";
 import { type ClusterState, isNamedByReign, type Reign, rulesOf } from "../../../src/cluster/state.ts";
 import { epochOfTimeline } from "../../../src/cluster/timelines.ts";
 import { areEnoughPledged, isLeasedReign, needsLease } from "../../../src/decision/quorum.ts";
@@ -206,6 +207,15 @@ export class Invariants {
     }
   }
 
+  /** An operator gives up what is not on this host's disk, and nothing else. The other hosts are off. */
+  recovered({ postgres, supervisor }: Host): void {
+    const kept = new Set(
+      postgres.kind === "primary" ? postgres.wal : postgres.wal.slice(0, postgres.flushed),
+    );
+    for (const record of this.#acknowledged.keys()) if (!kept.has(record)) this.#acknowledged.delete(record);
+    this.#newestPromoted = supervisor.promises.walEpoch;
+  }
+
   #wasLossSaid(since: Epoch): boolean {
     return this.#appointments.some(({ epoch, isLossy }) => isLossy && epoch > since);
   }
@@ -246,6 +256,9 @@ export class Invariants {
     if (handedOver === supervisor.promises.walEpoch) return;
     const reigns = reign !== null && reign.primaryId === id && supervisor.promises.walEpoch === reign.epoch;
     if (reigns && reign.fence === null) this.#world.broken("F9", `${name} stops the primary that reigns`);
+    const { pledgedEpoch, walEpoch } = supervisor.promises;
+    if (reign !== null && endsFor(reign, id) && pledgedEpoch < walEpoch)
+      this.#world.broken("F22", `${name} restarts its primary for a recovery`);
   }
 
   #noteMoment(host: Host, end: number): void {
@@ -336,8 +349,11 @@ export class Invariants {
   #appointed(change: Extract<Change, { kind: "appoint" }>, { epoch, primaryId }: Reign): void {
     const isLossy = change.loss !== undefined;
     if (isOutsider(this.#world.latest, change.memberId)) this.outsidersAppointed += 1;
-    this.#checkPosition(change);
-    this.#checkLeasesAreOver(epoch);
+    // A primary that goes on succeeds nobody but itself.
+    if (change.continues === undefined) {
+      this.#checkPosition(change);
+      this.#checkLeasesAreOver(epoch);
+    }
     this.#appointments.push({ epoch, memberId: primaryId, atMs: this.#world.nowMs, isLossy });
   }
 

@@ -35,6 +35,7 @@ export const SABOTAGES = [
   "move-slots-on-too-far",
   "move-slots-past-their-members",
   "send-consumers-what-no-standby-has",
+  "recover-in-the-old-epoch",
 ] as const;
 
 export type Sabotage = (typeof SABOTAGES)[number];

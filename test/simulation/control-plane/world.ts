@@ -44,7 +44,7 @@ const REPLAY_PACE = 6;
  * replaced again and again. `moves`: hosts get new addresses. `stops`: operators stop PostgreSQL on members, and start it. `restores`:
  * somebody restores a backup on them by hand. `slots`: a backup tool receives WAL through a declared slot, and little else is kept.
  * `consumers`: somebody receives all changes by logical replication. `cascades`: some members follow another one instead of the primary, or replay late. `losses`: some hosts never come back, and somebody does what the
- * leader prints.
+ * leader prints. `recoveries`: the cluster is recovered on one host, and the others join again.
  */
 export type Theme =
   | "all"
@@ -61,6 +61,7 @@ export type Theme =
   | "moves"
   | "stops"
   | "restores"
+  | "recoveries"
   | "slots"
   | "consumers"
   | "cascades"
