@@ -66,11 +66,13 @@ export function doubtOfMember(cluster: Cluster, id: MemberId): Doubt | null {
 /** The primary had the position of its appointment. Once it has pledged, it also had all that its standbys have received from it. */
 function owedByPrimary({ state, observations }: Cluster, data: HeldData): readonly EpochPosition[] {
   const { reign } = state;
-  if (reign?.primaryId !== data.memberId || reign.appointedAt === null) return [];
+  if (reign?.primaryId !== data.memberId) return [];
   const { appointedAt, timelines, epoch } = reign;
   const others = data.promises.pledgedEpoch < epoch ? [] : [...observations.values()];
   return [
-    { ...appointedAt, epoch: listedEpoch(timelines, appointedAt.timeline) ?? EPOCH_ZERO },
+    ...(appointedAt === null
+      ? []
+      : [{ ...appointedAt, epoch: listedEpoch(timelines, appointedAt.timeline) ?? EPOCH_ZERO }]),
     ...others.flatMap(({ status }) =>
       status.memberId === data.memberId ? [] : (positionInReign(state, status) ?? []),
     ),

@@ -17,7 +17,7 @@ import { type ClusterId, type Epoch, type MemberId, nextEpoch } from "../base/id
 import { type Applied, accept, type ChangeOf, event, refuse } from "./applied.ts";
 import { withoutMembers } from "./apply-removal.ts";
 import type { Change, Command } from "./command.ts";
-import type { Member } from "./member.ts";
+import { type Member, withoutNote } from "./member.ts";
 import { line } from "./operation-lines.ts";
 import { beginOperation, closeOperation, logOperation } from "./operations.ts";
 import { type ClusterState, memberById, type Reign } from "./state.ts";
@@ -82,12 +82,14 @@ export function recoverGroup(
   const { isLeaving: _isLeaving, voting: _voting, stopped: _stopped, ...staying } = survivor;
   const epochFloor =
     change.epoch ?? (((state.epochFloor ?? state.reign?.epoch ?? 0) + EPOCHS_SKIPPED) as Epoch);
-  // The operator's word counts for more than a tag: nobody else is left to be primary.
+  // The operator's word counts for more than a tag or a note: nobody else is left to be primary.
   const isChosen = change.makePrimary && change.epoch !== undefined;
   const recovered: ClusterState = {
     ...alone,
     clusterId: change.clusterId,
-    members: [isChosen ? { ...staying, tags: { ...staying.tags, isNoFailover: false } } : staying],
+    members: [
+      isChosen ? { ...withoutNote(staying), tags: { ...staying.tags, isNoFailover: false } } : staying,
+    ],
     joinTokens: [],
     switchover: null,
     ...(alone.restart == null ? {} : { restart: null }),

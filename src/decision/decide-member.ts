@@ -28,6 +28,7 @@ import {
   standbySettings,
   upstreamOf,
 } from "./desired-settings.ts";
+import { decideGoingOn } from "./going-on.ts";
 import { hasReignedBefore, mayHaveFollowedAlone, type Relation, relate, relateRecovery } from "./lineage.ts";
 import type { MemberView } from "./member-view.ts";
 import { fetchOf, type Lack, whatIsGone } from "./missing-wal.ts";
@@ -50,7 +51,7 @@ export function decideMember(view: MemberView): Plan {
     return wait("data-directory-foreign", "its system identifier is not this cluster's");
   if (ownDoubt(view)?.kind === "without-promises" && memberById(state, view.selfId)?.data === "ready")
     return wait("promises-missing", PROMISES_LEFT_BEHIND);
-  const promise = decidePromise(view);
+  const promise = decideGoingOn(view) ?? decidePromise(view);
   if (promise !== null) return promise;
   if (isReleased(view)) return decideLeaving(view);
   const stopped = decideStoppedMember(view);

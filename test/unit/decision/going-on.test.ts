@@ -1,4 +1,4 @@
-/** F22: a recovery begins an epoch that no supervisor refuses, whatever the age of its state, and a primary that runs goes on. */
+/** F8: a recovery begins an epoch that no supervisor refuses, whatever the age of its state, and a primary that runs goes on. */
 import { describe, expect, test } from "bun:test";
 import { defined } from "../../../src/base/assert.ts";
 import type { ClusterId } from "../../../src/base/ids.ts";

@@ -122,7 +122,8 @@ describe("a failover", () => {
   });
 
   test("nor of one that has less than a standby: the other standby may have still more", () => {
-    const unnoted = clusterState({ reign: FENCED });
+    // The first primary has no position of its appointment.
+    const unnoted = clusterState({ reign: { ...FENCED, appointedAt: null } });
     expect(next({ m1: pledged(60), m2: pledged(70) }, unnoted).kind).toBe("waiting");
     expect(next({ m1: pledged(70), m2: pledged(70) }, unnoted).kind).toBe("chosen");
   });
