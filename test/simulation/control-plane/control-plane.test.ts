@@ -67,7 +67,7 @@ test(`F1 with switchovers to members outside the cohort: ${someSeeds.length} his
   if (someSeeds.length >= ENOUGH_SEEDS) expect(named).toBeGreaterThan(someSeeds.length / 10);
 });
 
-test(`F13 with copied hosts: ${someSeeds.length} histories`, () => {
+test(`F16 with copied hosts: ${someSeeds.length} histories`, () => {
   let copied = 0;
   let found = 0;
   for (const seed of someSeeds) {
@@ -94,7 +94,7 @@ test(`F16 with virtual machines that are paused or set back to a snapshot: ${som
   }
 });
 
-test(`F18 and F19 with hosts that get new addresses: ${someSeeds.length} histories`, () => {
+test(`F18 and F10 with hosts that get new addresses: ${someSeeds.length} histories`, () => {
   let moved = 0;
   let followed = 0;
   for (const seed of someSeeds) {
@@ -112,7 +112,7 @@ test(`F1 to F10 and U1 while operators stop and start members: ${someSeeds.lengt
   if (ONE_SEED === undefined) expect(stops).toBeGreaterThan(someSeeds.length / 2);
 });
 
-test(`F21 with backups that somebody restores by hand: ${someSeeds.length} histories`, () => {
+test(`F7 with backups that somebody restores by hand: ${someSeeds.length} histories`, () => {
   let restored = 0;
   let adopted = 0;
   for (const seed of someSeeds) {
@@ -126,11 +126,22 @@ test(`F21 with backups that somebody restores by hand: ${someSeeds.length} histo
   }
 });
 
-test(`F22 with recoveries, and former hosts that join: ${someSeeds.length} histories`, () => {
+test(`F8 with recoveries, and former hosts that join: ${someSeeds.length} histories`, () => {
   const lines = someSeeds.flatMap((seed) => liveWhole(seed, "recoveries").trace);
   if (someSeeds.length * 3 < ENOUGH_SEEDS) return;
   for (const what of ["is recovered as primary", "is recovered as it is", "primary-goes-on", "joins again"])
     expect(lines.filter((line) => line.includes(what))).not.toEqual([]);
+});
+
+test(`F7 and F12 with data volumes that come late or from a snapshot: ${someSeeds.length} histories`, () => {
+  let [late, setBack] = [0, 0];
+  for (const seed of someSeeds) {
+    const { trace } = liveWhole(seed, "volumes");
+    late += trace.filter((line) => line.includes("volume is late")).length;
+    setBack += trace.filter((line) => line.includes("comes from a snapshot")).length;
+  }
+  if (someSeeds.length >= ENOUGH_SEEDS)
+    expect(Math.min(late, setBack)).toBeGreaterThan(someSeeds.length / 10);
 });
 
 test(`U4 and U9 with a backup tool, slots for members, and little WAL kept: ${someSeeds.length} histories`, () => {
@@ -181,6 +192,9 @@ const THEMES: Partial<Readonly<Record<Sabotage, Theme>>> = {
   "sign-before-all-trust": "authorities",
   "take-the-first-step-for-the-last": "authorities",
   "forget-where-logs-end": "snapshots",
+  "take-unknown-for-oldest": "volumes",
+  "ignore-noted-data": "volumes",
+  "take-the-primarys-word": "volumes",
   "report-no-new-address": "moves",
   "forget-where-others-are": "moves",
   "move-slots-on-too-far": "slots",

@@ -12,6 +12,7 @@ import type { People } from "./people.ts";
 import { Recoveries } from "./recoveries.ts";
 import { Restores } from "./restores.ts";
 import { Snapshots } from "./snapshots.ts";
+import { Volumes } from "./volumes.ts";
 import { WaysOut } from "./ways-out.ts";
 import type { Theme, World } from "./world.ts";
 
@@ -48,6 +49,7 @@ interface Shares {
   readonly stops?: number;
   readonly restores?: number;
   readonly recoveries?: number;
+  readonly volumes?: number;
   readonly slots?: number;
   readonly cascades?: number;
 }
@@ -66,6 +68,15 @@ const MORE: Partial<Readonly<Record<Theme, Shares>>> = {
   stops: { stops: 120 },
   restores: { restores: 40 },
   recoveries: { recoveries: 8, replacements: 0, authorities: 0, doubts: 12 },
+  volumes: {
+    volumes: 15,
+    replacements: 0,
+    authorities: 0,
+    operations: 3,
+    freezes: 3,
+    cuts: 4,
+    setClocks: 15,
+  },
   slots: { slots: 5 },
   cascades: { cascades: 20 },
   losses: { authorities: 0, operations: 30 },
@@ -82,6 +93,7 @@ export class Faults {
   readonly #snapshots: Snapshots;
   readonly #restores: Restores;
   readonly recoveries: Recoveries;
+  readonly volumes: Volumes;
   readonly #moves: Moves;
   readonly #waysOut: WaysOut;
   readonly #people: People;
@@ -101,6 +113,10 @@ export class Faults {
       powerOff: (host) => this.#powerOff(host),
       boot: (host) => this.boot(host),
       killMember: (host) => this.#killMember(host),
+    });
+    this.volumes = new Volumes(world, group, {
+      powerOff: (host) => this.#powerOff(host),
+      boot: (host) => this.boot(host),
     });
     this.#waysOut = new WaysOut(world, group);
     this.#moves = new Moves(world, (host) => this.#killMember(host));
@@ -133,6 +149,7 @@ export class Faults {
       [more.stops ?? 0, () => people.stopOrStart()],
       [more.restores ?? 0, (host) => this.#restore(host)],
       [more.recoveries ?? 0, (host) => this.recoveries.make(host)],
+      [more.volumes ?? 0, (host) => this.volumes.make(host)],
       [more.slots ?? 0, () => people.declareSlot()],
       [more.cascades ?? 0, () => people.changeUpstreams()],
     ];
@@ -153,6 +170,7 @@ export class Faults {
     this.#snapshots.run(passedMs, this.#group.isLed);
     this.#moves.run(passedMs, this.#group.isLed);
     this.#restores.run();
+    this.volumes.run();
     this.recoveries.run();
     const isLostForGood = this.#world.theme === "losses" || this.#world.theme === "snapshots";
     if (this.#world.isHealed && isLostForGood) this.#waysOut.run(passedMs);
@@ -231,6 +249,7 @@ export class Faults {
     host.isUp = true;
     host.boots += 1;
     this.#restores.boot(host);
+    this.volumes.boot(host);
     this.startMember(host);
   }
 

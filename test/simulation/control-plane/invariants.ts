@@ -153,7 +153,8 @@ export class Invariants {
     if (reign.epoch > walEpoch && this.#wasLossSaid(walEpoch)) return;
     const isHeld =
       reign.epoch > walEpoch ? this.#isOnSuccessor(walEpoch, record) : this.#isOnPledged(reign, record);
-    if (!isHeld && !this.#world.hadCopies)
+    const isAway = this.#world.hosts.some(({ supervisor }) => supervisor.otherVolume !== null);
+    if (!isHeld && !isAway && !this.#world.hadCopies)
       this.#world.broken("F5", `${name} acknowledges ${record.id} under epoch ${walEpoch}, which is revoked`);
   }
 
@@ -226,6 +227,11 @@ export class Invariants {
   #checkPledges(): void {
     for (const { name, supervisor } of this.#world.hosts) {
       const { pledgedEpoch } = supervisor.promises;
+      // Another volume has other pledges, and they do not count.
+      if (supervisor.otherVolume !== null) {
+        this.#pledged.delete(name);
+        continue;
+      }
       const before = this.#pledged.get(name) ?? 0;
       if (pledgedEpoch < before) this.#world.broken("F3", `${name} forgets that it pledged epoch ${before}`);
       if (pledgedEpoch > before) this.#pledged.set(name, pledgedEpoch);
@@ -242,10 +248,13 @@ export class Invariants {
     this.#newestPromoted = Math.max(this.#newestPromoted, epoch);
   }
 
-  // --- What a member does (F7, F9, F10, F21) ------------------------------------------------------------------------------
+  // --- What a member does (F7, F9, F10) ------------------------------------------------------------------------------
 
   checkAction(host: Host, process: MemberProcess, action: SupervisorRequest): void {
     if (action.kind === "stop") this.#checkStop(host, process);
+    const isReplacing = action.kind === "clone" || action.kind === "rewind";
+    if (isReplacing && host.supervisor.otherVolume === "noticed" && !this.#toBeRebuilt.has(host.name))
+      this.#world.broken("F7", `${host.name} replaces data that is unknown`);
     if (action.kind === "clone" && host.postgres.kind !== "absent") this.#checkClone(host, action);
   }
 
@@ -258,7 +267,7 @@ export class Invariants {
     if (reigns && reign.fence === null) this.#world.broken("F9", `${name} stops the primary that reigns`);
     const { pledgedEpoch, walEpoch } = supervisor.promises;
     if (reign !== null && endsFor(reign, id) && pledgedEpoch < walEpoch)
-      this.#world.broken("F22", `${name} restarts its primary for a recovery`);
+      this.#world.broken("F8", `${name} restarts its primary for a recovery`);
   }
 
   #noteMoment(host: Host, end: number): void {
@@ -293,7 +302,7 @@ export class Invariants {
   #checkClone(host: Host, clone: Cloning): void {
     const isAsked = this.#toBeRebuilt.has(host.name);
     if (host.supervisor.isRestored && !isAsked)
-      this.#world.broken("F21", `${host.name} is cloned over data that somebody restored there`);
+      this.#world.broken("F7", `${host.name} is cloned over data that somebody restored there`);
     if (clone.replace !== null && !isAsked && !this.#isOfNoUse(host, clone))
       this.#world.broken("F7", `${host.name} is cloned over its data because ${clone.replace}`);
   }

@@ -4,7 +4,8 @@ import type { MemberId } from "../../../src/base/ids.ts";
 import { authorityStep } from "../../../src/cluster/authority-change.ts";
 import type { Change } from "../../../src/cluster/command.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
-import type { Observation } from "../../../src/cluster/observation.ts";
+import { withoutNote } from "../../../src/cluster/member.ts";
+import { type Observation, positionOf } from "../../../src/cluster/observation.ts";
 import { type ClusterState, isNamedByReign, leaseMsOf } from "../../../src/cluster/state.ts";
 import type { Sabotage } from "./sabotage.ts";
 import type { World } from "./world.ts";
@@ -65,6 +66,7 @@ export function dishonestState(
   if (sabotage === "give-a-standby-name-twice") return namingTwice(state);
   if (sabotage === "forget-where-logs-end")
     return { ...state, members: state.members.map(({ logIndex: _, ...member }) => member) };
+  if (sabotage === "take-unknown-for-oldest") return { ...state, members: state.members.map(withoutNote) };
   if (sabotage !== "forget-inherited-rules" || change.kind !== "appoint" || state.reign === null)
     return state;
   return { ...state, reign: { ...state.reign, inheritedRules: [] } };
@@ -80,16 +82,20 @@ export function dishonest(world: World, consensus: Consensus): Consensus {
         return trustingTheNamed(target.state, target.observations);
       if (key === "observations" && world.sabotage === "take-the-first-step-for-the-last")
         return knowingTheStep(target.state, target.observations);
+      if (key === "observations" && world.sabotage === "take-the-primarys-word")
+        return withoutRecovering(target.state, target.observations);
       const value: unknown = Reflect.get(target, key, target);
       return typeof value === "function" ? value.bind(target) : value;
     },
   });
 }
 
-/** One rule where two count; or leases that are over at once. */
+/** One rule where two count; leases that are over at once; or no notes of data. */
 function dishonestView(sabotage: Sabotage | "none", state: ClusterState): ClusterState {
   const { reign, spec } = state;
   if (reign === null) return state;
+  if (sabotage === "ignore-noted-data" && reign.fence !== null)
+    return { ...state, members: state.members.map(withoutNote) };
   if (sabotage === "appoint-before-the-lease-ends") {
     const timing = { ...spec.timing, leaseMs: 1 };
     return { ...state, spec: { ...spec, timing }, reign: { ...reign, leaseMsMax: 1 } };
@@ -113,6 +119,23 @@ function namingTwice(state: ClusterState): ClusterState {
       : each,
   );
   return { ...state, members };
+}
+
+/** Standbys that still recover are not waited for. */
+function withoutRecovering(
+  { reign }: ClusterState,
+  seen: ReadonlyMap<MemberId, Observation>,
+): ReadonlyMap<MemberId, Observation> {
+  if (reign?.fence == null) return seen;
+  return new Map(
+    [...seen].map(([memberId, observation]) => {
+      const { status } = observation;
+      const isPledged = status.promises.pledgedEpoch >= reign.epoch && positionOf(status.postgres) !== null;
+      const isRecovering = memberId !== reign.primaryId && !isPledged;
+      const postgres = isRecovering ? ({ kind: "absent" } as const) : status.postgres;
+      return [memberId, { ...observation, status: { ...status, postgres } }] as const;
+    }),
+  );
 }
 
 /** Everybody says that it knows how far the change of the authority is. */

@@ -187,6 +187,11 @@ export class MemberProcess {
     return reportFor({ consensus: this.consensus, clock: this.#clock(), newId }, from, payload);
   }
 
+  /** What the member does or waits for. */
+  get reason(): string | undefined {
+    return this.#member.status?.reason;
+  }
+
   /** The postmaster ended, by whoever's hand. */
   hearOfAnEnd(): void {
     this.#supervisor.tell({ kind: "postmaster-exited", code: null, signal: "SIGKILL" });

@@ -35,6 +35,22 @@ function markOf(record: WalRecord): string {
   return `mark ${markCount}`;
 }
 
+export type DataFiles = Pick<
+  ModelPostgres,
+  | "wal"
+  | "timeline"
+  | "ancestors"
+  | "newestHistory"
+  | "system"
+  | "walFrom"
+  | "corruption"
+  | "consistentAt"
+  | "checkpointTimeline"
+  | "hasRoles"
+  | "hasStandbySignal"
+  | "isFinal"
+>;
+
 export interface ModelWorld {
   /** True time. */
   nowMs(): number;
@@ -595,6 +611,31 @@ export class ModelPostgres {
   }
 
   // --- Its data ------------------------------------------------------------------------------------------------------
+
+  /** What is on its disk, as a snapshot would have it. */
+  files(): DataFiles {
+    const { timeline, ancestors, newestHistory, system, walFrom, corruption, consistentAt } = this;
+    const { checkpointTimeline, hasRoles, hasStandbySignal, isFinal, flushed } = this;
+    const known = { timeline, ancestors, newestHistory, system, walFrom, corruption, consistentAt };
+    return {
+      ...known,
+      checkpointTimeline,
+      hasRoles,
+      hasStandbySignal,
+      isFinal,
+      wal: this.wal.slice(0, flushed),
+    };
+  }
+
+  /** Other files are in its place, while no server runs. Null: none. */
+  mount(files: DataFiles | null): void {
+    Object.assign(this, files ?? {});
+    this.kind = files === null ? "absent" : "stopped";
+    this.wal = [...(files?.wal ?? [])];
+    this.flushed = this.wal.length;
+    this.replay.reach(this.wal.length);
+    this.slots.clear();
+  }
 
   /** As pg_basebackup does. */
   copyFrom(source: ModelPostgres): void {

@@ -18,12 +18,13 @@ import {
   NO_PROMISES,
   refusePledged,
   refuseStale,
+  withNewData,
   withNewest,
   withPledge,
   withWal,
 } from "../../../src/supervisor/promises.ts";
 import type { DataDirectory, SupervisorReport, SupervisorRequest } from "../../../src/supervisor/protocol.ts";
-import type { ModelPostgres, WalRecord } from "./model-postgres.ts";
+import type { DataFiles, ModelPostgres, WalRecord } from "./model-postgres.ts";
 
 /** How long a server takes from its end to its start. */
 const RESUME_MS = 60;
@@ -39,6 +40,7 @@ export interface SupervisorWorld {
   hostMs(): number;
   clusterId(): ClusterId;
   newSystem(): string;
+  newDataId(): string;
   /** How long a clone or a rewind takes. */
   workMs(): number;
   later(delayMs: number, happen: () => void): void;
@@ -46,6 +48,13 @@ export interface SupervisorWorld {
   connect(host: string): ModelPostgres | null;
   /** The WAL of the primary of an epoch, as the archive has it. */
   archiveOf(epoch: Epoch): ModelPostgres | null;
+}
+
+/** The disk with the data directory and the supervisor's files. */
+export interface Volume {
+  readonly data: DataFiles;
+  readonly promises: Promises;
+  readonly aside: readonly WalRecord[] | null;
 }
 
 /** What changes something. */
@@ -90,6 +99,8 @@ export class ModelSupervisor {
   needsClone: string | null = null;
   /** Somebody restored its data by hand, and nobody has decided about it. */
   isRestored = false;
+  /** Its volume is not the one that it had; `unnoticed`: no note shows that. Only the simulation knows. Null: it is. */
+  otherVolume: "noticed" | "unnoticed" | null = null;
   /** So many starts to come fail. */
   failingStarts = 0;
   /** So often the server ended since its member last saw it take connections. */
@@ -105,6 +116,7 @@ export class ModelSupervisor {
     forgetsWhatItPledged: false,
     promotesWithoutSaying: false,
     forgetsWhomItPromoted: false,
+    takesUnknownForOldest: false,
   };
   #kept: { readonly settings: ManagedSettings; readonly epoch: Epoch } | null = null;
   #lease: Lease | null = null;
@@ -183,6 +195,22 @@ export class ModelSupervisor {
     this.#kept = this.#lastFollowed ?? this.#kept;
   }
 
+  get isBusy(): boolean {
+    return this.#work !== null;
+  }
+
+  volume(): Volume {
+    return { data: this.#postgres.files(), promises: this.promises, aside: this.aside };
+  }
+
+  /** The host boots with this volume. Null: without any. */
+  mount(volume: Volume | null): void {
+    this.#postgres.mount(volume?.data ?? null);
+    this.promises = volume?.promises ?? NO_PROMISES;
+    this.aside = volume?.aside ?? null;
+    this.#kept = null;
+  }
+
   /** It finds other data than it had (`supervisor/data-watch.ts`). */
   findOther(): void {
     this.isRestored = true;
@@ -247,6 +275,9 @@ export class ModelSupervisor {
     const { settings, stampMs } = this;
     const { kind, isFrozen, isRunning, server, hasStandbySignal, ancestors, newestHistory } = this.#postgres;
     const { timeline, timelineMark } = this.#postgres;
+    if (this.promises.walEpoch > 0 && this.promises.dataId === undefined)
+      this.promises = { ...this.promises, dataId: this.#world.newDataId() };
+    const reach = positionOf({ timeline: Math.max(timeline, newestHistory), lsn: this.#postgres.wal.length });
     const isOfNewest = timeline === newestHistory && timelineMark !== null;
     const isPromoted = this.#promoted === server && !this.faults.promotesWithoutSaying;
     return {
@@ -266,7 +297,8 @@ export class ModelSupervisor {
       stampMs,
       lease: this.#heldLease(),
       disks: [this.#lookAtDisk()],
-      promises: this.promises,
+      promises: this.#shownPromises(),
+      ...(kind === "absent" || this.needsClone !== null ? {} : { reach }),
       work: this.#resuming === null ? this.#progress() : RESTARTING,
       settingsHash: settings === null ? null : JSON.stringify(settings),
       needsClone: this.needsClone,
@@ -277,6 +309,15 @@ export class ModelSupervisor {
       hasAside: this.aside !== null,
       ...(this.isRestored ? { isRestored: true, foundRestore: FOUND } : {}),
     };
+  }
+
+  /** Sabotage: after a pledge, data without a record of its WAL counts as the oldest. */
+  #shownPromises(): Promises {
+    const { promises } = this;
+    if (!this.faults.takesUnknownForOldest || promises.walEpoch > 0 || promises.pledgedEpoch === 0)
+      return promises;
+    const timelines = [{ timeline: this.#postgres.newestHistory as TimelineId, epoch: EPOCH_ZERO }];
+    return { ...promises, walEpoch: 1 as Epoch, timelines };
   }
 
   #progress(): WorkProgress | null {
@@ -534,8 +575,9 @@ export class ModelSupervisor {
     if (hasData && action.replace === null) return false;
     this.aside = hasData ? this.#postgres.wal : null;
     this.#postgres.copyFrom(source);
-    this.promises = withWal(this.promises, action);
+    this.promises = withNewData(withWal(this.promises, action), this.#world.newDataId(), action.formerDataId);
     this.isRestored = false;
+    this.otherVolume = null;
     this.needsClone = null;
     this.failedStarts = 0;
     return true;

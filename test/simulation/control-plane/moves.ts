@@ -1,6 +1,6 @@
 /**
  * Hosts that get new addresses: one, several, or all at once. Each member reports its own (F18). Where a member finds no majority any more,
- * somebody does what `guacamole status` says there, and it must help (F19).
+ * somebody does what `guacamole status` says there, and it must help (F10).
  */
 import { describeWarnings } from "../../../src/api/warnings.ts";
 import { memberById } from "../../../src/cluster/state.ts";
@@ -78,7 +78,7 @@ export class Moves {
     }
   }
 
-  /** F19: members that nothing but their addresses keeps from a leader, or from a majority that could elect one. */
+  /** F10: members that nothing but their addresses keeps from a leader, or from a majority that could elect one. */
   #watch(passedMs: number, isLed: boolean): void {
     const { hosts, leader } = this.#world;
     const isFollowing = (host: Host) => isLed && (host === leader || this.#world.reaches(host, leader));
@@ -95,7 +95,7 @@ export class Moves {
     const stuck = lost.filter((host) => this.#followed.has(host) && isLostFor(host, FOUND_MS_MAX));
     if (stuck.length > 0) {
       const names = stuck.map(({ name }) => name).join(", ");
-      this.#world.broken("F19", `'guacamole recover set-address' was run on ${names}, and does not help`);
+      this.#world.broken("F10", `'guacamole recover set-address' was run on ${names}, and does not help`);
     }
     // A member says nothing as long as it believes in a leader, who may have lost the majority a moment ago.
     const isAlone = ({ process }: Host) => process?.consensus.raft.leaderId === null;
@@ -122,7 +122,7 @@ export class Moves {
     for (const host of reading) {
       const command = this.#commandOf(host);
       if (command === null) {
-        this.#world.broken("F19", `${host.name} finds no majority, and does not say what helps`);
+        this.#world.broken("F10", `${host.name} finds no majority, and does not say what helps`);
         return;
       }
       const addresses = new Map(
@@ -133,7 +133,7 @@ export class Moves {
       );
       this.#world.note(`somebody runs 'guacamole recover set-address' on ${host.name}`);
       const moves = readMoves(this.#world.knownTo(host), host.id, addresses);
-      if (!moves.ok) this.#world.broken("F19", `${host.name} refuses the command: ${moves.error}`);
+      if (!moves.ok) this.#world.broken("F10", `${host.name} refuses the command: ${moves.error}`);
       else if (this.#world.sabotage !== "forget-where-others-are")
         host.peers = withPeers(host.peers, moves.value.moved);
       this.#restart(host);

@@ -1,5 +1,5 @@
 /**
- * All hosts but one are given up, and an operator recovers the cluster there (F22): from what that host knows, or from an old backup of the
+ * All hosts but one are given up, and an operator recovers the cluster there (F8): from what that host knows, or from an old backup of the
  * state. Later the others join again as new members, with their data and their supervisors' promises.
  */
 import type { MemberId } from "../../../src/base/ids.ts";
@@ -78,7 +78,7 @@ export class Recoveries {
         by: "offline",
         change,
       });
-      return outcome.ok && after !== null ? after : world.broken("F22", `${change.kind} is refused`);
+      return outcome.ok && after !== null ? after : world.broken("F8", `${change.kind} is refused`);
     }, from);
     this.#invariants.recovered(host);
     this.#group.beginAnew(host, state);
@@ -106,10 +106,7 @@ export class Recoveries {
     for (const { name, supervisor } of world.hosts) {
       const { newestEpoch } = supervisor.promises;
       if (newestEpoch > reign.epoch)
-        world.broken(
-          "F22",
-          `${name} knows epoch ${newestEpoch}, and refuses what is asked in ${reign.epoch}`,
-        );
+        world.broken("F8", `${name} knows epoch ${newestEpoch}, and refuses what is asked in ${reign.epoch}`);
     }
     if (world.nowMs < this.#actsAtMs || !this.#group.isLed) return;
     this.#actsAtMs = world.nowMs + 1_000 + world.chance.share() * THINKING_MS_MAX;

@@ -1,5 +1,5 @@
 /**
- * Hosts on which somebody restores a backup by hand while they are off, and an operator who is asked about it (F21): she makes the data the
+ * Hosts on which somebody restores a backup by hand while they are off, and an operator who is asked about it (F7): she makes the data the
  * cluster's, or gives it up.
  */
 import type { TimelineId } from "../../../src/base/ids.ts";
@@ -59,6 +59,12 @@ export class Restores {
   }
 
   run(): void {
+    // She also gives up a delayed standby that cannot follow any more.
+    const kept = this.#world.hosts.find(({ process }) => process?.reason === "delayed-data-kept");
+    if (kept !== undefined && this.#group.isLed && this.#world.chance.is(0.01)) {
+      const operationId = this.#world.newOperationId();
+      this.#group.agree({ kind: "reinitialize-member", memberId: kept.id, operationId }, ASKED);
+    }
     for (const [host, atMs] of this.#decidesAtMs) {
       if (!host.supervisor.isRestored) this.#decidesAtMs.delete(host);
       else if (this.#world.nowMs >= atMs && this.#group.isLed) this.#decide(host);

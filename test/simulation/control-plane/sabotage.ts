@@ -36,6 +36,9 @@ export const SABOTAGES = [
   "move-slots-past-their-members",
   "send-consumers-what-no-standby-has",
   "recover-in-the-old-epoch",
+  "take-unknown-for-oldest",
+  "ignore-noted-data",
+  "take-the-primarys-word",
 ] as const;
 
 export type Sabotage = (typeof SABOTAGES)[number];

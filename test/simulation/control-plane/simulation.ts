@@ -208,7 +208,8 @@ export class Simulation {
     const { latest, hosts } = this.#world;
     const { reign } = latest;
     if (this.#world.isBeyondHelp) return true;
-    if (reign === null || reign.fence !== null || this.#faults.recoveries.isUnderWay) return false;
+    if (this.#faults.recoveries.isUnderWay || this.#faults.volumes.isUnderWay) return false;
+    if (reign === null || reign.fence !== null) return false;
     const primary = hosts.find((host) => host.id === reign.primaryId);
     const seen = primary?.process?.board.observations(0).find(({ status }) => status.memberId === primary.id);
     if (primary === undefined || seen === undefined) return false;

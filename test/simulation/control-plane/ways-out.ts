@@ -1,6 +1,6 @@
 /**
  * Hosts that are lost for good, and an operator who reads why the leader waits and does what is printed beside it. Whatever is printed must
- * end the wait (F19).
+ * end the wait (F10).
  */
 import type { ClusterSpec } from "../../../src/cluster/spec.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
@@ -87,7 +87,7 @@ export class WaysOut {
     this.#shownMs.set(reason, shownMs);
     if (this.#waitedMs > WAITED_MS_MAX)
       this.#world.broken(
-        "F19",
+        "F10",
         `'${reason}' does not end${this.#followed.has(reason) ? " by what is printed" : ""}: ${wayOut}`,
       );
     if (shownMs > READING_MS) this.#follow(leader, reason, wayOut);
@@ -103,7 +103,7 @@ export class WaysOut {
     const command = this.#world.chance.pick(known);
     this.#world.note(`somebody follows '${reason}': ${command}`);
     if (this.#commands[command]?.(leader) !== true)
-      this.#world.broken("F19", `'${command}' is printed for '${reason}', and is refused`);
+      this.#world.broken("F10", `'${command}' is printed for '${reason}', and is refused`);
   }
 
   #setDurability(durability: ClusterSpec["durability"]): boolean {

@@ -44,7 +44,8 @@ const REPLAY_PACE = 6;
  * replaced again and again. `moves`: hosts get new addresses. `stops`: operators stop PostgreSQL on members, and start it. `restores`:
  * somebody restores a backup on them by hand. `slots`: a backup tool receives WAL through a declared slot, and little else is kept.
  * `consumers`: somebody receives all changes by logical replication. `cascades`: some members follow another one instead of the primary, or replay late. `losses`: some hosts never come back, and somebody does what the
- * leader prints. `recoveries`: the cluster is recovered on one host, and the others join again.
+ * leader prints. `recoveries`: the cluster is recovered on one host, and the others join again. `volumes`: data volumes come late, or from a
+ * snapshot.
  */
 export type Theme =
   | "all"
@@ -62,6 +63,7 @@ export type Theme =
   | "stops"
   | "restores"
   | "recoveries"
+  | "volumes"
   | "slots"
   | "consumers"
   | "cascades"
@@ -122,6 +124,7 @@ export class World {
   strangers: readonly (readonly [Host, Host])[] = [];
   #broken: InvariantBroken | null = null;
   #systems = 0;
+  #directories = 0;
   #machines = 0;
   #operations = 0;
   #commands = 0;
@@ -192,6 +195,7 @@ export class World {
         return hostMsOf(host, this.nowMs) + (isByWall ? host.wallOffsetMs : 0);
       },
       clusterId: () => this.latest.clusterId,
+      newDataId: () => `data ${++this.#directories}`,
       newSystem: () => this.#newSystem(name),
       workMs: () => this.chance.share() * (this.chance.is(0.3) ? LONG_WORK_MS : WORK_MS),
       later: (delayMs, happen) => this.later(host, delayMs, happen),
@@ -211,6 +215,7 @@ export class World {
     faults.promotesWithoutSaying = this.sabotage === "take-a-promotion-for-a-fall";
     faults.forgetsWhomItPromoted = this.sabotage === "forget-whom-a-supervisor-promoted";
     faults.forgetsWhatItPledged = this.sabotage === "forget-pledges-at-a-supervisor-restart";
+    faults.takesUnknownForOldest = this.sabotage === "take-unknown-for-oldest";
     const host: Host = {
       name,
       id: id(name),
