@@ -6,6 +6,7 @@ import { loginName, previousState } from "../cluster/login-pair.ts";
 import { type ClusterState, memberName, standbyNameOf } from "../cluster/state.ts";
 import type { ClusterDocument } from "./cluster-documents.ts";
 import { type ClusterSnapshot, statusOf } from "./cluster-snapshot.ts";
+import { describeForeignTimeline } from "./describe-archive.ts";
 import { describeAuthorityChange } from "./describe-authority.ts";
 import { describeConsumers } from "./describe-consumers.ts";
 import { describeKeptData } from "./describe-kept-data.ts";
@@ -31,6 +32,7 @@ export function describeWarnings(snapshot: ClusterSnapshot, now: string): Cluste
     ...describeDeclaredSlots(snapshot),
     ...describeArchiveFailure(snapshot),
     ...describeArchiveConflicts(snapshot),
+    ...describeForeignTimeline(snapshot),
     ...describeKeptData(snapshot),
     ...describeCertificateProblems(snapshot),
     ...describeSyslogProblems(snapshot),

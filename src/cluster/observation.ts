@@ -468,6 +468,8 @@ export interface StandbyConnection {
    * For how long the standby has flushed nothing although it is missing WAL. Absent: it flushes, or that is unknown.
    */
   readonly stuckMs?: number;
+  /** A commit would have waited too long for it, now or some seconds ago. Absent: it keeps up, or that is unknown. */
+  readonly isSlow?: true;
   /**
    * Other connections with this name: address and role of each. PostgreSQL counts acknowledgements by name, so they
    * could come from any of them. Absent: there are none.
@@ -476,7 +478,7 @@ export interface StandbyConnection {
 }
 
 /** The same from a single query, with details that distinguish connections of the same name. */
-export interface WalSender extends Omit<StandbyConnection, "stuckMs" | "rivals"> {
+export interface WalSender extends Omit<StandbyConnection, "stuckMs" | "isSlow" | "rivals"> {
   readonly pid: number;
   /** The role that it logged in as. */
   readonly role: string;
