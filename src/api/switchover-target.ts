@@ -35,13 +35,19 @@ export interface Target {
  */
 export async function awaitTarget(ports: ApiPorts, name: string | undefined): Promise<Target> {
   const untilMs = ports.clock.nowMs() + PATIENCE_MS;
+  // A tag may have been set through another member just now. Without a leader, the next step reports that.
+  await ports.consensus()?.barrier(PATIENCE_MS);
   for (;;) {
     const snapshot = readSnapshot(ports);
     const reign = requireReign(snapshot, "to change");
     const found = name === undefined ? bestTarget(snapshot, reign) : namedTarget(snapshot, reign, name);
-    if (found.ok) return { snapshot: snapshot, reign, targetId: found.value.id };
-    const { problem, mayPass } = found.error;
-    if (!mayPass || ports.clock.nowMs() >= untilMs) throw problem;
+    const mayImprove = found.ok
+      ? name === undefined && isPreferredComing(snapshot, reign, found.value)
+      : found.error.mayPass;
+    if (!mayImprove || ports.clock.nowMs() >= untilMs) {
+      if (!found.ok) throw found.error.problem;
+      return { snapshot, reign, targetId: found.value.id };
+    }
     await ports.clock.sleep(POLL_MS);
   }
 }
@@ -72,7 +78,7 @@ interface Objection {
 /** Why a standby cannot take over now; null: it can. */
 function objectionTo(
   snapshot: ClusterSnapshot,
-  { cohort, primaryId }: Reign,
+  { cohort, pendingCohort, primaryId }: Reign,
   member: Member,
 ): Objection | null {
   const stays = (why: string) => ({ why, mayPass: false });
@@ -81,7 +87,8 @@ function objectionTo(
   if (never !== null) return stays(never);
   if (member.isLeaving) return stays("is being removed");
   if (member.stopped !== undefined) return stays("was stopped by an operator");
-  if (cohort.isLeased !== true && !cohort.standbyIds.includes(member.id))
+  const rules = [cohort, pendingCohort ?? cohort];
+  if (rules.some(({ isLeased, standbyIds }) => isLeased !== true && !standbyIds.includes(member.id)))
     return passes(whyOutside(snapshot.state, primaryId, member) ?? "is not a synchronous standby");
   if (isUnreachable(snapshot, member.id)) return passes("cannot be reached");
   const postgres = statusOf(snapshot, member.id)?.postgres;
@@ -108,6 +115,16 @@ function namedTarget(snapshot: ClusterSnapshot, reign: Reign, name: string): Res
   if (objection === null) return ok(member);
   const { why, mayPass } = objection;
   return err({ problem: unsuitable(member, why), mayPass });
+}
+
+/** A standby with a higher priority cannot take over now, but may in a moment: for example, it has just come back. */
+function isPreferredComing(snapshot: ClusterSnapshot, reign: Reign, { tags }: Member): boolean {
+  return snapshot.state.members.some(
+    (member) =>
+      member.tags.failoverPriority > tags.failoverPriority &&
+      neverTarget(member, reign) === null &&
+      objectionTo(snapshot, reign, member)?.mayPass === true,
+  );
 }
 
 /** The best standby: highest priority, then most WAL. The error lists why each one is unsuitable. */

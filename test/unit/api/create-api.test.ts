@@ -439,6 +439,44 @@ describe("write requests", () => {
     expect(sleeps).toBe(3);
   });
 
+  describe("a switchover without a target", () => {
+    const members = stateOf().members.map((member) =>
+      member.id === M3 ? { ...member, tags: { ...member.tags, failoverPriority: 10 } } : member,
+    );
+    const without = { standbyIds: [M2], k: 1 };
+    const targetOf = async (fake: Fake) => {
+      fake.onCommand = (command) => beginOperation(fake, command);
+      expect((await ask(fake, "/v1/switchover", { body: "{}" })).status).toBe(202);
+      const change = fake.commands.at(-1)?.change;
+      return change?.kind === "begin-switchover" ? change.targetId : null;
+    };
+
+    test("waits a moment for the standby with the higher priority", async () => {
+      const fake = createFake({ clock: pollingClock(() => (fake.state = stateOf({ members }))) });
+      fake.state = stateOf({ members, reign: reignOf({ cohort: without }) });
+      expect(await targetOf(fake)).toBe(M3);
+    });
+
+    test("takes another if that one stays outside the cohort, or is leaving it", async () => {
+      for (const reign of [reignOf({ cohort: without }), reignOf({ pendingCohort: without })]) {
+        const fake = createFake({ clock: pollingClock() });
+        fake.state = stateOf({ members, reign });
+        expect(await targetOf(fake)).toBe(M2);
+      }
+    });
+
+    test("knows a priority that was set through another member just before", async () => {
+      const fake = createFake();
+      Object.defineProperty(fake, "barrier", {
+        get() {
+          fake.state = stateOf({ members });
+          return { kind: "reached", index: 42 };
+        },
+      });
+      expect(await targetOf(fake)).toBe(M3);
+    });
+  });
+
   test("a join token carries the CA's fingerprint, and the cluster state has only its hash", async () => {
     const fake = createFake();
     const response = await ask(fake, "/v1/members", { body: '{"ttlSeconds":60}' });
