@@ -11,7 +11,7 @@ import { describeAdvice, describeWarnings } from "./warnings.ts";
 
 export function describeCluster(
   snapshot: ClusterSnapshot,
-  { name: answeredBy, reasonOf, clock }: Pick<ApiPorts, "name" | "reasonOf" | "clock">,
+  { name: answeredBy, reasonOf, explain, clock }: Pick<ApiPorts, "name" | "reasonOf" | "explain" | "clock">,
   consistency: "local" | "linearizable",
 ): ClusterDocument {
   const { state, raft } = snapshot;
@@ -52,7 +52,7 @@ export function describeCluster(
       voters: raft.voterIds.map((id) => memberName(state, id)),
       learners: raft.config.learners.map((id) => memberName(state, id)),
     },
-    decision: describeDecision(snapshot, reasonOf),
+    decision: describeDecision(snapshot, { reasonOf, explain }),
     members: state.members.map((member) => describeMember(snapshot, member)),
     switchover:
       switchover === null
@@ -96,14 +96,20 @@ const ADVICE_AFTER_MS = 5_000;
 /** What the leader reports, and what a person can do about it. */
 function describeDecision(
   snapshot: ClusterSnapshot,
-  reasonOf: ApiPorts["reasonOf"],
+  ports: Pick<ApiPorts, "reasonOf" | "explain">,
 ): ClusterDocument["decision"] {
   const { leaderId } = snapshot.raft;
   const leading = leadingOf(snapshot);
   if (leaderId === null || leading === null) return null;
   const { heldMs = Number.POSITIVE_INFINITY, ...said } = leading;
-  const wayOut = heldMs < ADVICE_AFTER_MS ? null : (reasonOf(leading.reason)?.wayOut ?? null);
+  const wayOut = heldMs < ADVICE_AFTER_MS ? null : presentWayOut(ports, leading.reason);
   return { by: memberName(snapshot.state, leaderId), ...said, wayOut };
+}
+
+/** The way out of the leader's hold, by the same explanation that `guacamole failover --accept-loss` asks for. */
+export function presentWayOut(ports: Pick<ApiPorts, "reasonOf" | "explain">, reason: string): string | null {
+  if (ports.reasonOf(reason)?.wayOut == null) return null;
+  return ports.reasonOf(reason, ports.explain(new Set())?.offer != null)?.wayOut ?? null;
 }
 
 export function describeCohort(snapshot: ClusterSnapshot, cohort: Cohort): { standbys: string[]; k: number } {

@@ -23,7 +23,7 @@ import {
 } from "./cluster-snapshot.ts";
 import { consistencyQuery, readSnapshotWith } from "./consistency.ts";
 import { explainArchive } from "./describe-archive.ts";
-import { describeCohort } from "./describe-cluster.ts";
+import { describeCohort, presentWayOut } from "./describe-cluster.ts";
 import { describeStranded } from "./describe-consumers.ts";
 import {
   type ExplanationDocument,
@@ -216,7 +216,7 @@ function describeExplanation(
   const nameOf = (id: MemberId) => memberName(snapshot.state, id);
   const { reign } = snapshot.state;
   const explained = explainOf(ports, lostIds);
-  const words = explained.reason === null ? null : ports.reasonOf(explained.reason);
+  const words = explained.reason === null ? null : ports.reasonOf(explained.reason, explained.offer !== null);
   const { detectionMs, writableAfterMs, loss, outcome, reason, isMajorityLeft } = explained;
   return {
     lost: lostIds.map(nameOf),
@@ -294,7 +294,7 @@ function describeLeader(ports: ApiPorts, snapshot: ClusterSnapshot): Explanation
     by: memberName(snapshot.state, leaderId),
     reason,
     text,
-    wayOut: ports.reasonOf(reason)?.wayOut ?? null,
+    wayOut: presentWayOut(ports, reason),
   };
 }
 

@@ -67,8 +67,11 @@ export interface ApiPorts {
    * member formed or joined.
    */
   explain(lostIds: ReadonlySet<MemberId>): ExplainedLoss | null;
-  /** The sentence for a reason code, and what a person can do. Null: unknown code. */
-  reasonOf(reason: string): { readonly text: string; readonly wayOut: string | null } | null;
+  /** The sentence for a reason code, and what a person can do. Null: unknown code. `hasOffer`: a loss could be accepted. */
+  reasonOf(
+    reason: string,
+    hasOffer?: boolean,
+  ): { readonly text: string; readonly wayOut: string | null } | null;
   /** WAL that a former primary wrote after its successor's history had started. The error says why it is unknown. */
   forks(memberId: MemberId): Promise<Result<readonly Fork[], string>>;
   /** The hardware of a member's host. The error says why it is unknown. */

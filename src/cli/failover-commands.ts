@@ -169,14 +169,12 @@ function withOffer(error: unknown): unknown {
  * there is no terminal.
  */
 async function confirmedLoss(ports: CliPorts, client: ApiClient): Promise<string> {
-  const { lossOffer, sentence, outcome } = await client.get<ExplanationDocument>("/v1/explain");
+  const { lossOffer, sentence, wayOut } = await client.get<ExplanationDocument>("/v1/explain");
   if (lossOffer === null) {
     throw new CliError(
       EXIT.refused,
       `There is no loss to accept. ${sentence}`,
-      outcome === "held"
-        ? "No member that is left can be promoted: start one that is missing. If none will come back, only a backup has the data, unless 'guacamole status' names other data that can be adopted."
-        : "'guacamole failover' without --accept-loss loses no acknowledged commit.",
+      wayOut ?? "'guacamole failover' without --accept-loss loses no acknowledged commit.",
     );
   }
   const { member, position, wouldLose, token } = lossOffer;

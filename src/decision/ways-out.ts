@@ -41,7 +41,7 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
   "primary-restarting": "It continues by itself: the primary comes back, or another one is appointed.",
   "standbys-pledging": "It continues by itself in a moment.",
   "standbys-not-eligible":
-    "Start a member that is missing. If none will come back, allow a failover to this one: 'guacamole member set NAME --failover yes'.",
+    "Start a member that is missing. If none will come back, allow a failover to this one: 'guacamole member set NAME --failover yes'. If it replays with a delay, end that: 'guacamole topology set --apply-delay NAME=0'.",
   "most-advanced-not-eligible":
     "Allow its failover: 'guacamole member set NAME --failover yes'. If it replays with a delay, end that: 'guacamole topology set --apply-delay NAME=0'.",
   "successor-diverged": "Start the old primary, or accept the loss: 'guacamole failover --accept-loss'.",
@@ -57,3 +57,11 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
     "Start another standby first, or require fewer: 'guacamole topology set --synchronous-standbys'.",
   "reign-abandoned": "'guacamole recover force-new-group --make-primary' makes this member the primary.",
 };
+
+const NOBODY_TO_OFFER =
+  "Start one of the missing members, with its data. No other member can take over now, not even with a loss: 'guacamole status' shows what each one waits for, and one that replays its WAL needs only time. If no member with data is left, only a backup helps.";
+
+/** @param hasOffer some member could be appointed with a loss. Otherwise the command for that is refused, so it is not named (F19). */
+export function wayOutOf(reason: Reason, hasOffer: boolean): string | null {
+  return reason === "waiting-for-pledges" && !hasOffer ? NOBODY_TO_OFFER : (WAYS_OUT[reason] ?? null);
+}

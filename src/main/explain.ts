@@ -8,7 +8,7 @@ import { longestLeaseMs } from "../cluster/state.ts";
 import type { ClusterView } from "../decision/cluster-view.ts";
 import { explainLoss } from "../decision/explain.ts";
 import { REASONS, type Reason } from "../decision/reasons.ts";
-import { WAYS_OUT } from "../decision/ways-out.ts";
+import { wayOutOf } from "../decision/ways-out.ts";
 
 /**
  * What would happen, in this member's view. For facts that only a leader knows, it uses the most careful value.
@@ -45,7 +45,7 @@ export function explain(
 }
 
 /** The texts for a known reason. */
-export const reasonOf: ApiPorts["reasonOf"] = (reason) => {
+export const reasonOf: ApiPorts["reasonOf"] = (reason, hasOffer = true) => {
   if (!Object.hasOwn(REASONS, reason)) return null;
-  return { text: REASONS[reason as Reason], wayOut: WAYS_OUT[reason as Reason] ?? null };
+  return { text: REASONS[reason as Reason], wayOut: wayOutOf(reason as Reason, hasOffer) };
 };

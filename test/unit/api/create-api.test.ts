@@ -778,5 +778,5 @@ test("F10: the API shows the leader's reason in the same words", async () => {
   const response = await ask(fake, "/v1/cluster", { token: null, origin: "local" });
   const { decision } = (await response.json()) as ClusterDocument;
   expect(decision).toMatchObject({ by: "m1", ...leading });
-  expect(decision?.wayOut).toContain("guacamole failover --accept-loss");
+  expect(decision?.wayOut).toContain("Start one of the missing members");
 });

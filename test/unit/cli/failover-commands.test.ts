@@ -113,6 +113,43 @@ test("a refused guacamole failover shows which loss could be accepted, and how",
   expect(fake.state.acceptedLoss).toMatchObject({ memberId: M2 });
 });
 
+describe("while a failover is held, --accept-loss is printed only where it works (F19)", () => {
+  const held = async (m2: Parameters<typeof memberOf>[2], reason: string) => {
+    const { fake } = member;
+    const fence = { reason: "member-lost", preferredId: null, fencedAtWallMs: 0 };
+    const members = [memberOf(M1, "m1"), memberOf(M2, "m2", m2), memberOf(M3, "m3")];
+    fake.state = stateOf({ featureLevel: 4, members, reign: reignOf({ fence }) });
+    fake.observations.delete(M3);
+    fake.local = statusOf(M1, PRIMARY, { leading: { reason, text: "It waits." } });
+    const commands = [["status"], ["explain"], ["failover"], ["failover", "--accept-loss"]];
+    const printed: string[] = [];
+    for (const command of commands) {
+      const { out, err } = await member.guacamole(command);
+      printed.push(out + err);
+    }
+    return printed;
+  };
+
+  test("a standby is left that can take over", async () => {
+    for (const text of await held({}, "waiting-for-pledges")) expect(text).toContain("--accept-loss");
+  });
+
+  test("none is left", async () => {
+    for (const text of await held({ isLeaving: true }, "waiting-for-pledges")) {
+      expect(text).toContain("not even with a loss");
+      expect(text).not.toContain("--accept-loss");
+    }
+  });
+
+  test("the last one has the tag no-failover", async () => {
+    const tags = { failoverPriority: 0, isNoFailover: true };
+    for (const text of await held({ tags }, "standbys-not-eligible")) {
+      expect(text).toContain("--failover yes");
+      expect(text).not.toContain("--accept-loss");
+    }
+  });
+});
+
 describe("guacamole topology set", () => {
   test("changes every failover policy and the lease, and show prints them", async () => {
     const { code, out } = await member.guacamole(
