@@ -134,13 +134,17 @@ function nextStep(view: ClusterView, reign: Reign, primary: PrimaryStatus): Step
     return { cohort: { standbyIds: [...standbyIds, added].sort(), k }, reason: "cohort-growing" };
 
   // Only streaming standbys can acknowledge. A larger k would undo what `degrade` has just allowed.
-  const present = standbyIds.filter((id) => staying.includes(id)).length;
-  if (k < Math.min(synchronousStandbys, present))
+  const present = standbyIds.filter((id) => staying.includes(id));
+  // So would one that counts on a slow standby whenever it moves: the next commit would reduce k again.
+  const reliable = present.filter(
+    (id) => !mayDegrade(view.state.spec) || connectionOf(view, primary, id)?.isSlow !== true,
+  );
+  if (k < Math.min(synchronousStandbys, reliable.length))
     return { cohort: { standbyIds, k: k + 1 }, reason: "cohort-strengthening" };
   if (k > synchronousStandbys) return { cohort: { standbyIds, k: k - 1 }, reason: "cohort-easing" };
 
   const unable = standbyIds.find((id) => eligible.includes(id) && !staying.includes(id));
-  if (unable !== undefined && k > 0 && present >= k)
+  if (unable !== undefined && k > 0 && present.length >= k)
     return {
       cohort: { standbyIds: standbyIds.filter((id) => id !== unable), k },
       reason: "cohort-replacing",
@@ -181,7 +185,7 @@ function knowsOf(view: ClusterView, { epoch }: Reign, id: MemberId): boolean {
 }
 
 /** How long a commit may wait, or a standby may be stalled, before k is reduced. */
-const STALL_MS = 400;
+export const STALL_MS = 400;
 
 function isStalled(view: ClusterView, { commitWaitMs = null }: PrimaryStatus): boolean {
   return mayDegrade(view.state.spec) && commitWaitMs !== null && commitWaitMs >= STALL_MS;

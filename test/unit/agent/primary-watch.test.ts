@@ -47,6 +47,34 @@ test("PrimaryWatch reports how long a standby has flushed nothing although it la
   expect(look(300, 150, 5_800)).toBe(100);
 });
 
+describe("PrimaryWatch calls a standby slow", () => {
+  const watching = () => {
+    const watch = new PrimaryWatch();
+    return (writtenLsn: number, standby: WalSender, nowMs: number) =>
+      watch.observe({ writtenLsn: lsn(writtenLsn), standbys: [standby], waitingCommits: [] }, nowMs)
+        .standbys[0]?.isSlow ?? false;
+  };
+
+  test("that stood still, until it has kept up for ten seconds, also on a new connection", () => {
+    const look = watching();
+    expect(look(100, connection("m2", 100), 0)).toBe(false);
+    expect(look(200, connection("m2", 100), 200)).toBe(false);
+    expect(look(200, connection("m2", 100), 400)).toBe(true);
+    expect(look(200, connection("m2", 200), 600)).toBe(true);
+    expect(look(300, connection("m2", 300, { pid: 2 }), 10_300)).toBe(true);
+    expect(look(300, connection("m2", 300, { pid: 2 }), 10_400)).toBe(false);
+  });
+
+  test("that moves and stays behind, but not one that is only a look behind a busy primary", () => {
+    const isSlow = (behind: number) => {
+      const look = watching();
+      const times = [1_000, 1_200, 1_400, 1_600, 1_800, 2_000];
+      return times.map((at) => look(at, connection("m2", at - behind), at)).at(-1);
+    };
+    expect([isSlow(100), isSlow(900)]).toEqual([false, true]);
+  });
+});
+
 describe("PrimaryWatch finds other servers with a standby's name", () => {
   const copy = { pid: 2, client: "10.0.0.9" };
   /** Looks half a second apart; `replies` of each connection: what it said last at each of them. */

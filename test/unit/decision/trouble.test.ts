@@ -513,6 +513,18 @@ describe("commits that would wait", () => {
     );
   });
 
+  test("do not wait again for one that moves, but has not kept up yet", () => {
+    const counted = (spec: ClusterSpec) => {
+      const seen = primary(0, ["m2"], {
+        synchronous: { names: "", sinceLsn: lsn(50) },
+        standbys: waiting(0).standbys.map((each) => ({ ...each, syncState: "async", isSlow: true })),
+      });
+      const weak = clusterState({ ...two, spec, reign: reign({ cohort: cohort(0, "m2") }) });
+      return decide(weak, { m1: primaryWith({}, seen), m2: { postgres: standby() } }, ALONE);
+    };
+    expect([counted(degrading), counted(DEFAULT_SPEC)]).toEqual(["hold steady", "cohort any 1 of m2"]);
+  });
+
   test("wait if the policy is 'block'", () => {
     const blocking = clusterState({ ...two, spec: DEFAULT_SPEC });
     expect(decide(blocking, { m1: primaryWith({}, waiting(450)), m2: { postgres: standby() } }, ALONE)).toBe(
