@@ -13,6 +13,7 @@ import {
   type InheritedFile,
   laterWal,
   type NotedArchive,
+  timelineOfWal,
 } from "../cluster/archive.ts";
 import type { Backup } from "../cluster/backup.ts";
 import type { Consensus } from "../cluster/consensus.ts";
@@ -27,6 +28,7 @@ import {
 } from "../decision/decide-archive.ts";
 import { decideUnarchived } from "../decision/decide-unarchived.ts";
 import type { SupervisorRequest, SupervisorResponse } from "../supervisor/protocol.ts";
+import { ForeignTimelineWatch } from "./foreign-timeline-watch.ts";
 import type { SupervisorPort } from "./ports.ts";
 import { Turning } from "./turning.ts";
 
@@ -55,6 +57,7 @@ const FIRST_BACKUP_MS = 5_000;
 export class ArchiveLoop {
   readonly #options: ArchiveLoopOptions;
   readonly #turning: Turning;
+  readonly #foreign: ForeignTimelineWatch;
   /** Undefined: nothing is known yet. */
   #lastWal: string | null | undefined;
   /** As in `ArchiveStatus`. */
@@ -83,6 +86,12 @@ export class ArchiveLoop {
   constructor(options: ArchiveLoopOptions) {
     this.#options = options;
     this.#turning = new Turning(options.clock, () => this.#turn());
+    this.#foreign = new ForeignTimelineWatch({
+      ...options,
+      ask: async (wal, restoreCommand) =>
+        (await this.#ask({ kind: "ask-archive", wal, restoreCommand })).archived ?? "absent",
+      countAsArchived: (wal) => this.#ask({ kind: "mark-wal", wal, as: "archived" }),
+    });
   }
 
   /** Null: there is no archive, or nothing is known yet. */
@@ -239,7 +248,7 @@ export class ArchiveLoop {
     this.#settledTimeline = files.length === 0 ? timeline : null;
     // Until it has all of theirs, the archive has a gap before whatever it took last.
     const taken = SEGMENT.test(archiver.lastWal ?? "") ? archiver.lastWal : null;
-    if (taken !== null && Number.parseInt(taken.slice(0, 8), 16) === timeline) this.#firstTaken ??= taken;
+    if (taken !== null && timelineOfWal(taken) === timeline) this.#firstTaken ??= taken;
     const isNewer = taken !== null && taken > (this.#lastWal ?? "");
     if (files.length === 0 && isNewer) {
       this.#lastWal = archiver.lastWal;
@@ -248,6 +257,7 @@ export class ArchiveLoop {
     }
     await this.#noteFilled();
     const conflicts = await this.#settle(files, archiver);
+    const foreignFrom = this.#foreign.look(timeline, archiver, this.#restoreCommand());
     const { lastTakenAt, waiting } = archiver;
     this.#status = {
       lastWal: this.#lastWal,
@@ -258,6 +268,7 @@ export class ArchiveLoop {
       ...this.#usableBackup(),
       ...this.#filled,
       ...(conflicts.length === 0 ? {} : { conflicts }),
+      ...(foreignFrom === null ? {} : { foreignFrom }),
     };
     await this.#settleUnarchived(this.#status, archiver);
   }

@@ -1,5 +1,8 @@
+import { timelineOfWal } from "../cluster/archive.ts";
 import type { Backup } from "../cluster/backup.ts";
+import { restoreCommandOf } from "../cluster/parameters.ts";
 import type { ArchiveDocument } from "./archive-documents.ts";
+import type { ClusterDocument } from "./cluster-documents.ts";
 import { type ClusterSnapshot, statusOf } from "./cluster-snapshot.ts";
 import { toInstant } from "./instant.ts";
 
@@ -49,4 +52,38 @@ export function explainArchive(snapshot: ClusterSnapshot): string | null {
   if (waiting === 0) return "The archive has all complete WAL files.";
   const why = status.archiveFailure === undefined ? "" : ", because the archive refuses them";
   return `${waiting} WAL files wait to be archived${why}. If the primary is lost, the next one archives what it has of them.`;
+}
+
+/** Another server has archived WAL under names that the cluster uses, or will use (`decision/foreign-timeline.ts`). */
+export function describeForeignTimeline(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+  const { reign, spec } = snapshot.state;
+  // For a primary that was replaced without knowing it, the next timeline is the right one.
+  if (reign === null || reign.fence !== null || snapshot.raft.leaderId === null) return [];
+  const status = statusOf(snapshot, reign.primaryId);
+  if (status?.postgres.kind !== "primary") return [];
+  const refused = status.archiveFailure?.wal;
+  // Nobody can ask the archive then, so the operator has to look.
+  const suspected = restoreCommandOf(spec) === "" && refused?.endsWith(".history") ? refused : undefined;
+  const wal = status.archive?.foreignFrom ?? suspected;
+  if (wal === undefined) return [];
+  const timeline = timelineOfWal(wal);
+  if (timeline < status.postgres.timeline) return [];
+  const isHistory = wal.endsWith(".history");
+  const files = isHistory ? "all files" : `${wal} and all later segments`;
+  const move = `move ${files} whose names begin with ${wal.slice(0, 8)} out of the archive.`;
+  const warning = (text: string, hint: string) => [{ code: "archive-differs" as const, text, hint }];
+  if (timeline > status.postgres.timeline)
+    return warning(
+      `The archive has timeline ${timeline} of another server, which was promoted beside the primary. A restore or a delayed standby may follow it, and the next primary takes the same number.`,
+      `Unless that server's data is to become the cluster's, stop it, and ${move}`,
+    );
+  if (wal === suspected)
+    return warning(
+      `The archive refuses the history of timeline ${timeline}. A server that was promoted earlier may have taken the same number.`,
+      `If the archive has ${wal} already, ${move} The right ones are then archived.`,
+    );
+  return warning(
+    `The archive has ${wal} with other contents: a server that was promoted earlier took timeline ${timeline} too, or a copy was cut short. Nothing more is archived, and a restore goes wrong there.`,
+    `If the archive belongs to this cluster alone, ${move} The right ones are then archived.`,
+  );
 }

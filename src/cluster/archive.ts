@@ -42,6 +42,11 @@ export interface ArchiveStatus {
   readonly backup?: Pick<Backup, "startWal" | "endedAtMs">;
   /** Of the primary: files of earlier timelines among which the archive has others of the same name, at most some. */
   readonly conflicts?: readonly string[];
+  /**
+   * Of the primary: a file of its timeline, or of the next, that the archive has with other contents. The cluster has archived no later file of
+   * that timeline. Absent: none is known.
+   */
+  readonly foreignFrom?: string;
 }
 
 /** A WAL file of an earlier timeline that is not known to be in the archive. */
@@ -77,3 +82,13 @@ export type ArchiveAnswer = "same" | "other" | "absent";
 
 /** What PostgreSQL archives by itself: WAL segments, the last one of a timeline that was left, and histories of timelines. */
 export const WAL_FILE = /^(?:[0-9A-F]{24}(?:\.partial)?|[0-9A-F]{8}\.history)$/;
+
+/** The timeline of a segment or a history, by its name. */
+export function timelineOfWal(wal: string): TimelineId {
+  return Number.parseInt(wal.slice(0, 8), 16) as TimelineId;
+}
+
+/** For example `0000001A.history`. */
+export function historyFileName(timeline: TimelineId): string {
+  return `${timeline.toString(16).toUpperCase().padStart(8, "0")}.history`;
+}

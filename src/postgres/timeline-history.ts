@@ -2,6 +2,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../base/ids.ts";
 import { parseLsn } from "../base/lsn.ts";
+import { historyFileName } from "../cluster/archive.ts";
 import type { Ancestor } from "../cluster/timelines.ts";
 
 /**
@@ -18,11 +19,6 @@ export function parseTimelineHistory(text: string): readonly Ancestor[] {
     if (endLsn.ok) ancestors.push({ timeline: Number(match[1]) as TimelineId, endLsn: endLsn.value });
   }
   return ancestors;
-}
-
-/** For example `0000001A.history`. */
-export function historyFileName(timeline: TimelineId): string {
-  return `${timeline.toString(16).toUpperCase().padStart(8, "0")}.history`;
 }
 
 /** The parents of `timeline`, as far as this data directory knows them. None for the first timeline. */

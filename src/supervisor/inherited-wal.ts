@@ -2,7 +2,7 @@
  * WAL that a new primary has from the one before it, and that may not be in the archive. PostgreSQL counts it as archived on a standby. So
  * the marks are taken away before a promotion: then no checkpoint removes these files, and the member has them archived.
  */
-import { readdirSync, rmSync, statSync } from "node:fs";
+import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { unreachable } from "../base/assert.ts";
 import type { Log } from "../base/log.ts";
@@ -65,6 +65,7 @@ export class InheritedWal {
   readonly #walDirectory: string;
   /** Null: the cluster has no archive. */
   #noted: NotedArchive | null;
+  #askCount = 0;
   readonly unarchived: UnarchivedWal;
 
   constructor(options: InheritedWalOptions) {
@@ -169,15 +170,19 @@ export class InheritedWal {
     const { data, paths } = this.#options;
     const control = await data.readControl();
     if (control === null) throw new RequestRefused("unavailable", "the control file cannot be read");
-    // PostgreSQL removes files of such names when it starts.
-    const path = `pg_wal/xlogtemp.${process.pid}`;
+    // PostgreSQL removes files of such names when it starts. Two questions may be open at once.
+    this.#askCount += 1;
+    const path = `pg_wal/xlogtemp.${process.pid}${String(this.#askCount).padStart(8, "0")}`;
     const fetched = join(paths.dataDirectory, path);
     try {
       const { dataDirectory } = paths;
       const isThere = await fetchFromArchive({ dataDirectory, restoreCommand, wal, path });
       if (!isThere || statSync(fetched, { throwIfNoEntry: false }) === undefined) return "absent";
+      const own = join(this.#walDirectory, wal);
+      // Histories are never removed, so this one is of a timeline that this server was never on.
+      if (wal.endsWith(".history") && !existsSync(own)) return "other";
       const form = { segmentBytes: control.walSegmentBytes, pageBytes: control.walPageBytes };
-      return compareWalFiles(join(this.#walDirectory, wal), fetched, wal, form) ? "same" : "other";
+      return compareWalFiles(own, fetched, wal, form) ? "same" : "other";
     } finally {
       rmSync(fetched, { force: true });
     }

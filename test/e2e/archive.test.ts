@@ -154,6 +154,27 @@ describeLife(
       ).toEqual(last.map(({ rows }) => rows));
     });
 
+    part("says which files to move if another server has taken the primary's timeline", async (life) => {
+      const archive = archiveOf(life);
+      const former = await life.primary();
+      const own = await life.sql(former, "select left(pg_walfile_name(pg_current_wal_lsn()), 8)");
+      const next = (Number.parseInt(own, 16) + 1).toString(16).toUpperCase().padStart(8, "0");
+      const history = join(archive, `${next}.history`);
+      writeFileSync(history, `${Number.parseInt(own, 16)}\t0/1000000\tno recovery target specified\n`);
+      chownSync(history, uid, gid);
+      await life.command("switchover");
+      await life.successorOf(former);
+      await life.untilWhole();
+      await life.seen("status names the files", ({ warnings }) =>
+        warnings.some(({ hint }) => hint?.includes(`alone, move all files whose names begin with ${next}`)),
+      );
+      rmSync(history);
+      await untilArchived(life);
+      await life.seen("the warning is gone", ({ warnings }) =>
+        warnings.every(({ code }) => code !== "archive-differs"),
+      );
+    });
+
     part("brings a dropped table back to the whole cluster, with one command, and it stays", async (life) => {
       const former = await life.primary();
       await life.startWriting();

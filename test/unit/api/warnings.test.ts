@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import type { ClusterSnapshot } from "../../../src/api/cluster-snapshot.ts";
+import { describeForeignTimeline } from "../../../src/api/describe-archive.ts";
 import { describeAdvice, describeWarnings } from "../../../src/api/warnings.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { createFake, M1, M2, M3, observed, PRIMARY, stateOf, statusOf } from "./fixture.ts";
@@ -33,4 +34,27 @@ test("of a cluster that does not require TLS let in clients without TLS, and sta
   expect(advice(state).map(({ hint }) => hint)).toEqual([expect.stringContaining("hba change 3 hostssl")]);
   expect(advice({ ...state, requiresTls: true })).toEqual([]);
   expect(advice({ ...state, spec: { ...state.spec, access: { revision: 2, hba: [] } } })).toEqual([]);
+});
+
+test("another server's timeline in the archive is reported with the files to move", () => {
+  const hints = (over: Parameters<typeof statusOf>[2], leaderId: string | null = M2) =>
+    describeForeignTimeline({
+      raft: { leaderId },
+      selfId: M2,
+      state: stateOf(),
+      observations: new Map([[M1, observed(statusOf(M1, PRIMARY, over))]]),
+    } as unknown as ClusterSnapshot)
+      .map(({ hint }) => hint)
+      .join();
+  const foreign = (foreignFrom: string) => hints({ archive: { lastWal: null, foreignFrom } });
+  const refused = (wal: string) => hints({ archiveFailure: { wal, lastTakenAt: null } });
+  expect(foreign("00000004.history")).toContain(
+    "stop it, and move all files whose names begin with 00000004",
+  );
+  expect(foreign("00000003.history")).toContain("alone, move all files whose names begin with 00000003");
+  expect(foreign("000000030000000000000007")).toContain("move 000000030000000000000007 and all later");
+  // A primary that is cut off sees its successor's timeline.
+  expect(hints({ archive: { lastWal: null, foreignFrom: "00000004.history" } }, null)).toBe("");
+  expect(refused("00000003.history")).toContain("If the archive has 00000003.history already");
+  expect([refused("00000002.history"), refused("000000030000000000000007"), hints({})]).toEqual(["", "", ""]);
 });

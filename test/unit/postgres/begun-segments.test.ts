@@ -4,8 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import { formatLsn, type Lsn } from "../../../src/base/lsn.ts";
+import { historyFileName } from "../../../src/cluster/archive.ts";
 import { completeBegunSegments } from "../../../src/postgres/begun-segments.ts";
-import { historyFileName } from "../../../src/postgres/timeline-history.ts";
 import { segmentName } from "../../../src/postgres/wal-segments.ts";
 
 const FORM = { segmentBytes: 2 ** 21, pageBytes: 8_192 };
