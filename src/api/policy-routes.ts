@@ -72,8 +72,8 @@ export function policyRoutes(ports: ApiPorts) {
       "/v1/topology",
       async ({ body, request, headers, set }) => {
         const asked = { caller: callerOf(request), headers, route: "topology" };
-        await changeSpec(ports, asked, async ({ state }, generation) => ({
-          change: { kind: "change-spec", generation, spec: changedSpec(state, body) },
+        await changeSpec(ports, asked, async (seen, generation) => ({
+          change: { kind: "change-spec", generation, spec: changedSpec(seen, body) },
           told: null,
         }));
         const snapshot = readSnapshot(ports);
@@ -187,7 +187,8 @@ export function policyRoutes(ports: ApiPorts) {
 }
 
 /** @throws {ApiProblem} 422 if the result would contradict itself, with the fields. */
-function changedSpec(state: ClusterState, change: TopologyChange): ClusterSpec {
+function changedSpec(snapshot: ClusterSnapshot, change: TopologyChange): ClusterSpec {
+  const { state } = snapshot;
   const { spec } = state;
   const timing = changedTiming(spec.timing, change.timing);
   requireSoundTiming(timing);
@@ -198,7 +199,7 @@ function changedSpec(state: ClusterState, change: TopologyChange): ClusterSpec {
   const changed = { ...others, durability, timing, ...(change.failover === undefined ? {} : { failover }) };
   const wanted = changedReplication(state, change);
   const target = { ...spec, durability, replication: wanted };
-  if (change.upstreams !== undefined || change.delays !== undefined) requireReplication(state, target);
+  if (change.upstreams !== undefined || change.delays !== undefined) requireReplication(snapshot, target);
   requireRaisedQuorum(state, target);
   const replicated = replicationWithoutDefaults(wanted);
   return replicated === null ? changed : { ...changed, replication: replicated };

@@ -57,7 +57,7 @@ export async function provenSpec(
   const { spec: present, generation } = state;
   const declares = declaredChanges(present.declared, target.declared);
   requireScopes(caller, differing(present, target, declares));
-  requirePolicies(state, target);
+  requirePolicies(snapshot, target);
   requireDeclarations(caller, declares);
   // The servers are asked last, because that takes the longest.
   await requireSettings(ports, snapshot, declares);
@@ -148,14 +148,15 @@ function requireScopes(caller: Caller, sections: readonly Section[]): void {
 }
 
 /** @throws {ApiProblem} 422 */
-function requirePolicies(state: ClusterState, target: ClusterSpec): void {
+function requirePolicies(snapshot: ClusterSnapshot, target: ClusterSpec): void {
+  const { state } = snapshot;
   requireSoundTiming(target.timing);
   if (!isSameJson(target.durability, state.spec.durability)) requireEnoughStandbys(state, target.durability);
   const followed = ({ replication: { upstreams = {}, delays = {} } = {} }: ClusterSpec) => [
     upstreams,
     delays,
   ];
-  if (!isSameJson(followed(target), followed(state.spec))) requireReplication(state, target);
+  if (!isSameJson(followed(target), followed(state.spec))) requireReplication(snapshot, target);
   requireRaisedQuorum(state, target);
   requireFreeSlotNames(target.replication?.slots ?? []);
 }

@@ -1,6 +1,6 @@
 /** Checks who follows whom, and how late, for all routes that set it. */
 import type { Static } from "elysia";
-import { whyNotDelays } from "../cluster/delays.ts";
+import { delayOf, hasPassed, whyNotDelays } from "../cluster/delays.ts";
 import { isMemberSlot, MEMBER_SLOT_PREFIX } from "../cluster/logical-slots.ts";
 import { isCascaded, isNeverSynchronous } from "../cluster/outside-cohort.ts";
 import {
@@ -12,6 +12,7 @@ import {
 } from "../cluster/spec.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import { whyNotUpstreams } from "../cluster/upstreams.ts";
+import { type ClusterSnapshot, statusOf } from "./cluster-snapshot.ts";
 import { parseInstant, toInstant } from "./instant.ts";
 import { contradiction } from "./policy-checks.ts";
 import type { DelaySchema, TopologyChange } from "./policy-documents.ts";
@@ -70,13 +71,30 @@ export function describeDelays(delays: Delays = {}): Record<string, DelayRequest
 }
 
 /** @throws {ApiProblem} 422 if members cannot follow each other like this, or if commits would have to wait for one that does not acknowledge. */
-export function requireReplication(state: ClusterState, wanted: ClusterSpec): void {
+export function requireReplication(snapshot: ClusterSnapshot, wanted: ClusterSpec): void {
+  const { state } = snapshot;
   const { upstreams = {} } = wanted.replication ?? {};
   const after = { ...state, spec: wanted };
   const [whyNoDelays, whyNoUpstreams] = [whyNotDelays(state, wanted), whyNotUpstreams(after, upstreams)];
   if (whyNoDelays !== null) throw contradiction("delays", whyNoDelays);
   if (whyNoUpstreams !== null) throw contradiction("upstreams", whyNoUpstreams);
   requireAcknowledging(after, Object.keys(upstreams).length > 0 ? "upstreams" : "delays");
+  requireMomentsAhead(snapshot, wanted);
+}
+
+/** A standby that does not say how far it is gets the moment. If it turns out to be past it, it stays where it is. */
+function requireMomentsAhead(snapshot: ClusterSnapshot, wanted: ClusterSpec): void {
+  for (const { id, name } of snapshot.state.members) {
+    const untilMs = delayOf(wanted, name)?.untilMs;
+    if (untilMs === undefined || untilMs === delayOf(snapshot.state.spec, name)?.untilMs) continue;
+    const postgres = statusOf(snapshot, id)?.postgres;
+    const late = postgres?.kind === "standby" ? postgres.late : undefined;
+    if (late?.replayedAtMs == null || !hasPassed(late, untilMs)) continue;
+    throw contradiction(
+      `delays.${name}.until`,
+      `${name} has replayed up to ${toInstant(late.replayedAtMs)} already, and cannot go back. Choose a later moment, or restore a backup (docs/backup-and-restore.md)`,
+    );
+  }
 }
 
 /** @throws {ApiProblem} 422 if commits are to wait for more standbys than before, and delays or upstreams leave too few. */

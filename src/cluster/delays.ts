@@ -3,6 +3,7 @@
  * acknowledge a commit, and are never promoted.
  */
 import type { Member } from "./member.ts";
+import type { LateStatus } from "./observation.ts";
 import { restoreCommandOf } from "./parameters.ts";
 import type { ClusterSpec, Delay } from "./spec.ts";
 import type { ClusterState } from "./state.ts";
@@ -20,6 +21,11 @@ export function whyNeverPrimary(
 ): string | null {
   if (tags.isNoFailover) return "has the tag no-failover";
   return delayOf(spec, name) === null ? null : "replays WAL with a delay";
+}
+
+/** Whether a standby is known to have replayed a commit of this moment, or a later one. It does not pass its own target. */
+export function hasPassed({ untilMs, replayedAtMs }: LateStatus, momentMs: number): boolean {
+  return untilMs !== momentMs && replayedAtMs !== null && replayedAtMs >= momentMs;
 }
 
 /** As PostgreSQL's `recovery_min_apply_delay` takes it. */

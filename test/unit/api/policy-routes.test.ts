@@ -2,8 +2,8 @@ import { describe, expect, test } from "bun:test";
 import type { PausesDocument, TopologyDocument } from "../../../src/api/policy-documents.ts";
 import type { ProblemDocument } from "../../../src/api/problem.ts";
 import { DEFAULT_SPEC } from "../../../src/cluster/spec.ts";
-import { reign } from "../../support/situation.ts";
-import { request as ask, living, OPERATOR, read, VIEWER } from "./fixture.ts";
+import { reign, standby } from "../../support/situation.ts";
+import { request as ask, living, M3, OPERATOR, observed, read, statusOf, VIEWER } from "./fixture.ts";
 
 describe("PATCH /v1/topology", () => {
   test("changes what is named, and says what async costs", async () => {
@@ -55,6 +55,30 @@ describe("PATCH /v1/topology", () => {
     expect(fake.state?.spec.replication).toEqual(replication);
     const wrong = await ask(fake, "PUT", "/v1/spec", { replication: { upstreams: { m3: "m9" } } });
     expect((await read<ProblemDocument>(wrong)).detail).toStartWith("upstreams: there is no member 'm9'");
+  });
+
+  test("refuses a moment that a delayed standby has passed", async () => {
+    const archive = { parameters: { cluster: { restore_command: "cp /wal/%f %p" } } };
+    const fake = living({ featureLevel: 5, spec: { ...DEFAULT_SPEC, postgres: archive } });
+    const replayUpTo = (time: string) => {
+      const late = { untilMs: null, replayedAtMs: Date.parse(time) };
+      fake.observations.set(M3, observed(statusOf(M3, standby({ late }))));
+    };
+    const delays = (until: string) => ({ delays: { m3: { ms: 3_600_000, until } } });
+    replayUpTo("2027-01-31T14:03:00Z");
+    for (const refused of [
+      await ask(fake, "PATCH", "/v1/topology", delays("2027-01-31T14:02:00Z")),
+      await ask(fake, "PUT", "/v1/spec", { replication: delays("2027-01-31T14:02:00Z") }),
+    ]) {
+      expect(refused.status).toBe(422);
+      expect((await read<ProblemDocument>(refused)).detail).toContain(
+        "m3 has replayed up to 2027-01-31T14:03:00.000Z already",
+      );
+    }
+    expect((await ask(fake, "PATCH", "/v1/topology", delays("2027-01-31T14:04:00Z"))).status).toBe(200);
+    // A moment that is in force stands in the way of no other change.
+    replayUpTo("2027-01-31T14:05:00Z");
+    expect((await ask(fake, "PATCH", "/v1/topology", delays("2027-01-31T14:04:00Z"))).status).toBe(200);
   });
 
   test("sets a standby that replays late, and the rate of clones", async () => {
