@@ -4,10 +4,9 @@ import type { SupervisorEvent } from "../supervisor/protocol.ts";
 /** What is known of the starts of PostgreSQL that have failed since it last accepted connections. */
 export class FailedStarts {
   #count = 0;
-  #isPastTarget = false;
 
-  get seen(): Pick<MemberView, "failedStarts" | "isPastTarget"> {
-    return { failedStarts: this.#count, isPastTarget: this.#isPastTarget };
+  get seen(): Pick<MemberView, "failedStarts"> {
+    return { failedStarts: this.#count };
   }
 
   /** @param isOutOfSpace a full disk says nothing of the data: with free space the same data starts. */
@@ -15,12 +14,10 @@ export class FailedStarts {
     if (event.kind !== "postmaster-exited") return;
     // What ends before it has looked at its data says nothing of that: a clone would end in the same way.
     if (event.isBeforeData !== true && wasStarting && !isOutOfSpace) this.#count += 1;
-    this.#isPastTarget = event.isPastTarget === true;
   }
 
   /** PostgreSQL runs, or has other data. */
   forget(): void {
     this.#count = 0;
-    this.#isPastTarget = false;
   }
 }

@@ -397,6 +397,16 @@ export interface LateStatus {
   readonly untilMs: number | null;
   /** When the last commit was made that it has replayed. Null: it has replayed none since its start. */
   readonly replayedAtMs: number | null;
+  /** It has read a commit, and waits until that is old enough. Absent: it does not. */
+  readonly isWaiting?: true;
+  /** It runs with the longest delay. Absent: it does not. */
+  readonly isHalted?: true;
+  /** It is paused, and a transaction that is open there has locked a table against readers. Absent: it is not so. */
+  readonly hasLocks?: true;
+  /** The newest timeline whose history it has. Absent in release 0.3.0, like `upMs`. */
+  readonly knownTimeline?: TimelineId;
+  /** How long the server has been running. */
+  readonly upMs?: number;
 }
 
 export interface WalReceiver {

@@ -4,9 +4,9 @@ import { delayOf } from "../cluster/delays.ts";
 import { accessLinesFor, givenAccess } from "../cluster/hba-own.ts";
 import type { HbaRole } from "../cluster/hba-rule.ts";
 import { memberSlotOf, wantsLogicalSlots } from "../cluster/logical-slots.ts";
-import type { LateReplay, ManagedSettings, Upstream } from "../cluster/managed-settings.ts";
+import type { ManagedSettings, Upstream } from "../cluster/managed-settings.ts";
+import type { PostgresStatus } from "../cluster/observation.ts";
 import { parametersOf, restoreCommandOf } from "../cluster/parameters.ts";
-import type { Delay } from "../cluster/spec.ts";
 import {
   type ClusterState,
   isNamedByReign,
@@ -15,6 +15,7 @@ import {
   standbyNameOf,
 } from "../cluster/state.ts";
 import { dataMembers } from "./cluster-view.ts";
+import { type DelayInForce, forkStep, lateReplay } from "./decide-delayed.ts";
 import type { MemberView } from "./member-view.ts";
 import { slotsToAwait } from "./slots-to-await.ts";
 
@@ -33,12 +34,12 @@ export function standbySettings(
   // In a group that was recovered there may be nobody else: `ANY 1 ()` would keep PostgreSQL from starting.
   const most = Math.min(k, names.length);
   const rule = most === 0 ? null : { k: most, names };
-  const late = lateReplay(view, restoreCommand);
+  const delay = delayInForce(view);
   // After a promotion no consumer may get ahead of the standbys before the primary's own rule is there. So it would wait for all.
   const awaitedSlots = others.map(({ id }) => memberSlotOf(id)).sort();
   return {
     ...settings(view, "standby", upstream, rule),
-    ...(late === null ? {} : { late }),
+    ...(delay === null ? {} : { late: lateReplay(view, delay, restoreCommand) }),
     ...(keepsLogicalSlots(view) ? { logical: { slotName: null, awaitedSlots } } : {}),
   };
 }
@@ -51,13 +52,22 @@ export function followingSettings(view: MemberView, upstreamId: MemberId): Manag
   const delay = delayInForce(view);
   const restoreCommand = delay === null ? "" : restoreCommandOf(view.state.spec);
   // While its replay is paused PostgreSQL ends no WAL receiver.
-  const needsNoMember = view.postgres.kind === "standby" || delay?.untilMs !== undefined;
+  const needsNoMember = delay?.untilMs !== undefined || isDoneStreaming(view.postgres);
   const readsArchive = restoreCommand !== "" && needsNoMember;
   const upstream = readsArchive ? null : upstreamOf(view.state, upstreamId);
   const settings = standbySettings(view, upstream, restoreCommand);
   const { logical } = settings;
   if (logical === undefined || upstream === null || !maySlot(view, upstreamId)) return settings;
   return { ...settings, logical: { ...logical, slotName: memberSlotOf(view.selfId) } };
+}
+
+/**
+ * It streams until it has a commit to wait at. PostgreSQL holds back only commits: if the next one were that of a DROP TABLE, all before it
+ * would be replayed at once, and lock the table.
+ */
+function isDoneStreaming(postgres: PostgresStatus): boolean {
+  if (postgres.kind !== "standby") return false;
+  return postgres.walReceiver?.status !== "streaming" || postgres.late?.isWaiting === true;
 }
 
 /**
@@ -78,28 +88,14 @@ function maySlot(
 }
 
 /** How late this standby replays. Null: at once, also as long as a commit may rest on it. */
-export function delayInForce({ state, selfId }: MemberView): Delay | null {
+export function delayInForce(view: MemberView): DelayInForce | null {
+  const { state, selfId } = view;
   const member = memberById(state, selfId);
-  return member?.data !== "ready" || isNamedByReign(state, selfId) ? null : delayOf(state.spec, member.name);
-}
-
-function lateReplay(view: MemberView, restoreCommand: string): LateReplay | null {
-  const delay = delayInForce(view);
+  if (member?.data !== "ready" || isNamedByReign(state, selfId)) return null;
+  const delay = delayOf(state.spec, member.name);
   if (delay === null) return null;
-  const { ms, untilMs } = delay;
-  return {
-    ms,
-    ...(restoreCommand === "" ? {} : { restoreCommand }),
-    ...(untilMs === undefined || isPassed(view, untilMs) ? {} : { untilMs }),
-  };
-}
-
-/** The standby has replayed more than that already. With such a target it would not start. */
-function isPassed({ postgres, isPastTarget = false }: MemberView, untilMs: number): boolean {
-  if (postgres.kind !== "standby") return isPastTarget;
-  if (postgres.late?.untilMs === untilMs) return false;
-  const { replayedAtMs } = postgres.late ?? { replayedAtMs: null };
-  return replayedAtMs === null || replayedAtMs >= untilMs;
+  const fork = forkStep(view, delay);
+  return fork === null ? delay : { ...delay, fork };
 }
 
 /** A member's PostgreSQL as the primary of the present reign, with its pending cohort while there is one. */

@@ -1,4 +1,5 @@
 import { BREAK_GLASS_PREFIX } from "../cluster/break-glass.ts";
+import { DELAY_MS_MAX } from "../cluster/delays.ts";
 import { REPLICATION_ROLE } from "../cluster/hba-own.ts";
 import { OWN_NAME } from "./own-session.ts";
 
@@ -69,7 +70,17 @@ export const LOOK_QUERY = `
         AND (current_setting('recovery_min_apply_delay') <> '0' OR current_setting('recovery_target_time') <> '')
       THEN json_build_object(
         'until', current_setting('recovery_target_time'),
-        'replayed', extract(epoch FROM pg_last_xact_replay_timestamp())
+        'replayed', extract(epoch FROM pg_last_xact_replay_timestamp()),
+        'waiting', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup' AND wait_event = 'RecoveryApplyDelay'),
+        'halted', current_setting('recovery_min_apply_delay') = '${DELAY_MS_MAX}ms',
+        'locks', pg_is_wal_replay_paused() AND EXISTS (
+          SELECT FROM pg_locks WHERE locktype = 'relation' AND mode = 'AccessExclusiveLock'
+        ),
+        'timeline', (
+          SELECT coalesce(max(('x' || substr(name, 1, 8))::bit(32)::int), 1)
+          FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{8}[.]history$'
+        ),
+        'up', extract(epoch FROM clock_timestamp() - pg_postmaster_start_time())
       )
     END AS late,
     extract(epoch FROM pg_postmaster_start_time())::float8 AS started_at,
@@ -222,8 +233,7 @@ export interface ProbeRow {
   readonly has_receiver: boolean;
   readonly is_held_up: boolean;
   readonly is_paused: boolean;
-  /** `replayed` in seconds since 1970. */
-  readonly late: { readonly until: string; readonly replayed: number | null } | null;
+  readonly late: LateRow | null;
   /** In seconds since 1970. */
   readonly started_at: number;
   readonly synchronous_standby_names: string;
@@ -231,6 +241,19 @@ export interface ProbeRow {
   readonly waiting_commits: readonly string[] | null;
   readonly unguarded: readonly string[] | null;
   readonly is_provisioned: boolean;
+}
+
+/** As in `LateStatus`. */
+export interface LateRow {
+  readonly until: string;
+  /** In seconds since 1970. */
+  readonly replayed: number | null;
+  readonly waiting: boolean;
+  readonly halted: boolean;
+  readonly locks: boolean;
+  readonly timeline: number;
+  /** In seconds. */
+  readonly up: number;
 }
 
 export interface StandbyRow {

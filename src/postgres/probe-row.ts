@@ -7,7 +7,7 @@ import {
   type WalSender,
 } from "../cluster/observation.ts";
 import type { OutsideLook, ProbedServer } from "../cluster/probed-server.ts";
-import type { ProbeRow, StandbyRow } from "./probe-query.ts";
+import type { LateRow, ProbeRow, StandbyRow } from "./probe-query.ts";
 
 /** Reads a row of the status query. @throws {Error} for an invalid LSN. */
 export function parseProbeRow(row: ProbeRow): ProbedServer {
@@ -92,10 +92,15 @@ function walSender(row: StandbyRow): WalSender {
   };
 }
 
-function lateStatus({ until, replayed }: NonNullable<ProbeRow["late"]>): LateStatus {
+function lateStatus({ until, replayed, waiting, halted, locks, timeline, up }: LateRow): LateStatus {
   return {
     untilMs: until === "" ? null : Date.parse(until),
     replayedAtMs: replayed === null ? null : Math.round(replayed * 1_000),
+    ...(waiting ? { isWaiting: true } : {}),
+    ...(halted ? { isHalted: true } : {}),
+    ...(locks ? { hasLocks: true } : {}),
+    knownTimeline: timeline as TimelineId,
+    upMs: Math.round(up * 1_000),
   };
 }
 

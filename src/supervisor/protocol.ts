@@ -252,8 +252,6 @@ export type SupervisorEvent =
   /** The postmaster ended, by whoever's hand. Sent within milliseconds. */
   | {
       readonly kind: "postmaster-exited";
-      /** It refused its recovery target, because it has replayed more. Absent: it did not, or that is unknown. */
-      readonly isPastTarget?: true;
       readonly code: number | null;
       readonly signal: string | null;
       /** It had not looked at its data yet: its configuration or its host ended it. */

@@ -4,7 +4,6 @@ import { type PostgresStatus, REPLAYING_OWN_WAL } from "../../../src/cluster/obs
 import { type ClusterSpec, DEFAULT_FAILOVER, DEFAULT_SPEC } from "../../../src/cluster/spec.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { decideMember } from "../../../src/decision/decide-member.ts";
-import { standbySettings } from "../../../src/decision/desired-settings.ts";
 import type { MemberView } from "../../../src/decision/member-view.ts";
 import type { Plan } from "../../../src/decision/plan.ts";
 import {
@@ -1026,12 +1025,4 @@ test("data whose promises were left behind is neither started nor counted as ple
   expect(say(decideMember(view(STOPPED, fenced, { promises: pledgedWithoutData })))).toBe("promises-missing");
   const replaced = clusterState({ members: [member("m1"), member("m2", { data: "replace" }), member("m3")] });
   expect(say(decideMember(view(STOPPED, replaced, { promises: promised })))).toContain("clone m1 replacing");
-});
-
-test("a delayed standby keeps its chosen moment through failed starts, unless PostgreSQL has refused that moment", () => {
-  const spec = { ...DEFAULT_SPEC, replication: { delays: { m2: { ms: 1_000, untilMs: 500 } } } };
-  const state = clusterState({ spec, reign: reign({ cohort: cohort(1, "m3") }) });
-  const targetOf = (extra: Partial<MemberView>) => standbySettings(view(STOPPED, state, extra), null).late;
-  expect(targetOf({ failedStarts: 9 })).toEqual({ ms: 1_000, untilMs: 500 });
-  expect(targetOf({ failedStarts: 1, isPastTarget: true })).toEqual({ ms: 1_000 });
 });
