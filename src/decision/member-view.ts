@@ -63,8 +63,6 @@ export interface MemberView extends Omit<HeldData, "memberId"> {
   readonly lacksWalRoom?: boolean;
   /** How often in a row PostgreSQL ended after it had read its data, before it accepted connections. */
   readonly failedStarts: number;
-  /** At its last start PostgreSQL refused its recovery target, because it has replayed more. Absent: it did not. */
-  readonly isPastTarget?: boolean;
   /** Hash of the settings in PostgreSQL's files. Null: unknown. */
   readonly settingsHash: string | null;
   /** Identifies the running server instance. Absent or null: none runs, or it is unknown. */

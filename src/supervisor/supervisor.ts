@@ -76,8 +76,6 @@ const PLEDGE_STOP_MS = 2_000;
 /** How long a standby that is replaced may take to end before it becomes an immediate stop. */
 const STANDBY_STOP_MS = 10_000;
 const NO_END = "processes of PostgreSQL do not end, even killed: is its disk gone?";
-/** Nothing but these last words shows that a stopped server has replayed more than its recovery target. */
-const TARGET_PASSED = "requested recovery stop point is before consistent recovery point";
 
 /**
  * Carries out requests on one data directory, and decides nothing.
@@ -392,6 +390,10 @@ export class Supervisor {
 
   #reload(): void {
     if (!this.#postmaster.reload()) throw notRunning();
+    const settings = this.#configuration.effective;
+    // While it waits at a commit, PostgreSQL does not end a WAL receiver that is no longer configured.
+    if (settings?.late !== undefined && settings.upstream === null)
+      this.#postmaster.endWalReceiver(settings.memberName);
   }
 
   async #pledge(epoch: Epoch): Promise<void> {
@@ -555,8 +557,7 @@ export class Supervisor {
     this.#starting.forget();
     if (!wasStopped) this.#lastExit = { code, signal, logTail };
     const phase = isBeforeData ? ({ isBeforeData: true } as const) : {};
-    const cause = logTail.includes(TARGET_PASSED) ? ({ isPastTarget: true } as const) : {};
-    this.#options.onEvent({ kind: "postmaster-exited", code, signal, ...phase, ...cause });
+    this.#options.onEvent({ kind: "postmaster-exited", code, signal, ...phase });
     this.#options.log.info("supervisor.postmaster.exited", { code, signal, wasStopped });
   }
 

@@ -288,7 +288,11 @@ export class ModelProbePort implements ProbePort {
       const received = Math.max(supervisor.lie ?? postgres.flushed, replayedLsn);
       const receivedLsn = isReplayingOwnWal ? replayedLsn : (received as Lsn);
       const walReceiver = supervisor.lie === null ? postgres.lookAtReceiver() : null;
-      const standby = { kind: "standby", ...system, receivedLsn, replayedLsn, walReceiver } as const;
+      const isDelayed = postgres.effective?.late !== undefined;
+      const late = isDelayed
+        ? ({ late: { untilMs: null, replayedAtMs: null, isWaiting: true } } as const)
+        : {};
+      const standby = { kind: "standby", ...system, receivedLsn, replayedLsn, walReceiver, ...late } as const;
       const isToldSo = this.#world.sabotage !== "take-what-is-replayed-for-the-end";
       return isReplayingOwnWal && isToldSo ? { ...standby, ...REPLAYING_OWN_WAL } : standby;
     }
