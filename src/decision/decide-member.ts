@@ -340,6 +340,9 @@ function decideStandby(view: MemberView, postgres: StandbyStatus): Plan {
   const { reign } = view.state;
   if (reign === null) return wait("waiting-for-primary");
   if (reign.fence !== null) {
+    // An operator has ended its delay, so that it can take over.
+    const isStillLate = postgres.late !== undefined && delayInForce(view) === null;
+    if (isStillLate && !isConfigured(view, standbySettings(view, null))) return restartStandby(view, reign);
     if (postgres.isReplayingOwnWal) return decideReplay(postgres);
     return postgres.walReceiver === null
       ? wait("pledged")

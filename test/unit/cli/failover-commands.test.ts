@@ -113,7 +113,7 @@ test("a refused guacamole failover shows which loss could be accepted, and how",
   expect(fake.state.acceptedLoss).toMatchObject({ memberId: M2 });
 });
 
-describe("while a failover is held, --accept-loss is printed only where it works (F19)", () => {
+describe("while a failover is held, --accept-loss is printed only where it works (F10)", () => {
   const held = async (m2: Parameters<typeof memberOf>[2], reason: string) => {
     const { fake } = member;
     const fence = { reason: "member-lost", preferredId: null, fencedAtWallMs: 0 };

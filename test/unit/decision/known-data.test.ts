@@ -234,6 +234,17 @@ describe("the gate", () => {
     expect(plan(noting({ data: "replace" }, { reign: NEXT, spec: delayed }), alien).reason).toBe("recloning");
   });
 
+  test("lets a delayed standby replay to its end during a failover, once an operator has ended its delay", () => {
+    const postgres = pledgedStandby(95, {
+      isReplayingOwnWal: true,
+      late: { untilMs: null, replayedAtMs: null },
+    });
+    expect(plan(noting({}, { reign: FENCED }), { postgres }).reason).toBe("restarting");
+    expect(plan(noting({}, { reign: FENCED }), { postgres, settingsHash: "" }).reason).toBe(
+      "replaying-own-wal",
+    );
+  });
+
   test("has a clone keep the WAL that may have commits of an async primary", () => {
     const keepsFork = (state: ClusterState) => plan(state, alien).actions.some((each) => "keepsFork" in each);
     expect(keepsFork(noting({}, { reign: NEXT }))).toBe(false);
