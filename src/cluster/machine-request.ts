@@ -1,5 +1,5 @@
 import type { ClusterId, Epoch, TimelineId } from "../base/ids.ts";
-import type { Lsn } from "../base/lsn.ts";
+import type { Lsn, Position } from "../base/lsn.ts";
 import type { StandbyToBe } from "./existing-data.ts";
 import type { ManagedSettings, Upstream } from "./managed-settings.ts";
 import type { InitdbOptions } from "./state.ts";
@@ -38,8 +38,8 @@ export type MachineRequest =
        * nothing that was acknowledged rests on it. Absent: it may not.
        */
       readonly mayRemoveFirst?: boolean;
-      /** The WAL of its last timeline is copied aside first, as for a rewind. Absent: it is not. */
-      readonly keepsFork?: boolean;
+      /** The WAL from here on is copied aside first, as for a rewind. Absent: none is. */
+      readonly fork?: Position;
       /** The directory that the Raft log has noted for this member: the copy takes its place. Absent: none. */
       readonly formerDataId?: string;
       /** In bytes a second. Absent: as fast as it can. */

@@ -2,11 +2,14 @@
  * The one gate before a rewind or a clone (F7): is what goes away on the primary, or did an operator give it up? Known data is, as far as
  * it was acknowledged. WAL after a fork is kept beside it.
  */
+
+import { LSN_ZERO, type Position } from "../base/lsn.ts";
 import { type Doubt, doubtOf } from "../cluster/known-data.ts";
+import { positionOf } from "../cluster/observation.ts";
 import { isLeased } from "../cluster/spec.ts";
 import { memberById, type Reign } from "../cluster/state.ts";
 import { delayInForce } from "./desired-settings.ts";
-import { beganWithRestored } from "./lineage.ts";
+import { beganWithRestored, relate } from "./lineage.ts";
 import type { MemberView } from "./member-view.ts";
 import { type Plan, wait } from "./plan.ts";
 import { mayLackCommits } from "./quorum.ts";
@@ -41,11 +44,17 @@ export function awaitOperator(view: MemberView, reign: Reign): Plan | null {
   return isDecided ? null : wait("restored", view.foundRestore?.problem ?? doubt.why);
 }
 
-/** Under a lease, the WAL of an earlier epoch may have acknowledged commits that the primary lacks. A clone keeps it, as a rewind does. */
-export function mayHaveFork(view: MemberView, reign: Reign): boolean {
+/**
+ * From where on a clone keeps the WAL, as a rewind does: under a lease it may have acknowledged commits that the primary lacks. Null: it
+ * has none.
+ */
+export function forkToKeep(view: MemberView, reign: Reign): Position | null {
+  const end = positionOf(view.postgres) ?? view.reach;
   const isLossy = isLeased(view.state.spec) || mayLackCommits(reign);
-  const isWhole = view.needsClone === null && ownDoubt(view) === null;
-  return isLossy && isWhole && view.promises.walEpoch < reign.epoch && !isGivenUp(view, reign);
+  if (!isLossy || end === undefined || ownDoubt(view) !== null || isGivenUp(view, reign)) return null;
+  const relation = relate({ timeline: end.timeline, replayedLsn: end.lsn, promises: view.promises }, reign);
+  if (relation.kind === "alien") return { timeline: end.timeline, lsn: LSN_ZERO };
+  return relation.kind === "forked" ? { timeline: relation.timeline, lsn: relation.atLsn } : null;
 }
 
 function isGivenUp({ state, selfId }: MemberView, reign: Reign): boolean {

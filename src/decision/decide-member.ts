@@ -17,7 +17,7 @@ import { chooseUpstream } from "./choose-upstream.ts";
 import { CLONE_REASONS } from "./clone-reasons.ts";
 import { cloneSource } from "./clone-source.ts";
 import { letClientsGo, settingsIfCutOff } from "./cut-off.ts";
-import { awaitOperator, keepData, mayHaveFork, ownDoubt } from "./data-gate.ts";
+import { awaitOperator, forkToKeep, keepData, ownDoubt } from "./data-gate.ts";
 import { decideDelayed } from "./decide-delayed.ts";
 import { decideForeign, decideTakeover, isTakingOver } from "./decide-existing.ts";
 import { decideStoppedMember, isSettled, STANDBY_STOP_MS_MAX } from "./decide-stopped-member.ts";
@@ -208,6 +208,7 @@ function decideClone(view: MemberView, why: string | null): Plan {
   // The supervisor expects one line, but the message of PostgreSQL's programs may have several.
   const replace = why === null ? null : why.trim().replace(/\s*[\n\r\0]+\s*/g, "; ");
   const { cloneRateMax: rateMax } = view.state.spec.replication ?? {};
+  const fork = forkToKeep(view, reign);
   const formerDataId = memberById(view.state, view.selfId)?.noted?.dataId;
   const clone: Action = {
     kind: "clone",
@@ -217,7 +218,7 @@ function decideClone(view: MemberView, why: string | null): Plan {
     replace,
     ...(rateMax === undefined ? {} : { rateMax }),
     ...(replace === null || isNamedByReign(view.state, view.selfId) ? {} : { mayRemoveFirst: true }),
-    ...(replace !== null && mayHaveFork(view, reign) ? { keepsFork: true } : {}),
+    ...(fork === null ? {} : { fork }),
     ...(formerDataId === undefined ? {} : { formerDataId }),
   };
   return replace === null ? act("cloning", clone) : { ...act("recloning", clone), detail: replace };

@@ -147,7 +147,7 @@ export class Cloning {
       data.requireStopped();
       bench.begin("clone", "waiting for a checkpoint");
       data.markOther();
-      if (request.keepsFork === true) await data.keepFork();
+      if (request.fork !== undefined) await data.keepFork(request.fork);
       if (mustRemoveFirst) await this.#removeFirst(request, requireWanted);
       requireSuccess(await runBaseBackup(run));
       await this.discardAside();

@@ -2,7 +2,7 @@ import { existsSync, linkSync, readFileSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { ClusterId, TimelineId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
-import { LSN_ZERO, type Position } from "../base/lsn.ts";
+import type { Lsn, Position } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { Result } from "../base/result.ts";
 import { MAKE_ROOM } from "../cluster/make-room.ts";
@@ -250,31 +250,14 @@ export class LocalData {
     };
   }
 
-  /**
-   * Copies the WAL after a fork aside, before a rewind or a clone removes it.
-   *
-   * @param fork absent: all that is left of its newest timeline.
-   * @returns the directory.
-   */
-  async keepFork(fork?: Position): Promise<string> {
+  /** Copies the WAL after a fork aside, before a rewind or a clone removes it. @returns the directory. */
+  async keepFork({ timeline, lsn }: Position): Promise<string> {
     const { dataDirectory, forkedDirectory } = this.#paths;
-    const control = await this.readControl();
-    if (control === null)
+    const segmentBytes = (await this.readControl())?.walSegmentBytes;
+    if (segmentBytes === undefined)
       throw new RequestRefused("unavailable", "pg_controldata cannot read the data directory");
-    const newest = newestHistory(dataDirectory) ?? control.timeline;
-    const { timeline, lsn } = fork ?? {
-      timeline: newest,
-      lsn: readAncestors(dataDirectory, newest).at(-1)?.endLsn ?? LSN_ZERO,
-    };
-    const { walSegmentBytes: segmentBytes } = control;
-    return archiveFork({
-      dataDirectory,
-      forkedDirectory,
-      timeline,
-      forkLsn: lsn,
-      segmentBytes,
-      keep: FORKS_KEPT,
-    });
+    const forkLsn = Math.max(lsn, readAncestors(dataDirectory, timeline).at(-1)?.endLsn ?? 0) as Lsn;
+    return archiveFork({ dataDirectory, forkedDirectory, timeline, forkLsn, segmentBytes, keep: FORKS_KEPT });
   }
 
   /** While PostgreSQL runs, the control file lags behind a promotion. So the newest history file counts. */

@@ -180,7 +180,7 @@ function parseRequest(fields: Fields): SupervisorRequest {
         source: upstream(fields["source"], "source"),
         replace: fields["replace"] === null ? null : text(fields["replace"], "replace"),
         ...(fields["mayRemoveFirst"] === true ? { mayRemoveFirst: true } : {}),
-        ...(fields["keepsFork"] === true ? { keepsFork: true } : {}),
+        ...(fields["fork"] === undefined ? {} : { fork: position(record(fields["fork"], "fork")) }),
         ...(fields["formerDataId"] === undefined
           ? {}
           : { formerDataId: text(fields["formerDataId"], "formerDataId") }),

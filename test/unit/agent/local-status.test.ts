@@ -120,3 +120,15 @@ test("readLocalStatus() never reports the old timeline's history for the new one
   // A lease counts from the beginning of the look.
   expect(stampMs).toBe(1);
 });
+
+test("readLocalStatus() reports the last whole record of a standby whose stream ended with a page", async () => {
+  const received = async (receivedLsn: number, report: SupervisorReport) => {
+    const ended = standby({ walReceiver: null, receivedLsn: lsn(receivedLsn), replayedLsn: lsn(5_000) });
+    const { postgres } = await readLocalStatus(local(report, ended), never);
+    return postgres.kind === "standby" ? postgres.receivedLsn : null;
+  };
+  expect(await received(16_384, { ...LOOK, wholeLsn: lsn(9_000) })).toBe(lsn(9_000));
+  expect(await received(16_000, { ...LOOK, wholeLsn: lsn(9_000) })).toBe(lsn(16_000));
+  // An older supervisor does not tell. Too much is safe, and too little is not.
+  expect(await received(16_384, LOOK)).toBe(lsn(16_384));
+});

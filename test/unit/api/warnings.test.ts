@@ -1,9 +1,23 @@
 import { expect, test } from "bun:test";
 import type { ClusterSnapshot } from "../../../src/api/cluster-snapshot.ts";
 import { describeForeignTimeline } from "../../../src/api/describe-archive.ts";
+import { describeKeptData } from "../../../src/api/describe-kept-data.ts";
 import { describeAdvice, describeWarnings } from "../../../src/api/warnings.ts";
+import type { LogIndex } from "../../../src/base/ids.ts";
+import type { Lsn } from "../../../src/base/lsn.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
-import { createFake, M1, M2, M3, observed, PRIMARY, stateOf, statusOf } from "./fixture.ts";
+import {
+  createFake,
+  M1,
+  M2,
+  M3,
+  memberOf,
+  observed,
+  PRIMARY,
+  STANDBY,
+  stateOf,
+  statusOf,
+} from "./fixture.ts";
 
 test("a lost majority is reported with the way out, and an election is not", () => {
   const consensus = createFake().ports.consensus();
@@ -57,4 +71,23 @@ test("another server's timeline in the archive is reported with the files to mov
   expect(hints({ archive: { lastWal: null, foreignFrom: "00000004.history" } }, null)).toBe("");
   expect(refused("00000003.history")).toContain("If the archive has 00000003.history already");
   expect([refused("00000002.history"), refused("000000030000000000000007"), hints({})]).toEqual(["", "", ""]);
+});
+
+test("data that is kept for an operator is reported, but not by a status from before its note", () => {
+  const behind = { ...STANDBY, walReceiver: null };
+  const { promises } = statusOf(M2, behind);
+  const position = {
+    epoch: promises.walEpoch,
+    timeline: behind.timeline,
+    lsn: (behind.receivedLsn + 8) as Lsn,
+  };
+  const noted = memberOf(M2, "m2", { logIndex: 7 as LogIndex, noted: { dataId: "own", position } });
+  const codes = (over: Parameters<typeof statusOf>[2]) =>
+    describeKeptData({
+      state: stateOf({ members: [memberOf(M1, "m1"), noted] }),
+      observations: new Map([[M2, observed(statusOf(M2, behind, over))]]),
+    } as unknown as ClusterSnapshot).map(({ code }) => code);
+  expect(codes({ logIndex: 8 as LogIndex })).toEqual(["restored-by-hand"]);
+  expect(codes({ logIndex: 7 as LogIndex })).toEqual([]);
+  expect(codes({ reason: "delayed-data-kept" })).toEqual(["delayed-data-kept"]);
 });

@@ -246,7 +246,7 @@ describe("the gate", () => {
   });
 
   test("has a clone keep the WAL that may have commits of an async primary", () => {
-    const keepsFork = (state: ClusterState) => plan(state, alien).actions.some((each) => "keepsFork" in each);
+    const keepsFork = (state: ClusterState) => plan(state, alien).actions.some((each) => "fork" in each);
     expect(keepsFork(noting({}, { reign: NEXT }))).toBe(false);
     expect(keepsFork(noting({}, { reign: { ...NEXT, cohort: LEASED_COHORT } }))).toBe(true);
   });
