@@ -4,6 +4,8 @@
  */
 import type { Epoch, TimelineId } from "../../../src/base/ids.ts";
 import type { Change } from "../../../src/cluster/command.ts";
+import { doubtOf } from "../../../src/cluster/known-data.ts";
+import type { MemberStatus, Observation } from "../../../src/cluster/observation.ts";
 import { endsFor } from "../../../src/cluster/recover-group.ts";
 import { type ClusterState, isNamedByReign, type Reign, rulesOf } from "../../../src/cluster/state.ts";
 import { epochOfTimeline } from "../../../src/cluster/timelines.ts";
@@ -331,6 +333,15 @@ export class Invariants {
     return [...promises.timelines.map((each) => each.timeline), newest].some(
       (each) => epochOfTimeline(promises, each) !== epochOfTimeline(theirs, each),
     );
+  }
+
+  /** F12: data that nobody has touched is known, whatever else befalls its host. */
+  checkAlarm({ name }: Host, status: MemberStatus, seen: () => ReadonlyMap<Host["id"], Observation>): void {
+    const { theme, sabotage, latest: state } = this.#world;
+    if (theme === "volumes" || sabotage !== "none" || status.isRestored === true) return;
+    const observations = state.reign?.primaryId === status.memberId ? seen() : new Map();
+    const doubt = doubtOf({ state, observations }, status);
+    if (doubt !== null) this.#world.broken("F12", `the data of ${name} is unknown for nothing: ${doubt.why}`);
   }
 
   /** F10: whatever is done or held has a reason that can be explained. */

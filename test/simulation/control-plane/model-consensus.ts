@@ -221,6 +221,7 @@ export class ModelConsensus implements Consensus {
     if (status.reason === "handing-over" && reign !== null) this.#process.handedOver = reign.epoch;
     this.#status = { status, atMs: nowMs };
     this.#invariants.checkReason(status.reason);
+    this.#invariants.checkAlarm(this.#host, status, () => this.observations);
     this.#process.board.takeStatus(this.#host.id, { status, ageMs: 0 }, nowMs);
     const leader = this.#world.hosts.find(({ id }) => id === this.#leaderId);
     if (leader !== undefined && leader !== this.#host) this.#say(leader);
