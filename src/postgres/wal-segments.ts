@@ -27,7 +27,7 @@ export function segmentName(timeline: TimelineId, lsn: Lsn, segmentBytes: number
   return [timeline, high, low].map((part) => part.toString(16).toUpperCase().padStart(8, "0")).join("");
 }
 
-/** The segments of `timeline` that hold WAL at or after `fromLsn`: what a fork wrote on its own. */
+/** The segments of `timeline` and of later ones that hold WAL at or after `fromLsn`: what a fork wrote on its own. */
 export function segmentsFrom(
   names: readonly string[],
   timeline: TimelineId,
@@ -38,7 +38,7 @@ export function segmentsFrom(
   return names
     .map((name) => parseWalSegment(name, segmentBytes))
     .filter((segment) => segment !== null)
-    .filter((segment) => segment.timeline === timeline && segment.startLsn >= firstStart)
+    .filter((segment) => segment.timeline >= timeline && segment.startLsn >= firstStart)
     .sort((a, b) => a.startLsn - b.startLsn);
 }
 

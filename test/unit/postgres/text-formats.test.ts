@@ -126,6 +126,7 @@ test("the WAL of a fork begins with the segment that contains the fork", () => {
     "000000020000000000000004",
     "000000020000000000000005.partial",
     "000000010000000000000004",
+    "000000030000000000000006",
     "00000002.history",
     "archive_status",
   ];
@@ -133,6 +134,7 @@ test("the WAL of a fork begins with the segment that contains the fork", () => {
   expect(segmentsFrom(names, 2 as TimelineId, fork, SEGMENT_BYTES).map(({ name }) => name)).toEqual([
     "000000020000000000000004",
     "000000020000000000000005.partial",
+    "000000030000000000000006",
   ]);
   expect(parseWalSegment("000000020000000100000000", SEGMENT_BYTES)?.startLsn).toBe((2 ** 32) as Lsn);
 });
