@@ -48,7 +48,7 @@ export function recoveryChanges(
 ): readonly Change[] {
   const known = Math.max(state.epochFloor ?? 0, state.reign?.epoch ?? 0, promisedEpoch);
   const nowMs = Math.floor(wallMs);
-  const epoch = Math.max(nowMs, known + EPOCHS_SKIPPED + (nowMs % EPOCHS_SKIPPED)) as Epoch;
+  const epoch = (nowMs > known ? nowMs : known + EPOCHS_SKIPPED + (nowMs % EPOCHS_SKIPPED)) as Epoch;
   const recovery: Change = { kind: "recover-group", ...request, epoch };
   // The survivor is the only member, and runs this release.
   return state.featureLevel < RECOVERY_LEVEL

@@ -74,8 +74,14 @@ describe("the epoch of a recovery", () => {
     expect(recovered(recovered(STATE), { wallMs: 0 }).epochFloor).toBe(epoch(NOW_MS + 1_000));
   });
 
+  test("does not run ahead of the clock: the next recovery may know nothing but the time", () => {
+    expect(recovered(recovered(STATE), { wallMs: NOW_MS + 500 }).epochFloor).toBe(epoch(NOW_MS + 500));
+  });
+
   test("differs between two recoveries from the same state, whatever the clock says", () => {
-    const floors = [5, 6, NOW_MS, NOW_MS + 1].map((wallMs) => recovered(STATE, { wallMs }).epochFloor);
+    const floors = [5, 6, NOW_MS, NOW_MS + 1].map(
+      (wallMs) => recovered(STATE, { wallMs, promisedEpoch: 7 }).epochFloor,
+    );
     expect(new Set(floors).size).toBe(floors.length);
   });
 
