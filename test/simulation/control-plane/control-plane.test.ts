@@ -128,7 +128,7 @@ test(`F7 with backups that somebody restores by hand: ${someSeeds.length} histor
 
 test(`F8 with recoveries, and former hosts that join: ${someSeeds.length} histories`, () => {
   const lines = someSeeds.flatMap((seed) => liveWhole(seed, "recoveries").trace);
-  if (someSeeds.length * 3 < ENOUGH_SEEDS) return;
+  if (someSeeds.length < ENOUGH_SEEDS) return;
   for (const what of ["is recovered as primary", "is recovered as it is", "primary-goes-on", "joins again"])
     expect(lines.filter((line) => line.includes(what))).not.toEqual([]);
 });

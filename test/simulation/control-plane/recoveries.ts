@@ -38,6 +38,8 @@ export class Recoveries {
   #former: readonly Host[] = [];
   #actsAtMs = 0;
   #joins = 0;
+  /** The next recovery waits for a primary that runs: few would meet one by chance. */
+  #awaitsPrimary = false;
 
   constructor(world: World, invariants: Invariants, group: Group, switches: Switches) {
     this.#world = world;
@@ -56,7 +58,14 @@ export class Recoveries {
     const { chance, latest } = this.#world;
     if (latest.reign === null) return;
     if (this.#backup === null || chance.is(0.1)) this.#backup = latest;
-    else this.#recover(host, chance.is(0.5) ? this.#backup : this.#world.knownTo(host), chance.is(0.5));
+    else if (chance.is(0.5)) this.#awaitsPrimary = true;
+    else this.#recoverAnyhow(host);
+  }
+
+  #recoverAnyhow(host: Host): void {
+    const { chance } = this.#world;
+    const backup = chance.is(0.5) ? this.#backup : null;
+    this.#recover(host, backup ?? this.#world.knownTo(host), chance.is(0.5));
   }
 
   #recover(host: Host, from: ClusterState, makePrimary: boolean): void {
@@ -100,6 +109,11 @@ export class Recoveries {
 
   run(): void {
     const world = this.#world;
+    const primary = world.hosts.find(({ isUp, postgres }) => isUp && postgres.kind === "primary");
+    if (this.#awaitsPrimary && primary !== undefined && !world.isHealed && world.chance.is(0.02)) {
+      this.#awaitsPrimary = false;
+      this.#recoverAnyhow(primary);
+    }
     const { reign } = world.latest;
     const survivor = this.#survivor;
     if (survivor === null || reign === null) return;
