@@ -268,7 +268,9 @@ export class Invariants {
     const reigns = reign !== null && reign.primaryId === id && supervisor.promises.walEpoch === reign.epoch;
     if (reigns && reign.fence === null) this.#world.broken("F9", `${name} stops the primary that reigns`);
     const { pledgedEpoch, walEpoch } = supervisor.promises;
-    if (reign !== null && endsFor(reign, id) && pledgedEpoch < walEpoch)
+    // Its member may have seen it last during its promotion.
+    const isNew = this.#world.nowMs - (this.#appointments.at(-1)?.atMs ?? 0) < UNSEEN_MS;
+    if (reign !== null && endsFor(reign, id) && pledgedEpoch < walEpoch && !isNew)
       this.#world.broken("F8", `${name} restarts its primary for a recovery`);
   }
 

@@ -7,6 +7,7 @@ import type { Consensus } from "../../../src/cluster/consensus.ts";
 import { withoutNote } from "../../../src/cluster/member.ts";
 import { type Observation, positionOf } from "../../../src/cluster/observation.ts";
 import { type ClusterState, isNamedByReign, leaseMsOf } from "../../../src/cluster/state.ts";
+import type { Host } from "./host.ts";
 import type { Sabotage } from "./sabotage.ts";
 import type { World } from "./world.ts";
 
@@ -19,13 +20,20 @@ export class LeaderSabotage {
 
   /** Another change than the one that was decided. */
   insteadOf(change: Change): Change {
-    if (this.#world.sabotage !== "promote-the-least-advanced") return change;
     if (change.kind !== "appoint" || change.position === null) return change;
+    // A member refuses an appointment at a position that it does not have, so these name its own.
+    const appoint = ({ id, postgres }: Host): Change => {
+      const position = { timeline: postgres.timeline as never, lsn: postgres.wal.length as never };
+      return { ...change, memberId: id, position };
+    };
+    const named = this.#world.hosts.find(({ id }) => id === change.memberId);
+    if (this.#world.sabotage === "trust-a-named-outsider" && named !== undefined) return appoint(named);
+    if (this.#world.sabotage !== "promote-the-least-advanced") return change;
     const pledged = this.#world.hosts.filter(
       ({ id, isUp, postgres }) => isUp && postgres.kind === "standby" && id !== change.memberId,
     );
     const [least] = pledged.sort((a, b) => a.postgres.wal.length - b.postgres.wal.length);
-    return least === undefined ? change : { ...change, memberId: least.id };
+    return least === undefined ? change : appoint(least);
   }
 
   /** A change where there should be none; null: none. */
