@@ -2,7 +2,7 @@
 
 import { unreachable } from "../base/assert.ts";
 import { EPOCH_ZERO, type TimelineId } from "../base/ids.ts";
-import { type Lsn, mayBeInsideRecord, type Position } from "../base/lsn.ts";
+import { type Lsn, mayBeInsideRecord } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
 import { givenAccess } from "../cluster/hba-own.ts";
 import { whyNoCopies } from "../cluster/logical-slots.ts";
@@ -14,6 +14,7 @@ import type {
   PostmasterState,
   PrimaryStatus,
   Promises,
+  Reach,
   Recovery,
   StandbyStatus,
   WorkProgress,
@@ -43,7 +44,7 @@ export interface LocalStatus {
   /** As in `MemberView`. */
   readonly takesMembers?: boolean;
   /** What the test of its data needs besides. Absent: nothing. */
-  readonly data?: Pick<MemberStatus, "isRestored" | "foundRestore" | "reach">;
+  readonly data?: Pick<MemberStatus, "isRestored" | "foundRestore" | "reach" | "presence">;
   /** As in `SupervisorReport`. */
   readonly startProblem?: string;
   /** Null: not known. */
@@ -121,6 +122,7 @@ export async function readLocalStatus(
       ...(supervisor.isRestored === true ? { isRestored: true } : {}),
       ...(supervisor.foundRestore === undefined ? {} : { foundRestore: supervisor.foundRestore }),
       ...(reach === undefined ? {} : { reach }),
+      ...(supervisor.presence === undefined ? {} : { presence: supervisor.presence }),
     },
     ...(supervisor.lacksWalRoom === true ? { lacksWalRoom: true } : {}),
     ...(supervisor.startProblem === undefined ? {} : { startProblem: supervisor.startProblem }),
@@ -140,7 +142,7 @@ export async function readLocalStatus(
 async function readEnd(
   local: LocalPostgres,
   { postgres, supervisor }: Seen,
-): Promise<{ readonly postgres: PostgresStatus; readonly reach?: Position | undefined } | string> {
+): Promise<{ readonly postgres: PostgresStatus; readonly reach?: Reach | undefined } | string> {
   if (postgres.kind === "stopped") return { postgres, reach: supervisor.reach };
   if (postgres.kind === "starting" || (postgres.kind === "standby" && postgres.isReplayingOwnWal === true)) {
     const again = await askSupervisor(local, { kind: "look", wantsReach: true });

@@ -1,5 +1,6 @@
 import type { Lsn } from "../base/lsn.ts";
 import { type HealthView, healthStateOf } from "../cluster/health.ts";
+import { doubtOf } from "../cluster/known-data.ts";
 import { seenPrimary, tryReadSnapshot } from "./cluster-snapshot.ts";
 import type { ApiPorts } from "./ports.ts";
 
@@ -33,6 +34,7 @@ export class HealthObserver {
       primaryLsn: this.#primaryLsn,
       isPrimarySeen: primary !== null,
       ...(selfStatus?.reason === "cut-off" ? { isCutOff: true } : {}),
+      ...(selfStatus !== null && doubtOf(snapshot, selfStatus) !== null ? { isUnknown: true } : {}),
       balancing: this.#ports.balancing,
     };
   }

@@ -31,6 +31,8 @@ export interface HealthView {
   readonly mayBeOver?: boolean;
   /** The sessions of this primary end, because it reaches nobody. So it may show commits that its successor does not have. Absent: not so. */
   readonly isCutOff?: true;
+  /** Its data is not what the member had (`known-data.ts`). Absent: it is. */
+  readonly isUnknown?: true;
   readonly balancing: Balancing;
 }
 
@@ -135,6 +137,7 @@ function replica(view: HealthView | null, query: URLSearchParams): Verdict {
   if (view.balancing.isExcluded) return no("has the tag no-load-balance");
   if (standby?.kind !== "standby") return tagVerdict(view, query);
   if (standby.late !== undefined) return no("replays WAL with a delay");
+  if (view.isUnknown === true) return no("has other data than this member had");
   const wanted = query.get("replication_state");
   if (wanted !== null && standby.walReceiver?.status !== wanted) return no("the replication state differs");
   const tags = tagVerdict(view, query);

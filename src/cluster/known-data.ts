@@ -13,7 +13,7 @@ import { compareWal, type EpochPosition, epochOfTimeline, listedEpoch } from "./
 /** What a member's host says of its data. */
 export type HeldData = Pick<
   MemberStatus,
-  "memberId" | "postgres" | "promises" | "isRestored" | "foundRestore" | "reach"
+  "memberId" | "postgres" | "promises" | "isRestored" | "foundRestore" | "reach" | "presence"
 >;
 
 export interface Doubt {
@@ -33,20 +33,24 @@ export function doubtOf(cluster: Cluster, data: HeldData): Doubt | null {
       ? { kind: "restored", why: "it was restored to an earlier time" }
       : { kind: "other", why: foundRestore.foundBy };
   const member = memberById(cluster.state, data.memberId);
-  const isTested = postgres.kind === "standby" || postgres.kind === "stopped" || postgres.kind === "starting";
-  if (member === undefined || !isTested) return null;
+  if (member === undefined || !["primary", "standby", "stopped", "starting"].includes(postgres.kind))
+    return null;
   const hasRecord = promises.walEpoch !== EPOCH_ZERO;
   const hasOthers = cluster.state.members.some(({ id, kind }) => id !== member.id && kind === "data");
-  if (!hasRecord && hasOthers && member.data !== "none")
+  // A primary without promises is stopped first, as one that nobody has appointed.
+  if (!hasRecord && hasOthers && member.data !== "none" && postgres.kind !== "primary")
     return { kind: "without-promises", why: "the promises beside it are missing" };
   // A clone has passed the gate, and takes the place of the directory that was noted.
   const note = promises.formerDataIds?.includes(member.noted?.dataId ?? "") ? undefined : member.noted;
   if (note !== undefined && note.dataId !== (promises.dataId ?? note.dataId))
     return { kind: "other", why: "it is another directory than this member had" };
+  const seenAtMs = note?.seenAtMs ?? 0;
+  if (data.presence?.gaps.some(([fromMs, toMs]) => fromMs < seenAtMs && seenAtMs < toMs) === true)
+    return { kind: "other", why: "its volume is an earlier copy of the one that this member had" };
   const exact = positionOf(postgres);
   const end = exact ?? data.reach;
-  // The position of a standby that streams is outdated when it arrives. It counts only once it has stopped receiving.
-  const isGrowing = exact !== null && postgres.kind === "standby" && postgres.walReceiver !== null;
+  // A position that grows is outdated when it arrives. It counts only once the member has pledged.
+  const isGrowing = exact !== null && (postgres.kind !== "standby" || postgres.walReceiver !== null);
   if (end === undefined || isGrowing) return null;
   const own = { ...end, epoch: epochOfTimeline(promises, end.timeline) };
   const lacking = [...(note === undefined ? [] : [note.position]), ...owedByPrimary(cluster, data)]
@@ -63,9 +67,9 @@ export function doubtOfMember(cluster: Cluster, id: MemberId): Doubt | null {
   return status === undefined ? null : doubtOf(cluster, status);
 }
 
-/** The primary had the position of its appointment. Once it has pledged, it also had all that its standbys have received from it. */
+/** The primary had the position of its appointment, and all that its standbys were noted to have of its epoch. Once it has pledged, all that they have. */
 function owedByPrimary({ state, observations }: Cluster, data: HeldData): readonly EpochPosition[] {
-  const { reign } = state;
+  const { reign, members } = state;
   if (reign?.primaryId !== data.memberId) return [];
   const { appointedAt, timelines, epoch } = reign;
   const others = data.promises.pledgedEpoch < epoch ? [] : [...observations.values()];
@@ -73,9 +77,12 @@ function owedByPrimary({ state, observations }: Cluster, data: HeldData): readon
     ...(appointedAt === null
       ? []
       : [{ ...appointedAt, epoch: listedEpoch(timelines, appointedAt.timeline) ?? EPOCH_ZERO }]),
-    ...others.flatMap(({ status }) =>
-      status.memberId === data.memberId ? [] : (positionInReign(state, status) ?? []),
-    ),
+    ...members.flatMap(({ noted }) => (noted?.position.epoch === epoch ? noted.position : [])),
+    ...others.flatMap(({ status }) => {
+      const { timeline, wholeLsn: lsn } = status.reach ?? {};
+      const inFiles = timeline === undefined || lsn === undefined ? undefined : { timeline, lsn };
+      return status.memberId === data.memberId ? [] : (positionInReign(state, status, inFiles) ?? []);
+    }),
   ];
 }
 
@@ -86,12 +93,20 @@ export function noteOf(cluster: Cluster, status: MemberStatus): DataNote | null 
   if (position === null || dataId === undefined || doubtOf(cluster, status) !== null) return null;
   const noted = memberById(cluster.state, status.memberId)?.noted;
   // After a restart a standby replays again what it had.
-  return noted?.dataId === dataId && compareWal(noted.position, position) > 0 ? noted : { dataId, position };
+  if (noted?.dataId === dataId && compareWal(noted.position, position) > 0) return noted;
+  return {
+    dataId,
+    position,
+    ...(status.presence === undefined ? {} : { seenAtMs: status.presence.seenAtMs }),
+  };
 }
 
 /** Only beyond the beginning of the epoch's timeline: before it, a server may name a timeline of which it has no WAL yet. */
-function positionInReign({ reign }: ClusterState, status: MemberStatus): EpochPosition | null {
-  const position = wholePositionOf(status.postgres);
+function positionInReign(
+  { reign }: ClusterState,
+  status: MemberStatus,
+  position = wholePositionOf(status.postgres),
+): EpochPosition | null {
   if (reign?.lineage == null || position === null || status.isRestored === true) return null;
   const { timeline, ancestors } = reign.lineage;
   const isOfReign = status.promises.walEpoch === reign.epoch && position.timeline === timeline;

@@ -50,6 +50,8 @@ export interface Member extends MemberAddresses {
 export interface DataNote {
   readonly dataId: string;
   readonly position: EpochPosition;
+  /** As in `Presence`. Absent: not known. */
+  readonly seenAtMs?: number;
 }
 
 /** The member after an operator has decided that its present data counts, whatever it had before. */

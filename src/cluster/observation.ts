@@ -37,8 +37,10 @@ export interface MemberStatus {
   readonly isRestored?: true;
   /** The host's own evidence says that this is other data than the member had. Absent: it does not. */
   readonly foundRestore?: FoundRestore;
-  /** The WAL ends here at the latest, by its files. Only while PostgreSQL cannot tell. Absent: it can, or that is not known. */
-  readonly reach?: Position;
+  /** Only while PostgreSQL cannot tell where its WAL ends. Absent: it can, or that is not known. */
+  readonly reach?: Reach;
+  /** Absent: no server was seen yet, or an older release. */
+  readonly presence?: Presence;
   /** Long work that is running on this member. Null: none. */
   readonly work: WorkProgress | null;
   /** What the member does or waits for, as a code (`decision/reasons.ts`). */
@@ -115,6 +117,19 @@ export interface MemberStatus {
   readonly spec?: SpecInForce;
   /** The lease under which PostgreSQL may run as primary. Absent or null: none. */
   readonly lease?: { readonly epoch: Epoch; readonly remainingMs: number } | null;
+}
+
+/** The WAL ends here at the latest, by its files. */
+export interface Reach extends Position {
+  /** It has whole records at least up to here, on that timeline. Absent: the files do not show that. */
+  readonly wholeLsn?: Lsn;
+}
+
+/** When a supervisor has seen a server run on this volume, by the host's wall clock. */
+export interface Presence {
+  readonly seenAtMs: number;
+  /** Between these times no supervisor did. */
+  readonly gaps: readonly (readonly [fromMs: number, toMs: number])[];
 }
 
 /** PostgreSQL refuses the member's own superuser login. */

@@ -5,29 +5,24 @@
 import type { MemberId } from "../base/ids.ts";
 import { doubtOfMember } from "../cluster/known-data.ts";
 import { type Reign, rulesOf } from "../cluster/state.ts";
-import { type ClusterView, heardStandby, isHeard } from "./cluster-view.ts";
+import { type ClusterView, isHeard } from "./cluster-view.ts";
 
-/** For a standby whose files show no more WAL than the old primary has. One that was rewound cannot finish without a primary. */
+/** A standby that was rewound cannot finish its recovery without a primary, and looks like any other. */
 const STANDBY_RECOVERY_MS_MAX = 60_000;
-/** The files show the end of the WAL by whole pages. */
-const PAGE_BYTES = 8_192;
 /** How long a server may take to begin its recovery. Not `restartMsMax`, which is about crashes, and may be 0. */
 const STANDBY_START_MS_MAX = 10_000;
 const PRIMARY_START_MS_MAX = 60_000;
 
 /**
- * Until when standbys that may have acknowledged commits of this epoch are waited for. Only they can show that the old primary's volume
- * was put back from a snapshot of the same epoch.
+ * Until when standbys that may have acknowledged commits of this epoch are waited for. If their files have whole pages more than the old
+ * primary, its data is unknown anyway. Less than that only their replay shows.
  */
 export function standbysAwaitedUntilMs(view: ClusterView, reign: Reign): number {
   const ofThisEpoch = rulesOf(reign).filter(({ isOfBefore }) => isOfBefore !== true);
-  const primaryLsn = heardStandby(view, reign.primaryId)?.receivedLsn ?? Number.POSITIVE_INFINITY;
-  const untilMs = (id: MemberId) => {
-    const hasMore = (view.observations.get(id)?.status.reach?.lsn ?? 0) - PAGE_BYTES > primaryLsn;
-    const lastMs = hasMore ? Number.POSITIVE_INFINITY : fencedAtMs(view) + STANDBY_RECOVERY_MS_MAX;
-    return Math.min(awaitedUntilMs(view, reign, id, STANDBY_START_MS_MAX), lastMs);
-  };
-  return Math.max(...ofThisEpoch.flatMap(({ standbyIds }) => standbyIds.map(untilMs)));
+  const ends = ofThisEpoch.flatMap(({ standbyIds }) =>
+    standbyIds.map((id) => awaitedUntilMs(view, reign, id, STANDBY_START_MS_MAX)),
+  );
+  return Math.min(Math.max(...ends), fencedAtMs(view) + STANDBY_RECOVERY_MS_MAX);
 }
 
 /** Until when a primary that was stopped for a switchover is waited for. Its recovery needs nobody, and takes as long as it takes. */

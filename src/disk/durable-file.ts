@@ -12,6 +12,7 @@ import {
   writeFileSync,
   writeSync,
 } from "node:fs";
+import { open } from "node:fs/promises";
 import { dirname } from "node:path";
 
 /** The contents, or a function that writes them in pieces. */
@@ -110,6 +111,12 @@ export function renameDurably(from: string, to: string): void {
   renameSync(from, to);
   syncDirectory(dirname(to));
   if (dirname(from) !== dirname(to)) syncDirectory(dirname(from));
+}
+
+/** Makes a file or a directory survive a power failure, without holding up this process. */
+export async function syncPath(path: string): Promise<void> {
+  await using opened = await open(path, "r");
+  await opened.sync();
 }
 
 /** Makes renamed, created and removed files of a directory survive a power failure. */

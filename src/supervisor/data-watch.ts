@@ -4,17 +4,18 @@
  */
 import { randomUUID } from "node:crypto";
 import { statSync } from "node:fs";
-import { open } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "../base/clock.ts";
 import { EPOCH_ZERO } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import { type NotedData, whyOther } from "../cluster/noted-data.ts";
+import { syncPath } from "../disk/durable-file.ts";
 import { majorOfData, markDataDirectory } from "../postgres/data-directory.ts";
 import { type ReadTrace, readDataTrace } from "../postgres/data-trace.ts";
 import type { Installation } from "../postgres/versions.ts";
 import type { LocalData } from "./local-data.ts";
+import { PresenceBook } from "./presence.ts";
 import type { PromiseBook } from "./promises.ts";
 import type { StatePaths } from "./state-directory.ts";
 
@@ -49,6 +50,7 @@ const NEVER: ControlFile = { inode: 0, writtenAtMs: 0 };
 
 export class DataWatch {
   readonly #options: DataWatchOptions;
+  readonly presence: PresenceBook;
   #checking: Promise<void> | null = null;
   #checked = NEVER;
   #isNoting = false;
@@ -56,6 +58,7 @@ export class DataWatch {
 
   constructor(options: DataWatchOptions) {
     this.#options = options;
+    this.presence = new PresenceBook(options.paths.presenceFile, Math.floor(options.clock.wallMs()));
   }
 
   /** Call it at each look. It never rejects: a look tells what is known. */
@@ -141,15 +144,17 @@ export class DataWatch {
   }
 
   async #noteRunning(): Promise<void> {
-    const { promises, paths, isChanging } = this.#options;
+    const { promises, paths, isChanging, clock } = this.#options;
     const { walEpoch } = promises.current;
     const read = await this.#read(this.#checked, null);
     if (read === null) return;
     // What is noted must survive a power failure, or the data would seem to be another.
     for (const file of [join(paths.dataDirectory, "global", "pg_control"), read.newest?.file])
-      if (file !== undefined) await sync(file);
+      if (file !== undefined) await syncPath(file);
     const isSame = this.#controlFile()?.inode === this.#checked.inode && !isChanging();
-    if (isSame && walEpoch === promises.current.walEpoch) this.#note(read);
+    if (!isSame || walEpoch !== promises.current.walEpoch) return;
+    this.#note(read);
+    await this.presence.see(Math.floor(clock.wallMs()));
   }
 
   #note({ found, newest }: ReadTrace): void {
@@ -176,14 +181,5 @@ export class DataWatch {
     if (majorOfData(paths.dataDirectory) !== installation.major) return null;
     const stat = statSync(join(paths.dataDirectory, "global", "pg_control"), { throwIfNoEntry: false });
     return stat === undefined ? null : { inode: stat.ino, writtenAtMs: stat.mtimeMs };
-  }
-}
-
-async function sync(file: string): Promise<void> {
-  const opened = await open(file, "r");
-  try {
-    await opened.sync();
-  } finally {
-    await opened.close();
   }
 }

@@ -17,7 +17,9 @@ import type {
   ConfigDrift,
   DiskStatus,
   PostmasterState,
+  Presence,
   Promises,
+  Reach,
   WalReceiver,
   WorkProgress,
 } from "../cluster/observation.ts";
@@ -148,7 +150,8 @@ export interface SupervisorReport {
   /** Where the first WAL segment begins that this standby cannot replay from what it has. Absent: not asked for, or not known. */
   readonly walUntilLsn?: Lsn;
   /** As in `MemberStatus`: of data without a server, or where it was asked for. */
-  readonly reach?: Position;
+  readonly reach?: Reach;
+  readonly presence?: Presence;
   /** Absent: not asked for, or not known. */
   readonly wholeLsn?: Lsn;
   /** Of a standby: the disk with its WAL has no room for another segment. Absent: it has, or that is not known. */

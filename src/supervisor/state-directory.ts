@@ -44,6 +44,8 @@ export interface StatePaths {
   readonly archiveFile: string;
   /** What the data was when it was looked at last. */
   readonly notedDataFile: string;
+  /** When a server was seen to run here. */
+  readonly presenceFile: string;
   /** The postmaster that was told to promote. */
   readonly promotionFile: string;
   readonly socketFile: string;
@@ -106,6 +108,7 @@ export function statePaths(namedDirectory: string): StatePaths {
     localAccessDirectory: inside("local-access"),
     archiveFile: inside("archive.json"),
     notedDataFile: inside("noted-data.json"),
+    presenceFile: inside("presence.json"),
     promotionFile: inside("promotion.json"),
     socketFile: inside("supervisor.sock"),
     lockFile: inside("supervisor.lock"),

@@ -570,6 +570,7 @@ export class Supervisor {
     const { takenOut, rewritten } = this.#configuration;
     const { problem } = this.#starting;
     const { found } = this.#restoring;
+    const presence = this.#watch.presence.current;
     const isRunning = this.#postmaster.running !== null;
     const wal =
       isRunning || dataDirectory.kind === "present" ? await this.#walReach.look(asked, isRunning) : {};
@@ -607,6 +608,7 @@ export class Supervisor {
       hasAside: ownDirectory(this.#paths.asideDirectory) !== null,
       ...(this.#restoring.isUnadopted ? { isRestored: true } : {}),
       ...(found === null ? {} : { foundRestore: found }),
+      ...(presence === null ? {} : { presence }),
     };
   }
 

@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import type { TimelineId } from "../base/ids.ts";
 import type { Lsn, Position } from "../base/lsn.ts";
-import type { DiskStatus } from "../cluster/observation.ts";
+import type { DiskStatus, Reach } from "../cluster/observation.ts";
 import { formOf } from "../postgres/control-data.ts";
 import { isStandby } from "../postgres/data-directory.ts";
 import { newestHistory } from "../postgres/timeline-history.ts";
@@ -50,13 +50,15 @@ export class WalReach {
   }
 
   /** As `reach` in `MemberStatus`. Null: the data is damaged, or has no WAL at all. */
-  async #end(): Promise<Position | null> {
+  async #end(): Promise<Reach | null> {
     const { data, dataDirectory } = this.#options;
     const control = data.needsClone === null ? await data.readControl() : null;
     if (control === null) return null;
     const lsn = endOfWalPages(join(dataDirectory, "pg_wal"), formOf(control));
     const timeline = Math.max(control.timeline, newestHistory(dataDirectory) ?? 0) as TimelineId;
-    return lsn === null ? null : { timeline, lsn };
+    if (lsn === null) return null;
+    const wholeLsn = await this.#whole({ timeline, lsn: (lsn - control.walPageBytes) as Lsn });
+    return { timeline, lsn, ...(wholeLsn === null ? {} : { wholeLsn }) };
   }
 
   async #whole(upTo: Position): Promise<Lsn | null> {

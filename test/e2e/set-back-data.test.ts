@@ -1,9 +1,11 @@
 /** A data volume comes back from a snapshot, with the supervisor's files on it. Only the Raft log, on another disk, knows better. */
 import { expect } from "bun:test";
-import { renameSync, rmSync } from "node:fs";
-import { dirname } from "node:path";
+import { existsSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { dirname, join } from "node:path";
 import type { LocalMember } from "../../src/demo/local-cluster.ts";
-import { type ClusterLife, describeLife, makeCluster } from "../support/cluster-life.ts";
+import { postgresUser } from "../../src/demo/postgres-user.ts";
+import { type ClusterLife, describeLife, makeCluster, stateDirectoryOf } from "../support/cluster-life.ts";
+import { bareEnvironment } from "../support/tested-binary.ts";
 
 const volumeOf = ({ dataDirectory }: LocalMember) => dirname(dataDirectory);
 
@@ -28,6 +30,10 @@ function swap(member: LocalMember): void {
 async function setBack(life: ClusterLife, member: LocalMember, table: string): Promise<void> {
   takeSnapshot(life, member);
   await life.untilWhole();
+  const file = join(stateDirectoryOf(member), "presence.json");
+  const presence = () => (existsSync(file) ? readFileSync(file, "utf8") : "");
+  const known = presence();
+  await life.until("its supervisor has seen it since", async () => presence() !== known);
   expect(
     await life.sql(await life.primary(), `CREATE TABLE ${table} AS SELECT generate_series(1, 100000)`),
   ).toBe("");
@@ -49,6 +55,14 @@ async function setBack(life: ClusterLife, member: LocalMember, table: string): P
   swap(member);
 }
 
+function runAlone({ cluster }: ClusterLife, { dataDirectory }: LocalMember, statement: string): void {
+  const command = [join(cluster.binDirectory, "postgres"), "--single", "-D", dataDirectory, "postgres"];
+  const stdin = Buffer.from(`${statement}\n`);
+  const { uid, gid } = postgresUser();
+  const run = Bun.spawnSync(command, { uid, gid, cwd: "/", env: bareEnvironment(), stdin });
+  expect(run.success ? "" : run.stderr.toString()).toBe("");
+}
+
 async function untilAsked(life: ClusterLife, { name }: LocalMember): Promise<string> {
   const isAsked = ({ code, text }: { code: string; text: string }) =>
     code === "restored-by-hand" && text.includes(name);
@@ -68,11 +82,15 @@ describeLife(
       const [standby] = (await life.standbys()) as [LocalMember];
       await setBack(life, standby, "first");
       await life.cluster.start(standby);
-      expect(await untilAsked(life, standby)).toContain("it lacks WAL up to");
+      expect(await untilAsked(life, standby)).toContain("this member had");
       const state =
         "SELECT to_regclass('first'), current_setting('primary_conninfo'), count(*) FROM pg_stat_wal_receiver";
       await life.until("it can be read", async () => (await life.sql(standby, "SELECT 1")) === "1");
       expect(await life.sql(standby, state)).toBe("||0");
+      const replica = await fetch(`https://127.0.0.1:${standby.apiPort}/replica`, {
+        tls: { rejectUnauthorized: false },
+      });
+      expect(replica.status).toBe(503);
 
       await life.command("member", "reinit", standby.name);
       expect((await life.untilWhole()).warnings).toEqual([]);
@@ -85,8 +103,10 @@ describeLife(
         const primary = await life.primary();
         const [voter, dead] = (await life.standbys()) as [LocalMember, LocalMember];
         await setBack(life, primary, "second");
+        // Then it has more WAL than the right one.
+        runAlone(life, primary, "CREATE TABLE by_hand AS SELECT generate_series(1, 300000)");
         await life.cluster.start(primary);
-        expect(await untilAsked(life, primary)).toContain("it lacks WAL up to");
+        expect(await untilAsked(life, primary)).toContain("this member had");
         await life.cluster.killEverything(dead);
         await life.until(
           "failovers are resumed",

@@ -6,7 +6,13 @@ import { type ClusterId, EPOCH_ZERO, type Epoch, type TimelineId } from "../../.
 import type { Lsn, Position } from "../../../src/base/lsn.ts";
 import type { MachineRequest } from "../../../src/cluster/machine-request.ts";
 import { type ManagedSettings, receivesWal, withoutSources } from "../../../src/cluster/managed-settings.ts";
-import type { DiskStatus, MemberStatus, Promises, WorkProgress } from "../../../src/cluster/observation.ts";
+import type {
+  DiskStatus,
+  MemberStatus,
+  Presence,
+  Promises,
+  WorkProgress,
+} from "../../../src/cluster/observation.ts";
 import {
   extended,
   isStanding,
@@ -14,6 +20,7 @@ import {
   type LeaseExtension,
   stopsAtMs,
 } from "../../../src/supervisor/lease.ts";
+import { withGap, withLook } from "../../../src/supervisor/presence.ts";
 import {
   NO_PROMISES,
   refusePledged,
@@ -38,6 +45,7 @@ const RESTARTING = {
 export interface SupervisorWorld {
   /** The time of this host's own clock, which runs a little fast or slow. */
   hostMs(): number;
+  wallMs(): number;
   clusterId(): ClusterId;
   newSystem(): string;
   newDataId(): string;
@@ -55,6 +63,7 @@ export interface Volume {
   readonly data: DataFiles;
   readonly promises: Promises;
   readonly aside: readonly WalRecord[] | null;
+  readonly presence: Presence | null;
 }
 
 /** What changes something. */
@@ -119,6 +128,7 @@ export class ModelSupervisor {
     takesUnknownForOldest: false,
   };
   #kept: { readonly settings: ManagedSettings; readonly epoch: Epoch } | null = null;
+  #presence: Presence | null = null;
   #lease: Lease | null = null;
   #isReigning = false;
   /** The lease on disk: the same, or one extension behind. */
@@ -172,6 +182,7 @@ export class ModelSupervisor {
   begin(): void {
     this.isRunning = true;
     this.#lease = this.#keptLease;
+    this.#presence = withGap(this.#presence, this.#world.wallMs());
     if (this.faults.forgetsWhomItPromoted) this.#promoted = null;
     if (this.faults.forgetsWhatItPledged) this.forgetPledges();
     const { settings } = this;
@@ -200,7 +211,12 @@ export class ModelSupervisor {
   }
 
   volume(): Volume {
-    return { data: this.#postgres.files(), promises: this.promises, aside: this.aside };
+    return {
+      data: this.#postgres.files(),
+      promises: this.promises,
+      aside: this.aside,
+      presence: this.#presence,
+    };
   }
 
   /** The host boots with this volume. Null: without any. */
@@ -208,6 +224,7 @@ export class ModelSupervisor {
     this.#postgres.mount(volume?.data ?? null);
     this.promises = volume?.promises ?? NO_PROMISES;
     this.aside = volume?.aside ?? null;
+    this.#presence = withGap(volume?.presence ?? null, this.#world.wallMs());
     this.#kept = null;
   }
 
@@ -277,6 +294,7 @@ export class ModelSupervisor {
     const { timeline, timelineMark } = this.#postgres;
     if (this.promises.walEpoch > 0 && this.promises.dataId === undefined)
       this.promises = { ...this.promises, dataId: this.#world.newDataId() };
+    if (isRunning) this.#presence = withLook(this.#presence, this.#world.wallMs());
     const reach = positionOf({ timeline: Math.max(timeline, newestHistory), lsn: this.#postgres.wal.length });
     const isOfNewest = timeline === newestHistory && timelineMark !== null;
     const isPromoted = this.#promoted === server && !this.faults.promotesWithoutSaying;
@@ -298,7 +316,10 @@ export class ModelSupervisor {
       lease: this.#heldLease(),
       disks: [this.#lookAtDisk()],
       promises: this.#shownPromises(),
-      ...(kind === "absent" || this.needsClone !== null ? {} : { reach }),
+      ...(kind === "absent" || this.needsClone !== null
+        ? {}
+        : { reach: { ...reach, ...(reach.timeline === timeline ? { wholeLsn: reach.lsn } : {}) } }),
+      ...(this.#presence === null ? {} : { presence: this.#presence }),
       work: this.#resuming === null ? this.#progress() : RESTARTING,
       settingsHash: settings === null ? null : JSON.stringify(settings),
       needsClone: this.needsClone,

@@ -194,6 +194,7 @@ export class World {
         const isByWall = this.sabotage === "count-a-lease-by-the-wall-clock";
         return hostMsOf(host, this.nowMs) + (isByWall ? host.wallOffsetMs : 0);
       },
+      wallMs: () => this.wallMs(host),
       clusterId: () => this.latest.clusterId,
       newDataId: () => `data ${++this.#directories}`,
       newSystem: () => this.#newSystem(name),

@@ -11,6 +11,7 @@ import type { GroupView } from "../../../src/decision/decide-config.ts";
 import { decideMember } from "../../../src/decision/decide-member.ts";
 import { decideMembership } from "../../../src/decision/decide-membership.ts";
 import type { MemberView } from "../../../src/decision/member-view.ts";
+import { withGap, withLook } from "../../../src/supervisor/presence.ts";
 import { NO_PROMISES, withNewData } from "../../../src/supervisor/promises.ts";
 import {
   clusterState,
@@ -75,6 +76,19 @@ describe("a member's data", () => {
     expect(doubt(stopped(96), afterSwitch)).toBeNull();
   });
 
+  test("is unknown if its volume was not there at the time of the note, however much WAL somebody has written on it", () => {
+    const state = noting({ noted: { ...NOTE, seenAtMs: 5_000 } });
+    const restarted = (seenAtMs: number) => ({
+      presence: withLook(withGap({ seenAtMs, gaps: [] }, 9_000), 8_000),
+    });
+    for (const postgres of [pledgedStandby(500), primary(1, [], { writtenLsn: lsn(500) })]) {
+      expect(doubt({ postgres, promises: OWN, more: restarted(4_999) }, state)).toContain("an earlier copy");
+      expect(doubt({ postgres, promises: OWN, more: restarted(5_000) }, state)).toBeNull();
+    }
+    // The clock went back after the start.
+    expect(restarted(5_000).presence.seenAtMs).toBe(9_000);
+  });
+
   test("covers a note of an earlier epoch after a rewind, though it is shorter", () => {
     const timelines = [{ timeline: timeline(2), epoch: epoch(1) }];
     const postgres = pledgedStandby(70, { timeline: timeline(3) });
@@ -128,14 +142,19 @@ describe("a failover", () => {
     expect(next({ m1: pledged(70), m2: pledged(70) }, unnoted).kind).toBe("chosen");
   });
 
-  test("waits as long as it takes for a standby whose files have more than the old primary", () => {
+  test("nor, however long that one recovers, of one that has less than a standby's files", () => {
     const starting = (position: number): Seen => ({
       postgres: { kind: "starting", detail: "" },
       promises: OWN,
-      more: { reach: at(position) },
+      more: { reach: { ...at(8_192), wholeLsn: lsn(position) } },
     });
-    expect(next({ m1: pledged(100), m3: starting(16_384) }, undefined, 3_600_000).kind).toBe("patience");
-    expect(next({ m1: pledged(100), m3: starting(8_192) }, undefined, 3_600_000).kind).toBe("chosen");
+    expect(next({ m1: pledged(100), m3: starting(101) }, undefined, 3_600_000).kind).toBe("waiting");
+    expect(next({ m1: pledged(100), m3: starting(100) }, undefined, 3_600_000).kind).toBe("chosen");
+  });
+
+  test("nor of one that has less than was noted of a standby that is off", () => {
+    expect(next({ m1: pledged(89) }).kind).toBe("waiting");
+    expect(next({ m1: pledged(90) }).kind).toBe("chosen");
   });
 });
 
