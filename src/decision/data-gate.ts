@@ -14,6 +14,7 @@ import type { MemberView } from "./member-view.ts";
 import { type Plan, wait } from "./plan.ts";
 import { mayLackCommits } from "./quorum.ts";
 
+/** The test of `known-data.ts`, for this member's own data. */
 export function ownDoubt(view: MemberView): Doubt | null {
   return doubtOf(view, { ...view, memberId: view.selfId });
 }

@@ -33,6 +33,7 @@ export interface ControlData {
   readonly limits: StandbyLimits;
 }
 
+/** The sizes that are needed to read this data's WAL files. */
 export function formOf({ walSegmentBytes, walPageBytes }: ControlData): WalForm {
   return { segmentBytes: walSegmentBytes, pageBytes: walPageBytes };
 }

@@ -24,6 +24,7 @@ export function withLook(before: Presence | null, wallMs: number): Presence {
   return { seenAtMs: Math.max(wallMs, seenAtMs, gaps.at(-1)?.[1] ?? 0), gaps };
 }
 
+/** The presence on disk and in memory. */
 export class PresenceBook {
   readonly #file: string;
   #presence: Presence | null;

@@ -17,7 +17,7 @@ const SECTIONS: readonly string[] = [
   "Consequences",
   "Sources",
 ];
-const INVARIANTS = Array.from({ length: 15 }, (_, index) => `F${index + 1}`);
+const INVARIANTS = Array.from({ length: 17 }, (_, index) => `F${index + 1}`);
 const LEAST_MAPPED = 40;
 const INVARIANTS_FILE = "roadmap/0002-failover.md";
 

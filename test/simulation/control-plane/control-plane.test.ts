@@ -67,7 +67,7 @@ test(`F1 with switchovers to members outside the cohort: ${someSeeds.length} his
   if (someSeeds.length >= ENOUGH_SEEDS) expect(named).toBeGreaterThan(someSeeds.length / 10);
 });
 
-test(`F16 with copied hosts: ${someSeeds.length} histories`, () => {
+test(`F14 with copied hosts: ${someSeeds.length} histories`, () => {
   let copied = 0;
   let found = 0;
   for (const seed of someSeeds) {
@@ -80,7 +80,7 @@ test(`F16 with copied hosts: ${someSeeds.length} histories`, () => {
   if (someSeeds.length >= ENOUGH_SEEDS) expect(found).toBeGreaterThan(someSeeds.length / 10);
 });
 
-test(`F16 with virtual machines that are paused or set back to a snapshot: ${someSeeds.length} histories`, () => {
+test(`F14 with virtual machines that are paused or set back to a snapshot: ${someSeeds.length} histories`, () => {
   let setBack = 0;
   let paused = 0;
   for (const seed of someSeeds) {
@@ -94,7 +94,7 @@ test(`F16 with virtual machines that are paused or set back to a snapshot: ${som
   }
 });
 
-test(`F18 and F10 with hosts that get new addresses: ${someSeeds.length} histories`, () => {
+test(`F16 and F10 with hosts that get new addresses: ${someSeeds.length} histories`, () => {
   let moved = 0;
   let followed = 0;
   for (const seed of someSeeds) {

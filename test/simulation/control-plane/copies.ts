@@ -1,6 +1,6 @@
 /**
  * Hosts that were copied, and their copies switched on: each receives WAL under the name of its original, and PostgreSQL counts either.
- * What a copy alone acknowledged is not found again, so that one thing is asked: that nobody counts on it for long (F16).
+ * What a copy alone acknowledged is not found again, so that one thing is asked: that nobody counts on it for long (F14).
  */
 import type { Host } from "./host.ts";
 import { ModelPostgres } from "./model-postgres.ts";
@@ -65,7 +65,7 @@ export class Copies {
       const isCounted = primary?.postgres.countsOn(copy.postgres) === true;
       copy.countedMs = isWatched && isCounted ? copy.countedMs + passedMs : 0;
       if (copy.countedMs > FOUND_MS_MAX)
-        this.#world.broken("F16", `${primary?.name} counts on ${copy.of.name}, of which there are two`);
+        this.#world.broken("F14", `${primary?.name} counts on ${copy.of.name}, of which there are two`);
     }
   }
 }

@@ -291,7 +291,7 @@ export class Invariants {
     this.#acknowledgedAt.set(serverOf(host), moments.filter(isSeen));
   }
 
-  /** F17: clients stay where a commit was acknowledged not long ago. One of this very moment may have come too late to be seen. */
+  /** F15: clients stay where a commit was acknowledged not long ago. One of this very moment may have come too late to be seen. */
   letClientsGo(host: Host): void {
     const { name } = host;
     this.cutOff += 1;
@@ -299,7 +299,7 @@ export class Invariants {
     const moments = this.#acknowledgedAt.get(serverOf(host)) ?? [];
     const ago = moments.map(({ atMs }) => this.#world.nowMs - atMs);
     if (ago.some((agoMs) => agoMs > UNSEEN_MS && agoMs < KEPT_ON_MS))
-      this.#world.broken("F17", `${name} sends its clients away, and acknowledged their commits`);
+      this.#world.broken("F15", `${name} sends its clients away, and acknowledged their commits`);
   }
 
   /** F7: data is replaced only if an operator asked for it, or if it cannot go on. */

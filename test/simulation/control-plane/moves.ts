@@ -1,5 +1,5 @@
 /**
- * Hosts that get new addresses: one, several, or all at once. Each member reports its own (F18). Where a member finds no majority any more,
+ * Hosts that get new addresses: one, several, or all at once. Each member reports its own (F16). Where a member finds no majority any more,
  * somebody does what `guacamole status` says there, and it must help (F10).
  */
 import { describeWarnings } from "../../../src/api/warnings.ts";
@@ -64,7 +64,7 @@ export class Moves {
     this.#watch(passedMs, isLed);
   }
 
-  /** F18 */
+  /** F16 */
   #checkReports(passedMs: number): void {
     const { hosts, latest, leader } = this.#world;
     for (const host of hosts) {
@@ -74,7 +74,7 @@ export class Moves {
       const untoldMs = isTold || !canTell ? 0 : (this.#untoldMs.get(host) ?? 0) + passedMs;
       this.#untoldMs.set(host, untoldMs);
       if (untoldMs > REPORTED_MS_MAX)
-        this.#world.broken("F18", `${host.name} is at ${host.address}, and the cluster does not know`);
+        this.#world.broken("F16", `${host.name} is at ${host.address}, and the cluster does not know`);
     }
   }
 

@@ -1,5 +1,5 @@
 /**
- * Hosts that are set back to a snapshot. Such a host has forgotten what it acknowledged, so the others must refuse it (F16), and somebody
+ * Hosts that are set back to a snapshot. Such a host has forgotten what it acknowledged, so the others must refuse it (F14), and somebody
  * replaces it, as its message says.
  */
 import type { LogIndex } from "../../../src/base/ids.ts";
@@ -66,7 +66,7 @@ export class Snapshots {
     if (planned === undefined || known === undefined || member === undefined) return this.#refused.has(host);
     this.#world.note(`${host.name} is set back from entry ${planned.known} to ${known}`);
     if (known >= (member.logIndex ?? 0))
-      this.#world.broken("F16", `${host.name} takes part, and has forgotten what it acknowledged`);
+      this.#world.broken("F14", `${host.name} takes part, and has forgotten what it acknowledged`);
     this.#refused.add(host);
     return true;
   }
