@@ -154,7 +154,13 @@ export class Cloning {
       // A pledge or a stop may have come while the old copy was removed.
       requireWanted();
       const { epoch, timelines, formerDataId } = request;
-      const mark = { epoch, timelines, formerDataId, walDirectory: walDirectory ?? undefined };
+      const mark = {
+        epoch,
+        timelines,
+        dataId: randomUUID(),
+        formerDataId,
+        walDirectory: walDirectory ?? undefined,
+      };
       writeDurably(this.#paths.cloneMarkFile, `${JSON.stringify(mark)}\n`);
       this.#putInPlace();
     } finally {
@@ -277,7 +283,9 @@ export class Cloning {
     }
     if (reign.walDirectory !== undefined) putWalInPlace(reign.walDirectory, dataDirectory, asideDirectory);
     installation.follow(dataDirectory);
-    promises.keep(withNewData(withWal(promises.current, reign), randomUUID(), reign.formerDataId));
+    const following = withWal(promises.current, reign);
+    const isNew = reign.dataId !== undefined && reign.dataId !== following.dataId;
+    promises.keep(isNew ? withNewData(following, reign.dataId, reign.formerDataId) : following);
     data.forgetControl();
     data.trust();
     removeDurably(this.#paths.cloneMarkFile);
@@ -289,6 +297,8 @@ type CloneRequest = Extract<SupervisorRequest, { kind: "clone" }>;
 interface CloneMark {
   readonly epoch: Epoch;
   readonly timelines: readonly TimelineEpoch[];
+  /** Absent: a supervisor of an older release made the copy. */
+  readonly dataId?: string;
   readonly formerDataId?: string;
   /** Absent: the WAL is in the data directory. */
   readonly walDirectory?: string;

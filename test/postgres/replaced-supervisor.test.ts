@@ -89,7 +89,9 @@ describe.skipIf(noHistory !== null)(
       expect(isThere()).toBe(false);
       const report = await m1.look();
       expect(report.supervisor).toEqual({ pid: m1.supervisorPid, release: "next" });
-      expect(report.promises).toEqual(before.promises);
+      // The data gets an id, and raises no alarm.
+      expect(report.promises).toEqual({ ...before.promises, dataId: expect.any(String) });
+      expect(report.isRestored).toBeUndefined();
       expect(report.postmaster?.pid).toBe(defined(before.postmaster?.pid, "PostgreSQL runs"));
       expect(report.lease?.epoch).toBe(epoch(1));
       expect(report.lease?.remainingMs).toBeLessThan(LONG_LEASE_MS);

@@ -293,6 +293,7 @@ describe.each(majors.map((installation) => [installation.major, installation] as
       const timelines = [{ timeline: 2 as TimelineId, epoch: epoch(1) }];
       const promoted = await m2.ask({ kind: "promote", epoch: epoch(2), timelines, needsLease: false });
       expect(promoted.promises).toEqual({
+        dataId: expect.any(String),
         newestEpoch: epoch(2),
         pledgedEpoch: epoch(1),
         walEpoch: epoch(2),
