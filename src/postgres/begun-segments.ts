@@ -67,6 +67,7 @@ function complete(paths: Paths, startLsn: Lsn, endLsn: Lsn, form: WalForm, isSto
     if (own === null || parent === null) return false;
     if (isSame(own, parent, isStopped ? 0 : lastPageAt, length)) return false;
     for (let at = 0; at < length; at += form.pageBytes) if (!hasPageAt(parent, at, startLsn)) return false;
+    if (endsEarlier(readPart(parent, lastPageAt, length), readPart(own, lastPageAt, length))) return false;
     // The end is written last, so that an interrupted copy is noticed and repeated.
     copy(parent, own, 0, lastPageAt);
     copy(parent, own, lastPageAt, length);
@@ -74,6 +75,12 @@ function complete(paths: Paths, startLsn: Lsn, endLsn: Lsn, form: WalForm, isSto
   } finally {
     for (const file of [own, parent]) if (file !== null) closeSync(file);
   }
+}
+
+/** The parent's file may be the last one of a base backup: it ends with zeros, in the page that the other file has whole. */
+function endsEarlier(parent: Buffer, own: Buffer): boolean {
+  const end = parent.findLastIndex((byte) => byte !== 0) + 1;
+  return own.subarray(0, end).equals(parent.subarray(0, end)) && !own.equals(parent);
 }
 
 const CHUNK_BYTES = 2 ** 20;

@@ -64,6 +64,16 @@ describe("the segment in which a timeline began", () => {
     expect(completeBegunSegments(directory, FORM, true)).toEqual([]);
   });
 
+  test("is not overwritten with the zeros with which a base backup ends in the page of the fork", () => {
+    const parent = segment(1, FORK);
+    writeFileSync(parent, readFileSync(parent).fill(0, FORK - 200));
+    const own = segment(2, 1_600_000);
+    history(2, FORK);
+    const before = readFileSync(own);
+    expect(completeBegunSegments(directory, FORM, true)).toEqual([]);
+    expect(readFileSync(own).equals(before)).toBe(true);
+  });
+
   test("is completed by way of its parent's, if several timelines began in it", () => {
     segment(1, 1_000_000);
     const second = segment(2, 100_000);
