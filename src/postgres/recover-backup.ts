@@ -1,14 +1,16 @@
 /**
- * Recovers a copy of a base backup to a target, in a server of its own that nobody can connect to. It ends with a promotion, so that
- * PostgreSQL chooses a timeline that the archive does not have yet.
+ * Recovers a copy of a base backup to a target, in a server of its own. That has the cluster's configuration, and reaches nothing that lives:
+ * it only reads the archive. It ends with a promotion, so that PostgreSQL chooses a timeline that the archive does not have yet.
  */
-import { closeSync, existsSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, closeSync, existsSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock } from "../base/clock.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import type { RestoreTarget } from "../cluster/restore.ts";
+import { cleanAutoConf } from "./auto-conf.ts";
 import { serverEnvironment } from "./program.ts";
 import { quoteSetting } from "./render-config.ts";
+import { withPath } from "./shell-path.ts";
 
 export interface BackupRecovery {
   readonly binDirectory: string;
@@ -16,6 +18,12 @@ export interface BackupRecovery {
   readonly dataDirectory: string;
   /** For its configuration, its socket and its log. */
   readonly workDirectory: string;
+  /** The configuration of the member's own server. It may be missing. */
+  readonly memberConfigFile: string;
+  /** The most prepared transactions that the WAL may have at a time. */
+  readonly preparedMax: number;
+  /** The member's own data has the places of the tablespaces. */
+  readonly isBesideData: boolean;
   /** Null: as `postgresql.auto.conf` of the backup says. */
   readonly target: RestoreTarget | null;
   /** Null: as above. */
@@ -41,11 +49,15 @@ export async function recoverBackup(recovery: BackupRecovery): Promise<Result<st
   const hbaFile = join(workDirectory, "restore-hba.conf");
   const logFile = join(workDirectory, "restore.log");
   writeFileSync(hbaFile, "local all all reject\n", { mode: 0o600 });
-  writeFileSync(configFile, renderSettings(recovery, hbaFile), { mode: 0o600 });
+  writeFileSync(configFile, renderSettings(recovery), { mode: 0o600 });
+  if (recovery.restoreCommand !== null) cleanAutoConf(dataDirectory, new Set(["restore_command"]));
+  // WAL names a tablespace by its path. Without the link to it, recovery ends before it writes there.
+  const links = join(dataDirectory, "pg_tblspc");
+  if (recovery.isBesideData) chmodSync(links, 0o500);
   rmSync(logFile, { force: true });
   const output = openSync(logFile, "a", 0o600);
   const server = Bun.spawn(
-    [join(binDirectory, "postgres"), "-D", dataDirectory, ...commandLine(recovery, configFile)],
+    [join(binDirectory, "postgres"), "-D", dataDirectory, ...commandLine(recovery, configFile, hbaFile)],
     {
       stdin: "ignore",
       stdout: output,
@@ -71,18 +83,46 @@ export async function recoverBackup(recovery: BackupRecovery): Promise<Result<st
       await server.exited;
     }
     for (const file of [configFile, hbaFile]) rmSync(file, { force: true });
+    if (recovery.isBesideData && existsSync(links)) chmodSync(links, 0o700);
   }
 }
 
-/** What `postgresql.auto.conf` of the backup may say otherwise. */
-function commandLine({ target, restoreCommand }: BackupRecovery, configFile: string): readonly string[] {
+/** All that differs from the cluster's configuration. No file can say otherwise, but every user of the host can read it. */
+function commandLine(recovery: BackupRecovery, configFile: string, hbaFile: string): readonly string[] {
+  const { dataDirectory, workDirectory, preparedMax, target } = recovery;
   const settings = {
+    data_directory: dataDirectory,
     config_file: configFile,
-    ...(restoreCommand === null ? {} : { restore_command: restoreCommand }),
-    recovery_target_action: "promote",
-    archive_mode: "off",
+    external_pid_file: join(workDirectory, "restore.pid"),
+    // Nobody reaches it.
+    hba_file: hbaFile,
+    ident_file: "/dev/null",
+    listen_addresses: "",
+    unix_socket_directories: workDirectory,
+    ssl: "off",
+    hot_standby: "off",
+    // It reaches nobody: subscriptions and the jobs of extensions are background workers.
+    max_worker_processes: "0",
+    autovacuum: "off",
     primary_conninfo: "",
-    shared_preload_libraries: "",
+    archive_mode: "off",
+    archive_cleanup_command: "",
+    recovery_end_command: "",
+    // The member's own server has the memory.
+    shared_buffers: "128MB",
+    huge_pages: "off",
+    // Its log is read.
+    logging_collector: "off",
+    log_destination: "stderr",
+    log_min_messages: "warning",
+    log_error_verbosity: "default",
+    lc_messages: "C",
+    log_timezone: "UTC",
+    timezone: "UTC",
+    wal_log_hints: "on",
+    max_prepared_transactions: String(preparedMax),
+    recovery_min_apply_delay: "0",
+    recovery_target_action: "promote",
     ...(target === null ? {} : targetSettings(target)),
   };
   return Object.entries(settings).flatMap(([name, value]) => ["-c", `${name}=${value}`]);
@@ -102,23 +142,13 @@ function targetSettings({ kind, value }: RestoreTarget): Readonly<Record<string,
   };
 }
 
-function renderSettings({ workDirectory }: BackupRecovery, hbaFile: string): string {
-  const settings = {
-    hba_file: hbaFile,
-    listen_addresses: "",
-    unix_socket_directories: workDirectory,
-    // Nobody reads from it, so it needs no more connections than this.
-    hot_standby: "off",
-    wal_level: "replica",
-    wal_log_hints: "on",
-    autovacuum: "off",
-    logging_collector: "off",
-    log_timezone: "UTC",
-    timezone: "UTC",
-  };
-  return Object.entries(settings)
-    .map(([name, value]) => `${name} = ${quoteSetting(value)}\n`)
-    .join("");
+/** The command may have a key in it, so it is no argument. */
+function renderSettings({ memberConfigFile, restoreCommand, dataDirectory }: BackupRecovery): string {
+  // With a relative `%p`, pgBackRest refuses to work anywhere but in the directory that its own configuration names.
+  const place = `${dataDirectory.replaceAll("%", "%%")}/%p`;
+  const command = restoreCommand ?? "";
+  const absolute = withPath(command, place, (at) => /[\s"'=>]/.test(command[at - 1] ?? ""));
+  return `include_if_exists = ${quoteSetting(memberConfigFile)}\nrestore_command = ${quoteSetting(absolute)}\n`;
 }
 
 /** The eighth line of the file says so. */
@@ -137,5 +167,9 @@ export function reachedIn(log: string): string {
 function whyEnded(logFile: string): string {
   const lines = readFileSync(logFile, "utf8").trimEnd().split("\n");
   const fatal = lines.findLast((line) => /(?:FATAL|PANIC): {2}/.test(line));
-  return (fatal ?? lines.at(-1) ?? "").replace(/^.*?(?:FATAL|PANIC): {2}/, "");
+  if (fatal?.includes('could not create symbolic link "pg_tblspc/') === true)
+    return "a tablespace was created after the backup. It would be shared with the present data, so recovery has stopped before it. Choose an earlier target";
+  const why = (fatal ?? lines.at(-1) ?? "").replace(/^.*?(?:FATAL|PANIC): {2}/, "");
+  // The words of `restore_command` may have a key in them.
+  return `${why} (${logFile} has what restore_command said)`;
 }

@@ -28,6 +28,7 @@ import { readDataTrace } from "../postgres/data-trace.ts";
 import { allPostgresIn, directoryId, signalOwn } from "../postgres/own-processes.ts";
 import { runProgram, serverEnvironment } from "../postgres/program.ts";
 import { type BackupRecovery, recoverBackup } from "../postgres/recover-backup.ts";
+import { withPath } from "../postgres/shell-path.ts";
 import { bytesIn, removeData } from "./clone-room.ts";
 import { readJson } from "./json-file.ts";
 import type { LocalData, Other } from "./local-data.ts";
@@ -59,6 +60,8 @@ type How = Pick<BackupRecovery, "target" | "restoreCommand">;
 type Taken = Omit<Other, "isFading">;
 
 const MEGABYTE = 2 ** 20;
+/** Neither control file shows a limit that was raised and lowered again since the backup. */
+const PREPARED_MIN = 1_000;
 
 /** Whether a request is answered by `Restoring`. */
 export function isOfRestore(request: SupervisorRequest): request is RestoreQuestion {
@@ -331,7 +334,7 @@ export class Restoring {
     const command =
       kind === "directory"
         ? ["cp", "-a", `${value}/.`, restoreDirectory]
-        : ["/bin/sh", "-c", value.replaceAll("%p", `'${restoreDirectory.replaceAll("'", "'\\''")}'`)];
+        : ["/bin/sh", "-c", withPath(value, restoreDirectory)];
     const environment = serverEnvironment(process.env, dataDirectory);
     const copied = await runProgram({ command, directory: stateDirectory, environment, signal });
     if (!copied.ok) throw new Error(copied.error.message);
@@ -341,13 +344,22 @@ export class Restoring {
   }
 
   async #recover(kept: Kept, how: How, signal: AbortSignal): Promise<void> {
-    const { installation, clock } = this.#options;
-    const { restoreDirectory, stateDirectory } = this.#paths;
+    const { installation, data, clock } = this.#options;
+    const { restoreDirectory, stateDirectory, configFile, dataDirectory } = this.#paths;
     this.#keep({ ...kept, phase: "recovering" });
+    const isBesideData = existsSync(dataDirectory);
+    const theirs = await readControlData(installation.binDirectory, restoreDirectory);
+    const controls = [theirs.ok ? theirs.value : null, isBesideData ? await data.readControl() : null];
     const recovered = await recoverBackup({
       binDirectory: installation.binDirectory,
       dataDirectory: restoreDirectory,
       workDirectory: stateDirectory,
+      memberConfigFile: configFile,
+      preparedMax: Math.max(
+        PREPARED_MIN,
+        ...controls.map((each) => each?.limits.max_prepared_transactions ?? 0),
+      ),
+      isBesideData,
       ...how,
       clock,
       signal,

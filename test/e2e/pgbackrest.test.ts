@@ -24,8 +24,8 @@ describeLife(
       configure(life);
       const primary = await life.primary();
       pgbackrest(life, primary, "stanza-create");
-      // Each host has its own configuration file. Here they share one, so each server says where it is.
-      const own = `${commandOf(life)} --pg1-path="$PWD"`;
+      // Each host has its own configuration file, which names the member's data directory. Here they share one.
+      const own = `${commandOf(life)} --pg1-path="$(pwd | sed 's/.restored$//')"`;
       const parameters = [
         "archive_mode=on",
         `archive_command=${own} archive-push %p`,

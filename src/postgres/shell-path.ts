@@ -1,0 +1,26 @@
+/** Puts a path into an operator's shell command. The placeholder may stand in quotes of either kind, or in none. */
+
+/** @param isMeant whether the `%p` at this offset is replaced. */
+export function withPath(
+  command: string,
+  path: string,
+  isMeant: (at: number) => boolean = () => true,
+): string {
+  let quote = "";
+  return command.replace(/%p|["']|\\[^%']|\\'/gs, (token, at: number) => {
+    if (token === "%p") return isMeant(at) ? quoted(path, quote) : token;
+    // Between single quotes a backslash is an ordinary character.
+    const mark = token === "\\'" && quote === "'" ? "'" : token;
+    if (mark === quote) quote = "";
+    else if (quote === "" && (mark === "'" || mark === '"')) quote = mark;
+    return token;
+  });
+}
+
+function quoted(path: string, quote: string): string {
+  // Also right in a command within the command, as after `sh -c` or `ssh`.
+  if (/^[\w./%-]+$/.test(path)) return path;
+  if (quote === '"') return path.replace(/["$`\\]/g, "\\$&");
+  const inside = path.replaceAll("'", "'\\''");
+  return quote === "'" ? inside : `'${inside}'`;
+}

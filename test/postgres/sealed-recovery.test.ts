@@ -1,0 +1,70 @@
+/** The server that recovers a backup beside a member's data has the cluster's parameters, and touches nothing that lives. */
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
+import { dirname, join } from "node:path";
+import type { RestoreTarget } from "../../src/cluster/restore.ts";
+import { PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
+import { postgresMajors } from "../support/postgres-majors.ts";
+import { until } from "../support/until.ts";
+
+let farm: PostgresFarm;
+let m1: TestServer;
+const place = (name: string) => join(dirname(m1.paths.dataDirectory), name);
+
+beforeAll(async () => {
+  const [installation] = postgresMajors();
+  if (installation === undefined) throw new Error("there is no PostgreSQL");
+  farm = await PostgresFarm.create(installation);
+  m1 = await farm.addPrimary("m1", {
+    parameters: { max_prepared_transactions: "5", track_commit_timestamp: "on" },
+  });
+  const from = ["-h", m1.socketDirectory, "-p", String(m1.port), "-U", "postgres"];
+  m1.runAsOwner([join(m1.binDirectory, "pg_basebackup"), "-D", place("backup"), "-c", "fast", ...from]);
+  m1.runAsOwner(["mkdir", place("fast")]);
+  for (const statement of [
+    "BEGIN; CREATE TABLE ledger AS SELECT 1 AS n; PREPARE TRANSACTION 'x'",
+    "COMMIT PREPARED 'x'",
+    "SELECT pg_create_restore_point('before')",
+    `CREATE TABLESPACE fast LOCATION '${place("fast")}'`,
+    "CREATE TABLE account TABLESPACE fast AS SELECT 1 AS n",
+    "CHECKPOINT",
+    "SELECT pg_switch_wal()",
+  ])
+    m1.sql(statement);
+});
+afterAll(() => farm.remove());
+
+/** The primary's own WAL stands for the archive. */
+async function recover(target: RestoreTarget) {
+  await m1.restore({ kind: "forget-restore" });
+  const wal = join(m1.paths.dataDirectory, "pg_wal");
+  const tell = `cat /proc/$(head -1 postmaster.pid)/cmdline > ${place("arguments")}; echo "%p" > ${place("asked")}`;
+  const restoreCommand = `KEY=secret; ${tell}; cp ${wal}/%f "%p"`;
+  const source = { kind: "command", value: `cp -a ${place("backup")} "%p"` } as const;
+  await m1.restore({ kind: "begin-restore", restore: { target, source, restoreCommand } });
+  return until("the recovery has ended", async () => {
+    const report = await m1.restore({ kind: "describe-restore" });
+    return report?.phase === "ready" || report?.phase === "failed" ? report : null;
+  });
+}
+
+test("it replays two-phase commits, keeps commit timestamps, and shows nobody the command", async () => {
+  expect(await recover({ kind: "name", value: "before" })).toMatchObject({ phase: "ready", problem: null });
+  const { restoreDirectory } = m1.paths;
+  expect(readdirSync(join(restoreDirectory, "pg_commit_ts"))).not.toEqual([]);
+  expect(readFileSync(place("arguments"), "utf8")).toContain("recovery_target_name=before");
+  expect(readFileSync(place("arguments"), "utf8")).not.toContain("secret");
+  expect(readFileSync(place("asked"), "utf8")).toStartWith(`${restoreDirectory}/pg_wal/`);
+  expect(statSync(join(restoreDirectory, "pg_tblspc")).mode & 0o777).toBe(0o700);
+});
+
+test("it stops before a tablespace that was created after the backup", async () => {
+  const file = join(m1.paths.dataDirectory, m1.sql("SELECT pg_relation_filepath('account')"));
+  const writtenAtMs = statSync(file).mtimeMs;
+  const { phase, problem } = await recover({ kind: "latest", value: "" });
+  expect(phase).toBe("failed");
+  expect(problem).toContain("a tablespace was created after the backup");
+  expect(statSync(file).mtimeMs).toBe(writtenAtMs);
+  await m1.restore({ kind: "forget-restore" });
+  expect(existsSync(file)).toBe(true);
+});
