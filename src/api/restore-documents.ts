@@ -20,6 +20,12 @@ export const RestoreRequestSchema = t.Object(
     ),
     toName: t.Optional(line("A restore point of `pg_create_restore_point()`")),
     latest: t.Optional(t.Literal(true, { description: "All that the archive has" })),
+    acceptShorter: t.Optional(
+      t.Literal(true, {
+        description:
+          "With `latest`: also if recovery ends before the archive does, or nobody knows where that is",
+      }),
+    ),
     from: t.Optional(line("A base backup that `pg_basebackup` made: its directory on the member's host")),
     command: t.Optional(line("A command that brings a base backup to the directory %p")),
   },

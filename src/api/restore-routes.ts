@@ -5,6 +5,7 @@
  */
 import { Elysia, type Static, t } from "elysia";
 import { formatPosition } from "../base/lsn.ts";
+import { laterWal } from "../cluster/archive.ts";
 import { whyNeverPrimary } from "../cluster/delays.ts";
 import type { Member } from "../cluster/member.ts";
 import { restoreCommandOf } from "../cluster/parameters.ts";
@@ -136,7 +137,7 @@ function requireLevel({ state }: ClusterSnapshot): void {
 }
 
 /** @throws {ApiProblem} 422 unless there is one target and one source; 409 without a `restore_command`. */
-function requestOf({ state }: ClusterSnapshot, body: Static<typeof RestoreRequestSchema>): RestoreRequest {
+function requestOf(snapshot: ClusterSnapshot, body: Static<typeof RestoreRequestSchema>): RestoreRequest {
   const targets = [
     ...(body.to === undefined ? [] : [{ kind: "time", value: body.to } as const]),
     ...(body.toLsn === undefined ? [] : [{ kind: "lsn", value: body.toLsn } as const]),
@@ -155,8 +156,14 @@ function requestOf({ state }: ClusterSnapshot, body: Static<typeof RestoreReques
       code: "invalid-request",
       detail: "A restore has one target (to, toLsn, toName or latest) and one source (from or command).",
     });
-  const restoreCommand = restoreCommandOf(state.spec);
-  if (restoreCommand !== "") return { target, source, restoreCommand };
+  const { spec, members } = snapshot.state;
+  const restoreCommand = restoreCommandOf(spec);
+  // Standbys repeat what the primary has said, which may be lost by now.
+  const lastWal = members
+    .map(({ id }) => statusOf(snapshot, id)?.archive?.lastWal ?? null)
+    .reduce(laterWal, null);
+  const isToEnd = target.kind === "latest" && body.acceptShorter !== true;
+  if (restoreCommand !== "") return { target, source, restoreCommand, ...(isToEnd ? { lastWal } : {}) };
   throw new ApiProblem({
     status: 409,
     code: "archive-unknown",

@@ -34,6 +34,7 @@ function beginCommand(ports: CliPorts) {
     .option("--to-lsn <lsn>", "go back to this WAL position")
     .option("--to-name <name>", "go back to this restore point")
     .option("--latest", "restore all that the archive has")
+    .option("--accept-shorter", "with --latest: also if recovery ends before the archive does")
     .option("--from <directory>", "the base backup, on the standby's host")
     .option("--command <command>", "a command that brings a base backup to the directory %p")
     .option("--member <member>", "the standby to restore first (default: guacamole chooses)")
@@ -45,8 +46,8 @@ function beginCommand(ports: CliPorts) {
     )
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const { to, toLsn, toName, latest, from, command, member } = options;
-      const wanted = { to, toLsn, toName, latest, from, command, member };
+      const { to, toLsn, toName, latest, acceptShorter, from, command, member } = options;
+      const wanted = { to, toLsn, toName, latest, acceptShorter, from, command, member };
       const body = Object.fromEntries(Object.entries(wanted).filter(([, value]) => value !== undefined));
       const begun = await client.post<RestoreDocument>("/v1/restore", body);
       const ready = await untilRecovered(ports, client, begun.member);

@@ -14,6 +14,27 @@ export interface RestoreRequest {
   /** A base backup that `pg_basebackup` made, or a command that brings one to `%p`. */
   readonly source: { readonly kind: "directory" | "command"; readonly value: string };
   readonly restoreCommand: string;
+  /** Recovery must get as far as this WAL file. Null: nobody knows how far it should get, so it fails. Absent: any end will do. */
+  readonly lastWal?: string | null;
+}
+
+/**
+ * To PostgreSQL a `restore_command` that fails is the end of the archive. Null: recovery got as far as it was to.
+ *
+ * @param backupWal the file in which the backup begins.
+ * @param restoredWal the last file that came from the archive. Null: none did.
+ */
+export function whyShort(
+  { lastWal }: Pick<RestoreRequest, "lastWal">,
+  backupWal: string,
+  restoredWal: string | null,
+): string | null {
+  if (lastWal === undefined) return null;
+  if (lastWal !== null && (backupWal > lastWal || (restoredWal ?? "") >= lastWal)) return null;
+  const got = restoredWal === null ? "returned no WAL" : `returned WAL up to ${restoredWal}`;
+  const wanted =
+    lastWal === null ? "no member knows where the archive ends" : `the archive has all up to ${lastWal}`;
+  return `restore_command ${got}, but ${wanted}. Check that command on this host, or add --accept-shorter to go without the rest`;
 }
 
 /** What a member is asked about a restore. */

@@ -37,8 +37,15 @@ const POLL_MS = 100;
 /** Files of a server that ran, or was recovered, before. */
 const LEFT_OVER = ["postmaster.pid", "postmaster.opts", "standby.signal", "promote"] as const;
 
-/** @returns where recovery ended, in PostgreSQL's words. */
-export async function recoverBackup(recovery: BackupRecovery): Promise<Result<string, string>> {
+export interface Recovered {
+  /** Where recovery ended, in PostgreSQL's words. */
+  readonly reached: string;
+  /** The last WAL file that came from the archive. Null: none did. */
+  readonly restoredWal: string | null;
+}
+
+/** The error says why it failed. */
+export async function recoverBackup(recovery: BackupRecovery): Promise<Result<Recovered, string>> {
   const { binDirectory, dataDirectory, workDirectory, clock, signal } = recovery;
   for (const name of LEFT_OVER) rmSync(join(dataDirectory, name), { force: true });
   const recoverySignal = join(dataDirectory, "recovery.signal");
@@ -76,7 +83,12 @@ export async function recoverBackup(recovery: BackupRecovery): Promise<Result<st
     }
     server.kill("SIGINT");
     const exitCode = await server.exited;
-    return exitCode === 0 ? ok(reachedIn(readFileSync(logFile, "utf8"))) : err(whyEnded(logFile));
+    if (exitCode !== 0) return err(whyEnded(logFile));
+    const log = readFileSync(logFile, "utf8");
+    const restored = [...log.matchAll(/LOG: {2}restored log file "([0-9A-F]{24})"/g)].map(
+      ([, wal = ""]) => wal,
+    );
+    return ok({ reached: reachedIn(log), restoredWal: restored.sort().at(-1) ?? null });
   } finally {
     if (server.exitCode === null) {
       server.kill("SIGQUIT");

@@ -288,6 +288,9 @@ function restoreRequest(fields: Fields): RestoreRequest {
     target: { kind: targetKind, value: text(target["value"], "target.value") },
     source: { kind: sourceKind, value: text(source["value"], "source.value") },
     restoreCommand: text(fields["restoreCommand"], "restoreCommand"),
+    ...(fields["lastWal"] === undefined
+      ? {}
+      : { lastWal: fields["lastWal"] === null ? null : walFile(fields["lastWal"], "lastWal") }),
   };
 }
 

@@ -14,7 +14,13 @@ import { EPOCH_ZERO, type Epoch } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import type { Position } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
-import type { FoundRestore, RestoreQuestion, RestoreReport, RestoreRequest } from "../cluster/restore.ts";
+import {
+  type FoundRestore,
+  type RestoreQuestion,
+  type RestoreReport,
+  type RestoreRequest,
+  whyShort,
+} from "../cluster/restore.ts";
 import { renameDurably, writeDurably } from "../disk/durable-file.ts";
 import { hasInAutoConf } from "../postgres/auto-conf.ts";
 import { readControlData } from "../postgres/control-data.ts";
@@ -29,6 +35,7 @@ import { allPostgresIn, directoryId, signalOwn } from "../postgres/own-processes
 import { runProgram, serverEnvironment } from "../postgres/program.ts";
 import { type BackupRecovery, recoverBackup } from "../postgres/recover-backup.ts";
 import { withPath } from "../postgres/shell-path.ts";
+import { segmentName } from "../postgres/wal-segments.ts";
 import { bytesIn, removeData } from "./clone-room.ts";
 import { readJson } from "./json-file.ts";
 import type { LocalData, Other } from "./local-data.ts";
@@ -55,7 +62,7 @@ export interface RestoringOptions {
 
 type Kept = Omit<RestoreReport, "keptIn">;
 /** How a backup is recovered. */
-type How = Pick<BackupRecovery, "target" | "restoreCommand">;
+type How = Pick<BackupRecovery, "target" | "restoreCommand"> & Pick<RestoreRequest, "lastWal">;
 
 type Taken = Omit<Other, "isFading">;
 
@@ -349,7 +356,8 @@ export class Restoring {
     this.#keep({ ...kept, phase: "recovering" });
     const isBesideData = existsSync(dataDirectory);
     const theirs = await readControlData(installation.binDirectory, restoreDirectory);
-    const controls = [theirs.ok ? theirs.value : null, isBesideData ? await data.readControl() : null];
+    if (!theirs.ok) throw new Error(theirs.error);
+    const controls = [theirs.value, isBesideData ? await data.readControl() : null];
     const recovered = await recoverBackup({
       binDirectory: installation.binDirectory,
       dataDirectory: restoreDirectory,
@@ -365,7 +373,11 @@ export class Restoring {
       signal,
     });
     if (!recovered.ok) throw new Error(recovered.error);
-    return this.#recovered(kept, recovered.value);
+    const { reached, restoredWal } = recovered.value;
+    const { checkpointTimeline, redoLsn, walSegmentBytes } = theirs.value;
+    const short = whyShort(how, segmentName(checkpointTimeline, redoLsn, walSegmentBytes), restoredWal);
+    if (short !== null) throw new Error(`${short} (${reached})`);
+    return this.#recovered(kept, reached);
   }
 
   async #recovered(kept: Kept, reached: string | null): Promise<void> {

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
-import type { RestoreTarget } from "../../src/cluster/restore.ts";
+import type { RestoreRequest, RestoreTarget } from "../../src/cluster/restore.ts";
 import { PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
 import { until } from "../support/until.ts";
@@ -35,13 +35,13 @@ beforeAll(async () => {
 afterAll(() => farm.remove());
 
 /** The primary's own WAL stands for the archive. */
-async function recover(target: RestoreTarget) {
+async function recover(target: RestoreTarget, more: Partial<RestoreRequest> = {}) {
   await m1.restore({ kind: "forget-restore" });
   const wal = join(m1.paths.dataDirectory, "pg_wal");
   const tell = `cat /proc/$(head -1 postmaster.pid)/cmdline > ${place("arguments")}; echo "%p" > ${place("asked")}`;
   const restoreCommand = `KEY=secret; ${tell}; cp ${wal}/%f "%p"`;
   const source = { kind: "command", value: `cp -a ${place("backup")} "%p"` } as const;
-  await m1.restore({ kind: "begin-restore", restore: { target, source, restoreCommand } });
+  await m1.restore({ kind: "begin-restore", restore: { target, source, restoreCommand, ...more } });
   return until("the recovery has ended", async () => {
     const report = await m1.restore({ kind: "describe-restore" });
     return report?.phase === "ready" || report?.phase === "failed" ? report : null;
@@ -67,4 +67,22 @@ test("it stops before a tablespace that was created after the backup", async () 
   expect(statSync(file).mtimeMs).toBe(writtenAtMs);
   await m1.restore({ kind: "forget-restore" });
   expect(existsSync(file)).toBe(true);
+});
+
+test("all that the archive has is not the bare backup, unless an operator accepts that", async () => {
+  const latest = { kind: "latest", value: "" } as const;
+  const lastWal = m1.sql("SELECT pg_walfile_name(pg_current_wal_lsn() - 1)");
+  const short = await recover(latest, { restoreCommand: "false", lastWal });
+  expect(short.phase).toBe("failed");
+  expect(short.problem).toContain(
+    `restore_command returned no WAL, but the archive has all up to ${lastWal}`,
+  );
+  expect((await recover(latest, { restoreCommand: "false", lastWal: null })).problem).toContain(
+    "no member knows",
+  );
+  expect((await recover(latest, { restoreCommand: "false" })).phase).toBe("ready");
+  // The backup is newer than the archive.
+  expect(
+    (await recover(latest, { restoreCommand: "false", lastWal: "000000010000000000000001" })).phase,
+  ).toBe("ready");
 });
