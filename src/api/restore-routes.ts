@@ -26,6 +26,9 @@ import { callerOf, describeRoute } from "./route-context.ts";
 
 /** From this feature level on every member knows restored data. */
 const LEVEL = 5;
+/** Members report the archive a moment after it has taken its first file. */
+const ARCHIVE_END_MS_MAX = 5_000;
+const POLL_MS = 200;
 
 export function restoreRoutes(ports: ApiPorts) {
   return new Elysia({ normalize: false })
@@ -38,10 +41,12 @@ export function restoreRoutes(ports: ApiPorts) {
       async ({ body, set }) => {
         const snapshot = readSnapshot(ports);
         requireLevel(snapshot);
-        const restore = requestOf(snapshot, body);
+        const asked = requestOf(snapshot, body);
         const member =
           body.member === undefined ? bestStandby(snapshot) : namedMember(snapshot.state, body.member);
         refusePrimary(snapshot, member);
+        const isToEnd = asked.target.kind === "latest" && body.acceptShorter !== true;
+        const restore = isToEnd ? { ...asked, lastWal: await archiveEnd(ports) } : asked;
         set.status = 202;
         return describeRestore(member, await askToRestore(ports, member, { kind: "begin-restore", restore }));
       },
@@ -137,7 +142,7 @@ function requireLevel({ state }: ClusterSnapshot): void {
 }
 
 /** @throws {ApiProblem} 422 unless there is one target and one source; 409 without a `restore_command`. */
-function requestOf(snapshot: ClusterSnapshot, body: Static<typeof RestoreRequestSchema>): RestoreRequest {
+function requestOf({ state }: ClusterSnapshot, body: Static<typeof RestoreRequestSchema>): RestoreRequest {
   const targets = [
     ...(body.to === undefined ? [] : [{ kind: "time", value: body.to } as const]),
     ...(body.toLsn === undefined ? [] : [{ kind: "lsn", value: body.toLsn } as const]),
@@ -156,20 +161,26 @@ function requestOf(snapshot: ClusterSnapshot, body: Static<typeof RestoreRequest
       code: "invalid-request",
       detail: "A restore has one target (to, toLsn, toName or latest) and one source (from or command).",
     });
-  const { spec, members } = snapshot.state;
-  const restoreCommand = restoreCommandOf(spec);
-  // Standbys repeat what the primary has said, which may be lost by now.
-  const lastWal = members
-    .map(({ id }) => statusOf(snapshot, id)?.archive?.lastWal ?? null)
-    .reduce(laterWal, null);
-  const isToEnd = target.kind === "latest" && body.acceptShorter !== true;
-  if (restoreCommand !== "") return { target, source, restoreCommand, ...(isToEnd ? { lastWal } : {}) };
+  const restoreCommand = restoreCommandOf(state.spec);
+  if (restoreCommand !== "") return { target, source, restoreCommand };
   throw new ApiProblem({
     status: 409,
     code: "archive-unknown",
     detail: "guacamole does not know how to get WAL from the archive. Nothing was changed.",
     hint: "Set the command, for instance: guacamole config set restore_command='cp /backup/wal/%f %p'",
   });
+}
+
+/** The last WAL file that the cluster has archived. Standbys repeat it, since the primary may be lost. Null: no member knows one. */
+async function archiveEnd(ports: ApiPorts): Promise<string | null> {
+  const untilMs = ports.clock.nowMs() + ARCHIVE_END_MS_MAX;
+  while (true) {
+    const snapshot = readSnapshot(ports);
+    const said = snapshot.state.members.map(({ id }) => statusOf(snapshot, id)?.archive?.lastWal ?? null);
+    const lastWal = said.reduce(laterWal, null);
+    if (lastWal !== null || ports.clock.nowMs() >= untilMs) return lastWal;
+    await ports.clock.sleep(POLL_MS);
+  }
 }
 
 /** Writes go on meanwhile: so it is none that commits need, if there is one. */
