@@ -55,6 +55,8 @@ export interface Inspection {
   readonly recoveryEpoch: number;
   readonly memberId: string;
   readonly memberName: string;
+  /** Its PostgreSQL lacks commits that others have: it replays late, or there is none. Absent: neither, or an older release. */
+  readonly lacks?: "delayed" | "witness";
   /** The newest term that this member has seen. */
   readonly term: number;
   /**

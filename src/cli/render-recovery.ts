@@ -27,6 +27,9 @@ export interface Comparison {
   readonly advice: string;
 }
 
+const WAL_NOT_COMPARED =
+  "Their WAL was not compared: if one was primary last, or its pg_last_wal_receive_lsn() is higher, it has more commits, so take that one";
+
 /** Raft's order: the higher last term is newer, whatever the log's length. With equal terms the longer log is. */
 export function compareInspections(inspections: readonly Inspection[]): Comparison {
   const ranked = inspections.toSorted(
@@ -40,16 +43,21 @@ export function compareInspections(inspections: readonly Inspection[]): Comparis
       advice: "these members belong to different clusters, so they cannot be compared",
     };
   }
-  const best = ranked.find(({ flaws }) => flaws.length === 0);
+  const whole = ranked.filter(({ flaws }) => flaws.length === 0);
+  // The survivor's PostgreSQL becomes everybody's, which counts for more than its log.
+  const current = whole.filter(({ lacks }) => lacks === undefined);
+  const best = current[0] ?? whole.find(({ lacks }) => lacks === "delayed") ?? whole[0];
   if (best === undefined) return { ranked, best: null, advice: "all of these logs are damaged" };
-  const more =
-    ranked[0] === best ? "" : ` (${ranked[0]?.memberName ?? ""} has a newer log, but it is damaged)`;
+  const [newest = best] = ranked;
+  const why = newest.flaws.length > 0 ? "has a newer log, but it is damaged" : "is delayed or a witness";
+  const more = newest === best ? "" : ` (${newest.memberName} ${why})`;
+  const unseen = current.length > 1 ? `. ${WAL_NOT_COMPARED}` : "";
   const quorum = Math.floor(best.voters.length / 2) + 1;
   const present = ranked.filter(({ memberName }) => best.voters.includes(memberName)).length;
   const advice =
     present >= quorum
       ? `${present} of ${best.voters.length} voters are here, which is a majority: start them instead of a recovery`
-      : `recover from ${best.memberName}${more}`;
+      : `recover from ${best.memberName}${more}${unseen}`;
   return { ranked, best: best.memberName, advice };
 }
 

@@ -67,8 +67,12 @@ export function doubtOfMember(cluster: Cluster, id: MemberId): Doubt | null {
   return status === undefined ? null : doubtOf(cluster, status);
 }
 
-/** The primary had the position of its appointment, and all that its standbys were noted to have of its epoch. Once it has pledged, all that they have. */
-function owedByPrimary({ state, observations }: Cluster, data: HeldData): readonly EpochPosition[] {
+/**
+ * The primary had the position of its appointment, and all that its standbys were noted to have of its epoch. Once it has pledged, also all
+ * that those with known data have.
+ */
+function owedByPrimary(cluster: Cluster, data: HeldData): readonly EpochPosition[] {
+  const { state, observations } = cluster;
   const { reign, members } = state;
   if (reign?.primaryId !== data.memberId) return [];
   const { appointedAt, timelines, epoch } = reign;
@@ -81,7 +85,8 @@ function owedByPrimary({ state, observations }: Cluster, data: HeldData): readon
     ...others.flatMap(({ status }) => {
       const { timeline, wholeLsn: lsn } = status.reach ?? {};
       const inFiles = timeline === undefined || lsn === undefined ? undefined : { timeline, lsn };
-      return status.memberId === data.memberId ? [] : (positionInReign(state, status, inFiles) ?? []);
+      const counts = status.memberId !== data.memberId && doubtOf(cluster, status) === null;
+      return counts ? (positionInReign(state, status, inFiles) ?? []) : [];
     }),
   ];
 }
@@ -107,7 +112,7 @@ function positionInReign(
   status: MemberStatus,
   position = wholePositionOf(status.postgres),
 ): EpochPosition | null {
-  if (reign?.lineage == null || position === null || status.isRestored === true) return null;
+  if (reign?.lineage == null || position === null) return null;
   const { timeline, ancestors } = reign.lineage;
   const isOfReign = status.promises.walEpoch === reign.epoch && position.timeline === timeline;
   return isOfReign && position.lsn > (ancestors.at(-1)?.endLsn ?? 0)

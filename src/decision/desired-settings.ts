@@ -91,7 +91,9 @@ function maySlot(
 export function delayInForce(view: MemberView): DelayInForce | null {
   const { state, selfId } = view;
   const member = memberById(state, selfId);
-  if (member?.data !== "ready" || isNamedByReign(state, selfId)) return null;
+  // A host that joins again has its older state already.
+  const hasData = member?.data === "ready" || (member?.data === "none" && view.promises.walEpoch > 0);
+  if (member === undefined || !hasData || isNamedByReign(state, selfId)) return null;
   const delay = delayOf(state.spec, member.name);
   if (delay === null) return null;
   const fork = forkStep(view, delay);

@@ -15,6 +15,7 @@ import { apply } from "../cluster/apply.ts";
 import type { Command } from "../cluster/command.ts";
 import { encodeCommand } from "../cluster/command-codec.ts";
 import { commonNameOf } from "../cluster/common-name.ts";
+import { delayOf } from "../cluster/delays.ts";
 import { recoveryChanges } from "../cluster/recover-group.ts";
 import { type ClusterState, memberById, memberByName, memberName } from "../cluster/state.ts";
 import { createKeyAndRequest, signMember } from "../peer/certificates.ts";
@@ -39,6 +40,8 @@ export async function inspect(dataDir: string): Promise<Result<Inspection, strin
     const names = (ids: readonly MemberId[]) =>
       ids.map((id) => (state === null ? id : memberName(state, id))).sort();
     const reign = state?.reign ?? null;
+    const member = state?.members.find(({ id }) => id === identity.memberId);
+    const isDelayed = state !== null && member !== undefined && delayOf(state.spec, member.name) !== null;
     return ok({
       dataDir,
       clusterId: identity.clusterId,
@@ -46,6 +49,7 @@ export async function inspect(dataDir: string): Promise<Result<Inspection, strin
       recoveryEpoch: identity.recoveryEpoch,
       memberId: identity.memberId,
       memberName: state === null ? identity.memberId : memberName(state, identity.memberId),
+      ...(member?.kind === "witness" ? { lacks: "witness" } : isDelayed ? { lacks: "delayed" } : {}),
       term: hard?.term ?? 0,
       lastTerm: last?.term ?? 0,
       lastIndex: last?.index ?? 0,

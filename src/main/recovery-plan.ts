@@ -1,6 +1,8 @@
 /** The consequences of a recovery in sentences: what is kept, what is lost, and what is left to do. Pure. */
+import { formatDuration } from "../base/duration.ts";
 import type { MemberId } from "../base/ids.ts";
 import type { NewGroupPlan } from "../cli/recover-ports.ts";
+import { delayOf } from "../cluster/delays.ts";
 import { type ClusterState, memberById, memberName } from "../cluster/state.ts";
 import type { EntryId } from "../raft/engine/message.ts";
 import type { SurvivingData } from "./surviving-data.ts";
@@ -24,6 +26,7 @@ export function planOf({ before, after, data, memberId, last, adoptedCount }: Re
     adoptedCount === 0
       ? ""
       : `, including ${adoptedCount} ${adoptedCount === 1 ? "entry" : "entries"} that may not have been committed`;
+  const delay = delayOf(before.spec, name);
   const isTagged = (state: ClusterState) => memberById(state, memberId)?.tags.isNoFailover;
   return {
     memberName: name,
@@ -38,6 +41,11 @@ export function planOf({ before, after, data, memberId, last, adoptedCount }: Re
       ...lost.map((each) => `${each} is removed, and its id can never be used again`),
       "the cluster's id: the new cluster has another one, and ignores members of the old cluster",
       "join tokens, and running operations",
+      ...(delay === null
+        ? []
+        : [
+            `if it becomes primary, the commits of the last ${formatDuration(delay.ms)} or more: ${name} is a delayed standby. Recover on another host, or restore from the archive afterwards`,
+          ]),
       ...(isTagged(before) === isTagged(after) ? [] : [`the tag no-failover of ${name}`]),
       ...(before.featureLevel === after.featureLevel
         ? []

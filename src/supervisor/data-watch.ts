@@ -31,6 +31,8 @@ export interface DataWatchOptions {
   readonly isRunning: () => boolean;
   /** A server runs that nobody told to promote. One that was told can end as a primary, even after its postmaster was killed. */
   readonly remainsStandby: () => boolean;
+  /** Its settings let it receive WAL. */
+  readonly isFollowing: () => boolean;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -144,7 +146,7 @@ export class DataWatch {
   }
 
   async #noteRunning(): Promise<void> {
-    const { promises, paths, isChanging, clock } = this.#options;
+    const { promises, paths, isChanging, remainsStandby, isFollowing, clock } = this.#options;
     const { walEpoch } = promises.current;
     const read = await this.#read(this.#checked, null);
     if (read === null) return;
@@ -154,7 +156,8 @@ export class DataWatch {
     const isSame = this.#controlFile()?.inode === this.#checked.inode && !isChanging();
     if (!isSame || walEpoch !== promises.current.walEpoch) return;
     this.#note(read);
-    await this.presence.see(Math.floor(clock.wallMs()));
+    // Unknown data follows nobody. So its gap stays the newest one, however often the host restarts.
+    if (!remainsStandby() || isFollowing()) await this.presence.see(Math.floor(clock.wallMs()));
   }
 
   #note({ found, newest }: ReadTrace): void {

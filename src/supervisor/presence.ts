@@ -1,5 +1,5 @@
 /**
- * When a supervisor has seen a server run on this volume. A volume from a snapshot was not there for a while, and the Raft log has a
+ * When a supervisor has seen a primary, or a standby that follows one, run on this volume. A volume from a snapshot was not there for a while, and the Raft log has a
  * note from that time (`cluster/known-data.ts`). That shows it even if somebody has written as much WAL on it since.
  */
 import { open, rename } from "node:fs/promises";

@@ -119,6 +119,8 @@ export class Restoring {
   get found(): FoundRestore | null {
     const { report } = this;
     if (report?.foundBy === undefined || report.phase === "adopted") return null;
+    // What was recovered beside the place of the data says nothing about data that is there again.
+    if (report.phase !== "in-place" && this.#options.data.contents().kind === "ours") return null;
     const { foundBy, phase, reached, problem } = report;
     return { foundBy, phase, reached, problem };
   }
@@ -213,7 +215,7 @@ export class Restoring {
   /** Begins to recover a backup beside the data. It is refused at once where it cannot succeed. */
   async #begin(request: RestoreRequest): Promise<void> {
     const phase = this.report?.phase;
-    const isFound = this.found !== null;
+    const isFound = this.report?.foundBy !== undefined && phase !== "adopted";
     if (phase === "copying" || phase === "recovering" || phase === "in-place" || isFound)
       throw new RequestRefused("unavailable", "a restore is under way here: 'guacamole restore status'");
     if (existsSync(this.#paths.beforeRestoreDirectory))

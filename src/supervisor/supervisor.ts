@@ -196,6 +196,7 @@ export class Supervisor {
     this.#watch = new DataWatch({
       ...parts,
       isChanging: () => this.#bench.work !== null,
+      isFollowing: () => this.#isFollowing,
       hasStranger: () => this.#postmaster.strangerPid !== null,
       isRunning: () => this.#postmaster.running !== null,
       remainsStandby: () => {
@@ -425,6 +426,11 @@ export class Supervisor {
     if (settings.upstream === null) this.#postmaster.endWalReceiver(settings.memberName);
   }
 
+  get #isFollowing(): boolean {
+    const { effective } = this.#configuration;
+    return effective !== null && receivesWal(effective);
+  }
+
   #mayReign(running: RunningPostmaster): boolean {
     return this.#promotion.isOn(running) || !isStandby(this.#paths.dataDirectory);
   }
@@ -498,8 +504,7 @@ export class Supervisor {
     this.#data.requireOurs("start");
     this.#data.requireTrusted("PostgreSQL is not started");
     this.#restoring.recoverOther();
-    const { effective } = this.#configuration;
-    if (effective !== null && receivesWal(effective)) this.#data.refuseOther("it follows nobody");
+    if (this.#isFollowing) this.#data.refuseOther("it follows nobody");
     this.#data.markOther();
     this.#configuration.requireCertificates();
     this.#promises.keep(withNewest(this.#promises.current, epoch));

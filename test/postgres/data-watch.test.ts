@@ -49,6 +49,7 @@ function watch(data: Notes): DataWatch {
     isRunning: () => false,
     remainsStandby: () => false,
     hasStranger: () => false,
+    isFollowing: () => false,
     clock: realClock,
     log: stderrLog,
   });

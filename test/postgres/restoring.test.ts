@@ -7,6 +7,7 @@ import { WAIT_MS_MAX } from "../support/limits.ts";
 import { epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
 import { mountRefusal } from "../support/small-disk.ts";
+import { until } from "../support/until.ts";
 
 const target = { kind: "latest", value: "" } as const;
 const noMount = mountRefusal();
@@ -90,4 +91,28 @@ describe("data that only a clone can repair", () => {
     expect(needsClone).toBeNull();
     expect(foundRestore?.foundBy).toContain("which this member had");
   });
+});
+
+test("a backup that was recovered by itself raises no alarm once the right data is back", async () => {
+  if (installation === undefined) throw new Error("there is a PostgreSQL to test with");
+  const farm = await PostgresFarm.create(installation);
+  try {
+    const m1 = await farm.addPrimary("m1");
+    const { dataDirectory } = m1.paths;
+    await m1.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
+    m1.runAsOwner(["cp", "-a", dataDirectory, `${dataDirectory}.right`]);
+    m1.runAsOwner(["touch", join(dataDirectory, "recovery.signal")]);
+    expect(await m1.refusal({ kind: "start", epoch: epoch(1) })).toBe("unavailable");
+    const phase = await until("its recovery has ended", async () => {
+      const { phase: now = null } = (await m1.look()).foundRestore ?? {};
+      return now === "recovering" ? null : now;
+    });
+
+    renameSync(`${dataDirectory}.right`, dataDirectory);
+    const { foundRestore, isRestored } = await m1.ask({ kind: "start", epoch: epoch(1) });
+    expect({ foundRestore, isRestored }).toEqual({ foundRestore: undefined, isRestored: undefined });
+    expect(await m1.restore({ kind: "describe-restore" })).toMatchObject({ phase });
+  } finally {
+    await farm.remove();
+  }
 });

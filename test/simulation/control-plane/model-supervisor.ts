@@ -294,7 +294,8 @@ export class ModelSupervisor {
     const { timeline, timelineMark } = this.#postgres;
     if (this.promises.walEpoch > 0 && this.promises.dataId === undefined)
       this.promises = { ...this.promises, dataId: this.#world.newDataId() };
-    if (isRunning) this.#presence = withLook(this.#presence, this.#world.wallMs());
+    const isInUse = kind === "primary" || (isRunning && settings !== null && receivesWal(settings));
+    if (isInUse) this.#presence = withLook(this.#presence, this.#world.wallMs());
     const reach = positionOf({ timeline: Math.max(timeline, newestHistory), lsn: this.#postgres.wal.length });
     const isOfNewest = timeline === newestHistory && timelineMark !== null;
     const isPromoted = this.#promoted === server && !this.faults.promotesWithoutSaying;

@@ -142,6 +142,20 @@ describe("recover compare", () => {
     expect(compareInspections([inspection("m1", { flaws: ["torn"] })]).best).toBeNull();
   });
 
+  test("prefers a member with every commit to a newer log, and says what it has not compared", () => {
+    const voters = ["m1", "m2", "m3", "m4", "m5"];
+    const late = inspection("m1", { voters, lastIndex: 101, lacks: "delayed" });
+    expect(compareInspections([late, inspection("m3", { voters })]).advice).toBe(
+      "recover from m3 (m1 is delayed or a witness)",
+    );
+    expect(
+      compareInspections([late, inspection("m2", { voters, lastIndex: 102, lacks: "witness" })]).best,
+    ).toBe("m1");
+    expect(compareInspections(["m2", "m3"].map((name) => inspection(name, { voters }))).advice).toContain(
+      "WAL was not compared",
+    );
+  });
+
   test("refuses if a majority is there", () => {
     const three = ["m1", "m2", "m3"].map((name) => inspection(name));
     expect(compareInspections(three).advice).toContain("which is a majority");

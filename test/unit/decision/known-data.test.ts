@@ -142,7 +142,13 @@ describe("a failover", () => {
     expect(next({ m1: pledged(70), m2: pledged(70) }, unnoted).kind).toBe("chosen");
   });
 
-  test("nor, however long that one recovers, of one that has less than a standby's files", () => {
+  test("but what unknown data has says nothing against it", () => {
+    expect(next({ m1: pledged(100), m3: pledged(500, { dataId: "another" }) })).toMatchObject({
+      memberId: id("m1"),
+    });
+  });
+
+  test("takes, however long that one recovers, no word of a primary that has less than a standby's files", () => {
     const starting = (position: number): Seen => ({
       postgres: { kind: "starting", detail: "" },
       promises: OWN,
@@ -248,6 +254,8 @@ describe("the gate", () => {
     const state = noting({}, { reign: NEXT, spec: delayed });
     for (const extra of [forked(100), alien])
       expect(plan(state, extra)).toMatchObject({ reason: "delayed-data-kept", actions: [] });
+    const joined = noting({ data: "none" }, { reign: NEXT, spec: delayed });
+    expect(plan(joined, forked(100)).reason).toBe("delayed-data-kept");
     expect(plan(state, { postgres: STOPPED, failedStarts: 20 }).reason).toBe("starting");
     expect(plan(state, { postgres: STOPPED, needsClone: "a rewind failed" }).reason).toBe("recloning");
     expect(plan(noting({ data: "replace" }, { reign: NEXT, spec: delayed }), alien).reason).toBe("recloning");
