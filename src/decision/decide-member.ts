@@ -43,6 +43,9 @@ export function decideMember(view: MemberView): Plan {
   if (postgres.kind === "witness") return wait("witness");
   if (postgres.kind === "unknown") return wait("supervisor-unreachable", postgres.detail);
   if (state.initialization === null) return wait("not-initialized");
+  // A host that has just joined reads the log from its beginning. Until its own entry it does not know its settings, such as a delay.
+  if (![...state.members, ...(state.removed ?? [])].some(({ id }) => id === view.selfId))
+    return wait("meeting-others", null, "soon");
   if (isTakingOver(view)) return decideTakeover(view);
   // After an interrupted rewind the data directory no longer shows its owner, but the supervisor remembers it.
   const isBroken = view.needsClone !== null;

@@ -146,7 +146,7 @@ export class DataWatch {
   }
 
   async #noteRunning(): Promise<void> {
-    const { promises, paths, isChanging, remainsStandby, isFollowing, clock } = this.#options;
+    const { promises, paths, isChanging, isFollowing, clock } = this.#options;
     const { walEpoch } = promises.current;
     const read = await this.#read(this.#checked, null);
     if (read === null) return;
@@ -157,7 +157,7 @@ export class DataWatch {
     if (!isSame || walEpoch !== promises.current.walEpoch) return;
     this.#note(read);
     // Unknown data follows nobody. So its gap stays the newest one, however often the host restarts.
-    if (!remainsStandby() || isFollowing()) await this.presence.see(Math.floor(clock.wallMs()));
+    if (read.found.isPrimary || isFollowing()) await this.presence.see(Math.floor(clock.wallMs()));
   }
 
   #note({ found, newest }: ReadTrace): void {

@@ -118,7 +118,7 @@ test(`F7 with backups that somebody restores by hand: ${someSeeds.length} histor
   for (const seed of someSeeds) {
     const { trace } = liveWhole(seed, "restores");
     restored += trace.filter((line) => line.includes("a backup is restored")).length;
-    adopted += trace.filter((line) => line.includes("restored to an earlier time")).length;
+    adopted += trace.filter((line) => line.includes("agreed accept-loss (somebody decides")).length;
   }
   if (someSeeds.length >= ENOUGH_SEEDS) {
     expect(restored).toBeGreaterThan(someSeeds.length / 2);

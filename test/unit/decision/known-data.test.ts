@@ -254,6 +254,8 @@ describe("the gate", () => {
     const state = noting({}, { reign: NEXT, spec: delayed });
     for (const extra of [forked(100), alien])
       expect(plan(state, extra)).toMatchObject({ reason: "delayed-data-kept", actions: [] });
+    const joining = { ...state, members: state.members.slice(0, 2) };
+    expect(plan(joining, { postgres: STOPPED }).actions).toEqual([]);
     const joined = noting({ data: "none" }, { reign: NEXT, spec: delayed });
     expect(plan(joined, forked(100)).reason).toBe("delayed-data-kept");
     expect(plan(state, { postgres: STOPPED, failedStarts: 20 }).reason).toBe("starting");
