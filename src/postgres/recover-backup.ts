@@ -20,7 +20,8 @@ export interface BackupRecovery {
   readonly workDirectory: string;
   /** The configuration of the member's own server. It may be missing. */
   readonly memberConfigFile: string;
-  /** The most prepared transactions that the WAL may have at a time. */
+  readonly memberDataDirectory: string;
+  /** The most prepared transactions that the WAL may have at a time, unless the configuration says otherwise. */
   readonly preparedMax: number;
   /** The member's own data has the places of the tablespaces. */
   readonly isBesideData: boolean;
@@ -101,7 +102,7 @@ export async function recoverBackup(recovery: BackupRecovery): Promise<Result<Re
 
 /** All that differs from the cluster's configuration. No file can say otherwise, but every user of the host can read it. */
 function commandLine(recovery: BackupRecovery, configFile: string, hbaFile: string): readonly string[] {
-  const { dataDirectory, workDirectory, preparedMax, target } = recovery;
+  const { dataDirectory, workDirectory, target } = recovery;
   const settings = {
     data_directory: dataDirectory,
     config_file: configFile,
@@ -132,7 +133,6 @@ function commandLine(recovery: BackupRecovery, configFile: string, hbaFile: stri
     log_timezone: "UTC",
     timezone: "UTC",
     wal_log_hints: "on",
-    max_prepared_transactions: String(preparedMax),
     recovery_min_apply_delay: "0",
     recovery_target_action: "promote",
     ...(target === null ? {} : targetSettings(target)),
@@ -155,12 +155,24 @@ function targetSettings({ kind, value }: RestoreTarget): Readonly<Record<string,
 }
 
 /** The command may have a key in it, so it is no argument. */
-function renderSettings({ memberConfigFile, restoreCommand, dataDirectory }: BackupRecovery): string {
-  // With a relative `%p`, pgBackRest refuses to work anywhere but in the directory that its own configuration names.
+function renderSettings(recovery: BackupRecovery): string {
+  const { memberConfigFile, memberDataDirectory, isBesideData, dataDirectory, restoreCommand } = recovery;
+  const members = existsSync(memberConfigFile) ? readFileSync(memberConfigFile, "utf8") : "";
+  const baseFileIn = (directory: string) => quoteSetting(`${directory}/postgresql.conf`);
+  return [
+    `max_prepared_transactions = ${recovery.preparedMax}`,
+    // Data that was restored by hand has taken its base file along.
+    isBesideData
+      ? members
+      : members.replace(baseFileIn(memberDataDirectory), () => baseFileIn(dataDirectory)),
+    `restore_command = ${quoteSetting(absolute(restoreCommand ?? "", dataDirectory))}\n`,
+  ].join("\n");
+}
+
+/** With a relative `%p`, pgBackRest refuses to work anywhere but in the directory that its own configuration names. */
+function absolute(command: string, dataDirectory: string): string {
   const place = `${dataDirectory.replaceAll("%", "%%")}/%p`;
-  const command = restoreCommand ?? "";
-  const absolute = withPath(command, place, (at) => /[\s"'=>]/.test(command[at - 1] ?? ""));
-  return `include_if_exists = ${quoteSetting(memberConfigFile)}\nrestore_command = ${quoteSetting(absolute)}\n`;
+  return withPath(command, place, (at) => /[\s"'=>]/.test(command[at - 1] ?? ""));
 }
 
 /** The eighth line of the file says so. */

@@ -24,6 +24,7 @@ import {
 import { renameDurably, writeDurably } from "../disk/durable-file.ts";
 import { hasInAutoConf } from "../postgres/auto-conf.ts";
 import { readControlData } from "../postgres/control-data.ts";
+import { cutLinks } from "../postgres/cut-links.ts";
 import {
   ensureStandbySignal,
   isToRecover,
@@ -67,8 +68,6 @@ type How = Pick<BackupRecovery, "target" | "restoreCommand"> & Pick<RestoreReque
 type Taken = Omit<Other, "isFading">;
 
 const MEGABYTE = 2 ** 20;
-/** Neither control file shows a limit that was raised and lowered again since the backup. */
-const PREPARED_MIN = 1_000;
 
 /** Whether a request is answered by `Restoring`. */
 export function isOfRestore(request: SupervisorRequest): request is RestoreQuestion {
@@ -275,15 +274,19 @@ export class Restoring {
     if (problem !== null) throw new RequestRefused("unavailable", problem);
   }
 
-  /** The data in place, if only the cluster knows that it is not what the member had, and no restore is meant instead. */
+  /** The data in place, if only the cluster knows that it is not what the member had. */
   async #doubted(doubt: string | undefined): Promise<Taken | null> {
     const { promises, data, installation } = this.#options;
     // Members of 0.3.0 name no doubt.
     const why =
       doubt ?? (promises.current.newestEpoch === EPOCH_ZERO ? "the promises beside it are missing" : null);
     const contents = data.contents();
-    const isMeant = this.isUnadopted || ["copying", "recovering", "ready"].includes(this.#kept?.phase ?? "");
-    if (why === null || isMeant || contents.kind !== "ours") return null;
+    if (why === null || this.isUnadopted || contents.kind !== "ours") return null;
+    if (["copying", "recovering", "ready"].includes(this.#kept?.phase ?? ""))
+      throw new RequestRefused(
+        "unavailable",
+        `it has unknown data, and a backup in ${this.#paths.restoreDirectory}. To adopt the first, remove the second: 'guacamole restore forget'. To adopt the second, give up the first: 'guacamole member reinit'`,
+      );
     const read = await readDataTrace(installation.binDirectory, this.#paths.dataDirectory);
     return read === null ? null : { why, found: read.found, clusterId: contents.clusterId };
   }
@@ -350,6 +353,7 @@ export class Restoring {
     if (majorOfData(restoreDirectory) === null) throw new Error("the command brought no base backup");
     if (readdirSync(join(restoreDirectory, "pg_tblspc")).length > 0)
       throw new Error("the backup has tablespaces, which would be shared with the present data");
+    await cutLinks(restoreDirectory, dataDirectory);
   }
 
   async #recover(kept: Kept, how: How, signal: AbortSignal): Promise<void> {
@@ -365,10 +369,8 @@ export class Restoring {
       dataDirectory: restoreDirectory,
       workDirectory: stateDirectory,
       memberConfigFile: configFile,
-      preparedMax: Math.max(
-        PREPARED_MIN,
-        ...controls.map((each) => each?.limits.max_prepared_transactions ?? 0),
-      ),
+      memberDataDirectory: dataDirectory,
+      preparedMax: Math.max(...controls.map((each) => each?.limits.max_prepared_transactions ?? 0)),
       isBesideData,
       ...how,
       clock,

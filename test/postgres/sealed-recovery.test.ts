@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { RestoreRequest, RestoreTarget } from "../../src/cluster/restore.ts";
-import { PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
+import { epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
 import { until } from "../support/until.ts";
 
@@ -55,6 +55,12 @@ test("it replays two-phase commits, keeps commit timestamps, and shows nobody th
   expect(readFileSync(place("arguments"), "utf8")).toContain("recovery_target_name=before");
   expect(readFileSync(place("arguments"), "utf8")).not.toContain("secret");
   expect(readFileSync(place("asked"), "utf8")).toStartWith(`${restoreDirectory}/pg_wal/`);
+  // Members start with at least the limits that the control file has.
+  const control = Bun.spawnSync([
+    join(m1.binDirectory, "pg_controldata"),
+    restoreDirectory,
+  ]).stdout.toString();
+  expect(control).toMatch(/max_prepared_xacts setting: +5\n/);
   expect(statSync(join(restoreDirectory, "pg_tblspc")).mode & 0o777).toBe(0o700);
 });
 
@@ -85,4 +91,21 @@ test("all that the archive has is not the bare backup, unless an operator accept
   expect(
     (await recover(latest, { restoreCommand: "false", lastWal: "000000010000000000000001" })).phase,
   ).toBe("ready");
+});
+
+test("a link to the member's WAL is not followed", async () => {
+  const wal = join(m1.paths.dataDirectory, "pg_wal");
+  const histories = () => readdirSync(wal).filter((name) => name.endsWith(".history"));
+  const before = histories();
+  const value = `cp -a ${place("backup")} %p && rm -r %p/pg_wal && ln -s ${wal} %p/pg_wal`;
+  const report = await recover({ kind: "name", value: "before" }, { source: { kind: "command", value } });
+  expect(report).toMatchObject({ phase: "ready", problem: null });
+  expect(histories()).toEqual(before);
+});
+
+test("with unknown data in place, neither that nor the recovered backup is adopted", async () => {
+  expect(await m1.refusal({ kind: "adopt-restored", epoch: epoch(1), doubt: "it is an earlier copy" })).toBe(
+    "unavailable",
+  );
+  expect(await m1.restore({ kind: "describe-restore" })).toMatchObject({ phase: "ready", keptIn: null });
 });
