@@ -129,7 +129,7 @@ function namingTwice(state: ClusterState): ClusterState {
   return { ...state, members };
 }
 
-/** Standbys that still recover are not waited for. */
+/** Standbys that still recover are not waited for, and nobody looks at their files. */
 function withoutRecovering(
   { reign }: ClusterState,
   seen: ReadonlyMap<MemberId, Observation>,
@@ -137,7 +137,7 @@ function withoutRecovering(
   if (reign?.fence == null) return seen;
   return new Map(
     [...seen].map(([memberId, observation]) => {
-      const { status } = observation;
+      const { reach: _, ...status } = observation.status;
       const isPledged = status.promises.pledgedEpoch >= reign.epoch && positionOf(status.postgres) !== null;
       const isRecovering = memberId !== reign.primaryId && !isPledged;
       const postgres = isRecovering ? ({ kind: "absent" } as const) : status.postgres;
