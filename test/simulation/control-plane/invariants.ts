@@ -261,13 +261,15 @@ export class Invariants {
   }
 
   /** F9: a primary that reigns and is not being replaced is stopped by nobody. */
-  #checkStop({ name, id, postgres, supervisor }: Host, { handedOver }: MemberProcess): void {
+  #checkStop({ name, id, postgres, supervisor, process }: Host, asking: MemberProcess): void {
     const { reign } = this.#world.latest;
     if (postgres.kind !== "primary" || postgres.isFrozen) return;
-    if (handedOver === supervisor.promises.walEpoch) return;
+    if (asking.handedOver === supervisor.promises.walEpoch) return;
     const reigns = reign !== null && reign.primaryId === id && supervisor.promises.walEpoch === reign.epoch;
     if (reigns && reign.fence === null) this.#world.broken("F9", `${name} stops the primary that reigns`);
     const { pledgedEpoch, walEpoch } = supervisor.promises;
+    // It was asked for before the recovery.
+    if (asking !== process) return;
     // Its member may have seen it last during its promotion.
     const isNew = this.#world.nowMs - (this.#appointments.at(-1)?.atMs ?? 0) < UNSEEN_MS;
     if (reign !== null && endsFor(reign, id) && pledgedEpoch < walEpoch && !isNew)
