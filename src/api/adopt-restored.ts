@@ -31,7 +31,7 @@ export async function adoptRestored(
   while (true) {
     const snapshot = readSnapshot(ports);
     const { epoch } = requireReign(snapshot, "to replace");
-    const doubt = doubtOfMember(snapshot, member.id)?.why;
+    const doubt = (await isGivenUp(ports, member)) ? undefined : doubtOfMember(snapshot, member.id)?.why;
     const question = { kind: "adopt-restored", epoch, ...(doubt === undefined ? {} : { doubt }) } as const;
     const report = await askToRestore(ports, member, question);
     const position = await awaitRestored(ports, member);
@@ -44,6 +44,12 @@ export async function adoptRestored(
     if (next === null && isAccepted) return report;
     if (ports.clock.nowMs() > untilMs) throw overtaken(member);
   }
+}
+
+/** An operator has given up the member's data, and a backup is recovered beside it. */
+async function isGivenUp(ports: ApiPorts, member: Member): Promise<boolean> {
+  if (member.data !== "replace") return false;
+  return (await askToRestore(ports, member, { kind: "describe-restore" }))?.phase === "ready";
 }
 
 /** @returns false if another reign has begun since. */

@@ -1,12 +1,13 @@
-import { readdirSync, realpathSync, statSync } from "node:fs";
-import { cp, mkdir, rm } from "node:fs/promises";
+import { readdirSync, realpathSync, renameSync, rmSync, statSync } from "node:fs";
+import { copyFile, mkdir, rm } from "node:fs/promises";
 import { join } from "node:path";
+import { WAL_FILE } from "../cluster/archive.ts";
 
 /** PostgreSQL writes in these during a recovery. */
 const WRITTEN = /^(?:base|global|pg_[a-z_]+)$/;
 
 /**
- * Makes a copy of a backup independent of its links, which lead to the backup's own WAL, or to the member's.
+ * Makes a copy of a backup independent of its links, which lead to the backup's own WAL, or to that of the member's data.
  *
  * @throws {Error} if another directory that PostgreSQL writes in is a link.
  */
@@ -22,8 +23,13 @@ export async function cutLinks(copy: string, memberData: string): Promise<void> 
   const placeOf = (path: string) =>
     statSync(path, { throwIfNoEntry: false }) === undefined ? null : realpathSync(path);
   const target = placeOf(wal);
-  await rm(wal);
-  await mkdir(wal, { mode: 0o700 });
+  // The link stays until the copy is whole, so this can be repeated.
+  const made = `${wal}.copy`;
+  await rm(made, { recursive: true, force: true });
+  await mkdir(made, { mode: 0o700 });
   if (target !== null && target !== placeOf(join(memberData, "pg_wal")))
-    await cp(target, wal, { recursive: true });
+    for (const name of readdirSync(target).filter((each) => WAL_FILE.test(each)))
+      await copyFile(join(target, name), join(made, name));
+  rmSync(wal);
+  renameSync(made, wal);
 }

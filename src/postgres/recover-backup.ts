@@ -21,7 +21,7 @@ export interface BackupRecovery {
   /** The configuration of the member's own server. It may be missing. */
   readonly memberConfigFile: string;
   readonly memberDataDirectory: string;
-  /** The most prepared transactions that the WAL may have at a time, unless the configuration says otherwise. */
+  /** The most prepared transactions that the WAL may have at a time, by the control files. */
   readonly preparedMax: number;
   /** The member's own data has the places of the tablespaces. */
   readonly isBesideData: boolean;
@@ -158,13 +158,14 @@ function targetSettings({ kind, value }: RestoreTarget): Readonly<Record<string,
 function renderSettings(recovery: BackupRecovery): string {
   const { memberConfigFile, memberDataDirectory, isBesideData, dataDirectory, restoreCommand } = recovery;
   const members = existsSync(memberConfigFile) ? readFileSync(memberConfigFile, "utf8") : "";
+  const [, configured = "0"] = /^max_prepared_transactions = '(\d+)'/m.exec(members) ?? [];
   const baseFileIn = (directory: string) => quoteSetting(`${directory}/postgresql.conf`);
   return [
-    `max_prepared_transactions = ${recovery.preparedMax}`,
     // Data that was restored by hand has taken its base file along.
     isBesideData
       ? members
       : members.replace(baseFileIn(memberDataDirectory), () => baseFileIn(dataDirectory)),
+    `max_prepared_transactions = ${Math.max(recovery.preparedMax, Number(configured))}`,
     `restore_command = ${quoteSetting(absolute(restoreCommand ?? "", dataDirectory))}\n`,
   ].join("\n");
 }

@@ -68,6 +68,7 @@ type How = Pick<BackupRecovery, "target" | "restoreCommand"> & Pick<RestoreReque
 type Taken = Omit<Other, "isFading">;
 
 const MEGABYTE = 2 ** 20;
+const RECOVERED_FIRST = "it is being recovered first; 'guacamole restore status' shows when it is ready";
 
 /** Whether a request is answered by `Restoring`. */
 export function isOfRestore(request: SupervisorRequest): request is RestoreQuestion {
@@ -127,40 +128,38 @@ export class Restoring {
   /**
    * Before a start. Data with `recovery.signal` is recovered beside the place of the data, as in any restore.
    *
-   * @throws {RequestRefused} if that has begun.
+   * @throws {RequestRefused} if there is such data: without its recovery it is the bare backup.
    */
   recoverOther(): void {
-    const { other } = this.#options.data;
+    const { data } = this.#options;
+    const { other } = data;
     if (other?.found.isToRecover !== true) return;
-    this.#take(other);
-    if (this.#kept?.phase === "recovering") throw new RequestRefused("unavailable", "it is recovered first");
+    const obstacle = this.#whyNotBeside();
+    if (obstacle !== null) throw new RequestRefused("unavailable", obstacle);
+    const { dataDirectory, restoreDirectory } = this.#paths;
+    markDataDirectory(dataDirectory, other.clusterId);
+    this.#keep({ ...keptOf(other), phase: "recovering" });
+    renameDurably(dataDirectory, restoreDirectory);
+    data.forgetControl();
+    data.trust();
+    this.#recoverFound(keptOf(other));
+    throw new RequestRefused("unavailable", RECOVERED_FIRST);
   }
 
-  /** Somebody wants the other data that is in place. From here on it is restored data. */
+  /** An operator wants the other data that is in place. From here on it is restored data. */
   #take(other: Taken): void {
-    const { dataDirectory, restoreDirectory } = this.#paths;
-    const { found: data, clusterId } = other;
     const kept = keptOf(other);
-    const obstacle = data.isToRecover ? this.#whyNotBeside() : null;
-    if (data.isToRecover && obstacle === null) {
-      markDataDirectory(dataDirectory, clusterId);
-      this.#keep({ ...kept, phase: "recovering" });
-      renameDurably(dataDirectory, restoreDirectory);
-      this.#options.data.forgetControl();
-      this.#options.data.trust();
-      this.#recoverFound(kept);
-      return;
-    }
     // First: whoever finds it half done finds the data again.
-    this.#keep({ ...kept, problem: obstacle });
+    this.#keep(kept);
     this.#countAsRestored(kept.position);
-    markDataDirectory(dataDirectory, clusterId);
+    markDataDirectory(this.#paths.dataDirectory, other.clusterId);
   }
 
   /** Why found data cannot be recovered beside the place of the data. */
   #whyNotBeside(): string | null {
     const { restoreDirectory } = this.#paths;
-    if (existsSync(restoreDirectory)) return `not recovered: ${restoreDirectory} exists`;
+    if (existsSync(restoreDirectory))
+      return `not recovered: ${restoreDirectory} exists, which 'guacamole restore forget' removes`;
     try {
       this.#options.data.requireRenamable();
       return null;
@@ -254,6 +253,7 @@ export class Restoring {
 
   /** The cluster is to have the recovered data: this member's data changes places with it. */
   async #replaceData({ epoch, doubt }: { readonly epoch: Epoch; readonly doubt?: string }): Promise<void> {
+    this.recoverOther();
     const other = this.#options.data.other ?? (await this.#doubted(doubt));
     if (other !== null) this.#take(other);
     const kept = this.#kept;
@@ -262,6 +262,7 @@ export class Restoring {
       this.#recoverFound(kept);
       throw new RequestRefused("unavailable", "it is recovered once more first: run the command again then");
     }
+    if (kept?.phase === "recovering") throw new RequestRefused("unavailable", RECOVERED_FIRST);
     if (kept?.phase !== "ready")
       throw new RequestRefused("unavailable", "no data is recovered here that could be put in place");
     this.#options.data.requireRenamable();
@@ -293,7 +294,8 @@ export class Restoring {
 
   /** Removes what is kept of a restore: the data from before, and data that was recovered and not used. */
   async #forget(): Promise<void> {
-    if (this.isUnadopted)
+    // A backup that waits for its recovery needs the place of the one before.
+    if (this.isUnadopted && this.#options.data.other?.found.isToRecover !== true)
       throw new RequestRefused("unavailable", "the restored data is not the cluster's yet: both are kept");
     this.#cancel.abort();
     const { restoreDirectory, beforeRestoreDirectory, dataDirectory, restoreFile } = this.#paths;
@@ -353,13 +355,13 @@ export class Restoring {
     if (majorOfData(restoreDirectory) === null) throw new Error("the command brought no base backup");
     if (readdirSync(join(restoreDirectory, "pg_tblspc")).length > 0)
       throw new Error("the backup has tablespaces, which would be shared with the present data");
-    await cutLinks(restoreDirectory, dataDirectory);
   }
 
   async #recover(kept: Kept, how: How, signal: AbortSignal): Promise<void> {
     const { installation, data, clock } = this.#options;
     const { restoreDirectory, stateDirectory, configFile, dataDirectory } = this.#paths;
     this.#keep({ ...kept, phase: "recovering" });
+    await cutLinks(restoreDirectory, dataDirectory);
     const isBesideData = existsSync(dataDirectory);
     const theirs = await readControlData(installation.binDirectory, restoreDirectory);
     if (!theirs.ok) throw new Error(theirs.error);

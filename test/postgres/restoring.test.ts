@@ -108,6 +108,14 @@ test("a backup that was recovered by itself raises no alarm once the right data 
       return now === "recovering" ? null : now;
     });
 
+    // A second one cannot be recovered, and is not taken as it is.
+    m1.runAsOwner(["cp", "-a", `${dataDirectory}.right`, dataDirectory]);
+    m1.runAsOwner(["touch", join(dataDirectory, "recovery.signal")]);
+    for (const kind of ["start", "adopt-restored"] as const)
+      expect(await m1.refusal({ kind, epoch: epoch(1) })).toBe("unavailable");
+    expect((await m1.look()).foundRestore?.problem).toContain("'guacamole restore forget' removes");
+    rmSync(dataDirectory, { recursive: true });
+
     renameSync(`${dataDirectory}.right`, dataDirectory);
     const { foundRestore, isRestored } = await m1.ask({ kind: "start", epoch: epoch(1) });
     expect({ foundRestore, isRestored }).toEqual({ foundRestore: undefined, isRestored: undefined });
