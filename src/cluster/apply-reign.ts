@@ -9,6 +9,7 @@ import { endSwitchover } from "./apply-switchover.ts";
 import type { Command } from "./command.ts";
 import type { CohortFields } from "./event-fields.ts";
 import { beginFailover, recordOf, tellAppointment, tellPhase } from "./failover-history.ts";
+import { withReplaced } from "./histories.ts";
 import { followingEpoch } from "./recover-group.ts";
 import type { ClusterState, Cohort, Reign } from "./state.ts";
 import { memberById, memberName, newestCohort, rulesOf } from "./state.ts";
@@ -74,6 +75,9 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
       state.failoverCount + (previous !== null && !wasPlanned && continues === undefined ? 1 : 0),
     switchoverCount: state.switchoverCount + (wasPlanned ? 1 : 0),
     ...(state.acceptedLoss == null ? {} : { acceptedLoss: null }),
+    ...(previous !== null && state.acceptedLoss?.memberId === member.id && state.featureLevel >= 6
+      ? { replacedHistories: withReplaced(state, previous, command.atMs) }
+      : {}),
   };
   return accept(
     tellAppointment(appointed, command, change),

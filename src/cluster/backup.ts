@@ -1,5 +1,7 @@
 /** Full backups of PostgreSQL's data, made by guacamole. */
 
+import type { Position } from "../base/lsn.ts";
+
 export interface Backup {
   /** Of its directory. */
   readonly name: string;
@@ -10,6 +12,8 @@ export interface Backup {
   readonly endedAtMs: number;
   /** The WAL file in which its recovery begins. */
   readonly startWal: string;
+  /** From here on its data is consistent, by its manifest. Absent: that is missing, or a supervisor of 0.3.0 lists it. */
+  readonly end?: Position;
   readonly bytes: number;
   readonly isVerified: boolean;
 }
@@ -27,8 +31,15 @@ export interface BackupReport {
   } | null;
   /** Why the last one failed that was begun here. */
   readonly problem: string | null;
+  /** The last one that was begun here, and its operation. Absent: none since the supervisor started, or it had no operation. */
+  readonly begun?: { readonly name: string; readonly operationId: string };
 }
 
 export type BackupQuestion =
-  | { readonly kind: "make-backup"; readonly directory: string; readonly member: string }
+  | {
+      readonly kind: "make-backup";
+      readonly directory: string;
+      readonly member: string;
+      readonly operationId?: string;
+    }
   | { readonly kind: "list-backups"; readonly directory: string };

@@ -3,6 +3,7 @@ import type { Position } from "../base/lsn.ts";
 import type { AuthorityChange, CertificateAuthority } from "./authority-change.ts";
 import type { BreakGlassGrant } from "./break-glass.ts";
 import type { PowerfulRoles } from "./declared.ts";
+import type { ReplacedHistory } from "./histories.ts";
 import type { Scope } from "./identity.ts";
 import type { NotedLocalAccess } from "./local-access.ts";
 import type { Member } from "./member.ts";
@@ -70,6 +71,8 @@ export interface ClusterState {
   readonly switchoverCount: number;
   /** Every change of the primary with its phases, oldest first, up to a limit. Absent: none. */
   readonly failovers?: readonly FailoverRecord[];
+  /** Histories that a restore or an accepted loss has replaced, oldest first, up to a limit. Absent: none since feature level 6. */
+  readonly replacedHistories?: readonly ReplacedHistory[];
   /** Reasons why automatic failover is paused. Absent: it is not. */
   readonly pauses?: readonly Pause[];
   /**

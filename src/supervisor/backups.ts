@@ -10,6 +10,7 @@ import { parseJson } from "../base/nesting.ts";
 import type { Backup, BackupQuestion, BackupReport } from "../cluster/backup.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import { renameDurably, writeDurably } from "../disk/durable-file.ts";
+import { readBackupEnd } from "../postgres/backup-manifest.ts";
 import { makeBackup } from "../postgres/make-backup.ts";
 import { tablespacesOf } from "../postgres/tablespaces.ts";
 import { bytesIn } from "./clone-room.ts";
@@ -39,6 +40,7 @@ export class Backups {
   readonly #options: BackupsOptions;
   #running: BackupReport["running"] = null;
   #problem: string | null = null;
+  #begun: Pick<BackupReport, "begun"> = {};
   #listing: Promise<readonly Backup[]> | null = null;
   readonly #stop = new AbortController();
 
@@ -54,7 +56,7 @@ export class Backups {
       this.#listing = null;
     });
     const backups = await this.#listing;
-    return { directory, backups, running: this.#running, problem: this.#problem };
+    return { directory, backups, running: this.#running, problem: this.#problem, ...this.#begun };
   }
 
   /** What is being made is given up. */
@@ -62,7 +64,7 @@ export class Backups {
     this.#stop.abort();
   }
 
-  #begin({ directory, member }: Extract<BackupQuestion, { kind: "make-backup" }>): void {
+  #begin({ directory, member, operationId }: Extract<BackupQuestion, { kind: "make-backup" }>): void {
     const { paths, server, clock, log } = this.#options;
     if (this.#running !== null)
       throw new RequestRefused("unavailable", `a backup is being made here already: ${this.#running.name}`);
@@ -78,6 +80,7 @@ export class Backups {
     const name = `${new Date(startedAtMs).toISOString().slice(0, 19).replaceAll(":", "")}Z-${member}`;
     this.#running = { name, doneBytes: null, totalBytes: null };
     this.#problem = null;
+    this.#begun = operationId === undefined ? {} : { begun: { name, operationId } };
     log.info("supervisor.backup.started", { name });
     this.#make(join(directory, name), running, { name, member, startedAtMs })
       .catch((error: unknown) => {
@@ -146,7 +149,9 @@ async function namesIn(directory: string): Promise<readonly string[]> {
 async function readBackup(file: string): Promise<Backup | null> {
   try {
     const value = parseJson(await readFile(file, "utf8"));
-    return isBackup(value) ? value : null;
+    if (!isBackup(value)) return null;
+    const end = await readBackupEnd(file.slice(0, -DESCRIPTION.length));
+    return end === null ? value : { ...value, end };
   } catch (error) {
     if (error instanceof SyntaxError) return null;
     throw error;

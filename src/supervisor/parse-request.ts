@@ -112,6 +112,9 @@ function parseRequest(fields: Fields): SupervisorRequest {
         kind,
         directory: text(fields["directory"], "directory"),
         member: text(fields["member"], "member"),
+        ...(fields["operationId"] === undefined
+          ? {}
+          : { operationId: text(fields["operationId"], "operationId") }),
       };
     case "list-backups":
       return { kind, directory: text(fields["directory"], "directory") };

@@ -5,9 +5,8 @@
  * for the present epoch: so its server receives nothing of what came later, and is no witness of acknowledged commits any more (F1, F3).
  */
 
-import { existsSync, readdirSync, rmSync } from "node:fs";
-import { rm, statfs } from "node:fs/promises";
-import { dirname, join } from "node:path";
+import { existsSync, rmSync } from "node:fs";
+import { rm } from "node:fs/promises";
 import { assert, unreachable } from "../base/assert.ts";
 import type { Clock } from "../base/clock.ts";
 import { EPOCH_ZERO, type Epoch } from "../base/ids.ts";
@@ -25,25 +24,19 @@ import { renameDurably, writeDurably } from "../disk/durable-file.ts";
 import { hasInAutoConf } from "../postgres/auto-conf.ts";
 import { readControlData } from "../postgres/control-data.ts";
 import { cutLinks } from "../postgres/cut-links.ts";
-import {
-  ensureStandbySignal,
-  isToRecover,
-  majorOfData,
-  markDataDirectory,
-} from "../postgres/data-directory.ts";
+import { ensureStandbySignal, isToRecover, markDataDirectory } from "../postgres/data-directory.ts";
 import { readDataTrace } from "../postgres/data-trace.ts";
 import { allPostgresIn, directoryId, signalOwn } from "../postgres/own-processes.ts";
-import { runProgram, serverEnvironment } from "../postgres/program.ts";
 import { type BackupRecovery, recoverBackup } from "../postgres/recover-backup.ts";
-import { withPath } from "../postgres/shell-path.ts";
 import { segmentName } from "../postgres/wal-segments.ts";
-import { bytesIn, removeData } from "./clone-room.ts";
+import { removeData } from "./clone-room.ts";
 import { readJson } from "./json-file.ts";
 import type { LocalData, Other } from "./local-data.ts";
 import type { Programs } from "./programs.ts";
 import type { PromiseBook } from "./promises.ts";
 import type { SupervisorRequest } from "./protocol.ts";
 import { RequestRefused } from "./refused.ts";
+import { copyBackup, removeCopy, requireFit } from "./restore-copy.ts";
 import type { StatePaths } from "./state-directory.ts";
 
 export interface RestoringOptions {
@@ -67,7 +60,6 @@ type How = Pick<BackupRecovery, "target" | "restoreCommand"> & Pick<RestoreReque
 
 type Taken = Omit<Other, "isFading">;
 
-const MEGABYTE = 2 ** 20;
 const RECOVERED_FIRST = "it is being recovered first; 'guacamole restore status' shows when it is ready";
 
 /** Whether a request is answered by `Restoring`. */
@@ -222,12 +214,13 @@ export class Restoring {
         `the data from before the last restore is still in ${this.#paths.beforeRestoreDirectory}: 'guacamole restore forget' removes it`,
       );
     this.#options.data.requireRenamable();
-    await this.#requireFit(request);
+    await requireFit(this.#options, request.source);
     const { target } = request;
     const kept: Kept = { phase: "copying", target, reached: null, position: null, problem: null };
     this.#keep(kept);
     this.#begun(kept, async (signal) => {
-      await this.#copy(request, signal);
+      this.#options.log.info("supervisor.restore.started", { target: `${target.kind} ${target.value}` });
+      await copyBackup(this.#options, request.source, signal);
       return this.#recover(kept, request, signal);
     });
   }
@@ -298,10 +291,10 @@ export class Restoring {
     if (this.isUnadopted && this.#options.data.other?.found.isToRecover !== true)
       throw new RequestRefused("unavailable", "the restored data is not the cluster's yet: both are kept");
     this.#cancel.abort();
-    const { restoreDirectory, beforeRestoreDirectory, dataDirectory, restoreFile } = this.#paths;
+    const { beforeRestoreDirectory, dataDirectory, restoreFile } = this.#paths;
     if (existsSync(beforeRestoreDirectory)) await removeData(beforeRestoreDirectory, dataDirectory);
-    for (const directory of [beforeRestoreDirectory, restoreDirectory])
-      await rm(directory, { recursive: true, force: true });
+    await rm(beforeRestoreDirectory, { recursive: true, force: true });
+    await removeCopy(this.#options);
     rmSync(restoreFile, { force: true });
     this.#kept = null;
   }
@@ -314,47 +307,6 @@ export class Restoring {
   #keep(kept: Kept): void {
     writeDurably(this.#paths.restoreFile, `${JSON.stringify(kept)}\n`);
     this.#kept = kept;
-  }
-
-  async #requireFit({ source }: RestoreRequest): Promise<void> {
-    if (source.kind === "command") return;
-    const { installation, data } = this.#options;
-    const refuse = (why: string) => new RequestRefused("unavailable", `${source.value}: ${why}`);
-    const major = majorOfData(source.value);
-    if (major === null) throw refuse("there is no base backup of PostgreSQL in it");
-    if (major !== installation.major)
-      throw refuse(`it is PostgreSQL ${major}'s, and the cluster has ${installation.major}`);
-    const [theirs, ours] = [
-      await readControlData(installation.binDirectory, source.value),
-      await data.readControl(),
-    ];
-    if (!theirs.ok) throw refuse(theirs.error);
-    if (ours !== null && theirs.value.systemIdentifier !== ours.systemIdentifier)
-      throw refuse("it is a backup of another cluster: its system identifier differs");
-    const needed = (await bytesIn(source.value)) + 256 * MEGABYTE;
-    const { bavail, bsize } = await statfs(dirname(this.#paths.dataDirectory));
-    if (bavail * bsize < needed)
-      throw refuse(
-        `it takes ${Math.ceil(needed / MEGABYTE)} MB beside the data, and ${Math.floor((bavail * bsize) / MEGABYTE)} MB are free`,
-      );
-  }
-
-  async #copy(request: RestoreRequest, signal: AbortSignal): Promise<void> {
-    const { log } = this.#options;
-    const { restoreDirectory, stateDirectory, dataDirectory } = this.#paths;
-    await rm(restoreDirectory, { recursive: true, force: true });
-    log.info("supervisor.restore.started", { target: `${request.target.kind} ${request.target.value}` });
-    const { kind, value } = request.source;
-    const command =
-      kind === "directory"
-        ? ["cp", "-a", `${value}/.`, restoreDirectory]
-        : ["/bin/sh", "-c", withPath(value, restoreDirectory)];
-    const environment = serverEnvironment(process.env, dataDirectory);
-    const copied = await runProgram({ command, directory: stateDirectory, environment, signal });
-    if (!copied.ok) throw new Error(copied.error.message);
-    if (majorOfData(restoreDirectory) === null) throw new Error("the command brought no base backup");
-    if (readdirSync(join(restoreDirectory, "pg_tblspc")).length > 0)
-      throw new Error("the backup has tablespaces, which would be shared with the present data");
   }
 
   async #recover(kept: Kept, how: How, signal: AbortSignal): Promise<void> {
