@@ -1,14 +1,16 @@
 /** Makes restored data the cluster's, by a failover to the member that has it. */
 import type { Position } from "../base/lsn.ts";
+import { highestTimeline } from "../cluster/histories.ts";
 import { doubtOfMember } from "../cluster/known-data.ts";
 import type { Member } from "../cluster/member.ts";
 import type { RestoreQuestion, RestoreReport } from "../cluster/restore.ts";
 import type { Reign } from "../cluster/state.ts";
+import { archiveNow } from "./archive-now.ts";
 import { readSnapshot, requireReign, statusOf } from "./cluster-snapshot.ts";
 import type { ApiPorts } from "./ports.ts";
 import { ApiProblem } from "./problem.ts";
 import type { RequestCaller } from "./route-context.ts";
-import { changeRequestOf, submit } from "./submit.ts";
+import { changeRequestOf, PROPOSE_DEADLINE_MS, submit } from "./submit.ts";
 
 /** PostgreSQL starts with the restored data. */
 const START_MS_MAX = 60_000;
@@ -29,12 +31,22 @@ export async function adoptRestored(
 ): Promise<RestoreReport | null> {
   const untilMs = ports.clock.nowMs() + ACCEPTED_MS;
   while (true) {
+    await requireMajority(ports);
     const snapshot = readSnapshot(ports);
-    const { epoch } = requireReign(snapshot, "to replace");
-    const doubt = (await isGivenUp(ports, member)) ? undefined : doubtOfMember(snapshot, member.id)?.why;
-    const question = { kind: "adopt-restored", epoch, ...(doubt === undefined ? {} : { doubt }) } as const;
+    const { epoch, primaryId } = requireReign(snapshot, "to replace");
+    const doubt = doubtOfMember(snapshot, member.id)?.why;
+    const question: RestoreQuestion = {
+      kind: "adopt-restored",
+      epoch,
+      // Should another epoch begin after this look, it takes another number, and the loss is not accepted.
+      takenTimeline: highestTimeline(snapshot.state),
+      ...(doubt === undefined ? {} : { doubt }),
+      ...(member.data === "replace" ? { isGivenUp: true } : {}),
+    };
     const report = await askToRestore(ports, member, question);
     const position = await awaitRestored(ports, member);
+    // A later restore may want the last moments of the history that ends here.
+    if (statusOf(snapshot, primaryId)?.archive !== undefined) await archiveNow(ports);
     const isAccepted = await acceptLoss(ports, caller, member, { epoch, position });
     const next = await awaitSome(ports, () => reignAfter(ports, epoch));
     if (next?.primaryId === member.id) {
@@ -46,17 +58,22 @@ export async function adoptRestored(
   }
 }
 
-/** An operator has given up the member's data, and a backup is recovered beside it. */
-async function isGivenUp(ports: ApiPorts, member: Member): Promise<boolean> {
-  if (member.data !== "replace") return false;
-  return (await askToRestore(ports, member, { kind: "describe-restore" }))?.phase === "ready";
+/** The member's data changes places before the cluster is asked. @throws {ApiProblem} 503 */
+async function requireMajority(ports: ApiPorts): Promise<void> {
+  if ((await ports.consensus()?.barrier(PROPOSE_DEADLINE_MS))?.kind === "reached") return;
+  throw new ApiProblem({
+    status: 503,
+    code: "no-leader",
+    detail: "There is no Raft leader, so the restored data cannot become the cluster's. It is kept.",
+    hint: "A majority of members must be up. If the others are lost for good, run 'guacamole recover' first.",
+  });
 }
 
 /** @returns false if another reign has begun since. */
 async function acceptLoss(
   ports: ApiPorts,
   caller: RequestCaller,
-  { id: memberId }: Member,
+  { id: memberId, name }: Member,
   shown: { readonly epoch: Reign["epoch"]; readonly position: Position },
 ): Promise<boolean> {
   const expiresAtMs = ports.clock.wallMs() + ACCEPTED_MS;
@@ -65,8 +82,13 @@ async function acceptLoss(
     await submit(ports, changeRequestOf(ports, caller, "restore", null), change);
     return true;
   } catch (error) {
-    if (error instanceof ApiProblem && error.parts.code === "stale-epoch") return false;
-    throw error;
+    if (!(error instanceof ApiProblem)) throw error;
+    if (error.parts.code === "stale-epoch") return false;
+    throw new ApiProblem({
+      ...error.parts,
+      detail: `${name} has the restored data in place, but the cluster is not known to have taken it (${error.parts.code}).`,
+      hint: "Run the command again. 'guacamole restore status' says where the member's data from before is.",
+    });
   }
 }
 

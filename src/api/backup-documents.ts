@@ -39,6 +39,21 @@ export const BackupsSchema = t.Object(
 
 export type BackupsDocument = Static<typeof BackupsSchema>;
 
+export const BegunBackupSchema = t.Object(
+  {
+    ...BackupsSchema.properties,
+    name: t.Optional(
+      t.String({ description: "Of the backup that has begun. Absent if the request is a repetition" }),
+    ),
+    operation: t.Optional(
+      t.String({ description: "Its operation. Absent below feature level 6, and without a Raft leader" }),
+    ),
+  },
+  { title: "BegunBackup" },
+);
+
+export type BegunBackupDocument = Static<typeof BegunBackupSchema>;
+
 export const BackupRequestSchema = t.Object(
   { member: t.Optional(memberName) },
   { ...closed, title: "BackupRequest", examples: [{}, { member: "m2" }] },

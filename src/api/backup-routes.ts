@@ -1,14 +1,24 @@
 import { Elysia } from "elysia";
+import { parseLsn } from "../base/lsn.ts";
 import type { BackupReport } from "../cluster/backup.ts";
 import type { Member } from "../cluster/member.ts";
-import { BackupRequestSchema, type BackupsDocument, BackupsSchema } from "./backup-documents.ts";
+import {
+  BackupRequestSchema,
+  type BackupsDocument,
+  BackupsSchema,
+  BegunBackupSchema,
+} from "./backup-documents.ts";
 import { namedMember } from "./cluster-routes.ts";
 import { type ClusterSnapshot, readSnapshot, statusOf } from "./cluster-snapshot.ts";
 import { restorableOf } from "./describe-archive.ts";
+import { HostOperation } from "./host-operations.ts";
 import { toInstant } from "./instant.ts";
 import type { ApiPorts } from "./ports.ts";
 import { ApiProblem } from "./problem.ts";
 import { describeRoute } from "./route-context.ts";
+
+const REPLAYED_MS_MAX = 20_000;
+const POLL_MS = 100;
 
 /** Full backups, made on a standby where there is one. */
 export function backupRoutes(ports: ApiPorts) {
@@ -23,24 +33,27 @@ export function backupRoutes(ports: ApiPorts) {
     })
     .post(
       "/v1/backups",
-      async ({ body, set }) => {
+      async ({ body, request, set }) => {
         const snapshot = readSnapshot(ports);
-        const member =
-          body.member === undefined ? sourceOf(snapshot) : namedMember(snapshot.state, body.member);
-        const begun = await ports.backups(member.id, true);
-        if (!begun.ok)
-          throw new ApiProblem({
-            status: 409,
-            code: "backup-refused",
-            detail: `${member.name} makes no backup: ${begun.error}.`,
-            hint: "'guacamole backup list' shows those that exist.",
-          });
+        const operation = new HostOperation(ports, request, "backup");
+        const earlier = await operation.earlier();
+        let name: string | undefined;
+        if (earlier === null) {
+          const member =
+            body.member === undefined ? sourceOf(snapshot) : namedMember(snapshot.state, body.member);
+          name = await operation.run(member, "", () => beginBackup(ports, member, operation.id));
+        }
+        const { operationId } = operation.id;
         set.status = 202;
-        return describeBackups(ports);
+        return {
+          ...(await describeBackups(ports)),
+          ...(name === undefined ? {} : { name }),
+          ...(operationId === undefined ? {} : { operation: operationId }),
+        };
       },
       {
         body: BackupRequestSchema,
-        response: { 202: BackupsSchema },
+        response: { 202: BegunBackupSchema },
         detail: describeRoute(
           "operator",
           "backups",
@@ -49,6 +62,50 @@ export function backupRoutes(ports: ApiPorts) {
         ),
       },
     );
+}
+
+/** @returns its name. */
+async function beginBackup(
+  ports: ApiPorts,
+  member: Member,
+  operation: HostOperation["id"],
+): Promise<string | undefined> {
+  await checkpointTablespaces(ports, member);
+  const begun = await ports.backups(member.id, true, operation);
+  if (begun.ok) return begun.value?.running?.name ?? begun.value?.begun?.name;
+  throw refused(member, begun.error);
+}
+
+function refused({ name }: Member, why: string): ApiProblem {
+  return new ApiProblem({
+    status: 409,
+    code: "backup-refused",
+    detail: `${name} makes no backup: ${why}.`,
+    hint: "'guacamole backup list' shows those that exist.",
+  });
+}
+
+/** A standby's backup begins at the last checkpoint that it has replayed. If a tablespace was created after that, it cannot be restored. */
+async function checkpointTablespaces(ports: ApiPorts, member: Member): Promise<void> {
+  const snapshot = readSnapshot(ports);
+  const { reign } = snapshot.state;
+  if (
+    reign === null ||
+    reign.primaryId === member.id ||
+    statusOf(snapshot, reign.primaryId)?.postgres.kind !== "primary"
+  )
+    return;
+  const written = await ports.prepare(reign.primaryId, "checkpoint-tablespaces");
+  if (!written.ok) ports.log.info("backup.primary-not-asked", { why: written.error });
+  const lsn = parseLsn(written.ok ? (written.value ?? "") : "");
+  const untilMs = ports.clock.nowMs() + REPLAYED_MS_MAX;
+  while (lsn.ok) {
+    const postgres = statusOf(readSnapshot(ports), member.id)?.postgres;
+    if (postgres?.kind !== "standby" || postgres.replayedLsn >= lsn.value) return;
+    if (ports.clock.nowMs() > untilMs)
+      throw refused(member, "it has not replayed the checkpoint after a new tablespace yet");
+    await ports.clock.sleep(POLL_MS);
+  }
 }
 
 /** A standby, so that the primary has nothing to do with it; where none runs, the primary. */

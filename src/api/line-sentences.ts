@@ -2,6 +2,13 @@
 import type { LineCode, LineFields, OperationLine } from "../cluster/operation-lines.ts";
 import { authorityText, codeText, lookUp, targetText } from "./words.ts";
 
+const HOST_WORK = {
+  backup: "makes a backup",
+  restore: "recovers a backup",
+  "restore-adopt": "is to become primary with restored data",
+  "restore-forget": "removes what a restore has kept",
+} as const;
+
 export const LINE_SENTENCES: { readonly [Code in LineCode]: (fields: LineFields[Code]) => string } = {
   "initialize.begun": ({ member }) => `building a new PostgreSQL cluster, first on ${member}`,
   "take-over.begun": ({ member }) => `taking over the PostgreSQL on ${member}`,
@@ -20,6 +27,8 @@ export const LINE_SENTENCES: { readonly [Code in LineCode]: (fields: LineFields[
   "member.stopping": ({ member }) => `PostgreSQL on ${member} is to be stopped, once no commit relies on it`,
   "member.starting": ({ member }) => `PostgreSQL on ${member} is being started`,
   "member.otherwise": ({ by }) => `${by} has asked for the opposite`,
+  "host-operation.begun": ({ member, kind, detail }) =>
+    `${member} ${HOST_WORK[kind]}${detail === "" ? "" : `: ${detail}`}`,
   "restart.planned": ({ members }) => `PostgreSQL is to be restarted on ${members}`,
   "restart.member": ({ member, method }) =>
     `PostgreSQL of ${member} is being restarted${method === "in-place" ? " in place" : ""}`,

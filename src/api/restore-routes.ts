@@ -3,17 +3,17 @@
  * has seen what it reached, the cluster takes it over as with any accepted loss (`roadmap/0002-failover.md`), and the others are cloned from
  * it.
  */
-import { Elysia, type Static, t } from "elysia";
+import { Elysia, t } from "elysia";
 import { formatPosition } from "../base/lsn.ts";
-import { laterWal } from "../cluster/archive.ts";
-import { whyNeverPrimary } from "../cluster/delays.ts";
 import type { Member } from "../cluster/member.ts";
-import { restoreCommandOf } from "../cluster/parameters.ts";
 import type { RestoreReport, RestoreRequest } from "../cluster/restore.ts";
+import { memberName } from "../cluster/state.ts";
+import { mayDo } from "./access.ts";
 import { adoptRestored, askToRestore } from "./adopt-restored.ts";
 import { EmptyRequestSchema } from "./cluster-documents.ts";
 import { namedMember } from "./cluster-routes.ts";
 import { type ClusterSnapshot, readSnapshot, requireReign, statusOf } from "./cluster-snapshot.ts";
+import { HostOperation } from "./host-operations.ts";
 import type { ApiPorts } from "./ports.ts";
 import { ApiProblem } from "./problem.ts";
 import {
@@ -22,33 +22,34 @@ import {
   RestoreRequestSchema,
   RestoreSchema,
 } from "./restore-documents.ts";
+import { planRestore, requireNoPrimary, withArchiveEnd } from "./restore-request.ts";
 import { callerOf, describeRoute } from "./route-context.ts";
 
 /** From this feature level on every member knows restored data. */
 const LEVEL = 5;
-/** Members report the archive a moment after it has taken its first file. */
-const ARCHIVE_END_MS_MAX = 5_000;
-const POLL_MS = 200;
+const NOT_COMPARED =
+  "release 0.3.0 has recovered it, which follows the newest timeline, and does not compare the result with the request";
 
 export function restoreRoutes(ports: ApiPorts) {
   return new Elysia({ normalize: false })
-    .get("/v1/restore", () => describeAll(ports), {
+    .get("/v1/restore", ({ request }) => describeAll(ports, mayDo(callerOf(request).scopes, "admin")), {
       response: { 200: t.Array(RestoreSchema) },
       detail: describeRoute("viewer", "backups", "List restores, by member"),
     })
     .post(
       "/v1/restore",
-      async ({ body, set }) => {
-        const snapshot = readSnapshot(ports);
-        requireLevel(snapshot);
-        const asked = requestOf(snapshot, body);
-        const member =
-          body.member === undefined ? bestStandby(snapshot) : namedMember(snapshot.state, body.member);
-        refusePrimary(snapshot, member);
-        const isToEnd = asked.target.kind === "latest" && body.acceptShorter !== true;
-        const restore = isToEnd ? { ...asked, lastWal: await archiveEnd(ports) } : asked;
+      async ({ body, request, set }) => {
+        requireLevel(readSnapshot(ports));
+        const operation = new HostOperation(ports, request, "restore");
         set.status = 202;
-        return describeRestore(member, await askToRestore(ports, member, { kind: "begin-restore", restore }));
+        const earlier = await operation.earlier();
+        if (earlier !== null) return describeAgain(ports, earlier.memberId, earlier.id);
+        const { member, restore } = await planRestore(ports, body);
+        const report = await operation.run(member, detailOf(restore), async () => {
+          const asked = { ...(await withArchiveEnd(ports, restore)), ...operation.id };
+          return askToRestore(ports, member, { kind: "begin-restore", restore: asked });
+        });
+        return describeRestore(member, report);
       },
       {
         body: RestoreRequestSchema,
@@ -57,7 +58,7 @@ export function restoreRoutes(ports: ApiPorts) {
           "admin",
           "backups",
           "Recover a backup beside a standby's data",
-          "The cluster does not change. `GET /v1/restore` shows the progress, and where recovery ended. WAL comes from the archive, by `restore_command`.",
+          "The cluster does not change; its primary archives its WAL first. `GET /v1/restore` shows the progress, and where recovery ended. WAL comes from the archive, by `restore_command`.",
         ),
       },
     )
@@ -67,12 +68,14 @@ export function restoreRoutes(ports: ApiPorts) {
         const snapshot = readSnapshot(ports);
         requireLevel(snapshot);
         const member = namedMember(snapshot.state, body.member);
-        // A former primary may have it, if somebody put it there.
-        if (servesAs(snapshot, member) === "primary") refusePrimary(snapshot, member);
-        requireReign(snapshot, "to replace");
-        const report = await adoptRestored(ports, callerOf(request), member);
+        const operation = new HostOperation(ports, request, "restore-adopt");
         set.status = 202;
-        return describeRestore(member, report);
+        if ((await operation.earlier()) !== null) return describeAgain(ports, member.id, null);
+        // A former primary may have it, if somebody put it there.
+        if (statusOf(snapshot, member.id)?.postgres.kind === "primary") requireNoPrimary(snapshot, member);
+        requireReign(snapshot, "to replace");
+        const adopt = () => adoptRestored(ports, callerOf(request), member);
+        return describeRestore(member, await operation.run(member, "", adopt));
       },
       {
         body: AdoptRestoreSchema,
@@ -87,10 +90,14 @@ export function restoreRoutes(ports: ApiPorts) {
     )
     .delete(
       "/v1/restore/:member",
-      async ({ params }) => {
+      async ({ params, request }) => {
         const member = namedMember(readSnapshot(ports).state, params.member);
-        await askToRestore(ports, member, { kind: "forget-restore" });
-        return describeAll(ports);
+        const operation = new HostOperation(ports, request, "restore-forget");
+        if ((await operation.earlier()) === null) {
+          await operation.run(member, "", () => askToRestore(ports, member, { kind: "forget-restore" }));
+          await operation.finish("succeeded", `${member.name} keeps nothing of a restore`);
+        }
+        return describeAll(ports, true);
       },
       {
         params: t.Object({ member: t.String({ description: "Name of a member", examples: ["m2"] }) }),
@@ -106,13 +113,16 @@ export function restoreRoutes(ports: ApiPorts) {
     );
 }
 
-async function describeAll(ports: ApiPorts): Promise<RestoreDocument[]> {
+async function describeAll(ports: ApiPorts, withOutput: boolean): Promise<RestoreDocument[]> {
   const { state } = readSnapshot(ports);
   const members = state.members.filter(({ kind }) => kind === "data");
   const answers = await Promise.all(
     members.map(async (member) => ({
       member,
-      answer: await ports.restore(member.id, { kind: "describe-restore" }),
+      answer: await ports.restore(member.id, {
+        kind: "describe-restore",
+        ...(withOutput ? { withOutput } : {}),
+      }),
     })),
   );
   return answers.flatMap(({ member, answer }) =>
@@ -120,10 +130,37 @@ async function describeAll(ports: ApiPorts): Promise<RestoreDocument[]> {
   );
 }
 
+/** The answer to a repeated request. @param operationId of the recovery that is meant; null: any. */
+async function describeAgain(
+  ports: ApiPorts,
+  memberId: Member["id"],
+  operationId: string | null,
+): Promise<RestoreDocument> {
+  const name = memberName(readSnapshot(ports).state, memberId);
+  const restore = (await describeAll(ports, true)).find(({ member }) => member === name);
+  if (restore !== undefined && (operationId === null || restore.operation === operationId)) return restore;
+  throw new ApiProblem({
+    status: 409,
+    code: "stale-operation",
+    detail: `This request was made before, and ${name} does not report its restore.`,
+    hint: "'guacamole operation list' shows what became of it. To run it again, use another Idempotency-Key.",
+  });
+}
+
+/** A command may contain a key, so only its presence is recorded. */
+function detailOf({ target, source, history }: RestoreRequest): string {
+  const to = target.kind === "latest" ? "to the end of the archive" : `to ${target.kind} ${target.value}`;
+  const on = history === undefined ? "" : ` on timeline ${history.timeline}`;
+  return `${source.kind === "directory" ? source.value : "from a shell command"}, ${to}${on}`;
+}
+
 function describeRestore({ name }: Member, report: RestoreReport | null): RestoreDocument {
   if (report === null) throw new Error("a restore that was begun is known");
-  const { target, position, foundBy, ...others } = report;
+  const { target, position, foundBy, operationId, ...others } = report;
+  const isUnchecked = target !== null && report.phase === "ready" && report.timeline === undefined;
   return {
+    ...(operationId === undefined ? {} : { operation: operationId }),
+    ...(isUnchecked ? { missing: NOT_COMPARED } : {}),
     ...others,
     member: name,
     target: target === null ? "by hand" : `${target.kind} ${target.value}`.trim(),
@@ -139,83 +176,4 @@ function requireLevel({ state }: ClusterSnapshot): void {
     detail: "Some members run a release that knows no restores. Nothing was changed.",
     hint: "'guacamole upgrade' shows which.",
   });
-}
-
-/** @throws {ApiProblem} 422 unless there is one target and one source; 409 without a `restore_command`. */
-function requestOf({ state }: ClusterSnapshot, body: Static<typeof RestoreRequestSchema>): RestoreRequest {
-  const targets = [
-    ...(body.to === undefined ? [] : [{ kind: "time", value: body.to } as const]),
-    ...(body.toLsn === undefined ? [] : [{ kind: "lsn", value: body.toLsn } as const]),
-    ...(body.toName === undefined ? [] : [{ kind: "name", value: body.toName } as const]),
-    ...(body.latest === undefined ? [] : [{ kind: "latest", value: "" } as const]),
-  ];
-  const sources = [
-    ...(body.from === undefined ? [] : [{ kind: "directory", value: body.from } as const]),
-    ...(body.command === undefined ? [] : [{ kind: "command", value: body.command } as const]),
-  ];
-  const [target] = targets;
-  const [source] = sources;
-  if (target === undefined || source === undefined || targets.length + sources.length > 2)
-    throw new ApiProblem({
-      status: 422,
-      code: "invalid-request",
-      detail: "A restore has one target (to, toLsn, toName or latest) and one source (from or command).",
-    });
-  const restoreCommand = restoreCommandOf(state.spec);
-  if (restoreCommand !== "") return { target, source, restoreCommand };
-  throw new ApiProblem({
-    status: 409,
-    code: "archive-unknown",
-    detail: "guacamole does not know how to get WAL from the archive. Nothing was changed.",
-    hint: "Set the command, for instance: guacamole config set restore_command='cp /backup/wal/%f %p'",
-  });
-}
-
-/** The last WAL file that the cluster has archived. Standbys repeat it, since the primary may be lost. Null: no member knows one. */
-async function archiveEnd(ports: ApiPorts): Promise<string | null> {
-  const untilMs = ports.clock.nowMs() + ARCHIVE_END_MS_MAX;
-  while (true) {
-    const snapshot = readSnapshot(ports);
-    const said = snapshot.state.members.map(({ id }) => statusOf(snapshot, id)?.archive?.lastWal ?? null);
-    const lastWal = said.reduce(laterWal, null);
-    if (lastWal !== null || ports.clock.nowMs() >= untilMs) return lastWal;
-    await ports.clock.sleep(POLL_MS);
-  }
-}
-
-/** Writes go on meanwhile: so it is none that commits need, if there is one. */
-function bestStandby(snapshot: ClusterSnapshot): Member {
-  const { state } = snapshot;
-  const reign = requireReign(snapshot, "whose data could go back");
-  const standbys = state.members.filter(
-    (member) =>
-      member.kind === "data" &&
-      member.id !== reign.primaryId &&
-      member.isLeaving !== true &&
-      whyNeverPrimary(state.spec, member) === null,
-  );
-  const isUp = ({ id }: Member) => statusOf(snapshot, id)?.postgres.kind === "standby";
-  const best = standbys.findLast(isUp);
-  if (best !== undefined) return best;
-  throw new ApiProblem({
-    status: 409,
-    code: "member-unsuitable",
-    detail: "No standby runs that could be restored first. Nothing was changed.",
-    hint: "'guacamole status' shows the members. A cluster of one member needs a second one: 'guacamole member add'.",
-  });
-}
-
-function refusePrimary({ state }: ClusterSnapshot, { id, name }: Member): void {
-  if (state.reign?.primaryId !== id) return;
-  throw new ApiProblem({
-    status: 409,
-    code: "member-is-primary",
-    detail: `${name} is the primary: its data stays until another member has what is restored. Nothing was changed.`,
-    hint: "Name a standby, or leave the member out.",
-  });
-}
-
-/** Null: it does not answer, or takes no connections. */
-function servesAs(snapshot: ClusterSnapshot, { id }: Member): string | null {
-  return statusOf(snapshot, id)?.postgres.kind ?? null;
 }

@@ -1,13 +1,17 @@
 import { Command } from "@commander-js/extra-typings";
-import type { BackupsDocument } from "../api/backup-documents.ts";
+import type { BackupsDocument, BegunBackupDocument } from "../api/backup-documents.ts";
+import type { OperationDocument } from "../api/event-documents.ts";
+import type { ApiClient } from "./client.ts";
 import { clientCommand, openClient, printResult } from "./client-command.ts";
 import { CliError, EXIT } from "./exit-code.ts";
-import { pause } from "./follow-operation.ts";
+import { followOperation, pause } from "./follow-operation.ts";
 import type { CliPorts } from "./ports.ts";
 import { renderBytes } from "./render-status.ts";
 import { renderTable } from "./render-table.ts";
 
 const POLL_MS = 500;
+/** The primary may have to write a checkpoint first. */
+const BEGIN_DEADLINE_MS = 70_000;
 
 /** `guacamole backup` */
 export function backupCommand(ports: CliPorts) {
@@ -29,17 +33,36 @@ function createCommand(ports: CliPorts) {
     .action(async (options) => {
       const client = await openClient(ports, options);
       const body = options.member === undefined ? {} : { member: options.member };
-      let backups = await client.post<BackupsDocument>("/v1/backups", body);
-      const [begun] = backups.running.slice(-1);
-      while (options.wait && begun !== undefined && backups.running.some(({ name }) => name === begun.name)) {
-        if (!(await pause(ports, POLL_MS)))
-          throw new CliError(EXIT.unknown, "The backup goes on.", "'guacamole backup list' shows it.");
-        backups = await client.get<BackupsDocument>("/v1/backups");
-      }
-      const failed = backups.problems.find(({ member }) => member === begun?.member);
-      if (failed !== undefined) throw new CliError(EXIT.failed, `The backup failed: ${failed.problem}`);
+      const begun = await client.post<BegunBackupDocument>("/v1/backups", body, {
+        idempotencyKey: ports.newId(),
+        deadlineMs: BEGIN_DEADLINE_MS,
+      });
+      const backups = options.wait ? await untilMade(ports, client, begun) : begun;
       printResult(ports, options.output, backups, renderBackups);
     });
+}
+
+async function untilMade(
+  ports: CliPorts,
+  client: ApiClient,
+  begun: BegunBackupDocument,
+): Promise<BackupsDocument> {
+  if (begun.operation !== undefined) {
+    const path = `/v1/operations/${encodeURIComponent(begun.operation)}`;
+    await followOperation(ports, client, await client.get<OperationDocument>(path));
+    return client.get<BackupsDocument>("/v1/backups");
+  }
+  // A member of 0.3.0 names only the backups that are running.
+  const { name = begun.running.at(-1)?.name } = begun;
+  let backups: BackupsDocument = begun;
+  while (backups.running.some((each) => each.name === name)) {
+    if (!(await pause(ports, POLL_MS)))
+      throw new CliError(EXIT.unknown, "The backup goes on.", "'guacamole backup list' shows it.");
+    backups = await client.get<BackupsDocument>("/v1/backups");
+  }
+  if (backups.backups.some((each) => each.name === name)) return backups;
+  const problems = backups.problems.map(({ member, problem }) => `${member}: ${problem}`);
+  throw new CliError(EXIT.failed, `The backup failed: ${problems.join("; ") || "it was interrupted"}`);
 }
 
 function listCommand(ports: CliPorts) {

@@ -5,6 +5,8 @@ const NAMES: ReadonlyMap<string, string> = new Map([
   ["initialize", "initialization"],
   ["reinitialize", "new clone"],
   ["remove", "removal"],
+  ["restore-adopt", "adoption of restored data"],
+  ["restore-forget", "removal of a restore's data"],
   ["authority-change", "replacement of the CA"],
 ]);
 

@@ -1,6 +1,7 @@
-import { Command } from "@commander-js/extra-typings";
+import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
 import type { ClusterDocument } from "../api/cluster-documents.ts";
 import type { RestoreDocument } from "../api/restore-documents.ts";
+import { messageOf } from "../base/message-of.ts";
 import type { ApiClient } from "./client.ts";
 import { clientCommand, openClient, printResult } from "./client-command.ts";
 import { CliError, EXIT } from "./exit-code.ts";
@@ -10,6 +11,12 @@ import { renderTable, withoutControls } from "./render-table.ts";
 import { warnFirst, YES } from "./warn-first.ts";
 
 const POLL_MS = 500;
+/** Members archive WAL, start PostgreSQL or remove data before they answer. */
+const WRITE_DEADLINE_MS = 200_000;
+const PROGRESS_MS = 5_000;
+const SILENCE_MS_MAX = 60_000;
+
+const writeOptions = (ports: CliPorts) => ({ idempotencyKey: ports.newId(), deadlineMs: WRITE_DEADLINE_MS });
 
 /** `guacamole restore` */
 export function restoreCommand(ports: CliPorts) {
@@ -34,24 +41,34 @@ function beginCommand(ports: CliPorts) {
     .option("--to-lsn <lsn>", "go back to this WAL position")
     .option("--to-name <name>", "go back to this restore point")
     .option("--latest", "restore all that the archive has")
-    .option("--accept-shorter", "with --latest: also if recovery ends before the archive does")
-    .option("--from <directory>", "the base backup, on the standby's host")
+    .option(
+      "--timeline <number>",
+      "follow this timeline (default: the cluster's at the target time, or else the present one)",
+      parseTimeline,
+    )
+    .option("--accept-shorter", "go on if the WAL ends before the target, or its end is not known")
+    .option(
+      "--from <directory>",
+      "the base backup, on the standby's host (default: guacamole chooses one of its own)",
+    )
     .option("--command <command>", "a command that brings a base backup to the directory %p")
     .option("--member <member>", "the standby to restore first (default: guacamole chooses)")
     .option("--only-recover", "stop once the backup is recovered, and change nothing")
     .option(...YES)
     .addHelpText(
       "after",
-      "\nExamples:\n  guacamole restore begin --to '2027-01-31 14:03' --from /backup/base/2027-01-31T020000Z-m2\n  guacamole restore begin --latest --command 'pgbackrest --stanza=orders --pg1-path=%p --type=none restore'",
+      "\nExamples:\n  guacamole restore begin --to '2027-01-31 14:03'\n  guacamole restore begin --latest --command 'pgbackrest --stanza=orders --pg1-path=%p --type=none restore'",
     )
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const { to, toLsn, toName, latest, acceptShorter, from, command, member } = options;
-      const wanted = { to, toLsn, toName, latest, acceptShorter, from, command, member };
+      const { to, toLsn, toName, latest, timeline, acceptShorter, from, command, member } = options;
+      const wanted = { to, toLsn, toName, latest, timeline, acceptShorter, from, command, member };
       const body = Object.fromEntries(Object.entries(wanted).filter(([, value]) => value !== undefined));
-      const begun = await client.post<RestoreDocument>("/v1/restore", body);
-      const ready = await untilRecovered(ports, client, begun.member);
-      ports.terminal.err(`${ready.member} has recovered the backup: ${ready.reached}\n`);
+      const begun = await client.post<RestoreDocument>("/v1/restore", body, writeOptions(ports));
+      if (from === undefined && begun.backup !== undefined)
+        say(ports, `${begun.member} restores ${begun.backup}`);
+      const ready = await untilRecovered(ports, client, begun);
+      sayRecovered(ports, ready);
       if (options.onlyRecover !== true) await adopt(ports, options, client, ready.member);
       const all = await client.get<RestoreDocument[]>("/v1/restore");
       printResult(ports, options.output, all, renderRestores);
@@ -69,8 +86,8 @@ function adoptCommand(ports: CliPorts) {
     .action(async (member, options) => {
       const client = await openClient(ports, options);
       const known = await client.get<RestoreDocument[]>("/v1/restore");
-      const reached = known.find((each) => each.member === member)?.reached ?? null;
-      if (reached !== null) ports.terminal.err(`${member} has recovered the backup: ${reached}\n`);
+      const ready = known.find((each) => each.member === member);
+      if (ready?.reached != null) sayRecovered(ports, ready);
       await adopt(ports, options, client, member);
       const all = await client.get<RestoreDocument[]>("/v1/restore");
       printResult(ports, options.output, all, renderRestores);
@@ -88,8 +105,26 @@ async function adopt(
     options,
     "All that was written after that is lost. Every session ends, and writes wait until another member is cloned.",
   );
-  await client.post<RestoreDocument>("/v1/restore/adopt", { member });
-  await untilWritable(ports, client, member);
+  const { reign } = await client.get<ClusterDocument>("/v1/cluster");
+  await client.post<RestoreDocument>("/v1/restore/adopt", { member }, writeOptions(ports));
+  await untilWritable(ports, client, member, reign?.epoch);
+}
+
+function parseTimeline(text: string): number {
+  if (/^[1-9]\d{0,9}$/.test(text)) return Number(text);
+  throw new InvalidArgumentError("A timeline is a decimal number from 1, as 'guacamole status' shows it.");
+}
+
+function say({ terminal }: CliPorts, line: string): void {
+  terminal.err(`${withoutControls(line)}\n`);
+}
+
+function sayRecovered(ports: CliPorts, { member, reached, timeline, missing }: RestoreDocument): void {
+  say(
+    ports,
+    `${member} has recovered the backup${timeline === undefined ? "" : ` along timeline ${timeline}`}: ${reached}`,
+  );
+  if (missing !== undefined) say(ports, `Data may be missing: ${missing}.`);
 }
 
 function listCommand(ports: CliPorts) {
@@ -117,25 +152,42 @@ function forgetCommand(ports: CliPorts) {
         options,
         `This removes the data that ${member} had before the restore, for good.`,
       );
-      const left = await client.delete<RestoreDocument[]>(`/v1/restore/${encodeURIComponent(member)}`);
+      const left = await client.delete<RestoreDocument[]>(
+        `/v1/restore/${encodeURIComponent(member)}`,
+        writeOptions(ports),
+      );
       printResult(ports, options.output, left, renderRestores);
     });
 }
 
-async function untilRecovered(ports: CliPorts, client: ApiClient, member: string): Promise<RestoreDocument> {
-  let shown = "";
+async function untilRecovered(
+  ports: CliPorts,
+  client: ApiClient,
+  begun: RestoreDocument,
+): Promise<RestoreDocument> {
+  const { member, operation } = begun;
+  let shown = { phase: "", line: "", atMs: 0 };
+  let heardAtMs = ports.clock.nowMs();
   while (true) {
     const all = await client.get<RestoreDocument[]>("/v1/restore");
-    const restore = all.find((each) => each.member === member);
-    if (restore?.phase === "ready") return restore;
-    if (restore?.phase === "failed")
+    const restore = all.find((each) => each.member === member && each.operation === operation);
+    if (restore?.phase === "failed") throw failureOf(restore);
+    if (restore !== undefined && restore.phase !== "copying" && restore.phase !== "recovering")
+      return restore;
+    const nowMs = ports.clock.nowMs();
+    if (restore !== undefined) heardAtMs = nowMs;
+    const { phase = "does not answer, or has no such restore any more", progress } = restore ?? {};
+    const line = `${member}: ${phase}${progress === undefined ? "" : ` (${progress})`}`;
+    if (nowMs - heardAtMs > SILENCE_MS_MAX)
       throw new CliError(
-        EXIT.failed,
-        `${member} could not recover the backup: ${restore.problem}`,
-        "The cluster is unchanged.",
+        EXIT.unknown,
+        `${line}; the cluster is unchanged.`,
+        "'guacamole operation list' shows the result.",
       );
-    if (restore !== undefined && restore.phase !== shown) ports.terminal.err(`${member}: ${restore.phase}\n`);
-    shown = restore?.phase ?? shown;
+    if (phase !== shown.phase || (line !== shown.line && nowMs - shown.atMs >= PROGRESS_MS)) {
+      say(ports, line);
+      shown = { phase, line, atMs: nowMs };
+    }
     if (!(await pause(ports, POLL_MS)))
       throw new CliError(
         EXIT.unknown,
@@ -145,11 +197,44 @@ async function untilRecovered(ports: CliPorts, client: ApiClient, member: string
   }
 }
 
-async function untilWritable(ports: CliPorts, client: ApiClient, member: string): Promise<void> {
-  ports.terminal.err(`${member} becomes primary, and the others are cloned from it\n`);
+function failureOf({ member, problem, output, copyIn }: RestoreDocument): CliError {
+  return new CliError(
+    EXIT.failed,
+    `${member} could not recover the backup: ${problem}`,
+    `The cluster is unchanged.${copyIn === undefined ? "" : ` 'guacamole restore forget ${member}' removes ${copyIn}.`}`,
+    null,
+    (output?.trim().split("\n") ?? []).map((line) => `the command said: ${line}`),
+  );
+}
+
+/** @param formerEpoch the member that is asked may not know yet that it has ended. */
+async function untilWritable(
+  ports: CliPorts,
+  client: ApiClient,
+  member: string,
+  formerEpoch: number | undefined,
+): Promise<void> {
+  say(ports, `${member} becomes primary, and the others are cloned from it`);
+  let shown = { why: "", atMs: ports.clock.nowMs() };
   while (true) {
-    const cluster = await client.get<ClusterDocument>("/v1/cluster").catch(() => null);
-    if (cluster?.reign?.primary === member && cluster.isWritable) return;
+    const cluster = await client.get<ClusterDocument>("/v1/cluster").catch(messageOf);
+    const isKnown = typeof cluster !== "string";
+    const primary =
+      isKnown && cluster.isWritable && cluster.reign?.epoch !== formerEpoch
+        ? cluster.reign?.primary
+        : undefined;
+    if (primary === member) return;
+    if (primary !== undefined)
+      throw new CliError(
+        EXIT.unknown,
+        `${primary} is primary now, not ${member}.`,
+        `'guacamole history list' shows whether it took over from ${member}, and so has the restored data.`,
+      );
+    const why = isKnown ? waitsOf(cluster) : cluster;
+    if (why !== shown.why && ports.clock.nowMs() - shown.atMs >= PROGRESS_MS) {
+      say(ports, `not writable yet: ${why}`);
+      shown = { why, atMs: ports.clock.nowMs() };
+    }
     if (!(await pause(ports, POLL_MS)))
       throw new CliError(
         EXIT.unknown,
@@ -159,10 +244,22 @@ async function untilWritable(ports: CliPorts, client: ApiClient, member: string)
   }
 }
 
+function waitsOf({ writableReason, members }: ClusterDocument): string {
+  const waits = members.flatMap(({ name, reason, detail }) =>
+    (detail ?? reason) === null ? [] : [`${name}: ${detail ?? reason}`],
+  );
+  return [writableReason, ...waits].join("; ");
+}
+
 function renderRestores(restores: readonly RestoreDocument[]): string {
   if (restores.length === 0) return "Nothing was restored, and nothing is kept.\n";
-  const rows = restores.map(({ member, phase, target, reached, problem, keptIn }) =>
-    [member, phase, target, problem ?? reached ?? "", keptIn ?? "-"].map(withoutControls),
+  const rows = restores.map(({ member, phase, target, reached, problem, progress, keptIn }) =>
+    [member, phase, target, problem ?? progress ?? reached ?? "", keptIn ?? "-"].map(withoutControls),
   );
-  return renderTable(["member", "state", "target", "ended", "data from before"], rows);
+  const notes = restores.flatMap(({ member, missing, copyIn }) => [
+    ...(missing === undefined ? [] : [`Data of ${member} may be missing: ${missing}.`]),
+    ...(copyIn === undefined ? [] : [`The copy of the backup on ${member} is ${copyIn}.`]),
+  ]);
+  const table = renderTable(["member", "state", "target", "ended", "data from before"], rows);
+  return `${table}${notes.map((note) => `${withoutControls(note)}\n`).join("")}`;
 }

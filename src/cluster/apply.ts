@@ -18,6 +18,7 @@ import {
   requestBreakGlass,
 } from "./apply-break-glass.ts";
 import { declare, noteDeclared } from "./apply-declared.ts";
+import { beginHostOperation } from "./apply-host-operations.ts";
 import { noteLocalAccess } from "./apply-local-access.ts";
 import {
   addMember,
@@ -166,6 +167,7 @@ const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
   "advance-authority": advanceAuthority,
   "steer-authority": steerAuthority,
   "abort-switchover": abortSwitchover,
+  "begin-host-operation": beginHostOperation,
   "progress-operation": progressOperation,
   "finish-operation": finishOperation,
 };

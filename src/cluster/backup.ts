@@ -43,3 +43,9 @@ export type BackupQuestion =
       readonly operationId?: string;
     }
   | { readonly kind: "list-backups"; readonly directory: string };
+
+/**
+ * Asked of the primary. `close-wal`: it commits and ends its WAL file, whose name is the answer; null: it does not archive.
+ * `checkpoint-tablespaces`: it writes a checkpoint if a tablespace is newer than the last one, and answers with its WAL position; else null.
+ */
+export type Preparation = "close-wal" | "checkpoint-tablespaces";

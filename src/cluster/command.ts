@@ -7,6 +7,7 @@ import type { Scope } from "./identity.ts";
 import type { NotedLocalAccess } from "./local-access.ts";
 import type { DataNote, Member, MemberAddresses, MemberTags, VotingChoice } from "./member.ts";
 import type { ConfigDrift, HookResult } from "./observation.ts";
+import type { HostOperationKind } from "./operation-kind.ts";
 import type { DroppedSlot } from "./replication-slots.ts";
 import type { RestartStep, RestartStrategy } from "./restart.ts";
 import type { ClusterSpec } from "./spec.ts";
@@ -324,6 +325,14 @@ export type Change =
       readonly kind: "steer-authority";
       readonly operationId: string;
       readonly wish: "hold" | "resume" | "cancel";
+    }
+  /** Records a backup, or a step of a restore. `detail` has no command, which may contain a key. */
+  | {
+      readonly kind: "begin-host-operation";
+      readonly operationId: string;
+      readonly operationKind: HostOperationKind;
+      readonly memberId: MemberId;
+      readonly detail: string;
     }
   | { readonly kind: "abort-switchover"; readonly operationId: string; readonly reason: string }
   | {

@@ -6,7 +6,7 @@
 import type { BreakGlassEnd } from "./break-glass.ts";
 import type { Scope } from "./identity.ts";
 import type { MemberAddresses, VotingChoice } from "./member.ts";
-import type { OperationKind } from "./operation-kind.ts";
+import type { HostOperationKind, OperationKind } from "./operation-kind.ts";
 import type { RestartStep } from "./restart.ts";
 
 export type EventName = keyof EventFields;
@@ -61,6 +61,7 @@ export interface EventFields {
   readonly "switchover.scheduled": ScheduleFields;
   readonly "switchover.unscheduled": ScheduleFields;
   readonly "switchover.not-done": ScheduleFields & { reason: string };
+  readonly "host-operation.begun": OfMember & OfOperation & { kind: HostOperationKind; detail: string };
   readonly "operation.succeeded": EndedOperation;
   readonly "operation.failed": EndedOperation;
   readonly "restart.planned": { members: string; operation: string };

@@ -3,6 +3,7 @@
  * a command. Sentences are made for whoever reads the log (`api/line-sentences.ts`).
  */
 import type { AuthorityCancelled, AuthorityReplaced, AuthoritySigning } from "./event-fields.ts";
+import type { HostOperationKind } from "./operation-kind.ts";
 import type { RestartStep } from "./restart.ts";
 
 export type LineCode = keyof LineFields;
@@ -27,6 +28,7 @@ export interface LineFields {
   readonly "member.starting": { member: string };
   /** An operator wanted the opposite before the operation had ended. */
   readonly "member.otherwise": { by: string };
+  readonly "host-operation.begun": { member: string; kind: HostOperationKind; detail: string };
   readonly "restart.planned": { members: string };
   readonly "restart.member": { member: string; method: RestartStep["method"] };
   readonly "restart.paused": { by: string };

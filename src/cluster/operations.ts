@@ -3,11 +3,13 @@
 import type { MemberId } from "../base/ids.ts";
 import type { Command } from "./command.ts";
 import type { Member } from "./member.ts";
-import type { OperationKind } from "./operation-kind.ts";
+import { HOST_OPERATIONS, isHostOperation, type OperationKind } from "./operation-kind.ts";
 import { type CodedLine, line, type OperationLine } from "./operation-lines.ts";
 import type { ClusterState, Operation } from "./state.ts";
 
 const OPERATIONS_MAX = 50;
+/** Backups come from a timer, and must not push all other operations out. */
+const BACKUPS_KEPT = 10;
 const OPERATION_LOG_MAX = 100;
 
 interface NewOperation {
@@ -33,7 +35,9 @@ export function beginOperation(state: ClusterState, command: Command, begun: New
     phase: begun.phase,
     log: [at(command, begun.line)],
   };
-  return { ...state, operations: [...state.operations.slice(1 - OPERATIONS_MAX), operation] };
+  const backups = state.operations.filter(({ kind, status }) => kind === "backup" && status !== "running");
+  const kept = state.operations.filter((each) => each !== backups.at(-BACKUPS_KEPT - 1));
+  return { ...state, operations: [...kept.slice(1 - OPERATIONS_MAX), operation] };
 }
 
 function at({ atMs }: Command, said: CodedLine | string): OperationLine {
@@ -77,7 +81,7 @@ export function isRunning(state: ClusterState, operationId: string): boolean {
 }
 
 /** What may run on a member that is lost, and would never end. */
-const ENDED_BY_REMOVAL: readonly OperationKind[] = ["reinitialize"];
+const ENDED_BY_REMOVAL: readonly OperationKind[] = ["reinitialize", ...HOST_OPERATIONS];
 
 /** Ends what cannot end any more because the member is being removed. */
 export function closeForRemoval(state: ClusterState, command: Command, { id, name }: Member): ClusterState {
@@ -108,7 +112,8 @@ export function isBusy(state: ClusterState, id: MemberId): boolean {
   const isAboutAll = (kind: string) =>
     kind === "authority-change" || (kind === "restart" && state.featureLevel >= 5);
   const isOfItsOwn = state.operations.some(
-    ({ kind, status, memberId }) => status === "running" && memberId === id && !isAboutAll(kind),
+    ({ kind, status, memberId }) =>
+      status === "running" && memberId === id && !isAboutAll(kind) && !isHostOperation(kind),
   );
   return isOfItsOwn || (state.featureLevel >= 5 && state.restart?.step?.memberId === id);
 }

@@ -1,6 +1,10 @@
 /** A restore of PostgreSQL's data to an earlier time, while the group of members goes on. */
-import type { Epoch } from "../base/ids.ts";
+import type { Epoch, TimelineId } from "../base/ids.ts";
 import type { Position } from "../base/lsn.ts";
+import type { Lineage } from "./state.ts";
+
+/** The loss that the failover history records for a restore. Released members have written these words. */
+export const RESTORED_LOSS = "the data was restored to an earlier time";
 
 /** Where recovery ends. `latest`: with the last WAL that the archive has. */
 export interface RestoreTarget {
@@ -9,44 +13,49 @@ export interface RestoreTarget {
   readonly value: string;
 }
 
-export interface RestoreRequest {
+/** What the cluster knows of the result. A member of 0.3.0 says none of it, and nobody does for a restore by hand. */
+export interface RestoreExpectation {
+  /** The timeline to follow. Absent: the newest that the archive has. */
+  readonly history?: Lineage;
+  /** The new timeline gets a higher number than this. */
+  readonly takenTimeline?: TimelineId;
+  /** The target, if it is a time. */
+  readonly atMs?: number;
+  /** The first restore after that time: no later commit is of the target's history. Absent: there was none. */
+  readonly replacedAtMs?: number;
+  /** Recovery must get as far as this WAL file. Null: nobody knows how far it should get. Absent: the target says it. */
+  readonly lastWal?: string | null;
+  /** An earlier or unknown end will do. */
+  readonly acceptsShorter?: true;
+}
+
+export interface RestoreRequest extends RestoreExpectation {
   readonly target: RestoreTarget;
   /** A base backup that `pg_basebackup` made, or a command that brings one to `%p`. */
   readonly source: { readonly kind: "directory" | "command"; readonly value: string };
   readonly restoreCommand: string;
-  /** Recovery must get as far as this WAL file. Null: nobody knows how far it should get, so it fails. Absent: any end will do. */
-  readonly lastWal?: string | null;
-}
-
-/**
- * To PostgreSQL a `restore_command` that fails is the end of the archive. Null: recovery got as far as it was to.
- *
- * @param backupWal the file in which the backup begins.
- * @param restoredWal the last file that came from the archive. Null: none did.
- */
-export function whyShort(
-  { lastWal }: Pick<RestoreRequest, "lastWal">,
-  backupWal: string,
-  restoredWal: string | null,
-): string | null {
-  if (lastWal === undefined) return null;
-  if (lastWal !== null && (backupWal > lastWal || (restoredWal ?? "") >= lastWal)) return null;
-  const got = restoredWal === null ? "returned no WAL" : `returned WAL up to ${restoredWal}`;
-  const wanted =
-    lastWal === null ? "no member knows where the archive ends" : `the archive has all up to ${lastWal}`;
-  return `restore_command ${got}, but ${wanted}. Check that command on this host, or add --accept-shorter to go without the rest`;
+  /** Absent: it is no operation, as below feature level 6. */
+  readonly operationId?: string;
 }
 
 /** What a member is asked about a restore. */
 export type RestoreQuestion =
   /** Recovers a backup beside the data. */
   | { readonly kind: "begin-restore"; readonly restore: RestoreRequest }
-  | { readonly kind: "describe-restore" }
+  /** `withOutput`: the answer goes to an `admin`, who may read the keys in commands. */
+  | { readonly kind: "describe-restore"; readonly withOutput?: true }
   /**
    * The recovered data takes the place of this standby's, which pledges for `epoch` first. Without any, it is about the data that is in
-   * place, if that is unknown: `doubt` says why the cluster thinks so.
+   * place, if that is unknown: `doubt` says why the cluster thinks so. `takenTimeline`: as in `RestoreExpectation`. `isGivenUp`: an operator
+   * has given up the data in place.
    */
-  | { readonly kind: "adopt-restored"; readonly epoch: Epoch; readonly doubt?: string }
+  | {
+      readonly kind: "adopt-restored";
+      readonly epoch: Epoch;
+      readonly doubt?: string;
+      readonly isGivenUp?: true;
+      readonly takenTimeline?: TimelineId;
+    }
   /** Removes the data from before, and what was recovered and not used. */
   | { readonly kind: "forget-restore" };
 
@@ -69,6 +78,20 @@ export interface RestoreReport {
   readonly keptIn: string | null;
   /** Somebody put the data in the place of this member's: what shows that, as a clause. Absent: guacamole restored it. */
   readonly foundBy?: string;
+  /** As in the request. */
+  readonly operationId?: string;
+  /** The backup's directory. Absent: a command or a person brought it. */
+  readonly backup?: string;
+  /** The timeline that recovery follows. Absent: the newest, and the result is not compared with the request. */
+  readonly timeline?: TimelineId;
+  /** What recovery did not reach, which the operator has accepted. */
+  readonly missing?: string;
+  /** How far it is, while it copies or recovers. */
+  readonly progress?: string;
+  /** What the command printed that failed. */
+  readonly output?: string;
+  /** The copy of the backup, while it is not in place: its directory. */
+  readonly copyIn?: string;
 }
 
 /** Restored data that somebody put in the place of a member's. It stays until an operator decides (F7). */

@@ -13,6 +13,7 @@ import { doubtOfMember } from "../cluster/known-data.ts";
 import { shouldRun } from "../cluster/member.ts";
 import { isNeverSynchronous } from "../cluster/outside-cohort.ts";
 import { followingEpoch } from "../cluster/recover-group.ts";
+import { RESTORED_LOSS } from "../cluster/restore.ts";
 import {
   type ClusterSpec,
   failoverOf,
@@ -225,13 +226,7 @@ function succeedRestored(view: ClusterView, reign: Reign, restored: Candidate): 
   const untilMs = (view.fenceSinceMs ?? view.nowMs) + PLEDGE_MS_MAX;
   if (!isOver && view.nowMs < untilMs) return { kind: "patience", reason: "standbys-pledging", untilMs };
   // All others have to be cloned first: they join the cohort once they stream.
-  return choose(
-    view,
-    reign,
-    adopted(view, reign, restored),
-    [restored],
-    "the data was restored to an earlier time",
-  );
+  return choose(view, reign, adopted(view, reign, restored), [restored], RESTORED_LOSS);
 }
 
 /**

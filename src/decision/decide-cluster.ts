@@ -10,6 +10,7 @@ import { hasPhase, recordOf } from "../cluster/failover-history.ts";
 import { MAKE_ROOM } from "../cluster/make-room.ts";
 import { type Member, shouldRun } from "../cluster/member.ts";
 import { type PrimaryStatus, positionOf, replayObjection } from "../cluster/observation.ts";
+import { isHostOperation } from "../cluster/operation-kind.ts";
 import { whyOutside } from "../cluster/outside-cohort.ts";
 import { isLeased, synchronousStandbysOf } from "../cluster/spec.ts";
 import {
@@ -400,6 +401,7 @@ function decideOperation(
   isServing: boolean,
 ): ClusterDecision | null {
   const { state } = view;
+  if (isHostOperation(operation.kind)) return null;
   const name = memberName(state, operation.memberId);
   const done = (message: string, status: "succeeded" | "failed" = "succeeded") =>
     propose({ kind: "finish-operation", operationId: operation.id, status, message }, "operation-done");

@@ -17,6 +17,7 @@ import {
   LIST_FORKS,
   type MemberCall,
   mayHandOver,
+  PREPARE,
   READ_SETTINGS,
   RELOAD,
   REPLICATION_REPORT,
@@ -107,9 +108,13 @@ export function apiPorts(
       const answer = await call(on, TRY_PARAMETERS, { parameters });
       return answer.ok ? answer.value : { kind: "unknown", why: answer.error };
     },
-    backups: async (on, isNew) => {
-      const answer = await call(on, BACKUPS, { isNew });
+    backups: async (on, isNew, operation) => {
+      const answer = await call(on, BACKUPS, { isNew, ...operation });
       return answer.ok ? ok(answer.value.backups) : answer;
+    },
+    prepare: async (on, what) => {
+      const answer = await call(on, PREPARE, { what });
+      return answer.ok ? ok(answer.value.written) : answer;
     },
     restore: async (on, question) => {
       const answer = await call(on, RESTORE, question);

@@ -7,6 +7,7 @@ import { ArchiveLoop } from "../agent/archive-loop.ts";
 import { BreakGlassLoop } from "../agent/break-glass-loop.ts";
 import { CatalogLoop } from "../agent/catalog-loop.ts";
 import { FormerMembers } from "../agent/former-members.ts";
+import { HostOperationsLoop } from "../agent/host-operations-loop.ts";
 import { LeaderLoop } from "../agent/leader-loop.ts";
 import { LEASE_METHOD, type LeaseGrant, parseLeaseGrant } from "../agent/lease-grants.ts";
 import { LogicalSlotLoop } from "../agent/logical-slot-loop.ts";
@@ -53,6 +54,7 @@ export interface ControlPlane extends CalledMember {
   readonly memberLoop: MemberLoop;
   readonly breakGlass: BreakGlassLoop | null;
   readonly archiveLoop: ArchiveLoop | null;
+  readonly hostOperations: HostOperationsLoop | null;
   readonly slotLoop: SlotLoop | null;
   readonly logicalSlotLoop: LogicalSlotLoop | null;
   readonly leaderLoop: LeaderLoop;
@@ -177,6 +179,19 @@ async function startLoops(
           clock,
           log,
         });
+  const backupDirectory = config.postgres?.backupDir ?? null;
+  const hostOperations =
+    supervisor === null
+      ? null
+      : new HostOperationsLoop({
+          selfId: memberId,
+          consensus,
+          supervisor,
+          backupDirectory,
+          newId,
+          clock,
+          log,
+        });
   const slotLoop: SlotLoop | null =
     probe === null
       ? null
@@ -234,12 +249,13 @@ async function startLoops(
   const plane: ControlPlane = {
     memberId,
     memberName: config.name,
-    backupDirectory: config.postgres?.backupDir ?? null,
+    backupDirectory,
     certificates,
     consensus,
     memberLoop,
     breakGlass,
     archiveLoop,
+    hostOperations,
     slotLoop,
     logicalSlotLoop,
     leaderLoop,
@@ -262,6 +278,7 @@ async function startLoops(
   memberLoop.start();
   breakGlass?.start();
   archiveLoop?.start();
+  hostOperations?.start();
   slotLoop?.start();
   logicalSlotLoop?.start();
   catalogLoop?.start();
@@ -276,6 +293,7 @@ export async function stopLoops({
   leaderLoop,
   breakGlass,
   archiveLoop,
+  hostOperations,
   slotLoop,
   logicalSlotLoop,
   memberLoop,
@@ -286,6 +304,7 @@ export async function stopLoops({
   await leaderLoop.stop();
   await breakGlass?.stop();
   await archiveLoop?.stop();
+  await hostOperations?.stop();
   await slotLoop?.stop();
   await logicalSlotLoop?.stop();
   await memberLoop.stop();

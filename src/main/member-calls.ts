@@ -8,7 +8,7 @@ import { type MemberId, parseMemberName } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import type { AccessTrial } from "../cluster/access-trial.ts";
-import type { BackupQuestion, BackupReport } from "../cluster/backup.ts";
+import type { BackupQuestion, BackupReport, Preparation } from "../cluster/backup.ts";
 import type { DeclaredReport } from "../cluster/catalog.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 import type { ExistingServer } from "../cluster/existing-server.ts";
@@ -143,18 +143,33 @@ export const TRY_ACCESS: MemberCall<{ readonly lines: AccessLines }, { readonly 
 };
 
 /** Makes or lists backups, in the directory that the member's own file names. */
-export const BACKUPS: MemberCall<{ readonly isNew: boolean }, { readonly backups: BackupReport | null }> = {
+export const BACKUPS: MemberCall<
+  { readonly isNew: boolean; readonly operationId?: string },
+  { readonly backups: BackupReport | null }
+> = {
   method: "backups",
   deadlineMs: 10_000,
-  answer: async (called, { isNew }) => {
+  answer: async (called, { isNew, ...operation }) => {
     const { backupDirectory: directory, memberName: member } = called;
     if (directory === null || called.supervisor === null) {
       if (isNew) throw new Error("its configuration names no directory for backups (postgres.backup-dir)");
       return { backups: null };
     }
     const question: BackupQuestion =
-      isNew === true ? { kind: "make-backup", directory, member } : { kind: "list-backups", directory };
+      isNew === true
+        ? { ...operation, kind: "make-backup", directory, member }
+        : { kind: "list-backups", directory };
     return { backups: (await askSupervisor(called, question, BACKUPS.deadlineMs)).backups ?? null };
+  },
+};
+
+/** The primary writes WAL that a backup or a restore needs. */
+export const PREPARE: MemberCall<{ readonly what: Preparation }, { readonly written: string | null }> = {
+  method: "prepare",
+  deadlineMs: 25_000,
+  answer: async ({ probe }, { what }) => {
+    if (probe === null) throw new Error("this member has no PostgreSQL");
+    return { written: await probe.prepare(what, PREPARE.deadlineMs - 1_000) };
   },
 };
 
@@ -258,4 +273,5 @@ const CALLS: readonly MemberCall<never, unknown>[] = [
   TRY_PARAMETERS,
   RESTORE,
   BACKUPS,
+  PREPARE,
 ];

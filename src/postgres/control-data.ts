@@ -48,6 +48,16 @@ export async function readControlData(
   return parseControlData(run.value.stdout);
 }
 
+/** When the latest checkpoint began, rounded down to a second. @throws {Error} with the message of `pg_controldata`. */
+export async function readCheckpointTime(binDirectory: string, dataDirectory: string): Promise<number> {
+  const command = [join(binDirectory, "pg_controldata"), "-D", dataDirectory];
+  const run = await runProgram({ command, environment: { TZ: "UTC" } });
+  if (!run.ok) throw new Error(run.error.message);
+  const atMs = Date.parse(`${/^Time of latest checkpoint: +(.*)$/m.exec(run.value.stdout)?.[1]} UTC`);
+  if (Number.isNaN(atMs)) throw new Error("pg_controldata does not say when the latest checkpoint was");
+  return atMs;
+}
+
 /** Of ControlFileData: after the system identifier and two versions comes the state (DB_SHUTDOWNED, DB_SHUTDOWNED_IN_RECOVERY). */
 const STATE_AT = 16;
 const SHUT_DOWN: ReadonlySet<number> = new Set([1, 2]);

@@ -1,6 +1,7 @@
 import postgres from "postgres";
 import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/message-of.ts";
+import type { Preparation } from "../cluster/backup.ts";
 import { REPLICATION_ROLE } from "../cluster/hba-own.ts";
 import { MEMBER_SLOT_PREFIX, type SeenLogicalSlots } from "../cluster/logical-slots.ts";
 import { STANDBY_LIMITS } from "../cluster/parameter-rules.ts";
@@ -16,6 +17,7 @@ import { RETENTION_SLOT_PREFIX } from "../cluster/retention-slots.ts";
 import type { ServerSettings } from "../cluster/server-settings.ts";
 import { LOGICAL_SLOTS_QUERY, MARK_STATEMENT } from "./logical-slots-query.ts";
 import { mayStand, openSession, type SuperuserHome } from "./own-session.ts";
+import { prepare } from "./prepare.ts";
 import {
   CHECK_QUERY,
   type CheckRow,
@@ -151,18 +153,25 @@ export class Probe {
 
   /** Ends the sessions that began with these certificates of members. Rejects if it took too long. @returns how many there were. */
   async endSessionsOf(commonNames: readonly string[], deadlineMs: number): Promise<number> {
+    return this.#alone(deadlineMs, async (sql) => (await sql.unsafe(endSessionsQuery(commonNames))).length);
+  }
+
+  /** Rejects if it took too long. */
+  prepare(what: Preparation, deadlineMs: number): Promise<string | null> {
+    return this.#alone(deadlineMs, (sql) => prepare(sql, what));
+  }
+
+  /** As superuser, in a session of its own: it must end no other work. */
+  #alone<T>(deadlineMs: number, work: (sql: postgres.Sql) => Promise<T>): Promise<T> {
     const untilMs = this.#options.clock.nowMs() + deadlineMs;
-    let count = 0;
-    await this.#ways.take(async (way) => {
-      // Of its own: it must end no other work.
+    return this.#ways.take(async (way) => {
       const sql = await this.#open(way, untilMs, 5);
       try {
-        count = (await this.#within(untilMs, sql.unsafe(endSessionsQuery(commonNames)))).length;
+        return await this.#within(untilMs, work(sql));
       } finally {
         sql.end({ timeout: 0 }).catch(ignoreClosed);
       }
     }, true);
-    return count;
   }
 
   /** What the archiver says. Null: nothing is archived here. Rejects if it took too long. */
@@ -210,21 +219,12 @@ export class Probe {
 
   /** One query as superuser, on the connection that looks if it can be. */
   async #ask<Row>(text: string, parameters: readonly string[], deadlineMs: number): Promise<readonly Row[]> {
-    const untilMs = this.#options.clock.nowMs() + deadlineMs;
     const ask = (sql: postgres.Sql): Promise<readonly Row[]> =>
-      this.#within(untilMs, sql.unsafe<Row[]>(text, [...parameters], PREPARED));
+      sql.unsafe<Row[]>(text, [...parameters], PREPARED);
     const standing = this.#looking;
-    if (standing?.way.user === SUPERUSER && standing.way.isWalSender !== true) return ask(standing.sql);
-    let rows: readonly Row[] = [];
-    await this.#ways.take(async (way) => {
-      const sql = await this.#open(way, untilMs, 5);
-      try {
-        rows = await ask(sql);
-      } finally {
-        sql.end({ timeout: 0 }).catch(ignoreClosed);
-      }
-    }, true);
-    return rows;
+    if (standing?.way.user !== SUPERUSER || standing.way.isWalSender === true)
+      return this.#alone(deadlineMs, ask);
+    return this.#within(this.#options.clock.nowMs() + deadlineMs, ask(standing.sql));
   }
 
   /**

@@ -1,14 +1,14 @@
 /**
  * Recovers a copy of a base backup to a target, in a server of its own. That has the cluster's configuration, and reaches nothing that lives:
- * it only reads the archive. It ends with a promotion, so that PostgreSQL chooses a timeline that the archive does not have yet.
+ * it only reads the archive. It ends with a promotion, so that no WAL after the target is ever replayed on that data.
  */
 import { chmodSync, closeSync, existsSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock } from "../base/clock.ts";
-import { err, ok, type Result } from "../base/result.ts";
 import type { RestoreTarget } from "../cluster/restore.ts";
 import { cleanAutoConf } from "./auto-conf.ts";
 import { serverEnvironment } from "./program.ts";
+import { LOG_LINE_PREFIX, resultIn } from "./recovery-log.ts";
 import { quoteSetting } from "./render-config.ts";
 import { withPath } from "./shell-path.ts";
 
@@ -27,7 +27,11 @@ export interface BackupRecovery {
   readonly isBesideData: boolean;
   /** Null: as `postgresql.auto.conf` of the backup says. */
   readonly target: RestoreTarget | null;
-  /** Null: as above. */
+  /** `recovery_target_timeline`, where there is a target. */
+  readonly timeline: string;
+  /** If the WAL ends before the target, recovery ends there too. */
+  readonly acceptsShorter: boolean;
+  /** Null: as `postgresql.auto.conf` says. */
   readonly restoreCommand: string | null;
   readonly clock: Clock;
   readonly signal: AbortSignal;
@@ -38,15 +42,29 @@ const POLL_MS = 100;
 /** Files of a server that ran, or was recovered, before. */
 const LEFT_OVER = ["postmaster.pid", "postmaster.opts", "standby.signal", "promote"] as const;
 
-export interface Recovered {
-  /** Where recovery ended, in PostgreSQL's words. */
-  readonly reached: string;
-  /** The last WAL file that came from the archive. Null: none did. */
-  readonly restoredWal: string | null;
+/** The log of the last recovery, with all that `restore_command` printed. */
+export function recoveryLogOf(workDirectory: string): string {
+  return join(workDirectory, "restore.log");
 }
 
-/** The error says why it failed. */
-export async function recoverBackup(recovery: BackupRecovery): Promise<Result<Recovered, string>> {
+/** `recovery-log.ts` reads from the log how far it got, or why it failed. @throws {Error} if it is cancelled. */
+export async function recoverBackup(
+  recovery: BackupRecovery,
+): Promise<{ readonly isRecovered: boolean; readonly log: string }> {
+  const logFile = recoveryLogOf(recovery.workDirectory);
+  rmSync(logFile, { force: true });
+  const isWhole = await runServer(recovery);
+  const goesOn =
+    !isWhole && recovery.acceptsShorter && !resultIn(readFileSync(logFile, "utf8")).hasReachedTarget;
+  // It continues from its last restartpoint.
+  const isRecovered = goesOn
+    ? await runServer({ ...recovery, target: { kind: "latest", value: "" } })
+    : isWhole;
+  return { isRecovered, log: readFileSync(logFile, "utf8") };
+}
+
+/** @returns whether it was promoted, and has stopped cleanly. */
+async function runServer(recovery: BackupRecovery): Promise<boolean> {
   const { binDirectory, dataDirectory, workDirectory, clock, signal } = recovery;
   for (const name of LEFT_OVER) rmSync(join(dataDirectory, name), { force: true });
   const recoverySignal = join(dataDirectory, "recovery.signal");
@@ -55,15 +73,13 @@ export async function recoverBackup(recovery: BackupRecovery): Promise<Result<Re
   writeFileSync(recoverySignal, "");
   const configFile = join(workDirectory, "restore.conf");
   const hbaFile = join(workDirectory, "restore-hba.conf");
-  const logFile = join(workDirectory, "restore.log");
   writeFileSync(hbaFile, "local all all reject\n", { mode: 0o600 });
   writeFileSync(configFile, renderSettings(recovery), { mode: 0o600 });
   if (recovery.restoreCommand !== null) cleanAutoConf(dataDirectory, new Set(["restore_command"]));
   // WAL names a tablespace by its path. Without the link to it, recovery ends before it writes there.
   const links = join(dataDirectory, "pg_tblspc");
   if (recovery.isBesideData) chmodSync(links, 0o500);
-  rmSync(logFile, { force: true });
-  const output = openSync(logFile, "a", 0o600);
+  const output = openSync(recoveryLogOf(workDirectory), "a", 0o600);
   const server = Bun.spawn(
     [join(binDirectory, "postgres"), "-D", dataDirectory, ...commandLine(recovery, configFile, hbaFile)],
     {
@@ -78,18 +94,12 @@ export async function recoverBackup(recovery: BackupRecovery): Promise<Result<Re
   closeSync(output);
   try {
     while (existsSync(recoverySignal) || !isReady(dataDirectory)) {
-      if (signal.aborted) return err("it was cancelled");
-      if (server.exitCode !== null || server.signalCode !== null) return err(whyEnded(logFile));
+      if (signal.aborted) throw new Error("it was cancelled");
+      if (server.exitCode !== null || server.signalCode !== null) return false;
       await clock.sleep(POLL_MS);
     }
     server.kill("SIGINT");
-    const exitCode = await server.exited;
-    if (exitCode !== 0) return err(whyEnded(logFile));
-    const log = readFileSync(logFile, "utf8");
-    const restored = [...log.matchAll(/LOG: {2}restored log file "([0-9A-F]{24})"/g)].map(
-      ([, wal = ""]) => wal,
-    );
-    return ok({ reached: reachedIn(log), restoredWal: restored.sort().at(-1) ?? null });
+    return (await server.exited) === 0;
   } finally {
     if (server.exitCode === null) {
       server.kill("SIGQUIT");
@@ -102,7 +112,7 @@ export async function recoverBackup(recovery: BackupRecovery): Promise<Result<Re
 
 /** All that differs from the cluster's configuration. No file can say otherwise, but every user of the host can read it. */
 function commandLine(recovery: BackupRecovery, configFile: string, hbaFile: string): readonly string[] {
-  const { dataDirectory, workDirectory, target } = recovery;
+  const { dataDirectory, workDirectory, target, timeline } = recovery;
   const settings = {
     data_directory: dataDirectory,
     config_file: configFile,
@@ -127,26 +137,28 @@ function commandLine(recovery: BackupRecovery, configFile: string, hbaFile: stri
     // Its log is read.
     logging_collector: "off",
     log_destination: "stderr",
+    log_line_prefix: LOG_LINE_PREFIX,
     log_min_messages: "warning",
     log_error_verbosity: "default",
     lc_messages: "C",
     log_timezone: "UTC",
     timezone: "UTC",
+    datestyle: "ISO",
     wal_log_hints: "on",
     recovery_min_apply_delay: "0",
     recovery_target_action: "promote",
-    ...(target === null ? {} : targetSettings(target)),
+    ...(target === null ? {} : targetSettings(target, timeline)),
   };
   return Object.entries(settings).flatMap(([name, value]) => ["-c", `${name}=${value}`]);
 }
 
-function targetSettings({ kind, value }: RestoreTarget): Readonly<Record<string, string>> {
+function targetSettings({ kind, value }: RestoreTarget, timeline: string): Readonly<Record<string, string>> {
   const targets = ["recovery_target", "lsn", "name", "time", "xid"].map((name) =>
     name === "recovery_target" ? name : `recovery_target_${name}`,
   );
   const wanted = kind === "latest" ? null : `recovery_target_${kind}`;
   return {
-    recovery_target_timeline: "latest",
+    recovery_target_timeline: timeline,
     recovery_target_inclusive: "on",
     ...Object.fromEntries(targets.filter((name) => name !== wanted).map((name) => [name, ""])),
     // Last: PostgreSQL refuses to unset a target while another is set.
@@ -181,20 +193,4 @@ function isReady(dataDirectory: string): boolean {
   const file = join(dataDirectory, "postmaster.pid");
   if (!existsSync(file)) return false;
   return readFileSync(file, "utf8").split("\n")[7]?.trim() === "ready";
-}
-
-/** The last words about the end of recovery in a server's log. */
-export function reachedIn(log: string): string {
-  const said = [...log.matchAll(/LOG: {2}(recovery stopping .*|last completed transaction was .*)/g)];
-  return said.map(([, words = ""]) => words).join("; ") || "the end of the archived WAL";
-}
-
-function whyEnded(logFile: string): string {
-  const lines = readFileSync(logFile, "utf8").trimEnd().split("\n");
-  const fatal = lines.findLast((line) => /(?:FATAL|PANIC): {2}/.test(line));
-  if (fatal?.includes('could not create symbolic link "pg_tblspc/') === true)
-    return "a tablespace was created after the backup. It would be shared with the present data, so recovery has stopped before it. Choose an earlier target";
-  const why = (fatal ?? lines.at(-1) ?? "").replace(/^.*?(?:FATAL|PANIC): {2}/, "");
-  // The words of `restore_command` may have a key in them.
-  return `${why} (${logFile} has what restore_command said)`;
 }

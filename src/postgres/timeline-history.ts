@@ -1,8 +1,8 @@
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../base/ids.ts";
 import { parseLsn } from "../base/lsn.ts";
-import { historyFileName } from "../cluster/archive.ts";
+import { historyFileName, timelineOfWal } from "../cluster/archive.ts";
 import type { Ancestor } from "../cluster/timelines.ts";
 
 /**
@@ -27,11 +27,12 @@ export function readAncestors(dataDirectory: string, timeline: TimelineId): read
   return existsSync(file) ? parseTimelineHistory(readFileSync(file, "utf8")) : [];
 }
 
-/** The newest timeline with a history file here. Null: the first timeline. */
+/** The newest timeline with a history here. An empty file only holds a number (`taken-timelines.ts`). Null: the first timeline. */
 export function newestHistory(dataDirectory: string): TimelineId | null {
-  const timelines = readdirSync(join(dataDirectory, "pg_wal"))
-    .map((name) => /^([0-9A-F]{8})\.history$/.exec(name)?.[1])
-    .filter((digits) => digits !== undefined)
-    .map((digits) => Number.parseInt(digits, 16));
-  return timelines.length === 0 ? null : (Math.max(...timelines) as TimelineId);
+  const walDirectory = join(dataDirectory, "pg_wal");
+  const newest = readdirSync(walDirectory)
+    .filter((name) => /^[0-9A-F]{8}\.history$/.test(name))
+    .sort()
+    .findLast((name) => statSync(join(walDirectory, name), { throwIfNoEntry: false })?.size !== 0);
+  return newest === undefined ? null : timelineOfWal(newest);
 }

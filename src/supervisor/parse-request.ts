@@ -85,7 +85,6 @@ function parseRequest(fields: Fields): SupervisorRequest {
     case "list-shared-ports":
     case "list-inherited-wal":
     case "list-unarchived-wal":
-    case "describe-restore":
     case "forget-restore":
       return { kind };
     case "note-archive": {
@@ -112,9 +111,7 @@ function parseRequest(fields: Fields): SupervisorRequest {
         kind,
         directory: text(fields["directory"], "directory"),
         member: text(fields["member"], "member"),
-        ...(fields["operationId"] === undefined
-          ? {}
-          : { operationId: text(fields["operationId"], "operationId") }),
+        ...optional(fields, "operationId", text),
       };
     case "list-backups":
       return { kind, directory: text(fields["directory"], "directory") };
@@ -244,13 +241,17 @@ function parseRequest(fields: Fields): SupervisorRequest {
         withinMs: whole(fields["withinMs"], "withinMs"),
         needsLease: fields["needsLease"] === true,
       };
+    case "describe-restore":
+      return { kind, ...(fields["withOutput"] === true ? { withOutput: true } : {}) };
     case "begin-restore":
       return { kind, restore: restoreRequest(record(fields["restore"], "restore")) };
     case "adopt-restored":
       return {
         kind,
         epoch: epoch(fields["epoch"]),
-        ...(fields["doubt"] === undefined ? {} : { doubt: text(fields["doubt"], "doubt") }),
+        ...optional(fields, "doubt", text),
+        ...(fields["isGivenUp"] === true ? { isGivenUp: true } : {}),
+        ...optional(fields, "takenTimeline", timelineId),
       };
     case "start":
     case "release-lease":
@@ -291,10 +292,29 @@ function restoreRequest(fields: Fields): RestoreRequest {
     target: { kind: targetKind, value: text(target["value"], "target.value") },
     source: { kind: sourceKind, value: text(source["value"], "source.value") },
     restoreCommand: text(fields["restoreCommand"], "restoreCommand"),
-    ...(fields["lastWal"] === undefined
-      ? {}
-      : { lastWal: fields["lastWal"] === null ? null : walFile(fields["lastWal"], "lastWal") }),
+    ...optional(fields, "lastWal", (value, name) => (value === null ? null : walFile(value, name))),
+    ...optional(fields, "history", (value, name) => ({
+      timeline: timelineId(record(value, name)["timeline"], "timeline"),
+      ancestors: ancestors(record(value, name)["ancestors"]),
+    })),
+    ...optional(fields, "takenTimeline", timelineId),
+    ...optional(fields, "atMs", whole),
+    ...optional(fields, "replacedAtMs", whole),
+    ...optional(fields, "operationId", text),
+    ...(fields["acceptsShorter"] === true ? { acceptsShorter: true } : {}),
   };
+}
+
+function optional<Name extends string, Value>(
+  fields: Fields,
+  name: Name,
+  parse: (value: unknown, name: string) => Value,
+): { readonly [Key in Name]?: Value } {
+  return fields[name] === undefined ? {} : ({ [name]: parse(fields[name], name) } as Record<Name, Value>);
+}
+
+function timelineId(value: unknown, name: string): TimelineId {
+  return whole(value, name) as TimelineId;
 }
 
 /** It becomes the name of a file. */

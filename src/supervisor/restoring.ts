@@ -9,26 +9,19 @@ import { existsSync, rmSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { assert, unreachable } from "../base/assert.ts";
 import type { Clock } from "../base/clock.ts";
-import { EPOCH_ZERO, type Epoch } from "../base/ids.ts";
+import { EPOCH_ZERO, type Epoch, type TimelineId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import type { Position } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
-import {
-  type FoundRestore,
-  type RestoreQuestion,
-  type RestoreReport,
-  type RestoreRequest,
-  whyShort,
-} from "../cluster/restore.ts";
+import type { FoundRestore, RestoreQuestion, RestoreReport, RestoreRequest } from "../cluster/restore.ts";
 import { renameDurably, writeDurably } from "../disk/durable-file.ts";
 import { hasInAutoConf } from "../postgres/auto-conf.ts";
 import { readControlData } from "../postgres/control-data.ts";
-import { cutLinks } from "../postgres/cut-links.ts";
 import { ensureStandbySignal, isToRecover, markDataDirectory } from "../postgres/data-directory.ts";
 import { readDataTrace } from "../postgres/data-trace.ts";
 import { allPostgresIn, directoryId, signalOwn } from "../postgres/own-processes.ts";
-import { type BackupRecovery, recoverBackup } from "../postgres/recover-backup.ts";
-import { segmentName } from "../postgres/wal-segments.ts";
+import { holdTimelines, releaseTimelines } from "../postgres/taken-timelines.ts";
+import { newestHistory } from "../postgres/timeline-history.ts";
 import { removeData } from "./clone-room.ts";
 import { readJson } from "./json-file.ts";
 import type { LocalData, Other } from "./local-data.ts";
@@ -36,7 +29,9 @@ import type { Programs } from "./programs.ts";
 import type { PromiseBook } from "./promises.ts";
 import type { SupervisorRequest } from "./protocol.ts";
 import { RequestRefused } from "./refused.ts";
-import { copyBackup, removeCopy, requireFit } from "./restore-copy.ts";
+import { CommandFailed, copyBackup, removeCopy, requireFit } from "./restore-copy.ts";
+import { RestoreProgress } from "./restore-progress.ts";
+import { type HowToRecover, recoverCopy } from "./restore-recovery.ts";
 import type { StatePaths } from "./state-directory.ts";
 
 export interface RestoringOptions {
@@ -54,12 +49,17 @@ export interface RestoringOptions {
   readonly log: Log;
 }
 
-type Kept = Omit<RestoreReport, "keptIn">;
-/** How a backup is recovered. */
-type How = Pick<BackupRecovery, "target" | "restoreCommand"> & Pick<RestoreRequest, "lastWal">;
+type Kept = Omit<RestoreReport, "keptIn" | "copyIn" | "progress"> & {
+  /** The highest timeline of the cluster, when it asked for this data. */
+  readonly takenTimeline?: TimelineId;
+};
+
+type Adoption = Extract<RestoreQuestion, { kind: "adopt-restored" }>;
 
 type Taken = Omit<Other, "isFading">;
 
+/** Only the data from before is left of a restore. */
+const NO_RECORD = { phase: "adopted", target: null, reached: null, position: null, problem: null } as const;
 const RECOVERED_FIRST = "it is being recovered first; 'guacamole restore status' shows when it is ready";
 
 /** Whether a request is answered by `Restoring`. */
@@ -84,6 +84,11 @@ export class Restoring {
   readonly #paths: StatePaths;
   #kept: Kept | null;
   #cancel = new AbortController();
+  /** The present copy or recovery. It never rejects. */
+  #work: Promise<void> = Promise.resolve();
+  #progress: RestoreProgress | null = null;
+  /** `begin` and `forget` take their time, and each has the copy to itself. */
+  #isChanging = false;
 
   constructor(options: RestoringOptions) {
     this.#options = options;
@@ -125,6 +130,8 @@ export class Restoring {
   recoverOther(): void {
     const { data } = this.#options;
     const { other } = data;
+    if (!data.isRunning && this.#kept?.takenTimeline !== undefined && data.contents().kind === "ours")
+      releaseTimelines(this.#paths.dataDirectory, this.#newestTimeline());
     if (other?.found.isToRecover !== true) return;
     const obstacle = this.#whyNotBeside();
     if (obstacle !== null) throw new RequestRefused("unavailable", obstacle);
@@ -176,30 +183,60 @@ export class Restoring {
     const { other } = this.#options.data;
     if (other !== null)
       return { ...keptOf(other), problem: other.found.isToRecover ? this.#whyNotBeside() : null, keptIn };
-    if (this.#kept === null) return null;
+    if (this.#kept === null) return keptIn === null ? null : { ...NO_RECORD, keptIn };
     const isPassedOver = this.#kept.phase === "in-place" && !this.isUnadopted;
     if (isPassedOver && this.#kept.foundBy !== undefined) return null;
     const over = { phase: "failed", problem: "the cluster went on without the restored data" } as const;
-    return { ...this.#kept, ...(isPassedOver ? over : {}), keptIn };
+    const { takenTimeline, output, ...told } = this.#kept;
+    return { ...told, ...(isPassedOver ? over : {}), keptIn };
   }
 
   async answer(request: RestoreQuestion): Promise<{ readonly restore: RestoreReport | null }> {
     switch (request.kind) {
       case "begin-restore":
-        await this.#begin(request.restore);
+        await this.#alone(() => this.#begin(request.restore));
         break;
       case "adopt-restored":
-        await this.#replaceData(request);
+        await this.#alone(() => this.#replaceData(request));
+        if (this.#kept !== null && request.takenTimeline !== undefined)
+          this.#keep({ ...this.#kept, takenTimeline: request.takenTimeline });
         break;
       case "forget-restore":
-        await this.#forget();
+        await this.#alone(() => this.#forget());
         break;
       case "describe-restore":
         break;
       default:
         return unreachable(request);
     }
-    return { restore: this.report };
+    return {
+      restore: await this.#describe(request.kind === "describe-restore" && request.withOutput === true),
+    };
+  }
+
+  async #alone(change: () => Promise<void>): Promise<void> {
+    if (this.#isChanging)
+      throw new RequestRefused("unavailable", "another request about a restore is being carried out here");
+    this.#isChanging = true;
+    try {
+      await change();
+    } finally {
+      this.#isChanging = false;
+    }
+  }
+
+  async #describe(withOutput: boolean): Promise<RestoreReport | null> {
+    const { report } = this;
+    if (report === null) return null;
+    const { restoreDirectory } = this.#paths;
+    const output = withOutput && report.phase === "failed" ? (this.#kept?.output ?? "") : "";
+    const progress = (await this.#progress?.describe(report.phase)) ?? null;
+    return {
+      ...report,
+      ...(existsSync(restoreDirectory) ? { copyIn: restoreDirectory } : {}),
+      ...(progress === null ? {} : { progress }),
+      ...(output === "" ? {} : { output }),
+    };
   }
 
   /** Begins to recover a backup beside the data. It is refused at once where it cannot succeed. */
@@ -215,8 +252,17 @@ export class Restoring {
       );
     this.#options.data.requireRenamable();
     await requireFit(this.#options, request.source);
-    const { target } = request;
-    const kept: Kept = { phase: "copying", target, reached: null, position: null, problem: null };
+    const { target, source, history, operationId } = request;
+    const kept: Kept = {
+      phase: "copying",
+      target,
+      reached: null,
+      position: null,
+      problem: null,
+      ...(source.kind === "directory" ? { backup: source.value } : {}),
+      ...(history === undefined ? {} : { timeline: history.timeline }),
+      ...(operationId === undefined ? {} : { operationId }),
+    };
     this.#keep(kept);
     this.#begun(kept, async (signal) => {
       this.#options.log.info("supervisor.restore.started", { target: `${target.kind} ${target.value}` });
@@ -229,35 +275,56 @@ export class Restoring {
   #recoverFound(kept: Kept): void {
     const { restoreDirectory } = this.#paths;
     const isConfigured = hasInAutoConf(restoreDirectory, "restore_command");
-    const how: How = { target: null, restoreCommand: isConfigured ? null : this.#options.restoreCommand() };
+    const how = { target: null, restoreCommand: isConfigured ? null : this.#options.restoreCommand() };
     this.#begun(kept, (signal) =>
-      isToRecover(restoreDirectory) ? this.#recover(kept, how, signal) : this.#recovered(kept, null),
+      isToRecover(restoreDirectory) ? this.#recover(kept, how, signal) : this.#recovered(kept),
     );
   }
 
   #begun(kept: Kept, work: (signal: AbortSignal) => Promise<void>): void {
     this.#cancel = new AbortController();
-    work(this.#cancel.signal).catch((error: unknown) => {
-      const problem = messageOf(error);
-      this.#options.log.warn("supervisor.restore.failed", { problem });
-      if (this.#kept !== null) this.#keep({ ...kept, phase: "failed", problem });
-    });
+    const { clock, log } = this.#options;
+    this.#progress = new RestoreProgress(this.#paths, clock, kept.backup ?? null);
+    this.#work = work(this.#cancel.signal)
+      .catch((error: unknown) => {
+        const problem = messageOf(error);
+        log.warn("supervisor.restore.failed", { problem });
+        const output = error instanceof CommandFailed ? { output: error.output } : {};
+        const failed: Kept = { ...kept, phase: "failed", problem, ...output };
+        // First: the disk may be full.
+        this.#kept = failed;
+        this.#keep(failed);
+      })
+      .catch((error: unknown) => log.warn("supervisor.restore.not-noted", { problem: messageOf(error) }));
   }
 
   /** The cluster is to have the recovered data: this member's data changes places with it. */
-  async #replaceData({ epoch, doubt }: { readonly epoch: Epoch; readonly doubt?: string }): Promise<void> {
+  async #replaceData({ epoch, doubt, isGivenUp, takenTimeline = 0 as TimelineId }: Adoption): Promise<void> {
     this.recoverOther();
     const other = this.#options.data.other ?? (await this.#doubted(doubt));
-    if (other !== null) this.#take(other);
+    const hasCopy = ["copying", "recovering", "ready"].includes(this.#kept?.phase ?? "");
+    if (other !== null && hasCopy && isGivenUp !== true)
+      throw new RequestRefused(
+        "unavailable",
+        `it has unknown data, and a backup in ${this.#paths.restoreDirectory}. To adopt the first, remove the second: 'guacamole restore forget'. To adopt the second, give up the first: 'guacamole member reinit'`,
+      );
+    if (other !== null && !hasCopy) this.#take(other);
     const kept = this.#kept;
-    if (this.isUnadopted) return this.#options.pledge(epoch);
+    if (!hasCopy && this.isUnadopted) return this.#options.pledge(epoch);
     if (kept?.phase === "failed" && kept.foundBy !== undefined) {
       this.#recoverFound(kept);
       throw new RequestRefused("unavailable", "it is recovered once more first: run the command again then");
     }
     if (kept?.phase === "recovering") throw new RequestRefused("unavailable", RECOVERED_FIRST);
-    if (kept?.phase !== "ready")
+    if (kept?.phase !== "ready" || !existsSync(this.#paths.restoreDirectory))
       throw new RequestRefused("unavailable", "no data is recovered here that could be put in place");
+    const timeline = kept.position?.timeline ?? 0;
+    // What somebody brought here cannot be recovered again. Its promotion takes a new number all the same.
+    if (timeline <= takenTimeline && kept.foundBy === undefined) {
+      const problem = `the primary has changed since the recovery, and has taken its timeline ${timeline}. Begin the restore again`;
+      this.#keep({ ...kept, phase: "failed", problem });
+      throw new RequestRefused("unavailable", problem);
+    }
     this.#options.data.requireRenamable();
     // It refuses to end a primary: only a standby's data is replaced.
     await this.#options.endStandby();
@@ -276,32 +343,44 @@ export class Restoring {
       doubt ?? (promises.current.newestEpoch === EPOCH_ZERO ? "the promises beside it are missing" : null);
     const contents = data.contents();
     if (why === null || this.isUnadopted || contents.kind !== "ours") return null;
-    if (["copying", "recovering", "ready"].includes(this.#kept?.phase ?? ""))
-      throw new RequestRefused(
-        "unavailable",
-        `it has unknown data, and a backup in ${this.#paths.restoreDirectory}. To adopt the first, remove the second: 'guacamole restore forget'. To adopt the second, give up the first: 'guacamole member reinit'`,
-      );
     const read = await readDataTrace(installation.binDirectory, this.#paths.dataDirectory);
     return read === null ? null : { why, found: read.found, clusterId: contents.clusterId };
   }
 
   /** Removes what is kept of a restore: the data from before, and data that was recovered and not used. */
   async #forget(): Promise<void> {
-    // A backup that waits for its recovery needs the place of the one before.
-    if (this.isUnadopted && this.#options.data.other?.found.isToRecover !== true)
+    const { restoreDirectory, beforeRestoreDirectory, dataDirectory } = this.#paths;
+    const { isUnadopted } = this;
+    if (isUnadopted && !existsSync(restoreDirectory))
       throw new RequestRefused("unavailable", "the restored data is not the cluster's yet: both are kept");
     this.#cancel.abort();
-    const { beforeRestoreDirectory, dataDirectory, restoreFile } = this.#paths;
+    // It would write into the directory that is being removed.
+    await this.#work;
+    // First: half a copy is never adopted.
+    if (this.#kept?.phase !== "in-place") this.#dropRecord();
+    await removeCopy(this.#options);
+    // While an operator has to decide about the data in place, the data from before may be the only good one.
+    if (isUnadopted) return;
     if (existsSync(beforeRestoreDirectory)) await removeData(beforeRestoreDirectory, dataDirectory);
     await rm(beforeRestoreDirectory, { recursive: true, force: true });
-    await removeCopy(this.#options);
-    rmSync(restoreFile, { force: true });
+    this.#dropRecord();
+  }
+
+  #dropRecord(): void {
+    rmSync(this.#paths.restoreFile, { force: true });
     this.#kept = null;
   }
 
-  /** This server was told to promote with the restored data. */
+  /** This server is about to be promoted. With restored data it takes a number that the cluster has not used. */
   noteAdopted(): void {
-    if (this.#kept?.phase === "in-place") this.#keep({ ...this.#kept, phase: "adopted" });
+    const kept = this.#kept;
+    if (kept?.takenTimeline !== undefined && kept.position?.timeline === this.#newestTimeline())
+      holdTimelines(this.#paths.dataDirectory, kept.position.timeline, kept.takenTimeline);
+    if (kept?.phase === "in-place") this.#keep({ ...kept, phase: "adopted" });
+  }
+
+  #newestTimeline(): TimelineId {
+    return newestHistory(this.#paths.dataDirectory) ?? (1 as TimelineId);
   }
 
   #keep(kept: Kept): void {
@@ -309,42 +388,19 @@ export class Restoring {
     this.#kept = kept;
   }
 
-  async #recover(kept: Kept, how: How, signal: AbortSignal): Promise<void> {
-    const { installation, data, clock } = this.#options;
-    const { restoreDirectory, stateDirectory, configFile, dataDirectory } = this.#paths;
+  async #recover(kept: Kept, how: HowToRecover, signal: AbortSignal): Promise<void> {
     this.#keep({ ...kept, phase: "recovering" });
-    await cutLinks(restoreDirectory, dataDirectory);
-    const isBesideData = existsSync(dataDirectory);
-    const theirs = await readControlData(installation.binDirectory, restoreDirectory);
-    if (!theirs.ok) throw new Error(theirs.error);
-    const controls = [theirs.value, isBesideData ? await data.readControl() : null];
-    const recovered = await recoverBackup({
-      binDirectory: installation.binDirectory,
-      dataDirectory: restoreDirectory,
-      workDirectory: stateDirectory,
-      memberConfigFile: configFile,
-      memberDataDirectory: dataDirectory,
-      preparedMax: Math.max(...controls.map((each) => each?.limits.max_prepared_transactions ?? 0)),
-      isBesideData,
-      ...how,
-      clock,
-      signal,
-    });
-    if (!recovered.ok) throw new Error(recovered.error);
-    const { reached, restoredWal } = recovered.value;
-    const { checkpointTimeline, redoLsn, walSegmentBytes } = theirs.value;
-    const short = whyShort(how, segmentName(checkpointTimeline, redoLsn, walSegmentBytes), restoredWal);
-    if (short !== null) throw new Error(`${short} (${reached})`);
-    return this.#recovered(kept, reached);
+    const { reached, missing } = await recoverCopy(this.#options, how, signal);
+    return this.#recovered({ ...kept, reached, ...(missing === null ? {} : { missing }) });
   }
 
-  async #recovered(kept: Kept, reached: string | null): Promise<void> {
+  async #recovered(kept: Kept): Promise<void> {
     const { installation, log } = this.#options;
     const control = await readControlData(installation.binDirectory, this.#paths.restoreDirectory);
     if (!control.ok) throw new Error(control.error);
     const { timeline, checkpointLsn: lsn } = control.value;
-    this.#keep({ ...kept, phase: "ready", reached, position: { timeline, lsn } });
-    log.info("supervisor.restore.ready", { reached });
+    this.#keep({ ...kept, phase: "ready", position: { timeline, lsn } });
+    log.info("supervisor.restore.ready", { reached: kept.reached });
   }
 
   /** After a crash it continues where it stopped. @returns why the data from before is still in place; null: it is not. */

@@ -34,7 +34,25 @@ export function livesOfLevel5(): Readonly<Record<string, Life>> {
 }
 
 export function livesOfLevel6(): Readonly<Record<string, Life>> {
-  return { "going-on": goingOnLife() };
+  return { "going-on": goingOnLife(), restore: restoreLife() };
+}
+
+function restoreLife(): Life {
+  const [memberId, operationId] = [id(2), "op-restore"];
+  const shown = { epoch: epoch(1), memberId, position: position(3, 4_096), expiresAtMs: FOR_EVER_MS };
+  return threeMembers()
+    .leader(promoted(1), { kind: "raise-feature-level", level: 6 })
+    .ann(
+      {
+        kind: "begin-host-operation",
+        operationId,
+        operationKind: "restore",
+        memberId,
+        detail: "to time 2027-01-31 14:03",
+      },
+      { kind: "accept-loss", ...shown, isRestored: true },
+    )
+    .leader(appointed(2, 1, []));
 }
 
 function goingOnLife(): Life {

@@ -166,6 +166,8 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
       "pgbackrest",
       "planned-restarts",
       "recover-group",
+      "restore-ledger",
+      "restores",
       "restored-by-hand",
       "set-back-data",
       "side-by-side",

@@ -328,6 +328,7 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
       declaredReport: async (memberId) => fake.declaredReport(memberId),
       replicationReport: async (memberId) => fake.replicationReport(memberId),
       backups: async (memberId, isNew) => fake.backups(memberId, isNew),
+      prepare: async () => ok(null),
       restore: async (memberId, question) => fake.restore(memberId, question),
       newSalt: (bytes) => new Uint8Array(bytes),
       newSecret: () => "s".repeat(32),
