@@ -5,7 +5,7 @@ import type { Backup } from "./backup.ts";
 
 /** What PostgreSQL's archiver says of itself. */
 export interface ArchiverReport {
-  /** The last file that it archived since its statistics began. Null: none. */
+  /** The newest segment of the primary's timeline that it has archived, or else the last file of any kind. Null: none. */
   readonly lastWal: string | null;
   /** When it was written to the end, and when it was archived (epoch seconds). The first is null where the file is gone. */
   readonly lastWrittenAt: number | null;

@@ -4,12 +4,7 @@
  */
 import type { TimelineId } from "../base/ids.ts";
 import type { Position } from "../base/lsn.ts";
-import type { ClusterState, Lineage, Reign } from "./state.ts";
-
-export interface ReplacedHistory extends Lineage {
-  /** It was the cluster's until then, by the leader's wall clock. */
-  readonly untilMs: number;
-}
+import type { ClusterState, Lineage, Reign, ReplacedHistory } from "./state.ts";
 
 const REPLACED_MAX = 20;
 

@@ -3,7 +3,6 @@ import type { Position } from "../base/lsn.ts";
 import type { AuthorityChange, CertificateAuthority } from "./authority-change.ts";
 import type { BreakGlassGrant } from "./break-glass.ts";
 import type { PowerfulRoles } from "./declared.ts";
-import type { ReplacedHistory } from "./histories.ts";
 import type { Scope } from "./identity.ts";
 import type { NotedLocalAccess } from "./local-access.ts";
 import type { Member } from "./member.ts";
@@ -310,6 +309,12 @@ export interface Fence {
 export interface Lineage {
   readonly timeline: TimelineId;
   readonly ancestors: readonly Ancestor[];
+}
+
+/** See `histories.ts`. */
+export interface ReplacedHistory extends Lineage {
+  /** It was the cluster's until then, by the leader's wall clock. */
+  readonly untilMs: number;
 }
 
 /**

@@ -99,16 +99,23 @@ export interface PendingRow {
   readonly limits: ServerLimits;
 }
 
-/** What the archiver says of itself. No row where nothing is archived, or where every member archives all that it receives. */
+/**
+ * What the archiver says of itself. No row where nothing is archived, or where every member archives all that it receives. The file that
+ * it took last may be a backup's label or inherited WAL, so the marks of the primary's own timeline count first.
+ */
 export const ARCHIVER_QUERY = `
-  SELECT last_archived_wal AS "lastWal",
-    extract(epoch FROM (pg_stat_file('pg_wal/' || last_archived_wal, true)).modification)::float8 AS "lastWrittenAt",
+  WITH marks AS (SELECT name COLLATE "C" FROM pg_ls_archive_statusdir()), taken AS (
+    SELECT coalesce(max(left(name, 24)), (SELECT last_archived_wal FROM pg_stat_archiver)) AS wal FROM marks
+    WHERE name ~ '^[0-9A-F]{24}[.]done$'
+      AND left(name, 8) = CASE WHEN NOT pg_is_in_recovery() THEN left(pg_walfile_name(pg_current_wal_lsn()), 8) END)
+  SELECT wal AS "lastWal",
+    extract(epoch FROM (pg_stat_file('pg_wal/' || wal, true)).modification)::float8 AS "lastWrittenAt",
     extract(epoch FROM last_archived_time)::float8 AS "lastTakenAt",
     archived_count::float8 AS "takenCount", failed_count::float8 AS "failedCount",
     CASE WHEN last_failed_time > coalesce(last_archived_time, '-infinity') THEN last_failed_wal END AS "failedWal",
-    (SELECT count(*)::float8 FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready') AS waiting,
+    (SELECT count(*)::float8 FROM marks WHERE name LIKE '%.ready') AS waiting,
     CASE WHEN current_setting('archive_library') = '' THEN current_setting('archive_command') END AS command
-  FROM pg_stat_archiver WHERE current_setting('archive_mode') = 'on'`;
+  FROM pg_stat_archiver, taken WHERE current_setting('archive_mode') = 'on'`;
 
 /** The row of `ARCHIVER_QUERY`. */
 export type ArchiverRow = ArchiverReport;

@@ -113,23 +113,15 @@ describeLife("restores", OWN_BACKUPS.makeCluster, (part) => {
     await life.untilWhole();
   });
 
-  part("by hand from a snapshot take a timeline that the cluster never had (R4)", async (life) => {
-    const [member, other] = (await life.standbys()) as [LocalMember, LocalMember];
-    const snapshot = join(life.cluster.root, "snapshot");
-    await life.command("restore", "forget", member.name, "--yes");
-    await life.cluster.killEverything(member);
-    expect(Bun.spawnSync(["cp", "-a", member.dataDirectory, snapshot]).success).toBe(true);
-    await life.cluster.start(member);
-    await life.untilWhole();
-    for (const { name } of [other, member]) {
-      await life.command("switchover", "--to", name);
-      await life.untilWhole();
-    }
-    await life.sql(member, "insert into ledger values (3)");
+  part("by hand, without a recovery, take a timeline that the cluster never had (R4)", async (life) => {
+    const member = await life.primary();
+    for (const { name } of life.cluster.members) await life.command("restore", "forget", name, "--yes");
+    const backups = join(life.cluster.root, "backups");
+    const [backup = ""] = readdirSync(backups).sort();
     await life.cluster.killEverything(member);
     await life.successorOf(member);
     rmSync(member.dataDirectory, { recursive: true });
-    renameSync(snapshot, member.dataDirectory);
+    expect(Bun.spawnSync(["cp", "-a", join(backups, backup), member.dataDirectory]).success).toBe(true);
     await life.cluster.start(member);
     const { reign } = await life.seen("it is unknown data", ({ warnings }) =>
       warnings.some(({ code }) => code === "restored-by-hand"),
@@ -144,7 +136,7 @@ describeLife("restores", OWN_BACKUPS.makeCluster, (part) => {
     await life.cluster.start(member);
     await life.untilWhole();
     await life.command("restore", "begin", "--latest", "--yes");
-    expect(await life.sql(await life.primary(), ROWS)).toBe("1,2,4");
+    expect(await life.sql(await life.primary(), ROWS)).toBe("1,4");
     expect((await life.untilWhole()).warnings).toEqual([]);
     const archive = archiveOf(life);
     expect(readdirSync(archive).filter((name) => statSync(join(archive, name)).size === 0)).toEqual([]);
