@@ -1,6 +1,7 @@
 /** Entries of the audit trail, for the API and for syslog. */
 
 import type { StoredEvent } from "../cluster/consensus.ts";
+import { maskAudited } from "../cluster/mask-audited.ts";
 import { type ClusterState, memberName } from "../cluster/state.ts";
 import type { AuditRecordDocument } from "./event-documents.ts";
 import { toInstant } from "./instant.ts";
@@ -33,7 +34,7 @@ export function describeChange(event: StoredEvent, state: ClusterState): AuditRe
     code: null,
     why: null,
     kind: audit?.kind ?? null,
-    values: (audit?.values ?? []).map((value) => ({ ...value })),
+    values: (audit?.values ?? []).map(maskAudited),
     untold: audit?.untold ?? 0,
   };
 }

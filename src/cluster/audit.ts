@@ -12,6 +12,7 @@ import {
   isSecretParameter,
   MASK,
   masked,
+  mayCarrySecret,
   type Place,
   placeIn,
   placeInList,
@@ -57,8 +58,9 @@ export function audited(before: ClusterState | null, command: Command, applied: 
   return { ...applied, events: [...applied.events, entry] };
 }
 
-/** The trail lies on disks in clear, and goes to syslog. Release 0.2.0 knew fewer names of secrets. */
+/** The trail lies on disks in clear, and goes to syslog. Each earlier release knows fewer names of secrets. */
 function hiddenAt(featureLevel: number): Hides {
+  if (featureLevel >= 6) return mayCarrySecret;
   return featureLevel < 5 ? isSecretParameter : isOwnSecret;
 }
 

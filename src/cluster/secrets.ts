@@ -88,7 +88,9 @@ const CARRIERS: ReadonlySet<string> = new Set([
   "restore_command",
   "ssl_passphrase_command",
 ]);
-const CARRIER_WORD = /\..*(?:command|program|script)$/;
+/** The same in settings of extensions and applications. */
+const CARRIER_WORD =
+  /\..*(?:command|program|script|conninfo|conn(?:ection)?_?str(?:ing)?|dsn|(?<![a-z])ur[il])$/i;
 /** In settings of applications, such as `app.api_token`. */
 const OWN_SECRET_WORD = /\..*(?:key|token|salt|credential)/i;
 /** In values that have parts of their own: connection strings and URLs. */
@@ -115,9 +117,14 @@ export function isOwnSecret(name: string): boolean {
   return isSecretParameter(name) || OWN_SECRET_WORD.test(name);
 }
 
+/** Whether a parameter is a command or a connection string. */
+export function isCarrier(name: string): boolean {
+  return CARRIERS.has(name.toLowerCase()) || CARRIER_WORD.test(name);
+}
+
 /** Whether the value of a parameter may contain a secret. Only callers who may set it see it. */
 export function mayCarrySecret(name: string): boolean {
-  return CARRIERS.has(name) || CARRIER_WORD.test(name) || isOwnSecret(name);
+  return isCarrier(name) || isOwnSecret(name);
 }
 
 /** The kind of the value with this key in an object. */

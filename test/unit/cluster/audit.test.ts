@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { AuditedChange, Change, Command } from "../../../src/cluster/command.ts";
+import { maskAudited } from "../../../src/cluster/mask-audited.ts";
 import { DEFAULT_SPEC } from "../../../src/cluster/spec.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { clusterState, id, member } from "../../support/situation.ts";
@@ -146,5 +147,49 @@ describe("the audit trail", () => {
     };
     const [entry] = entriesOf(null, command(form, { by: "local", asked: { ...ASKED, address: null } }));
     expect(entry).toMatchObject({ kind: "form", byName: null, address: null, values: [] });
+  });
+});
+
+describe.each([
+  "archive_command",
+  "restore_command",
+  "shell.command",
+  "app.dsn",
+  "sync.conninfo",
+  "app.hook_url",
+])("a key in %s", (name) => {
+  const specWith = (value: string): ClusterState["spec"] => {
+    const values = { [name]: value, work_mem: "1MB" };
+    return {
+      ...DEFAULT_SPEC,
+      postgres: { parameters: { cluster: values, members: { [id("m2")]: values } } },
+      declared: {
+        revision: 1,
+        roles: { app: { since: 1, settings: values, databaseSettings: { shop: values } } },
+      },
+    };
+  };
+  const [short, long] = [specWith('KEY="hush" push'), specWith(`KEY=hush ${'"hush'.repeat(100)}`)];
+  const valuesAt = (featureLevel: number) =>
+    [
+      [DEFAULT_SPEC, short],
+      [short, long],
+      [long, DEFAULT_SPEC],
+    ].flatMap(([before = DEFAULT_SPEC, spec = DEFAULT_SPEC]) => {
+      const state = { ...STATE, featureLevel, spec: before };
+      return entryOf({ kind: "change-spec", generation: state.generation, spec }, state).values;
+    });
+
+  test("is not stored from feature level 6 on", () => {
+    const stored = JSON.stringify(valuesAt(6));
+    expect(stored).toContain(name);
+    expect(stored).not.toContain("hush");
+  });
+
+  test("is stored below it as release 0.3.0 does, and masked when it is read", () => {
+    expect(JSON.stringify(valuesAt(5))).toContain("hush");
+    const read = JSON.stringify(valuesAt(5).map(maskAudited));
+    expect(read).toContain("1MB");
+    expect(read).not.toContain("hush");
   });
 });
