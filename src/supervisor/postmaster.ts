@@ -12,6 +12,7 @@ import {
   removeStandbySignal,
 } from "../postgres/data-directory.ts";
 import { forgetReachedData, hasReachedData } from "../postgres/dry-start.ts";
+import { logWithoutKeys } from "../postgres/log-without-keys.ts";
 import {
   allPostgresIn,
   childOf,
@@ -410,7 +411,8 @@ export class Postmaster {
     try {
       const bytes = Buffer.alloc(size - from);
       const count = readSync(file, bytes, 0, bytes.length, from);
-      return bytes.subarray(0, count).toString("utf8").trim().split("\n").slice(-12).join("\n");
+      // It gets into the logs of supervisor and member, and into `status`.
+      return logWithoutKeys(bytes.subarray(0, count).toString("utf8")).split("\n").slice(-12).join("\n");
     } finally {
       closeSync(file);
     }

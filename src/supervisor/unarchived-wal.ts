@@ -92,7 +92,8 @@ export class UnarchivedWal {
       const answer = await ask(wal, restoreCommand);
       if (answer !== "absent") return answer;
       setArchiveMark(walDirectory, wal, "ready");
-      const failure = await runArchiveCommand({ dataDirectory, archiveCommand, wal });
+      const logFile = paths.postgresLogFile;
+      const failure = await runArchiveCommand({ dataDirectory, archiveCommand, wal, logFile });
       if (failure !== null) throw new RequestRefused("program-failed", failure);
       log.info("supervisor.wal.archived", { wal });
       return "same";

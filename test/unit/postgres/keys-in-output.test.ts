@@ -1,0 +1,39 @@
+import { expect, test } from "bun:test";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { logWithoutKeys } from "../../../src/postgres/log-without-keys.ts";
+import { runArchiveCommand } from "../../../src/postgres/run-archive-command.ts";
+
+test("what a failed archive_command says is in PostgreSQL's log only", async () => {
+  const dataDirectory = mkdtempSync(join(tmpdir(), "archive-"));
+  try {
+    const logFile = join(dataDirectory, "log");
+    const archiveCommand = "set -x; KEY=hush false %p";
+    const failure = await runArchiveCommand({ dataDirectory, archiveCommand, wal: "0001", logFile });
+    expect(failure).toBe(`archive_command failed for 0001 (${logFile} has what it said)`);
+    expect(readFileSync(logFile, "utf8")).toContain("KEY=hush");
+  } finally {
+    rmSync(dataDirectory, { recursive: true });
+  }
+});
+
+test("the end of PostgreSQL's log is passed on without commands, their output and statements", () => {
+  const log = [
+    "ush wal-g wal-push",
+    '[7] LOG:  parameter "archive_command" changed to "KEY=hush push %p"',
+    "+ KEY=hush push pg_wal/0001",
+    "ERROR: 2027/01/31 the key hush is refused",
+    "[8] DETAIL:  The failed archive command was: KEY=hush push pg_wal/0001",
+    '[9] FATAL:  recovery_end_command "KEY=hush end": command not found',
+    "[9] STATEMENT:  ALTER SYSTEM SET restore_command = 'KEY=hush get'",
+    "[9] PANIC:  could not locate a valid checkpoint record",
+    "/usr/bin/postgres: error while loading shared libraries: libicu.so",
+  ];
+  expect(logWithoutKeys(log.join("\n")).split("\n")).toEqual([
+    '[7] LOG:  parameter "archive_command" changed to ***',
+    "[8] DETAIL:  The failed archive command was: ***",
+    "[9] FATAL:  recovery_end_command ***",
+    ...log.slice(-2),
+  ]);
+});
