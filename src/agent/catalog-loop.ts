@@ -4,7 +4,7 @@
  */
 
 import type { Clock } from "../base/clock.ts";
-import type { MemberId } from "../base/ids.ts";
+import type { Epoch, MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import type {
@@ -19,6 +19,7 @@ import { type DeclaredSpec, databaseSpecOf, insideQuestions, roleSpecOf } from "
 import type { ReplicationReport } from "../cluster/logical-replication.ts";
 import { endedOverlaps } from "../cluster/login-pair.ts";
 import type { DeclaredStatus, PostgresStatus } from "../cluster/observation.ts";
+import { heldSubscriptions, type SubscriptionPlace } from "../cluster/paused-subscriptions.ts";
 import { StoredConditions } from "../cluster/row-filter.ts";
 import type { CatalogPlan, CatalogStep } from "../decision/catalog-step.ts";
 import { planCatalog } from "../decision/plan-catalog.ts";
@@ -43,6 +44,8 @@ const LOOK_MS = 5_000;
 const IDLE_MS = 1_000;
 /** What is in a database shows in no catalog that all share: it is looked for this often. */
 const INSIDE_MS = 60_000;
+/** Until restored data is promoted: its subscriptions may run until this loop sees that. */
+const PROMOTION_MS = 20;
 const PASSING_RETRY_MS = 2_000;
 /** Somebody may have mended what made it impossible, and no catalog of ours shows it. The waits double. */
 const IMPOSSIBLE_RETRY_MS = 20_000;
@@ -86,6 +89,8 @@ export class CatalogLoop {
   #published: readonly { readonly inside: string; readonly publication: string }[] = [];
   /** What the last look carried out. */
   #done: ReadonlySet<string> = new Set();
+  /** Subscriptions that a restore has paused, by the marks in the data. Null: not read yet. */
+  #paused: { readonly epoch: Epoch | undefined; readonly marked: readonly SubscriptionPlace[] } | null = null;
   #report = NOTHING;
   #complaint: string | null = null;
 
@@ -99,16 +104,19 @@ export class CatalogLoop {
     return this.#report;
   }
 
-  /** Null: nothing is declared, or this member is not the one that cares for it. */
+  /** Null: nothing is declared or paused, or this member is not the one that cares for it. */
   get status(): DeclaredStatus | null {
     const { revision, problems } = this.#report;
-    if (!this.isPrimary || this.#options.consensus.state.spec.declared === undefined) return null;
+    const marked = this.#paused?.marked ?? [];
+    const isDeclared = this.#options.consensus.state.spec.declared !== undefined;
+    if (!this.isPrimary || (!isDeclared && marked.length === 0)) return null;
     const count = (state: DeclaredProblem["state"]) => problems.filter((each) => each.state === state).length;
     return {
       revision,
       impossible: count("impossible"),
       drift: count("drift"),
       pending: count("pending"),
+      ...(marked.length === 0 ? {} : { pausedSubscriptions: marked }),
     };
   }
 
@@ -142,15 +150,20 @@ export class CatalogLoop {
   }
 
   async #turn(): Promise<number> {
-    const { consensus, catalog, log } = this.#options;
-    const { declared } = consensus.state.spec;
-    if (!this.isPrimary || declared === undefined) {
-      if (this.#report !== NOTHING) await catalog.close();
-      this.#forget();
-      return IDLE_MS;
+    const { consensus, selfId, log } = this.#options;
+    if (!this.isPrimary) {
+      this.#paused = null;
+      const { reign, restorePause } = consensus.state;
+      const isRestoredHere =
+        reign?.primaryId === selfId && reign.fence === null && reign.epoch === restorePause?.epoch;
+      await this.#rest();
+      return isRestoredHere ? PROMOTION_MS : IDLE_MS;
     }
     try {
-      const pauseMs = await this.#look(declared);
+      await this.#keepPaused();
+      const { declared } = consensus.state.spec;
+      if (declared === undefined) await this.#rest();
+      const pauseMs = declared === undefined ? LOOK_MS : await this.#look(declared);
       this.#complaint = null;
       return pauseMs;
     } catch (error) {
@@ -161,9 +174,19 @@ export class CatalogLoop {
     }
   }
 
+  /** Only a restore adds marks, and it begins a reign: where none is left, PostgreSQL is not asked again. */
+  async #keepPaused(): Promise<void> {
+    const { consensus, catalog } = this.#options;
+    const { reign, restorePause } = consensus.state;
+    const epoch = reign?.epoch;
+    if (this.#paused?.epoch === epoch && this.#paused?.marked.length === 0) return;
+    this.#paused = { epoch, marked: await catalog.keepPaused(restorePause?.epoch ?? null) };
+  }
+
   /** @returns milliseconds until the next look. */
   async #look(declared: DeclaredSpec): Promise<number> {
-    const { catalog, clock } = this.#options;
+    const { catalog, clock, consensus } = this.#options;
+    const held = heldSubscriptions(consensus.state.restorePause, this.#paused?.marked ?? []);
     const { fingerprint, now } = await catalog.glance();
     const ended = endedOverlaps(declared, now);
     const settled = this.#settled;
@@ -179,7 +202,12 @@ export class CatalogLoop {
     if (isSame && !isInsideDue && nowMs < this.#retryAtMs()) return LOOK_MS;
     const observed = await catalog.read(inside);
     this.#learnConditions(declared, observed);
-    const plan = planCatalog(declared, observed, (said, stored) => this.#conditions.isSame(said, stored));
+    const plan = planCatalog(
+      declared,
+      observed,
+      (said, stored) => this.#conditions.isSame(said, stored),
+      held,
+    );
     const { due, drifted } = this.#sort(plan, declared);
     // What was read before is not what is there now: only a look that finds nothing to do is the last, and is told.
     if (await this.#carryOut(due, declared)) return 0;
@@ -334,7 +362,8 @@ export class CatalogLoop {
     if (isDue && this.#report.problems.every(({ state }) => state !== "pending")) await noteInForce(revision);
   }
 
-  #forget(): void {
+  async #rest(): Promise<void> {
+    if (this.#report !== NOTHING) await this.#options.catalog.close();
     this.#settled = null;
     this.#inForce = 0;
     this.#done = new Set();

@@ -1,10 +1,12 @@
 /** What the loops ask of the world. `main` hands in the real thing, the simulator its model. */
+import type { Epoch } from "../base/ids.ts";
 import type { CatalogFailure, CatalogGlance, CatalogStatement, ObservedCatalog } from "../cluster/catalog.ts";
 import type { InsideQuestion } from "../cluster/declared.ts";
 import type { ReplicationReport } from "../cluster/logical-replication.ts";
 import type { SeenLogicalSlots } from "../cluster/logical-slots.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import type { HooksStatus } from "../cluster/observation.ts";
+import type { SubscriptionPlace } from "../cluster/paused-subscriptions.ts";
 import type { CheckQuestion, CheckResult, ProbedStatus } from "../cluster/probed-server.ts";
 import type { SeenSlots, SlotStep } from "../cluster/replication-slots.ts";
 import type { PrimaryChange } from "../decision/primary-changes.ts";
@@ -40,6 +42,8 @@ export interface CatalogPort {
   run(statements: readonly CatalogStatement[]): Promise<readonly (CatalogFailure | null)[]>;
   /** What logical replication does now; subscriptions only of these databases. */
   replication(databases: readonly string[]): Promise<ReplicationReport>;
+  /** Pauses all subscriptions, once for the restore that began this epoch. @returns those that are still paused. */
+  keepPaused(restoredIn: Epoch | null): Promise<readonly SubscriptionPlace[]>;
   close(): Promise<void>;
 }
 

@@ -37,6 +37,7 @@ export const WarningSchema = t.Object(
       t.Literal("commits-unguarded"),
       t.Literal("standby-name-shared"),
       t.Literal("declared-otherwise"),
+      t.Literal("subscriptions-paused"),
       t.Literal("passwords-overlap"),
       t.Literal("start-refused"),
       t.Literal("superuser-locked-out"),

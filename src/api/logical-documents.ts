@@ -142,6 +142,9 @@ export const SubscriptionSchema = t.Object(
     name: t.String(),
     ...inForce,
     wish: orNull(SubscriptionRequestSchema),
+    isPausedByRestore: t.Optional(
+      t.Boolean({ description: "It waits for an operator, whatever `wish` says. Absent: it does not" }),
+    ),
     now: orNull(
       t.Object(
         {

@@ -5,6 +5,7 @@ import type { Result } from "../base/result.ts";
 import type { DeclaredProblem, DeclaredReport } from "../cluster/catalog.ts";
 import { type DatabaseSpec, databaseSpecOf } from "../cluster/declared.ts";
 import type { ReplicationReport, SubscriptionState } from "../cluster/logical-replication.ts";
+import { heldSubscriptions, isAmong } from "../cluster/paused-subscriptions.ts";
 import { type ClusterSnapshot, isUnreachable, readSnapshot } from "./cluster-snapshot.ts";
 import { consistencyQuery, readSnapshotWith } from "./consistency.ts";
 import type { DatabaseRequest } from "./database-documents.ts";
@@ -13,6 +14,7 @@ import { declare } from "./declare.ts";
 import { askReport, type ItemState } from "./declared-state.ts";
 import { describeConsumers } from "./describe-consumers.ts";
 import { describeDatabaseSpec } from "./describe-declared.ts";
+import { pausedSubscriptions, whyPaused } from "./describe-paused.ts";
 import {
   ConsumerSchema,
   LogicalSlotRequestSchema,
@@ -113,10 +115,14 @@ function subscriptionRoutes(ports: ApiPorts) {
       describeEntries(ports, snapshot, "subscriptions"),
       askReplication(ports, snapshot),
     ]);
+    const held = heldSubscriptions(snapshot.state.restorePause, pausedSubscriptions(snapshot));
     return entries.map((entry) => {
       const now = report?.ok === true ? stateOf(report.value, entry) : undefined;
       const silence = report?.ok === false ? `Its present state is unknown: ${report.error}.` : null;
-      return { ...entry, reason: entry.reason ?? silence, now: now ?? null } as SubscriptionDocument;
+      const shown = { ...entry, reason: entry.reason ?? silence, now: now ?? null } as SubscriptionDocument;
+      if (!isAmong(held, entry)) return shown;
+      const reason = `${whyPaused(snapshot, entry)} ${shown.reason ?? ""}`.trim();
+      return { ...shown, reason, isPausedByRestore: true };
     });
   };
   const one = async (snapshot: ClusterSnapshot, place: Place) =>
@@ -157,6 +163,24 @@ function subscriptionRoutes(ports: ApiPorts) {
           "replication",
           "Create or change a subscription",
           "Copies the tables of the publisher's publications, and then every change. The tables must exist here; if one does not fit, `reason` says which, and nothing is created. Without `password` the present one stays.",
+        ),
+      },
+    )
+    .post(
+      `${path}/:database/:name/resume`,
+      async ({ params: place, request, headers }) => {
+        await resume(ports, callerOf(request), headers, place);
+        return one(readSnapshot(ports), place);
+      },
+      {
+        params,
+        headers: specChangeHeaders,
+        response: { 200: SubscriptionSchema },
+        detail: describeRoute(
+          "admin",
+          "replication",
+          "Resume a subscription that a restore has paused",
+          "What the publisher sent between the restored moment and the restore stays missing. For a new copy, drop the subscription, empty its tables, and create it again.",
         ),
       },
     )
@@ -248,6 +272,26 @@ async function change(
     if (present === null) await requireDatabase(ports, snapshot, database);
     const request = { [field]: { [name]: wish } } as DatabaseRequest;
     return { databases: await requestedDatabases(ports, caller, state, { [database]: request }, false) };
+  });
+}
+
+/** It is declared anew, so that the primary takes it for a change, and not for drift. */
+async function resume(ports: ApiPorts, caller: RequestCaller, headers: Headers, place: Place): Promise<void> {
+  const { database, name } = place;
+  await declare(ports, { caller, headers, route: `resume ${database} ${name}` }, async ({ state }) => {
+    const present = databaseSpecOf(state.spec.declared, database);
+    const spec = present?.subscriptions?.[name];
+    if (present === null || spec == null || !isAmong(state.restorePause?.declared ?? [], place))
+      throw new ApiProblem({
+        status: 409,
+        code: "not-paused",
+        detail: `This command resumes no subscription '${name.slice(0, 80)}' of the database '${database.slice(0, 80)}': it is not declared, or not held since a restore. Nothing was changed.`,
+        hint: "'guacamole status' names those that a restore has paused, and how each is resumed. '--state running' of 'guacamole subscription set' ends any other pause.",
+      });
+    const { since: _, ...kept } = present;
+    const running = spec.isEnabled === false ? { ...spec, isEnabled: true } : spec;
+    const subscriptions = { ...present.subscriptions, [name]: running };
+    return { databases: { [database]: { ...kept, subscriptions } }, resumes: { database, name } };
   });
 }
 

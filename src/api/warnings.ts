@@ -11,6 +11,7 @@ import { describeAuthorityChange } from "./describe-authority.ts";
 import { describeConsumers } from "./describe-consumers.ts";
 import { describeKeptData } from "./describe-kept-data.ts";
 import { describeStop } from "./describe-member.ts";
+import { describePausedSubscriptions } from "./describe-paused.ts";
 import { describeReleases } from "./describe-releases.ts";
 import { describeSlots } from "./describe-slots.ts";
 import { toInstant } from "./instant.ts";
@@ -22,6 +23,7 @@ export function describeWarnings(snapshot: ClusterSnapshot, now: string): Cluste
     ...describeUnguarded(snapshot),
     ...describeRivals(snapshot),
     ...describeDeclared(snapshot),
+    ...describePausedSubscriptions(snapshot),
     ...describeOverlaps(snapshot.state, now),
     ...describeBreakGlass(snapshot.state),
     ...describeStartProblems(snapshot),

@@ -1,5 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import type { ClusterDocument } from "../api/cluster-documents.ts";
 import type { SubscriptionDocument, SubscriptionRequest } from "../api/logical-documents.ts";
+import { awaitDeclared } from "./await-declared.ts";
 import type { ApiClient } from "./client.ts";
 import { clientCommand, openClient, printResult } from "./client-command.ts";
 import { changing } from "./declared-commands.ts";
@@ -7,6 +9,7 @@ import { CliError, EXIT } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
 import { readPipedLine } from "./read-text.ts";
 import { renderBytes } from "./render-status.ts";
+import { withoutControls } from "./render-table.ts";
 import { dropEntry, type Place, pathOf, renderEntries, saveEntry } from "./replicated-entry.ts";
 
 const PATH = "/v1/replication/subscriptions";
@@ -21,6 +24,7 @@ export function subscriptionCommand(ports: CliPorts) {
     .addCommand(listCommand(ports), { isDefault: true })
     .addCommand(setCommand(ports))
     .addCommand(passwordCommand(ports))
+    .addCommand(resumeCommand(ports))
     .addCommand(dropCommand(ports));
 }
 
@@ -33,7 +37,13 @@ function listCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole subscription list")
     .action(async (options) => {
       const client = await openClient(ports, options);
-      printResult(ports, options.output, await client.get<SubscriptionDocument[]>(PATH), render);
+      const all = await client.get<SubscriptionDocument[]>(PATH);
+      // Those that were made by SQL are in no row.
+      const { warnings } = await client.get<ClusterDocument>("/v1/cluster");
+      const paused = warnings
+        .filter(({ code }) => code === "subscriptions-paused")
+        .map(({ text, hint }) => `\n${withoutControls(text)}\n${withoutControls(hint)}\n`);
+      printResult(ports, options.output, all, (each) => render(each) + paused.join(""));
     });
 }
 
@@ -120,6 +130,26 @@ function passwordCommand(ports: CliPorts) {
     });
 }
 
+function resumeCommand(ports: CliPorts) {
+  return changing("resume")
+    .summary("go on after a restore, without the changes in between")
+    .description(
+      "Resumes a subscription that a restore has paused. What its publisher sent between the restored moment and the restore stays missing. For a new copy, drop it, empty its tables, and set it again.",
+    )
+    .argument("<database>", "the database that receives")
+    .argument("<subscription>", "its name")
+    .addHelpText("after", "\nExample:\n  guacamole subscription resume reports orders")
+    .action(async (database, name, options) => {
+      const client = await openClient(ports, options);
+      const path = pathOf({ path: PATH, database, name });
+      const saved = await client.post<SubscriptionDocument>(`${path}/resume`, undefined, {
+        idempotencyKey: ports.newId(),
+      });
+      const shown = options.wait ? await awaitDeclared<SubscriptionDocument>(ports, client, path) : saved;
+      printResult(ports, options.output, shown, (one) => render([one]));
+    });
+}
+
 function dropCommand(ports: CliPorts) {
   return clientCommand("drop")
     .summary("drop a subscription, and keep it dropped")
@@ -161,8 +191,9 @@ async function passwordOf(
   return typed === "" ? null : typed;
 }
 
-function stateOf({ wish, now }: SubscriptionDocument): string {
+function stateOf({ wish, now, isPausedByRestore }: SubscriptionDocument): string {
   if (wish === null) return "is dropped";
+  if (isPausedByRestore === true) return "paused by a restore";
   if (wish.isEnabled === false) return "paused";
   if (now === null) return "-";
   if (now.copying > 0) return `copies ${now.copying} of ${now.tables} tables`;

@@ -3,6 +3,7 @@ import type { Generation } from "../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "./applied.ts";
 import type { Command } from "./command.ts";
 import { changedDeclaration, countDeclared, DECLARED_MAX } from "./declared.ts";
+import { pauseAfter } from "./paused-subscriptions.ts";
 import type { ClusterState } from "./state.ts";
 
 const NAMES_TOLD = 10;
@@ -15,10 +16,10 @@ export function declare(state: ClusterState, command: Command, change: ChangeOf<
   const declared = changedDeclaration(before, change.changes, generation);
   if (countDeclared(declared) > DECLARED_MAX) return refuse(state, "too-many-declared");
   const spec = declared === null ? rest : { ...rest, declared };
-  const { roles = {}, databases = {} } = change.changes;
+  const { roles = {}, databases = {}, resumes } = change.changes;
   const names = [...Object.keys(roles), ...Object.keys(databases)];
   return accept(
-    { ...state, generation, spec },
+    { ...state, generation, spec, ...pauseAfter(state.restorePause, declared ?? undefined, resumes) },
     event(command, "spec.declared", {
       generation,
       count: names.length,

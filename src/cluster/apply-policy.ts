@@ -8,6 +8,7 @@ import { changedDeclaration, countDeclared, DECLARED_MAX } from "./declared.ts";
 import type { EventFields } from "./event-fields.ts";
 import { beginFailover } from "./failover-history.ts";
 import { withoutNote } from "./member.ts";
+import { pauseAfter } from "./paused-subscriptions.ts";
 import type { ClusterSpec } from "./spec.ts";
 import { changesBetween } from "./spec-history.ts";
 import {
@@ -34,6 +35,7 @@ export function changeSpec(state: ClusterState, command: Command, change: Change
       spec,
       reign: reignUnder(state, spec),
       ...droppedSlotsAfter(state, spec, generation),
+      ...pauseAfter(state.restorePause, spec.declared),
     },
     event(command, "spec.changed", {
       generation,
@@ -115,7 +117,9 @@ export function acceptLoss(state: ClusterState, command: Command, change: Change
   if (member.isLeaving) return refuse(state, "member-leaving");
   if (command.atMs > change.expiresAtMs) return refuse(state, "stale-loss");
   const { epoch, memberId, position, expiresAtMs } = change;
-  const acceptedLoss: AcceptedLoss = { epoch, memberId, position, expiresAtMs, by: command.by };
+  const restored =
+    change.isRestored === true && state.featureLevel >= 6 ? ({ isRestored: true } as const) : {};
+  const acceptedLoss: AcceptedLoss = { epoch, memberId, position, expiresAtMs, by: command.by, ...restored };
   const reason = "loss-accepted";
   const fenced: ClusterState =
     reign.fence !== null

@@ -176,6 +176,8 @@ export interface DeclaredChanges {
   readonly roles?: Readonly<Record<string, Omit<RoleSpec, "since"> | null>>;
   readonly databases?: Readonly<Record<string, Omit<DatabaseSpec, "since"> | null>>;
   readonly drift?: "correct" | "report";
+  /** An operator accepts what this subscription has missed by a restore. */
+  readonly resumes?: { readonly database: string; readonly name: string };
 }
 
 /** The declaration after a change, with this `revision`. Empty parts are left out; null: nothing is declared. */

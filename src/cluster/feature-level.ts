@@ -59,6 +59,7 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "recover-group", field: ["epoch"], level: 6 },
   { kind: "appoint", field: ["continues"], level: 6 },
   { kind: "begin-host-operation", level: 6 },
+  { kind: "declare", field: ["changes", "resumes"], level: 6 },
 ];
 
 /** Whether every member can apply this change. Raising the level itself is for the leader, who has asked them all. */

@@ -7,6 +7,7 @@ import type { BreakGlassStatus } from "./break-glass.ts";
 import type { ExistingData } from "./existing-data.ts";
 import type { LogicalStatus } from "./logical-slots.ts";
 import type { StandbyLimit } from "./parameter-rules.ts";
+import type { SubscriptionPlace } from "./paused-subscriptions.ts";
 import type { SlotsStatus } from "./replication-slots.ts";
 import type { FoundRestore } from "./restore.ts";
 import type { CohortName } from "./state.ts";
@@ -230,6 +231,8 @@ export interface DeclaredStatus {
   readonly impossible: number;
   readonly drift: number;
   readonly pending: number;
+  /** Subscriptions that a restore has paused and marked in the data, declared or not. Absent: none. */
+  readonly pausedSubscriptions?: readonly SubscriptionPlace[];
 }
 
 export interface HooksStatus {

@@ -8,6 +8,7 @@ import type { NotedLocalAccess } from "./local-access.ts";
 import type { Member } from "./member.ts";
 import type { OperationKind } from "./operation-kind.ts";
 import type { OperationLine } from "./operation-lines.ts";
+import type { RestorePause } from "./paused-subscriptions.ts";
 import type { DroppedSlot } from "./replication-slots.ts";
 import type { PlannedRestart, RestartStep } from "./restart.ts";
 import type { RoleCertificate } from "./role-certificate.ts";
@@ -72,6 +73,8 @@ export interface ClusterState {
   readonly failovers?: readonly FailoverRecord[];
   /** Histories that a restore or an accepted loss has replaced, oldest first, up to a limit. Absent: none since feature level 6. */
   readonly replacedHistories?: readonly ReplacedHistory[];
+  /** Subscriptions that wait for an operator after a restore. Absent: there was no restore since feature level 6. */
+  readonly restorePause?: RestorePause;
   /** Reasons why automatic failover is paused. Absent: it is not. */
   readonly pauses?: readonly Pause[];
   /**
@@ -135,6 +138,8 @@ export interface AcceptedLoss {
   readonly position: Position;
   readonly expiresAtMs: number;
   readonly by: string;
+  /** The member's data is of an earlier time. Absent: it is not, or the feature level is below 6. */
+  readonly isRestored?: true;
 }
 
 export type FailoverPhase = "revoked" | "appointed" | "promoted" | "writable" | "rejoined";

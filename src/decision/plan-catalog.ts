@@ -1,5 +1,6 @@
 import type { ObservedCatalog } from "../cluster/catalog.ts";
 import type { DeclaredSpec } from "../cluster/declared.ts";
+import type { SubscriptionPlace } from "../cluster/paused-subscriptions.ts";
 import { plainCondition } from "../cluster/row-filter.ts";
 import type { CatalogPlan } from "./catalog-step.ts";
 import { planDatabases } from "./plan-databases.ts";
@@ -9,14 +10,17 @@ import { planRoles } from "./plan-roles.ts";
 /**
  * Compares the declaration with the primary's catalogs, and returns the necessary steps in order: owners before their objects, drops
  * last. Pure: the same input gives the same plan, and after a plan was carried out nothing is left to do.
+ *
+ * @param held subscriptions that a restore has paused.
  */
 export function planCatalog(
   declared: DeclaredSpec,
   observed: ObservedCatalog,
   isSameCondition: IsSameCondition = (a, b) => plainCondition(a) === plainCondition(b),
+  held: readonly SubscriptionPlace[] = [],
 ): CatalogPlan {
   const roles = planRoles(declared, observed);
-  const databases = planDatabases(declared, observed, isSameCondition);
+  const databases = planDatabases(declared, observed, isSameCondition, held);
   return {
     steps: [
       ...roles.attributes,

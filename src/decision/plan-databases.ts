@@ -19,6 +19,7 @@ import {
   type SchemaSpec,
 } from "../cluster/declared.ts";
 import { MADE_KINDS, OBJECT_KINDS } from "../cluster/grants.ts";
+import type { SubscriptionPlace } from "../cluster/paused-subscriptions.ts";
 import { isSameSetting } from "../cluster/setting-list.ts";
 import type { CatalogStep } from "./catalog-step.ts";
 import { planGrants } from "./plan-grants.ts";
@@ -38,6 +39,7 @@ export function planDatabases(
   declared: DeclaredSpec,
   observed: ObservedCatalog,
   isSameCondition: IsSameCondition,
+  held: readonly SubscriptionPlace[],
 ): DatabasePlan {
   const creations: CatalogStep[] = [];
   const changes: CatalogStep[] = [];
@@ -75,7 +77,7 @@ export function planDatabases(
     const granted = grants.steps.map(({ statement, what }) => within(name, statement, what));
     inside.push(...insideSteps(name, spec, present.inside, granted));
     const { logical } = present.inside;
-    const replicated = logical === undefined ? null : planLogical(name, spec, logical, isSameCondition);
+    const replicated = logical === undefined ? null : planLogical(name, spec, logical, isSameCondition, held);
     inside.push(
       ...(replicated?.steps ?? []).map((each) => ({ item: { kind: "database" as const, name }, ...each })),
     );

@@ -15,6 +15,7 @@ import {
   slotMark,
   sourceText,
 } from "../cluster/logical-replication.ts";
+import { isAmong, type SubscriptionPlace } from "../cluster/paused-subscriptions.ts";
 
 export interface LogicalPlan {
   readonly steps: readonly { readonly statement: LogicalStatement; readonly what: string }[];
@@ -30,6 +31,7 @@ export function planLogical(
   { publications = {}, subscriptions = {}, logicalSlots = {} }: DatabaseSpec,
   observed: ObservedLogical,
   isSameCondition: IsSameCondition,
+  held: readonly SubscriptionPlace[],
 ): LogicalPlan {
   const plans = [
     ...Object.entries(publications).map(([publication, spec]): LogicalPlan => {
@@ -42,7 +44,9 @@ export function planLogical(
           : { kind, inside, publication, spec };
       return { steps: [{ statement, what: `publication ${publication}` }], unmet: [] };
     }),
-    ...Object.entries(subscriptions).map(([name, spec]) => planSubscription(inside, name, spec, observed)),
+    ...Object.entries(subscriptions).map(([name, spec]) =>
+      planSubscription(inside, name, spec, observed, isAmong(held, { database: inside, name })),
+    ),
     ...Object.entries(logicalSlots).map(([slot, spec]): LogicalPlan => {
       const isThere = observed.slots.has(slot);
       const isMarked = observed.slotMarks.has(slotMark(slot));
@@ -109,6 +113,7 @@ function planSubscription(
   subscription: string,
   spec: SubscriptionSpec | null,
   { subscriptions, publishers, place }: ObservedLogical,
+  isHeld: boolean,
 ): LogicalPlan {
   const present = subscriptions.get(subscription);
   const asked = publishers.get(subscription);
@@ -124,9 +129,11 @@ function planSubscription(
     return step({ kind: "drop-subscription", inside, subscription });
   }
   const source = sourceText(spec, place);
-  const { publications, isEnabled = true, copiesData = true } = spec;
+  const { publications, copiesData = true } = spec;
+  const isEnabled = spec.isEnabled !== false && !isHeld;
   const obstacles = whyNot(spec, asked === undefined || asked.ok ? null : asked.error, publisher);
   if (present === undefined) {
+    if (isHeld) return unmet("the restored data does not have it, and its publisher may still have its slot");
     if (publisher === null || obstacles !== null)
       return unmet(obstacles ?? "its publisher was not asked yet");
     return step({

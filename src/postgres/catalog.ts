@@ -1,5 +1,6 @@
 import postgres from "postgres";
 import type { Clock } from "../base/clock.ts";
+import type { Epoch } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
 import {
   type CatalogFailure,
@@ -12,6 +13,7 @@ import {
 } from "../cluster/catalog.ts";
 import type { InsideQuestion } from "../cluster/declared.ts";
 import type { ReplicationReport, SubscriptionState } from "../cluster/logical-replication.ts";
+import type { SubscriptionPlace } from "../cluster/paused-subscriptions.ts";
 import { maskedText } from "../cluster/secrets.ts";
 import {
   CATALOG_QUERY,
@@ -23,6 +25,7 @@ import {
   parseInsideRow,
 } from "./catalog-query.ts";
 import { renderCatalogStatement } from "./catalog-sql.ts";
+import { keepPaused } from "./keep-paused.ts";
 import { carryOutLogical, createOwnSlot, readLogical } from "./logical-catalog.ts";
 import { DATABASES_QUERY, SUBSCRIPTIONS_QUERY } from "./logical-catalog-query.ts";
 import { mayStand, openSession, type SuperuserHome } from "./own-session.ts";
@@ -118,6 +121,12 @@ export class Catalog {
         )),
       );
     return { databases, subscriptions };
+  }
+
+  /** As `keepPaused`. */
+  keepPaused(restoredIn: Epoch | null): Promise<readonly SubscriptionPlace[]> {
+    const { database } = this.#options.home();
+    return this.#in(database, SESSION, (sql) => this.#race(keepPaused(sql, restoredIn), DEADLINE_MS));
   }
 
   /** Null: it takes no connections. */

@@ -57,6 +57,7 @@ class Life {
       },
       run: async (statements) => statements.map((statement) => this.#run(statement)),
       replication: async () => ({ databases: [], subscriptions: [] }),
+      keepPaused: async () => [],
       close: async () => {},
     };
     const consensus = this.fake.ports.consensus();

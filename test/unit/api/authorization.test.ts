@@ -97,6 +97,7 @@ const NEEDS: Readonly<Record<string, Need>> = {
   "post /v1/operations/{id}/pause": "operator",
   "post /v1/operations/{id}/resume": "operator",
   "post /v1/operations/{id}/cancel": "operator",
+  "post /v1/replication/subscriptions/{database}/{name}/resume": "admin",
   "post /v1/restart": "operator",
   "get /v1/operations": "viewer",
   "get /v1/operations/{id}": "viewer",

@@ -163,6 +163,7 @@ describe("the OpenAPI document", () => {
       "post /v1/operations/{id}/pause",
       "post /v1/operations/{id}/resume",
       "post /v1/pause",
+      "post /v1/replication/subscriptions/{database}/{name}/resume",
       "post /v1/restart",
       "post /v1/restore",
       "post /v1/restore/adopt",
