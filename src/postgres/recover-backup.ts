@@ -7,6 +7,7 @@ import { join } from "node:path";
 import type { Clock } from "../base/clock.ts";
 import type { RestoreTarget } from "../cluster/restore.ts";
 import { cleanAutoConf } from "./auto-conf.ts";
+import { pauseInCopy } from "./pause-subscriptions.ts";
 import { serverEnvironment } from "./program.ts";
 import { LOG_LINE_PREFIX, resultIn } from "./recovery-log.ts";
 import { quoteSetting } from "./render-config.ts";
@@ -47,7 +48,7 @@ export function recoveryLogOf(workDirectory: string): string {
   return join(workDirectory, "restore.log");
 }
 
-/** `recovery-log.ts` reads from the log how far it got, or why it failed. @throws {Error} if it is cancelled. */
+/** `recovery-log.ts` reads from the log how far it got, or why it failed. @throws {Error} if it is cancelled, or its subscriptions cannot be paused. */
 export async function recoverBackup(
   recovery: BackupRecovery,
 ): Promise<{ readonly isRecovered: boolean; readonly log: string }> {
@@ -80,17 +81,15 @@ async function runServer(recovery: BackupRecovery): Promise<boolean> {
   const links = join(dataDirectory, "pg_tblspc");
   if (recovery.isBesideData) chmodSync(links, 0o500);
   const output = openSync(recoveryLogOf(workDirectory), "a", 0o600);
-  const server = Bun.spawn(
-    [join(binDirectory, "postgres"), "-D", dataDirectory, ...commandLine(recovery, configFile, hbaFile)],
-    {
-      stdin: "ignore",
-      stdout: output,
-      stderr: output,
-      cwd: dataDirectory,
-      env: serverEnvironment(process.env, dataDirectory),
-      detached: true,
-    },
-  );
+  const [program, settings] = [join(binDirectory, "postgres"), commandLine(recovery, configFile, hbaFile)];
+  const server = Bun.spawn([program, "-D", dataDirectory, ...settings], {
+    stdin: "ignore",
+    stdout: output,
+    stderr: output,
+    cwd: dataDirectory,
+    env: serverEnvironment(process.env, dataDirectory),
+    detached: true,
+  });
   closeSync(output);
   try {
     while (existsSync(recoverySignal) || !isReady(dataDirectory)) {
@@ -99,7 +98,10 @@ async function runServer(recovery: BackupRecovery): Promise<boolean> {
       await clock.sleep(POLL_MS);
     }
     server.kill("SIGINT");
-    return (await server.exited) === 0;
+    if ((await server.exited) !== 0) return false;
+    const paused = await pauseInCopy({ program, dataDirectory, settings, signal });
+    if (!paused.ok) throw new Error(paused.error);
+    return true;
   } finally {
     if (server.exitCode === null) {
       server.kill("SIGQUIT");
