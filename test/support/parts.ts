@@ -163,6 +163,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     ],
     ...[
       "patroni-scenarios",
+      "paused-subscriptions",
       "pgbackrest",
       "planned-restarts",
       "recover-group",
