@@ -15,7 +15,6 @@ import {
   type NotedArchive,
   timelineOfWal,
 } from "../cluster/archive.ts";
-import type { Backup } from "../cluster/backup.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 import type { MemberStatus } from "../cluster/observation.ts";
 import { restoreCommandOf } from "../cluster/parameters.ts";
@@ -28,6 +27,7 @@ import {
 } from "../decision/decide-archive.ts";
 import { decideUnarchived } from "../decision/decide-unarchived.ts";
 import type { SupervisorRequest, SupervisorResponse } from "../supervisor/protocol.ts";
+import { ArchiveCheck, type CheckedWalStore } from "./archive-check.ts";
 import { ForeignTimelineWatch } from "./foreign-timeline-watch.ts";
 import type { SupervisorPort } from "./ports.ts";
 import { Turning } from "./turning.ts";
@@ -39,6 +39,7 @@ export interface ArchiveLoopOptions {
   readonly archiver: (deadlineMs: number) => Promise<ArchiverReport | null>;
   /** Where backups are made. Null: nowhere on this host. */
   readonly backupDirectory: string | null;
+  readonly checkedStore: CheckedWalStore;
   readonly status: () => MemberStatus | null;
   readonly clock: Clock;
   readonly log: Log;
@@ -48,16 +49,21 @@ const TURN_MS = 1_000;
 const DEADLINE_MS = 2_000;
 /** The archive, or the storage for backups, may be far away. */
 const ASK_DEADLINE_MS = 130_000;
-const SLOW: ReadonlySet<SupervisorRequest["kind"]> = new Set(["ask-archive", "archive-wal", "list-backups"]);
+const SLOW: ReadonlySet<SupervisorRequest["kind"]> = new Set([
+  "ask-archive",
+  "archive-wal",
+  "check-wal",
+  "list-backups",
+]);
 const CONFLICTS_TOLD = 5;
-/** The storage for backups may be slow. Until there is one that can be used, somebody waits for it. */
-const BACKUPS_MS = 60_000;
-const FIRST_BACKUP_MS = 5_000;
 
 export class ArchiveLoop {
   readonly #options: ArchiveLoopOptions;
   readonly #turning: Turning;
   readonly #foreign: ForeignTimelineWatch;
+  readonly #check: ArchiveCheck;
+  /** Null: nothing is archived. */
+  #segmentBytes: number | null = null;
   /** Undefined: nothing is known yet. */
   #lastWal: string | null | undefined;
   /** As in `ArchiveStatus`. */
@@ -77,9 +83,6 @@ export class ArchiveLoop {
   #hasConflict = false;
   /** As in `ArchiveStatus`. */
   #filled: Pick<ArchiveStatus, "fromWal" | "filledBefore"> | null = null;
-  /** Oldest first. */
-  #backups: readonly Backup[] = [];
-  #backupsAtMs = Number.NEGATIVE_INFINITY;
   #kind: string | null = null;
   #complaint: string | null = null;
 
@@ -92,18 +95,26 @@ export class ArchiveLoop {
         (await this.#ask({ kind: "ask-archive", wal, restoreCommand })).archived ?? "absent",
       countAsArchived: (wal) => this.#ask({ kind: "mark-wal", wal, as: "archived" }),
     });
+    this.#check = new ArchiveCheck({
+      ...options,
+      ask: (request) => this.#ask(request),
+      segmentBytes: () => this.#segmentBytes,
+    });
   }
 
   /** Null: there is no archive, or nothing is known yet. */
   get status(): ArchiveStatus | null {
-    return this.#status;
+    const check = this.#check.status;
+    return this.#status === null || check === null ? this.#status : { ...this.#status, check };
   }
 
   start(): void {
     this.#turning.start();
+    this.#check.start();
   }
 
   async stop(): Promise<void> {
+    await this.#check.stop();
     await this.#turning.stop();
   }
 
@@ -117,6 +128,7 @@ export class ArchiveLoop {
     this.#kind = postgres.kind;
     try {
       const archiver = await this.#options.archiver(DEADLINE_MS);
+      this.#segmentBytes = archiver?.segmentBytes ?? null;
       if (archiver === null) await this.#forget();
       else if (postgres.kind === "primary") await this.#lookAsPrimary(archiver, postgres.timeline);
       else await this.#lookAsStandby(archiver);
@@ -160,12 +172,7 @@ export class ArchiveLoop {
       ...(isFilled ? { filledBefore: before } : {}),
     });
     if (archive !== undefined) await this.#settleUnarchived(archive, archiver);
-    this.#status = {
-      lastWal: this.#lastWal,
-      fromWal: this.#fromWal,
-      ...this.#usableBackup(),
-      ...this.#filled,
-    };
+    this.#status = { lastWal: this.#lastWal, fromWal: this.#fromWal, ...this.#filled };
   }
 
   /** What this member had not archived when it was primary, and the present primary had removed. */
@@ -214,30 +221,6 @@ export class ArchiveLoop {
     await this.#tell({ lastWal: this.#lastWal ?? null, fromWal, filledBefore: before });
   }
 
-  /** The oldest one after which the archive has no gap. */
-  #usableBackup(): Pick<ArchiveStatus, "backup"> {
-    const { clock, backupDirectory: directory } = this.#options;
-    const nowMs = clock.nowMs();
-    const from = this.#fromWal;
-    const usable = this.#backups.find(({ startWal }) => from !== null && startWal >= from);
-    const everyMs = usable === undefined ? FIRST_BACKUP_MS : BACKUPS_MS;
-    if (directory !== null && nowMs - this.#backupsAtMs >= everyMs) {
-      this.#backupsAtMs = nowMs;
-      // Beside everything else: that storage may hang.
-      void this.#listBackups(directory);
-    }
-    return usable === undefined ? {} : { backup: { startWal: usable.startWal, endedAtMs: usable.endedAtMs } };
-  }
-
-  async #listBackups(directory: string): Promise<void> {
-    try {
-      const { backups } = await this.#ask({ kind: "list-backups", directory });
-      this.#backups = backups?.backups ?? [];
-    } catch (error) {
-      this.#options.log.info("archive.backups-unknown", { error: messageOf(error) });
-    }
-  }
-
   async #lookAsPrimary(archiver: ArchiverReport, timeline: TimelineId): Promise<void> {
     this.#lastWal ??= this.#knownByOthers();
     await this.#tell({ lastWal: this.#lastWal, fromWal: this.#fromWal });
@@ -253,8 +236,10 @@ export class ArchiveLoop {
     if (files.length === 0 && isNewer) {
       this.#lastWal = archiver.lastWal;
       this.#fromWal ??= this.#firstTaken ?? taken;
-      this.#completeAt = archiver.lastWrittenAt ?? this.#completeAt;
     }
+    // Also of a file that the others have named to a member that has just started.
+    if (taken !== null && taken === this.#lastWal)
+      this.#completeAt = archiver.lastWrittenAt ?? this.#completeAt;
     await this.#noteFilled();
     const conflicts = await this.#settle(files, archiver);
     const foreignFrom = this.#foreign.look(timeline, archiver, this.#restoreCommand());
@@ -265,7 +250,6 @@ export class ArchiveLoop {
       completeAt: this.#completeAt,
       lastTakenAt,
       waiting,
-      ...this.#usableBackup(),
       ...this.#filled,
       ...(conflicts.length === 0 ? {} : { conflicts }),
       ...(foreignFrom === null ? {} : { foreignFrom }),

@@ -1,7 +1,7 @@
 /** Backups that guacamole makes. */
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
-import { RestorableSchema } from "./archive-documents.ts";
+import { RestorableNoteSchema, RestorableSchema } from "./archive-documents.ts";
 import { closed, instant, memberName, orNull } from "./schema.ts";
 
 export const BackupSchema = t.Object(
@@ -33,6 +33,7 @@ export const BackupsSchema = t.Object(
       description: "Members whose last backup failed, or that cannot be asked",
     }),
     restorable: orNull(RestorableSchema),
+    restorableNote: RestorableNoteSchema,
   },
   { title: "Backups" },
 );

@@ -10,7 +10,7 @@ import {
 } from "./backup-documents.ts";
 import { namedMember } from "./cluster-routes.ts";
 import { type ClusterSnapshot, readSnapshot, statusOf } from "./cluster-snapshot.ts";
-import { restorableOf } from "./describe-archive.ts";
+import { describeRestorable } from "./describe-restorable.ts";
 import { HostOperation } from "./host-operations.ts";
 import { toInstant } from "./instant.ts";
 import type { ApiPorts } from "./ports.ts";
@@ -166,9 +166,9 @@ async function describeBackups(ports: ApiPorts): Promise<BackupsDocument> {
       const problem = error ?? report?.problem ?? null;
       return problem === null ? [] : [{ member: name, problem }];
     }),
-    restorable: restorableOf(
+    ...describeRestorable(
       snapshot,
-      backups.map(({ backup }) => backup),
+      backups.map(({ backup }) => backup.name),
     ),
   };
 }

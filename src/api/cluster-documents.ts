@@ -47,6 +47,7 @@ export const WarningSchema = t.Object(
       t.Literal("member-stopped"),
       t.Literal("archive-failing"),
       t.Literal("archive-differs"),
+      t.Literal("archive-unreadable"),
       t.Literal("restored-by-hand"),
       t.Literal("delayed-data-kept"),
       t.Literal("certificate"),

@@ -1,9 +1,9 @@
 import { timelineOfWal } from "../cluster/archive.ts";
-import type { Backup } from "../cluster/backup.ts";
 import { restoreCommandOf } from "../cluster/parameters.ts";
 import type { ArchiveDocument } from "./archive-documents.ts";
 import type { ClusterDocument } from "./cluster-documents.ts";
 import { type ClusterSnapshot, statusOf } from "./cluster-snapshot.ts";
+import { describeRestorable } from "./describe-restorable.ts";
 import { toInstant } from "./instant.ts";
 
 /** What the primary says of the archive for WAL. Null: there is none, or nothing is known of it. */
@@ -16,31 +16,8 @@ export function describeArchive(snapshot: ClusterSnapshot): ArchiveDocument | nu
     lastWal,
     archivedAt: lastTakenAt === null ? null : toInstant(lastTakenAt * 1_000),
     waitingFiles: waiting,
-    restorable: restorableOf(
-      snapshot,
-      snapshot.state.members.flatMap(({ id }) => statusOf(snapshot, id)?.archive?.backup ?? []),
-    ),
+    ...describeRestorable(snapshot),
   };
-}
-
-/**
- * From when to when everything can be restored, computed from what is there: the oldest backup after which the archive has no gap, and the
- * last WAL that it took.
- */
-export function restorableOf(
-  snapshot: ClusterSnapshot,
-  backups: readonly Pick<Backup, "startWal" | "endedAtMs">[],
-): ArchiveDocument["restorable"] {
-  const { reign } = snapshot.state;
-  const archive = reign === null ? undefined : statusOf(snapshot, reign.primaryId)?.archive;
-  const { fromWal = null, completeAt = null } = archive ?? {};
-  if (fromWal === null || completeAt === null) return null;
-  const [oldest] = backups
-    .filter(({ startWal, endedAtMs }) => startWal >= fromWal && endedAtMs <= completeAt * 1_000)
-    .sort((one, other) => one.endedAtMs - other.endedAtMs);
-  return oldest === undefined
-    ? null
-    : { from: toInstant(oldest.endedAtMs), until: toInstant(completeAt * 1_000) };
 }
 
 /** What a failover means for the archive now, in a sentence. Null: there is no archive. */

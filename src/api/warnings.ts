@@ -13,6 +13,7 @@ import { describeKeptData } from "./describe-kept-data.ts";
 import { describeStop } from "./describe-member.ts";
 import { describePausedSubscriptions } from "./describe-paused.ts";
 import { describeReleases } from "./describe-releases.ts";
+import { describeUnreturnedWal } from "./describe-restorable.ts";
 import { describeSlots } from "./describe-slots.ts";
 import { toInstant } from "./instant.ts";
 
@@ -35,6 +36,7 @@ export function describeWarnings(snapshot: ClusterSnapshot, now: string): Cluste
     ...describeArchiveFailure(snapshot),
     ...describeArchiveConflicts(snapshot),
     ...describeForeignTimeline(snapshot),
+    ...describeUnreturnedWal(snapshot),
     ...describeKeptData(snapshot),
     ...describeCertificateProblems(snapshot),
     ...describeSyslogProblems(snapshot),

@@ -6,7 +6,7 @@ import { clientCommand, openClient, printResult } from "./client-command.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 import { followOperation, pause } from "./follow-operation.ts";
 import type { CliPorts } from "./ports.ts";
-import { renderBytes } from "./render-status.ts";
+import { renderBytes, renderRestorable } from "./render-status.ts";
 import { renderTable } from "./render-table.ts";
 
 const POLL_MS = 500;
@@ -75,7 +75,7 @@ function listCommand(ports: CliPorts) {
     });
 }
 
-function renderBackups({ backups, running, problems, restorable }: BackupsDocument): string {
+function renderBackups({ backups, running, problems, ...known }: BackupsDocument): string {
   const rows = backups.map(({ name, endedAt, bytes, isVerified, path }) => [
     name,
     endedAt,
@@ -84,9 +84,7 @@ function renderBackups({ backups, running, problems, restorable }: BackupsDocume
     path,
   ]);
   const notes = [
-    restorable === null
-      ? "Nothing can be restored to a chosen time yet: the archive has no WAL from after a backup. PostgreSQL archives a WAL file when it is full, or after 'archive_timeout'."
-      : `Everything can be restored from ${restorable.from} to ${restorable.until}.`,
+    renderRestorable(known),
     ...running.map(({ member, name }) => `${member} is making ${name}.`),
     ...problems.map(({ member, problem }) => `${member}: ${problem}`),
   ];

@@ -165,10 +165,19 @@ export function renderBytes(bytes: number): string {
   return `${value.toFixed(digits)} ${UNITS[unit] ?? "B"}`;
 }
 
-function renderArchive({ lastWal, archivedAt, waitingFiles, restorable }: ArchiveDocument): string {
-  const last = lastWal === null ? "nothing is archived yet" : `archived up to ${lastWal}`;
+function renderArchive(archive: ArchiveDocument): string {
+  const { lastWal, archivedAt, waitingFiles } = archive;
   const when = archivedAt === null ? "" : `, last at ${archivedAt}`;
-  const range =
-    restorable == null ? "" : `\nEverything can be restored from ${restorable.from} to ${restorable.until}.`;
-  return `WAL: ${last}${when}${waitingFiles === 0 ? "" : `; ${waitingFiles} files wait`}${range}`;
+  // The archiver's time may be that of a history file, or of a file that follows a gap.
+  const last = lastWal === null ? "no file is known to be archived yet" : `archived up to ${lastWal}${when}`;
+  return `WAL: ${last}${waitingFiles === 0 ? "" : `; ${waitingFiles} files wait`}\n${renderRestorable(archive)}`;
+}
+
+/** From when to when everything can be restored, and what is not known. A member of 0.3.0 sends no note, and has checked nothing. */
+export function renderRestorable({
+  restorable,
+  restorableNote = "The member that answers does not check whether restore_command returns the WAL.",
+}: Partial<Pick<ArchiveDocument, "restorable" | "restorableNote">>): string {
+  if (restorable == null) return restorableNote;
+  return `Everything can be restored from ${restorable.from} to ${restorable.until}. ${restorableNote}`;
 }

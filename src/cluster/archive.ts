@@ -1,7 +1,7 @@
 /** What is known of the archive for WAL. */
 import type { TimelineId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
-import type { Backup } from "./backup.ts";
+import type { CheckStatus } from "./checked-wal.ts";
 
 /** What PostgreSQL's archiver says of itself. */
 export interface ArchiverReport {
@@ -19,6 +19,8 @@ export interface ArchiverReport {
   readonly waiting: number;
   /** `archive_command`. Empty: there is none now. Null: a library archives instead. */
   readonly command: string | null;
+  /** The size of a WAL file. */
+  readonly segmentBytes: number;
 }
 
 /** Of a member: how far the archive has all WAL. */
@@ -27,7 +29,7 @@ export interface ArchiveStatus {
   readonly lastWal: string | null;
   /** From this file on the archive has all WAL, without a gap. Null: that is not known of any. */
   readonly fromWal?: string | null;
-  /** Of the primary. What was committed by then can be restored from the archive (epoch seconds). Null: not known. */
+  /** Of the primary. What was committed by then is in the archive (epoch seconds). Null: not known. */
   readonly completeAt?: number | null;
   /** Of the primary. When the archive took a file last (epoch seconds). Null: never, as far as is known. */
   readonly lastTakenAt?: number | null;
@@ -38,8 +40,8 @@ export interface ArchiveStatus {
    * on. Absent: it has filled none.
    */
   readonly filledBefore?: string;
-  /** The oldest backup on this host after which the archive has no gap. Absent: there is none. */
-  readonly backup?: Pick<Backup, "startWal" | "endedAtMs">;
+  /** Whether the archive returns what backups need. Absent: nothing is known yet, or an older release. */
+  readonly check?: CheckStatus;
   /** Of the primary: files of earlier timelines among which the archive has others of the same name, at most some. */
   readonly conflicts?: readonly string[];
   /**

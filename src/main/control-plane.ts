@@ -28,6 +28,7 @@ import { storePaths } from "../store/marker.ts";
 import { hostTime } from "../supervisor/host-time.ts";
 import { apiTls } from "./api-certificate.ts";
 import { CertificateKeeper } from "./certificate-keeper.ts";
+import { checkedWalFile } from "./checked-wal-file.ts";
 import type { ClientCertificateListener } from "./client-certificate-listener.ts";
 import { Hooks } from "./hooks.ts";
 import { formatHostPort } from "./host-port.ts";
@@ -175,6 +176,7 @@ async function startLoops(
           supervisor: local.supervisor,
           archiver: (deadlineMs) => probe.archiver(deadlineMs),
           backupDirectory: config.postgres?.backupDir ?? null,
+          checkedStore: checkedWalFile(config.dataDir, log),
           status: () => memberLoop.status,
           clock,
           log,

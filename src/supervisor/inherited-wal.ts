@@ -2,15 +2,17 @@
  * WAL that a new primary has from the one before it, and that may not be in the archive. PostgreSQL counts it as archived on a standby. So
  * the marks are taken away before a promotion: then no checkpoint removes these files, and the member has them archived.
  */
-import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { unreachable } from "../base/assert.ts";
+import { isSameJson } from "../base/json-hash.ts";
 import type { Log } from "../base/log.ts";
 import {
   type ArchiveAnswer,
   type InheritedFile,
   laterWal,
   type NotedArchive,
+  timelineOfWal,
   WAL_FILE,
 } from "../cluster/archive.ts";
 import { writeWhole } from "../disk/durable-file.ts";
@@ -22,8 +24,11 @@ import {
   syncArchiveMarks,
   unarchivedAmong,
 } from "../postgres/archive-status.ts";
+import { whyNotSegment } from "../postgres/archived-wal.ts";
 import { compareWalFiles } from "../postgres/compare-wal.ts";
 import { fetchFromArchive } from "../postgres/fetch-from-archive.ts";
+import { parseTimelineHistory } from "../postgres/timeline-history.ts";
+import { parseWalSegment, type WalForm } from "../postgres/wal-segments.ts";
 import { readJson } from "./json-file.ts";
 import type { LocalData } from "./local-data.ts";
 import type { SupervisorRequest, SupervisorResponse } from "./protocol.ts";
@@ -39,7 +44,7 @@ export interface InheritedWalOptions {
 
 type ArchiveAnswers = Pick<
   Extract<SupervisorResponse, { ok: true }>,
-  "inheritedWal" | "unarchivedWal" | "archived"
+  "inheritedWal" | "unarchivedWal" | "archived" | "walProblem"
 >;
 
 const KINDS = [
@@ -47,12 +52,15 @@ const KINDS = [
   "list-inherited-wal",
   "mark-wal",
   "ask-archive",
+  "check-wal",
   "list-unarchived-wal",
   "archive-wal",
   "forget-wal",
 ] as const;
 
 export type ArchiveRequest = Extract<SupervisorRequest, { kind: (typeof KINDS)[number] }>;
+
+type Fetch = Pick<Extract<ArchiveRequest, { kind: "ask-archive" }>, "wal" | "restoreCommand">;
 
 /** Whether a request is answered by `InheritedWal`. */
 export function isOfArchive(request: SupervisorRequest): request is ArchiveRequest {
@@ -93,6 +101,8 @@ export class InheritedWal {
         return {};
       case "ask-archive":
         return { archived: await this.#ask(request) };
+      case "check-wal":
+        return { walProblem: await this.#check(request) };
       case "list-unarchived-wal":
         return { unarchivedWal: await this.unarchived.list() };
       case "archive-wal":
@@ -160,13 +170,35 @@ export class InheritedWal {
   }
 
   /** Fetches a file from the archive, and compares it with the one here. */
-  async #ask({
-    wal,
-    restoreCommand,
-  }: Pick<
-    Extract<ArchiveRequest, { kind: "ask-archive" }>,
-    "wal" | "restoreCommand"
-  >): Promise<ArchiveAnswer> {
+  #ask(request: Fetch): Promise<ArchiveAnswer> {
+    const { wal } = request;
+    return this.#withFetched(request, (fetched, form) => {
+      if (fetched === null) return "absent";
+      const own = join(this.#walDirectory, wal);
+      // Histories are never removed, so this one is of a timeline that this server was never on.
+      if (wal.endsWith(".history") && !existsSync(own)) return "other";
+      return compareWalFiles(own, fetched, wal, form) ? "same" : "other";
+    });
+  }
+
+  /** Fetches a file that need not be here any more. Null: it is that file of this cluster. */
+  #check(request: Extract<ArchiveRequest, { kind: "check-wal" }>): Promise<string | null> {
+    const { wal, ancestors } = request;
+    return this.#withFetched(request, (fetched, form, systemIdentifier) => {
+      if (fetched === null) return "the command fails, or brings no file";
+      const segment = parseWalSegment(wal, form.segmentBytes);
+      if (segment !== null) return whyNotSegment(fetched, segment, systemIdentifier, null, form);
+      const parents = ancestors.filter(({ timeline }) => timeline < timelineOfWal(wal));
+      const isSame = isSameJson(parseTimelineHistory(readFileSync(fetched, "utf8")), parents);
+      return isSame ? null : "it is not the history of this cluster's timeline";
+    });
+  }
+
+  /** The file is there only while `look` runs. Null in its place: the archive does not give it. */
+  async #withFetched<T>(
+    { wal, restoreCommand }: Fetch,
+    look: (fetched: string | null, form: WalForm, systemIdentifier: string) => T,
+  ): Promise<T> {
     const { data, paths } = this.#options;
     const control = await data.readControl();
     if (control === null) throw new RequestRefused("unavailable", "the control file cannot be read");
@@ -177,12 +209,8 @@ export class InheritedWal {
     try {
       const { dataDirectory } = paths;
       const isThere = await fetchFromArchive({ dataDirectory, restoreCommand, wal, path });
-      if (!isThere || statSync(fetched, { throwIfNoEntry: false }) === undefined) return "absent";
-      const own = join(this.#walDirectory, wal);
-      // Histories are never removed, so this one is of a timeline that this server was never on.
-      if (wal.endsWith(".history") && !existsSync(own)) return "other";
       const form = { segmentBytes: control.walSegmentBytes, pageBytes: control.walPageBytes };
-      return compareWalFiles(own, fetched, wal, form) ? "same" : "other";
+      return look(isThere && existsSync(fetched) ? fetched : null, form, control.systemIdentifier);
     } finally {
       rmSync(fetched, { force: true });
     }

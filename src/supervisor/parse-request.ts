@@ -121,6 +121,13 @@ function parseRequest(fields: Fields): SupervisorRequest {
         throw new Error("as must be 'offered', 'kept' or 'archived'");
       return { kind, wal: walFile(fields["wal"], "wal"), as };
     }
+    case "check-wal":
+      return {
+        kind,
+        wal: walFile(fields["wal"], "wal"),
+        restoreCommand: text(fields["restoreCommand"], "restoreCommand"),
+        ancestors: ancestors(fields["ancestors"]),
+      };
     case "ask-archive":
       return {
         kind,

@@ -96,6 +96,13 @@ export type SupervisorRequest =
   | { readonly kind: "mark-wal"; readonly wal: string; readonly as: "offered" | "kept" | "archived" }
   /** Compares such a file with what the archive has: the answer has `archived`. */
   | { readonly kind: "ask-archive"; readonly wal: string; readonly restoreCommand: string }
+  /** Fetches a file of the history with these ancestors, and looks at it: the answer has `walProblem`. */
+  | {
+      readonly kind: "check-wal";
+      readonly wal: string;
+      readonly restoreCommand: string;
+      readonly ancestors: readonly Ancestor[];
+    }
   /** WAL that this member had not archived when it was primary last: the answer has `unarchivedWal`. */
   | { readonly kind: "list-unarchived-wal" }
   /** Archives such a file, if the archive does not have it: the answer has `archived`. */
@@ -243,6 +250,8 @@ export type SupervisorResponse =
       readonly inheritedWal?: { readonly files: readonly InheritedFile[]; readonly fromWal: string | null };
       readonly unarchivedWal?: UnarchivedWal;
       readonly archived?: ArchiveAnswer;
+      /** Null: the command returned that file of this cluster. It has nothing of the command or its output. */
+      readonly walProblem?: string | null;
       readonly backups?: BackupReport;
       readonly restore?: RestoreReport | null;
       /** Where this supervisor listens, beside the member or in its place. */

@@ -16,6 +16,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import type { BackupsDocument } from "../../src/api/backup-documents.ts";
+import type { Backup } from "../../src/cluster/backup.ts";
 import type { LocalMember } from "../../src/demo/local-cluster.ts";
 import { postgresUser } from "../../src/demo/postgres-user.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../support/cluster-life.ts";
@@ -102,6 +103,54 @@ describeLife(
       await untilArchived(life);
       const restored = await restoredRows(life, [...moments.map(({ time }) => time), null]);
       expect(restored).toEqual([...moments.map((moment) => moment.rows), rows]);
+    });
+
+    part("is said to be restorable only with a restore_command that returns its WAL", async (life) => {
+      const archive = archiveOf(life);
+      await untilUnknown(life, "no restore_command is set");
+      await setRestoreCommand(life, `KEY=hush cp ${archive}/nowhere/%f %p`);
+      await untilUnknown(life, "restore_command does not return");
+      expect(await life.command("status")).not.toMatch(/hush|nowhere|Everything can be restored/);
+      // Every segment is there under this command, and is another than was asked for.
+      const [oldest] = segmentsIn(archive);
+      await setRestoreCommand(
+        life,
+        `case %f in *.history) cp ${archive}/%f %p;; *) cp ${archive}/${oldest} %p;; esac`,
+      );
+      await untilUnknown(life, "it holds other WAL than its name says");
+      await setRestoreCommand(life, `cp ${archive}/%f %p`);
+      await untilRestorable(life);
+      await setRestoreCommand(life, "true");
+      const listed = await life.command("backup", "list");
+      expect(listed).toContain("No moment is known to be restorable");
+      await setRestoreCommand(life, `cp ${archive}/%f %p && echo %f >> ${archive}/fetched`);
+      await untilRestorable(life);
+    });
+
+    part("is not fetched again after all members have restarted", async (life) => {
+      const { members } = life.cluster;
+      const fetched = () => readFileSync(join(archiveOf(life), "fetched"), "utf8").split("\n");
+      // The first two are looked at again at once, and the later ones a minute apart.
+      const late = segmentsIn(archiveOf(life)).findLast((name) => fetched().includes(name));
+      await untilArchived(life);
+      await untilRestorable(life);
+      const times = fetched().filter((name) => name === late).length;
+      expect(times).toBeGreaterThan(0);
+      for (const member of members) await life.cluster.killEverything(member);
+      for (const member of members) await life.cluster.start(member);
+      await life.untilWhole();
+      await untilArchived(life);
+      await untilRestorable(life);
+      expect(fetched().filter((name) => name === late).length).toBe(times);
+    });
+
+    part("is not said to be restorable while it has lost a file", async (life) => {
+      const { startWal } = JSON.parse(readFileSync(`${backupOf(life)}.json`, "utf8")) as Backup;
+      const file = join(archiveOf(life), startWal);
+      renameSync(file, `${file}.away`);
+      await untilUnknown(life, `restore_command does not return ${startWal} on m`);
+      expect(await life.command("status")).toContain(`A backup needs ${startWal}, but restore_command`);
+      renameSync(`${file}.away`, file);
       await untilRestorable(life);
     });
 
@@ -198,6 +247,11 @@ describeLife(
         expect(await life.sql(member, "select to_regclass('later')")).toBe("");
       }
       await life.untilWritesGoOn();
+      await untilArchived(life);
+      const { archive } = await life.seen("what follows the restore is checked", (seen) =>
+        Boolean(seen.archive?.restorable && seen.archive.restorableNote.includes("history was replaced")),
+      );
+      expect(Date.parse(archive?.restorable?.from ?? "")).toBeGreaterThan(Date.parse(`${before}Z`));
 
       // The group goes on, with its next failovers and its archive.
       await life.cluster.killEverything(successor);
@@ -229,6 +283,23 @@ async function untilRestorable(life: ClusterLife): Promise<void> {
   await life.seen("status says so", ({ archive }) => archive?.restorable?.from === from);
   const again = await life.ask(await life.primary(), "backup", "list", "--output", "json");
   expect((JSON.parse(again.stdout) as BackupsDocument).restorable?.from).toBe(from);
+}
+
+async function untilUnknown(life: ClusterLife, why: string): Promise<void> {
+  await life.seen(
+    `status says: ${why}`,
+    ({ archive }) => archive?.restorable === null && archive.restorableNote.includes(why),
+  );
+}
+
+async function setRestoreCommand(life: ClusterLife, command: string): Promise<void> {
+  await life.command("config", "set", `restore_command=${command}`);
+}
+
+function segmentsIn(archive: string): readonly string[] {
+  return readdirSync(archive)
+    .filter((name) => /^[0-9A-F]{24}$/.test(name))
+    .sort();
 }
 
 /** Restartpoints and checkpoints end what nobody needs that the server knows of. */

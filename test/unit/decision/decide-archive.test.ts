@@ -75,6 +75,7 @@ class Played {
     return {
       lastWal: null,
       lastWrittenAt: null,
+      segmentBytes: 16 * 2 ** 20,
       lastTakenAt: null,
       takenCount: this.#takenCount,
       failedCount: this.#failedCount,

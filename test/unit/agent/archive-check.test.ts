@@ -1,0 +1,257 @@
+/** Three members and an archive in memory, up to what the API says of them. */
+import { expect, test } from "bun:test";
+import { ArchiveCheck } from "../../../src/agent/archive-check.ts";
+import type { ClusterSnapshot } from "../../../src/api/cluster-snapshot.ts";
+import { describeRestorable, describeUnreturnedWal } from "../../../src/api/describe-restorable.ts";
+import { toInstant } from "../../../src/api/instant.ts";
+import type { MemberId } from "../../../src/base/ids.ts";
+import type { ArchiveStatus } from "../../../src/cluster/archive.ts";
+import type { Backup } from "../../../src/cluster/backup.ts";
+import type { CheckedWal } from "../../../src/cluster/checked-wal.ts";
+import type { Observation } from "../../../src/cluster/observation.ts";
+import type { ClusterState, FailoverRecord } from "../../../src/cluster/state.ts";
+import { segmentName } from "../../../src/postgres/wal-segments.ts";
+import {
+  clusterState,
+  id,
+  lsn,
+  observation,
+  primary,
+  reign,
+  standby,
+  timeline,
+} from "../../support/situation.ts";
+
+const BYTES = 2 ** 24;
+const NAMES = ["m1", "m2", "m3"];
+const wal = (line: number, number: number) => segmentName(timeline(line), lsn(number * BYTES), BYTES);
+const range = (from: number, until: number) => ({
+  from: toInstant(from * 1_000),
+  until: toInstant(until * 1_000),
+});
+
+/** Segment n is written during second n. */
+function backupIn(number: number): Backup {
+  const made = { member: "m2", startedAtMs: 0, bytes: 1, isVerified: true };
+  return { ...made, name: `b${number}`, startWal: wal(1, number), endedAtMs: number * 1_000 };
+}
+
+class World {
+  state: ClusterState = clusterState({ reign: reign({ lineage: { timeline: timeline(1), ancestors: [] } }) });
+  readonly observations = new Map<MemberId, Observation>();
+  readonly files = new Set([1, 2, 3, 4, 5, 6].map((number) => wal(1, number)));
+  archive: ArchiveStatus = { fromWal: wal(1, 1), lastWal: wal(1, 6), completeAt: 7 };
+  backups = [backupIn(2), backupIn(5)];
+  readonly fetched: { member: string; wal: string }[] = [];
+  readonly oldSupervisors = new Set<string>();
+  readonly #checks = new Map<string, ArchiveCheck>();
+  readonly #stored = new Map<string, CheckedWal>();
+  #nowMs = 0;
+
+  constructor(command = "cp") {
+    this.setCommand(command);
+    for (const name of NAMES) this.start(name);
+  }
+
+  setCommand(command: string): void {
+    const postgres = { parameters: { cluster: { restore_command: command } } };
+    this.state = { ...this.state, spec: { ...this.state.spec, postgres } };
+  }
+
+  /** Timeline 2 begins within this segment. */
+  fork(number: number, more: Partial<ClusterState> = {}): void {
+    const ancestors = [{ timeline: timeline(1), endLsn: lsn(number * BYTES + 100) }];
+    this.state = { ...this.state, reign: reign({ lineage: { timeline: timeline(2), ancestors } }), ...more };
+  }
+
+  take(name: string, completeAt: number): void {
+    this.files.add(name);
+    this.archive = { ...this.archive, lastWal: name, completeAt };
+  }
+
+  start(member: string): void {
+    const quiet = () => {};
+    const check = new ArchiveCheck({
+      consensus: this,
+      ask: async (request) => {
+        const look = null as never;
+        const backups = { directory: "/b", backups: this.backups, running: null, problem: null };
+        if (request.kind !== "check-wal") return { ok: true, look, backups };
+        if (this.oldSupervisors.has(member)) throw new Error("not a request that this supervisor knows");
+        this.fetched.push({ member, wal: request.wal });
+        const isThere = request.restoreCommand === "cp" && this.files.has(request.wal);
+        return { ok: true, look, walProblem: isThere ? null : "absent" };
+      },
+      segmentBytes: () => BYTES,
+      backupDirectory: "/b",
+      checkedStore: {
+        read: () => this.#stored.get(member) ?? null,
+        write: (checked) => this.#stored.set(member, checked),
+      },
+      status: () => this.observations.get(id(member))?.status ?? null,
+      clock: { nowMs: () => this.#nowMs, wallMs: () => 0, sleep: async () => {} },
+      log: { error: quiet, warn: quiet, info: quiet, debug: quiet },
+    });
+    this.#checks.set(member, check);
+  }
+
+  end(member: string): void {
+    this.#checks.delete(member);
+    const last = this.observations.get(id(member));
+    if (last !== undefined) this.observations.set(id(member), { ...last, isConnected: false });
+  }
+
+  async after(seconds: number) {
+    for (let second = 0; second < seconds; second += 1) {
+      for (const [name, each] of this.#checks) {
+        each.turn();
+        const archive = { ...this.archive, ...(each.status === null ? {} : { check: each.status }) };
+        const postgres = name === "m1" ? primary(1, []) : standby();
+        this.observations.set(id(name), observation(name, { postgres, more: { archive } }));
+      }
+      await new Promise(setImmediate);
+      this.#nowMs += 1_000;
+    }
+    return describeRestorable(this.snapshot);
+  }
+
+  get snapshot(): ClusterSnapshot {
+    const { state, observations } = this;
+    return {
+      selfId: id("m1"),
+      selfStatus: null,
+      state,
+      observations,
+      raft: null as never,
+      appliedIndex: 0,
+      nowMs: 0,
+    };
+  }
+}
+
+async function checkedWorld(): Promise<World> {
+  const world = new World();
+  expect((await world.after(20)).restorable).toEqual(range(2, 7));
+  return world;
+}
+
+test("one standby checks, says how far it is, and fetches a new file once", async () => {
+  const world = new World();
+  expect(await world.after(5)).toEqual({
+    restorable: null,
+    restorableNote:
+      "No moment is known to be restorable: m2 is checking the archive, and has fetched 1 of 5 files.",
+  });
+  expect((await world.after(15)).restorable).toEqual(range(2, 7));
+  expect([...new Set(world.fetched.map(({ member }) => member))]).toEqual(["m2"]);
+  world.fetched.length = 0;
+  world.take(wal(1, 7), 8);
+  expect((await world.after(1)).restorable).toEqual(range(2, 7));
+  expect((await world.after(10)).restorable).toEqual(range(2, 8));
+  expect(world.fetched).toEqual([{ member: "m2", wal: wal(1, 7) }]);
+});
+
+test("without a command or a backup nothing is fetched, and the reason is given", async () => {
+  const world = new World("");
+  expect((await world.after(20)).restorableNote).toContain("no restore_command is set");
+  world.backups = [];
+  await world.after(20);
+  world.setCommand("cp");
+  expect((await world.after(20)).restorableNote).toContain("does not see those of another tool");
+  expect(world.fetched).toEqual([]);
+});
+
+test("what was checked does not count for another command, from the moment it is set", async () => {
+  const world = await checkedWorld();
+  world.setCommand("fetch --key=hush");
+  expect((await world.after(0)).restorable).toBeNull();
+  const told = await world.after(5);
+  expect(told.restorable).toBeNull();
+  expect(told.restorableNote).toContain(`does not return ${wal(1, 5)} on m2`);
+  const warnings = describeUnreturnedWal(world.snapshot);
+  expect(warnings).toMatchObject([{ code: "archive-unreadable" }]);
+  expect(JSON.stringify([told, warnings, [...world.observations]])).not.toContain("hush");
+});
+
+test.each([2, 4])("the range shrinks when file %d vanishes, and grows when it is back", async (number) => {
+  const world = await checkedWorld();
+  world.files.delete(wal(1, number));
+  const told = await world.after(130);
+  expect(told.restorable).toEqual(range(5, 7));
+  expect(told.restorableNote).toContain(wal(1, number));
+  world.files.add(wal(1, number));
+  expect((await world.after(15)).restorable).toEqual(range(2, 7));
+  expect(describeUnreturnedWal(world.snapshot)).toEqual([]);
+});
+
+test("nothing is claimed of an archive that is away, or that does not return its newest file", async () => {
+  const away = await checkedWorld();
+  away.files.clear();
+  expect((await away.after(65)).restorable).toBeNull();
+  const world = await checkedWorld();
+  world.archive = { ...world.archive, lastWal: wal(1, 7), completeAt: 8 };
+  expect((await world.after(5)).restorable).toBeNull();
+});
+
+test("a backup that is gone counts no more", async () => {
+  const world = await checkedWorld();
+  expect(describeRestorable(world.snapshot, ["b5"]).restorable).toBeNull();
+  world.backups = [backupIn(5)];
+  expect((await world.after(20)).restorable).toEqual(range(5, 7));
+});
+
+test("another member, and one that has restarted, go on from the record", async () => {
+  const world = await checkedWorld();
+  world.fetched.length = 0;
+  world.end("m2");
+  expect((await world.after(0)).restorable).toBeNull();
+  expect((await world.after(10)).restorable).toEqual(range(2, 7));
+  world.observations.clear();
+  for (const name of NAMES) world.start(name);
+  expect((await world.after(10)).restorable).toEqual(range(2, 7));
+  expect(world.fetched.map((each) => each.wal)).toEqual([2, 3, 2, 3].map((number) => wal(1, number)));
+});
+
+test("a member whose supervisor cannot check leaves it to the next", async () => {
+  const world = new World();
+  world.oldSupervisors.add("m2");
+  expect((await world.after(25)).restorable).toEqual(range(2, 7));
+  for (const name of NAMES) world.oldSupervisors.add(name);
+  expect((await world.after(80)).restorableNote).toContain("cannot be checked on m1, m2, m3");
+});
+
+test("after a failover the new timeline's history is needed too", async () => {
+  const world = await checkedWorld();
+  world.fork(7);
+  world.take(wal(2, 7), 8);
+  expect((await world.after(5)).restorableNote).toContain("does not return 00000002.history");
+  world.files.add("00000002.history");
+  expect((await world.after(15)).restorable).toEqual(range(2, 8));
+});
+
+const RESTORE = {
+  atMs: 19_000,
+  phases: [{ phase: "appointed", afterMs: 1_000 }],
+  loss: "the data was restored to an earlier time",
+};
+
+test.each<[string, Partial<ClusterState>]>([
+  [
+    "its replaced history",
+    { replacedHistories: [{ timeline: timeline(1), ancestors: [], untilMs: 20_000 }] },
+  ],
+  ["its failover's record", { failovers: [RESTORE as unknown as FailoverRecord] }],
+])("after a restore, known by %s, only later moments and earlier backups count", async (_by, more) => {
+  const world = await checkedWorld();
+  world.fork(3, more);
+  expect((await world.after(0)).restorable).toBeNull();
+  expect((await world.after(5)).restorable).toBeNull();
+  expect(describeUnreturnedWal(world.snapshot)).toEqual([]);
+  world.files.add("00000002.history");
+  world.take(wal(2, 3), 25);
+  const told = await world.after(10);
+  expect(told.restorable).toEqual(range(20, 25));
+  expect(told.restorableNote).toContain("Earlier moments can be restored as far as the archive has");
+  world.backups = [backupIn(5)];
+  expect((await world.after(20)).restorableNote).toContain("no backup is of the cluster's present history");
+});
