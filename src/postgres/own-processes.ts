@@ -61,6 +61,14 @@ export function allPostgresIn(directory: DirectoryId): readonly OwnProcess[] {
     .flatMap((name) => postgresIn(directory, Number(name)) ?? []);
 }
 
+/** Whether a process of this group works in the directory. The group's leader may have ended. */
+export function hasGroupIn(directory: DirectoryId, group: number): boolean {
+  return readdirSync("/proc")
+    .filter((name) => /^\d+$/.test(name))
+    .map(Number)
+    .some((pid) => Number(processStat(pid)?.[2]) === group && workingDirectoryOf(pid) === directory);
+}
+
 /** A program that this process has just started. Null: it has ended already. */
 export function childOf(pid: number): StartedProcess | null {
   const stat = processStat(pid);

@@ -1,16 +1,12 @@
 import { rmSync } from "node:fs";
-import { dirname } from "node:path";
 import type { Clock } from "../base/clock.ts";
 import type { Epoch } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import type { Result } from "../base/result.ts";
 import type { WorkProgress } from "../cluster/observation.ts";
-import { writeWhole } from "../disk/durable-file.ts";
 import type { CopyProgress } from "../postgres/clone.ts";
-import { directoryId, killGroup, processIn } from "../postgres/own-processes.ts";
 import type { ProgramFailure } from "../postgres/program.ts";
-import { readJson } from "./json-file.ts";
-import { processStartTicks } from "./process-table.ts";
+import { endLeftProgram, noteProgram } from "./left-program.ts";
 import { RequestRefused } from "./refused.ts";
 
 export interface CurrentTaskOptions {
@@ -118,31 +114,13 @@ export class CurrentTask {
     this.#options.onProgress(work);
   }
 
-  /**
-   * Programs continue after their supervisor was killed. The next one must find and end them first. They work in the data directory,
-   * and this file names them.
-   */
+  /** For the next supervisor, which must end the program first if this one is killed. */
   noteProgram(pid: number): void {
-    const note = { pid, startTicks: processStartTicks(pid) };
-    writeWhole(this.#options.programFile, JSON.stringify(note), 0o600);
+    noteProgram(this.#options.programFile, pid);
   }
 
   endLeftOverProgram(): void {
-    const kept = readJson(this.#options.programFile);
-    // Written atomically. Only a crash of the host damages it, which also ends all programs.
-    if (!kept.ok)
-      this.#options.log.warn("supervisor.file.damaged", {
-        message: kept.error,
-        taken: "no program of ours runs",
-      });
-    const note = kept.ok ? kept.value : null;
-    if (typeof note === "object" && note !== null && "pid" in note && "startTicks" in note) {
-      const directory = directoryId(dirname(this.#options.programFile));
-      const program =
-        directory !== null && typeof note.pid === "number" ? processIn(directory, note.pid) : null;
-      if (program !== null && program.startTicks === note.startTicks) killGroup(program);
-    }
-    rmSync(this.#options.programFile, { force: true });
+    endLeftProgram(this.#options.programFile, this.#options.log);
   }
 }
 
