@@ -5,6 +5,7 @@ import { err, ok, type Result } from "../base/result.ts";
 import { type ReplicationConnection, renderConninfo } from "./conninfo.ts";
 import { ensureStandbySignal, markDataDirectory } from "./data-directory.ts";
 import { type ProgramFailure, runProgram } from "./program.ts";
+import { mappingOption } from "./tablespaces.ts";
 
 export interface CloneRun {
   readonly binDirectory: string;
@@ -74,7 +75,7 @@ async function copyOnce(run: CloneRun, options: readonly string[]): Promise<Resu
       `--dbname=${renderConninfo(run.source)}`,
       `--pgdata=${run.workDirectory}`,
       ...(run.walDirectory === null ? [] : [`--waldir=${run.walDirectory}`]),
-      ...run.tablespaces.map((places) => `--tablespace-mapping=${places.map(escapeMapping).join("=")}`),
+      ...run.tablespaces.map(([location, place]) => mappingOption(location, place)),
       ...(run.rateMax === null ? [] : [`--max-rate=${Math.ceil(run.rateMax / 1024)}`]),
       ...options,
       "--wal-method=stream",
@@ -100,10 +101,6 @@ function removeWork({ workDirectory, walDirectory, tablespaces }: CloneRun): voi
   const places = tablespaces.map(([, place]) => place);
   for (const directory of [workDirectory, walDirectory, ...places])
     if (directory !== null) rmSync(directory, { recursive: true, force: true });
-}
-
-function escapeMapping(path: string): string {
-  return path.replaceAll("=", "\\=");
 }
 
 /** Reads the progress lines of `pg_basebackup` and `pg_rewind`: `23013/30234 kB (76%)…`. */

@@ -19,7 +19,8 @@ export function tablespacesOf(dataDirectory: string): readonly string[] {
     .map((link) => realpathSync(link));
 }
 
-function linksOf(dataDirectory: string): readonly string[] {
+/** The links in `pg_tblspc`, each named by the OID of its tablespace. */
+export function linksOf(dataDirectory: string): readonly string[] {
   const links = join(dataDirectory, "pg_tblspc");
   if (!existsSync(links)) return [];
   return readdirSync(links, { withFileTypes: true })
@@ -32,16 +33,20 @@ function linksOf(dataDirectory: string): readonly string[] {
  * an operator keeps under another name.
  *
  * @param inUse data directories whose tablespaces stay as they are, also those whose disk is not there now.
+ * @param chosen places that another copy is about to make.
  */
 export function placesForCopies(
   locations: readonly string[],
   inUse: readonly string[],
+  chosen: readonly string[] = [],
 ): readonly (readonly [location: string, place: string])[] {
   const isLinked = linkedBy(inUse);
+  const taken = new Set(chosen);
   return locations.map((location) => {
     let number = 1;
     const place = () => join(homeOf(location), `guacamole-${number}`);
-    while (existsSync(place()) || isLinked(place())) number += 1;
+    while (existsSync(place()) || isLinked(place()) || taken.has(place())) number += 1;
+    taken.add(place());
     return [location, place()];
   });
 }
@@ -65,11 +70,26 @@ export async function removeTablespaces(dataDirectory: string, others: readonly 
   const major = majorOfData(dataDirectory);
   for (const place of tablespacesOf(dataDirectory)) {
     if (kept.has(place)) continue;
-    // PostgreSQL keeps all in one directory, named after its version and the form of its catalog.
-    const own = readdirSync(place).filter((name) => name.startsWith(`PG_${major}_`));
-    for (const name of own) await rm(join(place, name), { recursive: true, force: true });
+    for (const own of versionDirectoriesOf(place, major)) await rm(own, { recursive: true, force: true });
     if (isCopy(place)) await rm(place, { recursive: true, force: true });
   }
+}
+
+/** PostgreSQL keeps all of a tablespace in one directory, named after its version and the form of its catalog. */
+export function versionDirectoriesOf(place: string, major: number | null): readonly string[] {
+  return readdirSync(place)
+    .filter((name) => name.startsWith(`PG_${major}_`))
+    .map((name) => join(place, name));
+}
+
+/** Whether a path without links is this directory, or lies below it. */
+export function isWithin(path: string, directory: string): boolean {
+  return existsSync(directory) && `${path}/`.startsWith(`${realpathSync(directory)}/`);
+}
+
+/** The option with which `pg_basebackup` writes a tablespace to another place. */
+export function mappingOption(location: string, place: string): string {
+  return `--tablespace-mapping=${[location, place].map((path) => path.replaceAll("=", "\\=")).join("=")}`;
 }
 
 /** The directory that people named: a copy may have been copied again. */

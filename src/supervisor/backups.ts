@@ -1,7 +1,7 @@
 /** Full backups in a directory that the host's owner names: each with a file beside it that says what it is. */
 
-import { accessSync, constants } from "node:fs";
-import { readdir, readFile, rm } from "node:fs/promises";
+import { accessSync, constants, existsSync, mkdirSync, rmdirSync, statSync } from "node:fs";
+import { exists, readdir, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "../base/clock.ts";
 import type { Log } from "../base/log.ts";
@@ -11,9 +11,11 @@ import type { Backup, BackupQuestion, BackupReport } from "../cluster/backup.ts"
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import { renameDurably, writeDurably } from "../disk/durable-file.ts";
 import { readBackupEnd } from "../postgres/backup-manifest.ts";
+import { type Locations, locationsOf, whyNotMappable } from "../postgres/backup-tablespaces.ts";
 import { makeBackup } from "../postgres/make-backup.ts";
-import { tablespacesOf } from "../postgres/tablespaces.ts";
 import { bytesIn } from "./clone-room.ts";
+import { readJson } from "./json-file.ts";
+import { endLeftProgram, noteProgram } from "./left-program.ts";
 import type { Programs } from "./programs.ts";
 import type { SupervisorRequest } from "./protocol.ts";
 import { notRunning, RequestRefused } from "./refused.ts";
@@ -41,22 +43,47 @@ export class Backups {
   #running: BackupReport["running"] = null;
   #problem: string | null = null;
   #begun: Pick<BackupReport, "begun"> = {};
-  #listing: Promise<readonly Backup[]> | null = null;
+  #listing: Promise<Pick<BackupReport, "backups" | "running">> | null = null;
   readonly #stop = new AbortController();
 
   constructor(options: BackupsOptions) {
     this.#options = options;
   }
 
+  /** Ends and removes a backup that an earlier supervisor left unfinished. Nothing waits for that storage. */
+  recover(): void {
+    const { paths, log } = this.#options;
+    endLeftProgram(paths.backupProgramFile, log);
+    void this.#removeLastIfUnfinished(null);
+  }
+
+  /** Only what was recorded here is removed: other hosts write to that directory, too. Never rejects. */
+  async #removeLastIfUnfinished(next: string | null): Promise<void> {
+    const { paths, log } = this.#options;
+    try {
+      const begun = readJson(paths.begunBackupFile);
+      if (!begun.ok) throw new Error(begun.error);
+      if (typeof begun.value === "string" && begun.value !== next) await removeUnfinished(begun.value);
+    } catch (error) {
+      log.warn("supervisor.backup.not-removed", { problem: messageOf(error) });
+    }
+  }
+
   async answer(question: BackupQuestion): Promise<BackupReport> {
     const { directory } = question;
     if (question.kind === "make-backup") this.#begin(question);
     // That storage may hang: then one list waits for it, and no other work.
-    this.#listing ??= listBackups(directory).finally(() => {
+    this.#listing ??= this.#list(directory).finally(() => {
       this.#listing = null;
     });
-    const backups = await this.#listing;
-    return { directory, backups, running: this.#running, problem: this.#problem, ...this.#begun };
+    const { backups, running } = await this.#listing;
+    return { directory, backups, running: this.#running ?? running, problem: this.#problem, ...this.#begun };
+  }
+
+  /** A backup that ends meanwhile may be missing in the list, so it still counts as running. */
+  async #list(directory: string): Promise<Pick<BackupReport, "backups" | "running">> {
+    const running = this.#running;
+    return { running, backups: await listBackups(directory) };
   }
 
   /** What is being made is given up. */
@@ -70,19 +97,18 @@ export class Backups {
       throw new RequestRefused("unavailable", `a backup is being made here already: ${this.#running.name}`);
     const running = server();
     if (running === null) throw notRunning();
-    if (tablespacesOf(paths.dataDirectory).length > 0)
-      throw new RequestRefused(
-        "unavailable",
-        "the cluster has tablespaces: use pg_basebackup with --tablespace-mapping, or a backup tool",
-      );
+    const tablespaces = locationsOf(paths.dataDirectory);
+    const obstacle = whyNotMappable(tablespaces);
+    if (obstacle !== null) throw new RequestRefused("unavailable", obstacle);
     requireWritable(directory);
     const startedAtMs = clock.wallMs();
-    const name = `${new Date(startedAtMs).toISOString().slice(0, 19).replaceAll(":", "")}Z-${member}`;
+    const wanted = `${new Date(startedAtMs).toISOString().slice(0, 19).replaceAll(":", "")}Z-${member}`;
+    const name = reserveName(directory, wanted, statSync(paths.dataDirectory).mode & 0o750);
     this.#running = { name, doneBytes: null, totalBytes: null };
     this.#problem = null;
     this.#begun = operationId === undefined ? {} : { begun: { name, operationId } };
     log.info("supervisor.backup.started", { name });
-    this.#make(join(directory, name), running, { name, member, startedAtMs })
+    this.#make(join(directory, name), running, tablespaces, { name, member, startedAtMs })
       .catch((error: unknown) => {
         this.#problem = messageOf(error);
         log.warn("supervisor.backup.failed", { name, problem: this.#problem });
@@ -95,18 +121,25 @@ export class Backups {
   async #make(
     path: string,
     { socketDirectory, port }: Pick<ManagedSettings, "socketDirectory" | "port">,
+    tablespaces: Locations,
     begun: Pick<Backup, "name" | "member" | "startedAtMs">,
   ): Promise<void> {
     const { paths, installation, clock, log } = this.#options;
     const target = `${path}${INCOMPLETE}`;
+    // Once more: the storage may not have been mounted when this supervisor started.
+    const removed = this.#removeLastIfUnfinished(path);
     try {
+      writeDurably(paths.begunBackupFile, `${JSON.stringify(path)}\n`);
+      await removed;
       const made = await makeBackup({
         binDirectory: installation.binDirectory,
         socketDirectory,
         port,
+        tablespaces,
         target,
         stateDirectory: paths.stateDirectory,
         signal: this.#stop.signal,
+        onStarted: (pid) => noteProgram(paths.backupProgramFile, pid),
         onProgress: (progress) => {
           this.#running = { name: begun.name, ...progress };
         },
@@ -114,13 +147,38 @@ export class Backups {
       if (!made.ok) throw new Error(made.error);
       const bytes = await bytesIn(target);
       const backup: Backup = { ...begun, ...made.value, bytes, endedAtMs: clock.wallMs() };
+      // First: a backup without it would never be listed.
+      writeDurably(`${path}${DESCRIPTION}`, `${JSON.stringify(backup)}\n`);
       renameDurably(target, path);
-      writeDurably(`${path}.json`, `${JSON.stringify(backup)}\n`);
       log.info("supervisor.backup.made", { name: begun.name, bytes });
     } finally {
-      await rm(target, { recursive: true, force: true });
+      await removeUnfinished(path);
     }
   }
+}
+
+/** Makes the directory of a new backup. @returns its name, which has a number at its end if another backup has the one that is wanted. */
+function reserveName(directory: string, wanted: string, mode: number): string {
+  for (let number = 1; ; number += 1) {
+    const name = number === 1 ? wanted : `${wanted}-${number}`;
+    const path = join(directory, name);
+    try {
+      mkdirSync(`${path}${INCOMPLETE}`, { mode });
+    } catch (error) {
+      if (error instanceof Error && "code" in error && error.code === "EEXIST") continue;
+      throw error;
+    }
+    // Only now: until then another backup could get this name.
+    if (!existsSync(path)) return name;
+    rmdirSync(`${path}${INCOMPLETE}`);
+  }
+}
+
+/** A complete backup has no such directory any more, and stays. */
+async function removeUnfinished(path: string): Promise<void> {
+  if (!(await exists(`${path}${INCOMPLETE}`))) return;
+  if (!(await exists(path))) await rm(`${path}${DESCRIPTION}`, { force: true });
+  await rm(`${path}${INCOMPLETE}`, { recursive: true, force: true });
 }
 
 /** The complete backups in a directory, oldest first. A file without its backup says nothing. */

@@ -69,6 +69,14 @@ export interface StatePaths {
   readonly clonePlacesFile: string;
   /** The present program, so that one that survived its supervisor is found and ended. */
   readonly programFile: string;
+  /** The same for the program that makes a backup. */
+  readonly backupProgramFile: string;
+  /** The same for the program that brings a backup for a restore. */
+  readonly restoreProgramFile: string;
+  /** The last backup that was begun here. */
+  readonly begunBackupFile: string;
+  /** Where a restore copies tablespaces to. */
+  readonly restorePlacesFile: string;
   readonly asideDirectory: string;
   readonly cloneWorkDirectory: string;
   /** What is known of a restore. */
@@ -127,6 +135,10 @@ export function statePaths(namedDirectory: string): StatePaths {
     cloneMarkFile: inside("clone-complete.json"),
     clonePlacesFile: inside("clone-places.json"),
     programFile: inside("program.json"),
+    backupProgramFile: inside("backup-program.json"),
+    restoreProgramFile: inside("restore-program.json"),
+    begunBackupFile: inside("begun-backup.json"),
+    restorePlacesFile: inside("restore-places.json"),
     asideDirectory: `${dataDirectory}.aside`,
     cloneWorkDirectory: `${dataDirectory}.clone-tmp`,
     restoreFile: inside("restore.json"),

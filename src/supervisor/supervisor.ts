@@ -209,6 +209,7 @@ export class Supervisor {
     const { dataDirectory } = paths;
     this.#walReach = new WalReach({ dataDirectory, data: this.#data, nowMs: () => clock.nowMs() });
     this.#bench.endLeftOverProgram();
+    this.#backups.recover();
     this.#cloning.recover();
     this.#rewinding.recover();
     this.#restoring.recover();
