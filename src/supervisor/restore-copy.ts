@@ -1,22 +1,29 @@
 /** Brings a base backup to the place where it is recovered, beside the member's data. */
-import { readdirSync } from "node:fs";
-import { rm, statfs } from "node:fs/promises";
+import { mkdirSync, readdirSync, statSync } from "node:fs";
+import { rm, stat, statfs } from "node:fs/promises";
 import { dirname, join } from "node:path";
+import type { Log } from "../base/log.ts";
+import { messageOf } from "../base/message-of.ts";
 import type { RestoreRequest } from "../cluster/restore.ts";
+import { TABLESPACES } from "../postgres/backup-tablespaces.ts";
 import { readControlData } from "../postgres/control-data.ts";
 import { majorOfData } from "../postgres/data-directory.ts";
 import { runProgram, serverEnvironment } from "../postgres/program.ts";
 import { withPath } from "../postgres/shell-path.ts";
+import { isWithin } from "../postgres/tablespaces.ts";
 import { bytesIn } from "./clone-room.ts";
+import { endLeftProgram, noteProgram } from "./left-program.ts";
 import type { LocalData } from "./local-data.ts";
 import type { Programs } from "./programs.ts";
 import { RequestRefused } from "./refused.ts";
+import { type BackupTablespace, makePlaces, removePlaces, tablespacesIn } from "./restore-tablespaces.ts";
 import type { StatePaths } from "./state-directory.ts";
 
 export interface CopyOptions {
   readonly paths: StatePaths;
   readonly installation: Programs;
   readonly data: LocalData;
+  readonly log: Log;
 }
 
 type Source = RestoreRequest["source"];
@@ -48,35 +55,98 @@ export async function requireFit({ paths, installation, data }: CopyOptions, sou
   if (!theirs.ok) throw refuse(theirs.error);
   if (ours !== null && theirs.value.systemIdentifier !== ours.systemIdentifier)
     throw refuse("it is a backup of another cluster: its system identifier differs");
-  const needed = (await bytesIn(source.value)) + 256 * MEGABYTE;
-  const { bavail, bsize } = await statfs(dirname(paths.dataDirectory));
-  if (bavail * bsize < needed)
-    throw refuse(
-      `it takes ${Math.ceil(needed / MEGABYTE)} MB beside the data, and ${Math.floor((bavail * bsize) / MEGABYTE)} MB are free`,
-    );
+  try {
+    await requireRoom(paths, source.value, tablespacesIn(paths, source.value, major, null));
+  } catch (error) {
+    throw refuse(messageOf(error));
+  }
+}
+
+/** @throws {Error} unless each disk has room for its part of the backup. */
+async function requireRoom(
+  paths: StatePaths,
+  backup: string,
+  tablespaces: readonly BackupTablespace[],
+): Promise<void> {
+  const disks = new Map<number, { readonly place: string; readonly bytes: number }>();
+  const add = async (place: string, bytes: number) => {
+    const { dev } = await stat(place);
+    const known = disks.get(dev) ?? { place, bytes: 0 };
+    disks.set(dev, { ...known, bytes: known.bytes + bytes });
+  };
+  let rest = (await bytesIn(backup)) + 256 * MEGABYTE;
+  for (const { contents, home } of tablespaces)
+    for (const directory of contents) {
+      const bytes = await bytesIn(directory);
+      await add(home, bytes);
+      if (isWithin(directory, join(backup, TABLESPACES))) rest -= bytes;
+    }
+  await add(dirname(paths.dataDirectory), rest);
+  for (const { place, bytes } of disks.values()) {
+    const { bavail, bsize } = await statfs(place);
+    if (bavail * bsize < bytes)
+      throw new Error(
+        `it takes ${Math.ceil(bytes / MEGABYTE)} MB in ${place}, and ${Math.floor((bavail * bsize) / MEGABYTE)} MB are free`,
+      );
+  }
+}
+
+/** `%p.tablespaces`: where a command brings tablespaces, which are moved to their homes from there. */
+function broughtTablespaces({ restoreDirectory }: StatePaths): string {
+  return `${restoreDirectory}.tablespaces`;
 }
 
 /** Replaces the copy of an earlier restore. @throws {Error} with the reason. */
 export async function copyBackup(options: CopyOptions, source: Source, signal: AbortSignal): Promise<void> {
-  const { restoreDirectory, stateDirectory, dataDirectory } = options.paths;
+  const { paths, installation, log } = options;
+  const { restoreDirectory, stateDirectory, dataDirectory, restoreProgramFile } = paths;
   await removeCopy(options);
+  signal.throwIfAborted();
+  const run = (...command: readonly string[]) =>
+    runProgram({
+      command,
+      directory: stateDirectory,
+      environment: serverEnvironment(process.env, dataDirectory),
+      signal,
+      onStarted: (pid) => noteProgram(restoreProgramFile, pid),
+    });
+  const bring = async (how: readonly string[], from: readonly string[], into: string) => {
+    const done = from.length === 0 ? null : await run(...how, "--", ...from, into);
+    if (done?.ok === false) throw new Error(done.error.message);
+  };
+  const place = async (how: readonly string[], tablespaces: readonly BackupTablespace[]) => {
+    signal.throwIfAborted();
+    for (const [{ contents }, into] of makePlaces(paths, tablespaces, log)) await bring(how, contents, into);
+  };
   const { kind, value } = source;
-  const command =
-    kind === "directory"
-      ? ["cp", "-a", `${value}/.`, restoreDirectory]
-      : ["/bin/sh", "-c", withPath(value, restoreDirectory)];
-  const environment = serverEnvironment(process.env, dataDirectory);
-  const copied = await runProgram({ command, directory: stateDirectory, environment, signal });
-  if (!copied.ok)
-    throw kind === "directory"
-      ? new Error(copied.error.message)
-      : new CommandFailed("the command that brings the backup failed", copied.error.message);
-  if (majorOfData(restoreDirectory) === null) throw new Error("the command brought no base backup");
-  if (readdirSync(join(restoreDirectory, "pg_tblspc")).length > 0)
-    throw new Error("the backup has tablespaces, which would be shared with the present data");
+  if (kind === "directory") {
+    const tablespaces = tablespacesIn(paths, value, installation.major, null);
+    const rest = readdirSync(value).filter((name) => name !== TABLESPACES);
+    mkdirSync(restoreDirectory, { mode: (statSync(value).mode & 0o750) | 0o700 });
+    await bring(
+      ["cp", "-a"],
+      rest.map((name) => join(value, name)),
+      restoreDirectory,
+    );
+    return place(["cp", "-a"], tablespaces);
+  }
+  const brought = await run("/bin/sh", "-c", withPath(value, restoreDirectory));
+  if (!brought.ok)
+    throw new CommandFailed("the command that brings the backup failed", brought.error.message);
+  const major = majorOfData(restoreDirectory);
+  if (major === null) throw new Error("the command brought no base backup");
+  await place(
+    ["mv"],
+    tablespacesIn(paths, restoreDirectory, major, [restoreDirectory, broughtTablespaces(paths)]),
+  );
+  for (const emptied of [join(restoreDirectory, TABLESPACES), broughtTablespaces(paths)])
+    await rm(emptied, { recursive: true, force: true });
 }
 
 /** Removes a copy that was not put in place. Nothing that the member's data has goes with it. */
-export async function removeCopy({ paths }: CopyOptions): Promise<void> {
-  await rm(paths.restoreDirectory, { recursive: true, force: true });
+export async function removeCopy({ paths, log }: CopyOptions): Promise<void> {
+  endLeftProgram(paths.restoreProgramFile, log);
+  await removePlaces(paths, log);
+  for (const directory of [broughtTablespaces(paths), paths.restoreDirectory])
+    await rm(directory, { recursive: true, force: true });
 }

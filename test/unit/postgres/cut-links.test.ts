@@ -1,0 +1,26 @@
+import { afterAll, expect, test } from "bun:test";
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { cutLinks } from "../../../src/postgres/cut-links.ts";
+
+const root = mkdtempSync(join(tmpdir(), "guacamole-links-"));
+afterAll(() => rmSync(root, { recursive: true }));
+
+function dataWith(name: string, tablespace: string): string {
+  const links = join(root, name, "pg_tblspc");
+  for (const directory of [links, resolve(links, tablespace)]) mkdirSync(directory, { recursive: true });
+  symlinkSync(tablespace, join(links, "16384"));
+  return join(root, name);
+}
+
+test("only a copy whose tablespaces have places of their own is recovered", async () => {
+  const data = dataWith("data", join(root, "fast"));
+  await expect(cutLinks(dataWith("own", join(root, "fast", "guacamole-1")), data)).resolves.toBeUndefined();
+  await expect(cutLinks(dataWith("shared", join(root, "fast")), data)).rejects.toThrow(
+    "share with the present data",
+  );
+  await expect(cutLinks(dataWith("inside", "../guacamole-tablespaces/16384"), data)).rejects.toThrow(
+    "lies inside the data",
+  );
+});
