@@ -175,6 +175,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
       "spec",
       "stale-reads",
       "swagger-browser",
+      "tablespace-restore",
     ],
     ...["replication-slots", "stopped-members", "trouble", "virtual-address", "wal-gone"],
   ),

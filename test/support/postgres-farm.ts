@@ -14,10 +14,12 @@ import {
   rmSync,
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
+import { defined } from "../../src/base/assert.ts";
 import type { ClusterId, Epoch, MemberId } from "../../src/base/ids.ts";
 import type { Result } from "../../src/base/result.ts";
 import type { AccessTrial } from "../../src/cluster/access-trial.ts";
 import type { CertificateAuthority } from "../../src/cluster/authority-change.ts";
+import type { BackupQuestion, BackupReport } from "../../src/cluster/backup.ts";
 import { commonNameOf } from "../../src/cluster/common-name.ts";
 import type { Fork } from "../../src/cluster/fork.ts";
 import type { AccessLines, ManagedSettings, Upstream } from "../../src/cluster/managed-settings.ts";
@@ -260,6 +262,12 @@ export class TestServer {
     const response = await this.#request({ kind: "list-forks" });
     if (!response.ok) throw new Error(`${this.name}: ${response.message}`);
     return response.forks ?? [];
+  }
+
+  async backups(question: BackupQuestion): Promise<BackupReport> {
+    const response = await this.#request(question);
+    if (!response.ok) throw new Error(`${this.name}: ${response.message}`);
+    return defined(response.backups, "a question about backups is answered with them");
   }
 
   async restore(question: RestoreQuestion): Promise<RestoreReport | null> {
