@@ -4,7 +4,7 @@ import { type ClusterSnapshot, readSnapshot, statusOf } from "./cluster-snapshot
 import type { ApiPorts } from "./ports.ts";
 
 export interface ArchiveEnd {
-  /** The last file that holds the cluster's WAL, as far as any member knows. Null: none knows one. */
+  /** The last file that holds the cluster's WAL, by what the members know. Null: they know none. */
   readonly lastWal: string | null;
   /** Why the archive does not have that file yet, as a clause. Null: it has. */
   readonly lack: string | null;

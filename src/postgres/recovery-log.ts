@@ -47,7 +47,7 @@ export function failureIn(log: string): string {
     OWN_LINE.test(log.slice(log.lastIndexOf("\n", index) + 1, index + 1)),
   );
   const why = fatal.at(-1)?.[1] ?? "PostgreSQL ended without an error message";
-  if (why.includes("symbolic link") && why.includes("pg_tblspc/"))
+  if (/could not (?:create|remove) (?:symbolic link|directory) "pg_tblspc\/\d+"/.test(why))
     return "a tablespace was created after the backup. It would be shared with the present data, so recovery has stopped before it. Choose an earlier target, or a later backup";
   if (why.includes("is not a child of this server's history") || why.includes("does not contain minimum"))
     return `the backup is of another history than the target (${why}). Choose a backup from before the two parted`;

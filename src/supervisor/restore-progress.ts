@@ -4,6 +4,7 @@ import type { Clock } from "../base/clock.ts";
 import type { RestoreReport } from "../cluster/restore.ts";
 import { recoveryLogOf } from "../postgres/recover-backup.ts";
 import { progressIn } from "../postgres/recovery-log.ts";
+import { homeOf, tablespacesOf } from "../postgres/tablespaces.ts";
 import { bytesIn } from "./clone-room.ts";
 import type { StatePaths } from "./state-directory.ts";
 
@@ -59,7 +60,15 @@ export class RestoreProgress {
   async #measure(): Promise<string> {
     const { restoreDirectory } = this.#paths;
     const megabytes = (bytes: number) => Math.floor(bytes / MEGABYTE);
-    const done = megabytes(existsSync(restoreDirectory) ? await bytesIn(restoreDirectory) : 0);
+    const tablespaces = this.#source === null ? [] : tablespacesOf(restoreDirectory);
+    // Until they are copied, the links lead to the backup's own tablespaces.
+    const places = [
+      restoreDirectory,
+      `${restoreDirectory}.tablespaces`,
+      ...tablespaces.filter((each) => homeOf(each) !== each),
+    ];
+    const sizes = await Promise.all(places.filter((each) => existsSync(each)).map(bytesIn));
+    const done = megabytes(sizes.reduce((sum, bytes) => sum + bytes, 0));
     if (this.#source === null) return `${done} MB copied`;
     this.#totalBytes ??= await bytesIn(this.#source);
     return `${done} of ${megabytes(this.#totalBytes)} MB copied`;

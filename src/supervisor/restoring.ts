@@ -24,6 +24,7 @@ import { holdTimelines, releaseTimelines } from "../postgres/taken-timelines.ts"
 import { newestHistory } from "../postgres/timeline-history.ts";
 import { removeData } from "./clone-room.ts";
 import { readJson } from "./json-file.ts";
+import { endLeftProgram } from "./left-program.ts";
 import type { LocalData, Other } from "./local-data.ts";
 import type { Programs } from "./programs.ts";
 import type { PromiseBook } from "./promises.ts";
@@ -32,6 +33,7 @@ import { RequestRefused } from "./refused.ts";
 import { CommandFailed, copyBackup, removeCopy, requireFit } from "./restore-copy.ts";
 import { RestoreProgress } from "./restore-progress.ts";
 import { type HowToRecover, recoverCopy } from "./restore-recovery.ts";
+import { removeDroppedTablespaces } from "./restore-tablespaces.ts";
 import type { StatePaths } from "./state-directory.ts";
 
 export interface RestoringOptions {
@@ -105,6 +107,7 @@ export class Restoring {
       if (problem !== null) this.#options.log.warn("supervisor.restore.failed", { problem });
     }
     if (kept?.phase !== "copying" && kept?.phase !== "recovering") return;
+    endLeftProgram(this.#paths.restoreProgramFile, this.#options.log);
     const directory = directoryId(this.#paths.restoreDirectory);
     for (const own of directory === null ? [] : allPostgresIn(directory)) signalOwn(own, "SIGKILL");
     // What somebody brought here nobody can begin again.
@@ -396,6 +399,7 @@ export class Restoring {
 
   async #recovered(kept: Kept): Promise<void> {
     const { installation, log } = this.#options;
+    removeDroppedTablespaces(this.#options);
     const control = await readControlData(installation.binDirectory, this.#paths.restoreDirectory);
     if (!control.ok) throw new Error(control.error);
     const { timeline, checkpointLsn: lsn } = control.value;

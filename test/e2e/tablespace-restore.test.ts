@@ -78,16 +78,7 @@ async function passPoint(life: ClusterLife, name: string): Promise<string> {
   return rows;
 }
 
-/** A standby's backup begins at its last restartpoint, which has to be after `create tablespace`. */
 async function makeBackup(life: ClusterLife): Promise<string> {
-  const redo = "select redo_lsn from pg_control_checkpoint()";
-  await onPrimary(life, "checkpoint");
-  const wanted = await life.sql(await life.primary(), redo);
-  for (const standby of await life.standbys())
-    await life.until(`${standby.name} has a restartpoint`, async () => {
-      await life.sql(standby, "checkpoint");
-      return (await life.sql(standby, `select (${redo}) >= '${wanted}'`)) === "t";
-    });
   const { backups } = JSON.parse(
     await life.command("backup", "create", "--output", "json"),
   ) as BackupsDocument;
@@ -191,7 +182,6 @@ describeLife(
       rows = await passPoint(life, "first");
       const primary = await life.primary();
       const present = await life.sql(primary, ROWS);
-      const said = join(root, "log-path", "said");
       for (const more of ["", "--delta"]) {
         const tried = await life.ask(
           primary,
@@ -200,11 +190,11 @@ describeLife(
           "--to-name",
           "first",
           "--command",
-          `${bring(life, more)} > ${said} 2>&1`,
+          bring(life, more),
           "--yes",
         );
         expect(tried.exitCode).not.toBe(0);
-        expect(readFileSync(said, "utf8")).toMatch(/unable to restore to path .* because it contains files/);
+        expect(tried.stderr).toMatch(/unable to restore to path .* because it contains files/);
       }
       for (const member of life.cluster.members) expect(await life.sql(member, ROWS)).toBe(present);
     });

@@ -92,15 +92,13 @@ function makeOwned(directory: string): string {
   return directory;
 }
 
-const commandOf = ({ cluster }: ClusterLife) =>
+export const commandOf = ({ cluster }: ClusterLife) =>
   `${PROGRAM} --config=${join(cluster.root, "pgbackrest.conf")} --stanza=orders`;
 
-function pgbackrest(life: ClusterLife, member: LocalMember, ...args: readonly string[]): void {
-  const server = [
-    `--pg1-path=${member.dataDirectory}`,
-    `--pg1-socket-path=${member.socketDirectory}`,
-    `--pg1-port=${member.postgresPort}`,
-  ];
+/** As its system user, for this member. It must succeed. */
+export function pgbackrest(life: ClusterLife, member: LocalMember, ...args: readonly string[]): void {
+  const connection = [`--pg1-socket-path=${member.socketDirectory}`, `--pg1-port=${member.postgresPort}`];
+  const server = [`--pg1-path=${member.dataDirectory}`, ...(args.includes("restore") ? [] : connection)];
   const { uid, gid } = postgresUser();
   const command = [...commandOf(life).split(" "), ...server, ...args];
   const run = Bun.spawnSync(command, { uid, gid, cwd: "/", env: bareEnvironment() });

@@ -1,9 +1,15 @@
 import { expect, test } from "bun:test";
+import type { ProblemDocument } from "../../../src/api/problem.ts";
+import type { MemberId } from "../../../src/base/ids.ts";
 import { ok } from "../../../src/base/result.ts";
 import { apply } from "../../../src/cluster/apply.ts";
+import type { Change } from "../../../src/cluster/command.ts";
 import { isBusy } from "../../../src/cluster/operations.ts";
+import type { RestoreRequest } from "../../../src/cluster/restore.ts";
 import { DEFAULT_SPEC } from "../../../src/cluster/spec.ts";
+import type { Operation } from "../../../src/cluster/state.ts";
 import { followHostOperation } from "../../../src/decision/follow-host-operation.ts";
+import { timeline } from "../../support/first-release/life.ts";
 import {
   ADMIN,
   applyCommands,
@@ -27,7 +33,7 @@ const REPORT = {
   position: null,
   problem: null,
   keptIn: null,
-};
+} as const;
 
 /** @returns also the questions that change something on a host. */
 function cluster(featureLevel = 6) {
@@ -36,15 +42,22 @@ function cluster(featureLevel = 6) {
     ...DEFAULT_SPEC,
     postgres: { parameters: { cluster: { restore_command: "KEY=hunter2 fetch %f %p" } } },
   };
-  fake.state = stateOf({ featureLevel, spec, reign: reignOf({ lineage: { timeline: 1, ancestors: [] } }) });
+  fake.state = stateOf({
+    featureLevel,
+    spec: spec as never,
+    reign: reignOf({ lineage: { timeline: timeline(1), ancestors: [] } }),
+  });
   applyCommands(fake);
-  const asked = [];
+  const asked: { readonly memberId: MemberId; readonly restore?: RestoreRequest }[] = [];
   fake.restore = (memberId, question) => {
     if (question.kind !== "describe-restore") asked.push({ memberId, ...question });
     const [begun] = asked;
-    const output = question.withOutput === true ? { output: "hunter2" } : {};
+    const output =
+      question.kind === "describe-restore" && question.withOutput === true ? { output: "hunter2" } : {};
     return ok(
-      begun?.memberId === memberId ? { ...REPORT, operationId: begun.restore?.operationId, ...output } : null,
+      begun?.memberId === memberId
+        ? { ...REPORT, operationId: begun.restore?.operationId ?? "", ...output }
+        : null,
     );
   };
   return { fake, asked };
@@ -57,8 +70,11 @@ test.each([
 ])("the target %s is refused before anything is copied", async (to, why) => {
   const { fake, asked } = cluster();
   const answer = await request(fake, "POST", "/v1/restore", { to, from: "/backup" });
-  expect([answer.status, (await read(answer)).detail]).toEqual([422, expect.stringContaining(why)]);
-  expect([asked, fake.state.operations]).toEqual([[], []]);
+  expect([answer.status, (await read<ProblemDocument>(answer)).detail]).toEqual([
+    422,
+    expect.stringContaining(why),
+  ]);
+  expect([asked, fake.state?.operations]).toEqual([[], []]);
 });
 
 test.each(["14:03", "14:03:00.000001", "14:03Z", "14:03 UTC", "15:03+01", "15:03 +01:00", "13:03:00-0100"])(
@@ -66,7 +82,7 @@ test.each(["14:03", "14:03:00.000001", "14:03Z", "14:03 UTC", "15:03+01", "15:03
   async (time) => {
     const { fake, asked } = cluster();
     await request(fake, "POST", "/v1/restore", { to: `2027-01-31 ${time}`, from: "/backup" });
-    expect(asked[0].restore.atMs).toBe(Date.parse("2027-01-31T14:03:00Z"));
+    expect(asked[0]?.restore?.atMs).toBe(Date.parse("2027-01-31T14:03:00Z"));
   },
 );
 
@@ -80,14 +96,14 @@ test("a repeated request restores once, and the record has no command (R6, R7)",
       { latest: true, command: "KEY=hunter2 bring %p" },
       { "idempotency-key": "k" },
     );
-  const first = await read(await send());
+  const first = await read<{ operation: string }>(await send());
   fake.outcomes.set(first.operation, { ok: true });
-  expect(await read(await send())).toMatchObject({ member: "m3", operation: first.operation });
+  expect(await read<object>(await send())).toMatchObject({ member: "m3", operation: first.operation });
   expect(asked.length).toBe(1);
-  expect(fake.state.operations).toMatchObject([{ id: first.operation, kind: "restore", memberId: M3 }]);
+  expect(fake.state?.operations).toMatchObject([{ id: first.operation, kind: "restore", memberId: M3 }]);
   expect(JSON.stringify(fake.commands)).not.toContain("hunter2");
-  expect(isBusy(fake.state, M3)).toBe(false);
-  const sees = async (token) =>
+  expect(isBusy(fake.state ?? stateOf(), M3)).toBe(false);
+  const sees = async (token: string) =>
     (await (await request(fake, "GET", "/v1/restore", undefined, {}, token)).text()).includes("hunter2");
   expect([await sees(VIEWER), await sees(OPERATOR), await sees(ADMIN)]).toEqual([false, false, true]);
 });
@@ -95,32 +111,32 @@ test("a repeated request restores once, and the record has no command (R6, R7)",
 test("members of 0.3.0 get no entry that they do not know", async () => {
   const { fake, asked } = cluster(5);
   expect((await request(fake, "POST", "/v1/restore", { latest: true, from: "/backup" })).status).toBe(202);
-  expect([asked.length, fake.state.operations]).toEqual([1, []]);
+  expect([asked.length, fake.state?.operations]).toEqual([1, []]);
 });
 
 test("without a majority no data changes places", async () => {
   const { fake, asked } = cluster(5);
-  fake.barrier = { kind: "no-leader", reason: "alone" };
+  fake.barrier = { kind: "no-leader", reason: "alone" } as never;
   expect((await request(fake, "POST", "/v1/restore/adopt", { member: "m2" })).status).toBe(503);
   expect(asked).toEqual([]);
 });
 
 test("hourly backups push no other operation out", () => {
   let { state } = cluster().fake;
-  const run = (change) => {
+  const run = (change: Change & { readonly operationId: string }) => {
     ({ state } = apply(state, { id: `${change.kind} ${change.operationId}`, atMs: 0, by: "ann", change }));
   };
-  const begin = { kind: "begin-host-operation", memberId: M2, detail: "" };
+  const begin = { kind: "begin-host-operation", memberId: M2, detail: "" } as const;
   run({ ...begin, operationId: "restore", operationKind: "restore" });
   for (let hour = 0; hour < 100; hour += 1) {
     run({ ...begin, operationId: `${hour}`, operationKind: "backup" });
     run({ kind: "finish-operation", operationId: `${hour}`, status: "succeeded", message: "" });
   }
-  expect(state.operations[0].id).toBe("restore");
+  expect(state?.operations[0]?.id).toBe("restore");
 });
 
 test("a backup has succeeded only if it is there, and work that nobody reports fails (R6)", () => {
-  const operation = { id: "op", kind: "backup", memberId: M2, phase: "copying" };
+  const operation = { id: "op", kind: "backup", memberId: M2, phase: "copying" } as Operation;
   const report = {
     directory: "/backup",
     backups: [],
@@ -128,7 +144,7 @@ test("a backup has succeeded only if it is there, and work that nobody reports f
     problem: null,
     begun: { name: "b", operationId: "op" },
   };
-  const step = (over) =>
+  const step = (over: object) =>
     followHostOperation({
       operation,
       reign: null,

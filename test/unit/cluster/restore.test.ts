@@ -1,15 +1,19 @@
 /** Which history and backup a restore takes, and which results it refuses (`roadmap/0020-restores.md`). */
 import { describe, expect, test } from "bun:test";
-import { chooseBackup, expectationOf } from "../../../src/cluster/restore-plan.ts";
+import { type Aim, chooseBackup, expectationOf } from "../../../src/cluster/restore-plan.ts";
 import { whyShort, whyWrong } from "../../../src/cluster/restore-result.ts";
+import type { Lineage } from "../../../src/cluster/state.ts";
 import { commandOutputIn, failureIn, resultIn } from "../../../src/postgres/recovery-log.ts";
+import { position, timeline } from "../../support/first-release/life.ts";
 import { reignOf, stateOf } from "../api/fixture.ts";
 
-const wal = (timeline, segment) => `${String(timeline).padStart(8, "0")}${String(segment).padStart(16, "0")}`;
-const lineage = (timeline, ...ends) => ({
-  timeline,
-  ancestors: ends.map(([each, endLsn]) => ({ timeline: each, endLsn })),
-});
+const wal = (id: number, segment: number) =>
+  `${String(id).padStart(8, "0")}${String(segment).padStart(16, "0")}`;
+const lineage = (id: number, ...ends: (readonly [number, number])[]) =>
+  ({
+    timeline: id,
+    ancestors: ends.map(([each, endLsn]) => ({ timeline: each, endLsn })),
+  }) as unknown as Lineage;
 /** A failover at 500, and at 9 s a restore to position 300, whose recovery went along timeline 2. */
 const FIRST = lineage(2, [1, 500]);
 const PRESENT = lineage(4, [1, 500], [2, 300], [3, 320]);
@@ -17,10 +21,10 @@ const restored = { loss: "the data was restored to an earlier time", atMs: 8_990
 const STATE = stateOf({
   reign: reignOf({ lineage: PRESENT }),
   replacedHistories: [{ ...FIRST, untilMs: 9_000 }],
-  failovers: [{ loss: null, atMs: 5_000 }, restored],
+  failovers: [{ loss: null, atMs: 5_000 }, restored] as never,
 });
-const time = (atMs) => ({ kind: "time", value: "", atMs });
-const LATEST = { kind: "latest", value: "" };
+const time = (atMs: number): Aim => ({ kind: "time", value: "", atMs });
+const LATEST: Aim = { kind: "latest", value: "" };
 
 describe("the history (R1)", () => {
   test("of a time is the one that was the cluster's then", () => {
@@ -28,37 +32,41 @@ describe("the history (R1)", () => {
       history: FIRST,
       atMs: 7_000,
       replacedAtMs: 8_990,
-      takenTimeline: 4,
+      takenTimeline: timeline(4),
     });
     expect(expectationOf(STATE, time(9_001), null)).toEqual({
       history: PRESENT,
       atMs: 9_001,
-      takenTimeline: 4,
+      takenTimeline: timeline(4),
     });
-    expect(expectationOf(STATE, LATEST, null)).toEqual({ history: PRESENT, takenTimeline: 4 });
+    expect(expectationOf(STATE, LATEST, null)).toEqual({ history: PRESENT, takenTimeline: timeline(4) });
   });
 
   test("that an operator names is not questioned", () => {
-    expect(expectationOf(STATE, time(7_000), 1)).toEqual({
+    expect(expectationOf(STATE, time(7_000), timeline(1))).toEqual({
       history: lineage(1),
       atMs: 7_000,
-      takenTimeline: 4,
+      takenTimeline: timeline(4),
     });
-    expect(expectationOf(STATE, LATEST, 9).history).toEqual(lineage(9));
+    expect(expectationOf(STATE, LATEST, timeline(9)).history).toEqual(lineage(9));
   });
 
   test("of a primary that is not promoted yet counts its next number as taken (R4)", () => {
-    const state = stateOf({ reign: reignOf({ appointedAt: { timeline: 6, lsn: 900 } }) });
-    expect(expectationOf(state, LATEST, null)).toEqual({ history: lineage(6), takenTimeline: 7 });
+    const state = stateOf({ reign: reignOf({ appointedAt: position(6, 900) }) });
+    expect(expectationOf(state, LATEST, null)).toEqual({ history: lineage(6), takenTimeline: timeline(7) });
   });
 });
 
 test("the backup is the newest of that history from before the target", () => {
-  const backup = (name, endedAtMs, timeline, lsn) => ({
+  const backup = (name: string, endedAtMs: number, on: number, lsn: number) => ({
     name,
     endedAtMs,
-    startWal: wal(timeline, lsn),
-    end: { timeline, lsn },
+    startWal: wal(on, lsn),
+    end: position(on, lsn),
+    member: "m2",
+    startedAtMs: 0,
+    bytes: 1,
+    isVerified: true,
   });
   const backups = [
     backup("a", 1_000, 1, 100),
@@ -66,7 +74,8 @@ test("the backup is the newest of that history from before the target", () => {
     backup("c", 4_000, 1, 400),
     backup("d", 6_000, 2, 600),
   ];
-  const chosen = (aim, history, fromWal = null) => chooseBackup(backups, aim, history, fromWal)?.name;
+  const chosen = (aim: Aim, history: Lineage, fromWal: string | null = null) =>
+    chooseBackup(backups, aim, history, fromWal)?.name;
   expect([time(999), time(1_000), time(5_000), time(7_000)].map((aim) => chosen(aim, FIRST))).toEqual([
     undefined,
     "a",
@@ -74,14 +83,17 @@ test("the backup is the newest of that history from before the target", () => {
     "d",
   ]);
   expect(chosen(LATEST, PRESENT)).toBe("b");
-  expect(chosen({ kind: "lsn", lsn: 450 }, FIRST)).toBe("c");
-  expect([null, wal(1, 150)].map((from) => chosen({ kind: "name" }, FIRST, from))).toEqual(["a", "b"]);
+  expect(chosen({ kind: "lsn", value: "", lsn: position(1, 450).lsn }, FIRST)).toBe("c");
+  expect([null, wal(1, 150)].map((from) => chosen({ kind: "name", value: "before" }, FIRST, from))).toEqual([
+    "a",
+    "b",
+  ]);
 });
 
 describe("a result", () => {
   const GOOD = {
     backupWal: wal(1, 1),
-    backupTimeline: 1,
+    backupTimeline: timeline(1),
     backupAtMs: 1_000,
     endWal: wal(2, 7),
     highestWal: wal(2, 7),
@@ -119,7 +131,7 @@ describe("a result", () => {
 });
 
 test("the words of restore_command are kept apart from PostgreSQL's (R7)", () => {
-  const own = (line) => `2027-01-31 15:00:00.123 UTC postgres ${line}`;
+  const own = (line: string) => `2027-01-31 15:00:00.123 UTC postgres ${line}`;
   const log = [
     "cp: cannot stat '00000002.history'",
     own(`LOG:  restored log file "${wal(1, 3)}" from archive`),
