@@ -7,20 +7,13 @@ import type { Clock } from "../base/clock.ts";
 import type { Epoch, MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
-import type {
-  CatalogFailure,
-  CorrectedDrift,
-  DeclaredProblem,
-  DeclaredReport,
-  ObservedCatalog,
-} from "../cluster/catalog.ts";
+import type { CatalogFailure, CorrectedDrift, DeclaredProblem, DeclaredReport } from "../cluster/catalog.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 import { type DeclaredSpec, databaseSpecOf, insideQuestions, roleSpecOf } from "../cluster/declared.ts";
 import type { ReplicationReport } from "../cluster/logical-replication.ts";
 import { endedOverlaps } from "../cluster/login-pair.ts";
 import type { DeclaredStatus, PostgresStatus } from "../cluster/observation.ts";
 import { heldSubscriptions, type SubscriptionPlace } from "../cluster/paused-subscriptions.ts";
-import { StoredConditions } from "../cluster/row-filter.ts";
 import type { CatalogPlan, CatalogStep } from "../decision/catalog-step.ts";
 import { planCatalog } from "../decision/plan-catalog.ts";
 import type { CatalogPort } from "./ports.ts";
@@ -84,9 +77,6 @@ export class CatalogLoop {
   /** Everything that was said up to here was in force once: what differs now, somebody changed. */
   #inForce = 0;
   #failed = new Map<string, Failed>();
-  readonly #conditions = new StoredConditions();
-  /** Publications that the last look changed. */
-  #published: readonly { readonly inside: string; readonly publication: string }[] = [];
   /** What the last look carried out. */
   #done: ReadonlySet<string> = new Set();
   /** Subscriptions that a restore has paused, by the marks in the data. Null: not read yet. */
@@ -200,14 +190,7 @@ export class CatalogLoop {
     const isInsideDue = inside.size > 0 && nowMs - (this.#settled?.atMs ?? nowMs) >= INSIDE_MS;
     if (settled !== null && fingerprint !== settled.fingerprint) this.#hurry();
     if (isSame && !isInsideDue && nowMs < this.#retryAtMs()) return LOOK_MS;
-    const observed = await catalog.read(inside);
-    this.#learnConditions(declared, observed);
-    const plan = planCatalog(
-      declared,
-      observed,
-      (said, stored) => this.#conditions.isSame(said, stored),
-      held,
-    );
+    const plan = planCatalog(declared, await catalog.read(inside), held);
     const { due, drifted } = this.#sort(plan, declared);
     // What was read before is not what is there now: only a look that finds nothing to do is the last, and is told.
     if (await this.#carryOut(due, declared)) return 0;
@@ -216,19 +199,6 @@ export class CatalogLoop {
     this.#inForce = declared.revision;
     await this.#note(declared);
     return LOOK_MS;
-  }
-
-  /** What PostgreSQL shows after it was given a publication is what it makes of its conditions. */
-  #learnConditions(declared: DeclaredSpec, { databases }: ObservedCatalog): void {
-    for (const { inside, publication } of this.#published) {
-      const tables = databaseSpecOf(declared, inside)?.publications?.[publication]?.tables ?? {};
-      const stored = databases.get(inside)?.inside?.logical?.publications.get(publication)?.tables ?? [];
-      for (const { schema, table, where } of stored) {
-        const said = tables[schema]?.[table]?.where;
-        if (said !== undefined && where !== null) this.#conditions.learn(said, where);
-      }
-    }
-    this.#published = [];
   }
 
   /** Somebody did something to the catalogs: it may be what was in the way. */
@@ -301,7 +271,6 @@ export class CatalogLoop {
       if (isNews) log.warn("declared.failed", { ...step.item, what: step.what, why: failure.message });
     }
     this.#done = new Set(done.map((step) => keyOf(step, declared)));
-    this.#published = done.flatMap(({ statement }) => ("publication" in statement ? [statement] : []));
     this.#tell(done, declared);
     return done.length > 0;
   }

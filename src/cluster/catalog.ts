@@ -2,7 +2,8 @@
 import type { Result } from "../base/result.ts";
 import type { RoleFlag } from "./declared.ts";
 import type { MadeKind, ObjectKind } from "./grants.ts";
-import type { OwnPlace, PublicationSpec, PublishedOperation } from "./logical-replication.ts";
+import type { OwnPlace } from "./logical-replication.ts";
+import type { ObservedPublications, PublicationStatement } from "./publications.ts";
 
 /** The result of a cheap look. */
 export interface CatalogGlance {
@@ -54,28 +55,13 @@ export interface ObservedInside {
 /** Declared publications, subscriptions and logical slots, by name, as far as they exist. */
 export interface ObservedLogical {
   readonly place: OwnPlace;
-  readonly publications: ReadonlyMap<string, ObservedPublication>;
+  readonly publications: ObservedPublications;
   readonly subscriptions: ReadonlyMap<string, ObservedSubscription>;
   readonly slots: ReadonlySet<string>;
   /** Of slots that were created once (`slotMark`). */
   readonly slotMarks: ReadonlySet<string>;
   /** By subscription. */
   readonly publishers: ReadonlyMap<string, Result<ObservedPublisher, string>>;
-}
-
-export interface ObservedPublication {
-  readonly allTables: boolean;
-  readonly viaRoot: boolean;
-  readonly operations: readonly PublishedOperation[];
-  readonly schemas: readonly string[];
-  readonly tables: readonly {
-    readonly schema: string;
-    readonly table: string;
-    /** Null: all of them. */
-    readonly columns: readonly string[] | null;
-    /** As PostgreSQL writes it. Null: every row. */
-    readonly where: string | null;
-  }[];
 }
 
 export interface ObservedSubscription {
@@ -262,14 +248,7 @@ export type InsideStatement =
 
 /** Changes of logical replication, over a connection to that database. */
 export type LogicalStatement =
-  | {
-      /** `replace`: drops it and creates it again, in one transaction. */
-      readonly kind: "create-publication" | "set-publication" | "replace-publication";
-      readonly inside: string;
-      readonly publication: string;
-      readonly spec: PublicationSpec;
-    }
-  | { readonly kind: "drop-publication"; readonly inside: string; readonly publication: string }
+  | PublicationStatement
   | {
       readonly kind: "create-subscription";
       readonly inside: string;

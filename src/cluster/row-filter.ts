@@ -20,20 +20,3 @@ export function plainCondition(text: string): string {
     )
     .join("");
 }
-
-/**
- * Knows what PostgreSQL made of declared conditions. What is equal only to PostgreSQL (`a IN (1, 2)`) is set once by each primary, and known
- * from then on.
- */
-export class StoredConditions {
-  readonly #stored = new Map<string, string>();
-
-  /** PostgreSQL has just been given the first, and shows the second. */
-  learn(declared: string, stored: string): void {
-    this.#stored.set(declared, stored);
-  }
-
-  isSame(declared: string, stored: string): boolean {
-    return this.#stored.get(declared) === stored || plainCondition(declared) === plainCondition(stored);
-  }
-}

@@ -1,4 +1,9 @@
-import type { CatalogStatement, DeclaredItem, DeclaredProblem } from "../cluster/catalog.ts";
+import type {
+  CatalogStatement,
+  DeclaredItem,
+  DeclaredProblem,
+  LogicalStatement,
+} from "../cluster/catalog.ts";
 
 /** One statement or action towards a declaration. */
 export interface CatalogStep {
@@ -15,4 +20,11 @@ export interface CatalogPlan {
   readonly steps: readonly CatalogStep[];
   /** Impossible declarations. Nothing of them is done, except that possible privileges are granted. */
   readonly impossible: readonly DeclaredProblem[];
+}
+
+/** The part of a plan for publications, subscriptions or logical slots. */
+export interface LogicalPlan {
+  readonly steps: readonly { readonly statement: LogicalStatement; readonly what: string }[];
+  /** Why something cannot be done, each in a sentence. */
+  readonly unmet: readonly { readonly what: string; readonly reason: string }[];
 }

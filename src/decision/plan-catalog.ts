@@ -1,10 +1,8 @@
 import type { ObservedCatalog } from "../cluster/catalog.ts";
 import type { DeclaredSpec } from "../cluster/declared.ts";
 import type { SubscriptionPlace } from "../cluster/paused-subscriptions.ts";
-import { plainCondition } from "../cluster/row-filter.ts";
 import type { CatalogPlan } from "./catalog-step.ts";
 import { planDatabases } from "./plan-databases.ts";
-import type { IsSameCondition } from "./plan-logical.ts";
 import { planRoles } from "./plan-roles.ts";
 
 /**
@@ -16,11 +14,10 @@ import { planRoles } from "./plan-roles.ts";
 export function planCatalog(
   declared: DeclaredSpec,
   observed: ObservedCatalog,
-  isSameCondition: IsSameCondition = (a, b) => plainCondition(a) === plainCondition(b),
   held: readonly SubscriptionPlace[] = [],
 ): CatalogPlan {
   const roles = planRoles(declared, observed);
-  const databases = planDatabases(declared, observed, isSameCondition, held);
+  const databases = planDatabases(declared, observed, held);
   return {
     steps: [
       ...roles.attributes,

@@ -23,7 +23,7 @@ import type { SubscriptionPlace } from "../cluster/paused-subscriptions.ts";
 import { isSameSetting } from "../cluster/setting-list.ts";
 import type { CatalogStep } from "./catalog-step.ts";
 import { planGrants } from "./plan-grants.ts";
-import { type IsSameCondition, planLogical } from "./plan-logical.ts";
+import { planLogical } from "./plan-logical.ts";
 import { powerfulRoles } from "./powerful-roles.ts";
 
 interface DatabasePlan {
@@ -38,7 +38,6 @@ interface DatabasePlan {
 export function planDatabases(
   declared: DeclaredSpec,
   observed: ObservedCatalog,
-  isSameCondition: IsSameCondition,
   held: readonly SubscriptionPlace[],
 ): DatabasePlan {
   const creations: CatalogStep[] = [];
@@ -77,7 +76,7 @@ export function planDatabases(
     const granted = grants.steps.map(({ statement, what }) => within(name, statement, what));
     inside.push(...insideSteps(name, spec, present.inside, granted));
     const { logical } = present.inside;
-    const replicated = logical === undefined ? null : planLogical(name, spec, logical, isSameCondition, held);
+    const replicated = logical === undefined ? null : planLogical(name, spec, logical, held);
     inside.push(
       ...(replicated?.steps ?? []).map((each) => ({ item: { kind: "database" as const, name }, ...each })),
     );

@@ -1,49 +1,31 @@
 /** The steps for publications, subscriptions and logical slots of a database. Pure. */
+
+import { isSameSet } from "../base/same-set.ts";
 import type {
   LogicalStatement,
   ObservedLogical,
-  ObservedPublication,
   ObservedPublisher,
   ObservedSubscription,
 } from "../cluster/catalog.ts";
 import type { DatabaseSpec } from "../cluster/declared.ts";
 import {
   DEFAULT_PLUGIN,
-  PUBLISHED_OPERATIONS,
-  type PublicationSpec,
   type SubscriptionSpec,
   slotMark,
   sourceText,
 } from "../cluster/logical-replication.ts";
 import { isAmong, type SubscriptionPlace } from "../cluster/paused-subscriptions.ts";
-
-export interface LogicalPlan {
-  readonly steps: readonly { readonly statement: LogicalStatement; readonly what: string }[];
-  /** Why something cannot be done, each in a sentence. */
-  readonly unmet: readonly { readonly what: string; readonly reason: string }[];
-}
-
-/** Whether a row filter is what PostgreSQL made of the declared one: it stores conditions in a form of its own. */
-export type IsSameCondition = (declared: string, stored: string) => boolean;
+import type { LogicalPlan } from "./catalog-step.ts";
+import { planPublications } from "./plan-publications.ts";
 
 export function planLogical(
   inside: string,
   { publications = {}, subscriptions = {}, logicalSlots = {} }: DatabaseSpec,
   observed: ObservedLogical,
-  isSameCondition: IsSameCondition,
   held: readonly SubscriptionPlace[],
 ): LogicalPlan {
   const plans = [
-    ...Object.entries(publications).map(([publication, spec]): LogicalPlan => {
-      const present = observed.publications.get(publication);
-      const kind = publicationStep(spec, present, isSameCondition);
-      if (kind === null) return NOTHING;
-      const statement: LogicalStatement =
-        kind === "drop-publication" || spec === null
-          ? { kind: "drop-publication", inside, publication }
-          : { kind, inside, publication, spec };
-      return { steps: [{ statement, what: `publication ${publication}` }], unmet: [] };
-    }),
+    planPublications(inside, publications, observed.publications),
     ...Object.entries(subscriptions).map(([name, spec]) =>
       planSubscription(inside, name, spec, observed, isAmong(held, { database: inside, name })),
     ),
@@ -71,41 +53,6 @@ const NOTHING: LogicalPlan = { steps: [], unmet: [] };
 
 function lostSlot(slot: string): string {
   return `The logical slot ${slot} was lost when the primary changed, and its consumer misses changes: drop it ('guacamole slot remove ${slot}'), add it again, and have the consumer copy everything anew.`;
-}
-
-type PublicationKind = Extract<LogicalStatement, { readonly publication: string }>["kind"];
-
-function publicationStep(
-  spec: PublicationSpec | null,
-  present: ObservedPublication | undefined,
-  isSameCondition: IsSameCondition,
-): PublicationKind | null {
-  if (spec === null) return present === undefined ? null : "drop-publication";
-  if (present === undefined) return "create-publication";
-  const { allTables = false, schemas = [], viaRoot = false, operations = PUBLISHED_OPERATIONS } = spec;
-  const named = Object.entries(spec.tables ?? {}).flatMap(([schema, each]) =>
-    Object.entries(each).map(([table, form]) => ({ schema, table, ...form })),
-  );
-  const isEmpty = named.length + schemas.length === 0;
-  const wasEmpty = present.tables.length + present.schemas.length === 0;
-  // PostgreSQL cannot change these.
-  if (allTables !== present.allTables || (isEmpty && !wasEmpty)) return "replace-publication";
-  const isSame =
-    viaRoot === present.viaRoot &&
-    isSameSet(operations, present.operations) &&
-    isSameSet(schemas, present.schemas) &&
-    named.length === present.tables.length &&
-    named.every(({ schema, table, columns, where }) => {
-      const own = present.tables.find((each) => each.schema === schema && each.table === table);
-      if (own === undefined) return false;
-      const hasColumns = columns === undefined ? own.columns === null : isSameSet(columns, own.columns ?? []);
-      const hasRows =
-        where === undefined || own.where === null
-          ? where === undefined && own.where === null
-          : isSameCondition(where, own.where);
-      return hasColumns && hasRows;
-    });
-  return isSame ? null : "set-publication";
 }
 
 function planSubscription(
@@ -182,8 +129,4 @@ function changeOf(
     ...(wanted.isEnabled === present.isEnabled ? {} : { isEnabled: wanted.isEnabled }),
   };
   return Object.keys(change).length === 0 ? null : change;
-}
-
-function isSameSet(a: readonly string[], b: readonly string[]): boolean {
-  return a.length === b.length && a.every((each) => b.includes(each));
 }

@@ -1,6 +1,5 @@
 /** What is read of declared publications, subscriptions and logical slots in the connected database. */
-import type { ObservedLogical, ObservedPublication, ObservedSubscription } from "../cluster/catalog.ts";
-import type { PublishedOperation } from "../cluster/logical-replication.ts";
+import type { ObservedLogical, ObservedSubscription } from "../cluster/catalog.ts";
 import { literal } from "./quote-sql.ts";
 
 const namesIn = (parameter: string) => `(SELECT json_array_elements_text(${parameter}::text::json))`;
@@ -11,21 +10,6 @@ export const LOGICAL_QUERY = `
     split_part(current_setting('unix_socket_directories'), ',', 1) AS "socketDirectory",
     current_setting('port')::int AS port,
     (SELECT json_agg(json_build_object(
-        'name', pubname, 'allTables', puballtables, 'viaRoot', pubviaroot,
-        'operations', array_remove(ARRAY[
-          CASE WHEN pubinsert THEN 'insert' END, CASE WHEN pubupdate THEN 'update' END,
-          CASE WHEN pubdelete THEN 'delete' END, CASE WHEN pubtruncate THEN 'truncate' END], NULL),
-        'schemas', (SELECT coalesce(json_agg(nspname), '[]')
-          FROM pg_publication_namespace JOIN pg_namespace ON pg_namespace.oid = pnnspid WHERE pnpubid = pg_publication.oid),
-        'tables', (SELECT coalesce(json_agg(json_build_object(
-            'schema', nspname, 'table', relname, 'where', pg_get_expr(prqual, prrelid),
-            'columns', (SELECT json_agg(attname) FROM pg_attribute WHERE attrelid = prrelid AND attnum = ANY (prattrs)))), '[]')
-          FROM pg_publication_rel
-            JOIN pg_class ON pg_class.oid = prrelid
-            JOIN pg_namespace ON pg_namespace.oid = relnamespace
-          WHERE prpubid = pg_publication.oid)))
-      FROM pg_publication WHERE pubname IN ${namesIn("$1")}) AS publications,
-    (SELECT json_agg(json_build_object(
         'name', subname, 'isEnabled', subenabled, 'source', subconninfo, 'publications', to_json(subpublications),
         'tables', (SELECT coalesce(json_agg(nspname || '.' || relname), '[]')
           FROM pg_subscription_rel
@@ -33,25 +17,15 @@ export const LOGICAL_QUERY = `
             JOIN pg_namespace ON pg_namespace.oid = relnamespace
           WHERE srsubid = pg_subscription.oid)))
       FROM pg_subscription
-      WHERE subname IN ${namesIn("$2")} AND subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())
+      WHERE subname IN ${namesIn("$1")} AND subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())
     ) AS subscriptions,
     (SELECT json_agg(slot_name) FROM pg_replication_slots
-      WHERE slot_name IN ${namesIn("$3")} AND slot_type = 'logical') AS slots,
+      WHERE slot_name IN ${namesIn("$2")} AND slot_type = 'logical') AS slots,
     (SELECT json_agg(roname) FROM pg_replication_origin WHERE roname LIKE 'guacamole\\_slot\\_%') AS marks`;
 
 export interface LogicalRow {
   readonly socketDirectory: string;
   readonly port: number;
-  readonly publications:
-    | readonly {
-        readonly name: string;
-        readonly allTables: boolean;
-        readonly viaRoot: boolean;
-        readonly operations: readonly PublishedOperation[];
-        readonly schemas: readonly string[];
-        readonly tables: ObservedPublication["tables"];
-      }[]
-    | null;
   readonly subscriptions:
     | readonly (Omit<ObservedSubscription, "publisher"> & { readonly name: string })[]
     | null;
@@ -60,11 +34,10 @@ export interface LogicalRow {
 }
 
 /** From that row, without what publishers say. */
-export function parseLogicalRow(row: LogicalRow): Omit<ObservedLogical, "publishers"> {
-  const { socketDirectory, port, publications, subscriptions, slots, marks } = row;
+export function parseLogicalRow(row: LogicalRow): Omit<ObservedLogical, "publishers" | "publications"> {
+  const { socketDirectory, port, subscriptions, slots, marks } = row;
   return {
     place: { socketDirectory, port },
-    publications: new Map((publications ?? []).map(({ name, ...each }) => [name, each])),
     subscriptions: new Map((subscriptions ?? []).map(({ name, ...each }) => [name, each])),
     slots: new Set(slots ?? []),
     slotMarks: new Set(marks ?? []),

@@ -8,6 +8,7 @@ import { type SubscriptionSpec, type TableForm, whyNotStored } from "../cluster/
 import { askPublisher, type OwnServer } from "./ask-publisher.ts";
 import { LOGICAL_QUERY, type LogicalRow, parseLogicalRow, TABLES_QUERY } from "./logical-catalog-query.ts";
 import { renderLogicalStatement } from "./logical-sql.ts";
+import { readPublications } from "./publication-catalog.ts";
 
 /** Rejects if it cannot be read. */
 export async function readLogical(
@@ -16,7 +17,7 @@ export async function readLogical(
   major: number | null,
   clock: Clock,
 ): Promise<ObservedLogical> {
-  const names = [publications, subscriptions, logicalSlots].map((each) => JSON.stringify(Object.keys(each)));
+  const names = [subscriptions, logicalSlots].map((each) => JSON.stringify(Object.keys(each)));
   const [row] = await sql.unsafe<LogicalRow[]>(LOGICAL_QUERY, names);
   if (row === undefined) throw new Error("the query for logical replication answers with no row");
   const own = parseLogicalRow(row);
@@ -29,7 +30,7 @@ export async function readLogical(
         [name, await describePublisher(sql, spec, { ...own.place, major }, clock)] as const,
     ),
   );
-  return { ...own, publishers: new Map(publishers) };
+  return { ...own, publications: await readPublications(sql, publications), publishers: new Map(publishers) };
 }
 
 async function describePublisher(

@@ -1,7 +1,8 @@
 /** Writes changes of publications, subscriptions and logical slots as SQL. */
 import { unreachable } from "../base/assert.ts";
 import type { LogicalStatement } from "../cluster/catalog.ts";
-import { PUBLISHED_OPERATIONS, type PublicationSpec, slotMark } from "../cluster/logical-replication.ts";
+import { slotMark } from "../cluster/logical-replication.ts";
+import { publicationSql } from "./publication-catalog.ts";
 import { identifier, literal } from "./quote-sql.ts";
 
 export interface LogicalSql {
@@ -15,18 +16,10 @@ export interface LogicalSql {
 export function renderLogicalStatement(statement: LogicalStatement, major: number): LogicalSql {
   switch (statement.kind) {
     case "create-publication":
-      return { texts: [creation(statement.publication, statement.spec)] };
     case "set-publication":
-      return changed(statement.publication, statement.spec);
-    case "replace-publication": {
-      const { publication, spec } = statement;
-      return {
-        texts: [`DROP PUBLICATION ${identifier(publication)}`, creation(publication, spec)],
-        isTransaction: true,
-      };
-    }
+    case "replace-publication":
     case "drop-publication":
-      return { texts: [`DROP PUBLICATION ${identifier(statement.publication)}`] };
+      return { texts: publicationSql(statement), isTransaction: true };
     case "create-subscription": {
       const { subscription, source, publications, isEnabled, copiesData, hasSlot, isKept } = statement;
       const options = [
@@ -86,33 +79,4 @@ export function renderLogicalStatement(statement: LogicalStatement, major: numbe
     default:
       return unreachable(statement);
   }
-}
-
-function creation(publication: string, spec: PublicationSpec): string {
-  const list = contents(spec);
-  const what = spec.allTables === true ? " FOR ALL TABLES" : list === "" ? "" : ` FOR ${list}`;
-  return `CREATE PUBLICATION ${identifier(publication)}${what} WITH (${options(spec)})`;
-}
-
-function changed(publication: string, spec: PublicationSpec): LogicalSql {
-  const alter = `ALTER PUBLICATION ${identifier(publication)}`;
-  const list = contents(spec);
-  return {
-    texts: [`${alter} SET (${options(spec)})`, ...(list === "" ? [] : [`${alter} SET ${list}`])],
-    isTransaction: true,
-  };
-}
-
-function options({ operations = PUBLISHED_OPERATIONS, viaRoot = false }: PublicationSpec): string {
-  return `publish = ${literal(operations.join(", "))}, publish_via_partition_root = ${viaRoot}`;
-}
-
-function contents({ schemas = [], tables = {} }: PublicationSpec): string {
-  const named = Object.entries(tables).flatMap(([schema, each]) =>
-    Object.entries(each).map(([table, { columns, where }]) => {
-      const only = columns === undefined ? "" : ` (${columns.map(identifier).join(", ")})`;
-      return `TABLE ${identifier(schema)}.${identifier(table)}${only}${where === undefined ? "" : ` WHERE (${where})`}`;
-    }),
-  );
-  return [...named, ...schemas.map((schema) => `TABLES IN SCHEMA ${identifier(schema)}`)].join(", ");
 }

@@ -6,7 +6,6 @@ import {
   type DeclaredSpec,
   insideQuestions,
 } from "../../src/cluster/declared.ts";
-import { StoredConditions } from "../../src/cluster/row-filter.ts";
 import { planCatalog } from "../../src/decision/plan-catalog.ts";
 import { describePrimary, type OnePrimary } from "../support/one-primary.ts";
 import { until } from "../support/until.ts";
@@ -18,11 +17,11 @@ const declare = (databases: Readonly<Record<string, Omit<DatabaseSpec, "since">>
 };
 
 /** Carries the plan out until nothing is left. @returns what was done, and what cannot be. */
-async function settle(primary: OnePrimary, spec: DeclaredSpec, conditions = new StoredConditions()) {
+async function settle(primary: OnePrimary, spec: DeclaredSpec) {
   const done: string[] = [];
   for (let round = 0; round < 5; round += 1) {
     const observed = await primary.catalog.read(insideQuestions(spec));
-    const plan = planCatalog(spec, observed, (said, stored) => conditions.isSame(said, stored));
+    const plan = planCatalog(spec, observed);
     if (plan.steps.length === 0) return { done, impossible: plan.impossible.map(({ reason }) => reason) };
     const failures = await primary.catalog.run(plan.steps.map(({ statement }) => statement));
     expect(failures.filter((failure) => failure !== null)).toEqual([]);

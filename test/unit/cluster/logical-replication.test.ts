@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { validateDatabase } from "../../../src/cluster/check-database.ts";
 import type { DatabaseSpec } from "../../../src/cluster/declared.ts";
 import { sourceText, whyNotStored } from "../../../src/cluster/logical-replication.ts";
-import { plainCondition, StoredConditions } from "../../../src/cluster/row-filter.ts";
+import { plainCondition } from "../../../src/cluster/row-filter.ts";
 
 const OWN = { socketDirectory: "/run/postgresql", port: 5432 };
 const REMOTE = { hosts: ["10.1.0.1:5433", "[fd00::1]"], database: "shop", user: "o'brien" };
@@ -36,15 +36,6 @@ test.each([
   ["Country='it''s (A)' AND total>=10", "((country = 'it''s (A)'::text) AND (total >= (10)::numeric))"],
 ])("plainCondition() takes %s for %s", (said, stored) => {
   expect(plainCondition(said)).toBe(plainCondition(stored));
-});
-
-test("StoredConditions learns what only PostgreSQL knows to be equal", () => {
-  const conditions = new StoredConditions();
-  const stored = "(id = ANY (ARRAY[1, 2]))";
-  expect(conditions.isSame("id IN (1, 2)", stored)).toBe(false);
-  conditions.learn("id IN (1, 2)", stored);
-  expect(conditions.isSame("id IN (1, 2)", stored)).toBe(true);
-  expect(conditions.isSame("'A' = x", "('a'::text = x)")).toBe(false);
 });
 
 type Fields = Omit<DatabaseSpec, "since">;
