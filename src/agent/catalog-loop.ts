@@ -4,18 +4,26 @@
  */
 
 import type { Clock } from "../base/clock.ts";
-import type { Epoch, MemberId } from "../base/ids.ts";
+import type { Epoch, Generation, MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { CatalogFailure, CorrectedDrift, DeclaredProblem, DeclaredReport } from "../cluster/catalog.ts";
 import type { Consensus } from "../cluster/consensus.ts";
-import { type DeclaredSpec, databaseSpecOf, insideQuestions, roleSpecOf } from "../cluster/declared.ts";
+import {
+  type DeclaredChanges,
+  type DeclaredSpec,
+  databaseSpecOf,
+  insideQuestions,
+  roleSpecOf,
+} from "../cluster/declared.ts";
 import type { ReplicationReport } from "../cluster/logical-replication.ts";
 import { endedOverlaps } from "../cluster/login-pair.ts";
 import type { DeclaredStatus, PostgresStatus } from "../cluster/observation.ts";
 import { heldSubscriptions, type SubscriptionPlace } from "../cluster/paused-subscriptions.ts";
+import type { SubscriptionTrouble } from "../cluster/subscriptions.ts";
 import type { CatalogPlan, CatalogStep } from "../decision/catalog-step.ts";
 import { planCatalog } from "../decision/plan-catalog.ts";
+import { withoutRemovedSlots } from "../decision/plan-declared-slots.ts";
 import type { CatalogPort } from "./ports.ts";
 import { Turning } from "./turning.ts";
 
@@ -27,6 +35,10 @@ export interface CatalogLoopOptions {
   readonly postgres: () => PostgresStatus | null;
   /** Has it agreed that everything of this revision was in force: what differs later is drift. Never rejects. */
   readonly noteInForce: (revision: number) => Promise<void>;
+  /** Commits a change of this generation's declaration. Never rejects. */
+  readonly declare: (generation: Generation, changes: DeclaredChanges) => Promise<void>;
+  /** What `SubscriptionWatch` has found. */
+  readonly troubles: () => readonly SubscriptionTrouble[];
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -37,6 +49,9 @@ const LOOK_MS = 5_000;
 const IDLE_MS = 1_000;
 /** What is in a database shows in no catalog that all share: it is looked for this often. */
 const INSIDE_MS = 60_000;
+/** While a subscription or a slot is not as declared: its publisher may be back, or its table emptied. */
+const TROUBLED_MS = 5_000;
+const TROUBLES_MAX = 10;
 /** Until restored data is promoted: its subscriptions may run until this loop sees that. */
 const PROMOTION_MS = 20;
 const PASSING_RETRY_MS = 2_000;
@@ -79,6 +94,8 @@ export class CatalogLoop {
   #failed = new Map<string, Failed>();
   /** What the last look carried out. */
   #done: ReadonlySet<string> = new Set();
+  /** How often each step was carried out since the last look that found nothing to do: two steps may undo each other. */
+  readonly #times = new Map<string, number>();
   /** Subscriptions that a restore has paused, by the marks in the data. Null: not read yet. */
   #paused: { readonly epoch: Epoch | undefined; readonly marked: readonly SubscriptionPlace[] } | null = null;
   #report = NOTHING;
@@ -99,7 +116,8 @@ export class CatalogLoop {
     const { revision, problems } = this.#report;
     const marked = this.#paused?.marked ?? [];
     const isDeclared = this.#options.consensus.state.spec.declared !== undefined;
-    if (!this.isPrimary || (!isDeclared && marked.length === 0)) return null;
+    const troubles = [...this.#unmetSubscriptions(), ...this.#options.troubles()].slice(0, TROUBLES_MAX);
+    if (!this.isPrimary || (!isDeclared && marked.length + troubles.length === 0)) return null;
     const count = (state: DeclaredProblem["state"]) => problems.filter((each) => each.state === state).length;
     return {
       revision,
@@ -107,16 +125,24 @@ export class CatalogLoop {
       drift: count("drift"),
       pending: count("pending"),
       ...(marked.length === 0 ? {} : { pausedSubscriptions: marked }),
+      ...(troubles.length === 0 ? {} : { subscriptionTroubles: troubles }),
     };
+  }
+
+  #unmetSubscriptions(): readonly SubscriptionTrouble[] {
+    return this.#report.problems.flatMap(({ name: database, what = "", state, reason: detail }) => {
+      const [, name] = /^subscription (.*)$/.exec(what) ?? [];
+      const named = detail.includes(what) ? detail : `The ${what}: ${detail}`;
+      return name === undefined || state !== "impossible"
+        ? []
+        : [{ database, name, kind: "unmet" as const, detail: named }];
+    });
   }
 
   /** What logical replication does on this primary now. Rejects if PostgreSQL does not answer. */
   replication(): Promise<ReplicationReport> {
     const { consensus, catalog } = this.#options;
-    const databases = Object.entries(consensus.state.spec.declared?.databases ?? {});
-    return catalog.replication(
-      databases.flatMap(([name, { subscriptions }]) => (subscriptions === undefined ? [] : [name])),
-    );
+    return catalog.replication(consensus.state.spec.declared?.databases ?? {});
   }
 
   start(): void {
@@ -187,7 +213,11 @@ export class CatalogLoop {
       ended === settled.ended;
     const inside = insideQuestions(declared);
     const nowMs = clock.nowMs();
-    const isInsideDue = inside.size > 0 && nowMs - (this.#settled?.atMs ?? nowMs) >= INSIDE_MS;
+    const isTroubled = this.#report.problems.some(
+      ({ what = "", state }) => state === "pending" || /^(?:subscription|logical slot) /.test(what),
+    );
+    const isInsideDue =
+      inside.size > 0 && nowMs - (this.#settled?.atMs ?? nowMs) >= (isTroubled ? TROUBLED_MS : INSIDE_MS);
     if (settled !== null && fingerprint !== settled.fingerprint) this.#hurry();
     if (isSame && !isInsideDue && nowMs < this.#retryAtMs()) return LOOK_MS;
     const plan = planCatalog(declared, await catalog.read(inside), held);
@@ -197,8 +227,13 @@ export class CatalogLoop {
     this.#publish(plan, drifted, declared);
     this.#settled = { revision: declared.revision, fingerprint, atMs: nowMs, now, ended };
     this.#inForce = declared.revision;
+    this.#times.clear();
     await this.#note(declared);
-    return LOOK_MS;
+    const forgotten = withoutRemovedSlots(declared, this.#report.problems);
+    const { generation, spec } = consensus.state;
+    if (forgotten !== null && spec.declared?.revision === declared.revision)
+      await this.#options.declare(generation, forgotten);
+    return Math.max(PASSING_RETRY_MS, Math.min(LOOK_MS, this.#retryAtMs() - clock.nowMs()));
   }
 
   /** Somebody did something to the catalogs: it may be what was in the way. */
@@ -239,9 +274,9 @@ export class CatalogLoop {
     return { due, drifted };
   }
 
-  /** Time made it due since the last look that found nothing to do: it was as it should be then. */
-  #isNewlyDue({ dueAt }: CatalogStep): boolean {
-    return dueAt !== undefined && dueAt > (this.#settled?.now ?? "");
+  /** Time or a publisher made it due since the last look that found nothing to do: it was as it should be then. */
+  #isNewlyDue({ dueAt, isUpkeep }: CatalogStep): boolean {
+    return isUpkeep === true || (dueAt !== undefined && dueAt > (this.#settled?.now ?? ""));
   }
 
   /** @returns whether anything was changed. */
@@ -251,7 +286,8 @@ export class CatalogLoop {
       return false;
     }
     const { catalog, clock, log } = this.#options;
-    const vain = due.filter((step) => this.#done.has(keyOf(step, declared)));
+    const isVain = (key: string) => this.#done.has(key) || (this.#times.get(key) ?? 0) >= 2;
+    const vain = due.filter((step) => isVain(keyOf(step, declared)));
     const tried = due.filter((step) => !vain.includes(step));
     const results = await catalog.run(tried.map(({ statement }) => statement));
     const done: CatalogStep[] = [];
@@ -261,6 +297,7 @@ export class CatalogLoop {
       const key = keyOf(step, declared);
       if (failure === null) {
         this.#failed.delete(key);
+        this.#times.set(key, (this.#times.get(key) ?? 0) + 1);
         done.push(step);
         continue;
       }
@@ -336,6 +373,7 @@ export class CatalogLoop {
     this.#settled = null;
     this.#inForce = 0;
     this.#done = new Set();
+    this.#times.clear();
     this.#failed.clear();
     this.#report = NOTHING;
   }

@@ -1,7 +1,7 @@
 /** What the loops ask of the world. `main` hands in the real thing, the simulator its model. */
 import type { Epoch } from "../base/ids.ts";
 import type { CatalogFailure, CatalogGlance, CatalogStatement, ObservedCatalog } from "../cluster/catalog.ts";
-import type { InsideQuestion } from "../cluster/declared.ts";
+import type { DatabaseSpec, InsideQuestion } from "../cluster/declared.ts";
 import type { ReplicationReport } from "../cluster/logical-replication.ts";
 import type { SeenLogicalSlots } from "../cluster/logical-slots.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
@@ -40,8 +40,8 @@ export interface CatalogPort {
   read(inside: ReadonlyMap<string, InsideQuestion>): Promise<ObservedCatalog>;
   /** In this order; for each why it failed, or null. */
   run(statements: readonly CatalogStatement[]): Promise<readonly (CatalogFailure | null)[]>;
-  /** What logical replication does now; subscriptions only of these databases. */
-  replication(databases: readonly string[]): Promise<ReplicationReport>;
+  /** What logical replication does now; subscriptions only of databases that declare some. */
+  replication(declared: Readonly<Record<string, DatabaseSpec>>): Promise<ReplicationReport>;
   /** Pauses all subscriptions, once for the restore that began this epoch. @returns those that are still paused. */
   keepPaused(restoredIn: Epoch | null): Promise<readonly SubscriptionPlace[]>;
   close(): Promise<void>;

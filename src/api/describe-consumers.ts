@@ -1,7 +1,7 @@
 /** Consumers of logical replication, by their slots on the primary, and where each could go on. */
+import { declaredLogicalSlots } from "../cluster/declared.ts";
 import { isLogical, type LogicalSlot } from "../cluster/logical-slots.ts";
 import type { Member } from "../cluster/member.ts";
-import type { ClusterState } from "../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "./cluster-snapshot.ts";
 import type { ConsumerDocument } from "./logical-documents.ts";
 
@@ -10,7 +10,7 @@ export function describeConsumers(snapshot: ClusterSnapshot): ConsumerDocument[]
   const primary = reign === null ? null : statusOf(snapshot, reign.primaryId);
   const slots = primary?.logical?.slots ?? [];
   const standbys = members.filter(({ id, kind }) => kind === "data" && id !== reign?.primaryId);
-  const declared = declaredLogicalSlots(spec);
+  const declared = declaredLogicalSlots(spec.declared);
   const there = slots.map((slot): ConsumerDocument => {
     const places = standbys.map((member) => ({
       member: member.name,
@@ -19,13 +19,15 @@ export function describeConsumers(snapshot: ClusterSnapshot): ConsumerDocument[]
     return {
       slot: slot.name,
       database: slot.database,
-      isDeclared: declared.some(({ name }) => name === slot.name),
+      isDeclared: declared.some(({ name, database }) => name === slot.name && database === slot.database),
       isActive: slot.isActive,
       members: places,
       problem: problemOf(slot, primary?.logical?.problem ?? null),
     };
   });
-  const gone = declared.filter(({ name }) => !slots.some((slot) => slot.name === name));
+  const gone = declared.filter(
+    ({ name, database }) => !slots.some((slot) => slot.name === name && slot.database === database),
+  );
   return [
     ...there,
     ...gone.map(({ name, database }) => ({
@@ -51,15 +53,6 @@ function canContinue(snapshot: ClusterSnapshot, { id }: Member, slot: string): b
   if (isUnreachable(snapshot, id)) return false;
   const copies = statusOf(snapshot, id)?.logical?.slots ?? [];
   return copies.some((copy) => copy.name === slot && copy.isKept);
-}
-
-/** The declared logical slots that are to exist, with their databases. */
-export function declaredLogicalSlots({
-  declared,
-}: ClusterState["spec"]): readonly { readonly name: string; readonly database: string }[] {
-  return Object.entries(declared?.databases ?? {}).flatMap(([database, { logicalSlots = {} }]) =>
-    Object.entries(logicalSlots).flatMap(([name, spec]) => (spec === null ? [] : [{ name, database }])),
-  );
 }
 
 /** The consumers that could not go on after a change of the primary, for each standby that has some. */

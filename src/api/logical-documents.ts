@@ -71,6 +71,12 @@ export const SubscriptionRequestSchema = t.Object(
               "verify-full: its certificate must be of an authority that the host trusts. Default: require",
           }),
         ),
+        caFile: t.Optional(
+          t.String({
+            maxLength: 1_000,
+            description: "With verify-full: the publisher's CA, as a PEM file at this path on each host",
+          }),
+        ),
       },
       { ...closed, description: "Where the changes come from" },
     ),
@@ -148,11 +154,18 @@ export const SubscriptionSchema = t.Object(
     now: orNull(
       t.Object(
         {
+          slot: t.Optional(orNull(t.String({ description: "Its slot on the publisher" }))),
+          stall: t.Optional(
+            t.String({ description: "Why it makes no progress. Absent: it is not known to stall" }),
+          ),
           isRunning: t.Boolean({ description: "It is connected to its publisher" }),
           tables: t.Number(),
           copying: t.Number({ description: "Tables whose rows are still being copied" }),
           behindBytes: orNull(
-            t.Number({ description: "Received and not stored yet. Null: nothing was received" }),
+            t.Number({
+              description:
+                "The publisher's WAL that it has not confirmed. Null: the publisher does not answer, or does not have its slot",
+            }),
           ),
           heardAt: orNull(t.String({ description: "When the publisher was last heard" })),
           errors: t.Number({
@@ -172,6 +185,19 @@ export const SubscriptionSchema = t.Object(
     ),
   },
   { title: "Subscription" },
+);
+
+export const LogicalSlotSchema = t.Object(
+  {
+    database: t.String(),
+    name: t.String(),
+    isDeclared: t.Boolean({
+      description: "false: it is being dropped, or guacamole leaves a slot of this name alone",
+    }),
+    state: inForce.state,
+    reason: inForce.reason,
+  },
+  { title: "LogicalSlot" },
 );
 
 export const ConsumerSchema = t.Object(

@@ -3,7 +3,7 @@ import type { Static } from "@sinclair/typebox";
 import { Elysia, t } from "elysia";
 import type { Result } from "../base/result.ts";
 import type { DeclaredProblem, DeclaredReport } from "../cluster/catalog.ts";
-import { type DatabaseSpec, databaseSpecOf } from "../cluster/declared.ts";
+import { type DatabaseSpec, databaseSpecOf, declaredLogicalSlots } from "../cluster/declared.ts";
 import type { ReplicationReport, SubscriptionState } from "../cluster/logical-replication.ts";
 import { heldSubscriptions, isAmong } from "../cluster/paused-subscriptions.ts";
 import { type ClusterSnapshot, isUnreachable, readSnapshot } from "./cluster-snapshot.ts";
@@ -15,9 +15,11 @@ import { askReport, type ItemState } from "./declared-state.ts";
 import { describeConsumers } from "./describe-consumers.ts";
 import { describeDatabaseSpec } from "./describe-declared.ts";
 import { pausedSubscriptions, whyPaused } from "./describe-paused.ts";
+import { subscriptionTroubles } from "./describe-subscriptions.ts";
 import {
   ConsumerSchema,
   LogicalSlotRequestSchema,
+  LogicalSlotSchema,
   type PublicationDocument,
   PublicationRequestSchema,
   PublicationSchema,
@@ -116,10 +118,17 @@ function subscriptionRoutes(ports: ApiPorts) {
       askReplication(ports, snapshot),
     ]);
     const held = heldSubscriptions(snapshot.state.restorePause, pausedSubscriptions(snapshot));
+    const stalls = subscriptionTroubles(snapshot).filter(({ kind }) => kind === "stalled");
     return entries.map((entry) => {
       const now = report?.ok === true ? stateOf(report.value, entry) : undefined;
       const silence = report?.ok === false ? `Its present state is unknown: ${report.error}.` : null;
-      const shown = { ...entry, reason: entry.reason ?? silence, now: now ?? null } as SubscriptionDocument;
+      const stall = stalls.find((each) => isAmong([each], entry))?.detail;
+      const stalled = stall === undefined ? null : `It makes no progress: ${stall}.`;
+      const shown = {
+        ...entry,
+        reason: entry.reason ?? stalled ?? silence,
+        now: now === undefined ? null : { ...now, ...(stall === undefined ? {} : { stall }) },
+      } as SubscriptionDocument;
       if (!isAmong(held, entry)) return shown;
       const reason = `${whyPaused(snapshot, entry)} ${shown.reason ?? ""}`.trim();
       return { ...shown, reason, isPausedByRestore: true };
@@ -216,6 +225,33 @@ function consumerRoutes(ports: ApiPorts) {
         "List the consumers of logical replication, and on which members each could continue",
       ),
     })
+    .get(
+      `${path}/:database/:name`,
+      async ({ params: place, query }) => {
+        const snapshot = await readSnapshotWith(ports, query);
+        const spec = databaseSpecOf(snapshot.state.spec.declared, place.database);
+        const isDeclared = Object.hasOwn(spec?.logicalSlots ?? {}, place.name);
+        if (spec === null || !isDeclared)
+          return { ...place, isDeclared, state: "in-force" as const, reason: null };
+        const state = entryState(
+          await askReport(ports, snapshot),
+          place.database,
+          spec,
+          `${NOUNS.logicalSlots} ${place.name}`,
+        );
+        return { ...place, isDeclared: spec.logicalSlots?.[place.name] !== null, ...state };
+      },
+      {
+        params,
+        query: consistencyQuery,
+        response: { 200: LogicalSlotSchema },
+        detail: describeRoute(
+          "viewer",
+          "replication",
+          "Show whether a logical replication slot is as declared",
+        ),
+      },
+    )
     .put(
       `${path}/:database/:name`,
       async ({ params: place, body, request, headers }) => {
@@ -269,6 +305,16 @@ async function change(
     const present = databaseSpecOf(state.spec.declared, database);
     if (wish === null && !Object.hasOwn(present?.[field] ?? {}, name))
       throw unknownEntry(field, { database, name });
+    const owner = declaredLogicalSlots(state.spec.declared).find(
+      (each) => each.name === name && each.database !== database,
+    );
+    if (field === "logicalSlots" && wish !== null && owner !== undefined)
+      throw new ApiProblem({
+        status: 409,
+        code: "name-taken",
+        detail: `The slot ${name} is declared for the database ${owner.database}, and all databases share the names of slots. Nothing was changed.`,
+        hint: `Choose another name, or run 'guacamole slot remove ${name}' first.`,
+      });
     if (present === null) await requireDatabase(ports, snapshot, database);
     const request = { [field]: { [name]: wish } } as DatabaseRequest;
     return { databases: await requestedDatabases(ports, caller, state, { [database]: request }, false) };

@@ -15,6 +15,7 @@ import { describePausedSubscriptions } from "./describe-paused.ts";
 import { describeReleases } from "./describe-releases.ts";
 import { describeUnreturnedWal } from "./describe-restorable.ts";
 import { describeSlots } from "./describe-slots.ts";
+import { describeSubscriptionTroubles } from "./describe-subscriptions.ts";
 import { toInstant } from "./instant.ts";
 
 /** Everything that a person should know or repair. */
@@ -25,6 +26,7 @@ export function describeWarnings(snapshot: ClusterSnapshot, now: string): Cluste
     ...describeRivals(snapshot),
     ...describeDeclared(snapshot),
     ...describePausedSubscriptions(snapshot),
+    ...describeSubscriptionTroubles(snapshot),
     ...describeOverlaps(snapshot.state, now),
     ...describeBreakGlass(snapshot.state),
     ...describeStartProblems(snapshot),

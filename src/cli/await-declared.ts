@@ -41,3 +41,16 @@ export async function awaitDeclared<T extends DeclaredDocument>(
       );
   }
 }
+
+/** The first look that is as wanted, or the last one if the primary takes too long. */
+export async function lookUntil<T>(
+  ports: CliPorts,
+  look: () => Promise<T>,
+  isWanted: (seen: T) => boolean,
+): Promise<T> {
+  const untilMs = ports.clock.nowMs() + IN_FORCE_MS_MAX;
+  while (true) {
+    const seen = await look();
+    if (isWanted(seen) || ports.clock.nowMs() >= untilMs || !(await pause(ports, POLL_MS))) return seen;
+  }
+}

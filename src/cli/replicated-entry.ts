@@ -1,5 +1,5 @@
 /** Shared by `guacamole publication` and `guacamole subscription`. */
-import { awaitDeclared, type DeclaredDocument } from "./await-declared.ts";
+import { awaitDeclared, type DeclaredDocument, lookUntil } from "./await-declared.ts";
 import { type OutputFormat, openClient, printResult } from "./client-command.ts";
 import type { CliPorts } from "./ports.ts";
 import { renderTable, withoutControls } from "./render-table.ts";
@@ -36,7 +36,7 @@ export async function saveEntry<One extends Entry>(
   printResult(ports, options.output, shown, render);
 }
 
-/** Drops it, and prints those that are left. */
+/** Drops it, and prints those that are left. It waits for the primary, so that the same name can be set anew. */
 export async function dropEntry<One extends Entry>(
   ports: CliPorts,
   options: Connected,
@@ -44,7 +44,15 @@ export async function dropEntry<One extends Entry>(
   render: (all: readonly One[]) => string,
 ): Promise<void> {
   const client = await openClient(ports, options);
-  const left = await client.delete<One[]>(pathOf(place), { idempotencyKey: ports.newId() });
+  const isDropped = (all: readonly One[]) =>
+    !all.some(
+      ({ database, name, state }) =>
+        database === place.database && name === place.name && state === "pending",
+    );
+  const first = await client.delete<One[]>(pathOf(place), { idempotencyKey: ports.newId() });
+  const left = isDropped(first)
+    ? first
+    : await lookUntil(ports, () => client.get<One[]>(place.path), isDropped);
   printResult(ports, options.output, left, render);
 }
 

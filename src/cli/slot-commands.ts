@@ -2,13 +2,14 @@ import { Command } from "@commander-js/extra-typings";
 import type { ClusterDocument } from "../api/cluster-documents.ts";
 import type { ConsumerDocument } from "../api/logical-documents.ts";
 import type { SlotsDocument } from "../api/slot-documents.ts";
+import { type DeclaredDocument, lookUntil } from "./await-declared.ts";
 import type { ApiClient } from "./client.ts";
 import { clientCommand, openClient, printResult } from "./client-command.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 import { pause } from "./follow-operation.ts";
 import type { CliPorts } from "./ports.ts";
 import { renderBytes } from "./render-status.ts";
-import { renderTable } from "./render-table.ts";
+import { renderTable, withoutControls } from "./render-table.ts";
 
 const PATH = "/v1/replication/slots";
 const CONSUMERS = "/v1/replication/consumers";
@@ -71,7 +72,7 @@ function addCommand(ports: CliPorts) {
         printResult(
           ports,
           options.output,
-          options.wait ? await awaitConsumer(ports, client, name) : all,
+          options.wait ? await awaitConsumer(ports, client, database, name) : all,
           renderConsumers,
         );
         return;
@@ -96,8 +97,11 @@ function removeCommand(ports: CliPorts) {
       const consumers = await client.get<ConsumerDocument[]>(CONSUMERS);
       const consumer = consumers.find(({ slot, isDeclared }) => slot === name && isDeclared);
       if (consumer !== undefined) {
-        const left = await client.delete<ConsumerDocument[]>(consumerPath(consumer.database, name), key);
-        printResult(ports, options.output, left, renderConsumers);
+        await client.delete<ConsumerDocument[]>(consumerPath(consumer.database, name), key);
+        const problem = await slotProblem(ports, client, consumer.database, name);
+        if (problem !== null)
+          ports.terminal.err(`The slot ${name} is not dropped yet: ${withoutControls(problem)}\n`);
+        printResult(ports, options.output, await client.get<ConsumerDocument[]>(CONSUMERS), renderConsumers);
         return;
       }
       const slots = await client.delete<SlotsDocument>(`${PATH}/${encodeURIComponent(name)}`, key);
@@ -125,19 +129,47 @@ async function awaitSlot(ports: CliPorts, client: ApiClient, name: string): Prom
 }
 
 /** @throws {CliError} `unknown` with the reason, if the primary does not have it in time. */
-async function awaitConsumer(ports: CliPorts, client: ApiClient, name: string): Promise<ConsumerDocument[]> {
-  const untilMs = ports.clock.nowMs() + MADE_MS_MAX;
-  while (true) {
-    const consumers = await client.get<ConsumerDocument[]>(CONSUMERS);
-    const made = consumers.find(({ slot }) => slot === name);
-    if (made !== undefined && made.members.length > 0) return consumers;
-    if (ports.clock.nowMs() >= untilMs || !(await pause(ports, POLL_MS)))
-      throw new CliError(
-        EXIT.unknown,
-        `The slot ${name} is declared, but the primary does not have it yet: ${made?.problem ?? "it has not answered"}.`,
-        `It is tried again by itself. 'guacamole slot remove ${name}' gives it up.`,
-      );
-  }
+async function awaitConsumer(
+  ports: CliPorts,
+  client: ApiClient,
+  database: string,
+  name: string,
+): Promise<ConsumerDocument[]> {
+  const problem = await slotProblem(ports, client, database, name);
+  // One that the primary has is listed with its standbys, or else without the problem of one that is missing.
+  const isMade = (all: readonly ConsumerDocument[]) =>
+    all.some(
+      ({ slot, members, problem: why }) =>
+        slot === name && (members.length > 0 || !/^the primary does not|^wal_level/.test(why ?? "")),
+    );
+  const consumers =
+    problem === null ? await lookUntil(ports, () => client.get<ConsumerDocument[]>(CONSUMERS), isMade) : [];
+  if (isMade(consumers)) return consumers;
+  throw new CliError(
+    EXIT.unknown,
+    `The slot ${name} is declared, but the primary does not have it yet: ${problem ?? consumers.find(({ slot }) => slot === name)?.problem}`,
+    `It is tried again by itself. 'guacamole slot remove ${name}' gives it up.`,
+  );
+}
+
+/** Waits for the primary's look at a declared slot. Null: it is as declared. */
+async function slotProblem(
+  ports: CliPorts,
+  client: ApiClient,
+  database: string,
+  name: string,
+): Promise<string | null> {
+  const look = () =>
+    client.get<DeclaredDocument>(consumerPath(database, name)).catch((error: unknown) => {
+      // A member of 0.3.0 does not tell.
+      const { code } = ((error instanceof CliError ? error.problem : null) ?? {}) as {
+        readonly code?: string;
+      };
+      if (code === "method-not-allowed") return { state: "in-force", reason: null };
+      throw error;
+    });
+  const { state, reason } = await lookUntil(ports, look, (seen) => seen.state !== "pending");
+  return state === "in-force" ? null : (reason ?? "it has not answered.");
 }
 
 function consumerPath(database: string, name: string): string {

@@ -68,6 +68,7 @@ function setCommand(ports: CliPorts) {
         "verify-full",
       ] as const),
     )
+    .option("--ca-file <path>", "the publisher's CA, at this path on each host; implies --tls verify-full")
     .option("--no-copy", "do not copy the rows that exist now")
     .addOption(
       new Option("--state <state>", "paused: the publisher keeps WAL for it").choices([
@@ -88,7 +89,9 @@ function setCommand(ports: CliPorts) {
       const publications = options.publication ?? before?.publications;
       if (source === undefined || publications === undefined)
         throw new CliError(EXIT.usage, "a new subscription needs --from and --publication");
-      const { user = before?.source.user, tls = before?.source.tls, copy, state } = options;
+      const { user = before?.source.user, copy, state } = options;
+      const { tls = options.caFile === undefined ? before?.source.tls : "verify-full" } = options;
+      const { caFile = tls === "verify-full" ? before?.source.caFile : undefined } = options;
       const isElsewhere = source.hosts !== undefined;
       const password = await passwordOf(ports, options.stdin === true, isElsewhere && before === null, user);
       const { password: _, ...kept } = before ?? {};
@@ -99,6 +102,7 @@ function setCommand(ports: CliPorts) {
           ...(source.hosts === undefined ? {} : { hosts: source.hosts }),
           ...(isElsewhere && user !== undefined ? { user } : {}),
           ...(isElsewhere && tls !== undefined ? { tls } : {}),
+          ...(isElsewhere && caFile !== undefined ? { caFile } : {}),
         },
         publications,
         ...(copy ? {} : { copiesData: false }),
@@ -196,15 +200,22 @@ function stateOf({ wish, now, isPausedByRestore }: SubscriptionDocument): string
   if (isPausedByRestore === true) return "paused by a restore";
   if (wish.isEnabled === false) return "paused";
   if (now === null) return "-";
+  if (now.stall !== undefined) return "stalled";
   if (now.copying > 0) return `copies ${now.copying} of ${now.tables} tables`;
   return now.isRunning ? "streams" : "not connected";
 }
 
 function render(subscriptions: readonly SubscriptionDocument[]): string {
-  return renderEntries("subscription", ["now", "behind", "errors", "conflicts"], subscriptions, (one) => [
-    stateOf(one),
-    one.now?.behindBytes == null ? "-" : renderBytes(one.now.behindBytes),
-    one.now === null ? "-" : String(one.now.errors),
-    one.now?.conflicts == null ? "-" : String(one.now.conflicts),
-  ]);
+  return renderEntries(
+    "subscription",
+    ["now", "behind", "errors", "conflicts", "slot"],
+    subscriptions,
+    (one) => [
+      stateOf(one),
+      one.now?.behindBytes == null ? "-" : renderBytes(one.now.behindBytes),
+      one.now === null ? "-" : String(one.now.errors),
+      one.now?.conflicts == null ? "-" : String(one.now.conflicts),
+      one.now?.slot ?? "-",
+    ],
+  );
 }

@@ -4,6 +4,13 @@ import type { RoleFlag } from "./declared.ts";
 import type { MadeKind, ObjectKind } from "./grants.ts";
 import type { OwnPlace } from "./logical-replication.ts";
 import type { ObservedPublications, PublicationStatement } from "./publications.ts";
+import type {
+  ObservedPublisher,
+  ObservedSubscription,
+  PublisherSlot,
+  SlotStatement,
+  SubscriptionStatement,
+} from "./subscriptions.ts";
 
 /** The result of a cheap look. */
 export interface CatalogGlance {
@@ -57,32 +64,14 @@ export interface ObservedLogical {
   readonly place: OwnPlace;
   readonly publications: ObservedPublications;
   readonly subscriptions: ReadonlyMap<string, ObservedSubscription>;
-  readonly slots: ReadonlySet<string>;
+  /** All of the server. */
+  readonly slots: readonly PublisherSlot[];
+  /** Those of all its subscriptions. `isOwn`: the publisher is this cluster. */
+  readonly subscribedSlots: readonly { readonly slot: string; readonly isOwn: boolean }[];
   /** Of slots that were created once (`slotMark`). */
   readonly slotMarks: ReadonlySet<string>;
   /** By subscription. */
   readonly publishers: ReadonlyMap<string, Result<ObservedPublisher, string>>;
-}
-
-export interface ObservedSubscription {
-  readonly isEnabled: boolean;
-  /** The connection string, with its password. */
-  readonly source: string;
-  readonly publications: readonly string[];
-  /** `schema.table`. */
-  readonly tables: readonly string[];
-}
-
-/** What the server says from which a subscription receives. */
-export interface ObservedPublisher {
-  readonly major: number;
-  /** It is the server of the subscription itself. */
-  readonly isSelf: boolean;
-  readonly publications: readonly string[];
-  /** `schema.table`. */
-  readonly tables: readonly string[];
-  /** Why published rows could not be stored here. Empty: they can. */
-  readonly obstacles: readonly string[];
 }
 
 export interface ObservedObject extends ObjectName {
@@ -247,52 +236,7 @@ export type InsideStatement =
     };
 
 /** Changes of logical replication, over a connection to that database. */
-export type LogicalStatement =
-  | PublicationStatement
-  | {
-      readonly kind: "create-subscription";
-      readonly inside: string;
-      readonly subscription: string;
-      readonly source: string;
-      readonly publications: readonly string[];
-      readonly isEnabled: boolean;
-      readonly copiesData: boolean;
-      /** The database of this server that it receives from: PostgreSQL would wait for ever for a slot there, so it is created first. */
-      readonly hasSlot: boolean;
-      readonly sourceDatabase: string;
-      /** The publisher keeps the slot across a failover. */
-      readonly isKept: boolean;
-    }
-  | {
-      readonly kind: "set-subscription";
-      readonly inside: string;
-      readonly subscription: string;
-      readonly source?: string;
-      readonly publications?: readonly string[];
-      readonly isEnabled?: boolean;
-      /** It takes in tables that were published since. */
-      readonly refreshes: boolean;
-    }
-  | {
-      readonly kind: "drop-subscription";
-      readonly inside: string;
-      readonly subscription: string;
-      /** The publisher does not answer, and keeps the slot. Absent: it is asked to drop it. */
-      readonly isDetached?: true;
-    }
-  | {
-      readonly kind: "create-logical-slot";
-      readonly inside: string;
-      readonly slot: string;
-      readonly plugin: string;
-    }
-  | {
-      readonly kind: "drop-logical-slot";
-      readonly inside: string;
-      readonly slot: string;
-      readonly isThere: boolean;
-      readonly isMarked: boolean;
-    };
+export type LogicalStatement = PublicationStatement | SubscriptionStatement | SlotStatement;
 
 /** Whether it changes a publication, a subscription or a logical slot. */
 export function isLogicalStatement(statement: CatalogStatement): statement is LogicalStatement {

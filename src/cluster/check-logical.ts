@@ -81,6 +81,9 @@ function validateSubscription(
   if (publications.length === 0) return "it names no publication";
   const flaw = [database, ...publications].map(validateName).find((each) => each !== null) ?? null;
   if (flaw !== null) return flaw;
+  if (source.caFile !== undefined && source.tls !== "verify-full") return "caFile is for tls = verify-full";
+  if (source.caFile !== undefined && (!source.caFile.startsWith("/") || validateText(source.caFile) !== null))
+    return "caFile is the whole path of a file on each host";
   if (hosts === undefined)
     return user === undefined && source.tls === undefined && password === undefined
       ? null

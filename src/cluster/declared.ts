@@ -238,6 +238,15 @@ export function databaseSpecOf(declared: DeclaredSpec | undefined, name: string)
   return Object.hasOwn(databases, name) ? (databases[name] ?? null) : null;
 }
 
+/** The declared logical slots that are to exist, with their databases. */
+export function declaredLogicalSlots(
+  declared: DeclaredSpec | undefined,
+): readonly { readonly name: string; readonly database: string }[] {
+  return Object.entries(declared?.databases ?? {}).flatMap(([database, { logicalSlots = {} }]) =>
+    Object.entries(logicalSlots).flatMap(([name, spec]) => (spec === null ? [] : [{ name, database }])),
+  );
+}
+
 /** What must be read from a database to compare it with its declaration. */
 export interface InsideQuestion {
   /** Extensions whose availability on the host matters. */

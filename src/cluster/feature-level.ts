@@ -25,6 +25,8 @@ interface Addition {
   readonly level: number;
 }
 
+const CA_FILE = ["databases", "*", "subscriptions", "*", "source", "caFile"];
+
 /** What changes can say since the first release. */
 const ADDITIONS: readonly Addition[] = [
   { kind: "move-member", level: 5 },
@@ -59,6 +61,9 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "recover-group", field: ["epoch"], level: 6 },
   { kind: "appoint", field: ["continues"], level: 6 },
   { kind: "begin-host-operation", level: 6 },
+  { kind: "declare", field: ["changes", ...CA_FILE], level: 6 },
+  { kind: "change-spec", field: ["declares", ...CA_FILE], level: 6 },
+  { kind: "change-spec", field: ["spec", "declared", ...CA_FILE], level: 6 },
   { kind: "declare", field: ["changes", "resumes"], level: 6 },
 ];
 

@@ -45,6 +45,8 @@ export interface SubscriptionSource {
   readonly user?: string;
   /** Only with `hosts`. Absent: `require`. */
   readonly tls?: PublisherTls;
+  /** Only with `verify-full`: the authorities, as a file on each host. Absent: those that the host trusts. */
+  readonly caFile?: string;
 }
 
 /** As libpq's `sslmode`. */
@@ -77,7 +79,7 @@ export function splitHost(text: string): { readonly host: string; readonly port:
 
 /** The connection string that PostgreSQL stores with the subscription. */
 export function sourceText({ source, password }: SubscriptionSpec, own: OwnPlace): string {
-  const { hosts, database, user, tls = "require" } = source;
+  const { hosts, database, user, tls = "require", caFile = "system" } = source;
   const fields: readonly (readonly [string, string])[] =
     hosts === undefined
       ? [
@@ -93,7 +95,7 @@ export function sourceText({ source, password }: SubscriptionSpec, own: OwnPlace
           ...(password === undefined ? [] : ([["password", password]] as const)),
           ["dbname", database],
           ["sslmode", tls],
-          ...(tls === "verify-full" ? ([["sslrootcert", "system"]] as const) : []),
+          ...(tls === "verify-full" ? ([["sslrootcert", caFile]] as const) : []),
           ...(hosts.length > 1 ? ([["target_session_attrs", "read-write"]] as const) : []),
           // A publisher that has disappeared is noticed within seconds, and another one is asked.
           ["connect_timeout", "5"],
@@ -115,9 +117,12 @@ export interface ReplicationReport {
 export interface SubscriptionState {
   readonly database: string;
   readonly name: string;
+  /** On the publisher. Absent: a primary of 0.3.0 reports it. */
+  readonly slot?: string | null;
   readonly isRunning: boolean;
   readonly tables: number;
   readonly copying: number;
+  /** By the publisher. Null: it does not answer, or does not have the slot. */
   readonly behindBytes: number | null;
   /** UTC. */
   readonly heardAt: string | null;

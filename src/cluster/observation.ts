@@ -11,6 +11,7 @@ import type { SubscriptionPlace } from "./paused-subscriptions.ts";
 import type { SlotsStatus } from "./replication-slots.ts";
 import type { FoundRestore } from "./restore.ts";
 import type { CohortName } from "./state.ts";
+import type { SubscriptionTrouble } from "./subscriptions.ts";
 import type { Ancestor, TimelineEpoch } from "./timelines.ts";
 
 /**
@@ -233,6 +234,8 @@ export interface DeclaredStatus {
   readonly pending: number;
   /** Subscriptions that a restore has paused and marked in the data, declared or not. Absent: none. */
   readonly pausedSubscriptions?: readonly SubscriptionPlace[];
+  /** At most some. Absent: none. */
+  readonly subscriptionTroubles?: readonly SubscriptionTrouble[];
 }
 
 export interface HooksStatus {

@@ -13,6 +13,8 @@ export interface CatalogStep {
   readonly what: string;
   /** It is due since this time (`ObservedCatalog.now`). Before that everything was as declared, so nobody has changed it by hand. */
   readonly dueAt?: string;
+  /** It follows from something else than a change by hand, so it is no drift. */
+  readonly isUpkeep?: true;
 }
 
 export interface CatalogPlan {
@@ -24,7 +26,11 @@ export interface CatalogPlan {
 
 /** The part of a plan for publications, subscriptions or logical slots. */
 export interface LogicalPlan {
-  readonly steps: readonly { readonly statement: LogicalStatement; readonly what: string }[];
+  readonly steps: readonly {
+    readonly statement: LogicalStatement;
+    readonly what: string;
+    readonly isUpkeep?: true;
+  }[];
   /** Why something cannot be done, each in a sentence. */
   readonly unmet: readonly { readonly what: string; readonly reason: string }[];
 }

@@ -12,6 +12,7 @@ import type {
 import {
   type DatabaseSpec,
   type DeclaredSpec,
+  declaredLogicalSlots,
   EVERYBODY,
   type ExtensionSpec,
   OWN_DATABASES,
@@ -34,6 +35,8 @@ interface DatabasePlan {
   readonly impossible: readonly DeclaredProblem[];
 }
 
+const UNREAD = "Its contents cannot be read: it takes no connections, or its catalogs are locked.";
+
 /** The steps for databases. The contents of a new one come with the next plan. */
 export function planDatabases(
   declared: DeclaredSpec,
@@ -45,6 +48,8 @@ export function planDatabases(
   const inside: CatalogStep[] = [];
   const drops: CatalogStep[] = [];
   const impossible: DeclaredProblem[] = [];
+  const declaredSlots = new Set(declaredLogicalSlots(declared).map(({ name }) => name));
+  const shared = { major: observed.major, held, declaredSlots };
   let found: ReadonlySet<string> | null = null;
   const powerful = () => {
     found ??= powerfulRoles(observed, declared.roles);
@@ -65,6 +70,9 @@ export function planDatabases(
     }
     if (present === undefined) creations.push(creation(name, spec));
     changes.push(...changeSteps(name, spec, present));
+    const isReplicated = (spec.publications ?? spec.subscriptions ?? spec.logicalSlots) !== undefined;
+    if (present?.inside === null && isReplicated)
+      impossible.push({ kind: "database", name, state: "pending", reason: UNREAD });
     if (present === undefined || present.inside === null) continue;
     const grants = planGrants(spec, {
       database: name,
@@ -76,7 +84,7 @@ export function planDatabases(
     const granted = grants.steps.map(({ statement, what }) => within(name, statement, what));
     inside.push(...insideSteps(name, spec, present.inside, granted));
     const { logical } = present.inside;
-    const replicated = logical === undefined ? null : planLogical(name, spec, logical, held);
+    const replicated = logical === undefined ? null : planLogical(name, spec, logical, shared);
     inside.push(
       ...(replicated?.steps ?? []).map((each) => ({ item: { kind: "database" as const, name }, ...each })),
     );

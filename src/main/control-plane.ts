@@ -14,10 +14,12 @@ import { LogicalSlotLoop } from "../agent/logical-slot-loop.ts";
 import { MemberLoop, type MemberLoopOptions } from "../agent/member-loop.ts";
 import { PowerfulRolesLoop } from "../agent/powerful-roles-loop.ts";
 import { SlotLoop } from "../agent/slot-loop.ts";
+import { SubscriptionWatch } from "../agent/subscription-watch.ts";
 import type { ApiListener } from "../api/listen-api.ts";
 import type { LogIndex, MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import { ok } from "../base/result.ts";
+import type { Change } from "../cluster/command.ts";
 import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
 import { memberName } from "../cluster/state.ts";
 import { type MemberConsensus, startConsensus } from "../consensus/consensus-client.ts";
@@ -38,7 +40,7 @@ import { answerMember, type CalledMember, mayHandOver } from "./member-calls.ts"
 import { readMemberTls } from "./member-files.ts";
 import { CannotStart, type MemberProcessOptions } from "./member-options.ts";
 import { hostsOf, namedAddressesOf } from "./membership.ts";
-import { noteForRecord, noteInForce, recordPowerfulRoles } from "./note-for-record.ts";
+import { noteForRecord, proposeFound } from "./note-for-record.ts";
 import type { OwnCertificateFiles } from "./own-certificate.ts";
 import { REPORT_METHOD, reportAddresses, reportFor } from "./report-addresses.ts";
 import type { SupervisorLink } from "./supervisor-link.ts";
@@ -60,6 +62,7 @@ export interface ControlPlane extends CalledMember {
   readonly logicalSlotLoop: LogicalSlotLoop | null;
   readonly leaderLoop: LeaderLoop;
   readonly powerfulRoles: PowerfulRolesLoop | null;
+  readonly subscriptionWatch: SubscriptionWatch | null;
   readonly formerMembers: FormerMembers | null;
 }
 
@@ -216,6 +219,7 @@ async function startLoops(
           clock,
           log,
         });
+  const propose = (change: Change) => proposeFound(consensus, memberId, clock.wallMs(), change, log);
   const catalogLoop: CatalogLoop | null =
     config.postgres === null || probe === null
       ? null
@@ -224,7 +228,19 @@ async function startLoops(
           consensus,
           catalog: new Catalog({ ...serverHere(config.postgres, clock), home: () => probe.home }),
           postgres: () => memberLoop.status?.postgres ?? null,
-          noteInForce: (revision) => noteInForce(consensus, memberId, clock.wallMs(), revision, log),
+          noteInForce: (revision) => propose({ kind: "note-declared", revision }),
+          declare: (generation, changes) => propose({ kind: "declare", generation, changes }),
+          troubles: () => subscriptionWatch?.troubles ?? [],
+          clock,
+          log,
+        });
+  const subscriptionWatch: SubscriptionWatch | null =
+    config.postgres === null || probe === null
+      ? null
+      : new SubscriptionWatch({
+          consensus,
+          catalog: new Catalog({ ...serverHere(config.postgres, clock), home: () => probe.home }),
+          isPrimary: () => catalogLoop?.isPrimary === true,
           clock,
           log,
         });
@@ -235,7 +251,7 @@ async function startLoops(
           consensus,
           catalog: new Catalog({ ...serverHere(config.postgres, clock), home: () => probe.home }),
           isPrimary: () => catalogLoop?.isPrimary === true,
-          record: (roles) => recordPowerfulRoles(consensus, memberId, clock.wallMs(), roles, log),
+          record: (roles) => propose({ kind: "record-powerful-roles", roles }),
           clock,
           log,
         });
@@ -266,6 +282,7 @@ async function startLoops(
     hooks,
     catalogLoop,
     powerfulRoles,
+    subscriptionWatch,
     formerMembers,
   };
   consensus.onCall(async (from, method, payload) => {
@@ -285,6 +302,7 @@ async function startLoops(
   logicalSlotLoop?.start();
   catalogLoop?.start();
   powerfulRoles?.start();
+  subscriptionWatch?.start();
   formerMembers?.start();
   leaderLoop.start();
   return plane;
@@ -301,6 +319,7 @@ export async function stopLoops({
   memberLoop,
   catalogLoop,
   powerfulRoles,
+  subscriptionWatch,
   formerMembers,
 }: ControlPlane): Promise<void> {
   await leaderLoop.stop();
@@ -312,6 +331,7 @@ export async function stopLoops({
   await memberLoop.stop();
   await catalogLoop?.stop();
   await powerfulRoles?.stop();
+  await subscriptionWatch?.stop();
   await formerMembers?.stop();
 }
 

@@ -3,7 +3,6 @@ import type { MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import type { Change } from "../cluster/command.ts";
 import type { Consensus } from "../cluster/consensus.ts";
-import type { PowerfulRoles } from "../cluster/declared.ts";
 import { isUnderstoodByAll } from "../cluster/feature-level.ts";
 import { memberName } from "../cluster/state.ts";
 import { newId } from "./system-random.ts";
@@ -27,36 +26,18 @@ export async function noteForRecord(
   }
 }
 
-/** From then on what differs is drift. Where it cannot be agreed on now, it is tried at the next look. */
-export async function noteInForce(
+/** For what a look at the primary's catalogs has found. Where it cannot be agreed on now, the next look finds it again. */
+export async function proposeFound(
   consensus: Consensus,
   memberId: MemberId,
   atMs: number,
-  revision: number,
+  change: Change,
   log: Log,
 ): Promise<void> {
   const by = memberName(consensus.state, memberId);
-  const change = { kind: "note-declared", revision } as const;
   try {
     await consensus.propose({ id: newId(), atMs, by, change }, DEADLINE_MS);
   } catch (error) {
-    log.warn("declared.not-noted", { revision, why: String(error) });
-  }
-}
-
-/** Where it cannot be agreed on now, it is tried at the next look. */
-export async function recordPowerfulRoles(
-  consensus: Consensus,
-  memberId: MemberId,
-  atMs: number,
-  roles: PowerfulRoles,
-  log: Log,
-): Promise<void> {
-  const by = memberName(consensus.state, memberId);
-  const change = { kind: "record-powerful-roles", roles } as const;
-  try {
-    await consensus.propose({ id: newId(), atMs, by, change }, DEADLINE_MS);
-  } catch (error) {
-    log.warn("powerful-roles.not-noted", { why: String(error) });
+    log.warn("member.not-recorded", { what: change.kind, why: String(error) });
   }
 }

@@ -1,3 +1,4 @@
+import { readFile } from "node:fs/promises";
 import postgres from "postgres";
 import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/message-of.ts";
@@ -9,18 +10,22 @@ import {
   splitHost,
   type TableForm,
 } from "../cluster/logical-replication.ts";
-import { publisherQuery } from "./logical-catalog-query.ts";
+import type { ObservedPublisher } from "../cluster/subscriptions.ts";
+import { PUBLISHER_QUERY, publishedQuery } from "./logical-catalog-query.ts";
 import { OWN_NAME } from "./own-session.ts";
 import { GUEST_STATEMENTS, superuserSession } from "./session-settings.ts";
 import { SUPERUSER } from "./ways-in.ts";
 
-/** What a publisher says of its publications. */
-export interface PublisherFacts {
-  readonly isStandby: boolean;
-  readonly major: number;
-  readonly system: string;
+/** What a publisher says of itself. */
+export interface PublisherServer extends Pick<ObservedPublisher, "isStandby" | "major" | "system" | "slots"> {
+  /** When it started: with `system` it names one running server. */
+  readonly started: number;
+}
+
+/** The same with the subscription's publications. */
+export interface PublisherFacts extends PublisherServer {
   readonly publications: readonly string[];
-  readonly tables: readonly TableForm[];
+  readonly tables: readonly (TableForm & { readonly entries: readonly string[] })[];
 }
 
 /** The server on this host, which is the publisher of a subscription without hosts. */
@@ -30,41 +35,90 @@ export interface OwnServer extends OwnPlace {
 }
 
 const DEADLINE_MS = 4_000;
+/** Somebody waits for a list. */
+const BRIEF_MS = 2_000;
 
 interface Address {
   readonly host: string;
   readonly port: number;
 }
 
+type Query = <Row>(text: string) => Promise<Row>;
+
 /** Asks the publisher of a subscription, as the subscription itself will. The error says why it does not answer. */
-export async function askPublisher(
+export function askPublisher(
   spec: SubscriptionSpec,
   own: OwnServer,
   clock: Clock,
 ): Promise<Result<PublisherFacts, string>> {
-  const addresses = spec.source.hosts?.map(splitHost) ?? [{ host: own.socketDirectory, port: own.port }];
-  const settings = spec.source.hosts === undefined ? superuserSession(own.major) : {};
-  const answers = await Promise.all(addresses.map((address) => ask(spec, address, settings, clock)));
-  // Of several servers the one that takes writes publishes.
-  const isPrimary = (answer: Result<PublisherFacts, string>) => answer.ok && !answer.value.isStandby;
-  return (
-    answers.find(isPrimary) ?? answers.find(({ ok: isOk }) => isOk) ?? answers[0] ?? err("it has no host")
+  return askHosts(spec, own, { clock, deadlineMs: DEADLINE_MS }, async (query) => {
+    const server = await query<PublisherServer>(PUBLISHER_QUERY);
+    return { ...(await query<PublisherFacts>(publishedQuery(spec.publications, server.major))), ...server };
+  });
+}
+
+/** The same without its tables. */
+export function askSlots(
+  spec: SubscriptionSpec,
+  own: OwnServer,
+  clock: Clock,
+): Promise<Result<PublisherServer, string>> {
+  return askHosts(spec, own, { clock, deadlineMs: BRIEF_MS }, (query) =>
+    query<PublisherServer>(PUBLISHER_QUERY),
   );
 }
 
-async function ask(
-  { source, password, publications }: SubscriptionSpec,
+interface Limit {
+  readonly clock: Clock;
+  readonly deadlineMs: number;
+}
+
+async function askHosts<Facts extends PublisherServer>(
+  spec: SubscriptionSpec,
+  own: OwnServer,
+  limit: Limit,
+  work: (query: Query) => Promise<Facts>,
+): Promise<Result<Facts, string>> {
+  const addresses = spec.source.hosts?.map(splitHost) ?? [{ host: own.socketDirectory, port: own.port }];
+  const settings = spec.source.hosts === undefined ? superuserSession(own.major) : {};
+  const asked = addresses.map((address) => ask(spec, address, settings, limit, work));
+  // Of several servers the one that takes writes publishes, and nobody waits for the others then.
+  const isMeant = (answer: Result<Facts, string>) =>
+    answer.ok && (asked.length === 1 || !answer.value.isStandby);
+  const first = Promise.withResolvers<Result<Facts, string>>();
+  const all = Promise.all(
+    asked.map((each) => each.then((answer) => (isMeant(answer) ? first.resolve(answer) : answer))),
+  );
+  const none = all.then(
+    (answers) => answers.find((each) => each?.ok === false) ?? err("none of its hosts takes writes"),
+  );
+  return Promise.race([first.promise, none]);
+}
+
+async function ask<Facts>(
+  { source, password }: SubscriptionSpec,
   address: Address,
   settings: Readonly<Record<string, string>>,
-  clock: Clock,
-): Promise<Result<PublisherFacts, string>> {
-  const { hosts, database, user = SUPERUSER, tls = "require" } = source;
+  { clock, deadlineMs }: Limit,
+  work: (query: Query) => Promise<Facts>,
+): Promise<Result<Facts, string>> {
+  const { hosts, database, user = SUPERUSER, tls = "require", caFile } = source;
+  const ca =
+    caFile === undefined
+      ? null
+      : await readFile(caFile, "utf8").then(ok, (error: unknown) => err(messageOf(error)));
+  if (ca?.ok === false) return err(`its CA cannot be read on the primary's host: ${ca.error}`);
   const sql = postgres({
     ...address,
     user,
     database,
     ...(password === undefined ? {} : { password }),
-    ssl: hosts === undefined || tls === "disable" ? false : tls,
+    ssl:
+      hosts === undefined || tls === "disable"
+        ? false
+        : tls === "require"
+          ? tls
+          : { host: address.host, ...(ca === null ? {} : { ca: ca.value }) },
     max: 1,
     connect_timeout: 3,
     backoff: () => 0,
@@ -73,10 +127,12 @@ async function ask(
     connection: { application_name: OWN_NAME, ...settings },
   });
   try {
-    const asked = sql.unsafe<PublisherFacts[][]>(GUEST_STATEMENTS + publisherQuery(publications)).simple();
-    const results = await within(asked, DEADLINE_MS, { clock, what: "the publisher" });
-    const row = results.at(-1)?.[0];
-    return row === undefined ? err("it answers with no row") : ok(row);
+    const query = async <Row>(text: string): Promise<Row> => {
+      const row = (await sql.unsafe<Row[][]>(GUEST_STATEMENTS + text).simple()).at(-1)?.[0];
+      if (row === undefined) throw new Error("it answers with no row");
+      return row;
+    };
+    return ok(await within(work(query), deadlineMs, { clock, what: "the publisher" }));
   } catch (error) {
     return err(messageOf(error));
   } finally {

@@ -11,10 +11,11 @@ import {
   type ObservedCatalog,
   type ObservedInside,
 } from "../cluster/catalog.ts";
-import type { InsideQuestion } from "../cluster/declared.ts";
-import type { ReplicationReport, SubscriptionState } from "../cluster/logical-replication.ts";
+import type { DatabaseSpec, InsideQuestion } from "../cluster/declared.ts";
+import type { ReplicationReport } from "../cluster/logical-replication.ts";
 import type { SubscriptionPlace } from "../cluster/paused-subscriptions.ts";
 import { maskedText } from "../cluster/secrets.ts";
+import type { SubscriptionSample } from "../cluster/subscriptions.ts";
 import {
   CATALOG_QUERY,
   type CatalogRow,
@@ -26,10 +27,16 @@ import {
 } from "./catalog-query.ts";
 import { renderCatalogStatement } from "./catalog-sql.ts";
 import { keepPaused } from "./keep-paused.ts";
-import { carryOutLogical, createOwnSlot, readLogical } from "./logical-catalog.ts";
-import { DATABASES_QUERY, SUBSCRIPTIONS_QUERY } from "./logical-catalog-query.ts";
+import { carryOutLogical, readLogical, readSubscriptionStates, withOwnSlot } from "./logical-catalog.ts";
+import {
+  DATABASES_QUERY,
+  IDLE_COPIES_QUERY,
+  LOG_TAIL_QUERY,
+  SAMPLES_QUERY,
+} from "./logical-catalog-query.ts";
 import { mayStand, openSession, type SuperuserHome } from "./own-session.ts";
 import { eventsSeen, superuserSession } from "./session-settings.ts";
+import { SlowStatements } from "./slow-statements.ts";
 import { OLDEST_MAJOR } from "./versions.ts";
 import { SUPERUSER } from "./ways-in.ts";
 
@@ -65,6 +72,8 @@ const BATCH = 200;
  * that it is not that of an empty password: that takes milliseconds, and is nearly all that a role costs.
  */
 const LANES = 4;
+/** So many databases ask their publishers at a time. */
+const PUBLISHER_LANES = 8;
 
 /** Nothing here may take longer than this altogether: the server may hang. */
 const DEADLINE_MS = 60_000;
@@ -74,10 +83,12 @@ const COPY_DEADLINE_MS = 1_800_000;
 /** The catalogs of roles and databases, read and written as the superuser over the Unix socket. */
 export class Catalog {
   readonly #options: CatalogOptions;
+  readonly #slow: SlowStatements;
   #sql: postgres.Sql | null = null;
 
   constructor(options: CatalogOptions) {
     this.#options = options;
+    this.#slow = new SlowStatements(options.clock);
   }
 
   /** Whether any role, membership, setting or database was added, changed or taken out. Rejects if it cannot be asked. */
@@ -99,28 +110,55 @@ export class Catalog {
     if (row === undefined) throw new Error("the catalog query answers with no row");
     const catalog = parseCatalogRow(row);
     const databases = new Map(catalog.databases);
-    for (const [name, question] of inside) {
+    const look = async ([name, question]: readonly [string, InsideQuestion]) => {
       const database = databases.get(name);
       if (database !== undefined)
         databases.set(name, { ...database, inside: await this.#look(name, question) });
-    }
+    };
+    // A publisher may not answer: then all that ask one wait together.
+    const { subscribing = [], others = [] } = Object.groupBy(inside, ([, { logical }]) =>
+      logical?.subscriptions === undefined ? "others" : "subscribing",
+    );
+    await inLanes(subscribing, PUBLISHER_LANES, look);
+    await inLanes(others, 1, look);
     return { ...catalog, databases };
   }
 
-  /** What logical replication does now; subscriptions only of these databases. Rejects if it cannot be read. */
-  async replication(asked: readonly string[]): Promise<ReplicationReport> {
+  /** What logical replication does now; subscriptions only of databases that declare some. Rejects if it cannot be read. */
+  async replication(declared: Readonly<Record<string, DatabaseSpec>>): Promise<ReplicationReport> {
     const [row] = await this.#within((sql) =>
       sql.unsafe<Pick<ReplicationReport, "databases">[]>(DATABASES_QUERY),
     );
     const databases = row?.databases ?? [];
-    const subscriptions: SubscriptionState[] = [];
-    for (const database of asked.filter((each) => databases.includes(each)))
-      subscriptions.push(
-        ...(await this.#in(database, SESSION, async (sql) =>
-          sql.unsafe<SubscriptionState[]>(SUBSCRIPTIONS_QUERY),
-        )),
-      );
-    return { databases, subscriptions };
+    const { socketDirectory, port, home, clock } = this.#options;
+    const own = { socketDirectory, port, major: home().major };
+    const asked = Object.entries(declared).filter(
+      ([name, spec]) => databases.includes(name) && spec.subscriptions !== undefined,
+    );
+    const states = await inLanes(asked, PUBLISHER_LANES, ([database, { subscriptions = {} }]) =>
+      this.#in(database, SESSION, (sql) => readSubscriptionStates(sql, subscriptions, own, clock)),
+    );
+    return { databases, subscriptions: states.flat() };
+  }
+
+  /** As in `SubscriptionWatchOptions`. */
+  async sampleSubscriptions(withTables: boolean): Promise<readonly SubscriptionSample[]> {
+    const samples = await this.#within((sql) => sql.unsafe<SubscriptionSample[]>(SAMPLES_QUERY));
+    const running = new Set(
+      samples.flatMap(({ database, pid }) => (withTables && pid !== null ? [database] : [])),
+    );
+    const idle = await inLanes([...running], 1, (database) =>
+      this.#in(database, SESSION, async (sql) => [
+        ...(await this.#race(sql.unsafe<{ id: number }[]>(IDLE_COPIES_QUERY), DEADLINE_MS)),
+      ]),
+    );
+    return samples.map((each) => ({ ...each, isCopyIdle: idle.flat().some(({ id }) => id === each.id) }));
+  }
+
+  /** Empty: the server logs elsewhere. */
+  async logTail(): Promise<string> {
+    const [row] = await this.#within((sql) => sql.unsafe<{ tail: Buffer | null }[]>(LOG_TAIL_QUERY));
+    return row?.tail?.toString() ?? "";
   }
 
   /** As `keepPaused`. */
@@ -135,8 +173,8 @@ export class Catalog {
     { extensions, schemas, creators, columnsIn, logical }: InsideQuestion,
   ): Promise<ObservedInside | null> {
     const asked = [extensions, schemas, creators, columnsIn].map((names) => JSON.stringify(names));
-    return this.#in(database, SESSION, async (sql) => {
-      try {
+    try {
+      return await this.#in(database, SESSION, async (sql) => {
         const work = sql.unsafe<InsideRow[]>(INSIDE_QUERY, asked);
         const [row] = await this.#race(work, DEADLINE_MS);
         if (row === undefined) return null;
@@ -145,11 +183,11 @@ export class Catalog {
         const { home, clock } = this.#options;
         const replication = readLogical(sql, logical, home().major, clock);
         return { ...inside, logical: await this.#race(replication, DEADLINE_MS) };
-      } catch (error) {
-        if (error instanceof postgres.PostgresError) return null;
-        throw error;
-      }
-    });
+      });
+    } catch (error) {
+      if (error instanceof postgres.PostgresError) return null;
+      throw error;
+    }
   }
 
   /** Over a connection that ends with it: an open one would keep the database from being dropped. */
@@ -196,7 +234,7 @@ export class Catalog {
       const results: (CatalogFailure | null)[] = [];
       for (const statement of group) {
         if (isLogicalStatement(statement)) {
-          results.push(await failureOf(() => this.#race(this.#replicate(sql, statement), DEADLINE_MS)));
+          results.push(await this.#replicate(sql, statement));
           continue;
         }
         const place = isUnplaced(statement) ? await this.#placeIn(database) : "";
@@ -207,13 +245,18 @@ export class Catalog {
     });
   }
 
-  async #replicate(sql: postgres.Sql, statement: LogicalStatement): Promise<void> {
+  #replicate(sql: postgres.Sql, statement: LogicalStatement): Promise<CatalogFailure | null> {
     const major = this.#options.home().major ?? OLDEST_MAJOR;
-    if (statement.kind === "create-subscription" && statement.hasSlot) {
-      const { sourceDatabase: database, subscription } = statement;
-      await this.#in(database, SESSION, (source) => createOwnSlot(source, subscription, major));
-    }
-    await carryOutLogical(sql, statement, major);
+    if ("publication" in statement)
+      return failureOf(() => this.#race(carryOutLogical(sql, statement, major), DEADLINE_MS));
+    const carryOut = () =>
+      this.#in(statement.inside, SESSION, (own) => carryOutLogical(own, statement, major));
+    const { ownSource = null, slot = "" } = statement.kind === "create-subscription" ? statement : {};
+    const work =
+      ownSource === null
+        ? carryOut
+        : () => this.#in(ownSource, SESSION, (source) => withOwnSlot(source, slot, major, carryOut));
+    return this.#slow.run(statement, () => failureOf(work));
   }
 
   /**
@@ -239,14 +282,7 @@ export class Catalog {
   ): Promise<readonly (CatalogFailure | null)[]> {
     const batches: (readonly CatalogStatement[])[] = [];
     for (let at = 0; at < group.length; at += BATCH) batches.push(group.slice(at, at + BATCH));
-    const results: (readonly (CatalogFailure | null)[])[] = [];
-    let next = 0;
-    const lane = async () => {
-      for (let at = next++; at < batches.length; at = next++)
-        results[at] = await this.#runBatch(batches[at] ?? []);
-    };
-    await Promise.all(Array.from({ length: lanes }, lane));
-    return results.flat();
+    return (await inLanes(batches, lanes, (batch) => this.#runBatch(batch))).flat();
   }
 
   async close(): Promise<void> {
@@ -315,6 +351,21 @@ export class Catalog {
       },
     );
   }
+}
+
+/** So many at a time. The results are in the order of the items. */
+async function inLanes<Item, Done>(
+  items: readonly Item[],
+  lanes: number,
+  work: (item: Item) => Promise<Done>,
+): Promise<Done[]> {
+  const results: Done[] = [];
+  const waiting = items.entries();
+  const lane = async () => {
+    for (const [at, item] of waiting) results[at] = await work(item);
+  };
+  await Promise.all(Array.from({ length: lanes }, lane));
+  return results;
 }
 
 /** Nobody said where it is to go. */

@@ -1,46 +1,70 @@
-/** What is read of declared publications, subscriptions and logical slots in the connected database. */
-import type { ObservedLogical, ObservedSubscription } from "../cluster/catalog.ts";
+/** What is read of subscriptions and logical slots: on this server, and on publishers. */
+import type { ObservedLogical } from "../cluster/catalog.ts";
+import type { ObservedSubscription } from "../cluster/subscriptions.ts";
+import { readComment } from "../cluster/table-record.ts";
 import { literal } from "./quote-sql.ts";
 
 const namesIn = (parameter: string) => `(SELECT json_array_elements_text(${parameter}::text::json))`;
 
-/** By name: publications, subscriptions and slots. */
+const THIS_DATABASE = "(SELECT oid FROM pg_database WHERE datname = current_database())";
+/** `remote_write` does not wait for a standby's disk. */
+const IS_SAFE = "lower(subsynccommit) IN ('on', 'true', 'yes', '1', 'remote_apply')";
+/** A promoted copy of a server has the same system identifier. */
+const SERVER =
+  "(SELECT system_identifier::text FROM pg_control_system()) AS system, extract(epoch FROM pg_postmaster_start_time())::float8 AS started";
+
+/** `PublisherSlot`. Older servers lack some columns. */
+const SLOTS = `
+  (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'database', database, 'plugin', plugin,
+      'isLost', coalesce(row->>'wal_status' = 'lost' OR row->>'conflicting' = 'true', false) OR row->>'invalidation_reason' IS NOT NULL,
+      'behindBytes', CASE WHEN confirmed_flush_lsn IS NOT NULL THEN greatest(0, pg_wal_lsn_diff(
+        CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END, confirmed_flush_lsn)) END)), '[]')
+    FROM (SELECT *, to_jsonb(pg_replication_slots) AS row FROM pg_replication_slots) AS slots) AS slots`;
+
+/** Of a connection string as guacamole writes it: its hosts and ports. Those of this cluster's own socket differ by member. */
+const publisherOf = (subscription: string) => `
+  CASE WHEN ${subscription}.subconninfo ~ '^host=''?/' THEN '' ELSE split_part(${subscription}.subconninfo, ' user=', 1) END`;
+
+/** The subscriptions with the names in `$1`, and all slots. */
 export const LOGICAL_QUERY = `
   SELECT
     split_part(current_setting('unix_socket_directories'), ',', 1) AS "socketDirectory",
     current_setting('port')::int AS port,
-    (SELECT json_agg(json_build_object(
-        'name', subname, 'isEnabled', subenabled, 'source', subconninfo, 'publications', to_json(subpublications),
+    (SELECT coalesce(json_agg(json_build_object(
+        'name', subname, 'isEnabled', subenabled, 'isSafe', ${IS_SAFE}, 'source', subconninfo,
+        'publications', to_json(subpublications), 'slot', subslotname,
+        'comment', coalesce(obj_description(own.oid, 'pg_subscription'), ''),
+        'sharesSlotWith', (SELECT min(datname::text) FROM pg_subscription AS other JOIN pg_database ON pg_database.oid = other.subdbid
+          WHERE other.oid <> own.oid AND other.subslotname = own.subslotname AND ${publisherOf("other")} = ${publisherOf("own")}),
         'tables', (SELECT coalesce(json_agg(nspname || '.' || relname), '[]')
           FROM pg_subscription_rel
             JOIN pg_class ON pg_class.oid = srrelid
             JOIN pg_namespace ON pg_namespace.oid = relnamespace
-          WHERE srsubid = pg_subscription.oid)))
-      FROM pg_subscription
-      WHERE subname IN ${namesIn("$1")} AND subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())
-    ) AS subscriptions,
-    (SELECT json_agg(slot_name) FROM pg_replication_slots
-      WHERE slot_name IN ${namesIn("$2")} AND slot_type = 'logical') AS slots,
-    (SELECT json_agg(roname) FROM pg_replication_origin WHERE roname LIKE 'guacamole\\_slot\\_%') AS marks`;
+          WHERE srsubid = own.oid))), '[]')
+      FROM pg_subscription AS own WHERE subname IN ${namesIn("$1")} AND subdbid = ${THIS_DATABASE}) AS subscriptions,
+    (SELECT coalesce(json_agg(json_build_object('slot', subslotname, 'isOwn', ${publisherOf("own")} = '')), '[]')
+      FROM pg_subscription AS own WHERE subslotname IS NOT NULL) AS "subscribedSlots",
+    ${SLOTS},
+    (SELECT coalesce(json_agg(roname), '[]') FROM pg_replication_origin WHERE roname LIKE 'guacamole\\_slot\\_%') AS marks`;
 
-export interface LogicalRow {
+export interface LogicalRow extends Pick<ObservedLogical, "slots" | "subscribedSlots"> {
   readonly socketDirectory: string;
   readonly port: number;
-  readonly subscriptions:
-    | readonly (Omit<ObservedSubscription, "publisher"> & { readonly name: string })[]
-    | null;
-  readonly slots: readonly string[] | null;
-  readonly marks: readonly string[] | null;
+  readonly subscriptions: readonly (Omit<ObservedSubscription, "record"> & { readonly name: string })[];
+  readonly marks: readonly string[];
 }
 
-/** From that row, without what publishers say. */
+/** From that row. */
 export function parseLogicalRow(row: LogicalRow): Omit<ObservedLogical, "publishers" | "publications"> {
-  const { socketDirectory, port, subscriptions, slots, marks } = row;
+  const { socketDirectory, port, subscriptions, slots, subscribedSlots, marks } = row;
   return {
     place: { socketDirectory, port },
-    subscriptions: new Map((subscriptions ?? []).map(({ name, ...each }) => [name, each])),
-    slots: new Set(slots ?? []),
-    slotMarks: new Set(marks ?? []),
+    subscriptions: new Map(
+      subscriptions.map(({ name, ...each }) => [name, { ...each, ...readComment(each.comment) }]),
+    ),
+    slots,
+    subscribedSlots,
+    slotMarks: new Set(marks),
   };
 }
 
@@ -48,24 +72,45 @@ export const DATABASES_QUERY = `
   SELECT coalesce(json_agg(datname ORDER BY datname), '[]') AS databases
   FROM pg_database WHERE datallowconn AND NOT datistemplate`;
 
-/** The subscriptions of the connected database, as they are now. */
-export const SUBSCRIPTIONS_QUERY = `
-  SELECT current_database() AS database, pg_subscription.subname AS name,
-    coalesce(worker.pid IS NOT NULL, false) AS "isRunning",
-    (SELECT count(*)::int FROM pg_subscription_rel WHERE srsubid = pg_subscription.oid) AS tables,
-    (SELECT count(*)::int FROM pg_subscription_rel
-      WHERE srsubid = pg_subscription.oid AND srsubstate NOT IN ('r', 's')) AS copying,
-    greatest(0, pg_wal_lsn_diff(worker.received_lsn, worker.latest_end_lsn))::float8 AS "behindBytes",
-    to_char(worker.last_msg_receipt_time AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"') AS "heardAt",
-    (stats.apply_error_count + stats.sync_error_count)::int AS errors,
-    (SELECT sum(value::int)::int FROM jsonb_each_text(to_jsonb(stats)) WHERE key LIKE 'confl\\_%') AS conflicts
-  FROM pg_subscription
+/** A worker has heard its publisher once it is connected. */
+const WORKERS = `
+  pg_subscription
     JOIN pg_stat_subscription_stats AS stats ON stats.subid = pg_subscription.oid
     LEFT JOIN pg_stat_subscription AS worker
-      ON worker.subid = pg_subscription.oid AND worker.relid IS NULL
-        AND coalesce(to_jsonb(worker)->>'worker_type', 'apply') = 'apply'
-  WHERE subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())
-  ORDER BY pg_subscription.subname`;
+      ON worker.subid = pg_subscription.oid AND worker.relid IS NULL AND to_jsonb(worker)->>'leader_pid' IS NULL`;
+const ERRORS = "(stats.apply_error_count + stats.sync_error_count)::float8 AS errors";
+const COPYING =
+  "FROM pg_subscription_rel WHERE srsubid = pg_subscription.oid AND srsubstate NOT IN ('r', 's')";
+
+/** The subscriptions of the connected database, as they are now. */
+export const SUBSCRIPTIONS_QUERY = `
+  SELECT current_database() AS database, pg_subscription.subname AS name, subslotname AS slot,
+    worker.received_lsn IS NOT NULL AS "isRunning",
+    (SELECT count(*)::int FROM pg_subscription_rel WHERE srsubid = pg_subscription.oid) AS tables,
+    (SELECT count(*)::int ${COPYING}) AS copying,
+    to_char(worker.last_msg_receipt_time AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"') AS "heardAt",
+    ${ERRORS},
+    (SELECT sum(value::float8) FROM jsonb_each_text(to_jsonb(stats)) WHERE key LIKE 'confl\\_%') AS conflicts
+  FROM ${WORKERS} WHERE subdbid = ${THIS_DATABASE} ORDER BY pg_subscription.subname`;
+
+/** `SubscriptionSample` of all databases, without their tables. */
+export const SAMPLES_QUERY = `
+  SELECT pg_subscription.oid::int8::float8 AS id, pg_database.datname AS database, pg_subscription.subname AS name,
+    subenabled AS "isEnabled", ${IS_SAFE} AS "isSafe", worker.pid, ${ERRORS}, false AS "isCopyIdle",
+    extract(epoch FROM clock_timestamp() - worker.last_msg_receipt_time)::float8 * 1000 AS "silentMs",
+    (SELECT wait_event_type || ':' || wait_event FROM pg_stat_activity WHERE pid = worker.pid) AS "waitsFor"
+  FROM ${WORKERS} JOIN pg_database ON pg_database.oid = subdbid ORDER BY database, name`;
+
+/** Of the connected database: the subscriptions with tables that no worker copies. */
+export const IDLE_COPIES_QUERY = `
+  SELECT oid::int8::float8 AS id FROM pg_subscription
+  WHERE EXISTS (SELECT ${COPYING})
+    AND NOT EXISTS (SELECT FROM pg_stat_subscription WHERE subid = pg_subscription.oid AND relid IS NOT NULL)`;
+
+/** The end of the server's log: the collector's file, or else the one beside guacamole's configuration. */
+export const LOG_TAIL_QUERY = `
+  SELECT pg_read_binary_file(path, greatest(0, (pg_stat_file(path, true)).size - 262144), 262144, true) AS tail
+  FROM coalesce(pg_current_logfile('stderr'), regexp_replace(current_setting('config_file'), '[.]conf$', '.log')) AS path`;
 
 const columnsOf = (columns: string) => `
   (SELECT json_object_agg(attname, json_build_object(
@@ -75,21 +120,32 @@ const columnsOf = (columns: string) => `
 /** Tables by a JSON list of schema and name (\`$1\`). */
 export const TABLES_QUERY = `
   SELECT coalesce(json_agg(json_build_object('schema', nspname, 'table', relname, 'columns', ${columnsOf("true")})), '[]') AS tables,
-    (SELECT system_identifier::text FROM pg_control_system()) AS system
+    ${SERVER}
   FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
   WHERE relkind IN ('r', 'p')
     AND (nspname, relname) IN (SELECT each->>0, each->>1 FROM json_array_elements($1::text::json) AS each)`;
 
-/** On the publisher: what these publications contain. `attnames` exists since 15. */
-export function publisherQuery(publications: readonly string[]): string {
+/** On the publisher, first. */
+export const PUBLISHER_QUERY = `
+  SELECT pg_is_in_recovery() AS "isStandby", current_setting('server_version_num')::int / 10000 AS major, ${SERVER}, ${SLOTS}`;
+
+/** On the publisher: what these publications contain, and the entries that publish each table (`cluster/table-record.ts`). */
+export function publishedQuery(publications: readonly string[], major: number): string {
   const asked = namesIn(literal(JSON.stringify(publications)));
+  const family = `(SELECT pg_class.oid${major >= 12 ? " UNION SELECT relid FROM pg_partition_ancestors(pg_class.oid)" : ""})`;
+  const form = major >= 15 ? "left(md5(concat(pg_get_expr(prqual, prrelid), prattrs)), 8)" : "''";
+  const schemas = `
+    UNION ALL SELECT pubname || ' schema@' || entry.oid FROM pg_publication_namespace AS entry JOIN wanted ON wanted.oid = pnpubid
+      WHERE pnnspid IN (SELECT relnamespace FROM pg_class AS each WHERE each.oid IN ${family})`;
   return `
-  SELECT pg_is_in_recovery() AS "isStandby",
-    current_setting('server_version_num')::int / 10000 AS major,
-    (SELECT system_identifier::text FROM pg_control_system()) AS system,
-    (SELECT coalesce(json_agg(pubname), '[]') FROM pg_publication WHERE pubname IN ${asked}) AS publications,
-    (SELECT coalesce(json_agg(json_build_object('schema', nspname, 'table', relname, 'columns',
-        ${columnsOf("(names IS NULL OR names ? attname::text)")})), '[]')
+  WITH wanted AS (SELECT oid, pubname, puballtables FROM pg_publication WHERE pubname IN ${asked})
+  SELECT (SELECT coalesce(json_agg(pubname), '[]') FROM wanted) AS publications,
+    (SELECT coalesce(json_agg(json_build_object('schema', nspname, 'table', relname,
+        'columns', ${columnsOf("(names IS NULL OR names ? attname::text)")},
+        'entries', (SELECT coalesce(json_agg(entry || '.' || pg_class.oid ORDER BY entry), '[]') FROM (
+          SELECT pubname || ' all@' || oid AS entry FROM wanted WHERE puballtables
+          UNION ALL SELECT pubname || ' ' || ${form} || '@' || entry.oid FROM pg_publication_rel AS entry JOIN wanted ON wanted.oid = prpubid
+            WHERE prrelid IN ${family}${major >= 15 ? schemas : ""}) AS entries))), '[]')
       FROM (SELECT DISTINCT ON (schemaname, tablename) schemaname, tablename, to_jsonb(pg_publication_tables)->'attnames' AS names
           FROM pg_publication_tables WHERE pubname IN ${asked}) AS published
         JOIN pg_namespace ON nspname = schemaname

@@ -2,23 +2,36 @@
 import postgres from "postgres";
 import type { Clock } from "../base/clock.ts";
 import { err, ok, type Result } from "../base/result.ts";
-import type { LogicalStatement, ObservedLogical, ObservedPublisher } from "../cluster/catalog.ts";
+import type { LogicalStatement, ObservedLogical } from "../cluster/catalog.ts";
 import type { InsideQuestion } from "../cluster/declared.ts";
-import { type SubscriptionSpec, type TableForm, whyNotStored } from "../cluster/logical-replication.ts";
-import { askPublisher, type OwnServer } from "./ask-publisher.ts";
-import { LOGICAL_QUERY, type LogicalRow, parseLogicalRow, TABLES_QUERY } from "./logical-catalog-query.ts";
-import { renderLogicalStatement } from "./logical-sql.ts";
+import {
+  DEFAULT_PLUGIN,
+  type SubscriptionSpec,
+  type SubscriptionState,
+  type TableForm,
+  whyNotStored,
+} from "../cluster/logical-replication.ts";
+import type { ObservedPublisher, ObservedSubscription } from "../cluster/subscriptions.ts";
+import { askPublisher, askSlots, type OwnServer, type PublisherServer } from "./ask-publisher.ts";
+import {
+  LOGICAL_QUERY,
+  type LogicalRow,
+  parseLogicalRow,
+  SUBSCRIPTIONS_QUERY,
+  TABLES_QUERY,
+} from "./logical-catalog-query.ts";
+import { renderLogicalStatement, slotCreation, slotRemoval } from "./logical-sql.ts";
 import { readPublications } from "./publication-catalog.ts";
+import { identifier } from "./quote-sql.ts";
 
 /** Rejects if it cannot be read. */
 export async function readLogical(
   sql: postgres.Sql,
-  { publications = {}, subscriptions = {}, logicalSlots = {} }: NonNullable<InsideQuestion["logical"]>,
+  { publications = {}, subscriptions = {} }: NonNullable<InsideQuestion["logical"]>,
   major: number | null,
   clock: Clock,
 ): Promise<ObservedLogical> {
-  const names = [subscriptions, logicalSlots].map((each) => JSON.stringify(Object.keys(each)));
-  const [row] = await sql.unsafe<LogicalRow[]>(LOGICAL_QUERY, names);
+  const [row] = await sql.unsafe<LogicalRow[]>(LOGICAL_QUERY, [JSON.stringify(Object.keys(subscriptions))]);
   if (row === undefined) throw new Error("the query for logical replication answers with no row");
   const own = parseLogicalRow(row);
   const wanted = Object.entries(subscriptions).flatMap(([name, spec]) =>
@@ -27,7 +40,10 @@ export async function readLogical(
   const publishers = await Promise.all(
     wanted.map(
       async ({ name, spec }) =>
-        [name, await describePublisher(sql, spec, { ...own.place, major }, clock)] as const,
+        [
+          name,
+          await describePublisher(sql, spec, own.subscriptions.get(name), { ...own.place, major }, clock),
+        ] as const,
     ),
   );
   return { ...own, publications: await readPublications(sql, publications), publishers: new Map(publishers) };
@@ -36,22 +52,58 @@ export async function readLogical(
 async function describePublisher(
   sql: postgres.Sql,
   spec: SubscriptionSpec,
+  present: ObservedSubscription | undefined,
   own: OwnServer,
   clock: Clock,
 ): Promise<Result<ObservedPublisher, string>> {
   const facts = await askPublisher(spec, own, clock);
   if (!facts.ok) return err(facts.error);
-  const { major, system, publications, tables } = facts.value;
-  const [row] = await sql.unsafe<{ tables: readonly TableForm[]; system: string }[]>(TABLES_QUERY, [
+  const { started, tables, ...server } = facts.value;
+  type Here = Pick<PublisherServer, "system" | "started"> & { readonly tables: readonly TableForm[] };
+  const [here] = await sql.unsafe<Here[]>(TABLES_QUERY, [
     JSON.stringify(tables.map(({ schema, table }) => [schema, table])),
   ]);
+  const nameOf = ({ schema, table }: TableForm) => `${schema}.${table}`;
+  const subscribed = new Set(present?.tables);
+  const filled: string[] = [];
+  for (const each of here?.tables ?? []) {
+    const isBack = !subscribed.has(nameOf(each)) && present?.record?.tables[nameOf(each)] !== undefined;
+    if (isBack && (await hasRows(sql, each))) filled.push(nameOf(each));
+  }
   return ok({
-    major,
-    isSelf: row?.system === system,
-    publications,
-    tables: tables.map(({ schema, table }) => `${schema}.${table}`),
-    obstacles: whyNotStored(tables, row?.tables ?? []),
+    ...server,
+    isSelf: here?.system === server.system && here.started === started,
+    tables: Object.fromEntries(tables.map((each) => [nameOf(each), each.entries])),
+    filled,
+    obstacles: whyNotStored(tables, here?.tables ?? []),
   });
+}
+
+/** A table that is locked may have some. */
+async function hasRows(sql: postgres.Sql, { schema, table }: TableForm): Promise<boolean> {
+  try {
+    return (await sql.unsafe(`SELECT FROM ${identifier(schema)}.${identifier(table)} LIMIT 1`)).length > 0;
+  } catch (error) {
+    if (error instanceof postgres.PostgresError) return true;
+    throw error;
+  }
+}
+
+/** The subscriptions of the connected database now. Only a publisher knows how far one is behind. */
+export async function readSubscriptionStates(
+  sql: postgres.Sql,
+  declared: Readonly<Record<string, SubscriptionSpec | null>>,
+  own: OwnServer,
+  clock: Clock,
+): Promise<readonly SubscriptionState[]> {
+  const rows = await sql.unsafe<Omit<SubscriptionState, "behindBytes">[]>(SUBSCRIPTIONS_QUERY);
+  const withLag = async (row: (typeof rows)[number]) => {
+    const spec = Object.hasOwn(declared, row.name) ? (declared[row.name] ?? null) : null;
+    const asked = spec === null ? null : await askSlots(spec, own, clock);
+    const slot = asked?.ok === true ? asked.value.slots.find(({ name }) => name === row.slot) : undefined;
+    return { ...row, behindBytes: slot?.behindBytes ?? null };
+  };
+  return Promise.all(rows.map(withLag));
 }
 
 /** Prepared, the protocol takes a single statement. */
@@ -84,12 +136,19 @@ async function carryOut(sql: postgres.Sql, statement: LogicalStatement, major: n
   else await run(sql);
 }
 
-/** For a subscription to another database of the same server: PostgreSQL would wait for ever if it had to create the slot by itself. */
-export async function createOwnSlot(sql: postgres.Sql, slot: string, major: number): Promise<void> {
-  const isKept = major >= 17 ? ", false, false, true" : "";
-  await sql.unsafe(
-    `SELECT pg_create_logical_replication_slot($1, 'pgoutput'${isKept})
-      WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = $1)`,
-    [slot],
-  );
+/** Creates the slot of a subscription to another database of this server, over a connection to that. It stays only if `subscribe` succeeds. */
+export async function withOwnSlot(
+  source: postgres.Sql,
+  slot: string,
+  major: number,
+  subscribe: () => Promise<void>,
+): Promise<void> {
+  for (const text of slotCreation(slot, DEFAULT_PLUGIN, major)) await source.unsafe(text);
+  try {
+    await subscribe();
+  } catch (error) {
+    // Without PostgreSQL's answer the subscription may exist.
+    if (error instanceof postgres.PostgresError) await source.unsafe(slotRemoval(slot));
+    throw error;
+  }
 }

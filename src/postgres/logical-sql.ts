@@ -1,7 +1,8 @@
-/** Writes changes of publications, subscriptions and logical slots as SQL. */
+/** Writes changes of subscriptions and logical slots as SQL. */
 import { unreachable } from "../base/assert.ts";
 import type { LogicalStatement } from "../cluster/catalog.ts";
 import { slotMark } from "../cluster/logical-replication.ts";
+import type { SlotStatement, SubscriptionStatement } from "../cluster/subscriptions.ts";
 import { publicationSql } from "./publication-catalog.ts";
 import { identifier, literal } from "./quote-sql.ts";
 
@@ -12,69 +13,88 @@ export interface LogicalSql {
   readonly isTransaction?: true;
 }
 
+/** A new slot waits for all open transactions, as for a lock. One that is given up on a publisher may be left there. */
+const PATIENT = ["SET lock_timeout = 0", "SET statement_timeout = 0"];
+/** The next primary must know of the mark. */
+const REPLICATED = "SET synchronous_commit = on";
+
 /** @param major of PostgreSQL. */
 export function renderLogicalStatement(statement: LogicalStatement, major: number): LogicalSql {
+  if ("publication" in statement) return { texts: publicationSql(statement), isTransaction: true };
+  return "subscription" in statement ? ofSubscription(statement) : { texts: ofSlot(statement, major) };
+}
+
+/** From 17 on standbys get a copy of it. */
+export function slotCreation(slot: string, plugin: string, major: number): readonly string[] {
+  const isKept = major >= 17 ? ", false, false, true" : "";
+  return [
+    ...PATIENT,
+    `SELECT pg_create_logical_replication_slot(${literal(slot)}, ${literal(plugin)}${isKept})`,
+  ];
+}
+
+/** It fails while a consumer is connected. */
+export function slotRemoval(slot: string): string {
+  return `SELECT pg_drop_replication_slot(${literal(slot)})`;
+}
+
+function ofSlot(statement: SlotStatement, major: number): readonly string[] {
+  const mark = literal(slotMark(statement.slot));
+  const marking = [REPLICATED, `SELECT pg_replication_origin_create(${mark})`];
   switch (statement.kind) {
-    case "create-publication":
-    case "set-publication":
-    case "replace-publication":
-    case "drop-publication":
-      return { texts: publicationSql(statement), isTransaction: true };
+    case "create-logical-slot":
+      return [...slotCreation(statement.slot, statement.plugin, major), ...marking];
+    case "mark-logical-slot":
+      return marking;
+    case "drop-logical-slot":
+      return [
+        ...(statement.isThere ? [slotRemoval(statement.slot)] : []),
+        REPLICATED,
+        `SELECT pg_replication_origin_drop(${mark})`,
+      ];
+    default:
+      return unreachable(statement);
+  }
+}
+
+function ofSubscription(statement: SubscriptionStatement): LogicalSql {
+  const name = identifier(statement.subscription);
+  const alter = `ALTER SUBSCRIPTION ${name}`;
+  switch (statement.kind) {
     case "create-subscription": {
-      const { subscription, source, publications, isEnabled, copiesData, hasSlot, isKept } = statement;
+      const { source, publications, slot, isEnabled, copiesData, ownSource, isKept } = statement;
       const options = [
         `enabled = ${isEnabled}`,
         `copy_data = ${copiesData}`,
-        `slot_name = ${literal(subscription)}`,
-        ...(hasSlot ? ["create_slot = false"] : []),
+        `slot_name = ${literal(slot)}`,
+        // The publisher never sends again what was confirmed.
+        "synchronous_commit = on",
+        ...(ownSource === null ? [] : ["create_slot = false"]),
         ...(isKept ? ["failover = true"] : []),
       ];
       const of = publications.map(identifier).join(", ");
-      return {
-        texts: [
-          `CREATE SUBSCRIPTION ${identifier(subscription)} CONNECTION ${literal(source)} PUBLICATION ${of} WITH (${options.join(", ")})`,
-        ],
-      };
+      const create = `CREATE SUBSCRIPTION ${name} CONNECTION ${literal(source)} PUBLICATION ${of} WITH (${options.join(", ")})`;
+      return { texts: [...PATIENT, create] };
     }
     case "set-subscription": {
-      const { source, publications, isEnabled, refreshes } = statement;
-      const alter = `ALTER SUBSCRIPTION ${identifier(statement.subscription)}`;
+      const { source, publications, isEnabled, isSafe } = statement;
       const of = (publications ?? []).map(identifier).join(", ");
-      return {
-        texts: [
-          ...(source === undefined ? [] : [`${alter} CONNECTION ${literal(source)}`]),
-          ...(isEnabled === undefined ? [] : [`${alter} ${isEnabled ? "ENABLE" : "DISABLE"}`]),
-          ...(publications === undefined ? [] : [`${alter} SET PUBLICATION ${of} WITH (refresh = false)`]),
-          ...(refreshes ? [`${alter} REFRESH PUBLICATION`] : []),
-        ],
-      };
+      const texts = [
+        ...(source === undefined ? [] : [`${alter} CONNECTION ${literal(source)}`]),
+        ...(isSafe === undefined ? [] : [`${alter} SET (synchronous_commit = on)`]),
+        ...(publications === undefined ? [] : [`${alter} SET PUBLICATION ${of} WITH (refresh = false)`]),
+        ...(isEnabled === undefined ? [] : [`${alter} ${isEnabled ? "ENABLE" : "DISABLE"}`]),
+      ];
+      return { texts, isTransaction: true };
     }
+    case "refresh-subscription":
+      return { texts: [`${alter} REFRESH PUBLICATION`] };
+    case "note-subscription":
+      return { texts: [`COMMENT ON SUBSCRIPTION ${name} IS ${literal(statement.comment)}`] };
     case "drop-subscription": {
-      const name = identifier(statement.subscription);
       const drop = `DROP SUBSCRIPTION ${name}`;
       if (statement.isDetached !== true) return { texts: [drop] };
-      const alter = `ALTER SUBSCRIPTION ${name}`;
       return { texts: [`${alter} DISABLE`, `${alter} SET (slot_name = NONE)`, drop], isTransaction: true };
-    }
-    case "create-logical-slot": {
-      const { slot, plugin } = statement;
-      const isKept = major >= 17 ? ", false, false, true" : "";
-      return {
-        texts: [
-          // Before the slot: a lost one must never be taken for one that was not created yet.
-          `SELECT pg_replication_origin_create(${literal(slotMark(slot))})`,
-          `SELECT pg_create_logical_replication_slot(${literal(slot)}, ${literal(plugin)}${isKept})`,
-        ],
-      };
-    }
-    case "drop-logical-slot": {
-      const { slot, isMarked, isThere } = statement;
-      return {
-        texts: [
-          ...(isThere ? [`SELECT pg_drop_replication_slot(${literal(slot)})`] : []),
-          ...(isMarked ? [`SELECT pg_replication_origin_drop(${literal(slotMark(slot))})`] : []),
-        ],
-      };
     }
     default:
       return unreachable(statement);

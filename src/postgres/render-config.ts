@@ -94,7 +94,7 @@ function reloadableSettings(
   const conninfo =
     settings.upstream === null
       ? ""
-      : renderConninfo({
+      : `${renderConninfo({
           ...settings.upstream,
           applicationName: settings.memberName,
           caFile: places.caFile,
@@ -102,7 +102,7 @@ function reloadableSettings(
           keyFile: places.upstreamKeyFile,
           // There PostgreSQL reads which logical slots the upstream has.
           database: slotName === "" ? null : MEMBER_DATABASES[0],
-        });
+        })} options='-c wal_sender_timeout=10s'`;
   return [
     ["primary_conninfo", conninfo],
     ["primary_slot_name", slotName],
@@ -120,9 +120,11 @@ function reloadableSettings(
     ["restart_after_crash", "off"],
     ["wal_receiver_status_interval", "1s"],
     // After half of it the receiver asks for a sign of life: a stream that is silent for longer has no living upstream.
-    ["wal_receiver_timeout", "1500ms"],
+    // It also ends the workers of subscriptions, whose publisher is silent while it passes over a large transaction.
+    ["wal_receiver_timeout", settings.upstream === null ? "60s" : "1500ms"],
     ["wal_receiver_create_temp_slot", "off"],
-    ["wal_sender_timeout", "10s"],
+    // For other consumers, which may be slow. A standby asks for a shorter one when it connects.
+    ["wal_sender_timeout", "60s"],
     // Each try is a line in the log. With nobody to ask there is no hurry; a reload wakes it at once.
     ["wal_retrieve_retry_interval", settings.upstream === null ? "5s" : "100ms"],
     ...(places.keepsOldWal === true ? ([["wal_recycle", "off"]] as const) : []),

@@ -167,6 +167,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
       "pgbackrest",
       "planned-restarts",
       "recover-group",
+      "random-declarations",
       "restore-ledger",
       "restores",
       "restored-by-hand",

@@ -67,6 +67,8 @@ class Life {
       consensus,
       catalog,
       postgres: () => this.postgres,
+      declare: async () => {},
+      troubles: () => [],
       noteInForce: async (revision) => {
         this.noted.push(revision);
         this.#propose({ kind: "note-declared", revision });

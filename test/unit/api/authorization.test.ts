@@ -116,6 +116,7 @@ const NEEDS: Readonly<Record<string, Need>> = {
   "delete /v1/switchover": "operator",
   "get /v1/spec": "viewer",
   "get /v1/replication/consumers": "viewer",
+  "get /v1/replication/consumers/{database}/{name}": "viewer",
   "get /v1/replication/publications": "viewer",
   "get /v1/replication/publications/{database}/{name}": "viewer",
   "get /v1/replication/subscriptions": "viewer",

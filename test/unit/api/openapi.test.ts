@@ -107,6 +107,7 @@ describe("the OpenAPI document", () => {
       "get /v1/parameters/suggest",
       "get /v1/pause",
       "get /v1/replication/consumers",
+      "get /v1/replication/consumers/{database}/{name}",
       "get /v1/replication/publications",
       "get /v1/replication/publications/{database}/{name}",
       "get /v1/replication/slots",

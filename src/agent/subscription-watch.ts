@@ -1,0 +1,102 @@
+/** Watches all subscriptions on the primary, also those that were made with SQL, for the warnings in `status`. */
+import type { Clock } from "../base/clock.ts";
+import type { Log } from "../base/log.ts";
+import { messageOf } from "../base/message-of.ts";
+import type { Consensus } from "../cluster/consensus.ts";
+import { declaredSubscriptions } from "../cluster/paused-subscriptions.ts";
+import { maskedText } from "../cluster/secrets.ts";
+import type { SubscriptionSample, SubscriptionTrouble } from "../cluster/subscriptions.ts";
+import { errorIn, type Progress, progressAfter } from "../decision/subscription-progress.ts";
+import { Turning } from "./turning.ts";
+
+export interface SubscriptionWatchOptions {
+  readonly consensus: Consensus;
+  /** Each rejects if PostgreSQL cannot be asked. */
+  readonly catalog: {
+    /** @param withTables also look into each database, for tables that nobody copies. */
+    sampleSubscriptions(withTables: boolean): Promise<readonly SubscriptionSample[]>;
+    logTail(): Promise<string>;
+    close(): Promise<void>;
+  };
+  readonly isPrimary: () => boolean;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+const LOOK_MS = 5_000;
+/** While there is no subscription, and for the tables of healthy ones. */
+const CALM_MS = 60_000;
+const ERROR_MAX = 300;
+
+export class SubscriptionWatch {
+  readonly #options: SubscriptionWatchOptions;
+  readonly #turning: Turning;
+  #progress = new Map<number, Progress>();
+  #troubles: readonly SubscriptionTrouble[] = [];
+  #lookedAtMs = Number.NEGATIVE_INFINITY;
+  #tablesDueAtMs = 0;
+  #complaint: string | null = null;
+
+  constructor(options: SubscriptionWatchOptions) {
+    this.#options = options;
+    this.#turning = new Turning(options.clock, () => this.#turn());
+  }
+
+  get troubles(): readonly SubscriptionTrouble[] {
+    return this.#troubles;
+  }
+
+  start(): void {
+    this.#turning.start();
+  }
+
+  async stop(): Promise<void> {
+    await this.#turning.stop();
+    await this.#options.catalog.close();
+  }
+
+  async #turn(): Promise<number> {
+    const { consensus, isPrimary, clock, log } = this.#options;
+    if (!isPrimary()) {
+      this.#progress.clear();
+      this.#troubles = [];
+      this.#lookedAtMs = Number.NEGATIVE_INFINITY;
+      return LOOK_MS;
+    }
+    const hasAny = this.#progress.size + declaredSubscriptions(consensus.state.spec.declared).length > 0;
+    if (!hasAny && clock.nowMs() - this.#lookedAtMs < CALM_MS) return LOOK_MS;
+    try {
+      await this.#look(clock.nowMs());
+      this.#complaint = null;
+    } catch (error) {
+      const complaint = messageOf(error);
+      if (complaint !== this.#complaint) log.warn("subscriptions.look-failed", { error: complaint });
+      this.#complaint = complaint;
+    }
+    return LOOK_MS;
+  }
+
+  async #look(nowMs: number): Promise<void> {
+    const { catalog } = this.#options;
+    const withTables = nowMs >= this.#tablesDueAtMs;
+    const samples = await catalog.sampleSubscriptions(withTables);
+    this.#lookedAtMs = nowMs;
+    if (withTables && !samples.some(({ isCopyIdle }) => isCopyIdle)) this.#tablesDueAtMs = nowMs + CALM_MS;
+    this.#progress = new Map(
+      samples.map((each) => [each.id, progressAfter(this.#progress.get(each.id) ?? null, each, nowMs)]),
+    );
+    const isStalled = [...this.#progress.values()].some(({ stall }) => stall !== null);
+    const tail = isStalled ? await catalog.logTail() : "";
+    this.#troubles = samples.flatMap((sample): readonly SubscriptionTrouble[] => {
+      const { database, name, isEnabled, isSafe } = sample;
+      const stall = this.#progress.get(sample.id)?.stall ?? null;
+      const error = stall === null ? null : errorIn(tail, sample);
+      const said =
+        error === null ? "" : `. PostgreSQL's last error: ${maskedText(error).slice(0, ERROR_MAX)}`;
+      return [
+        ...(stall === null ? [] : [{ database, name, kind: "stalled", detail: `${stall}${said}` } as const]),
+        ...(isSafe || !isEnabled ? [] : [{ database, name, kind: "unsafe", detail: "" } as const]),
+      ];
+    });
+  }
+}

@@ -1,0 +1,115 @@
+/** Declared subscriptions and logical slots as PostgreSQL has them, and their changes. */
+import type { TableRecord } from "./table-record.ts";
+
+export interface ObservedSubscription {
+  readonly isEnabled: boolean;
+  /** It confirms a change to its publisher only when the standbys have it, as for a commit. */
+  readonly isSafe: boolean;
+  /** The connection string, with its password. */
+  readonly source: string;
+  readonly publications: readonly string[];
+  /** On the publisher. Null: somebody has detached it. */
+  readonly slot: string | null;
+  /** The database of another subscription with the same slot and publisher. Null: there is none. */
+  readonly sharesSlotWith: string | null;
+  /** `schema.table`. */
+  readonly tables: readonly string[];
+  /** People's own part of its comment. */
+  readonly comment: string;
+  readonly record: TableRecord | null;
+}
+
+/** What the server says from which a subscription receives. */
+export interface ObservedPublisher {
+  readonly major: number;
+  readonly system: string;
+  /** It is the server of the subscription itself. */
+  readonly isSelf: boolean;
+  readonly isStandby: boolean;
+  readonly publications: readonly string[];
+  readonly slots: readonly PublisherSlot[];
+  /** By `schema.table`: the entries of the publisher's catalogs that publish it (`table-record.ts`). */
+  readonly tables: Readonly<Record<string, readonly string[]>>;
+  /** Those that the subscription had once, does not have now, and that have rows here. */
+  readonly filled: readonly string[];
+  /** Why published rows could not be stored here. Empty: they can. */
+  readonly obstacles: readonly string[];
+}
+
+/** A replication slot of any kind. */
+export interface PublisherSlot {
+  readonly name: string;
+  /** Null: it is physical. */
+  readonly database: string | null;
+  readonly plugin: string | null;
+  /** PostgreSQL has removed WAL or rows that it needs. */
+  readonly isLost: boolean;
+  /** WAL that its consumer has not confirmed. Null: it is physical, or still being created. */
+  readonly behindBytes: number | null;
+}
+
+interface OfSubscription {
+  readonly inside: string;
+  readonly subscription: string;
+}
+
+export type SubscriptionStatement = OfSubscription &
+  (
+    | {
+        readonly kind: "create-subscription";
+        readonly source: string;
+        readonly publications: readonly string[];
+        readonly slot: string;
+        readonly isEnabled: boolean;
+        readonly copiesData: boolean;
+        /** The database of this server that it receives from. PostgreSQL would wait for ever for a slot there, so that is created first. */
+        readonly ownSource: string | null;
+        /** The publisher keeps the slot across a failover. */
+        readonly isKept: boolean;
+      }
+    | {
+        readonly kind: "set-subscription";
+        readonly source?: string;
+        readonly publications?: readonly string[];
+        readonly isEnabled?: boolean;
+        readonly isSafe?: true;
+      }
+    /** It copies the tables that are new, and forgets those that have left. */
+    | { readonly kind: "refresh-subscription"; readonly tables: readonly string[] }
+    | { readonly kind: "note-subscription"; readonly comment: string }
+    /** `isDetached`: the publisher keeps the slot. Absent: it is asked to drop it. */
+    | { readonly kind: "drop-subscription"; readonly isDetached?: true }
+  );
+
+export type SlotStatement = { readonly inside: string; readonly slot: string } & (
+  | { readonly kind: "create-logical-slot"; readonly plugin: string }
+  | { readonly kind: "mark-logical-slot" }
+  | { readonly kind: "drop-logical-slot"; readonly isThere: boolean }
+);
+
+/** Of any subscription on the primary, also one that was made with SQL. */
+export interface SubscriptionSample {
+  readonly id: number;
+  readonly database: string;
+  readonly name: string;
+  readonly isEnabled: boolean;
+  readonly isSafe: boolean;
+  /** Of its apply worker. Null: none is connected. */
+  readonly pid: number | null;
+  /** Since the publisher's last message was read. */
+  readonly silentMs: number | null;
+  /** `pg_stat_activity.wait_event_type` and `wait_event`. */
+  readonly waitsFor: string | null;
+  readonly errors: number;
+  /** It has tables to copy, and no worker copies one. */
+  readonly isCopyIdle: boolean;
+}
+
+/** For a warning in `status`. */
+export interface SubscriptionTrouble {
+  readonly database: string;
+  readonly name: string;
+  /** `unmet`: it is not as declared, or rows are missing. */
+  readonly kind: "stalled" | "unsafe" | "unmet";
+  readonly detail: string;
+}

@@ -1,0 +1,228 @@
+/** Declared subscriptions and logical slots, on real PostgreSQL: what is declared is made, and then there is nothing left to do. */
+import { expect, test } from "bun:test";
+import { join } from "node:path";
+import {
+  changedDeclaration,
+  type DatabaseSpec,
+  type DeclaredSpec,
+  insideQuestions,
+} from "../../src/cluster/declared.ts";
+import { planCatalog } from "../../src/decision/plan-catalog.ts";
+import { describePrimary } from "../support/one-primary.ts";
+import { until } from "../support/until.ts";
+
+const declare = (databases: Readonly<Record<string, Omit<DatabaseSpec, "since">>>): DeclaredSpec => {
+  const spec = changedDeclaration(undefined, { databases }, 1);
+  if (spec === null) throw new Error("nothing is declared");
+  return spec;
+};
+
+const subscriptions = { all: { source: { database: "shop" }, publications: ["all"] } };
+const COPY = declare({ copy: { subscriptions } });
+
+describePrimary(
+  (primary) => {
+    const sql = (database: string, text: string) => primary.sqlIn(database, text);
+    const untilRows = (database: string, table: string, rows: string) =>
+      until(
+        `${table} has ${rows}`,
+        async () =>
+          sql(database, `SELECT string_agg(id::text, ',' ORDER BY id) FROM ${table}`) === rows || null,
+      );
+    const slots = () =>
+      sql(
+        "shop",
+        "SELECT string_agg(slot_name || ' ' || database, ', ' ORDER BY slot_name) FROM pg_replication_slots WHERE slot_name !~ '^pg_'",
+      );
+    const plan = async (spec: DeclaredSpec) =>
+      planCatalog(spec, await primary.catalog.read(insideQuestions(spec)));
+
+    /** Carries the plan out until nothing is left. @returns why something cannot be done. */
+    async function settle(spec: DeclaredSpec): Promise<string> {
+      return until("nothing is left to do", async () => {
+        const { steps, impossible } = await plan(spec);
+        if (steps.length === 0) return impossible.map(({ reason }) => reason).join(" ");
+        const failures = await primary.catalog.run(steps.map(({ statement }) => statement));
+        expect(failures.filter((failure) => failure?.isPassing === false)).toEqual([]);
+        return null;
+      });
+    }
+
+    test("a subscription copies another database, and says before what would not fit (L5)", async () => {
+      for (const name of ["shop", "copy", "second"]) sql("postgres", `CREATE DATABASE ${name}`);
+      for (const name of ["shop", "second"])
+        sql(name, "CREATE TABLE orders (id int PRIMARY KEY); CREATE TABLE customers (id int PRIMARY KEY)");
+      sql("shop", 'CREATE PUBLICATION "all" FOR TABLE orders, customers');
+      sql("copy", "CREATE TABLE orders (id int PRIMARY KEY, extra int NOT NULL)");
+      expect(await settle(COPY)).toBe(
+        "The subscription all: the table public.customers is missing here; the column extra of public.orders must have a value here, and the publisher sends none.",
+      );
+      sql("copy", "ALTER TABLE orders DROP extra; CREATE TABLE customers (id int PRIMARY KEY)");
+      expect(await settle(COPY)).toBe("");
+      sql("shop", "INSERT INTO orders VALUES (1)");
+      await untilRows("copy", "orders", "1");
+    });
+
+    test("one of an earlier release becomes safe, and keeps people's comment (L7)", async () => {
+      sql(
+        "copy",
+        `ALTER SUBSCRIPTION "all" SET (synchronous_commit = off); COMMENT ON SUBSCRIPTION "all" IS 'ask Ann'`,
+      );
+      expect(await primary.catalog.sampleSubscriptions(true)).toMatchObject([
+        { database: "copy", isSafe: false },
+      ]);
+      expect(await settle(COPY)).toBe("");
+      expect(await primary.catalog.sampleSubscriptions(true)).toMatchObject([{ isSafe: true }]);
+      expect(sql("copy", "SELECT obj_description(oid, 'pg_subscription') FROM pg_subscription")).toStartWith(
+        "ask Ann\nguacamole: ",
+      );
+    });
+
+    test("its lag is the publisher's WAL that it has not confirmed", async () => {
+      await until(
+        "it has copied",
+        async () => sql("copy", "SELECT bool_and(srsubstate = 'r') FROM pg_subscription_rel") === "t" || null,
+      );
+      const state = async () => (await primary.catalog.replication({ ...COPY.databases })).subscriptions[0];
+      expect(await state()).toMatchObject({
+        database: "copy",
+        name: "all",
+        slot: "all",
+        tables: 2,
+        copying: 0,
+        errors: 0,
+      });
+      await settle(declare({ copy: { subscriptions: { all: { ...subscriptions.all, isEnabled: false } } } }));
+      await until("it has stopped", async () => (await state())?.isRunning === false || null);
+      sql("shop", "CREATE TABLE bulk AS SELECT generate_series(1, 50000)");
+      expect((await state())?.behindBytes).toBeGreaterThan(1_000_000);
+      expect(await primary.catalog.logTail()).toContain('for subscription "all"');
+    });
+
+    test("another of the same name gets a slot of its own (L8)", async () => {
+      expect(await settle(declare({ copy: { subscriptions }, second: { subscriptions } }))).toBe("");
+      expect(slots()).toBe("all shop, all_2 shop");
+      await untilRows("second", "orders", "1");
+    });
+
+    test("two that share a slot are told, and neither drops it (L8)", async () => {
+      const moved = `ALTER SUBSCRIPTION "all" DISABLE; ALTER SUBSCRIPTION "all" SET (slot_name = 'all')`;
+      expect(sql("second", moved)).toBe("");
+      expect(await settle(COPY)).toContain("a subscription in second takes changes from the same slot all");
+      expect(
+        await settle(declare({ copy: { subscriptions }, second: { subscriptions: { all: null } } })),
+      ).toBe("");
+      expect(slots()).toBe("all shop, all_2 shop");
+      await until(
+        "it is dropped",
+        async () => sql("shop", "SELECT pg_drop_replication_slot('all_2')") === "" || null,
+      );
+    });
+
+    test("a table that comes back is copied once it is empty (L7)", async () => {
+      sql("shop", 'ALTER PUBLICATION "all" DROP TABLE orders');
+      expect(await settle(COPY)).toBe("");
+      sql("shop", "INSERT INTO orders VALUES (2)");
+      sql("shop", 'ALTER PUBLICATION "all" ADD TABLE orders');
+      expect(await settle(COPY)).toContain("public.orders left its publication and is back");
+      sql("copy", "TRUNCATE orders");
+      expect(await settle(COPY)).toBe("");
+      await untilRows("copy", "orders", "1,2");
+    });
+
+    test("a table that was out between two looks is named, and a new row filter is not (L7)", async () => {
+      sql("shop", 'ALTER PUBLICATION "all" SET TABLE orders, customers WHERE (id > 0)');
+      expect(await settle(COPY)).toBe("");
+      sql("shop", 'ALTER PUBLICATION "all" DROP TABLE customers');
+      sql("shop", 'ALTER PUBLICATION "all" ADD TABLE customers WHERE (id > 0)');
+      for (const _again of [1, 2])
+        expect(await settle(COPY)).toContain("public.customers was out of its publication");
+      sql("copy", 'COMMENT ON SUBSCRIPTION "all" IS NULL');
+      expect(await settle(COPY)).toBe("");
+    });
+
+    test("it does not change to a publication that is missing", async () => {
+      const mistyped = declare({
+        copy: { subscriptions: { all: { ...subscriptions.all, publications: ["al"] } } },
+      });
+      expect(await settle(mistyped)).toContain("its publisher has no publication al");
+      expect(sql("copy", "SELECT subpublications FROM pg_subscription")).toBe("{all}");
+    });
+
+    test("what PostgreSQL says of a publisher holds no password", async () => {
+      const source = "host=127.0.0.1 port=1 dbname=shop password='kept to myself' nonsense";
+      const statement = { kind: "set-subscription", inside: "copy", subscription: "all", source } as const;
+      const failure = await until("it has failed", async () => {
+        const [each] = await primary.catalog.run([statement]);
+        return each?.isPassing === false ? each : null;
+      });
+      expect(failure.message).toContain("invalid connection string");
+      expect(failure.message).not.toContain("kept");
+    });
+
+    test("a subscription is dropped although its publisher does not answer", async () => {
+      sql(
+        "copy",
+        "ALTER SUBSCRIPTION \"all\" CONNECTION 'host=127.0.0.1 port=1 dbname=shop connect_timeout=1'",
+      );
+      expect(await settle(declare({ copy: { subscriptions: { all: null } } }))).toBe("");
+      expect(sql("copy", "SELECT count(*) FROM pg_subscription")).toBe("0");
+      expect(sql("shop", "SELECT pg_drop_replication_slot('all')")).toBe("");
+    });
+
+    const cdc = { logicalSlots: { cdc: { plugin: "test_decoding" } } };
+    const removed = { logicalSlots: { cdc: null } };
+
+    test("a logical slot waits for an open transaction, and holds up nothing else", async () => {
+      const { binDirectory, socketDirectory, port } = primary.server;
+      const open = Bun.spawn(
+        [join(binDirectory, "psql"), "-X", `host=${socketDirectory} port=${port} user=postgres dbname=shop`],
+        { stdin: "pipe", stdout: "ignore" },
+      );
+      await open.stdin.write("BEGIN; SELECT txid_current();\n");
+      await open.stdin.flush();
+      await until(
+        "it is open",
+        async () => sql("shop", "SELECT count(backend_xid) FROM pg_stat_activity") === "1" || null,
+      );
+      const { steps } = await plan(declare({ shop: cdc }));
+      const failures = await primary.catalog.run(steps.map(({ statement }) => statement));
+      expect(failures).toEqual([
+        { isPassing: true, message: expect.stringContaining("waits for open transactions") },
+      ]);
+      await open.stdin.end();
+      await open.exited;
+      expect(await settle(declare({ shop: cdc }))).toBe("");
+    });
+
+    test("a lost slot is not created again under its consumer (L3)", async () => {
+      sql("shop", "SELECT pg_drop_replication_slot('cdc')");
+      expect(await settle(declare({ shop: cdc }))).toContain("copy everything anew");
+      await settle(declare({ shop: removed }));
+      expect(await settle(declare({ shop: cdc }))).toBe("");
+    });
+
+    test("a slot moves to another database, and a removal happens once (L8)", async () => {
+      expect(await settle(declare({ shop: removed, copy: cdc }))).toBe("");
+      expect(slots()).toBe("cdc copy");
+      await settle(declare({ copy: removed }));
+      sql("copy", "SELECT pg_create_logical_replication_slot('cdc', 'pgoutput')");
+      await settle(declare({ copy: removed }));
+      expect(slots()).toBe("cdc copy");
+      expect(await settle(declare({ shop: cdc }))).toContain("a slot of the database copy");
+    });
+
+    test("a slot whose creation fails is not lost", async () => {
+      const { steps } = await plan(declare({ shop: { logicalSlots: { typo: { plugin: "wal2jsn" } } } }));
+      await until(
+        "it has failed",
+        async () =>
+          (await primary.catalog.run(steps.map(({ statement }) => statement)))[0]?.message.includes(
+            "wal2jsn",
+          ) || null,
+      );
+      expect(await settle(declare({ shop: { logicalSlots: { typo: {} } } }))).toBe("");
+    });
+  },
+  () => ({ parameters: { wal_level: "logical" } }),
+);
