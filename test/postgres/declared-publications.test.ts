@@ -1,4 +1,4 @@
-/** Declared publications, subscriptions and logical slots, on real PostgreSQL: what is declared is made, and then there is nothing left to do. */
+/** Declared publications on real PostgreSQL: what is declared is made, and then there is nothing left to do. */
 import { expect, test } from "bun:test";
 import {
   changedDeclaration,
@@ -35,7 +35,6 @@ describePrimary(
 
     test("publications have the declared tables, columns and rows", async () => {
       sql("postgres", "CREATE DATABASE shop");
-      sql("postgres", "CREATE DATABASE copy");
       sql(
         "shop",
         "CREATE TABLE orders (id int PRIMARY KEY, total int, note text); CREATE TABLE customers (id int PRIMARY KEY, country text)",
