@@ -60,7 +60,6 @@ const GUARDED: ReadonlySet<string> = new Set([
   "allow_system_table_mods",
   "archive_cleanup_command",
   "archive_command",
-  "archive_library",
   "data_sync_retry",
   "dynamic_library_path",
   "extension_control_path",
@@ -71,17 +70,13 @@ const GUARDED: ReadonlySet<string> = new Set([
   "ignore_system_indexes",
   "jit_provider",
   "krb_server_keyfile",
-  "local_preload_libraries",
   "lo_compat_privileges",
   "log_directory",
   "log_file_mode",
   "log_filename",
-  "oauth_validator_libraries",
   "recovery_end_command",
   USED_BY_GUACAMOLE,
-  "session_preload_libraries",
   "session_replication_role",
-  "shared_preload_libraries",
   "ssl_passphrase_command",
   "ssl_passphrase_command_supports_reload",
   "unix_socket_group",
@@ -89,13 +84,35 @@ const GUARDED: ReadonlySet<string> = new Set([
   "zero_damaged_pages",
 ]);
 
+/** Every library or list of them, also of majors to come. */
+const LIBRARIES = /_librar(?:y|ies)$/;
+
+/** With another value, the text that a superuser sends means something else: a quoted value may end early, or a condition hold. */
+const READING: ReadonlySet<string> = new Set([
+  "array_nulls",
+  "backslash_quote",
+  "standard_conforming_strings",
+  "transform_null_equals",
+]);
+
+/** Encodings in which a backslash can be the second byte of a character, by all of their names, without punctuation. */
+const SWALLOWING_ENCODING =
+  /^(?:sjis|shiftjis(?:2004)?|mskanji|big5|gbk|gb18030|uhc|johab|win(?:dows)?9(?:32|36|49|50))$/;
+
 /** Of extensions: words that mean the same. */
 const GUARDED_WORD =
   /\..*(?:command|program|script|librar(?:y|ies)|lib\w*_location|vmoptions|allowlist|on_init|on_\w+_init|start_proc|init_proc)$/;
 
 /** Whether only `admin` may change it, or set it to this value. */
 export function isGuarded(name: string, value: string | null = null): boolean {
-  return GUARDED.has(name) || GUARDED_WORD.test(name) || (value !== null && hidesCatalog(name, value));
+  if (GUARDED.has(name) || READING.has(name) || LIBRARIES.test(name) || GUARDED_WORD.test(name)) return true;
+  return value !== null && (hidesCatalog(name, value) || hidesBackslashes(name, value));
+}
+
+function hidesBackslashes(name: string, value: string): boolean {
+  return (
+    name === "client_encoding" && SWALLOWING_ENCODING.test(value.toLowerCase().replace(/[^a-z0-9]/g, ""))
+  );
 }
 
 /** Functions in a schema before `pg_catalog` take the place of PostgreSQL's own: a superuser's next query would run them. */

@@ -400,6 +400,14 @@ test("parameters that run programs or load code need admin, also those of extens
   expect(ownerOf("work_mem")).toBeNull();
 });
 
+test("every list of libraries needs admin, and so does what changes how SQL is read", () => {
+  const libraries = ["output_plugin_libraries", "oauth_validator_libraries", "archive_library"];
+  const reading = ["standard_conforming_strings", "backslash_quote", "array_nulls", "transform_null_equals"];
+  expect([...libraries, ...reading].filter((name) => !isGuarded(name))).toEqual([]);
+  const encodings = ["UTF8", "latin1", "WIN1252", "Shift_JIS", "GBK", "windows-950"];
+  expect(encodings.filter((each) => isGuarded("client_encoding", each))).toEqual(encodings.slice(3));
+});
+
 test("only an admin lets other functions take the place of PostgreSQL's own", () => {
   for (const path of ["evil, pg_catalog", '"$user","pg_catalog"'])
     expect(isGuarded("search_path", path)).toBe(true);
