@@ -42,7 +42,7 @@ function setCommand(ports: CliPorts) {
     .option("--schema <names...>", "every table of these schemas, present and future")
     .option(
       "--table <tables...>",
-      "these tables; 'orders(id, total)': only these columns; 'orders where total > 0': only these rows",
+      `these tables; 'orders(id, total)': only these columns; 'orders where total > 0': only these rows; '"Order Items"': a name as in SQL`,
     )
     .option("--operations <list>", "only these: insert,update,delete,truncate", list)
     .option("--via-root", "publish changes of partitions as changes of the partitioned table")
@@ -56,7 +56,7 @@ function setCommand(ports: CliPorts) {
         throw new CliError(EXIT.usage, "name what to publish: --table, --schema or --all-tables");
       const wish: PublicationRequest = {
         ...(allTables === true ? { allTables } : {}),
-        ...(schema === undefined ? {} : { schemas: schema }),
+        ...(schema === undefined ? {} : { schemas: schema.map(nameOf) }),
         ...(table === undefined ? {} : { tables: tablesOf(table) }),
         ...(operations === undefined
           ? {}
@@ -81,8 +81,19 @@ function dropCommand(ports: CliPorts) {
     );
 }
 
-const TABLE =
-  /^\s*(?:(?<schema>[^.(\s]+)\.)?(?<table>[^.(\s]+)\s*(?:\((?<columns>[^)]*)\))?\s*(?:where\s+(?<where>.+))?$/i;
+const QUOTED = '"(?:[^"]|"")+"';
+const NAME = String.raw`${QUOTED}|[^".(\s][^.(\s]*`;
+const COLUMN = String.raw`\s*(?:${QUOTED}\s*|[^",)\s][^,)]*)`;
+const TABLE = new RegExp(
+  String.raw`^\s*(?:(?<schema>${NAME})\.)?(?<table>${NAME})\s*(?:\((?<columns>${COLUMN}(?:,${COLUMN})*)\)\s*)?(?:where\s+(?<where>.+))?$`,
+  "is",
+);
+
+/** A name in double quotes is taken as SQL takes it. Any other stays as it is, with its case. */
+function nameOf(text: string): string {
+  const name = text.trim();
+  return new RegExp(`^${QUOTED}$`).test(name) ? name.slice(1, -1).replaceAll('""', '"') : name;
+}
 
 /** `shop.orders(id, total) where total > 0`. Without a schema: public. */
 export function tablesOf(texts: readonly string[]): NonNullable<PublicationRequest["tables"]> {
@@ -94,10 +105,10 @@ export function tablesOf(texts: readonly string[]): NonNullable<PublicationReque
         EXIT.usage,
         `'${text}' is not a table, with columns or a condition: 'orders(id) where id > 9'`,
       );
-    const named = columns?.split(",").map((column) => column.trim());
-    tables[schema] = {
-      ...tables[schema],
-      [table]: {
+    const named = columns?.match(new RegExp(COLUMN, "g"))?.map(nameOf);
+    tables[nameOf(schema)] = {
+      ...tables[nameOf(schema)],
+      [nameOf(table)]: {
         ...(named === undefined ? {} : { columns: named }),
         ...(where === undefined ? {} : { where }),
       },

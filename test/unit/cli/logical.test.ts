@@ -36,6 +36,17 @@ test("tablesOf() reads tables with columns and conditions", () => {
   expect(() => tablesOf(["(id)"])).toThrow("is not a table");
 });
 
+test("tablesOf() takes names in double quotes as SQL does, and others with their case", () => {
+  expect(
+    tablesOf(['"Order Items"', 'Shop.Users(Id, "a, ""b"")" ,c d)', '"a.b"."c(d" where a\n  and "B"']),
+  ).toEqual({
+    public: { "Order Items": {} },
+    Shop: { Users: { columns: ["Id", 'a, "b")', "c d"] } },
+    "a.b": { "c(d": { where: 'a\n  and "B"' } },
+  });
+  for (const text of ['"open', '""', 'a("b)']) expect(() => tablesOf([text])).toThrow("is not a table");
+});
+
 test("guacamole publication: set, list, drop", async () => {
   const set = await guacamole(["publication", "set", "sales", "orders", "--table", "orders", "lines(id)"]);
   expect(set).toMatchObject({ code: 0, err: "" });
