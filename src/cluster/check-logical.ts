@@ -1,5 +1,5 @@
 /** Checks of declared publications, subscriptions and logical slots that need no server. */
-import { validateName } from "./check-role.ts";
+import { hasControls, validateName } from "./check-role.ts";
 import type { DatabaseSpec } from "./declared.ts";
 import {
   type LogicalSlotSpec,
@@ -10,6 +10,7 @@ import {
 } from "./logical-replication.ts";
 import { isMemberSlot } from "./logical-slots.ts";
 import { validateText } from "./parameter-value.ts";
+import { namedTables } from "./publications.ts";
 import { SLOT_NAME } from "./replication-slots.ts";
 
 type LogicalFields = Pick<DatabaseSpec, "publications" | "subscriptions" | "logicalSlots">;
@@ -41,15 +42,9 @@ export function validateLogical({
   return null;
 }
 
-function validatePublication({
-  allTables,
-  schemas = [],
-  tables = {},
-  operations = PUBLISHED_OPERATIONS,
-}: PublicationSpec): string | null {
-  const named = Object.entries(tables).flatMap(([schema, each]) =>
-    Object.entries(each).map(([table, form]) => ({ schema, table, ...form })),
-  );
+function validatePublication(spec: PublicationSpec): string | null {
+  const { allTables, schemas = [], operations = PUBLISHED_OPERATIONS } = spec;
+  const named = namedTables(spec);
   if (allTables === true && schemas.length + named.length > 0)
     return "allTables includes every schema and table: name none beside it";
   if (named.length > ENTRIES_MAX) return `it names more than ${ENTRIES_MAX} tables`;
@@ -65,7 +60,9 @@ function validatePublication({
     if (columns?.length === 0) return `${name}: columns is empty; leave it out to publish all of them`;
     if (columns !== undefined && schemas.length > 0)
       return `${name}: PostgreSQL takes no columns beside whole schemas`;
-    const badText = where === undefined ? null : validateText(where);
+    const line = where?.replace(/[\t\n\r]/g, " ");
+    if (line !== undefined && hasControls(line)) return `${name}: the condition contains control characters`;
+    const badText = line === undefined ? null : validateText(line);
     if (badText !== null || where?.trim() === "") return `${name}: the condition ${badText ?? "is empty"}`;
   }
   return null;

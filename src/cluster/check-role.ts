@@ -145,6 +145,7 @@ export function mergedMap<T>(
   return Object.keys(merged).length === 0 ? {} : { [key]: merged };
 }
 
-function hasControls(text: string): boolean {
+/** Whether it has a control character, such as a line break. */
+export function hasControls(text: string): boolean {
   return [...text].some((character) => character < " " || character === "\u007f");
 }

@@ -1,62 +1,97 @@
 /** The steps for the publications of a database. Pure. */
+import { err, ok, type Result } from "../base/result.ts";
 import { isSameSet } from "../base/same-set.ts";
 import { PUBLISHED_OPERATIONS, type PublicationSpec } from "../cluster/logical-replication.ts";
-import type {
-  ObservedPublication,
-  ObservedPublications,
-  PublicationStatement,
+import {
+  type JudgedTable,
+  type ObservedPublication,
+  type ObservedPublications,
+  type PublicationStatement,
+  type PublishedTable,
+  tableKey,
 } from "../cluster/publications.ts";
-import { plainCondition } from "../cluster/row-filter.ts";
 import type { LogicalPlan } from "./catalog-step.ts";
 
-/** @param inside the database. */
+/**
+ * A publication with a filter that PostgreSQL refuses is left as it is.
+ *
+ * @param inside the database.
+ */
 export function planPublications(
   inside: string,
   declared: Readonly<Record<string, PublicationSpec | null>>,
   observed: ObservedPublications,
 ): LogicalPlan {
-  const steps = Object.entries(declared).flatMap(([publication, spec]) => {
-    const kind = publicationStep(spec, observed.get(publication));
-    if (kind === null) return [];
-    const statement: PublicationStatement =
-      kind === "drop-publication" || spec === null
-        ? { kind: "drop-publication", inside, publication }
-        : { kind, inside, publication, spec };
-    return [{ statement, what: `publication ${publication}` }];
+  const plans = Object.entries(declared).map(([publication, spec]): LogicalPlan => {
+    const what = `publication ${publication}`;
+    const tables = wantedTables(observed.declared.get(publication) ?? []);
+    if (!tables.ok)
+      return { steps: [], unmet: [{ what, reason: `The publication ${publication}: ${tables.error}.` }] };
+    const present = observed.present.get(publication);
+    const statement = statementFor({ inside, publication }, spec, tables.value, present);
+    return { steps: statement === null ? [] : [{ statement, what }], unmet: [] };
   });
-  return { steps, unmet: [] };
+  return { steps: plans.flatMap(({ steps }) => steps), unmet: plans.flatMap(({ unmet }) => unmet) };
 }
 
-type PublicationKind = PublicationStatement["kind"];
+interface WantedTable extends PublishedTable {
+  /** What PostgreSQL shows once it was given `where`. */
+  readonly shown: string | null;
+}
 
-function publicationStep(
+/** As `TABLE t` in SQL: tables that inherit from a named one get its columns and filter, unless they are named themselves. */
+function wantedTables(judged: readonly JudgedTable[]): Result<readonly WantedTable[], string> {
+  const named = new Set(judged.map(tableKey));
+  const wanted = new Map<string, WantedTable>();
+  for (const { schema, table, columns, filter, heirs } of judged) {
+    if (filter?.ok === false) return err(`the row filter of ${schema}.${table}: ${filter.error}`);
+    const form = { columns, where: filter?.value.written ?? null, shown: filter?.value.rewritten ?? null };
+    for (const name of [{ schema, table }, ...heirs.filter((heir) => !named.has(tableKey(heir)))]) {
+      const each = { ...name, ...form };
+      const other = wanted.get(tableKey(name));
+      if (other !== undefined && !isAsWanted(other, each))
+        return err(
+          `${name.schema}.${name.table} inherits from tables with different columns or row filters: name it, too`,
+        );
+      wanted.set(tableKey(name), each);
+    }
+  }
+  return ok([...wanted.values()]);
+}
+
+function statementFor(
+  place: Pick<PublicationStatement, "inside" | "publication">,
   spec: PublicationSpec | null,
+  tables: readonly WantedTable[],
   present: ObservedPublication | undefined,
-): PublicationKind | null {
-  if (spec === null) return present === undefined ? null : "drop-publication";
-  if (present === undefined) return "create-publication";
+): PublicationStatement | null {
+  if (spec === null) return present === undefined ? null : { kind: "drop-publication", ...place };
   const { allTables = false, schemas = [], viaRoot = false, operations = PUBLISHED_OPERATIONS } = spec;
-  const named = Object.entries(spec.tables ?? {}).flatMap(([schema, each]) =>
-    Object.entries(each).map(([table, form]) => ({ schema, table, ...form })),
-  );
-  const isEmpty = named.length + schemas.length === 0;
-  const wasEmpty = present.tables.length + present.schemas.length === 0;
-  // PostgreSQL cannot change these.
-  if (allTables !== present.allTables || (isEmpty && !wasEmpty)) return "replace-publication";
+  const wanted = { allTables, schemas, tables, viaRoot, operations };
+  if (present === undefined) return { kind: "create-publication", ...place, wanted };
+  // PostgreSQL cannot change this.
+  if (allTables !== present.allTables) return { kind: "replace-publication", ...place, wanted };
+  const own = new Map(present.tables.map((each) => [tableKey(each), each]));
+  const kept = new Set(tables.filter((each) => isAsWanted(own.get(tableKey(each)), each)).map(tableKey));
+  const dropped = {
+    schemas: present.schemas.filter((each) => !schemas.includes(each)),
+    tables: present.tables.filter((each) => !kept.has(tableKey(each))),
+  };
+  const added = {
+    schemas: schemas.filter((each) => !present.schemas.includes(each)),
+    tables: tables.filter((each) => !kept.has(tableKey(each))),
+  };
   const isSame =
     viaRoot === present.viaRoot &&
     isSameSet(operations, present.operations) &&
-    isSameSet(schemas, present.schemas) &&
-    named.length === present.tables.length &&
-    named.every(({ schema, table, columns, where }) => {
-      const own = present.tables.find((each) => each.schema === schema && each.table === table);
-      if (own === undefined) return false;
-      const hasColumns = columns === undefined ? own.columns === null : isSameSet(columns, own.columns ?? []);
-      const hasRows =
-        where === undefined || own.where === null
-          ? where === undefined && own.where === null
-          : plainCondition(where) === plainCondition(own.where);
-      return hasColumns && hasRows;
-    });
-  return isSame ? null : "set-publication";
+    [dropped, added].every((each) => each.schemas.length + each.tables.length === 0);
+  if (isSame) return null;
+  return { kind: "set-publication", ...place, dropped, options: { viaRoot, operations }, added };
+}
+
+/** A filter that was set from the declared text, by 0.3.0 or by hand, shows as `where`. */
+function isAsWanted(own: PublishedTable | undefined, { columns, where, shown }: WantedTable): boolean {
+  if (own === undefined) return false;
+  const hasColumns = columns === null ? own.columns === null : isSameSet(columns, own.columns ?? []);
+  return hasColumns && (own.where === where || own.where === shown);
 }

@@ -2,7 +2,6 @@ import { expect, test } from "bun:test";
 import { validateDatabase } from "../../../src/cluster/check-database.ts";
 import type { DatabaseSpec } from "../../../src/cluster/declared.ts";
 import { sourceText, whyNotStored } from "../../../src/cluster/logical-replication.ts";
-import { plainCondition } from "../../../src/cluster/row-filter.ts";
 
 const OWN = { socketDirectory: "/run/postgresql", port: 5432 };
 const REMOTE = { hosts: ["10.1.0.1:5433", "[fd00::1]"], database: "shop", user: "o'brien" };
@@ -28,14 +27,6 @@ test("whyNotStored() names what is missing, and what would be", () => {
     "the column total of public.orders is missing here",
     "the column extra of public.orders must have a value here, and the publisher sends none",
   ]);
-});
-
-test.each([
-  ["total > 0", "(total > 0)"],
-  ["country = 'NL'", "(country = 'NL'::text)"],
-  ["Country='it''s (A)' AND total>=10", "((country = 'it''s (A)'::text) AND (total >= (10)::numeric))"],
-])("plainCondition() takes %s for %s", (said, stored) => {
-  expect(plainCondition(said)).toBe(plainCondition(stored));
 });
 
 type Fields = Omit<DatabaseSpec, "since">;
