@@ -6,7 +6,9 @@ import {
   validateDatabase,
   validateDatabaseName,
 } from "../cluster/check-database.ts";
+import { hasControls } from "../cluster/check-role.ts";
 import { type DatabaseSpec, databaseSpecOf } from "../cluster/declared.ts";
+import { namedTables } from "../cluster/publications.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import { type Caller, mayDo } from "./access.ts";
 import type { DatabaseRequest } from "./database-documents.ts";
@@ -49,7 +51,7 @@ function requestedDatabase(
       : { subscriptions: mergedPasswords(present?.subscriptions, subscriptions) }),
   };
   const { since: _, ...spec } = mergedDatabase(isReplaced ? null : present, known) as DatabaseSpec;
-  requireDatabase(caller, name, spec);
+  requireDatabase(caller, state, name, spec);
   return mayDo(caller.scopes, "admin") ? { ...spec, isTrusted: true } : spec;
 }
 
@@ -62,9 +64,26 @@ export function databaseFieldsOf({ state, settings, ...rest }: DatabaseRequest):
 }
 
 /** @throws {ApiProblem} 422 if PostgreSQL cannot have such a database, 403 if the change needs `admin`. */
-export function requireDatabase(caller: Caller, name: string, database: DatabaseFields): void {
+export function requireDatabase(
+  caller: Caller,
+  state: ClusterState,
+  name: string,
+  database: DatabaseFields,
+): void {
   const flaw = validateDatabaseName(name) ?? validateDatabase(name, database);
   if (flaw !== null) throw invalidSpec("database", name, flaw);
-  const guarded = guardedDatabaseParts(name, database);
+  // A member of 0.3.0 would refuse every later change of this database.
+  if (state.featureLevel < 6 && hasFilterOfLines(database))
+    throw invalidSpec(
+      "database",
+      name,
+      "until the upgrade is finished, a row filter is one line without tabs",
+    );
+  const guarded = guardedDatabaseParts(name, database, databaseSpecOf(state.spec.declared, name));
   if (guarded.length > 0 && !mayDo(caller.scopes, "admin")) throw tooPowerful(name, guarded, caller);
+}
+
+function hasFilterOfLines({ publications = {} }: DatabaseFields): boolean {
+  const tables = Object.values(publications).flatMap((spec) => namedTables(spec ?? {}));
+  return tables.some(({ where = "" }) => hasControls(where));
 }

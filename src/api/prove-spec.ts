@@ -58,7 +58,7 @@ export async function provenSpec(
   const declares = declaredChanges(present.declared, target.declared);
   requireScopes(caller, differing(present, target, declares));
   requirePolicies(snapshot, target);
-  requireDeclarations(caller, declares);
+  requireDeclarations(caller, state, declares);
   // The servers are asked last, because that takes the longest.
   await requireSettings(ports, snapshot, declares);
   const { parameters, notices } = await provenParameters(ports, snapshot, caller, target, declaresSettings);
@@ -224,9 +224,9 @@ function specChanges<Spec extends { readonly since: number }>(
 }
 
 /** @throws {ApiProblem} 403 or 422 */
-function requireDeclarations(caller: Caller, declares: DeclaredChanges | null): void {
+function requireDeclarations(caller: Caller, state: ClusterState, declares: DeclaredChanges | null): void {
   for (const [name, role] of Object.entries(declares?.roles ?? {}))
     if (role !== null) requireRole(caller, name, role);
   for (const [name, database] of Object.entries(declares?.databases ?? {}))
-    if (database !== null) requireDatabase(caller, name, database);
+    if (database !== null) requireDatabase(caller, state, name, database);
 }

@@ -1,5 +1,6 @@
 /** Checks of declared databases that need no server. */
 
+import { isSameJson } from "../base/json-hash.ts";
 import {
   validateDefaultGrants,
   validateGrantees,
@@ -75,13 +76,27 @@ function validateSchemaName(name: string, isForExtension = false): string | null
   return validateName(name);
 }
 
-/** The parts of a declaration that need `admin`, as far as its text shows. Empty: none. */
-export function guardedDatabaseParts(name: string, database: DatabaseFields): readonly string[] {
+/**
+ * The parts of a declaration that need `admin`, as far as its text shows. Empty: none.
+ *
+ * Only `admin` adds, changes or drops a subscription, so each one that is declared is trusted, whatever `isTrusted` says of the rest.
+ *
+ * @param present the declaration that it replaces.
+ */
+export function guardedDatabaseParts(
+  name: string,
+  database: DatabaseFields,
+  present: DatabaseFields | null,
+): readonly string[] {
+  const before = new Map(Object.entries(present?.subscriptions ?? {}));
+  const changed = Object.entries(database.subscriptions ?? {}).filter(
+    ([subscription, spec]) => !before.has(subscription) || !isSameJson(before.get(subscription), spec),
+  );
   return [
     ...(OWN_DATABASES.has(name) ? ["this database"] : []),
     ...guardedSettings([database.settings ?? {}]),
     // PostgreSQL connects to another server for them, and stores what comes with a superuser's rights.
-    ...Object.keys(database.subscriptions ?? {}).map((subscription) => `subscription ${subscription}`),
+    ...changed.map(([subscription]) => `subscription ${subscription}`),
   ];
 }
 
