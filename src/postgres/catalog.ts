@@ -35,6 +35,7 @@ import {
   SAMPLES_QUERY,
 } from "./logical-catalog-query.ts";
 import { mayStand, openSession, type SuperuserHome } from "./own-session.ts";
+import { RowFilterTrials } from "./row-filter-trial.ts";
 import { eventsSeen, superuserSession } from "./session-settings.ts";
 import { SlowStatements } from "./slow-statements.ts";
 import { OLDEST_MAJOR } from "./versions.ts";
@@ -83,11 +84,13 @@ const COPY_DEADLINE_MS = 1_800_000;
 /** The catalogs of roles and databases, read and written as the superuser over the Unix socket. */
 export class Catalog {
   readonly #options: CatalogOptions;
+  readonly #filters: RowFilterTrials;
   readonly #slow: SlowStatements;
   #sql: postgres.Sql | null = null;
 
   constructor(options: CatalogOptions) {
     this.#options = options;
+    this.#filters = new RowFilterTrials((database) => this.#connect(database, SESSION, 1), options.clock);
     this.#slow = new SlowStatements(options.clock);
   }
 
@@ -181,7 +184,13 @@ export class Catalog {
         const inside = parseInsideRow(row);
         if (logical === undefined) return inside;
         const { home, clock } = this.#options;
-        const replication = readLogical(sql, logical, home().major, clock);
+        const replication = readLogical(
+          sql,
+          logical,
+          home().major,
+          clock,
+          this.#filters.judgeIn(database, sql),
+        );
         return { ...inside, logical: await this.#race(replication, DEADLINE_MS) };
       });
     } catch (error) {

@@ -23,6 +23,7 @@ import {
 import { renderLogicalStatement, slotCreation, slotRemoval } from "./logical-sql.ts";
 import { readPublications } from "./publication-catalog.ts";
 import { identifier } from "./quote-sql.ts";
+import type { JudgeFilters } from "./row-filter-trial.ts";
 
 /** Rejects if it cannot be read. */
 export async function readLogical(
@@ -30,6 +31,7 @@ export async function readLogical(
   { publications = {}, subscriptions = {} }: NonNullable<InsideQuestion["logical"]>,
   major: number | null,
   clock: Clock,
+  judge: JudgeFilters,
 ): Promise<ObservedLogical> {
   const [row] = await sql.unsafe<LogicalRow[]>(LOGICAL_QUERY, [JSON.stringify(Object.keys(subscriptions))]);
   if (row === undefined) throw new Error("the query for logical replication answers with no row");
@@ -46,7 +48,11 @@ export async function readLogical(
         ] as const,
     ),
   );
-  return { ...own, publications: await readPublications(sql, publications), publishers: new Map(publishers) };
+  return {
+    ...own,
+    publications: await readPublications(sql, publications, judge),
+    publishers: new Map(publishers),
+  };
 }
 
 async function describePublisher(

@@ -91,7 +91,7 @@ async function judgeTables(
     const row = found.get(tableKey(each));
     if (row === undefined || each.where === undefined) return [];
     const { table, columns, settings } = row;
-    return [{ each, question: { table, columns, settings, where: each.where } }];
+    return [{ each, question: { table, columns, settings, where: withoutSchema(each.where, row) } }];
   });
   const answers = await judge(asked.map(({ question }) => question));
   const verdicts = new Map(asked.map(({ each }, at) => [each, answers[at]]));
@@ -103,6 +103,19 @@ async function judgeTables(
     heirs: found.get(tableKey(each))?.heirs ?? [],
   });
   return new Map(named.map(([name, tables]) => [name, tables.map(judged)]));
+}
+
+/** A quoted text, or `name.name.` */
+const QUALIFIER =
+  /'(?:[^']|'')*'|("(?:[^"]|"")+"|[\w$]+)\s*\.\s*(?=("(?:[^"]|"")+"|[\w$]+)\s*\.)|"(?:[^"]|"")+"|[\w$]+/g;
+
+/** `public.orders.total` becomes `orders.total`: the table of a trial is in another schema. */
+function withoutSchema(where: string, { schema, table }: TableName): string {
+  const nameOf = (text = "") =>
+    text.startsWith('"') ? text.slice(1, -1).replaceAll('""', '"') : text.toLowerCase();
+  return where.replace(QUALIFIER, (all, first?: string, second?: string) =>
+    nameOf(first) === schema && nameOf(second) === table ? "" : all,
+  );
 }
 
 /** One statement each, for one transaction. */

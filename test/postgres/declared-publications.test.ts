@@ -102,6 +102,7 @@ describePrimary(
          CREATE PUBLICATION f`,
       );
       for (const where of [
+        `public.t.id > 41 AND "public"."t".v <> 'public.t.id'`,
         "a or b and c",
         "(a or b) and c",
         "s = 'NL'",
