@@ -136,6 +136,7 @@ export class ArchiveCheck {
     this.#status = {
       backupCount: this.#backups?.length ?? null,
       newestBackupAtMs: backups.at(-1)?.endedAtMs ?? null,
+      ...(this.#backups?.at(-1)?.flaw === "tablespace" ? { lacksTablespace: true } : {}),
       isUnable,
       checked: this.#checked,
       verdict,
@@ -228,10 +229,10 @@ export class ArchiveCheck {
 
 type Along = Pick<CheckView, "history" | "segmentBytes">;
 
-/** None if it is of another history. */
+/** None if it is of another history, or cannot be recovered to the present. */
 function place(backup: Backup, history: Lineage, segmentBytes: number): readonly PlacedBackup[] {
   const segment = parseWalSegment(backup.startWal, segmentBytes);
-  if (segment === null) return [];
+  if (segment === null || backup.flaw !== undefined) return [];
   const start = { timeline: segment.timeline, lsn: segment.startLsn };
   const { name, endedAtMs, end = start } = backup;
   return isOnHistory(end, history)

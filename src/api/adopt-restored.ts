@@ -29,18 +29,29 @@ export async function adoptRestored(
   caller: RequestCaller,
   member: Member,
 ): Promise<RestoreReport | null> {
+  if (member.stopped !== undefined)
+    throw new ApiProblem({
+      status: 409,
+      code: "member-stopped",
+      detail: `PostgreSQL on ${member.name} is stopped, so it cannot become primary. Nothing was changed.`,
+      hint: `Run 'guacamole member start ${member.name}' first.`,
+    });
   const untilMs = ports.clock.nowMs() + ACCEPTED_MS;
   while (true) {
     await requireMajority(ports);
     const snapshot = readSnapshot(ports);
     const { epoch, primaryId } = requireReign(snapshot, "to replace");
-    const doubt = doubtOfMember(snapshot, member.id)?.why;
+    const doubted = doubtOfMember(snapshot, member.id);
+    // The supervisor knows by itself whether restored data is still in place.
+    const doubt = doubted?.kind === "restored" ? undefined : doubted?.why;
+    const { dataId } = statusOf(snapshot, member.id)?.promises ?? {};
     const question: RestoreQuestion = {
       kind: "adopt-restored",
       epoch,
       // Should another epoch begin after this look, it takes another number, and the loss is not accepted.
       takenTimeline: highestTimeline(snapshot.state),
       ...(doubt === undefined ? {} : { doubt }),
+      ...(dataId === undefined ? {} : { dataId }),
       ...(member.data === "replace" ? { isGivenUp: true } : {}),
     };
     const report = await askToRestore(ports, member, question);

@@ -1,36 +1,45 @@
 /** Has the living primary archive all its WAL, before a restore reads the archive or replaces that primary. */
+import { formatLsn, type Lsn } from "../base/lsn.ts";
+import { err } from "../base/result.ts";
 import { laterWal } from "../cluster/archive.ts";
+import { historyOf, isOnHistory } from "../cluster/histories.ts";
 import { type ClusterSnapshot, readSnapshot, statusOf } from "./cluster-snapshot.ts";
 import type { ApiPorts } from "./ports.ts";
 
 export interface ArchiveEnd {
-  /** The last file that holds the cluster's WAL, by what the members know. Null: they know none. */
+  /** The archive has all WAL up to this file. Null: no member knows one. */
   readonly lastWal: string | null;
-  /** Why the archive does not have that file yet, as a clause. Null: it has. */
+  /** Where the cluster's WAL ends. Null: no member has any. */
+  readonly endLsn: Lsn | null;
+  /** Why the archive may not have all of that, as a clause. Null: it has, or the cluster does not archive. */
   readonly lack: string | null;
 }
 
 const ARCHIVED_MS_MAX = 15_000;
-/** Members report the archive a moment after it has taken its first file. */
-const REPORTED_MS_MAX = 5_000;
 const POLL_MS = 100;
 
 /** The primary commits first: PostgreSQL ends a recovery at a time only when it reads a later commit. */
 export async function archiveNow(ports: ApiPorts): Promise<ArchiveEnd> {
-  const snapshot = readSnapshot(ports);
-  const primaryId = snapshot.state.reign?.primaryId;
-  const isLiving = primaryId !== undefined && statusOf(snapshot, primaryId)?.postgres.kind === "primary";
-  const closed = isLiving ? await ports.prepare(primaryId, "close-wal") : null;
-  if (closed?.ok === false) ports.log.info("restore.wal-not-closed", { why: closed.error });
-  const wanted = closed?.ok === true ? closed.value : null;
-  const untilMs = ports.clock.nowMs() + (wanted === null ? REPORTED_MS_MAX : ARCHIVED_MS_MAX);
+  const before = readSnapshot(ports);
+  const primaryId = before.state.reign?.primaryId;
+  const isLiving = primaryId !== undefined && statusOf(before, primaryId)?.postgres.kind === "primary";
+  const closed = isLiving ? await ports.prepare(primaryId, "close-wal") : err("none runs");
+  if (!closed.ok || closed.value === null) {
+    const endLsn = heldByMembers(before);
+    const lack =
+      closed.ok || endLsn === null
+        ? null
+        : `members have WAL up to ${formatLsn(endLsn)}, and no primary could be asked to archive it (${closed.error})`;
+    return { lastWal: archivedBy(before), endLsn, lack };
+  }
+  const { wal, lsn: endLsn } = closed.value;
+  const untilMs = ports.clock.nowMs() + ARCHIVED_MS_MAX;
   while (true) {
     const lastWal = archivedBy(readSnapshot(ports));
-    if (lastWal !== null && lastWal >= (wanted ?? "")) return { lastWal, lack: null };
+    if (lastWal !== null && lastWal >= wal) return { lastWal, endLsn, lack: null };
     if (ports.clock.nowMs() >= untilMs) {
       const has = lastWal === null ? "is not known to have any file" : `has all up to ${lastWal}`;
-      const lack = wanted === null ? null : `the primary's WAL goes up to ${wanted}, and the archive ${has}`;
-      return { lastWal: wanted, lack };
+      return { lastWal, endLsn, lack: `the primary's WAL goes up to ${wal}, and the archive ${has}` };
     }
     await ports.clock.sleep(POLL_MS);
   }
@@ -41,4 +50,18 @@ function archivedBy(snapshot: ClusterSnapshot): string | null {
   return snapshot.state.members
     .map(({ id }) => statusOf(snapshot, id)?.archive?.lastWal ?? null)
     .reduce(laterWal, null);
+}
+
+/** The furthest position of the present history that a server has reported. */
+function heldByMembers(snapshot: ClusterSnapshot): Lsn | null {
+  const { reign, members } = snapshot.state;
+  const history = reign === null ? null : historyOf(reign);
+  const positions = members.flatMap(({ id, data }) => {
+    const { postgres, isRestored } = statusOf(snapshot, id) ?? {};
+    if (history === null || isRestored === true || data === "replace") return [];
+    if (postgres?.kind !== "primary" && postgres?.kind !== "standby") return [];
+    const lsn = postgres.kind === "primary" ? postgres.writtenLsn : postgres.replayedLsn;
+    return isOnHistory({ timeline: postgres.timeline, lsn }, history) ? [lsn] : [];
+  });
+  return positions.length === 0 ? null : (Math.max(...positions) as Lsn);
 }

@@ -1,5 +1,4 @@
 import { Elysia } from "elysia";
-import { parseLsn } from "../base/lsn.ts";
 import type { BackupReport } from "../cluster/backup.ts";
 import type { Member } from "../cluster/member.ts";
 import {
@@ -97,11 +96,11 @@ async function checkpointTablespaces(ports: ApiPorts, member: Member): Promise<v
     return;
   const written = await ports.prepare(reign.primaryId, "checkpoint-tablespaces");
   if (!written.ok) ports.log.info("backup.primary-not-asked", { why: written.error });
-  const lsn = parseLsn(written.ok ? (written.value ?? "") : "");
+  const end = written.ok ? written.value : null;
   const untilMs = ports.clock.nowMs() + REPLAYED_MS_MAX;
-  while (lsn.ok) {
+  while (end !== null) {
     const postgres = statusOf(readSnapshot(ports), member.id)?.postgres;
-    if (postgres?.kind !== "standby" || postgres.replayedLsn >= lsn.value) return;
+    if (postgres?.kind !== "standby" || postgres.replayedLsn >= end.lsn) return;
     if (ports.clock.nowMs() > untilMs)
       throw refused(member, "it has not replayed the checkpoint after a new tablespace yet");
     await ports.clock.sleep(POLL_MS);

@@ -1,6 +1,7 @@
 /** What can be restored, by what a member has checked (`agent/archive-check.ts`), and in words what is not known. */
 import { commandMarkOf, type RestoreVerdict } from "../cluster/checked-wal.ts";
 import { restoreCommandOf } from "../cluster/parameters.ts";
+import { RESTORED_LOSS } from "../cluster/restore.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { ArchiveDocument } from "./archive-documents.ts";
 import type { ClusterDocument } from "./cluster-documents.ts";
@@ -87,6 +88,8 @@ function whyUnchecked(snapshot: ClusterSnapshot, listed: readonly string[] | und
   const seeing = checks.filter(({ newestBackupAtMs }) => newestBackupAtMs !== null);
   if (seeing.length > 0 && seeing.every(({ isUnable }) => isUnable))
     return `the archive cannot be checked on ${seeing.map(({ name }) => name).join(", ")}; the member's log says why`;
+  if (seeing.length === 0 && checks.some(({ lacksTablespace }) => lacksTablespace))
+    return "a tablespace was created after the last backup, and a restore stops there. Make a new backup";
   const counts = checks.map(({ backupCount }) => backupCount ?? 0);
   if (seeing.length === 0 && Math.max(0, ...counts) >= (listed?.length ?? 1))
     return "no backup is of the cluster's present history";
@@ -107,7 +110,7 @@ function replacedSentence(atMs: number): string {
 
 /** Below feature level 6 only the record of the failover tells of a restore. Null: there was none. */
 function lastReplacementMs({ replacedHistories = [], failovers = [] }: ClusterState): number | null {
-  const restore = failovers.findLast(({ loss }) => loss === "the data was restored to an earlier time");
+  const restore = failovers.findLast(({ loss }) => loss === RESTORED_LOSS);
   const afterMs = restore?.phases.find(({ phase }) => phase === "appointed")?.afterMs ?? 0;
   const moments = [
     replacedHistories.at(-1)?.untilMs ?? [],

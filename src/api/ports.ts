@@ -4,7 +4,7 @@ import type { Log } from "../base/log.ts";
 import type { Result } from "../base/result.ts";
 import type { AccessTrial } from "../cluster/access-trial.ts";
 import type { CertificateAuthority } from "../cluster/authority-change.ts";
-import type { BackupReport, Preparation } from "../cluster/backup.ts";
+import type { BackupReport, Preparation, WalEnd } from "../cluster/backup.ts";
 import type { DeclaredReport } from "../cluster/catalog.ts";
 import type { RequestOrigin } from "../cluster/command.ts";
 import type { Consensus } from "../cluster/consensus.ts";
@@ -100,8 +100,8 @@ export interface ApiPorts {
     isNew: boolean,
     operation?: { readonly operationId?: string },
   ): Promise<Result<BackupReport | null, string>>;
-  /** The error says why the primary has not done it. */
-  prepare(primaryId: MemberId, what: Preparation): Promise<Result<string | null, string>>;
+  /** Null: there was nothing to do. The error says why the primary has not done it. */
+  prepare(primaryId: MemberId, what: Preparation): Promise<Result<WalEnd | null, string>>;
   /** Has a member recover a backup, and says what became of it. Null: it restored nothing. The error says why it was not asked. */
   restore(memberId: MemberId, question: RestoreQuestion): Promise<Result<RestoreReport | null, string>>;
   /** Whether a member has the declared roles and databases. The error says why it is unknown. */

@@ -46,17 +46,18 @@ export async function planRestore(
 
 /** The request, once the primary has archived its WAL. @throws {ApiProblem} 409 if the target needs WAL that is not archived. */
 export async function withArchiveEnd(ports: ApiPorts, restore: RestoreRequest): Promise<RestoreRequest> {
-  const { lastWal, lack } = await archiveNow(ports);
+  const { lastWal, endLsn, lack } = await archiveNow(ports);
   if (restore.target.kind !== "latest") return restore;
   const { reign } = readSnapshot(ports).state;
   if (reign === null || historyOf(reign)?.timeline !== restore.history?.timeline)
     return { ...restore, lastWal: null };
-  if (lack === null || restore.acceptsShorter === true) return { ...restore, lastWal };
+  if (lack === null || restore.acceptsShorter === true)
+    return { ...restore, lastWal, ...(endLsn === null ? {} : { endLsn }) };
   throw new ApiProblem({
     status: 409,
     code: "archive-behind",
-    detail: `The latest WAL is not archived: ${lack}. Nothing was changed.`,
-    hint: "'guacamole status' shows whether the archive takes files. Run the command again when it has them, or add --accept-shorter to go without them.",
+    detail: `The latest WAL is not known to be archived: ${lack}. Nothing was changed.`,
+    hint: "'guacamole status' shows the primary and the archive. Run the command again when both work, or add --accept-shorter: the restore then says what is missing.",
   });
 }
 

@@ -87,7 +87,12 @@ function adoptCommand(ports: CliPorts) {
       const client = await openClient(ports, options);
       const known = await client.get<RestoreDocument[]>("/v1/restore");
       const ready = known.find((each) => each.member === member);
-      if (ready?.reached != null) sayRecovered(ports, ready);
+      if (ready?.reached != null && ready.phase !== "failed") sayRecovered(ports, ready);
+      else
+        say(
+          ports,
+          `${member} has no recovered backup. This is about the data in its data directory, if that is unknown or restored`,
+        );
       await adopt(ports, options, client, member);
       const all = await client.get<RestoreDocument[]>("/v1/restore");
       printResult(ports, options.output, all, renderRestores);

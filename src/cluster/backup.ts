@@ -1,6 +1,6 @@
 /** Full backups of PostgreSQL's data, made by guacamole. */
 
-import type { Position } from "../base/lsn.ts";
+import type { Lsn, Position } from "../base/lsn.ts";
 
 export interface Backup {
   /** Of its directory. */
@@ -16,6 +16,8 @@ export interface Backup {
   readonly end?: Position;
   readonly bytes: number;
   readonly isVerified: boolean;
+  /** By the member's own data. `foreign`: it is another cluster's. `tablespace`: one was created later, and recovery stops there. */
+  readonly flaw?: "foreign" | "tablespace";
 }
 
 /** What a member's supervisor says of backups. */
@@ -45,7 +47,13 @@ export type BackupQuestion =
   | { readonly kind: "list-backups"; readonly directory: string };
 
 /**
- * Asked of the primary. `close-wal`: it commits and ends its WAL file, whose name is the answer; null: it does not archive.
- * `checkpoint-tablespaces`: it writes a checkpoint if a tablespace is newer than the last one, and answers with its WAL position; else null.
+ * Asked of the primary. `close-wal`: if it archives, it commits and ends its WAL file. `checkpoint-tablespaces`: if a tablespace is newer than
+ * the last checkpoint, it writes one.
  */
 export type Preparation = "close-wal" | "checkpoint-tablespaces";
+
+/** Where the primary's WAL ends after that, and in which file. */
+export interface WalEnd {
+  readonly lsn: Lsn;
+  readonly wal: string;
+}

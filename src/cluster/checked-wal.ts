@@ -53,6 +53,8 @@ export interface CheckStatus {
   readonly backupCount: number | null;
   /** When the newest one on the present history ended. Null: there is none. */
   readonly newestBackupAtMs: number | null;
+  /** A tablespace was created after the newest backup. */
+  readonly lacksTablespace?: true;
   /** Its supervisor did not do the last check, so it leaves the work to others for a while. */
   readonly isUnable: boolean;
   /** The newest record that it knows. */

@@ -60,7 +60,8 @@ export function chooseBackup(
   history: Lineage | undefined,
   fromWal: string | null,
 ): Backup | null {
-  const fitting = backups.filter(({ end, startWal, endedAtMs }) => {
+  const fitting = backups.filter(({ end, startWal, endedAtMs, flaw }) => {
+    if (flaw === "foreign") return false;
     const position = end ?? { timeline: timelineOfWal(startWal), lsn: 0 as Lsn };
     return (
       endedAtMs <= atMs && position.lsn <= lsn && (history === undefined || isOnHistory(position, history))

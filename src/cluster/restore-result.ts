@@ -1,6 +1,6 @@
 /** Compares a recovery with its request. PostgreSQL reports success in all the cases that are found here (`roadmap/0020-restores.md`). */
 import type { TimelineId } from "../base/ids.ts";
-import { formatPosition } from "../base/lsn.ts";
+import { formatLsn, formatPosition, LSN_ZERO } from "../base/lsn.ts";
 import { timelineOfWal } from "./archive.ts";
 import { isOnHistory } from "./histories.ts";
 import type { RestoreExpectation } from "./restore.ts";
@@ -55,12 +55,17 @@ function whyOtherHistory({ history }: RestoreExpectation, result: RecoveryResult
 }
 
 /** What recovery did not reach. To PostgreSQL a `restore_command` that fails is the end of the archive. Null: it reached all. */
-export function whyShort({ lastWal }: RestoreExpectation, result: RecoveryResult): string | null {
+export function whyShort({ lastWal, endLsn }: RestoreExpectation, result: RecoveryResult): string | null {
   const { backupWal, highestWal, hasReachedTarget } = result;
   const got = `restore_command ${highestWal === null ? "returned no WAL" : `returned WAL up to ${highestWal}`}`;
   if (!hasReachedTarget) return `${got}, and the target was not reached`;
-  if (lastWal === undefined) return null;
-  if (lastWal === null) return `${got}, and no member knows where the archive ends`;
-  const isWhole = backupWal > lastWal || (highestWal ?? "") >= lastWal;
-  return isWhole ? null : `${got}, but the archive has all up to ${lastWal}`;
+  if (typeof lastWal === "string" && backupWal <= lastWal && (highestWal ?? "") < lastWal)
+    return `${got}, but the archive has all up to ${lastWal}`;
+  // A file that is returned may be damaged, and members may have more than the archive.
+  const replayedLsn = result.ancestors.at(-1)?.endLsn ?? LSN_ZERO;
+  if (endLsn !== undefined && replayedLsn < endLsn)
+    return `${got}, and replay ended at ${formatLsn(replayedLsn)}, but the cluster's WAL goes up to ${formatLsn(endLsn)}`;
+  return lastWal === null && endLsn === undefined
+    ? `${got}, and no member knows where the archive ends`
+    : null;
 }

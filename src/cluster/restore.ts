@@ -1,6 +1,6 @@
 /** A restore of PostgreSQL's data to an earlier time, while the group of members goes on. */
 import type { Epoch, TimelineId } from "../base/ids.ts";
-import type { Position } from "../base/lsn.ts";
+import type { Lsn, Position } from "../base/lsn.ts";
 import type { Lineage } from "./state.ts";
 
 /** The loss that the failover history records for a restore. Released members have written these words. */
@@ -25,6 +25,8 @@ export interface RestoreExpectation {
   readonly replacedAtMs?: number;
   /** Recovery must get as far as this WAL file. Null: nobody knows how far it should get. Absent: the target says it. */
   readonly lastWal?: string | null;
+  /** Recovery must get as far as this position, which a member has. Absent: none is known. */
+  readonly endLsn?: Lsn;
   /** An earlier or unknown end will do. */
   readonly acceptsShorter?: true;
 }
@@ -53,6 +55,8 @@ export type RestoreQuestion =
       readonly kind: "adopt-restored";
       readonly epoch: Epoch;
       readonly doubt?: string;
+      /** Of the data that the doubt is about. */
+      readonly dataId?: string;
       readonly isGivenUp?: true;
       readonly takenTimeline?: TimelineId;
     }

@@ -8,7 +8,7 @@ import { type MemberId, parseMemberName } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import type { AccessTrial } from "../cluster/access-trial.ts";
-import type { BackupQuestion, BackupReport, Preparation } from "../cluster/backup.ts";
+import type { BackupQuestion, BackupReport, Preparation, WalEnd } from "../cluster/backup.ts";
 import type { DeclaredReport } from "../cluster/catalog.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 import type { ExistingServer } from "../cluster/existing-server.ts";
@@ -164,7 +164,7 @@ export const BACKUPS: MemberCall<
 };
 
 /** The primary writes WAL that a backup or a restore needs. */
-export const PREPARE: MemberCall<{ readonly what: Preparation }, { readonly written: string | null }> = {
+export const PREPARE: MemberCall<{ readonly what: Preparation }, { readonly written: WalEnd | null }> = {
   method: "prepare",
   deadlineMs: 25_000,
   answer: async ({ probe }, { what }) => {

@@ -1,19 +1,20 @@
 /** The statements of a `Preparation`. */
 import type postgres from "postgres";
-import type { Preparation } from "../cluster/backup.ts";
+import { parseLsn } from "../base/lsn.ts";
+import type { Preparation, WalEnd } from "../cluster/backup.ts";
 import { WRITE_STATEMENTS } from "./probe-query.ts";
 
 const ARCHIVES = "SELECT WHERE current_setting('archive_mode') <> 'off'";
 /** At the end of a file the position is the next file's first. */
-const SWITCH = "SELECT pg_walfile_name(pg_switch_wal() - 1) AS written";
+const SWITCH = "SELECT lsn::text, pg_walfile_name(lsn - 1) AS wal FROM pg_switch_wal() AS lsn";
 /** A backup begins at a checkpoint, and a restore does not replay `CREATE TABLESPACE`. */
 const NEW_TABLESPACES = `
   SELECT FROM pg_tablespace, pg_control_checkpoint()
   WHERE oid >= 16384 AND age(xmin) <= age(split_part(next_xid, ':', 2)::xid)`;
-const POSITION = "SELECT pg_current_wal_flush_lsn()::text AS written";
+const POSITION = "SELECT lsn::text, pg_walfile_name(lsn - 1) AS wal FROM pg_current_wal_flush_lsn() AS lsn";
 
-/** @returns the answer that `Preparation` names. */
-export async function prepare(sql: postgres.Sql, what: Preparation): Promise<string | null> {
+/** Null: there was nothing to do. */
+export async function prepare(sql: postgres.Sql, what: Preparation): Promise<WalEnd | null> {
   const isClosing = what === "close-wal";
   if ((await sql.unsafe(isClosing ? ARCHIVES : NEW_TABLESPACES)).length === 0) return null;
   if (isClosing)
@@ -22,6 +23,8 @@ export async function prepare(sql: postgres.Sql, what: Preparation): Promise<str
       await transaction.unsafe(WRITE_STATEMENTS.write);
     });
   else await sql.unsafe("CHECKPOINT");
-  const [row] = await sql.unsafe<{ written: string }[]>(isClosing ? SWITCH : POSITION);
-  return row?.written ?? null;
+  const [row] = await sql.unsafe<{ lsn: string; wal: string }[]>(isClosing ? SWITCH : POSITION);
+  const lsn = parseLsn(row?.lsn ?? "");
+  if (row === undefined || !lsn.ok) throw new Error("PostgreSQL does not say where its WAL ends");
+  return { wal: row.wal, lsn: lsn.value };
 }

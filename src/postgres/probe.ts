@@ -1,7 +1,7 @@
 import postgres from "postgres";
 import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/message-of.ts";
-import type { Preparation } from "../cluster/backup.ts";
+import type { Preparation, WalEnd } from "../cluster/backup.ts";
 import { REPLICATION_ROLE } from "../cluster/hba-own.ts";
 import { MEMBER_SLOT_PREFIX, type SeenLogicalSlots } from "../cluster/logical-slots.ts";
 import { STANDBY_LIMITS } from "../cluster/parameter-rules.ts";
@@ -157,7 +157,7 @@ export class Probe {
   }
 
   /** Rejects if it took too long. */
-  prepare(what: Preparation, deadlineMs: number): Promise<string | null> {
+  prepare(what: Preparation, deadlineMs: number): Promise<WalEnd | null> {
     return this.#alone(deadlineMs, (sql) => prepare(sql, what));
   }
 

@@ -164,8 +164,13 @@ function targetSettings({ kind, value }: RestoreTarget, timeline: string): Reado
     recovery_target_inclusive: "on",
     ...Object.fromEntries(targets.filter((name) => name !== wanted).map((name) => [name, ""])),
     // Last: PostgreSQL refuses to unset a target while another is set.
-    ...(wanted === null ? {} : { [wanted]: value }),
+    ...(wanted === null ? {} : { [wanted]: kind === "time" ? withOffset(value) : value }),
   };
+}
+
+/** When it starts, PostgreSQL knows no names of zones yet. */
+function withOffset(time: string): string {
+  return time.replace(/ ?(?:Z|UTC|GMT)$/i, "+00");
 }
 
 /** The command may have a key in it, so it is no argument. */

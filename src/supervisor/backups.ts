@@ -83,7 +83,7 @@ export class Backups {
   /** A backup that ends meanwhile may be missing in the list, so it still counts as running. */
   async #list(directory: string): Promise<Pick<BackupReport, "backups" | "running">> {
     const running = this.#running;
-    return { running, backups: await listBackups(directory) };
+    return { running, backups: await listBackups(directory, this.#options.paths.dataDirectory) };
   }
 
   /** What is being made is given up. */
@@ -182,12 +182,12 @@ async function removeUnfinished(path: string): Promise<void> {
 }
 
 /** The complete backups in a directory, oldest first. A file without its backup says nothing. */
-async function listBackups(directory: string): Promise<readonly Backup[]> {
+async function listBackups(directory: string, ownData: string): Promise<readonly Backup[]> {
   const names = new Set(await namesIn(directory));
   const described = [...names].filter(
     (name) => name.endsWith(DESCRIPTION) && names.has(name.slice(0, -DESCRIPTION.length)),
   );
-  const read = await Promise.all(described.map((name) => readBackup(join(directory, name))));
+  const read = await Promise.all(described.map((name) => readBackup(join(directory, name), ownData)));
   return read.filter((backup) => backup !== null).sort((one, other) => one.endedAtMs - other.endedAtMs);
 }
 
@@ -204,16 +204,34 @@ async function namesIn(directory: string): Promise<readonly string[]> {
 }
 
 /** Null: it is something else. */
-async function readBackup(file: string): Promise<Backup | null> {
+async function readBackup(file: string, ownData: string): Promise<Backup | null> {
   try {
     const value = parseJson(await readFile(file, "utf8"));
     if (!isBackup(value)) return null;
-    const end = await readBackupEnd(file.slice(0, -DESCRIPTION.length));
-    return end === null ? value : { ...value, end };
+    const directory = file.slice(0, -DESCRIPTION.length);
+    const [end, flaw] = [await readBackupEnd(directory), await flawOf(directory, ownData)];
+    return { ...value, ...(end === null ? {} : { end }), ...(flaw === null ? {} : { flaw }) };
   } catch (error) {
     if (error instanceof SyntaxError) return null;
     throw error;
   }
+}
+
+/** Null: none, or the member has no data to compare it with. */
+async function flawOf(backup: string, ownData: string): Promise<NonNullable<Backup["flaw"]> | null> {
+  const [theirs, ours] = [await systemOf(backup), await systemOf(ownData)];
+  if (ours === null) return null;
+  if (theirs !== ours) return "foreign";
+  const tablespaces = await namesIn(join(backup, "pg_tblspc"));
+  return (await namesIn(join(ownData, "pg_tblspc"))).every((oid) => tablespaces.includes(oid))
+    ? null
+    : "tablespace";
+}
+
+/** The control file begins with the system identifier. */
+async function systemOf(dataDirectory: string): Promise<string | null> {
+  const file = Bun.file(join(dataDirectory, "global", "pg_control"));
+  return (await file.exists()) ? (await file.slice(0, 8).bytes()).toHex() : null;
 }
 
 /** Other files may lie there, too. */

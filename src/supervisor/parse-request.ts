@@ -257,6 +257,7 @@ function parseRequest(fields: Fields): SupervisorRequest {
         kind,
         epoch: epoch(fields["epoch"]),
         ...optional(fields, "doubt", text),
+        ...optional(fields, "dataId", text),
         ...(fields["isGivenUp"] === true ? { isGivenUp: true } : {}),
         ...optional(fields, "takenTimeline", timelineId),
       };
@@ -306,6 +307,7 @@ function restoreRequest(fields: Fields): RestoreRequest {
     })),
     ...optional(fields, "takenTimeline", timelineId),
     ...optional(fields, "atMs", whole),
+    ...optional(fields, "endLsn", (value, name) => whole(value, name) as Lsn),
     ...optional(fields, "replacedAtMs", whole),
     ...optional(fields, "operationId", text),
     ...(fields["acceptsShorter"] === true ? { acceptsShorter: true } : {}),

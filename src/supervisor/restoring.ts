@@ -180,16 +180,31 @@ export class Restoring {
     return timelines.some(({ timeline, epoch }) => timeline === position.timeline && epoch === EPOCH_ZERO);
   }
 
-  get report(): RestoreReport | null {
+  get #keptIn(): string | null {
     const { beforeRestoreDirectory } = this.#paths;
-    const keptIn = existsSync(beforeRestoreDirectory) ? beforeRestoreDirectory : null;
+    return existsSync(beforeRestoreDirectory) ? beforeRestoreDirectory : null;
+  }
+
+  get report(): RestoreReport | null {
     const { other } = this.#options.data;
-    if (other !== null)
-      return { ...keptOf(other), problem: other.found.isToRecover ? this.#whyNotBeside() : null, keptIn };
+    if (other === null) return this.#reportOfKept();
+    return {
+      ...keptOf(other),
+      problem: other.found.isToRecover ? this.#whyNotBeside() : null,
+      keptIn: this.#keptIn,
+    };
+  }
+
+  #reportOfKept(): RestoreReport | null {
+    const keptIn = this.#keptIn;
     if (this.#kept === null) return keptIn === null ? null : { ...NO_RECORD, keptIn };
     const isPassedOver = this.#kept.phase === "in-place" && !this.isUnadopted;
     if (isPassedOver && this.#kept.foundBy !== undefined) return null;
-    const over = { phase: "failed", problem: "the cluster went on without the restored data" } as const;
+    const over = {
+      phase: "failed",
+      problem:
+        "the cluster went on without the restored data, and cloned this member. Begin the restore again",
+    } as const;
     const { takenTimeline, output, ...told } = this.#kept;
     return { ...told, ...(isPassedOver ? over : {}), keptIn };
   }
@@ -229,9 +244,12 @@ export class Restoring {
   }
 
   async #describe(withOutput: boolean): Promise<RestoreReport | null> {
-    const { report } = this;
-    if (report === null) return null;
     const { restoreDirectory } = this.#paths;
+    // Beside unknown data, an operator waits for the restore that was asked for.
+    const isAsked =
+      this.#kept?.target != null && (this.#kept.phase === "copying" || existsSync(restoreDirectory));
+    const report = isAsked ? this.#reportOfKept() : this.report;
+    if (report === null) return null;
     const output = withOutput && report.phase === "failed" ? (this.#kept?.output ?? "") : "";
     const progress = (await this.#progress?.describe(report.phase)) ?? null;
     return {
@@ -244,8 +262,9 @@ export class Restoring {
 
   /** Begins to recover a backup beside the data. It is refused at once where it cannot succeed. */
   async #begin(request: RestoreRequest): Promise<void> {
-    const phase = this.report?.phase;
-    const isFound = this.report?.foundBy !== undefined && phase !== "adopted";
+    const { phase, foundBy } = this.#reportOfKept() ?? {};
+    const isFound =
+      (foundBy !== undefined && phase !== "adopted") || this.#options.data.other?.found.isToRecover === true;
     if (phase === "copying" || phase === "recovering" || phase === "in-place" || isFound)
       throw new RequestRefused("unavailable", "a restore is under way here: 'guacamole restore status'");
     if (existsSync(this.#paths.beforeRestoreDirectory))
@@ -302,25 +321,43 @@ export class Restoring {
   }
 
   /** The cluster is to have the recovered data: this member's data changes places with it. */
-  async #replaceData({ epoch, doubt, isGivenUp, takenTimeline = 0 as TimelineId }: Adoption): Promise<void> {
+  async #replaceData(request: Adoption): Promise<void> {
+    const { epoch, isGivenUp, takenTimeline = 0 as TimelineId } = request;
+    const { data, promises } = this.#options;
     this.recoverOther();
-    const other = this.#options.data.other ?? (await this.#doubted(doubt));
+    // The request may have waited for a clone, which has replaced the data that was doubted.
+    const isSameData = request.dataId === promises.current.dataId;
+    const other = data.other ?? (await this.#doubted(isSameData ? request.doubt : undefined));
     const hasCopy = ["copying", "recovering", "ready"].includes(this.#kept?.phase ?? "");
     if (other !== null && hasCopy && isGivenUp !== true)
       throw new RequestRefused(
         "unavailable",
         `it has unknown data, and a backup in ${this.#paths.restoreDirectory}. To adopt the first, remove the second: 'guacamole restore forget'. To adopt the second, give up the first: 'guacamole member reinit'`,
       );
+    if (
+      other !== null &&
+      isGivenUp === true &&
+      this.#kept?.phase === "failed" &&
+      this.#kept.foundBy === undefined
+    )
+      throw new RequestRefused(
+        "unavailable",
+        `its data was given up, and its restore has failed: ${this.#kept.problem}`,
+      );
     if (other !== null && !hasCopy) this.#take(other);
     const kept = this.#kept;
     if (!hasCopy && this.isUnadopted) return this.#options.pledge(epoch);
     if (kept?.phase === "failed" && kept.foundBy !== undefined) {
-      this.#recoverFound(kept);
+      const { output, ...again } = kept;
+      this.#recoverFound({ ...again, problem: null });
       throw new RequestRefused("unavailable", "it is recovered once more first: run the command again then");
     }
     if (kept?.phase === "recovering") throw new RequestRefused("unavailable", RECOVERED_FIRST);
     if (kept?.phase !== "ready" || !existsSync(this.#paths.restoreDirectory))
-      throw new RequestRefused("unavailable", "no data is recovered here that could be put in place");
+      throw new RequestRefused(
+        "unavailable",
+        `no recovered data is here that could be put in place${this.report?.problem == null ? "" : `: ${this.report.problem}`}`,
+      );
     const timeline = kept.position?.timeline ?? 0;
     // What somebody brought here cannot be recovered again. Its promotion takes a new number all the same.
     if (timeline <= takenTimeline && kept.foundBy === undefined) {

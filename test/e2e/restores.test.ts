@@ -68,7 +68,7 @@ describeLife("restores", OWN_BACKUPS.makeCluster, (part) => {
     renameSync(archive, `${archive}.away`);
     const { exitCode, stderr } = await life.ask(primary, "restore", "begin", "--latest", "--yes");
     renameSync(`${archive}.away`, archive);
-    expect(stderr).toContain("The latest WAL is not archived");
+    expect(stderr).toContain("The latest WAL is not known to be archived");
     expect(exitCode).toBe(3);
     await life.sql(primary, "select pg_reload_conf()");
     await life.seen("the archive has caught up", (seen) => seen.archive?.waitingFiles === 0);

@@ -33,7 +33,7 @@ function clusterWithDisks(installation = newestPostgres()) {
   const [disk, backups] = [makeOwned(join(cluster.root, "disk")), makeOwned(join(cluster.root, "backups"))];
   for (const [at, { directory, configPath }] of cluster.members.entries()) {
     const own = makeOwned(join(directory, "disk"));
-    for (const name of TABLESPACES) makeOwned(join(own, name));
+    for (const name of [...TABLESPACES, "late"]) makeOwned(join(own, name));
     const script = 'mount --bind "$1" "$2" && shift 2 && exec "$@"';
     hosts[at]?.enter.push("unshare", "--mount", "sh", "-c", script, "sh", own, disk);
     const config = readFileSync(configPath, "utf8");
@@ -127,6 +127,15 @@ describeLife(
       await restore(life, rows, "--to-name", "first", "--from", backup);
       for (const member of life.cluster.members)
         expect(await life.sql(member, "select n from old")).toBe("7");
+    });
+
+    part("is not called restorable beyond a tablespace that is newer than the backup", async (life) => {
+      await onPrimary(life, `create tablespace late location '${join(diskOf(life), "late")}'`);
+      await life.seen(
+        "status asks for a backup",
+        ({ archive }) => archive?.restorableNote?.includes("Make a new backup") === true,
+      );
+      await onPrimary(life, "drop tablespace late", "checkpoint");
     });
 
     part(

@@ -104,8 +104,27 @@ test("a link to the member's WAL is not followed", async () => {
 });
 
 test("with unknown data in place, neither that nor the recovered backup is adopted", async () => {
-  expect(await m1.refusal({ kind: "adopt-restored", epoch: epoch(1), doubt: "it is an earlier copy" })).toBe(
-    "unavailable",
-  );
+  const { dataId } = (await m1.look()).promises;
+  const doubt = { doubt: "it is an earlier copy", ...(dataId === undefined ? {} : { dataId }) };
+  expect(await m1.refusal({ kind: "adopt-restored", epoch: epoch(1), ...doubt })).toBe("unavailable");
   expect(await m1.restore({ kind: "describe-restore" })).toMatchObject({ phase: "ready", keptIn: null });
+});
+
+test("a doubt about data that a clone has replaced since makes nothing restored", async () => {
+  await m1.restore({ kind: "forget-restore" });
+  const question = {
+    kind: "adopt-restored",
+    epoch: epoch(1),
+    doubt: "it is an earlier copy",
+    dataId: "before",
+  } as const;
+  expect(await m1.refusal(question)).toBe("unavailable");
+  expect(await m1.restore({ kind: "describe-restore" })).toBeNull();
+});
+
+test("a time may be written as status prints it", async () => {
+  const value = m1.sql(`SELECT to_char(now() AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"')`);
+  expect((await recover({ kind: "time", value })).problem).toContain(
+    "a tablespace was created after the backup",
+  );
 });

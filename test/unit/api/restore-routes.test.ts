@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { ProblemDocument } from "../../../src/api/problem.ts";
 import type { MemberId } from "../../../src/base/ids.ts";
-import { ok } from "../../../src/base/result.ts";
+import { err, ok } from "../../../src/base/result.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { Change } from "../../../src/cluster/command.ts";
 import { isBusy } from "../../../src/cluster/operations.ts";
@@ -9,7 +9,6 @@ import type { RestoreRequest } from "../../../src/cluster/restore.ts";
 import { DEFAULT_SPEC } from "../../../src/cluster/spec.ts";
 import type { Operation } from "../../../src/cluster/state.ts";
 import { followHostOperation } from "../../../src/decision/follow-host-operation.ts";
-import { timeline } from "../../support/first-release/life.ts";
 import {
   ADMIN,
   applyCommands,
@@ -17,6 +16,7 @@ import {
   M2,
   M3,
   OPERATOR,
+  PRIMARY,
   pollingClock,
   read,
   reignOf,
@@ -45,7 +45,7 @@ function cluster(featureLevel = 6) {
   fake.state = stateOf({
     featureLevel,
     spec: spec as never,
-    reign: reignOf({ lineage: { timeline: timeline(1), ancestors: [] } }),
+    reign: reignOf({ lineage: { timeline: PRIMARY.timeline, ancestors: [] } }),
   });
   applyCommands(fake);
   const asked: { readonly memberId: MemberId; readonly restore?: RestoreRequest }[] = [];
@@ -112,6 +112,15 @@ test("members of 0.3.0 get no entry that they do not know", async () => {
   const { fake, asked } = cluster(5);
   expect((await request(fake, "POST", "/v1/restore", { latest: true, from: "/backup" })).status).toBe(202);
   expect([asked.length, fake.state?.operations]).toEqual([1, []]);
+});
+
+test("a primary that cannot be asked for its last WAL is no sign that the archive has it (R2)", async () => {
+  const { fake, asked } = cluster();
+  Object.assign(fake.ports, { prepare: async () => err("too many clients") });
+  const refused = await request(fake, "POST", "/v1/restore", { latest: true, from: "/backup" });
+  expect([(await read<ProblemDocument>(refused)).code, asked]).toEqual(["archive-behind", []]);
+  await request(fake, "POST", "/v1/restore", { latest: true, from: "/backup", acceptShorter: true });
+  expect(asked[0]?.restore?.endLsn).toBe(PRIMARY.writtenLsn);
 });
 
 test("without a majority no data changes places", async () => {

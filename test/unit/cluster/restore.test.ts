@@ -83,6 +83,7 @@ test("the backup is the newest of that history from before the target", () => {
     "d",
   ]);
   expect(chosen(LATEST, PRESENT)).toBe("b");
+  expect(chooseBackup([{ ...backup("x", 1, 1, 1), flaw: "foreign" }], LATEST, FIRST, null)).toBeNull();
   expect(chosen({ kind: "lsn", value: "", lsn: position(1, 450).lsn }, FIRST)).toBe("c");
   expect([null, wal(1, 150)].map((from) => chosen({ kind: "name", value: "before" }, FIRST, from))).toEqual([
     "a",
@@ -122,6 +123,8 @@ describe("a result", () => {
     [{ lastWal: wal(2, 7) }, {}, null],
     [{ lastWal: wal(2, 8) }, {}, "but the archive has all up to"],
     [{ lastWal: null }, {}, "no member knows"],
+    [{ lastWal: wal(2, 7), endLsn: position(2, 700).lsn }, {}, null],
+    [{ lastWal: wal(2, 7), endLsn: position(2, 701).lsn }, {}, "but the cluster's WAL goes up to"],
     [{}, { hasReachedTarget: false }, "the target was not reached"],
   ])("for %j with %j is short: %j (R2)", (expected, over, why) => {
     expect(whyShort(expected, { ...GOOD, ...over })).toEqual(
