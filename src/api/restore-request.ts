@@ -154,10 +154,10 @@ async function sourceOf(
   const seen = told.find(({ report }) => report?.backups.some((each) => each.name === name));
   if (seen?.report != null)
     return { member: seen.member, source: { kind: "directory", value: `${seen.report.directory}/${name}` } };
-  const [oldest] = all;
+  const oldest = all.find(({ flaw }) => flaw !== "foreign");
   const known =
     oldest === undefined
-      ? `No backup is seen by ${standbys.map((each) => each.name).join(" or ")}`
+      ? `No backup of this cluster is seen by ${standbys.map((each) => each.name).join(" or ")}`
       : `No backup of timeline ${expected.history?.timeline}'s history ended before the target; the oldest of all ended at ${toInstant(oldest.endedAtMs)}`;
   const errors = told.flatMap(({ member, error }) => (error === null ? [] : [` (${member.name}: ${error})`]));
   throw new ApiProblem({
