@@ -38,7 +38,10 @@ export interface CatalogLoopOptions {
   /** Commits a change of this generation's declaration. Never rejects. */
   readonly declare: (generation: Generation, changes: DeclaredChanges) => Promise<void>;
   /** What `SubscriptionWatch` has found. */
-  readonly troubles: () => readonly SubscriptionTrouble[];
+  readonly watch: () => {
+    readonly troubles: readonly SubscriptionTrouble[];
+    readonly isAnyUnwell: boolean;
+  } | null;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -116,7 +119,10 @@ export class CatalogLoop {
     const { revision, problems } = this.#report;
     const marked = this.#paused?.marked ?? [];
     const isDeclared = this.#options.consensus.state.spec.declared !== undefined;
-    const troubles = [...this.#unmetSubscriptions(), ...this.#options.troubles()].slice(0, TROUBLES_MAX);
+    const troubles = [...this.#unmetSubscriptions(), ...(this.#options.watch()?.troubles ?? [])].slice(
+      0,
+      TROUBLES_MAX,
+    );
     if (!this.isPrimary || (!isDeclared && marked.length + troubles.length === 0)) return null;
     const count = (state: DeclaredProblem["state"]) => problems.filter((each) => each.state === state).length;
     return {
@@ -213,9 +219,11 @@ export class CatalogLoop {
       ended === settled.ended;
     const inside = insideQuestions(declared);
     const nowMs = clock.nowMs();
-    const isTroubled = this.#report.problems.some(
-      ({ what = "", state }) => state === "pending" || /^(?:subscription|logical slot) /.test(what),
-    );
+    const isTroubled =
+      this.#options.watch()?.isAnyUnwell === true ||
+      this.#report.problems.some(
+        ({ what = "", state }) => state === "pending" || /^(?:subscription|logical slot) /.test(what),
+      );
     const isInsideDue =
       inside.size > 0 && nowMs - (this.#settled?.atMs ?? nowMs) >= (isTroubled ? TROUBLED_MS : INSIDE_MS);
     if (settled !== null && fingerprint !== settled.fingerprint) this.#hurry();

@@ -3,6 +3,7 @@ import type { Clock } from "../base/clock.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { Consensus } from "../cluster/consensus.ts";
+import type { DatabaseSpec } from "../cluster/declared.ts";
 import { declaredSubscriptions } from "../cluster/paused-subscriptions.ts";
 import { maskedText } from "../cluster/secrets.ts";
 import type { SubscriptionSample, SubscriptionTrouble } from "../cluster/subscriptions.ts";
@@ -13,8 +14,10 @@ export interface SubscriptionWatchOptions {
   readonly consensus: Consensus;
   /** Each rejects if PostgreSQL cannot be asked. */
   readonly catalog: {
-    /** @param withTables also look into each database, for tables that nobody copies. */
-    sampleSubscriptions(withTables: boolean): Promise<readonly SubscriptionSample[]>;
+    /** @param declared for a thorough look, which asks each database and its publishers. */
+    sampleSubscriptions(
+      declared: Readonly<Record<string, DatabaseSpec>> | null,
+    ): Promise<readonly SubscriptionSample[]>;
     logTail(): Promise<string>;
     close(): Promise<void>;
   };
@@ -24,7 +27,7 @@ export interface SubscriptionWatchOptions {
 }
 
 const LOOK_MS = 5_000;
-/** While there is no subscription, and for the tables of healthy ones. */
+/** While there is no subscription, and between thorough looks. */
 const CALM_MS = 60_000;
 const ERROR_MAX = 300;
 
@@ -34,7 +37,7 @@ export class SubscriptionWatch {
   #progress = new Map<number, Progress>();
   #troubles: readonly SubscriptionTrouble[] = [];
   #lookedAtMs = Number.NEGATIVE_INFINITY;
-  #tablesDueAtMs = 0;
+  #thoroughAtMs = 0;
   #complaint: string | null = null;
 
   constructor(options: SubscriptionWatchOptions) {
@@ -44,6 +47,11 @@ export class SubscriptionWatch {
 
   get troubles(): readonly SubscriptionTrouble[] {
     return this.#troubles;
+  }
+
+  /** One of them has lost its connection or fails, if only for a moment: its slot may be gone. */
+  get isAnyUnwell(): boolean {
+    return [...this.#progress.values()].some(({ unwellSinceMs }) => unwellSinceMs !== null);
   }
 
   start(): void {
@@ -77,11 +85,13 @@ export class SubscriptionWatch {
   }
 
   async #look(nowMs: number): Promise<void> {
-    const { catalog } = this.#options;
-    const withTables = nowMs >= this.#tablesDueAtMs;
-    const samples = await catalog.sampleSubscriptions(withTables);
+    const { catalog, consensus } = this.#options;
+    const isThorough = nowMs >= this.#thoroughAtMs;
+    if (isThorough) this.#thoroughAtMs = nowMs + CALM_MS;
+    const samples = await catalog.sampleSubscriptions(
+      isThorough ? (consensus.state.spec.declared?.databases ?? {}) : null,
+    );
     this.#lookedAtMs = nowMs;
-    if (withTables && !samples.some(({ isCopyIdle }) => isCopyIdle)) this.#tablesDueAtMs = nowMs + CALM_MS;
     this.#progress = new Map(
       samples.map((each) => [each.id, progressAfter(this.#progress.get(each.id) ?? null, each, nowMs)]),
     );

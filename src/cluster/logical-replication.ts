@@ -60,6 +60,9 @@ export interface LogicalSlotSpec {
 
 export const DEFAULT_PLUGIN = "pgoutput";
 
+/** The error of a publisher that answers, but cannot read its publications now. */
+export const PUBLISHER_LOCKED = "a published table is locked";
+
 /** Where this server listens for programs on its own host. */
 export interface OwnPlace {
   readonly socketDirectory: string;
@@ -136,6 +139,8 @@ export interface TableForm {
   readonly schema: string;
   readonly table: string;
   readonly columns: Readonly<Record<string, ColumnForm>>;
+  /** It, or one of its partitions. */
+  readonly isUnlogged?: boolean;
 }
 
 export interface ColumnForm {
@@ -155,6 +160,9 @@ export function whyNotStored(published: readonly TableForm[], here: readonly Tab
       isRequired && !Object.hasOwn(columns, column) ? [column] : [],
     );
     return [
+      ...(own.isUnlogged === true
+        ? [`the table ${name} is unlogged here, so each change of the primary empties it`]
+        : []),
       ...missing.map((column) => `the column ${column} of ${name} is missing here`),
       ...required.map(
         (column) => `the column ${column} of ${name} must have a value here, and the publisher sends none`,

@@ -5,6 +5,8 @@ import type { PublicationSpec, PublishedOperation } from "./logical-replication.
 export interface ObservedPublications {
   /** By name, as far as they exist. */
   readonly present: ReadonlyMap<string, ObservedPublication>;
+  /** Those that could not be read, because one of their tables is locked. */
+  readonly locked: readonly string[];
   /** By publication: what PostgreSQL makes of each table that its declaration names. */
   readonly declared: ReadonlyMap<string, readonly JudgedTable[]>;
 }

@@ -1,5 +1,5 @@
 /** Declared subscriptions and logical slots as PostgreSQL has them, and their changes. */
-import type { TableRecord } from "./table-record.ts";
+import type { TableEntries, TableRecord } from "./table-record.ts";
 
 export interface ObservedSubscription {
   readonly isEnabled: boolean;
@@ -28,10 +28,15 @@ export interface ObservedPublisher {
   readonly isStandby: boolean;
   readonly publications: readonly string[];
   readonly slots: readonly PublisherSlot[];
-  /** By `schema.table`: the entries of the publisher's catalogs that publish it (`table-record.ts`). */
-  readonly tables: Readonly<Record<string, readonly string[]>>;
-  /** Those that the subscription had once, does not have now, and that have rows here. */
+  /** Where its WAL ends. */
+  readonly lsn: number;
+  /** Of the declared publications. */
+  readonly tables: TableEntries;
+  /** The same of the publications that the subscription has instead. Null: it has no others, or one of them is missing. */
+  readonly formerTables: TableEntries | null;
+  /** Tables that would be copied: those that have rows here, and those of which the publisher's role does not see all. */
   readonly filled: readonly string[];
+  readonly hidden: readonly string[];
   /** Why published rows could not be stored here. Empty: they can. */
   readonly obstacles: readonly string[];
 }
@@ -44,8 +49,8 @@ export interface PublisherSlot {
   readonly plugin: string | null;
   /** PostgreSQL has removed WAL or rows that it needs. */
   readonly isLost: boolean;
-  /** WAL that its consumer has not confirmed. Null: it is physical, or still being created. */
-  readonly behindBytes: number | null;
+  /** How far its consumer has confirmed. Null: it is physical, or still being created. */
+  readonly confirmedLsn: number | null;
 }
 
 interface OfSubscription {
@@ -73,10 +78,11 @@ export type SubscriptionStatement = OfSubscription &
         readonly publications?: readonly string[];
         readonly isEnabled?: boolean;
         readonly isSafe?: true;
+        /** Its new comment. */
+        readonly comment?: string;
       }
     /** It copies the tables that are new, and forgets those that have left. */
     | { readonly kind: "refresh-subscription"; readonly tables: readonly string[] }
-    | { readonly kind: "note-subscription"; readonly comment: string }
     /** `isDetached`: the publisher keeps the slot. Absent: it is asked to drop it. */
     | { readonly kind: "drop-subscription"; readonly isDetached?: true }
   );
@@ -101,8 +107,15 @@ export interface SubscriptionSample {
   /** `pg_stat_activity.wait_event_type` and `wait_event`. */
   readonly waitsFor: string | null;
   readonly errors: number;
-  /** It has tables to copy, and no worker copies one. */
-  readonly isCopyIdle: boolean;
+  /** Absent: this look was not thorough. */
+  readonly marks?: ProgressMarks;
+}
+
+/** Each stays the same while that work stands still. Null: there is no such work, or it is not known. */
+export interface ProgressMarks {
+  /** The position that it has confirmed, while the publisher has more. */
+  readonly changes: string | null;
+  readonly copy: string | null;
 }
 
 /** For a warning in `status`. */

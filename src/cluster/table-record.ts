@@ -1,24 +1,27 @@
 /**
  * A publisher sends nothing of a table while it is out of the publication, and tells nobody. PostgreSQL goes on when the table is back, and the
- * rows in between are missing. So each subscription has a record of how its tables were published, as the last line of its comment: that is
- * replicated, and restored, with the rows.
+ * rows in between are missing. So a subscription records which entries of the publisher's catalogs publish each table: while one of them stays,
+ * there is no gap. Records are the last line of the object's comment, which is replicated and restored with the rows.
  */
 import { parseJson } from "../base/nesting.ts";
 
-/**
- * A list has the catalog entries that publish the table, each as `form@identity`. A table that is taken out and put in again has the same form
- * and another identity. `left`: it was seen outside while the subscription had it. `forgotten`: the subscription does not have it any more.
- */
-type Entry = readonly string[] | "left" | "forgotten";
+/** By `schema.table`. An empty list: the table has had a gap. */
+export type TableEntries = Readonly<Record<string, readonly string[]>>;
 
+/** Of a subscription. A publication has one too, by entry: the earlier entries that it replaced in one transaction. */
 export interface TableRecord {
-  /** Identities mean something only on the publisher with this system identifier. */
+  /** Entries mean something only on the publisher with this system identifier. */
   readonly system: string;
-  /** By `schema.table`. */
-  readonly tables: Readonly<Record<string, Entry>>;
+  readonly tables: TableEntries;
+  /** Its slot was gone. A later slot of that name lacks changes, or is somebody else's. */
+  readonly isSlotLost?: true;
+  /** It is to move to publications whose entries have this hash, once it has confirmed the position at which they were seen. */
+  readonly awaited?: { readonly hash: string; readonly lsn: number };
 }
 
 const PREFIX = "guacamole: ";
+/** So many changes of a row filter may pass between two looks of a subscriber. */
+const REPLACED_MAX = 20;
 
 /** The whole comment. */
 export function commentWith(own: string, record: TableRecord): string {
@@ -34,51 +37,55 @@ export function readComment(text: string): { readonly comment: string; readonly 
 
 function recordIn(text: string): TableRecord | null {
   try {
-    const { system, tables } = (parseJson(text) ?? {}) as Record<string, unknown>;
-    const isEntry = (each: unknown) =>
-      each === "left" ||
-      each === "forgotten" ||
-      (Array.isArray(each) && each.every((one) => typeof one === "string"));
+    const record = (parseJson(text) ?? {}) as Record<string, unknown>;
+    const { system, tables } = record;
+    const isList = (each: unknown) => Array.isArray(each) && each.every((one) => typeof one === "string");
     const isWhole = typeof system === "string" && typeof tables === "object" && tables !== null;
-    return isWhole && Object.values(tables).every(isEntry) ? ({ system, tables } as TableRecord) : null;
+    return isWhole && Object.values(tables).every(isList) ? (record as unknown as TableRecord) : null;
   } catch (error) {
     if (error instanceof Error) return null;
     throw error;
   }
 }
 
-interface Seen {
-  /** The subscription's tables. */
-  readonly subscribed: readonly string[];
-  readonly isEnabled: boolean;
-  readonly system: string;
-  readonly published: Readonly<Record<string, readonly string[]>>;
-}
-
-/** The record after a look, and the tables that went on after a gap. These keep their entry, so that the gap stays known. */
-export function recordAfter(
+/** The entries of the subscription's tables after a look. A gap stays until the subscription has forgotten the table. */
+export function entriesAfter(
   record: TableRecord | null,
-  { subscribed, isEnabled, system, published }: Seen,
-): { readonly record: TableRecord; readonly gaps: readonly string[] } {
-  const before = record?.tables ?? {};
-  const isSubscribed = new Set(subscribed);
-  const gaps = subscribed.filter((name) => {
-    const [was, is] = [before[name], published[name]];
-    if (was === undefined || was === "forgotten" || is === undefined) return false;
-    return was === "left" || (record?.system === system && isPublishedAnew(was, is));
+  subscribed: readonly string[],
+  { system, tables: published }: Pick<TableRecord, "system" | "tables">,
+): TableEntries {
+  const entries = subscribed.toSorted().flatMap((name) => {
+    const [was, is] = [record?.tables[name], published[name]];
+    // It may have been renamed here first.
+    if (was === undefined) return is === undefined ? [] : [[name, is] as const];
+    const isKept = was.length > 0 && (record?.system !== system || was.some((each) => is?.includes(each)));
+    return [[name, isKept ? (is ?? []) : []] as const];
   });
-  const entryOf = (name: string): Entry => {
-    if (!isSubscribed.has(name)) return "forgotten";
-    if (gaps.includes(name)) return "left";
-    // A paused subscription passes nothing over.
-    return published[name] ?? (isEnabled ? "left" : (before[name] ?? []));
-  };
-  const names = [...new Set([...Object.keys(before), ...subscribed])].sort();
-  return { record: { system, tables: Object.fromEntries(names.map((name) => [name, entryOf(name)])) }, gaps };
+  return Object.fromEntries(entries);
 }
 
-/** Another form, such as a new row filter, can replace the old one without a gap. */
-function isPublishedAnew(was: readonly string[], is: readonly string[]): boolean {
-  const formOf = (entry: string) => entry.slice(0, entry.lastIndexOf("@"));
-  return !is.some((each) => was.includes(each)) && is.some((each) => was.map(formOf).includes(formOf(each)));
+/** The entries of a publication's tables, with those that they have replaced. */
+export function withReplaced(tables: TableEntries, replaced: readonly TableEntries[]): TableEntries {
+  const olderOf = (entry: string) => replaced.flatMap((each) => each[entry] ?? []);
+  return Object.fromEntries(
+    Object.entries(tables).map(([name, own]) => [name, [...new Set([...own, ...own.flatMap(olderOf)])]]),
+  );
+}
+
+/**
+ * The record of a publication that was changed in one transaction.
+ *
+ * @param before with the entries that they had replaced.
+ */
+export function replacedBetween(before: TableEntries, after: TableEntries): TableEntries {
+  const pairs = Object.entries(after).flatMap(([name, entries]) =>
+    entries.map(
+      (entry) =>
+        [
+          entry,
+          (before[name] ?? []).filter((each) => !entries.includes(each)).slice(0, REPLACED_MAX),
+        ] as const,
+    ),
+  );
+  return Object.fromEntries(pairs.filter(([, older]) => older.length > 0));
 }

@@ -31,6 +31,6 @@ export interface LogicalPlan {
     readonly what: string;
     readonly isUpkeep?: true;
   }[];
-  /** Why something cannot be done, each in a sentence. */
-  readonly unmet: readonly { readonly what: string; readonly reason: string }[];
+  /** Why something cannot be done, each in a sentence. `pending`: it only has to wait. */
+  readonly unmet: readonly { readonly what: string; readonly reason: string; readonly state?: "pending" }[];
 }

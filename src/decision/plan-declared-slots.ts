@@ -29,7 +29,7 @@ function removalOf({ inside, slot, observed, declaredSlots }: SlotView): SlotSta
   const present = observed.slots.find(({ name }) => name === slot);
   const isHere = present?.database === inside;
   // It gets its mark when it is made, and is dropped then.
-  if (isHere && present.behindBytes === null && !present.isLost)
+  if (isHere && present.confirmedLsn === null && !present.isLost)
     return "is still being created, and is dropped after that";
   const isOwn = present === undefined ? !declaredSlots.has(slot) : isHere;
   if (!isOwn || !observed.slotMarks.has(slotMark(slot))) return null;
@@ -50,7 +50,7 @@ function nextOf(
     return "has the name of a subscription's slot: choose another";
   if (present === undefined && isMarked)
     return `was lost, by a change of the primary, a restore or SQL. Its consumer misses changes: ${anew}`;
-  if (present === undefined || (present.behindBytes === null && !present.isLost))
+  if (present === undefined || (present.confirmedLsn === null && !present.isLost))
     return { kind: "create-logical-slot", inside, slot, plugin };
   if (!isMarked) return { kind: "mark-logical-slot", inside, slot };
   if (present.isLost) return `needs WAL that PostgreSQL has removed. Its consumer misses changes: ${anew}`;

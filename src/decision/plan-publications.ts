@@ -24,6 +24,11 @@ export function planPublications(
 ): LogicalPlan {
   const plans = Object.entries(declared).map(([publication, spec]): LogicalPlan => {
     const what = `publication ${publication}`;
+    if (observed.locked.includes(publication))
+      return {
+        steps: [],
+        unmet: [{ what, state: "pending", reason: `The ${what} waits for a lock on one of its tables.` }],
+      };
     const tables = wantedTables(observed.declared.get(publication) ?? []);
     if (!tables.ok)
       return { steps: [], unmet: [{ what, reason: `The publication ${publication}: ${tables.error}.` }] };

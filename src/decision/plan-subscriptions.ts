@@ -1,13 +1,15 @@
 /** The steps for the subscriptions of a database. Pure. */
+
+import { hashJson } from "../base/json-hash.ts";
 import { isSameSet } from "../base/same-set.ts";
 import type { ObservedLogical } from "../cluster/catalog.ts";
-import { type SubscriptionSpec, sourceText } from "../cluster/logical-replication.ts";
+import { PUBLISHER_LOCKED, type SubscriptionSpec, sourceText } from "../cluster/logical-replication.ts";
 import type {
   ObservedPublisher,
   ObservedSubscription,
   SubscriptionStatement,
 } from "../cluster/subscriptions.ts";
-import { commentWith, recordAfter } from "../cluster/table-record.ts";
+import { commentWith, entriesAfter, type TableRecord } from "../cluster/table-record.ts";
 import type { LogicalPlan } from "./catalog-step.ts";
 
 export interface SubscriptionView {
@@ -22,8 +24,11 @@ export interface SubscriptionView {
   readonly declaredSlots: ReadonlySet<string>;
 }
 
-/** At most one step, or else the reasons why it is not as declared, each as the end of a sentence. */
-type Next = { readonly statement: SubscriptionStatement; readonly isUpkeep?: true } | readonly string[];
+/** At most one step; or else what it waits for, or the reasons why it is not as declared, each as the end of a sentence. */
+type Next =
+  | { readonly statement: SubscriptionStatement; readonly isUpkeep?: true }
+  | { readonly waitsFor: string }
+  | readonly string[];
 
 const NAMES_TOLD = 10;
 const NAME_MAX = 63;
@@ -34,6 +39,11 @@ export function planSubscription(view: SubscriptionView, spec: SubscriptionSpec 
   const what = `subscription ${view.subscription}`;
   const next = nextOf(view, spec);
   if ("statement" in next) return { steps: [{ ...next, what }], unmet: [] };
+  if ("waitsFor" in next)
+    return {
+      steps: [],
+      unmet: [{ what, state: "pending", reason: `The ${what} waits for ${next.waitsFor}.` }],
+    };
   const reason = `The ${what}: ${next.join("; ")}.`;
   return { steps: [], unmet: next.length === 0 ? [] : [{ what, reason }] };
 }
@@ -43,7 +53,10 @@ function nextOf(view: SubscriptionView, spec: SubscriptionSpec | null): Next {
   const present = observed.subscriptions.get(subscription);
   if (spec === null) {
     if (present === undefined) return [];
-    const kept = present.sharesSlotWith === null ? {} : ({ isDetached: true } as const);
+    const kept =
+      present.sharesSlotWith === null && present.record?.isSlotLost !== true
+        ? {}
+        : ({ isDetached: true } as const);
     return { statement: { kind: "drop-subscription", inside, subscription, ...kept } };
   }
   const asked = observed.publishers.get(subscription);
@@ -53,13 +66,24 @@ function nextOf(view: SubscriptionView, spec: SubscriptionSpec | null): Next {
     (publisher === null
       ? `its publisher cannot be asked: ${asked?.ok === false ? asked.error : "it was not asked yet"}`
       : whyNoPublication(spec, publisher));
+  const change = present === undefined ? null : changeOf(view, spec, present);
+  if (change !== null) return change;
+  const losses = present === undefined ? [] : lossesOf(subscription, present);
+  if (present === undefined && isHeld)
+    return ["the restored data does not have it, and its publisher may still have its slot"];
+  if (asked?.ok === false && asked.error === PUBLISHER_LOCKED && losses.length === 0)
+    return { waitsFor: "a lock on a published table" };
+  if (publisher === null) return [lacks ?? "", ...losses];
+  if (publisher.isSelf && spec.source.database === inside)
+    return ["it would receive its own changes, without end. Name another database in --from"];
   if (present !== undefined)
-    return changeOf(view, spec, present, lacks === null) ?? upkeepOf(view, spec, present, publisher, lacks);
-  if (isHeld) return ["the restored data does not have it, and its publisher may still have its slot"];
-  if (publisher === null || lacks !== null) return [lacks ?? ""];
-  return publisher.obstacles.length > 0
-    ? publisher.obstacles.slice(0, NAMES_TOLD)
-    : creationOf(view, spec, publisher);
+    return moveOf(view, spec, present, publisher, lacks) ?? upkeepOf(view, spec, present, publisher, lacks);
+  const obstacles = [
+    ...(lacks === null ? [] : [lacks]),
+    ...publisher.obstacles.slice(0, NAMES_TOLD),
+    ...(spec.copiesData === false ? [] : whyHidden(publisher)),
+  ];
+  return obstacles.length > 0 ? obstacles : creationOf(view, spec, publisher);
 }
 
 /** libpq knows `sslrootcert=system` since 16. */
@@ -100,12 +124,11 @@ function creationOf(view: SubscriptionView, spec: SubscriptionSpec, publisher: O
   return { statement };
 }
 
-/** @param hasPublications PostgreSQL 18 passes over all changes for a publication that does not exist. */
+/** All that needs no answer from the publisher. */
 function changeOf(
   { inside, subscription, observed, isHeld }: SubscriptionView,
   spec: SubscriptionSpec,
   present: ObservedSubscription,
-  hasPublications: boolean,
 ): Next | null {
   const step = { kind: "set-subscription", inside, subscription } as const;
   const source = sourceText(spec, observed.place);
@@ -116,66 +139,135 @@ function changeOf(
     ...(present.isSafe ? {} : ({ isSafe: true } as const)),
   };
   if (Object.keys(upkeep).length > 0) return { statement: { ...step, ...upkeep }, isUpkeep: true };
-  const { publications } = spec;
+  // Without its slot it would take any later one of that name.
+  if (present.record?.isSlotLost === true)
+    return present.isEnabled ? { statement: { ...step, isEnabled: false }, isUpkeep: true } : null;
   const isEnabled = spec.isEnabled !== false && !isHeld;
-  const change = {
-    ...moved,
-    ...(isSameSet(publications, present.publications) || !hasPublications ? {} : { publications }),
-    ...(isEnabled === present.isEnabled ? {} : { isEnabled }),
-  };
+  const change = { ...moved, ...(isEnabled === present.isEnabled ? {} : { isEnabled }) };
   return Object.keys(change).length === 0 ? null : { statement: { ...step, ...change } };
+}
+
+function noted(
+  { inside, subscription }: SubscriptionView,
+  { comment }: ObservedSubscription,
+  record: TableRecord,
+) {
+  return { kind: "set-subscription", inside, subscription, comment: commentWith(comment, record) } as const;
+}
+
+/**
+ * To other publications. A change is sent by the catalogs of its own time: what is older than a publication is passed over, or fails for ever. So
+ * the subscription first works off its backlog with the publications that it has. Null: it has the declared ones.
+ */
+function moveOf(
+  view: SubscriptionView,
+  { publications }: SubscriptionSpec,
+  present: ObservedSubscription,
+  publisher: ObservedPublisher,
+  lacks: string | null,
+): Next | null {
+  if (isSameSet(publications, present.publications)) return null;
+  if (lacks !== null) return [lacks];
+  const { system, tables: wanted, formerTables, lsn, slots } = publisher;
+  const { awaited, ...before } = present.record ?? { system, tables: {} };
+  const former = entriesAfter(present.record, present.tables, { system, tables: formerTables ?? {} });
+  const confirmedLsn = slots.find(({ name }) => name === present.slot)?.confirmedLsn ?? null;
+  const hasNew = publications.some((each) => !present.publications.includes(each));
+  if (hasNew && formerTables !== null && confirmedLsn !== null) {
+    const hash = hashJson(wanted);
+    if (awaited?.hash !== hash)
+      return { statement: noted(view, present, { ...before, awaited: { hash, lsn } }), isUpkeep: true };
+    if (confirmedLsn < awaited.lsn)
+      return {
+        waitsFor:
+          "its earlier changes to be applied, before it moves to other publications; it has to run for that",
+      };
+  }
+  const tables = Object.entries(former).map(
+    ([name, entries]) => [name, entries.length === 0 ? [] : (wanted[name] ?? [])] as const,
+  );
+  // Without the former publications only entries that it had already prove that nothing was passed over.
+  const record = formerTables === null ? before : { ...before, system, tables: Object.fromEntries(tables) };
+  return { statement: { ...noted(view, present, record), publications } };
 }
 
 /** Keeps its tables and their record in line with the publisher's. */
 function upkeepOf(
-  { inside, subscription }: SubscriptionView,
-  spec: SubscriptionSpec,
+  view: SubscriptionView,
+  { source }: SubscriptionSpec,
   present: ObservedSubscription,
-  publisher: ObservedPublisher | null,
+  publisher: ObservedPublisher,
   lacks: string | null,
 ): Next {
-  if (publisher === null || !isSameSet(spec.publications, present.publications)) return [lacks ?? ""];
-  const { tables: subscribed, isEnabled } = present;
-  const { system, tables: published, filled } = publisher;
-  const { record, gaps } = recordAfter(present.record, { subscribed, isEnabled, system, published });
-  // First: after a refresh nothing else tells that it ever had a table.
-  if (JSON.stringify(record) !== JSON.stringify(present.record)) {
-    const comment = commentWith(present.comment, record);
-    return { statement: { kind: "note-subscription", inside, subscription, comment }, isUpkeep: true };
-  }
-  const tables = Object.keys(published).sort();
+  const { inside, subscription } = view;
+  const { tables: subscribed, isEnabled, sharesSlotWith } = present;
+  const { system, filled, isStandby } = publisher;
+  const hasSlot = publisher.slots.some(
+    (each) => each.name === present.slot && each.database === source.database && !each.isLost,
+  );
+  // A standby, or another server, may have been named by mistake.
+  const isOwnPublisher = !isStandby && (present.record?.system ?? system) === system;
+  if (!hasSlot && !isOwnPublisher)
+    return [
+      `the server that it names does not have its slot ${present.slot}`,
+      ...lossesOf(subscription, present),
+    ];
+  const isSlotLost = !hasSlot || present.record?.isSlotLost === true;
+  const record: TableRecord = {
+    system,
+    tables: entriesAfter(present.record, subscribed, publisher),
+    ...(isSlotLost ? { isSlotLost } : {}),
+  };
+  // First: a table that a refresh forgets must not keep its entries.
+  if (hashJson(record) !== hashJson(present.record))
+    return { statement: noted(view, present, record), isUpkeep: true };
+  const tables = Object.keys(publisher.tables).sort();
   const waiting = tables.filter((each) => !subscribed.includes(each));
   const obstacles = [
     ...(lacks === null ? [] : [lacks]),
-    ...whyNoSlot(spec, present, publisher),
+    ...(sharesSlotWith === null
+      ? []
+      : [
+          `a subscription in ${sharesSlotWith} takes changes from the same slot ${present.slot}, so changes of ${namesOf(subscribed)} are missing. ${NEW_COPY}`,
+        ]),
     ...publisher.obstacles.slice(0, NAMES_TOLD),
+    ...whyHidden(publisher),
     ...(filled.length === 0
       ? []
       : [
-          `${namesOf(filled)} left its publication and is back, so rows are missing here. Empty it: only then ${namesOf(waiting)} can be copied`,
+          `${namesOf(filled)} is published anew, and has rows here that a copy would double. Empty it: only then ${namesOf(waiting)} can be copied`,
         ]),
   ];
   if (isEnabled && obstacles.length === 0 && !isSameSet(tables, subscribed))
     return { statement: { kind: "refresh-subscription", inside, subscription, tables }, isUpkeep: true };
-  const gap = `${namesOf(gaps)} was out of its publication for a while, so rows may be missing here. ${NEW_COPY}. If none are: COMMENT ON SUBSCRIPTION "${subscription}" IS NULL`;
-  return [...obstacles, ...(gaps.length === 0 ? [] : [gap])];
+  return [...obstacles, ...lossesOf(subscription, present, tables)];
 }
 
-function whyNoSlot(
-  { source }: SubscriptionSpec,
-  { slot: name, sharesSlotWith, tables }: ObservedSubscription,
-  { slots }: ObservedPublisher,
+function whyHidden({ hidden }: ObservedPublisher): readonly string[] {
+  return hidden.length === 0
+    ? []
+    : [
+        `row security hides rows of ${namesOf(hidden)} from its role on the publisher, so a copy would lack them. Give that role BYPASSRLS`,
+      ];
+}
+
+/** By its record. @param published absent: not known now. */
+function lossesOf(
+  name: string,
+  { record, slot, tables }: ObservedSubscription,
+  published: readonly string[] = tables,
 ): readonly string[] {
-  const slot = slots.find((each) => each.name === name);
-  const why =
-    slot === undefined || slot.database !== source.database
-      ? `its publisher does not have its slot ${name ?? ""}`.trim()
-      : slot.isLost
-        ? `its publisher has removed WAL that the slot ${name} needs`
-        : sharesSlotWith === null
-          ? null
-          : `a subscription in ${sharesSlotWith} takes changes from the same slot ${name}`;
-  return why === null ? [] : [`${why}, so changes of ${namesOf(tables)} are missing. ${NEW_COPY}`];
+  const wayOut = `${NEW_COPY}. To go on as it is: COMMENT ON SUBSCRIPTION "${name}" IS NULL`;
+  if (record?.isSlotLost === true)
+    return [
+      `its slot ${slot} was lost, so it is stopped, and changes of ${namesOf(tables)} are missing. ${wayOut}`,
+    ];
+  const gaps = published.filter((each) => record?.tables[each]?.length === 0);
+  return gaps.length === 0
+    ? []
+    : [
+        `${namesOf(gaps)} was out of its publication, or was put in anew, so rows may be missing here. ${wayOut}`,
+      ];
 }
 
 function namesOf(tables: readonly string[]): string {

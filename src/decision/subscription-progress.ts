@@ -1,5 +1,5 @@
 /** Whether a subscription makes progress. PostgreSQL restarts a worker that fails, so one look between two attempts shows nothing. Pure. */
-import type { SubscriptionSample } from "../cluster/subscriptions.ts";
+import type { ProgressMarks, SubscriptionSample } from "../cluster/subscriptions.ts";
 
 /** What is remembered from look to look. */
 export interface Progress {
@@ -9,6 +9,9 @@ export interface Progress {
   readonly failedAtMs: number;
   /** Since when no look has found it well. Null: the last one did. */
   readonly unwellSinceMs: number | null;
+  /** Of the last thorough look, and which of them were the same at the one before. */
+  readonly marks: ProgressMarks | null;
+  readonly standing: keyof ProgressMarks | null;
   /** Why it has made no progress for long, as a clause. Null: it has. */
   readonly stall: string | null;
 }
@@ -28,18 +31,28 @@ export function progressAfter(before: Progress | null, sample: SubscriptionSampl
   const why = isEnabled ? whyUnwell(sample, nowMs - failedAtMs < FAILING_MS, before?.pid ?? null) : null;
   const unwellSinceMs = why === null ? null : (before?.unwellSinceMs ?? nowMs);
   const isStalled = unwellSinceMs !== null && nowMs - unwellSinceMs >= STALLED_MS;
-  return { pid, errors, failedAtMs, unwellSinceMs, stall: isStalled ? why : null };
+  const marks = isEnabled ? (sample.marks ?? before?.marks ?? null) : null;
+  const isSame = (work: keyof ProgressMarks) =>
+    marks?.[work] != null && marks[work] === before?.marks?.[work];
+  const found = (["copy", "changes"] as const).find(isSame) ?? null;
+  const standing = sample.marks === undefined && isEnabled ? (before?.standing ?? null) : found;
+  const stall = isStalled ? why : standing === null ? null : STANDING[standing];
+  return { pid, errors, failedAtMs, unwellSinceMs, marks, standing, stall };
 }
 
+const STANDING = {
+  copy: "the copy of its tables has not moved for a minute. A lock or an open transaction on the publisher may hold it up, or no worker is free",
+  changes:
+    "its publisher has more WAL, and it has confirmed none for a minute. It may be in a large transaction, or the publisher holds changes back for its standbys",
+} as const;
+
 function whyUnwell(sample: SubscriptionSample, isFailing: boolean, pidBefore: number | null): string | null {
-  const { pid, silentMs, waitsFor, isCopyIdle } = sample;
+  const { pid, silentMs, waitsFor } = sample;
   if (isFailing) return "it fails again and again";
   if (pid === null || pid !== pidBefore) return "it has no lasting connection to its publisher";
   if ((silentMs ?? 0) >= SILENT_MS)
     return `its worker reads nothing${waitsFor === null ? "" : `, and waits for ${waitsFor}`}`;
-  return isCopyIdle
-    ? "no worker copies its tables; max_logical_replication_workers or max_worker_processes may be too low"
-    : null;
+  return null;
 }
 
 const NO_WORKER = /(?:WARNING|ERROR): {2}(out of (?:logical replication|background) worker slots.*)/;

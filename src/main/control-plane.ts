@@ -230,7 +230,7 @@ async function startLoops(
           postgres: () => memberLoop.status?.postgres ?? null,
           noteInForce: (revision) => propose({ kind: "note-declared", revision }),
           declare: (generation, changes) => propose({ kind: "declare", generation, changes }),
-          troubles: () => subscriptionWatch?.troubles ?? [],
+          watch: () => subscriptionWatch,
           clock,
           log,
         });

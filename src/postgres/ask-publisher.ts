@@ -6,26 +6,28 @@ import { err, ok, type Result } from "../base/result.ts";
 import { within } from "../base/within.ts";
 import {
   type OwnPlace,
+  PUBLISHER_LOCKED,
   type SubscriptionSpec,
   splitHost,
-  type TableForm,
 } from "../cluster/logical-replication.ts";
 import type { ObservedPublisher } from "../cluster/subscriptions.ts";
-import { PUBLISHER_QUERY, publishedQuery } from "./logical-catalog-query.ts";
+import { PUBLISHER_QUERY, type Published, publishedQuery } from "./logical-catalog-query.ts";
 import { OWN_NAME } from "./own-session.ts";
 import { GUEST_STATEMENTS, superuserSession } from "./session-settings.ts";
 import { SUPERUSER } from "./ways-in.ts";
 
 /** What a publisher says of itself. */
-export interface PublisherServer extends Pick<ObservedPublisher, "isStandby" | "major" | "system" | "slots"> {
+export interface PublisherServer
+  extends Pick<ObservedPublisher, "isStandby" | "major" | "system" | "slots" | "lsn"> {
   /** When it started: with `system` it names one running server. */
   readonly started: number;
 }
 
 /** The same with the subscription's publications. */
 export interface PublisherFacts extends PublisherServer {
-  readonly publications: readonly string[];
-  readonly tables: readonly (TableForm & { readonly entries: readonly string[] })[];
+  readonly declared: Published;
+  /** Of the other publications that were asked for. */
+  readonly former: Published | null;
 }
 
 /** The server on this host, which is the publisher of a subscription without hosts. */
@@ -37,6 +39,8 @@ export interface OwnServer extends OwnPlace {
 const DEADLINE_MS = 4_000;
 /** Somebody waits for a list. */
 const BRIEF_MS = 2_000;
+/** A session that waits does not notice that its client has given up. */
+const LIMITS = `SELECT set_config('lock_timeout', '1s', true), set_config('statement_timeout', '${DEADLINE_MS}', true);`;
 
 interface Address {
   readonly host: string;
@@ -48,12 +52,19 @@ type Query = <Row>(text: string) => Promise<Row>;
 /** Asks the publisher of a subscription, as the subscription itself will. The error says why it does not answer. */
 export function askPublisher(
   spec: SubscriptionSpec,
+  formerPublications: readonly string[] | null,
   own: OwnServer,
   clock: Clock,
 ): Promise<Result<PublisherFacts, string>> {
   return askHosts(spec, own, { clock, deadlineMs: DEADLINE_MS }, async (query) => {
     const server = await query<PublisherServer>(PUBLISHER_QUERY);
-    return { ...(await query<PublisherFacts>(publishedQuery(spec.publications, server.major))), ...server };
+    const ask = (names: readonly string[]) => query<Published>(publishedQuery(names, server.major));
+    const [declared, former] = [
+      await ask(spec.publications),
+      formerPublications === null ? null : await ask(formerPublications),
+    ];
+    // Last: what these publications contain is older than that position.
+    return { ...(await query<PublisherServer>(PUBLISHER_QUERY)), declared, former };
   });
 }
 
@@ -128,13 +139,15 @@ async function ask<Facts>(
   });
   try {
     const query = async <Row>(text: string): Promise<Row> => {
-      const row = (await sql.unsafe<Row[][]>(GUEST_STATEMENTS + text).simple()).at(-1)?.[0];
+      const row = (await sql.unsafe<Row[][]>(GUEST_STATEMENTS + LIMITS + text).simple()).at(-1)?.[0];
       if (row === undefined) throw new Error("it answers with no row");
       return row;
     };
     return ok(await within(work(query), deadlineMs, { clock, what: "the publisher" }));
   } catch (error) {
-    return err(messageOf(error));
+    return err(
+      error instanceof postgres.PostgresError && error.code === "55P03" ? PUBLISHER_LOCKED : messageOf(error),
+    );
   } finally {
     sql.end({ timeout: 0 }).catch(() => undefined);
   }

@@ -27,13 +27,14 @@ import {
 } from "./catalog-query.ts";
 import { renderCatalogStatement } from "./catalog-sql.ts";
 import { keepPaused } from "./keep-paused.ts";
-import { carryOutLogical, readLogical, readSubscriptionStates, withOwnSlot } from "./logical-catalog.ts";
 import {
-  DATABASES_QUERY,
-  IDLE_COPIES_QUERY,
-  LOG_TAIL_QUERY,
-  SAMPLES_QUERY,
-} from "./logical-catalog-query.ts";
+  carryOutLogical,
+  readLogical,
+  readProgressMarks,
+  readSubscriptionStates,
+  withOwnSlot,
+} from "./logical-catalog.ts";
+import { DATABASES_QUERY, LOG_TAIL_QUERY, SAMPLES_QUERY } from "./logical-catalog-query.ts";
 import { mayStand, openSession, type SuperuserHome } from "./own-session.ts";
 import { RowFilterTrials } from "./row-filter-trial.ts";
 import { eventsSeen, superuserSession } from "./session-settings.ts";
@@ -145,17 +146,22 @@ export class Catalog {
   }
 
   /** As in `SubscriptionWatchOptions`. */
-  async sampleSubscriptions(withTables: boolean): Promise<readonly SubscriptionSample[]> {
+  async sampleSubscriptions(
+    declared: Readonly<Record<string, DatabaseSpec>> | null,
+  ): Promise<readonly SubscriptionSample[]> {
     const samples = await this.#within((sql) => sql.unsafe<SubscriptionSample[]>(SAMPLES_QUERY));
-    const running = new Set(
-      samples.flatMap(({ database, pid }) => (withTables && pid !== null ? [database] : [])),
-    );
-    const idle = await inLanes([...running], 1, (database) =>
-      this.#in(database, SESSION, async (sql) => [
-        ...(await this.#race(sql.unsafe<{ id: number }[]>(IDLE_COPIES_QUERY), DEADLINE_MS)),
-      ]),
-    );
-    return samples.map((each) => ({ ...each, isCopyIdle: idle.flat().some(({ id }) => id === each.id) }));
+    if (declared === null) return samples;
+    const { socketDirectory, port, home, clock } = this.#options;
+    const own = { socketDirectory, port, major: home().major };
+    const running = new Set(samples.flatMap(({ database, pid }) => (pid === null ? [] : [database])));
+    const read = await inLanes([...running], PUBLISHER_LANES, (database) => {
+      const { subscriptions = {} } = Object.hasOwn(declared, database) ? (declared[database] ?? {}) : {};
+      return this.#in(database, SESSION, (sql) =>
+        this.#race(readProgressMarks(sql, subscriptions, own, clock), DEADLINE_MS),
+      );
+    });
+    const marks = new Map(read.flat());
+    return samples.map((each) => ({ ...each, marks: marks.get(each.id) ?? { changes: null, copy: null } }));
   }
 
   /** Empty: the server logs elsewhere. */

@@ -1,7 +1,8 @@
 /** What is read of subscriptions and logical slots: on this server, and on publishers. */
 import type { ObservedLogical } from "../cluster/catalog.ts";
+import type { TableForm } from "../cluster/logical-replication.ts";
 import type { ObservedSubscription } from "../cluster/subscriptions.ts";
-import { readComment } from "../cluster/table-record.ts";
+import { readComment, type TableEntries, withReplaced } from "../cluster/table-record.ts";
 import { literal } from "./quote-sql.ts";
 
 const namesIn = (parameter: string) => `(SELECT json_array_elements_text(${parameter}::text::json))`;
@@ -17,8 +18,7 @@ const SERVER =
 const SLOTS = `
   (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'database', database, 'plugin', plugin,
       'isLost', coalesce(row->>'wal_status' = 'lost' OR row->>'conflicting' = 'true', false) OR row->>'invalidation_reason' IS NOT NULL,
-      'behindBytes', CASE WHEN confirmed_flush_lsn IS NOT NULL THEN greatest(0, pg_wal_lsn_diff(
-        CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END, confirmed_flush_lsn)) END)), '[]')
+      'confirmedLsn', confirmed_flush_lsn - '0/0'::pg_lsn)), '[]')
     FROM (SELECT *, to_jsonb(pg_replication_slots) AS row FROM pg_replication_slots) AS slots) AS slots`;
 
 /** Of a connection string as guacamole writes it: its hosts and ports. Those of this cluster's own socket differ by member. */
@@ -96,16 +96,19 @@ export const SUBSCRIPTIONS_QUERY = `
 /** `SubscriptionSample` of all databases, without their tables. */
 export const SAMPLES_QUERY = `
   SELECT pg_subscription.oid::int8::float8 AS id, pg_database.datname AS database, pg_subscription.subname AS name,
-    subenabled AS "isEnabled", ${IS_SAFE} AS "isSafe", worker.pid, ${ERRORS}, false AS "isCopyIdle",
+    subenabled AS "isEnabled", ${IS_SAFE} AS "isSafe", worker.pid, ${ERRORS},
     extract(epoch FROM clock_timestamp() - worker.last_msg_receipt_time)::float8 * 1000 AS "silentMs",
     (SELECT wait_event_type || ':' || wait_event FROM pg_stat_activity WHERE pid = worker.pid) AS "waitsFor"
   FROM ${WORKERS} JOIN pg_database ON pg_database.oid = subdbid ORDER BY database, name`;
 
-/** Of the connected database: the subscriptions with tables that no worker copies. */
-export const IDLE_COPIES_QUERY = `
-  SELECT oid::int8::float8 AS id FROM pg_subscription
-  WHERE EXISTS (SELECT ${COPYING})
-    AND NOT EXISTS (SELECT FROM pg_stat_subscription WHERE subid = pg_subscription.oid AND relid IS NOT NULL)`;
+/** Of the connected database's subscriptions: `ProgressMarks.copy`. */
+export const COPIES_QUERY = `
+  SELECT oid::int8::float8 AS id, subname AS name, subslotname AS slot,
+    nullif((SELECT count(*) ${COPYING}), 0) || ' ' || (
+      SELECT concat(sum(bytes_processed), ' ', max(received_lsn::text))
+      FROM pg_stat_subscription AS worker LEFT JOIN pg_stat_progress_copy USING (pid)
+      WHERE subid = pg_subscription.oid AND worker.relid IS NOT NULL) AS copy
+  FROM pg_subscription WHERE subdbid = ${THIS_DATABASE}`;
 
 /** The end of the server's log: the collector's file, or else the one beside guacamole's configuration. */
 export const LOG_TAIL_QUERY = `
@@ -119,7 +122,10 @@ const columnsOf = (columns: string) => `
 
 /** Tables by a JSON list of schema and name (\`$1\`). */
 export const TABLES_QUERY = `
-  SELECT coalesce(json_agg(json_build_object('schema', nspname, 'table', relname, 'columns', ${columnsOf("true")})), '[]') AS tables,
+  SELECT coalesce(json_agg(json_build_object('schema', nspname, 'table', relname, 'columns', ${columnsOf("true")},
+      'isUnlogged', EXISTS (
+        WITH RECURSIVE parts (id) AS (SELECT pg_class.oid UNION SELECT inhrelid FROM pg_inherits JOIN parts ON inhparent = id WHERE pg_class.relkind = 'p')
+        SELECT FROM parts JOIN pg_class AS part ON part.oid = id WHERE part.relpersistence = 'u'))), '[]') AS tables,
     ${SERVER}
   FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
   WHERE relkind IN ('r', 'p')
@@ -127,27 +133,48 @@ export const TABLES_QUERY = `
 
 /** On the publisher, first. */
 export const PUBLISHER_QUERY = `
-  SELECT pg_is_in_recovery() AS "isStandby", current_setting('server_version_num')::int / 10000 AS major, ${SERVER}, ${SLOTS}`;
+  SELECT pg_is_in_recovery() AS "isStandby", current_setting('server_version_num')::int / 10000 AS major, ${SERVER}, ${SLOTS},
+    (CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0'::pg_lsn)::float8 AS lsn`;
 
 /** On the publisher: what these publications contain, and the entries that publish each table (`cluster/table-record.ts`). */
 export function publishedQuery(publications: readonly string[], major: number): string {
   const asked = namesIn(literal(JSON.stringify(publications)));
   const family = `(SELECT pg_class.oid${major >= 12 ? " UNION SELECT relid FROM pg_partition_ancestors(pg_class.oid)" : ""})`;
-  const form = major >= 15 ? "left(md5(concat(pg_get_expr(prqual, prrelid), prattrs)), 8)" : "''";
   const schemas = `
-    UNION ALL SELECT pubname || ' schema@' || entry.oid FROM pg_publication_namespace AS entry JOIN wanted ON wanted.oid = pnpubid
+    UNION ALL SELECT 's' || entry.oid FROM pg_publication_namespace AS entry JOIN wanted ON wanted.oid = pnpubid
       WHERE pnnspid IN (SELECT relnamespace FROM pg_class AS each WHERE each.oid IN ${family})`;
   return `
   WITH wanted AS (SELECT oid, pubname, puballtables FROM pg_publication WHERE pubname IN ${asked})
   SELECT (SELECT coalesce(json_agg(pubname), '[]') FROM wanted) AS publications,
+    (SELECT coalesce(json_agg(coalesce(obj_description(oid, 'pg_publication'), '')), '[]') FROM wanted) AS comments,
     (SELECT coalesce(json_agg(json_build_object('schema', nspname, 'table', relname,
         'columns', ${columnsOf("(names IS NULL OR names ? attname::text)")},
+        'isHidden', row_security_active(pg_class.oid),
         'entries', (SELECT coalesce(json_agg(entry || '.' || pg_class.oid ORDER BY entry), '[]') FROM (
-          SELECT pubname || ' all@' || oid AS entry FROM wanted WHERE puballtables
-          UNION ALL SELECT pubname || ' ' || ${form} || '@' || entry.oid FROM pg_publication_rel AS entry JOIN wanted ON wanted.oid = prpubid
+          SELECT 'p' || oid AS entry FROM wanted WHERE puballtables
+          UNION ALL SELECT 't' || entry.oid FROM pg_publication_rel AS entry JOIN wanted ON wanted.oid = prpubid
             WHERE prrelid IN ${family}${major >= 15 ? schemas : ""}) AS entries))), '[]')
       FROM (SELECT DISTINCT ON (schemaname, tablename) schemaname, tablename, to_jsonb(pg_publication_tables)->'attnames' AS names
           FROM pg_publication_tables WHERE pubname IN ${asked}) AS published
         JOIN pg_namespace ON nspname = schemaname
         JOIN pg_class ON relnamespace = pg_namespace.oid AND relname = tablename) AS tables`;
+}
+
+/** The row of `publishedQuery`. */
+export interface Published {
+  readonly publications: readonly string[];
+  readonly comments: readonly string[];
+  readonly tables: readonly (TableForm & {
+    readonly entries: readonly string[];
+    readonly isHidden: boolean;
+  })[];
+}
+
+/** @param system the publisher's identifier, to include the entries that were replaced there. Null: without them. */
+export function entriesOf({ comments, tables }: Published, system: string | null): TableEntries {
+  const records = comments.flatMap((each) => readComment(each).record ?? []);
+  return withReplaced(
+    Object.fromEntries(tables.map(({ schema, table, entries }) => [`${schema}.${table}`, entries])),
+    records.flatMap((each) => (each.system === system ? [each.tables] : [])),
+  );
 }

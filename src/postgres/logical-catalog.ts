@@ -2,6 +2,7 @@
 import postgres from "postgres";
 import type { Clock } from "../base/clock.ts";
 import { err, ok, type Result } from "../base/result.ts";
+import { isSameSet } from "../base/same-set.ts";
 import type { LogicalStatement, ObservedLogical } from "../cluster/catalog.ts";
 import type { InsideQuestion } from "../cluster/declared.ts";
 import {
@@ -11,18 +12,31 @@ import {
   type TableForm,
   whyNotStored,
 } from "../cluster/logical-replication.ts";
-import type { ObservedPublisher, ObservedSubscription } from "../cluster/subscriptions.ts";
+import type { PublicationStatement } from "../cluster/publications.ts";
+import type {
+  ObservedPublisher,
+  ObservedSubscription,
+  ProgressMarks,
+  SlotStatement,
+  SubscriptionStatement,
+} from "../cluster/subscriptions.ts";
+import { commentWith, readComment, replacedBetween } from "../cluster/table-record.ts";
 import { askPublisher, askSlots, type OwnServer, type PublisherServer } from "./ask-publisher.ts";
 import {
+  COPIES_QUERY,
+  entriesOf,
   LOGICAL_QUERY,
   type LogicalRow,
+  PUBLISHER_QUERY,
+  type Published,
   parseLogicalRow,
+  publishedQuery,
   SUBSCRIPTIONS_QUERY,
   TABLES_QUERY,
 } from "./logical-catalog-query.ts";
 import { renderLogicalStatement, slotCreation, slotRemoval } from "./logical-sql.ts";
-import { readPublications } from "./publication-catalog.ts";
-import { identifier } from "./quote-sql.ts";
+import { publicationSql, readPublications } from "./publication-catalog.ts";
+import { identifier, literal } from "./quote-sql.ts";
 import type { JudgeFilters } from "./row-filter-trial.ts";
 
 /** Rejects if it cannot be read. */
@@ -62,9 +76,12 @@ async function describePublisher(
   own: OwnServer,
   clock: Clock,
 ): Promise<Result<ObservedPublisher, string>> {
-  const facts = await askPublisher(spec, own, clock);
+  const others =
+    present === undefined || isSameSet(present.publications, spec.publications) ? null : present.publications;
+  const facts = await askPublisher(spec, others, own, clock);
   if (!facts.ok) return err(facts.error);
-  const { started, tables, ...server } = facts.value;
+  const { started, declared, former, ...server } = facts.value;
+  const { tables, publications } = declared;
   type Here = Pick<PublisherServer, "system" | "started"> & { readonly tables: readonly TableForm[] };
   const [here] = await sql.unsafe<Here[]>(TABLES_QUERY, [
     JSON.stringify(tables.map(({ schema, table }) => [schema, table])),
@@ -72,15 +89,20 @@ async function describePublisher(
   const nameOf = ({ schema, table }: TableForm) => `${schema}.${table}`;
   const subscribed = new Set(present?.tables);
   const filled: string[] = [];
-  for (const each of here?.tables ?? []) {
-    const isBack = !subscribed.has(nameOf(each)) && present?.record?.tables[nameOf(each)] !== undefined;
-    if (isBack && (await hasRows(sql, each))) filled.push(nameOf(each));
-  }
+  const isNew = (each: TableForm) => !subscribed.has(nameOf(each));
+  for (const each of present === undefined ? [] : (here?.tables ?? []).filter(isNew))
+    if (await hasRows(sql, each)) filled.push(nameOf(each));
   return ok({
     ...server,
     isSelf: here?.system === server.system && here.started === started,
-    tables: Object.fromEntries(tables.map((each) => [nameOf(each), each.entries])),
+    publications,
+    tables: entriesOf(declared, server.system),
+    formerTables:
+      former !== null && former.publications.length === others?.length
+        ? entriesOf(former, server.system)
+        : null,
     filled,
+    hidden: tables.filter((each) => each.isHidden && isNew(each)).map(nameOf),
     obstacles: whyNotStored(tables, here?.tables ?? []),
   });
 }
@@ -103,13 +125,48 @@ export async function readSubscriptionStates(
   clock: Clock,
 ): Promise<readonly SubscriptionState[]> {
   const rows = await sql.unsafe<Omit<SubscriptionState, "behindBytes">[]>(SUBSCRIPTIONS_QUERY);
-  const withLag = async (row: (typeof rows)[number]) => {
-    const spec = Object.hasOwn(declared, row.name) ? (declared[row.name] ?? null) : null;
-    const asked = spec === null ? null : await askSlots(spec, own, clock);
-    const slot = asked?.ok === true ? asked.value.slots.find(({ name }) => name === row.slot) : undefined;
-    return { ...row, behindBytes: slot?.behindBytes ?? null };
+  return Promise.all(
+    rows.map(async (row) => ({
+      ...row,
+      behindBytes: (await askLag(row, declared, own, clock))?.behindBytes ?? null,
+    })),
+  );
+}
+
+/** The marks of the connected database's subscriptions, by their ids. */
+export async function readProgressMarks(
+  sql: postgres.Sql,
+  declared: Readonly<Record<string, SubscriptionSpec | null>>,
+  own: OwnServer,
+  clock: Clock,
+): Promise<readonly (readonly [id: number, marks: ProgressMarks])[]> {
+  const rows =
+    await sql.unsafe<{ id: number; name: string; slot: string | null; copy: string | null }[]>(COPIES_QUERY);
+  const marksOf = async (row: (typeof rows)[number]) => {
+    const lag = await askLag(row, declared, own, clock);
+    const changes = lag !== null && lag.behindBytes > UNFINISHED_BYTES ? String(lag.confirmedLsn) : null;
+    return [row.id, { changes, copy: row.copy }] as const;
   };
-  return Promise.all(rows.map(withLag));
+  return Promise.all(rows.map(marksOf));
+}
+
+/** The WAL of an idle publisher may end inside a record. */
+const UNFINISHED_BYTES = 16_384;
+
+/** Null: it is not declared, or its publisher does not answer or does not have its slot. */
+async function askLag(
+  { name, slot }: Pick<SubscriptionState, "name" | "slot">,
+  declared: Readonly<Record<string, SubscriptionSpec | null>>,
+  own: OwnServer,
+  clock: Clock,
+): Promise<{ readonly confirmedLsn: number; readonly behindBytes: number } | null> {
+  const spec = Object.hasOwn(declared, name) ? (declared[name] ?? null) : null;
+  const asked = spec === null ? null : await askSlots(spec, own, clock);
+  if (asked?.ok !== true) return null;
+  const confirmedLsn = asked.value.slots.find((each) => each.name === slot)?.confirmedLsn ?? null;
+  return confirmedLsn === null
+    ? null
+    : { confirmedLsn, behindBytes: Math.max(0, asked.value.lsn - confirmedLsn) };
 }
 
 /** Prepared, the protocol takes a single statement. */
@@ -122,6 +179,7 @@ export async function carryOutLogical(
   statement: LogicalStatement,
   major: number,
 ): Promise<void> {
+  if ("publication" in statement) return changePublication(sql, statement, major);
   if (statement.kind !== "drop-subscription") return carryOut(sql, statement, major);
   try {
     await sql.unsafe(`SET statement_timeout = '${PUBLISHER_DEADLINE}'`);
@@ -133,7 +191,36 @@ export async function carryOutLogical(
   }
 }
 
-async function carryOut(sql: postgres.Sql, statement: LogicalStatement, major: number): Promise<void> {
+/** Its record tells subscribers which tables have stayed in it, although their entries are new. */
+async function changePublication(
+  sql: postgres.Sql,
+  statement: PublicationStatement,
+  major: number,
+): Promise<void> {
+  const { kind, publication } = statement;
+  await sql.begin(async (transaction) => {
+    const read = async () => (await transaction.unsafe<Published[]>(publishedQuery([publication], major)))[0];
+    const before = kind === "set-publication" || kind === "replace-publication" ? await read() : undefined;
+    for (const text of publicationSql(statement)) await transaction.unsafe(text, [], ALONE);
+    if (before === undefined) return;
+    const [after = before, [{ system = "" } = {}]] = [
+      await read(),
+      await transaction.unsafe<PublisherServer[]>(PUBLISHER_QUERY),
+    ];
+    const tables = replacedBetween(entriesOf(before, system), entriesOf(after, null));
+    const { comment, record } = readComment(before.comments[0] ?? "");
+    if (record === null && Object.keys(tables).length === 0) return;
+    await transaction.unsafe(
+      `COMMENT ON PUBLICATION ${identifier(publication)} IS ${literal(commentWith(comment, { system, tables }))}`,
+    );
+  });
+}
+
+async function carryOut(
+  sql: postgres.Sql,
+  statement: SubscriptionStatement | SlotStatement,
+  major: number,
+): Promise<void> {
   const { texts, isTransaction } = renderLogicalStatement(statement, major);
   const run = async (session: postgres.Sql) => {
     for (const text of texts) await session.unsafe(text, [], ALONE);

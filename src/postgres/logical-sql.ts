@@ -1,13 +1,11 @@
 /** Writes changes of subscriptions and logical slots as SQL. */
 import { unreachable } from "../base/assert.ts";
-import type { LogicalStatement } from "../cluster/catalog.ts";
 import { slotMark } from "../cluster/logical-replication.ts";
 import type { SlotStatement, SubscriptionStatement } from "../cluster/subscriptions.ts";
-import { publicationSql } from "./publication-catalog.ts";
 import { identifier, literal } from "./quote-sql.ts";
 
 export interface LogicalSql {
-  /** One statement each, for the extended protocol: it takes no second one, whatever a condition says. */
+  /** One statement each, for the extended protocol. */
   readonly texts: readonly string[];
   /** All or none of them. Absent: PostgreSQL refuses them in a transaction. */
   readonly isTransaction?: true;
@@ -19,8 +17,10 @@ const PATIENT = ["SET lock_timeout = 0", "SET statement_timeout = 0"];
 const REPLICATED = "SET synchronous_commit = on";
 
 /** @param major of PostgreSQL. */
-export function renderLogicalStatement(statement: LogicalStatement, major: number): LogicalSql {
-  if ("publication" in statement) return { texts: publicationSql(statement), isTransaction: true };
+export function renderLogicalStatement(
+  statement: SubscriptionStatement | SlotStatement,
+  major: number,
+): LogicalSql {
   return "subscription" in statement ? ofSubscription(statement) : { texts: ofSlot(statement, major) };
 }
 
@@ -77,20 +77,19 @@ function ofSubscription(statement: SubscriptionStatement): LogicalSql {
       return { texts: [...PATIENT, create] };
     }
     case "set-subscription": {
-      const { source, publications, isEnabled, isSafe } = statement;
+      const { source, publications, isEnabled, isSafe, comment } = statement;
       const of = (publications ?? []).map(identifier).join(", ");
       const texts = [
         ...(source === undefined ? [] : [`${alter} CONNECTION ${literal(source)}`]),
         ...(isSafe === undefined ? [] : [`${alter} SET (synchronous_commit = on)`]),
         ...(publications === undefined ? [] : [`${alter} SET PUBLICATION ${of} WITH (refresh = false)`]),
         ...(isEnabled === undefined ? [] : [`${alter} ${isEnabled ? "ENABLE" : "DISABLE"}`]),
+        ...(comment === undefined ? [] : [`COMMENT ON SUBSCRIPTION ${name} IS ${literal(comment)}`]),
       ];
       return { texts, isTransaction: true };
     }
     case "refresh-subscription":
       return { texts: [`${alter} REFRESH PUBLICATION`] };
-    case "note-subscription":
-      return { texts: [`COMMENT ON SUBSCRIPTION ${name} IS ${literal(statement.comment)}`] };
     case "drop-subscription": {
       const drop = `DROP SUBSCRIPTION ${name}`;
       if (statement.isDetached !== true) return { texts: [drop] };

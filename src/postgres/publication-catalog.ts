@@ -1,5 +1,5 @@
 /** The declared publications of the connected database: how they are read, and their changes as SQL. */
-import type postgres from "postgres";
+import postgres from "postgres";
 import { err } from "../base/result.ts";
 import type { PublicationSpec } from "../cluster/logical-replication.ts";
 import {
@@ -67,13 +67,32 @@ export async function readPublications(
   declared: Declared,
   judge: JudgeFilters,
 ): Promise<ObservedPublications> {
-  type Row = { readonly publications: readonly (ObservedPublication & { readonly name: string })[] | null };
   await sql.unsafe(EXACT_NUMBERS);
-  const [row] = await sql.unsafe<Row[]>(PUBLICATIONS_QUERY, [JSON.stringify(Object.keys(declared))]);
+  const names = Object.keys(declared);
+  const all = await readPresent(sql, names);
+  const each: (readonly Present[] | null)[] = [];
+  // PostgreSQL writes a row filter only under a lock on its table. That holds up no other publication.
+  for (const name of all === null ? names : []) each.push(await readPresent(sql, [name]));
   return {
-    present: new Map((row?.publications ?? []).map(({ name, ...each }) => [name, each])),
+    present: new Map((all ?? each.flatMap((found) => found ?? [])).map(({ name, ...rest }) => [name, rest])),
+    locked: names.filter((_, at) => each[at] === null),
     declared: await judgeTables(sql, declared, judge),
   };
+}
+
+type Present = ObservedPublication & { readonly name: string };
+
+/** Null: one of their tables is locked. */
+async function readPresent(sql: postgres.Sql, names: readonly string[]): Promise<readonly Present[] | null> {
+  try {
+    const [row] = await sql.unsafe<{ publications: readonly Present[] | null }[]>(PUBLICATIONS_QUERY, [
+      JSON.stringify(names),
+    ]);
+    return row?.publications ?? [];
+  } catch (error) {
+    if (error instanceof postgres.PostgresError && error.code === "55P03") return null;
+    throw error;
+  }
 }
 
 async function judgeTables(

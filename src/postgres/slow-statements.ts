@@ -40,10 +40,12 @@ export class SlowStatements {
     // A subscription's own new slot makes the next plan choose another name.
     const text = JSON.stringify({ ...statement, slot: null });
     let begun = this.#begun.get(key);
-    if (
-      begun === undefined ||
-      (begun.failure !== undefined && (begun.failure === null || begun.text !== text))
-    ) {
+    if (begun?.failure === null && begun.text === text) {
+      this.#begun.delete(key);
+      // The plan may be from before it ended.
+      return { isPassing: true, message: "It was just carried out, and is looked at again." };
+    }
+    if (begun === undefined || (begun.failure !== undefined && begun.text !== text)) {
       begun = { text, kind: statement.kind };
       this.#begun.set(key, begun);
       await this.#begin(begun, work);

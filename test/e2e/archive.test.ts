@@ -281,8 +281,11 @@ async function untilRestorable(life: ClusterLife): Promise<void> {
   const { backups } = JSON.parse(listed.stdout) as BackupsDocument;
   const from = backups[0]?.endedAt ?? "there is no backup";
   await life.seen("status says so", ({ archive }) => archive?.restorable?.from === from);
-  const again = await life.ask(await life.primary(), "backup", "list", "--output", "json");
-  expect((JSON.parse(again.stdout) as BackupsDocument).restorable?.from).toBe(from);
+  // Another member may have answered first.
+  await life.until("the list says so", async () => {
+    const again = JSON.parse(await life.command("backup", "list", "--output", "json")) as BackupsDocument;
+    return again.restorable?.from === from;
+  });
 }
 
 async function untilUnknown(life: ClusterLife, why: string): Promise<void> {

@@ -102,6 +102,7 @@ function harmless(life: ClusterLife): readonly (() => Promise<void>)[] {
   };
   return [
     () => publishOne(any([...published.keys()])),
+    () => publishOne(any([...published.keys()])),
     toggle,
     toggle,
     () => changePrimary(life, life),

@@ -48,6 +48,20 @@ describePrimary(
       });
     }
 
+    /** Runs a statement in a transaction that stays open. @param count gives 1 once it has run. */
+    async function hold(statement: string, count: string): Promise<() => Promise<void>> {
+      const { binDirectory, socketDirectory, port } = primary.server;
+      const place = `host=${socketDirectory} port=${port} user=postgres dbname=shop`;
+      const open = Bun.spawn([join(binDirectory, "psql"), "-X", place], { stdin: "pipe", stdout: "ignore" });
+      await open.stdin.write(`BEGIN; ${statement};\n`);
+      await open.stdin.flush();
+      await until("it is open", async () => sql("shop", count) === "1" || null);
+      return async () => {
+        await open.stdin.end();
+        await open.exited;
+      };
+    }
+
     test("a subscription copies another database, and says before what would not fit (L5)", async () => {
       for (const name of ["shop", "copy", "second"]) sql("postgres", `CREATE DATABASE ${name}`);
       for (const name of ["shop", "second"])
@@ -68,11 +82,11 @@ describePrimary(
         "copy",
         `ALTER SUBSCRIPTION "all" SET (synchronous_commit = off); COMMENT ON SUBSCRIPTION "all" IS 'ask Ann'`,
       );
-      expect(await primary.catalog.sampleSubscriptions(true)).toMatchObject([
+      expect(await primary.catalog.sampleSubscriptions({})).toMatchObject([
         { database: "copy", isSafe: false },
       ]);
       expect(await settle(COPY)).toBe("");
-      expect(await primary.catalog.sampleSubscriptions(true)).toMatchObject([{ isSafe: true }]);
+      expect(await primary.catalog.sampleSubscriptions({})).toMatchObject([{ isSafe: true }]);
       expect(sql("copy", "SELECT obj_description(oid, 'pg_subscription') FROM pg_subscription")).toStartWith(
         "ask Ann\nguacamole: ",
       );
@@ -124,20 +138,105 @@ describePrimary(
       expect(await settle(COPY)).toBe("");
       sql("shop", "INSERT INTO orders VALUES (2)");
       sql("shop", 'ALTER PUBLICATION "all" ADD TABLE orders');
-      expect(await settle(COPY)).toContain("public.orders left its publication and is back");
+      expect(await settle(COPY)).toContain("public.orders is published anew, and has rows here");
       sql("copy", "TRUNCATE orders");
       expect(await settle(COPY)).toBe("");
       await untilRows("copy", "orders", "1,2");
     });
 
-    test("a table that was out between two looks is named, and a new row filter is not (L7)", async () => {
-      sql("shop", 'ALTER PUBLICATION "all" SET TABLE orders, customers WHERE (id > 0)');
+    const publish = (where: string | null, more = {}) =>
+      settle(
+        declare({
+          shop: {
+            publications: {
+              all: {
+                tables: {
+                  public: { orders: {}, ...(where === null ? {} : { customers: { where } }), ...more },
+                },
+              },
+            },
+          },
+        }),
+      );
+    const accept = () => sql("copy", 'COMMENT ON SUBSCRIPTION "all" IS NULL');
+
+    test("a table that was out between two looks is named, and new row filters are not (L7)", async () => {
+      for (const where of ["id > 0", "id > -1", "id > 0"]) await publish(where);
       expect(await settle(COPY)).toBe("");
-      sql("shop", 'ALTER PUBLICATION "all" DROP TABLE customers');
-      sql("shop", 'ALTER PUBLICATION "all" ADD TABLE customers WHERE (id > 0)');
+      for (const where of [null, "id > -2"]) await publish(where);
       for (const _again of [1, 2])
         expect(await settle(COPY)).toContain("public.customers was out of its publication");
-      sql("copy", 'COMMENT ON SUBSCRIPTION "all" IS NULL');
+      accept();
+      expect(await settle(COPY)).toBe("");
+    });
+
+    test("it moves to another publication only after its backlog (L7)", async () => {
+      const next = { ...subscriptions.all, publications: ["next"] };
+      await settle(declare({ copy: { subscriptions: { all: { ...subscriptions.all, isEnabled: false } } } }));
+      await until(
+        "it has stopped",
+        async () =>
+          sql("shop", "SELECT active FROM pg_replication_slots WHERE slot_name = 'all'") === "f" || null,
+      );
+      sql("shop", "INSERT INTO orders VALUES (3)");
+      sql("shop", "CREATE PUBLICATION next FOR TABLE orders, customers");
+      expect(
+        await settle(declare({ copy: { subscriptions: { all: { ...next, isEnabled: false } } } })),
+      ).toContain("waits for its earlier changes");
+      for (const all of [next, subscriptions.all]) {
+        await until(
+          "it has moved",
+          async () => (await settle(declare({ copy: { subscriptions: { all } } }))) === "" || null,
+        );
+        expect(sql("copy", "SELECT subpublications[1] FROM pg_subscription")).toBe(all.publications[0] ?? "");
+      }
+      await untilRows("copy", "orders", "1,2,3");
+    });
+
+    test("a lock on a published table holds up no other publication, and leaves no session", async () => {
+      const release = await hold(
+        "LOCK customers",
+        "SELECT count(*) FROM pg_locks WHERE mode = 'AccessExclusiveLock'",
+      );
+      const publications = {
+        all: { tables: { public: { orders: {}, customers: { where: "id > -2" } } } },
+        other: {},
+      };
+      const reasons = await settle(declare({ shop: { publications }, copy: { subscriptions } }));
+      expect(reasons).toContain("The subscription all waits for a lock");
+      expect(sql("shop", "SELECT count(*) FROM pg_publication WHERE pubname = 'other'")).toBe("1");
+      expect(sql("shop", "SELECT count(*) FROM pg_locks WHERE NOT granted")).toBe("0");
+      await release();
+    });
+
+    test("none is created that would lose or multiply rows (L5)", async () => {
+      expect(await settle(declare({ shop: { subscriptions } }))).toContain("its own changes");
+      sql(
+        "shop",
+        "CREATE ROLE reader LOGIN REPLICATION PASSWORD 'secret' IN ROLE pg_read_all_data; ALTER TABLE orders ENABLE ROW LEVEL SECURITY",
+      );
+      sql("second", "ALTER TABLE customers SET UNLOGGED");
+      const source = { hosts: [`127.0.0.1:${primary.server.port}`], database: "shop", user: "reader" };
+      const reasons = await settle(
+        declare({
+          second: { subscriptions: { all: { source, password: "secret", publications: ["all"] } } },
+        }),
+      );
+      expect(reasons).toContain("public.customers is unlogged here");
+      expect(reasons).toContain("row security hides rows of public.orders");
+    });
+
+    test("one whose slot is lost stops, and takes no later slot of that name (L8)", async () => {
+      sql("copy", 'ALTER SUBSCRIPTION "all" DISABLE');
+      await until(
+        "it is dropped",
+        async () => sql("shop", "SELECT pg_drop_replication_slot('all')") === "" || null,
+      );
+      expect(await settle(COPY)).toContain("its slot all was lost");
+      sql("shop", "SELECT pg_create_logical_replication_slot('all', 'pgoutput')");
+      expect(await settle(COPY)).toContain("its slot all was lost");
+      expect(sql("copy", "SELECT subenabled FROM pg_subscription")).toBe("f");
+      accept();
       expect(await settle(COPY)).toBe("");
     });
 
@@ -174,24 +273,13 @@ describePrimary(
     const removed = { logicalSlots: { cdc: null } };
 
     test("a logical slot waits for an open transaction, and holds up nothing else", async () => {
-      const { binDirectory, socketDirectory, port } = primary.server;
-      const open = Bun.spawn(
-        [join(binDirectory, "psql"), "-X", `host=${socketDirectory} port=${port} user=postgres dbname=shop`],
-        { stdin: "pipe", stdout: "ignore" },
-      );
-      await open.stdin.write("BEGIN; SELECT txid_current();\n");
-      await open.stdin.flush();
-      await until(
-        "it is open",
-        async () => sql("shop", "SELECT count(backend_xid) FROM pg_stat_activity") === "1" || null,
-      );
+      const release = await hold("SELECT txid_current()", "SELECT count(backend_xid) FROM pg_stat_activity");
       const { steps } = await plan(declare({ shop: cdc }));
       const failures = await primary.catalog.run(steps.map(({ statement }) => statement));
       expect(failures).toEqual([
         { isPassing: true, message: expect.stringContaining("waits for open transactions") },
       ]);
-      await open.stdin.end();
-      await open.exited;
+      await release();
       expect(await settle(declare({ shop: cdc }))).toBe("");
     });
 

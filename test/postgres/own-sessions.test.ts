@@ -37,8 +37,10 @@ describePrimary(
       const own = { socketDirectory, port, major: primary.installation.major };
       for (const source of [{ database }, { database, hosts: [`127.0.0.1:${port}`], user: "reader" }]) {
         const spec = { source, password: "pass", publications: [PUBLICATION] };
-        expect(await askPublisher(spec, own, realClock)).toMatchObject({
-          value: { publications: [PUBLICATION], tables: [{ schema: "public", table: "orders" }] },
+        expect(await askPublisher(spec, null, own, realClock)).toMatchObject({
+          value: {
+            declared: { publications: [PUBLICATION], tables: [{ schema: "public", table: "orders" }] },
+          },
         });
       }
     });

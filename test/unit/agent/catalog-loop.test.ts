@@ -68,7 +68,7 @@ class Life {
       catalog,
       postgres: () => this.postgres,
       declare: async () => {},
-      troubles: () => [],
+      watch: () => null,
       noteInForce: async (revision) => {
         this.noted.push(revision);
         this.#propose({ kind: "note-declared", revision });

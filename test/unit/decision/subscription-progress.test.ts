@@ -13,7 +13,6 @@ const WELL: SubscriptionSample = {
   silentMs: 0,
   waitsFor: null,
   errors: 0,
-  isCopyIdle: false,
 };
 
 /** The first stall in a minute of looks. */
@@ -32,12 +31,18 @@ test("a subscription stalls if it keeps failing, connecting, waiting or not copy
   expect(stallOf(() => ({ silentMs: 80_000, waitsFor: "Lock:relation" }))).toContain(
     "waits for Lock:relation",
   );
-  expect(stallOf(() => ({ isCopyIdle: true }))).toContain("no worker copies");
+  expect(stallOf(() => ({ marks: { changes: null, copy: "1 0" } }))).toContain("the copy of its tables");
+  expect(stallOf((look) => (look % 6 === 0 ? { marks: { changes: "4096", copy: null } } : {}))).toContain(
+    "has confirmed none",
+  );
 });
 
 test("one error, a failover of its publisher, a quiet one and a pause are no stall", () => {
   expect(stallOf((look) => ({ errors: look > 2 ? 1 : 0 }))).toBeNull();
   expect(stallOf((look) => ({ pid: look < 2 ? 100 : look < 5 ? null : 101 }))).toBeNull();
+  expect(
+    stallOf((look) => (look % 6 === 0 ? { marks: { changes: String(look), copy: null } } : {})),
+  ).toBeNull();
   expect(stallOf(() => ({ silentMs: 30_000 }))).toBeNull();
   expect(stallOf(() => ({ pid: null, isEnabled: false }))).toBeNull();
 });
