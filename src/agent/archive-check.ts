@@ -8,7 +8,7 @@ import type { Log } from "../base/log.ts";
 import type { Lsn, Position } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
 import { type ArchiveStatus, historyFileName } from "../cluster/archive.ts";
-import type { Backup } from "../cluster/backup.ts";
+import { type Backup, isBackupOf } from "../cluster/backup.ts";
 import {
   type CheckedWal,
   type CheckStatus,
@@ -126,7 +126,8 @@ export class ArchiveCheck {
       const checked = status.archive?.check?.checked ?? null;
       if (checked !== null && checked.count > (this.#checked?.count ?? 0)) this.#checked = checked;
     }
-    const backups = (this.#backups ?? []).flatMap((each) => place(each, history, segmentBytes));
+    const ours = (this.#backups ?? []).filter((each) => isBackupOf(consensus.state, each));
+    const backups = ours.flatMap((each) => place(each, history, segmentBytes));
     const present = others.filter(({ isConnected, isPast }) => isConnected && isPast !== true);
     const isUnable = nowMs < this.#ableAtMs;
     const checkerId = chooseChecker([own, ...present.map(({ status }) => status)]);
@@ -136,7 +137,7 @@ export class ArchiveCheck {
     this.#status = {
       backupCount: this.#backups?.length ?? null,
       newestBackupAtMs: backups.at(-1)?.endedAtMs ?? null,
-      ...(this.#backups?.at(-1)?.flaw === "tablespace" ? { lacksTablespace: true } : {}),
+      ...(ours.at(-1)?.lacksTablespace === true ? { lacksTablespace: true } : {}),
       isUnable,
       checked: this.#checked,
       verdict,
@@ -232,7 +233,7 @@ type Along = Pick<CheckView, "history" | "segmentBytes">;
 /** None if it is of another history, or cannot be recovered to the present. */
 function place(backup: Backup, history: Lineage, segmentBytes: number): readonly PlacedBackup[] {
   const segment = parseWalSegment(backup.startWal, segmentBytes);
-  if (segment === null || backup.flaw !== undefined) return [];
+  if (segment === null || backup.lacksTablespace === true) return [];
   const start = { timeline: segment.timeline, lsn: segment.startLsn };
   const { name, endedAtMs, end = start } = backup;
   return isOnHistory(end, history)

@@ -51,6 +51,7 @@ export async function adoptRestored(
       // Should another epoch begin after this look, it takes another number, and the loss is not accepted.
       takenTimeline: highestTimeline(snapshot.state),
       ...(doubt === undefined ? {} : { doubt }),
+      clusterId: snapshot.state.clusterId,
       ...(dataId === undefined ? {} : { dataId }),
       ...(member.data === "replace" ? { isGivenUp: true } : {}),
     };
@@ -152,14 +153,16 @@ async function awaitRestored(ports: ApiPorts, member: Member): Promise<Position>
   });
 }
 
-/** Other members may have restored data, too. It is decided about with this one's: they are cloned like all others. */
+/** Other members may have restored data too, or wait for a directory that is lost. It is decided about with this one's: they are cloned like all others. */
 async function giveUpOthers(ports: ApiPorts, caller: RequestCaller, member: Member): Promise<void> {
   const snapshot = readSnapshot(ports);
   const others = snapshot.state.members.filter(
     ({ id, data }) =>
       id !== member.id &&
       data !== "replace" &&
-      (statusOf(snapshot, id)?.foundRestore !== undefined || doubtOfMember(snapshot, id)?.kind === "other"),
+      (statusOf(snapshot, id)?.reason === "data-directory-missing" ||
+        statusOf(snapshot, id)?.foundRestore !== undefined ||
+        doubtOfMember(snapshot, id)?.kind === "other"),
   );
   for (const { id, name } of others) {
     const changeRequest = changeRequestOf(ports, caller, `reinitialize ${name}`, null);

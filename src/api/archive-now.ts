@@ -1,8 +1,9 @@
 /** Has the living primary archive all its WAL, before a restore reads the archive or replaces that primary. */
-import { formatLsn, type Lsn } from "../base/lsn.ts";
+import type { Lsn } from "../base/lsn.ts";
 import { err } from "../base/result.ts";
 import { laterWal } from "../cluster/archive.ts";
 import { historyOf, isOnHistory } from "../cluster/histories.ts";
+import { positionOf } from "../cluster/observation.ts";
 import { type ClusterSnapshot, readSnapshot, statusOf } from "./cluster-snapshot.ts";
 import type { ApiPorts } from "./ports.ts";
 
@@ -11,6 +12,8 @@ export interface ArchiveEnd {
   readonly lastWal: string | null;
   /** Where the cluster's WAL ends. Null: no member has any. */
   readonly endLsn: Lsn | null;
+  /** `endLsn` is only the least that there is. */
+  readonly isEndUnknown?: true;
   /** Why the archive may not have all of that, as a clause. Null: it has, or the cluster does not archive. */
   readonly lack: string | null;
 }
@@ -24,14 +27,14 @@ export async function archiveNow(ports: ApiPorts): Promise<ArchiveEnd> {
   const primaryId = before.state.reign?.primaryId;
   const isLiving = primaryId !== undefined && statusOf(before, primaryId)?.postgres.kind === "primary";
   const closed = isLiving ? await ports.prepare(primaryId, "close-wal") : err("none runs");
-  if (!closed.ok || closed.value === null) {
-    const endLsn = heldByMembers(before);
-    const lack =
-      closed.ok || endLsn === null
-        ? null
-        : `members have WAL up to ${formatLsn(endLsn)}, and no primary could be asked to archive it (${closed.error})`;
-    return { lastWal: archivedBy(before), endLsn, lack };
-  }
+  const known = { lastWal: archivedBy(before), endLsn: heldByMembers(before) };
+  if (!closed.ok)
+    return {
+      ...known,
+      lack: `no primary could be asked to archive its WAL (${closed.error})`,
+      isEndUnknown: true,
+    };
+  if (closed.value === null) return { ...known, lack: null };
   const { wal, lsn: endLsn } = closed.value;
   const untilMs = ports.clock.nowMs() + ARCHIVED_MS_MAX;
   while (true) {
@@ -52,16 +55,16 @@ function archivedBy(snapshot: ClusterSnapshot): string | null {
     .reduce(laterWal, null);
 }
 
-/** The furthest position of the present history that a server has reported. */
+/** The furthest position of the present history that a member has, or was noted to have. */
 function heldByMembers(snapshot: ClusterSnapshot): Lsn | null {
   const { reign, members } = snapshot.state;
   const history = reign === null ? null : historyOf(reign);
-  const positions = members.flatMap(({ id, data }) => {
-    const { postgres, isRestored } = statusOf(snapshot, id) ?? {};
-    if (history === null || isRestored === true || data === "replace") return [];
-    if (postgres?.kind !== "primary" && postgres?.kind !== "standby") return [];
-    const lsn = postgres.kind === "primary" ? postgres.writtenLsn : postgres.replayedLsn;
-    return isOnHistory({ timeline: postgres.timeline, lsn }, history) ? [lsn] : [];
-  });
+  const positions = members
+    .flatMap(({ id, noted }) => {
+      const { postgres, isRestored, reach } = statusOf(snapshot, id) ?? {};
+      const own = postgres === undefined || isRestored === true ? null : (positionOf(postgres) ?? reach);
+      return [own ?? [], noted?.position ?? []].flat();
+    })
+    .flatMap((each) => (history !== null && isOnHistory(each, history) ? [each.lsn] : []));
   return positions.length === 0 ? null : (Math.max(...positions) as Lsn);
 }

@@ -83,7 +83,7 @@ export class HostOperation {
   async #record({ id: memberId, name }: Member, detail: string): Promise<void> {
     if (readSnapshot(this.#ports).state.featureLevel < LEVEL) return;
     const { commandId: operationId, caller } = this.#request;
-    const operationKind = this.#kind;
+    const [operationKind, attempt] = [this.#kind, this.#ports.newId()];
     try {
       await submit(this.#ports, this.#request, {
         kind: "begin-host-operation",
@@ -91,7 +91,16 @@ export class HostOperation {
         operationKind,
         memberId,
         detail,
+        attempt,
       });
+      const committed = begunBy(readSnapshot(this.#ports).state, this.#request)?.log[0]?.fields?.["attempt"];
+      if (committed !== attempt)
+        throw new ApiProblem({
+          status: 409,
+          code: "operation-running",
+          detail: "Another request with this Idempotency-Key is being carried out.",
+          hint: "Repeat this one in a moment: it then gets the same answer.",
+        });
       this.#isRecorded = true;
     } catch (error) {
       // A cluster without a majority needs its backups most.

@@ -2,6 +2,7 @@
 import type { Static } from "@sinclair/typebox";
 import type { TimelineId } from "../base/ids.ts";
 import { parseLsn } from "../base/lsn.ts";
+import { isBackupOf } from "../cluster/backup.ts";
 import { whyNeverPrimary } from "../cluster/delays.ts";
 import { historyOf } from "../cluster/histories.ts";
 import type { Member } from "../cluster/member.ts";
@@ -46,13 +47,18 @@ export async function planRestore(
 
 /** The request, once the primary has archived its WAL. @throws {ApiProblem} 409 if the target needs WAL that is not archived. */
 export async function withArchiveEnd(ports: ApiPorts, restore: RestoreRequest): Promise<RestoreRequest> {
-  const { lastWal, endLsn, lack } = await archiveNow(ports);
+  const { lastWal, endLsn, lack, isEndUnknown } = await archiveNow(ports);
   if (restore.target.kind !== "latest") return restore;
   const { reign } = readSnapshot(ports).state;
   if (reign === null || historyOf(reign)?.timeline !== restore.history?.timeline)
     return { ...restore, lastWal: null };
   if (lack === null || restore.acceptsShorter === true)
-    return { ...restore, lastWal, ...(endLsn === null ? {} : { endLsn }) };
+    return {
+      ...restore,
+      lastWal,
+      ...(endLsn === null ? {} : { endLsn }),
+      ...(isEndUnknown === true ? { isEndUnknown } : {}),
+    };
   throw new ApiProblem({
     status: 409,
     code: "archive-behind",
@@ -115,7 +121,7 @@ async function standbysFor(
     status: 409,
     code: "member-unsuitable",
     detail: "No standby runs that could be restored first. Nothing was changed.",
-    hint: "'guacamole status' shows the members. A cluster of one member needs a second one: 'guacamole member add'.",
+    hint: "If the members' data is lost, name one that was a standby with --member. A cluster of one member needs a second one: 'guacamole member add'.",
   });
 }
 
@@ -148,13 +154,14 @@ async function sourceOf(
   );
   const all = told
     .flatMap(({ report }) => report?.backups ?? [])
+    .filter((each) => isBackupOf(snapshot.state, each))
     .sort((one, other) => one.endedAtMs - other.endedAtMs);
   const fromWal = statusOf(snapshot, standbys[0].id)?.archive?.fromWal ?? null;
   const name = chooseBackup(all, aim, expected.history, fromWal)?.name;
   const seen = told.find(({ report }) => report?.backups.some((each) => each.name === name));
   if (seen?.report != null)
     return { member: seen.member, source: { kind: "directory", value: `${seen.report.directory}/${name}` } };
-  const oldest = all.find(({ flaw }) => flaw !== "foreign");
+  const [oldest] = all;
   const known =
     oldest === undefined
       ? `No backup of this cluster is seen by ${standbys.map((each) => each.name).join(" or ")}`

@@ -249,11 +249,15 @@ async function untilWritable(
   }
 }
 
-function waitsOf({ writableReason, members }: ClusterDocument): string {
+function waitsOf({ writableReason, members, decision }: ClusterDocument): string {
   const waits = members.flatMap(({ name, reason, detail }) =>
     (detail ?? reason) === null ? [] : [`${name}: ${detail ?? reason}`],
   );
-  return [writableReason, ...waits].join("; ");
+  return [
+    writableReason,
+    ...(decision?.wayOut == null ? [] : [`${decision.text} ${decision.wayOut}`]),
+    ...waits,
+  ].join("; ");
 }
 
 function renderRestores(restores: readonly RestoreDocument[]): string {

@@ -9,7 +9,7 @@ import { type ClusterState, memberById } from "./state.ts";
 export function beginHostOperation(
   state: ClusterState,
   command: Command,
-  { operationId, operationKind: kind, memberId, detail }: ChangeOf<"begin-host-operation">,
+  { operationId, operationKind: kind, memberId, detail, attempt }: ChangeOf<"begin-host-operation">,
 ): Applied {
   const member = memberById(state, memberId);
   if (member === undefined) return refuse(state, "member-unknown");
@@ -20,7 +20,7 @@ export function beginHostOperation(
     kind,
     memberId,
     phase: "starting",
-    line: line("host-operation.begun", fields),
+    line: line("host-operation.begun", { ...fields, attempt }),
   };
   return accept(
     beginOperation(state, command, begun),

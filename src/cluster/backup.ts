@@ -16,8 +16,18 @@ export interface Backup {
   readonly end?: Position;
   readonly bytes: number;
   readonly isVerified: boolean;
-  /** By the member's own data. `foreign`: it is another cluster's. `tablespace`: one was created later, and recovery stops there. */
-  readonly flaw?: "foreign" | "tablespace";
+  /** Absent: its control file is missing, or a supervisor of 0.3.0 lists it. */
+  readonly systemIdentifier?: string;
+  /** The member's data has a tablespace that it lacks, and recovery stops where that was created. */
+  readonly lacksTablespace?: true;
+}
+
+/** Clusters that were built one after the other may share a directory for backups. */
+export function isBackupOf(
+  { systemIdentifier }: { readonly systemIdentifier: string | null },
+  backup: Backup,
+): boolean {
+  return (backup.systemIdentifier ?? systemIdentifier) === systemIdentifier;
 }
 
 /** What a member's supervisor says of backups. */

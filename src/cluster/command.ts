@@ -333,6 +333,8 @@ export type Change =
       readonly operationKind: HostOperationKind;
       readonly memberId: MemberId;
       readonly detail: string;
+      /** Two requests with one Idempotency-Key have one command. This tells whose was committed. */
+      readonly attempt: string;
     }
   | { readonly kind: "abort-switchover"; readonly operationId: string; readonly reason: string }
   | {

@@ -28,7 +28,12 @@ export interface LineFields {
   readonly "member.starting": { member: string };
   /** An operator wanted the opposite before the operation had ended. */
   readonly "member.otherwise": { by: string };
-  readonly "host-operation.begun": { member: string; kind: HostOperationKind; detail: string };
+  readonly "host-operation.begun": {
+    member: string;
+    kind: HostOperationKind;
+    detail: string;
+    attempt?: string;
+  };
   readonly "restart.planned": { members: string };
   readonly "restart.member": { member: string; method: RestartStep["method"] };
   readonly "restart.paused": { by: string };

@@ -28,6 +28,7 @@ export function expectationOf(
   );
   return {
     takenTimeline: highestTimeline(state),
+    ...(state.systemIdentifier === null ? {} : { systemIdentifier: state.systemIdentifier }),
     ...(found === null ? {} : { history: { timeline: found.timeline, ancestors: found.ancestors } }),
     ...(atMs === undefined ? {} : { atMs }),
     ...(restore === undefined ? {} : { replacedAtMs: restore.atMs }),
@@ -60,8 +61,7 @@ export function chooseBackup(
   history: Lineage | undefined,
   fromWal: string | null,
 ): Backup | null {
-  const fitting = backups.filter(({ end, startWal, endedAtMs, flaw }) => {
-    if (flaw === "foreign") return false;
+  const fitting = backups.filter(({ end, startWal, endedAtMs }) => {
     const position = end ?? { timeline: timelineOfWal(startWal), lsn: 0 as Lsn };
     return (
       endedAtMs <= atMs && position.lsn <= lsn && (history === undefined || isOnHistory(position, history))

@@ -55,7 +55,10 @@ function whyOtherHistory({ history }: RestoreExpectation, result: RecoveryResult
 }
 
 /** What recovery did not reach. To PostgreSQL a `restore_command` that fails is the end of the archive. Null: it reached all. */
-export function whyShort({ lastWal, endLsn }: RestoreExpectation, result: RecoveryResult): string | null {
+export function whyShort(
+  { lastWal, endLsn, isEndUnknown }: RestoreExpectation,
+  result: RecoveryResult,
+): string | null {
   const { backupWal, highestWal, hasReachedTarget } = result;
   const got = `restore_command ${highestWal === null ? "returned no WAL" : `returned WAL up to ${highestWal}`}`;
   if (!hasReachedTarget) return `${got}, and the target was not reached`;
@@ -65,6 +68,7 @@ export function whyShort({ lastWal, endLsn }: RestoreExpectation, result: Recove
   const replayedLsn = result.ancestors.at(-1)?.endLsn ?? LSN_ZERO;
   if (endLsn !== undefined && replayedLsn < endLsn)
     return `${got}, and replay ended at ${formatLsn(replayedLsn)}, but the cluster's WAL goes up to ${formatLsn(endLsn)}`;
+  if (isEndUnknown === true) return `${got}, and no primary could say where the cluster's WAL ends`;
   return lastWal === null && endLsn === undefined
     ? `${got}, and no member knows where the archive ends`
     : null;

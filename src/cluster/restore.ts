@@ -1,5 +1,5 @@
 /** A restore of PostgreSQL's data to an earlier time, while the group of members goes on. */
-import type { Epoch, TimelineId } from "../base/ids.ts";
+import type { ClusterId, Epoch, TimelineId } from "../base/ids.ts";
 import type { Lsn, Position } from "../base/lsn.ts";
 import type { Lineage } from "./state.ts";
 
@@ -15,6 +15,10 @@ export interface RestoreTarget {
 
 /** What the cluster knows of the result. A member of 0.3.0 says none of it, and nobody does for a restore by hand. */
 export interface RestoreExpectation {
+  /** Of the cluster's PostgreSQL. Absent: that of the member's data counts. */
+  readonly systemIdentifier?: string;
+  /** No primary could say where the cluster's WAL ends. */
+  readonly isEndUnknown?: true;
   /** The timeline to follow. Absent: the newest that the archive has. */
   readonly history?: Lineage;
   /** The new timeline gets a higher number than this. */
@@ -57,6 +61,7 @@ export type RestoreQuestion =
       readonly doubt?: string;
       /** Of the data that the doubt is about. */
       readonly dataId?: string;
+      readonly clusterId?: ClusterId;
       readonly isGivenUp?: true;
       readonly takenTimeline?: TimelineId;
     }

@@ -209,29 +209,28 @@ async function readBackup(file: string, ownData: string): Promise<Backup | null>
     const value = parseJson(await readFile(file, "utf8"));
     if (!isBackup(value)) return null;
     const directory = file.slice(0, -DESCRIPTION.length);
-    const [end, flaw] = [await readBackupEnd(directory), await flawOf(directory, ownData)];
-    return { ...value, ...(end === null ? {} : { end }), ...(flaw === null ? {} : { flaw }) };
+    const [end, systemIdentifier] = [await readBackupEnd(directory), await systemOf(directory)];
+    const [theirs, ours] = [
+      await namesIn(join(directory, "pg_tblspc")),
+      await namesIn(join(ownData, "pg_tblspc")),
+    ];
+    return {
+      ...value,
+      ...(end === null ? {} : { end }),
+      ...(systemIdentifier === null ? {} : { systemIdentifier }),
+      ...(ours.every((oid) => theirs.includes(oid)) ? {} : { lacksTablespace: true }),
+    };
   } catch (error) {
     if (error instanceof SyntaxError) return null;
     throw error;
   }
 }
 
-/** Null: none, or the member has no data to compare it with. */
-async function flawOf(backup: string, ownData: string): Promise<NonNullable<Backup["flaw"]> | null> {
-  const [theirs, ours] = [await systemOf(backup), await systemOf(ownData)];
-  if (ours === null) return null;
-  if (theirs !== ours) return "foreign";
-  const tablespaces = await namesIn(join(backup, "pg_tblspc"));
-  return (await namesIn(join(ownData, "pg_tblspc"))).every((oid) => tablespaces.includes(oid))
-    ? null
-    : "tablespace";
-}
-
 /** The control file begins with the system identifier. */
 async function systemOf(dataDirectory: string): Promise<string | null> {
   const file = Bun.file(join(dataDirectory, "global", "pg_control"));
-  return (await file.exists()) ? (await file.slice(0, 8).bytes()).toHex() : null;
+  const first = (await file.exists()) ? await file.slice(0, 8).arrayBuffer() : null;
+  return first?.byteLength === 8 ? String(new BigUint64Array(first)[0]) : null;
 }
 
 /** Other files may lie there, too. */

@@ -258,6 +258,7 @@ function parseRequest(fields: Fields): SupervisorRequest {
         epoch: epoch(fields["epoch"]),
         ...optional(fields, "doubt", text),
         ...optional(fields, "dataId", text),
+        ...optional(fields, "clusterId", clusterId),
         ...(fields["isGivenUp"] === true ? { isGivenUp: true } : {}),
         ...optional(fields, "takenTimeline", timelineId),
       };
@@ -306,6 +307,8 @@ function restoreRequest(fields: Fields): RestoreRequest {
       ancestors: ancestors(record(value, name)["ancestors"]),
     })),
     ...optional(fields, "takenTimeline", timelineId),
+    ...optional(fields, "systemIdentifier", text),
+    ...(fields["isEndUnknown"] === true ? { isEndUnknown: true } : {}),
     ...optional(fields, "atMs", whole),
     ...optional(fields, "endLsn", (value, name) => whole(value, name) as Lsn),
     ...optional(fields, "replacedAtMs", whole),

@@ -41,7 +41,10 @@ export class CommandFailed extends Error {
 }
 
 /** @throws {RequestRefused} where the restore cannot succeed. */
-export async function requireFit({ paths, installation, data }: CopyOptions, source: Source): Promise<void> {
+export async function requireFit(
+  { paths, installation, data }: CopyOptions,
+  { source, systemIdentifier }: Pick<RestoreRequest, "source" | "systemIdentifier">,
+): Promise<void> {
   if (source.kind === "command") return;
   const refuse = (why: string) => new RequestRefused("unavailable", `${source.value}: ${why}`);
   const major = majorOfData(source.value);
@@ -53,7 +56,8 @@ export async function requireFit({ paths, installation, data }: CopyOptions, sou
     await data.readControl(),
   ];
   if (!theirs.ok) throw refuse(theirs.error);
-  if (ours !== null && theirs.value.systemIdentifier !== ours.systemIdentifier)
+  const wanted = systemIdentifier ?? ours?.systemIdentifier;
+  if (wanted !== undefined && theirs.value.systemIdentifier !== wanted)
     throw refuse("it is a backup of another cluster: its system identifier differs");
   try {
     await requireRoom(paths, source.value, tablespacesIn(paths, source.value, major, null));

@@ -45,7 +45,8 @@ export async function recoverCopy(
   const read = await readControlData(binDirectory, restoreDirectory);
   if (!read.ok) throw new Error(read.error);
   const [backup, own] = [read.value, isBesideData ? await data.readControl() : null];
-  if (own !== null && own.systemIdentifier !== backup.systemIdentifier)
+  const wanted = how.systemIdentifier ?? own?.systemIdentifier;
+  if (wanted !== undefined && wanted !== backup.systemIdentifier)
     throw new Error("it is a backup of another cluster: its system identifier differs");
   const backupAtMs = await beganAtMs(binDirectory, restoreDirectory);
   const timeline = prepareTimelines(paths, how, backup);

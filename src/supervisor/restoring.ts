@@ -180,6 +180,13 @@ export class Restoring {
     return timelines.some(({ timeline, epoch }) => timeline === position.timeline && epoch === EPOCH_ZERO);
   }
 
+  /** The record is of a restore that an operator has begun, and whose data is not in place. */
+  get #isAsked(): boolean {
+    return (
+      this.#kept?.target != null && ["copying", "recovering", "ready", "failed"].includes(this.#kept.phase)
+    );
+  }
+
   get #keptIn(): string | null {
     const { beforeRestoreDirectory } = this.#paths;
     return existsSync(beforeRestoreDirectory) ? beforeRestoreDirectory : null;
@@ -246,9 +253,7 @@ export class Restoring {
   async #describe(withOutput: boolean): Promise<RestoreReport | null> {
     const { restoreDirectory } = this.#paths;
     // Beside unknown data, an operator waits for the restore that was asked for.
-    const isAsked =
-      this.#kept?.target != null && (this.#kept.phase === "copying" || existsSync(restoreDirectory));
-    const report = isAsked ? this.#reportOfKept() : this.report;
+    const report = this.#isAsked ? this.#reportOfKept() : this.report;
     if (report === null) return null;
     const output = withOutput && report.phase === "failed" ? (this.#kept?.output ?? "") : "";
     const progress = (await this.#progress?.describe(report.phase)) ?? null;
@@ -273,7 +278,7 @@ export class Restoring {
         `the data from before the last restore is still in ${this.#paths.beforeRestoreDirectory}: 'guacamole restore forget' removes it`,
       );
     this.#options.data.requireRenamable();
-    await requireFit(this.#options, request.source);
+    await requireFit(this.#options, request);
     const { target, source, history, operationId } = request;
     const kept: Kept = {
       phase: "copying",
@@ -334,15 +339,10 @@ export class Restoring {
         "unavailable",
         `it has unknown data, and a backup in ${this.#paths.restoreDirectory}. To adopt the first, remove the second: 'guacamole restore forget'. To adopt the second, give up the first: 'guacamole member reinit'`,
       );
-    if (
-      other !== null &&
-      isGivenUp === true &&
-      this.#kept?.phase === "failed" &&
-      this.#kept.foundBy === undefined
-    )
+    if (other !== null && !hasCopy && isGivenUp === true)
       throw new RequestRefused(
         "unavailable",
-        `its data was given up, and its restore has failed: ${this.#kept.problem}`,
+        `its data was given up with 'guacamole member reinit', and it has no recovered backup. To use that data all the same, stop guacamole and PostgreSQL there, and create the file recovery.signal in it`,
       );
     if (other !== null && !hasCopy) this.#take(other);
     const kept = this.#kept;
@@ -370,6 +370,8 @@ export class Restoring {
     await this.#options.endStandby();
     await this.#options.pledge(epoch);
     this.#options.data.requireStopped();
+    // The backup has the marker of the member that it was made from.
+    if (request.clusterId !== undefined) markDataDirectory(this.#paths.restoreDirectory, request.clusterId);
     this.#keep({ ...kept, phase: "moving" });
     const problem = this.#putInPlace(kept);
     if (problem !== null) throw new RequestRefused("unavailable", problem);
@@ -391,7 +393,7 @@ export class Restoring {
   async #forget(): Promise<void> {
     const { restoreDirectory, beforeRestoreDirectory, dataDirectory } = this.#paths;
     const { isUnadopted } = this;
-    if (isUnadopted && !existsSync(restoreDirectory))
+    if (isUnadopted && !existsSync(restoreDirectory) && !this.#isAsked)
       throw new RequestRefused("unavailable", "the restored data is not the cluster's yet: both are kept");
     this.#cancel.abort();
     // It would write into the directory that is being removed.
@@ -475,7 +477,7 @@ export class Restoring {
     const { dataDirectory, restoreDirectory, beforeRestoreDirectory } = this.#paths;
     if (!existsSync(restoreDirectory)) return;
     ensureStandbySignal(restoreDirectory);
-    const hasOld = existsSync(dataDirectory);
+    const hasOld = data.contents().kind !== "absent";
     if (hasOld) {
       markDataDirectory(restoreDirectory, data.requireOurs("replace"));
       renameDurably(dataDirectory, beforeRestoreDirectory);

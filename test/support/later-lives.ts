@@ -49,6 +49,7 @@ function restoreLife(): Life {
         operationKind: "restore",
         memberId,
         detail: "to time 2027-01-31 14:03",
+        attempt: "1",
       },
       { kind: "accept-loss", ...shown, isRestored: true },
     )

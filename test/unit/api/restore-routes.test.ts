@@ -108,6 +108,15 @@ test("a repeated request restores once, and the record has no command (R6, R7)",
   expect([await sees(VIEWER), await sees(OPERATOR), await sees(ADMIN)]).toEqual([false, false, true]);
 });
 
+test("of two requests with one key at the same time, one restores (R6)", async () => {
+  const { fake, asked } = cluster();
+  const send = () =>
+    request(fake, "POST", "/v1/restore", { latest: true, from: "/backup" }, { "idempotency-key": "k" });
+  const answers = await Promise.all([send(), send()]);
+  expect([answers.map(({ status }) => status).sort(), asked.length]).toEqual([[202, 409], 1]);
+  expect(fake.state?.operations).toMatchObject([{ status: "running" }]);
+});
+
 test("members of 0.3.0 get no entry that they do not know", async () => {
   const { fake, asked } = cluster(5);
   expect((await request(fake, "POST", "/v1/restore", { latest: true, from: "/backup" })).status).toBe(202);
@@ -120,7 +129,7 @@ test("a primary that cannot be asked for its last WAL is no sign that the archiv
   const refused = await request(fake, "POST", "/v1/restore", { latest: true, from: "/backup" });
   expect([(await read<ProblemDocument>(refused)).code, asked]).toEqual(["archive-behind", []]);
   await request(fake, "POST", "/v1/restore", { latest: true, from: "/backup", acceptShorter: true });
-  expect(asked[0]?.restore?.endLsn).toBe(PRIMARY.writtenLsn);
+  expect(asked[0]?.restore).toMatchObject({ endLsn: PRIMARY.writtenLsn, isEndUnknown: true });
 });
 
 test("without a majority no data changes places", async () => {
@@ -135,7 +144,7 @@ test("hourly backups push no other operation out", () => {
   const run = (change: Change & { readonly operationId: string }) => {
     ({ state } = apply(state, { id: `${change.kind} ${change.operationId}`, atMs: 0, by: "ann", change }));
   };
-  const begin = { kind: "begin-host-operation", memberId: M2, detail: "" } as const;
+  const begin = { kind: "begin-host-operation", memberId: M2, detail: "", attempt: "" } as const;
   run({ ...begin, operationId: "restore", operationKind: "restore" });
   for (let hour = 0; hour < 100; hour += 1) {
     run({ ...begin, operationId: `${hour}`, operationKind: "backup" });

@@ -19,6 +19,7 @@ const FIRST = lineage(2, [1, 500]);
 const PRESENT = lineage(4, [1, 500], [2, 300], [3, 320]);
 const restored = { loss: "the data was restored to an earlier time", atMs: 8_990 };
 const STATE = stateOf({
+  systemIdentifier: null,
   reign: reignOf({ lineage: PRESENT }),
   replacedHistories: [{ ...FIRST, untilMs: 9_000 }],
   failovers: [{ loss: null, atMs: 5_000 }, restored] as never,
@@ -52,7 +53,7 @@ describe("the history (R1)", () => {
   });
 
   test("of a primary that is not promoted yet counts its next number as taken (R4)", () => {
-    const state = stateOf({ reign: reignOf({ appointedAt: position(6, 900) }) });
+    const state = stateOf({ systemIdentifier: null, reign: reignOf({ appointedAt: position(6, 900) }) });
     expect(expectationOf(state, LATEST, null)).toEqual({ history: lineage(6), takenTimeline: timeline(7) });
   });
 });
@@ -83,7 +84,6 @@ test("the backup is the newest of that history from before the target", () => {
     "d",
   ]);
   expect(chosen(LATEST, PRESENT)).toBe("b");
-  expect(chooseBackup([{ ...backup("x", 1, 1, 1), flaw: "foreign" }], LATEST, FIRST, null)).toBeNull();
   expect(chosen({ kind: "lsn", value: "", lsn: position(1, 450).lsn }, FIRST)).toBe("c");
   expect([null, wal(1, 150)].map((from) => chosen({ kind: "name", value: "before" }, FIRST, from))).toEqual([
     "a",
@@ -123,6 +123,7 @@ describe("a result", () => {
     [{ lastWal: wal(2, 7) }, {}, null],
     [{ lastWal: wal(2, 8) }, {}, "but the archive has all up to"],
     [{ lastWal: null }, {}, "no member knows"],
+    [{ lastWal: wal(2, 7), isEndUnknown: true as const }, {}, "no primary could say"],
     [{ lastWal: wal(2, 7), endLsn: position(2, 700).lsn }, {}, null],
     [{ lastWal: wal(2, 7), endLsn: position(2, 701).lsn }, {}, "but the cluster's WAL goes up to"],
     [{}, { hasReachedTarget: false }, "the target was not reached"],
