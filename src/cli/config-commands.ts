@@ -13,6 +13,7 @@ import { beginRestart, SESSIONS_END, untilPending } from "./restart-commands.ts"
 import { whole } from "./spec-commands.ts";
 import { suggestCommand } from "./suggest-command.ts";
 import { warnFirst, YES } from "./warn-first.ts";
+import { strandedConsumers } from "./warn-of-consumers.ts";
 
 /** `guacamole config` */
 export function configCommand(ports: CliPorts) {
@@ -140,6 +141,7 @@ function setCommand(ports: CliPorts) {
           ports,
           options,
           `If a restart is needed, this does a rolling restart. ${SESSIONS_END}`,
+          await strandedConsumers(await openClient(ports, options), undefined),
         );
       await change(ports, options, { ...inLayer(options, changes), ...declared });
       if (options.restart === true) await restartWhatWaits(ports, options);

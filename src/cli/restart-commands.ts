@@ -49,7 +49,8 @@ export function restartCommand(ports: CliPorts) {
       await warnFirst(
         ports,
         options,
-        `This restarts PostgreSQL on ${whose}, one after another. ${SESSIONS_END}${strategy === "in-place" ? "" : await strandedConsumers(client, undefined)}`,
+        `This restarts PostgreSQL on ${whose}, one after another. ${SESSIONS_END}`,
+        strategy === "in-place" ? "" : await strandedConsumers(client, undefined),
       );
       if (pendingOnly === true) await untilPending(ports, client);
       const begun = await beginRestart(ports, client, {

@@ -33,7 +33,8 @@ export function memberStopCommand(ports: CliPorts) {
       await warnFirst(
         ports,
         options,
-        `This stops PostgreSQL on ${name}: its sessions end.${await ifPrimary(ports, options, name)}`,
+        `This stops PostgreSQL on ${name}: its sessions end.`,
+        await ifPrimary(ports, options, name),
       );
       const { reason } = options;
       await ask(ports, options, name, "stop", reason === undefined ? {} : { reason });
@@ -79,7 +80,8 @@ function onCommand(ports: CliPorts) {
       await warnFirst(
         ports,
         options,
-        `This stops PostgreSQL on ${name}: its sessions end.${await ifPrimary(ports, options, name)}`,
+        `This stops PostgreSQL on ${name}: its sessions end.`,
+        await ifPrimary(ports, options, name),
       );
       const { reason } = options;
       const body = { isHostAway: true, ...(reason === undefined ? {} : { reason }) };

@@ -61,7 +61,8 @@ export function switchoverCommand(ports: CliPorts) {
         await warnFirst(
           ports,
           options,
-          `This makes ${to ?? "another member"} primary. Sessions on the old primary end, and writes wait for a moment.${await strandedConsumers(client, to)}`,
+          `This makes ${to ?? "another member"} primary. Sessions on the old primary end, and writes wait for a moment.`,
+          await strandedConsumers(client, to),
         );
       const body = { ...(to === undefined ? {} : { to }), ...(at === undefined ? {} : { at }) };
       const answer = await client.post<OperationDocument | ScheduledSwitchoverDocument>(path, body, {

@@ -15,17 +15,22 @@ export const YES = [
  * wait.
  *
  * @param what whole sentences.
+ * @param loss a sentence that scripts get too, after a space. Empty: none.
  * @throws {CliError} `refused` after Ctrl-C: nothing was sent.
  */
 export async function warnFirst(
   ports: CliPorts,
   options: { readonly yes?: true | undefined },
   what: string,
+  loss = "",
 ): Promise<void> {
   const { terminal } = ports;
-  if (options.yes === true || !terminal.isInteractive) return;
+  if (options.yes === true || !terminal.isInteractive) {
+    if (loss !== "") terminal.err(`${loss.trim()}\n`);
+    return;
+  }
   terminal.err(
-    `${what}\nThis starts in ${THINK_MS / 1_000} seconds. Press Enter to start now, or Ctrl-C to cancel. `,
+    `${what}${loss}\nThis starts in ${THINK_MS / 1_000} seconds. Press Enter to start now, or Ctrl-C to cancel. `,
   );
   const decided = new AbortController();
   await Promise.race([pause(ports, THINK_MS), ports.enterPressed(decided.signal)]);

@@ -141,6 +141,8 @@ export interface TableForm {
   readonly columns: Readonly<Record<string, ColumnForm>>;
   /** It, or one of its partitions. */
   readonly isUnlogged?: boolean;
+  /** It has a unique index. */
+  readonly hasKey?: boolean;
 }
 
 export interface ColumnForm {

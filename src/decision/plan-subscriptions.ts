@@ -53,6 +53,13 @@ function nextOf(view: SubscriptionView, spec: SubscriptionSpec | null): Next {
   const present = observed.subscriptions.get(subscription);
   if (spec === null) {
     if (present === undefined) return [];
+    // It may still name the former primary's socket, and its slot would stay.
+    const here = sourceText({ source: { database: "" }, publications: [] }, observed.place).split(
+      " user=",
+    )[0];
+    const source = present.source.replace(/^host='?\/.*?(?= user=)/, () => here ?? "");
+    if (source !== present.source)
+      return { statement: { kind: "set-subscription", inside, subscription, source }, isUpkeep: true };
     const kept =
       present.sharesSlotWith === null && present.record?.isSlotLost !== true
         ? {}
@@ -77,11 +84,17 @@ function nextOf(view: SubscriptionView, spec: SubscriptionSpec | null): Next {
   if (publisher.isSelf && spec.source.database === inside)
     return ["it would receive its own changes, without end. Name another database in --from"];
   if (present !== undefined)
-    return moveOf(view, spec, present, publisher, lacks) ?? upkeepOf(view, spec, present, publisher, lacks);
+    return (
+      sourceOf(view, spec, present, publisher) ??
+      moveOf(view, spec, present, publisher, lacks) ??
+      upkeepOf(view, present, publisher, lacks)
+    );
   const obstacles = [
     ...(lacks === null ? [] : [lacks]),
     ...publisher.obstacles.slice(0, NAMES_TOLD),
-    ...(spec.copiesData === false ? [] : whyHidden(publisher)),
+    ...(spec.copiesData === false
+      ? []
+      : [...whyHidden(publisher), ...whyFilled(publisher, "Empty it, or add --no-copy")]),
   ];
   return obstacles.length > 0 ? obstacles : creationOf(view, spec, publisher);
 }
@@ -126,25 +139,47 @@ function creationOf(view: SubscriptionView, spec: SubscriptionSpec, publisher: O
 
 /** All that needs no answer from the publisher. */
 function changeOf(
-  { inside, subscription, observed, isHeld }: SubscriptionView,
+  { inside, subscription, isHeld }: SubscriptionView,
   spec: SubscriptionSpec,
   present: ObservedSubscription,
 ): Next | null {
   const step = { kind: "set-subscription", inside, subscription } as const;
-  const source = sourceText(spec, observed.place);
-  const moved = source === present.source ? {} : { source };
-  // Each member has another socket, and earlier releases did not make subscriptions safe: nobody has changed these by hand.
-  const upkeep = {
-    ...(spec.source.hosts === undefined ? moved : {}),
-    ...(present.isSafe ? {} : ({ isSafe: true } as const)),
-  };
-  if (Object.keys(upkeep).length > 0) return { statement: { ...step, ...upkeep }, isUpkeep: true };
+  // Earlier releases did not make subscriptions safe: nobody has changed that by hand.
+  if (!present.isSafe) return { statement: { ...step, isSafe: true }, isUpkeep: true };
   // Without its slot it would take any later one of that name.
   if (present.record?.isSlotLost === true)
     return present.isEnabled ? { statement: { ...step, isEnabled: false }, isUpkeep: true } : null;
   const isEnabled = spec.isEnabled !== false && !isHeld;
-  const change = { ...moved, ...(isEnabled === present.isEnabled ? {} : { isEnabled }) };
-  return Object.keys(change).length === 0 ? null : { statement: { ...step, ...change } };
+  return isEnabled === present.isEnabled ? null : { statement: { ...step, isEnabled } };
+}
+
+/** It gets another connection only to the same publisher: elsewhere, a slot of its name is somebody else's. Null: it has the declared one. */
+function sourceOf(
+  { inside, subscription, observed }: SubscriptionView,
+  spec: SubscriptionSpec,
+  present: ObservedSubscription,
+  { slots, system, isStandby }: ObservedPublisher,
+): Next | null {
+  const source = sourceText(spec, observed.place);
+  const slot = slots.find(({ name }) => name === present.slot);
+  const isOwn = spec.source.hosts === undefined;
+  const isSameSystem = (present.record?.system ?? system) === system;
+  // `pg_upgrade` keeps slots, and gives the server another identifier.
+  const isMeant =
+    slot === undefined
+      ? isSameSystem && !isStandby
+      : slot.database === spec.source.database && (isSameSystem || source === present.source);
+  if (!isMeant)
+    return [
+      `the server and database that it names do not have its own slot ${present.slot}, so it keeps the connection that it had. To subscribe there: drop the subscription, empty its tables, and set it again`,
+      ...lossesOf(subscription, present),
+    ];
+  if (source === present.source) return null;
+  // Each member has another socket.
+  return {
+    statement: { kind: "set-subscription", inside, subscription, source },
+    ...(isOwn ? { isUpkeep: true } : {}),
+  };
 }
 
 function noted(
@@ -173,7 +208,10 @@ function moveOf(
   const former = entriesAfter(present.record, present.tables, { system, tables: formerTables ?? {} });
   const confirmedLsn = slots.find(({ name }) => name === present.slot)?.confirmedLsn ?? null;
   const hasNew = publications.some((each) => !present.publications.includes(each));
-  if (hasNew && formerTables !== null && confirmedLsn !== null) {
+  const losesEntry = Object.entries(wanted).some(([name, entries]) =>
+    formerTables?.[name]?.some((each) => !entries.includes(each)),
+  );
+  if ((hasNew || losesEntry) && formerTables !== null && confirmedLsn !== null) {
     const hash = hashJson(wanted);
     if (awaited?.hash !== hash)
       return { statement: noted(view, present, { ...before, awaited: { hash, lsn } }), isUpkeep: true };
@@ -194,24 +232,14 @@ function moveOf(
 /** Keeps its tables and their record in line with the publisher's. */
 function upkeepOf(
   view: SubscriptionView,
-  { source }: SubscriptionSpec,
   present: ObservedSubscription,
   publisher: ObservedPublisher,
   lacks: string | null,
 ): Next {
   const { inside, subscription } = view;
   const { tables: subscribed, isEnabled, sharesSlotWith } = present;
-  const { system, filled, isStandby } = publisher;
-  const hasSlot = publisher.slots.some(
-    (each) => each.name === present.slot && each.database === source.database && !each.isLost,
-  );
-  // A standby, or another server, may have been named by mistake.
-  const isOwnPublisher = !isStandby && (present.record?.system ?? system) === system;
-  if (!hasSlot && !isOwnPublisher)
-    return [
-      `the server that it names does not have its slot ${present.slot}`,
-      ...lossesOf(subscription, present),
-    ];
+  const { system } = publisher;
+  const hasSlot = publisher.slots.some(({ name, isLost }) => name === present.slot && !isLost);
   const isSlotLost = !hasSlot || present.record?.isSlotLost === true;
   const record: TableRecord = {
     system,
@@ -232,15 +260,17 @@ function upkeepOf(
         ]),
     ...publisher.obstacles.slice(0, NAMES_TOLD),
     ...whyHidden(publisher),
-    ...(filled.length === 0
-      ? []
-      : [
-          `${namesOf(filled)} is published anew, and has rows here that a copy would double. Empty it: only then ${namesOf(waiting)} can be copied`,
-        ]),
+    ...whyFilled(publisher, `Empty it: only then ${namesOf(waiting)} can be copied`),
   ];
   if (isEnabled && obstacles.length === 0 && !isSameSet(tables, subscribed))
     return { statement: { kind: "refresh-subscription", inside, subscription, tables }, isUpkeep: true };
   return [...obstacles, ...lossesOf(subscription, present, tables)];
+}
+
+function whyFilled({ filled }: ObservedPublisher, wayOut: string): readonly string[] {
+  return filled.length === 0
+    ? []
+    : [`${namesOf(filled)} is to be copied, and has rows here that a copy would double. ${wayOut}`];
 }
 
 function whyHidden({ hidden }: ObservedPublisher): readonly string[] {

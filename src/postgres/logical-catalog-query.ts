@@ -123,6 +123,7 @@ const columnsOf = (columns: string) => `
 /** Tables by a JSON list of schema and name (\`$1\`). */
 export const TABLES_QUERY = `
   SELECT coalesce(json_agg(json_build_object('schema', nspname, 'table', relname, 'columns', ${columnsOf("true")},
+      'hasKey', EXISTS (SELECT FROM pg_index WHERE indrelid = pg_class.oid AND indisunique),
       'isUnlogged', EXISTS (
         WITH RECURSIVE parts (id) AS (SELECT pg_class.oid UNION SELECT inhrelid FROM pg_inherits JOIN parts ON inhparent = id WHERE pg_class.relkind = 'p')
         SELECT FROM parts JOIN pg_class AS part ON part.oid = id WHERE part.relpersistence = 'u'))), '[]') AS tables,
@@ -140,8 +141,12 @@ export const PUBLISHER_QUERY = `
 export function publishedQuery(publications: readonly string[], major: number): string {
   const asked = namesIn(literal(JSON.stringify(publications)));
   const family = `(SELECT pg_class.oid${major >= 12 ? " UNION SELECT relid FROM pg_partition_ancestors(pg_class.oid)" : ""})`;
+  // These rows are written anew when a partition is attached again, or a table comes back to its schema.
+  const attached = `(SELECT string_agg('i' || xmin, '' ORDER BY inhrelid) FROM pg_inherits WHERE inhrelid IN ${family})`;
+  const placed = `(SELECT string_agg('n' || xmin, '' ORDER BY objid) FROM pg_depend
+    WHERE classid = 'pg_class'::regclass AND refclassid = 'pg_namespace'::regclass AND refobjid = pnnspid AND objid IN ${family})`;
   const schemas = `
-    UNION ALL SELECT 's' || entry.oid FROM pg_publication_namespace AS entry JOIN wanted ON wanted.oid = pnpubid
+    UNION ALL SELECT concat('s', entry.oid, ${placed}, CASE WHEN pnnspid <> pg_class.relnamespace THEN ${attached} END) FROM pg_publication_namespace AS entry JOIN wanted ON wanted.oid = pnpubid
       WHERE pnnspid IN (SELECT relnamespace FROM pg_class AS each WHERE each.oid IN ${family})`;
   return `
   WITH wanted AS (SELECT oid, pubname, puballtables FROM pg_publication WHERE pubname IN ${asked})
@@ -152,7 +157,7 @@ export function publishedQuery(publications: readonly string[], major: number): 
         'isHidden', row_security_active(pg_class.oid),
         'entries', (SELECT coalesce(json_agg(entry || '.' || pg_class.oid ORDER BY entry), '[]') FROM (
           SELECT 'p' || oid AS entry FROM wanted WHERE puballtables
-          UNION ALL SELECT 't' || entry.oid FROM pg_publication_rel AS entry JOIN wanted ON wanted.oid = prpubid
+          UNION ALL SELECT concat('t', entry.oid, CASE WHEN prrelid <> pg_class.oid THEN ${attached} END) FROM pg_publication_rel AS entry JOIN wanted ON wanted.oid = prpubid
             WHERE prrelid IN ${family}${major >= 15 ? schemas : ""}) AS entries))), '[]')
       FROM (SELECT DISTINCT ON (schemaname, tablename) schemaname, tablename, to_jsonb(pg_publication_tables)->'attnames' AS names
           FROM pg_publication_tables WHERE pubname IN ${asked}) AS published

@@ -90,7 +90,10 @@ async function describePublisher(
   const subscribed = new Set(present?.tables);
   const filled: string[] = [];
   const isNew = (each: TableForm) => !subscribed.has(nameOf(each));
-  for (const each of present === undefined ? [] : (here?.tables ?? []).filter(isNew))
+  // A new subscription may add to the rows of other publishers: with a key, PostgreSQL refuses a row that it has.
+  for (const each of (here?.tables ?? []).filter(
+    (table) => isNew(table) && (present !== undefined || table.hasKey !== true),
+  ))
     if (await hasRows(sql, each)) filled.push(nameOf(each));
   return ok({
     ...server,

@@ -138,7 +138,7 @@ describePrimary(
       expect(await settle(COPY)).toBe("");
       sql("shop", "INSERT INTO orders VALUES (2)");
       sql("shop", 'ALTER PUBLICATION "all" ADD TABLE orders');
-      expect(await settle(COPY)).toContain("public.orders is published anew, and has rows here");
+      expect(await settle(COPY)).toContain("public.orders is to be copied, and has rows here");
       sql("copy", "TRUNCATE orders");
       expect(await settle(COPY)).toBe("");
       await untilRows("copy", "orders", "1,2");
@@ -191,6 +191,60 @@ describePrimary(
         expect(sql("copy", "SELECT subpublications[1] FROM pg_subscription")).toBe(all.publications[0] ?? "");
       }
       await untilRows("copy", "orders", "1,2,3");
+    });
+
+    test("it gives up a publication only after its backlog, if a table stays through a later entry (L7)", async () => {
+      const naming = (publications: string[], isEnabled = true) =>
+        declare({ copy: { subscriptions: { all: { ...subscriptions.all, publications, isEnabled } } } });
+      const untilMoved = (publications: string[]) =>
+        until("it has moved", async () => (await settle(naming(publications))) === "" || null);
+      sql("shop", "CREATE PUBLICATION late");
+      await untilMoved(["all", "late"]);
+      await settle(naming(["all", "late"], false));
+      await until(
+        "it has stopped",
+        async () =>
+          sql("shop", "SELECT active FROM pg_replication_slots WHERE slot_name = 'all'") === "f" || null,
+      );
+      sql("shop", "INSERT INTO orders VALUES (4)");
+      sql("shop", "ALTER PUBLICATION late ADD TABLE orders, customers");
+      expect(await settle(naming(["late"], false))).toContain("waits for its earlier changes");
+      for (const publication of ["late", "all"]) await untilMoved([publication]);
+      await untilRows("copy", "orders", "1,2,3,4");
+    });
+
+    test("a wrong database in its source changes nothing (L8)", async () => {
+      const before = sql("copy", "SELECT subconninfo FROM pg_subscription");
+      const wrong = declare({
+        copy: { subscriptions: { all: { ...subscriptions.all, source: { database: "second" } } } },
+      });
+      expect(await settle(wrong)).toContain("do not have its own slot all");
+      expect(sql("copy", "SELECT subconninfo FROM pg_subscription")).toBe(before);
+      expect(await settle(COPY)).toBe("");
+    });
+
+    test("a partition that was detached, and a table that left its schema, are named (L7)", async () => {
+      const tables =
+        "CREATE SCHEMA s; CREATE TABLE s.moved (id int); CREATE TABLE parts (id int) PARTITION BY RANGE (id); CREATE TABLE part PARTITION OF parts DEFAULT";
+      for (const name of ["shop", "second"]) sql(name, tables);
+      sql("shop", "CREATE PUBLICATION indirect FOR TABLE parts, TABLES IN SCHEMA s");
+      const spec = declare({
+        second: { subscriptions: { indirect: { ...subscriptions.all, publications: ["indirect"] } } },
+      });
+      sql("second", "INSERT INTO s.moved VALUES (1)");
+      expect(await settle(spec)).toContain("s.moved is to be copied, and has rows here");
+      sql("second", "TRUNCATE s.moved");
+      expect(await settle(spec)).toBe("");
+      sql(
+        "shop",
+        "ALTER TABLE s.moved ADD note text; ALTER TABLE s.moved DROP note; TRUNCATE s.moved, parts",
+      );
+      sql("shop", "VACUUM FULL FREEZE");
+      expect(await settle(spec)).toBe("");
+      sql("shop", "ALTER TABLE parts DETACH PARTITION part; ALTER TABLE s.moved SET SCHEMA public");
+      sql("shop", "ALTER TABLE parts ATTACH PARTITION part DEFAULT; ALTER TABLE moved SET SCHEMA s");
+      expect(await settle(spec)).toContain("public.part, s.moved was out of its publication");
+      await settle(declare({ second: { subscriptions: { indirect: null } } }));
     });
 
     test("a lock on a published table holds up no other publication, and leaves no session", async () => {
