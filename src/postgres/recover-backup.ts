@@ -24,8 +24,10 @@ export interface BackupRecovery {
   readonly memberDataDirectory: string;
   /** The most prepared transactions that the WAL may have at a time, by the control files. */
   readonly preparedMax: number;
-  /** The member's own data has the places of the tablespaces. */
+  /** The member has data of its own. */
   readonly isBesideData: boolean;
+  /** An operator has emptied the places of the tablespaces that are newer than the backup. */
+  readonly mayLinkTablespaces: boolean;
   /** Null: as `postgresql.auto.conf` of the backup says. */
   readonly target: RestoreTarget | null;
   /** `recovery_target_timeline`, where there is a target. */
@@ -77,9 +79,9 @@ async function runServer(recovery: BackupRecovery): Promise<boolean> {
   writeFileSync(hbaFile, "local all all reject\n", { mode: 0o600 });
   writeFileSync(configFile, renderSettings(recovery), { mode: 0o600 });
   if (recovery.restoreCommand !== null) cleanAutoConf(dataDirectory, new Set(["restore_command"]));
-  // WAL names a tablespace by its path. Without the link to it, recovery ends before it writes there.
+  // WAL names a tablespace by its path, where files may outlive their data directory. Without the link to it, recovery ends before it writes there.
   const links = join(dataDirectory, "pg_tblspc");
-  if (recovery.isBesideData) chmodSync(links, 0o500);
+  if (!recovery.mayLinkTablespaces) chmodSync(links, 0o500);
   const output = openSync(recoveryLogOf(workDirectory), "a", 0o600);
   const [program, settings] = [join(binDirectory, "postgres"), commandLine(recovery, configFile, hbaFile)];
   const server = Bun.spawn([program, "-D", dataDirectory, ...settings], {
@@ -108,7 +110,7 @@ async function runServer(recovery: BackupRecovery): Promise<boolean> {
       await server.exited;
     }
     for (const file of [configFile, hbaFile]) rmSync(file, { force: true });
-    if (recovery.isBesideData && existsSync(links)) chmodSync(links, 0o700);
+    if (existsSync(links)) chmodSync(links, 0o700);
   }
 }
 

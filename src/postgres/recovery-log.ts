@@ -42,13 +42,13 @@ export function reachedIn(log: string): string {
 }
 
 /** Why the server ended. It has no words of `restore_command`. */
-export function failureIn(log: string): string {
+export function failureIn(log: string, tablespaceAdvice: string): string {
   const fatal = [...log.matchAll(/ (?:FATAL|PANIC): {2}(.*)/g)].filter(({ index }) =>
     OWN_LINE.test(log.slice(log.lastIndexOf("\n", index) + 1, index + 1)),
   );
   const why = fatal.at(-1)?.[1] ?? "PostgreSQL ended without an error message";
   if (/could not (?:create|remove) (?:symbolic link|directory) "pg_tblspc\/\d+"/.test(why))
-    return "a tablespace was created after the backup. It would be shared with the present data, so recovery has stopped before it. Choose an earlier target, or a later backup";
+    return `a tablespace was created after the backup. Its directory may have files of a later time, so recovery has stopped before it. ${tablespaceAdvice}`;
   if (why.includes("is not a child of this server's history") || why.includes("does not contain minimum"))
     return `the backup is of another history than the target (${why}). Choose a backup from before the two parted`;
   if (why.includes("before consistent recovery point"))

@@ -1,5 +1,5 @@
 /** Recovers the copy of a backup, and compares the result with the request. */
-import { copyFileSync, existsSync, lstatSync, readlinkSync, statSync } from "node:fs";
+import { copyFileSync, existsSync, lstatSync, readlinkSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock } from "../base/clock.ts";
 import { historyFileName } from "../cluster/archive.ts";
@@ -33,7 +33,11 @@ export async function recoverCopy(
 ): Promise<RecoveredCopy> {
   const { restoreDirectory, stateDirectory, configFile, dataDirectory } = paths;
   const { binDirectory } = installation;
-  const isBesideData = existsSync(dataDirectory);
+  const isBesideData = data.contents().kind !== "absent";
+  const consent = join(stateDirectory, "tablespaces-emptied");
+  const mayLinkTablespaces = !isBesideData && existsSync(consent);
+  // It counts once: the recovery fills these directories.
+  rmSync(consent, { force: true });
   const wal = join(restoreDirectory, "pg_wal");
   const isLinked = lstatSync(wal, { throwIfNoEntry: false })?.isSymbolicLink() === true;
   // Somebody may have put WAL there that the archive does not have.
@@ -58,6 +62,7 @@ export async function recoverCopy(
     memberDataDirectory: dataDirectory,
     preparedMax: Math.max(...[backup, own].map((each) => each?.limits.max_prepared_transactions ?? 0)),
     isBesideData,
+    mayLinkTablespaces,
     target: how.target,
     timeline,
     acceptsShorter: how.acceptsShorter === true,
@@ -67,8 +72,12 @@ export async function recoverCopy(
   });
   const fail = (why: string) =>
     new CommandFailed(`${why}. Its log is ${recoveryLogOf(stateDirectory)}`, commandOutputIn(log) ?? "");
+  const advice = isBesideData
+    ? "Choose an earlier target, or a later backup"
+    : `To go on, empty the directory of each such tablespace on this host, create the file ${consent}, and run the command again`;
   const logged = resultIn(log);
-  if (!isRecovered && (logged.hasReachedTarget || how.acceptsShorter === true)) throw fail(failureIn(log));
+  if (!isRecovered && (logged.hasReachedTarget || how.acceptsShorter === true))
+    throw fail(failureIn(log, advice));
   releaseTimelines(restoreDirectory, backup.timeline);
   const result = {
     ...logged,

@@ -1,8 +1,9 @@
 /** The server that recovers a backup beside a member's data has the cluster's parameters, and touches nothing that lives. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, realpathSync, renameSync, rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { RestoreRequest, RestoreTarget } from "../../src/cluster/restore.ts";
+import { WAIT_MS_MAX } from "../support/limits.ts";
 import { epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres-majors.ts";
 import { until } from "../support/until.ts";
@@ -127,4 +128,24 @@ test("a time may be written as status prints it", async () => {
   expect((await recover({ kind: "time", value })).problem).toContain(
     "a tablespace was created after the backup",
   );
+});
+
+test("it stays out of a tablespace also while the data directory is away, until an operator has emptied that", async () => {
+  const { dataDirectory, stateDirectory } = m1.paths;
+  const file = join(dataDirectory, m1.sql("SELECT pg_relation_filepath('account')"));
+  const account = realpathSync(file);
+  await m1.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
+  const writtenAtMs = statSync(account).mtimeMs;
+  renameSync(dataDirectory, place("away"));
+  const latest = { kind: "latest", value: "" } as const;
+  const restoreCommand = `cp ${place("away")}/pg_wal/%f "%p"`;
+  expect((await recover(latest, { restoreCommand })).problem).toContain("tablespaces-emptied");
+  expect(statSync(account).mtimeMs).toBe(writtenAtMs);
+  for (const name of readdirSync(place("fast"))) rmSync(join(place("fast"), name), { recursive: true });
+  m1.runAsOwner(["touch", join(stateDirectory, "tablespaces-emptied")]);
+  expect(await recover(latest, { restoreCommand })).toMatchObject({ phase: "ready" });
+  expect([existsSync(account), existsSync(join(stateDirectory, "tablespaces-emptied"))]).toEqual([
+    true,
+    false,
+  ]);
 });

@@ -143,7 +143,7 @@ test("the words of restore_command are kept apart from PostgreSQL's (R7)", () =>
     own("FATAL:  recovery ended before configured recovery target was reached"),
     "tool FATAL:  the key hunter2 is refused",
   ].join("\n");
-  expect(failureIn(log)).toBe("recovery ended before configured recovery target was reached");
+  expect(failureIn(log, "")).toBe("recovery ended before configured recovery target was reached");
   expect(commandOutputIn(log)).toBe("tool FATAL:  the key hunter2 is refused\n");
   expect(resultIn(log)).toEqual({
     endWal: wal(1, 3),
