@@ -141,8 +141,8 @@ export interface TableForm {
   readonly columns: Readonly<Record<string, ColumnForm>>;
   /** It, or one of its partitions. */
   readonly isUnlogged?: boolean;
-  /** It has a unique index. */
-  readonly hasKey?: boolean;
+  /** The columns of each unique index that covers every row. */
+  readonly keys?: readonly (readonly string[])[];
 }
 
 export interface ColumnForm {

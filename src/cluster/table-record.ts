@@ -17,6 +17,8 @@ export interface TableRecord {
   readonly isSlotLost?: true;
   /** It is to move to publications whose entries have this hash, once it has confirmed the position at which they were seen. */
   readonly awaited?: { readonly hash: string; readonly lsn: number };
+  /** These tables have entries that were first seen at this position. Earlier changes come only through the entries that they had before. */
+  readonly gained?: { readonly tables: readonly string[]; readonly lsn: number };
 }
 
 const PREFIX = "guacamole: ";

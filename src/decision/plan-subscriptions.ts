@@ -32,6 +32,10 @@ type Next =
 
 const NAMES_TOLD = 10;
 const NAME_MAX = 63;
+const BACKLOG = {
+  waitsFor:
+    "its earlier changes to be applied, before it moves to other publications; it has to run for that",
+} as const;
 const NEW_COPY = "For a new copy: drop the subscription, empty its tables, and set it again";
 
 /** @param spec null: it is to be dropped. */
@@ -53,12 +57,12 @@ function nextOf(view: SubscriptionView, spec: SubscriptionSpec | null): Next {
   const present = observed.subscriptions.get(subscription);
   if (spec === null) {
     if (present === undefined) return [];
-    // It may still name the former primary's socket, and its slot would stay.
+    // It may still name the former primary's socket, and its slot would stay. Without a record the socket may be another server's.
     const here = sourceText({ source: { database: "" }, publications: [] }, observed.place).split(
       " user=",
     )[0];
     const source = present.source.replace(/^host='?\/.*?(?= user=)/, () => here ?? "");
-    if (source !== present.source)
+    if (source !== present.source && present.record !== null)
       return { statement: { kind: "set-subscription", inside, subscription, source }, isUpkeep: true };
     const kept =
       present.sharesSlotWith === null && present.record?.isSlotLost !== true
@@ -164,14 +168,17 @@ function sourceOf(
   const slot = slots.find(({ name }) => name === present.slot);
   const isOwn = spec.source.hosts === undefined;
   const isSameSystem = (present.record?.system ?? system) === system;
-  // `pg_upgrade` keeps slots, and gives the server another identifier.
+  // A copy of a server has its identifier. `pg_upgrade` keeps slots, and gives the server another identifier.
   const isMeant =
     slot === undefined
-      ? isSameSystem && !isStandby
+      ? isSameSystem && !isStandby && (isOwn || source === present.source)
       : slot.database === spec.source.database && (isSameSystem || source === present.source);
   if (!isMeant)
     return [
       `the server and database that it names do not have its own slot ${present.slot}, so it keeps the connection that it had. To subscribe there: drop the subscription, empty its tables, and set it again`,
+      ...(slot?.database === spec.source.database
+        ? [`if it is the same publisher after pg_upgrade: COMMENT ON SUBSCRIPTION "${subscription}" IS NULL`]
+        : []),
       ...lossesOf(subscription, present),
     ];
   if (source === present.source) return null;
@@ -215,18 +222,26 @@ function moveOf(
     const hash = hashJson(wanted);
     if (awaited?.hash !== hash)
       return { statement: noted(view, present, { ...before, awaited: { hash, lsn } }), isUpkeep: true };
-    if (confirmedLsn < awaited.lsn)
-      return {
-        waitsFor:
-          "its earlier changes to be applied, before it moves to other publications; it has to run for that",
-      };
+    if (confirmedLsn < awaited.lsn) return BACKLOG;
   }
+  const owed = owedTables(present, publisher);
+  // Before 18 a publication that is gone stops the subscription, so it would wait for ever.
+  if (owed.length > 0 && (formerTables !== null || publisher.major >= 18)) return BACKLOG;
   const tables = Object.entries(former).map(
     ([name, entries]) => [name, entries.length === 0 ? [] : (wanted[name] ?? [])] as const,
   );
   // Without the former publications only entries that it had already prove that nothing was passed over.
-  const record = formerTables === null ? before : { ...before, system, tables: Object.fromEntries(tables) };
+  const record =
+    formerTables === null
+      ? { ...before, tables: { ...before.tables, ...Object.fromEntries(owed.map((name) => [name, []])) } }
+      : { ...before, system, tables: Object.fromEntries(tables) };
   return { statement: { ...noted(view, present, record), publications } };
+}
+
+/** The tables whose backlog is older than one of their entries. */
+function owedTables({ record, slot }: ObservedSubscription, { slots }: ObservedPublisher): readonly string[] {
+  const confirmedLsn = slots.find(({ name }) => name === slot)?.confirmedLsn ?? Number.POSITIVE_INFINITY;
+  return record?.gained !== undefined && confirmedLsn < record.gained.lsn ? record.gained.tables : [];
 }
 
 /** Keeps its tables and their record in line with the publisher's. */
@@ -241,9 +256,18 @@ function upkeepOf(
   const { system } = publisher;
   const hasSlot = publisher.slots.some(({ name, isLost }) => name === present.slot && !isLost);
   const isSlotLost = !hasSlot || present.record?.isSlotLost === true;
+  const entries = entriesAfter(present.record, subscribed, publisher);
+  const grown = Object.keys(entries).filter((name) =>
+    entries[name]?.some((each) => present.record?.tables[name]?.includes(each) === false),
+  );
+  const gained =
+    grown.length === 0
+      ? present.record?.gained
+      : { tables: [...new Set([...owedTables(present, publisher), ...grown])], lsn: publisher.lsn };
   const record: TableRecord = {
     system,
-    tables: entriesAfter(present.record, subscribed, publisher),
+    tables: entries,
+    ...(gained === undefined ? {} : { gained }),
     ...(isSlotLost ? { isSlotLost } : {}),
   };
   // First: a table that a refresh forgets must not keep its entries.

@@ -123,7 +123,10 @@ const columnsOf = (columns: string) => `
 /** Tables by a JSON list of schema and name (\`$1\`). */
 export const TABLES_QUERY = `
   SELECT coalesce(json_agg(json_build_object('schema', nspname, 'table', relname, 'columns', ${columnsOf("true")},
-      'hasKey', EXISTS (SELECT FROM pg_index WHERE indrelid = pg_class.oid AND indisunique),
+      'keys', (SELECT coalesce(json_agg(key.names), '[]') FROM pg_index, LATERAL (
+          SELECT json_agg(attname) AS names, bool_and(attnotnull) AS is_required FROM pg_attribute
+          WHERE attrelid = indrelid AND attnum = ANY (indkey[0:indnkeyatts - 1])) AS key
+        WHERE indrelid = pg_class.oid AND indisunique AND indisvalid AND indpred IS NULL AND indexprs IS NULL AND is_required),
       'isUnlogged', EXISTS (
         WITH RECURSIVE parts (id) AS (SELECT pg_class.oid UNION SELECT inhrelid FROM pg_inherits JOIN parts ON inhparent = id WHERE pg_class.relkind = 'p')
         SELECT FROM parts JOIN pg_class AS part ON part.oid = id WHERE part.relpersistence = 'u'))), '[]') AS tables,
@@ -143,11 +146,11 @@ export function publishedQuery(publications: readonly string[], major: number): 
   const family = `(SELECT pg_class.oid${major >= 12 ? " UNION SELECT relid FROM pg_partition_ancestors(pg_class.oid)" : ""})`;
   // These rows are written anew when a partition is attached again, or a table comes back to its schema.
   const attached = `(SELECT string_agg('i' || xmin, '' ORDER BY inhrelid) FROM pg_inherits WHERE inhrelid IN ${family})`;
-  const placed = `(SELECT string_agg('n' || xmin, '' ORDER BY objid) FROM pg_depend
-    WHERE classid = 'pg_class'::regclass AND refclassid = 'pg_namespace'::regclass AND refobjid = pnnspid AND objid IN ${family})`;
   const schemas = `
-    UNION ALL SELECT concat('s', entry.oid, ${placed}, CASE WHEN pnnspid <> pg_class.relnamespace THEN ${attached} END) FROM pg_publication_namespace AS entry JOIN wanted ON wanted.oid = pnpubid
-      WHERE pnnspid IN (SELECT relnamespace FROM pg_class AS each WHERE each.oid IN ${family})`;
+    UNION ALL SELECT concat('s', entry.oid, 'n', placed.xmin, CASE WHEN objid <> pg_class.oid THEN ${attached} END)
+      FROM pg_publication_namespace AS entry JOIN wanted ON wanted.oid = pnpubid
+        JOIN pg_depend AS placed ON classid = 'pg_class'::regclass AND refclassid = 'pg_namespace'::regclass AND refobjid = pnnspid
+      WHERE objid IN ${family}`;
   return `
   WITH wanted AS (SELECT oid, pubname, puballtables FROM pg_publication WHERE pubname IN ${asked})
   SELECT (SELECT coalesce(json_agg(pubname), '[]') FROM wanted) AS publications,

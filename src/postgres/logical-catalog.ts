@@ -90,9 +90,12 @@ async function describePublisher(
   const subscribed = new Set(present?.tables);
   const filled: string[] = [];
   const isNew = (each: TableForm) => !subscribed.has(nameOf(each));
+  const sent = new Map(tables.map((each) => [nameOf(each), each.columns]));
+  const hasSentKey = (table: TableForm) =>
+    table.keys?.some((key) => key.every((column) => Object.hasOwn(sent.get(nameOf(table)) ?? {}, column)));
   // A new subscription may add to the rows of other publishers: with a key, PostgreSQL refuses a row that it has.
   for (const each of (here?.tables ?? []).filter(
-    (table) => isNew(table) && (present !== undefined || table.hasKey !== true),
+    (table) => isNew(table) && (present !== undefined || !hasSentKey(table)),
   ))
     if (await hasRows(sql, each)) filled.push(nameOf(each));
   return ok({

@@ -198,19 +198,50 @@ describePrimary(
         declare({ copy: { subscriptions: { all: { ...subscriptions.all, publications, isEnabled } } } });
       const untilMoved = (publications: string[]) =>
         until("it has moved", async () => (await settle(naming(publications))) === "" || null);
+      const untilStopped = () =>
+        until(
+          "it has stopped",
+          async () =>
+            sql("shop", "SELECT active FROM pg_replication_slots WHERE slot_name = 'all'") === "f" || null,
+        );
       sql("shop", "CREATE PUBLICATION late");
       await untilMoved(["all", "late"]);
       await settle(naming(["all", "late"], false));
-      await until(
-        "it has stopped",
-        async () =>
-          sql("shop", "SELECT active FROM pg_replication_slots WHERE slot_name = 'all'") === "f" || null,
-      );
+      await untilStopped();
       sql("shop", "INSERT INTO orders VALUES (4)");
       sql("shop", "ALTER PUBLICATION late ADD TABLE orders, customers");
       expect(await settle(naming(["late"], false))).toContain("waits for its earlier changes");
       for (const publication of ["late", "all"]) await untilMoved([publication]);
       await untilRows("copy", "orders", "1,2,3,4");
+
+      // The same where the table has left the former publication by then.
+      sql("shop", "ALTER PUBLICATION late DROP TABLE orders");
+      await untilMoved(["all", "late"]);
+      await settle(naming(["all", "late"], false));
+      await untilStopped();
+      sql("shop", "INSERT INTO orders VALUES (5)");
+      sql("shop", "ALTER PUBLICATION late ADD TABLE orders");
+      await settle(naming(["all", "late"], false));
+      sql("shop", 'ALTER PUBLICATION "all" DROP TABLE orders');
+      expect(await settle(naming(["late"], false))).toContain("waits for its earlier changes");
+      await untilMoved(["late"]);
+      sql("shop", 'ALTER PUBLICATION "all" ADD TABLE orders');
+      await untilMoved(["all"]);
+      await untilRows("copy", "orders", "1,2,3,4,5");
+    });
+
+    test.each([
+      ["a key of its own", "local serial PRIMARY KEY, id int"],
+      ["a unique column that may be null", "id int UNIQUE"],
+    ])("a filled table with %s is not copied into", async (_, columns) => {
+      sql("shop", "CREATE TABLE keyed (id int); CREATE PUBLICATION keyed FOR TABLE keyed");
+      sql("second", `CREATE TABLE keyed (${columns}); INSERT INTO keyed DEFAULT VALUES`);
+      const spec = declare({
+        second: { subscriptions: { keyed: { ...subscriptions.all, publications: ["keyed"] } } },
+      });
+      expect(await settle(spec)).toContain("public.keyed is to be copied, and has rows here");
+      sql("second", "DROP TABLE keyed");
+      sql("shop", "DROP PUBLICATION keyed; DROP TABLE keyed");
     });
 
     test("a wrong database in its source changes nothing (L8)", async () => {
