@@ -39,6 +39,8 @@ export interface NotedData extends DataTrace {
   readonly walEpoch: Epoch;
   /** The newest page that was complete. Null: there was none. */
   readonly page: WalPage | null;
+  /** A recovery has written into its tablespaces while it was away. */
+  readonly isOverwritten?: true;
 }
 
 export interface FoundData extends DataTrace {
@@ -73,6 +75,7 @@ export function whyOther(noted: NotedData | null, found: FoundData, dataId?: str
   const fading = (why: string) => ({ why, isFading: true });
   if (found.isToRecover) return lasting("it contains recovery.signal");
   if (found.marker?.foundBy !== undefined) return lasting(found.marker.foundBy);
+  if (noted?.isOverwritten === true) return fading("a restore has written into its tablespaces");
   if (noted !== null) {
     const { checkpoint, page } = noted;
     if (!contains(found, noted))

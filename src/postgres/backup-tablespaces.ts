@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync, readlinkSync, rmSync, symlinkSync } from "node:fs";
 import { basename, isAbsolute, join } from "node:path";
-import { syncDirectory, writeDurably } from "../disk/durable-file.ts";
+import { removeDurably, syncDirectory, writeDurably } from "../disk/durable-file.ts";
 import { homeOf, linksOf } from "./tablespaces.ts";
 
 /** In a backup: a directory for each tablespace, named by its OID, and the list of their homes. */
@@ -53,9 +53,24 @@ export function encloseTablespaces(backup: string, locations: Locations): void {
 
 /** Where a backup says that its tablespaces belong. One of another tool may say nothing. */
 export function recordedHomes(backup: string): Locations {
-  const files = [HOMES, TABLESPACE_MAP].map((name) => join(backup, name)).filter((file) => existsSync(file));
-  const lines = files.flatMap((file) => [
-    ...readFileSync(file, "utf8").matchAll(/^(\d+) ((?:\\.|[^\\\r\n])+)/gms),
-  ]);
-  return new Map(lines.map(([, oid = "", path = ""]) => [oid, homeOf(path.replace(/\\(.)/gs, "$1"))]));
+  const lines = [HOMES, TABLESPACE_MAP].flatMap((name) => readMap(join(backup, name)));
+  return new Map(lines.map(([oid, path]) => [oid, homeOf(path)]));
+}
+
+/** Makes the links that PostgreSQL would make of `tablespace_map`, which a recovering server may not. */
+export function linkMapped(backup: string): void {
+  const [map, links] = [join(backup, TABLESPACE_MAP), join(backup, "pg_tblspc")];
+  if (!existsSync(map) || !existsSync(join(backup, "backup_label"))) return;
+  for (const [oid, path] of readMap(map)) {
+    rmSync(join(links, oid), { force: true });
+    symlinkSync(path, join(links, oid));
+  }
+  syncDirectory(links);
+  removeDurably(map);
+}
+
+function readMap(file: string): readonly (readonly [oid: string, path: string])[] {
+  const text = existsSync(file) ? readFileSync(file, "utf8") : "";
+  const lines = [...text.matchAll(/^(\d+) ((?:\\.|[^\\\r\n])+)/gms)];
+  return lines.map(([, oid = "", path = ""]) => [oid, path.replace(/\\(.)/gs, "$1")]);
 }

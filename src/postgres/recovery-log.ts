@@ -47,8 +47,10 @@ export function failureIn(log: string, tablespaceAdvice: string): string {
     OWN_LINE.test(log.slice(log.lastIndexOf("\n", index) + 1, index + 1)),
   );
   const why = fatal.at(-1)?.[1] ?? "PostgreSQL ended without an error message";
-  if (/could not (?:create|remove) (?:symbolic link|directory) "pg_tblspc\/\d+"/.test(why))
-    return `a tablespace was created after the backup. Its directory may have files of a later time, so recovery has stopped before it. ${tablespaceAdvice}`;
+  const after = log.slice(fatal.at(-1)?.index);
+  const [, created] = /CONTEXT: {2}WAL redo at \S+ for Tablespace\/CREATE: \d+ "(.*)"/.exec(after) ?? [];
+  if (created !== undefined && why.includes('"pg_tblspc/'))
+    return `a tablespace was created after the backup. Its directory ${created} may have files of a later time, so recovery has stopped before it. ${tablespaceAdvice}`;
   if (why.includes("is not a child of this server's history") || why.includes("does not contain minimum"))
     return `the backup is of another history than the target (${why}). Choose a backup from before the two parted`;
   if (why.includes("before consistent recovery point"))

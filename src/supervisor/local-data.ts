@@ -117,6 +117,7 @@ export class LocalData {
     this.#needsClone = null;
     this.other = null;
     this.forgetNoted();
+    rmSync(this.#paths.tablespacesEmptiedFile, { force: true });
     removeDurably(this.#paths.rewindMarkFile);
     rmSync(this.#paths.distrustedFile, { force: true });
   }
@@ -131,6 +132,13 @@ export class LocalData {
     if (text === JSON.stringify(this.#noted)) return;
     writeWhole(this.#paths.notedDataFile, `${text}\n`, 0o600);
     this.#noted = noted;
+  }
+
+  /** Before a recovery writes into the tablespaces of data that is away. */
+  noteOverwritten(): void {
+    if (this.#noted === null) return;
+    this.#noted = { ...this.#noted, isOverwritten: true };
+    writeDurably(this.#paths.notedDataFile, `${JSON.stringify(this.#noted)}\n`);
   }
 
   /** Durably: after a crash the present data would not be recognised by it. */

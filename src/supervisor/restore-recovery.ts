@@ -5,6 +5,7 @@ import type { Clock } from "../base/clock.ts";
 import { historyFileName } from "../cluster/archive.ts";
 import type { RestoreExpectation } from "../cluster/restore.ts";
 import { whyShort, whyWrong } from "../cluster/restore-result.ts";
+import { linkMapped } from "../postgres/backup-tablespaces.ts";
 import { type ControlData, readCheckpointTime, readControlData } from "../postgres/control-data.ts";
 import { cutLinks } from "../postgres/cut-links.ts";
 import { type BackupRecovery, recoverBackup, recoveryLogOf } from "../postgres/recover-backup.ts";
@@ -34,8 +35,9 @@ export async function recoverCopy(
   const { restoreDirectory, stateDirectory, configFile, dataDirectory } = paths;
   const { binDirectory } = installation;
   const isBesideData = data.contents().kind !== "absent";
-  const consent = join(stateDirectory, "tablespaces-emptied");
+  const consent = paths.tablespacesEmptiedFile;
   const mayLinkTablespaces = !isBesideData && existsSync(consent);
+  if (mayLinkTablespaces) data.noteOverwritten();
   // It counts once: the recovery fills these directories.
   rmSync(consent, { force: true });
   const wal = join(restoreDirectory, "pg_wal");
@@ -45,6 +47,7 @@ export async function recoverCopy(
     throw new Error(
       `pg_wal leads to ${readlinkSync(wal)}, which is no WAL directory: it has no archive_status. Is its disk mounted?`,
     );
+  linkMapped(restoreDirectory);
   await cutLinks(restoreDirectory, dataDirectory);
   const read = await readControlData(binDirectory, restoreDirectory);
   if (!read.ok) throw new Error(read.error);
@@ -74,7 +77,7 @@ export async function recoverCopy(
     new CommandFailed(`${why}. Its log is ${recoveryLogOf(stateDirectory)}`, commandOutputIn(log) ?? "");
   const advice = isBesideData
     ? "Choose an earlier target, or a later backup"
-    : `To go on, empty the directory of each such tablespace on this host, create the file ${consent}, and run the command again`;
+    : `To go on, move everything out of the directory of each such tablespace on this host, create the file ${consent}, and run the command again. The member's former data is then unusable, should it come back`;
   const logged = resultIn(log);
   if (!isRecovered && (logged.hasReachedTarget || how.acceptsShorter === true))
     throw fail(failureIn(log, advice));

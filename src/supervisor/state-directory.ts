@@ -77,6 +77,8 @@ export interface StatePaths {
   readonly begunBackupFile: string;
   /** Where a restore copies tablespaces to. */
   readonly restorePlacesFile: string;
+  /** An operator makes it: the directories of tablespaces that are newer than a backup are empty. */
+  readonly tablespacesEmptiedFile: string;
   readonly asideDirectory: string;
   readonly cloneWorkDirectory: string;
   /** What is known of a restore. */
@@ -142,6 +144,7 @@ export function statePaths(namedDirectory: string): StatePaths {
     asideDirectory: `${dataDirectory}.aside`,
     cloneWorkDirectory: `${dataDirectory}.clone-tmp`,
     restoreFile: inside("restore.json"),
+    tablespacesEmptiedFile: inside("tablespaces-emptied"),
     restoreDirectory: `${dataDirectory}.restored`,
     beforeRestoreDirectory: `${dataDirectory}.before-restore`,
   };

@@ -148,4 +148,9 @@ test("it stays out of a tablespace also while the data directory is away, until 
     true,
     false,
   ]);
+  await m1.restore({ kind: "forget-restore" });
+  renameSync(place("away"), dataDirectory);
+  await until("the former data is unknown", async () =>
+    JSON.stringify(await m1.look()).includes("a restore has written into its tablespaces") ? true : null,
+  );
 });
