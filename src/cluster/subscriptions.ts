@@ -5,6 +5,8 @@ export interface ObservedSubscription {
   readonly isEnabled: boolean;
   /** It confirms a change to its publisher only when the standbys have it, as for a commit. */
   readonly isSafe: boolean;
+  /** Its worker has heard a publisher. */
+  readonly isConnected: boolean;
   /** The connection string, with its password. */
   readonly source: string;
   readonly publications: readonly string[];
@@ -49,6 +51,7 @@ export interface PublisherSlot {
   readonly plugin: string | null;
   /** PostgreSQL has removed WAL or rows that it needs. */
   readonly isLost: boolean;
+  readonly isInUse: boolean;
   /** How far its consumer has confirmed. Null: it is physical, or still being created. */
   readonly confirmedLsn: number | null;
 }

@@ -182,6 +182,10 @@ function sourceOf(
       ...lossesOf(subscription, present),
     ];
   if (source === present.source) return null;
+  if (!isOwn && present.isConnected && slot?.isInUse === false)
+    return [
+      `it receives from one server, and nobody uses the slot ${present.slot} on the server that it names. That may be a copy of its publisher, so it keeps the connection that it had`,
+    ];
   // Each member has another socket.
   return {
     statement: { kind: "set-subscription", inside, subscription, source },

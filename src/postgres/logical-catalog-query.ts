@@ -16,7 +16,7 @@ const SERVER =
 
 /** `PublisherSlot`. Older servers lack some columns. */
 const SLOTS = `
-  (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'database', database, 'plugin', plugin,
+  (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'database', database, 'plugin', plugin, 'isInUse', active,
       'isLost', coalesce(row->>'wal_status' = 'lost' OR row->>'conflicting' = 'true', false) OR row->>'invalidation_reason' IS NOT NULL,
       'confirmedLsn', confirmed_flush_lsn - '0/0'::pg_lsn)), '[]')
     FROM (SELECT *, to_jsonb(pg_replication_slots) AS row FROM pg_replication_slots) AS slots) AS slots`;
@@ -32,6 +32,7 @@ export const LOGICAL_QUERY = `
     current_setting('port')::int AS port,
     (SELECT coalesce(json_agg(json_build_object(
         'name', subname, 'isEnabled', subenabled, 'isSafe', ${IS_SAFE}, 'source', subconninfo,
+        'isConnected', EXISTS (SELECT FROM pg_stat_subscription WHERE subid = own.oid AND relid IS NULL AND received_lsn IS NOT NULL),
         'publications', to_json(subpublications), 'slot', subslotname,
         'comment', coalesce(obj_description(own.oid, 'pg_subscription'), ''),
         'sharesSlotWith', (SELECT min(datname::text) FROM pg_subscription AS other JOIN pg_database ON pg_database.oid = other.subdbid
