@@ -2,6 +2,7 @@
 import { join } from "node:path";
 import type { TimelineId } from "../base/ids.ts";
 import { comparePositions, type Position, parseLsn } from "../base/lsn.ts";
+import { readTail } from "../disk/read-part.ts";
 
 /** The ranges of WAL come last, after a line for each file. */
 const TAIL_BYTES = 8_192;
@@ -9,9 +10,7 @@ const RANGE = /"Timeline": (\d+), "Start-LSN": "[^"]+", "End-LSN": "([^"]+)"/g;
 
 /** The position from which a backup of `pg_basebackup` is consistent. Null: it has no whole manifest. */
 export async function readBackupEnd(directory: string): Promise<Position | null> {
-  const manifest = Bun.file(join(directory, "backup_manifest"));
-  if (!(await manifest.exists())) return null;
-  const tail = await manifest.slice(Math.max(0, manifest.size - TAIL_BYTES)).text();
+  const tail = (await readTail(join(directory, "backup_manifest"), TAIL_BYTES))?.toString() ?? "";
   const ends = [...tail.matchAll(RANGE)].flatMap(([, timeline, end = ""]) => {
     const lsn = parseLsn(end);
     return lsn.ok ? [{ timeline: Number(timeline) as TimelineId, lsn: lsn.value }] : [];

@@ -10,6 +10,7 @@ import { parseJson } from "../base/nesting.ts";
 import type { Backup, BackupQuestion, BackupReport } from "../cluster/backup.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import { renameDurably, writeDurably } from "../disk/durable-file.ts";
+import { readHead } from "../disk/read-part.ts";
 import { readBackupEnd } from "../postgres/backup-manifest.ts";
 import { type Locations, locationsOf, whyNotMappable } from "../postgres/backup-tablespaces.ts";
 import { makeBackup } from "../postgres/make-backup.ts";
@@ -228,9 +229,8 @@ async function readBackup(file: string, ownData: string): Promise<Backup | null>
 
 /** The control file begins with the system identifier. */
 async function systemOf(dataDirectory: string): Promise<string | null> {
-  const file = Bun.file(join(dataDirectory, "global", "pg_control"));
-  const first = (await file.exists()) ? await file.slice(0, 8).arrayBuffer() : null;
-  return first?.byteLength === 8 ? String(new BigUint64Array(first)[0]) : null;
+  const first = await readHead(join(dataDirectory, "global", "pg_control"), 8);
+  return first?.length === 8 ? String(first.readBigUInt64LE()) : null;
 }
 
 /** Other files may lie there, too. */

@@ -2,6 +2,7 @@
 import { existsSync } from "node:fs";
 import type { Clock } from "../base/clock.ts";
 import type { RestoreReport } from "../cluster/restore.ts";
+import { readTail } from "../disk/read-part.ts";
 import { recoveryLogOf } from "../postgres/recover-backup.ts";
 import { progressIn } from "../postgres/recovery-log.ts";
 import { homeOf, tablespacesOf } from "../postgres/tablespaces.ts";
@@ -75,8 +76,7 @@ export class RestoreProgress {
   }
 
   async #ofRecovery(): Promise<string> {
-    const log = Bun.file(recoveryLogOf(this.#paths.stateDirectory));
-    if (!(await log.exists())) return "starting PostgreSQL";
-    return progressIn(await log.slice(Math.max(0, log.size - LOG_TAIL_BYTES)).text());
+    const log = await readTail(recoveryLogOf(this.#paths.stateDirectory), LOG_TAIL_BYTES);
+    return log === null ? "starting PostgreSQL" : progressIn(log.toString());
   }
 }

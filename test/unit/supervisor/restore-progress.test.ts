@@ -1,0 +1,25 @@
+import { afterAll, expect, test } from "bun:test";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { systemClock } from "../../../src/main/system-clock.ts";
+import { recoveryLogOf } from "../../../src/postgres/recover-backup.ts";
+import { RestoreProgress } from "../../../src/supervisor/restore-progress.ts";
+import type { StatePaths } from "../../../src/supervisor/state-directory.ts";
+
+const stateDirectory = mkdtempSync(join(tmpdir(), "gcm-progress-"));
+afterAll(() => rmSync(stateDirectory, { recursive: true }));
+
+test("the log of the recovery before may go while it is read", async () => {
+  const progress = new RestoreProgress({ stateDirectory } as StatePaths, systemClock, null);
+  const log = recoveryLogOf(stateDirectory);
+  const said = new Set<string | null>();
+  for (let round = 0; round < 200; round += 1) {
+    writeFileSync(log, "LOG:  redo done at 0/1000000\n");
+    const described = progress.describe("recovering");
+    rmSync(log);
+    said.add(await described);
+  }
+  said.delete("writing the recovered data to disk");
+  expect([...said]).toEqual(["starting PostgreSQL"]);
+});
