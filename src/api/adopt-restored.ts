@@ -28,6 +28,7 @@ export async function adoptRestored(
   ports: ApiPorts,
   caller: RequestCaller,
   member: Member,
+  onChange: () => void,
 ): Promise<RestoreReport | null> {
   if (member.stopped !== undefined)
     throw new ApiProblem({
@@ -56,6 +57,7 @@ export async function adoptRestored(
       ...(member.data === "replace" ? { isGivenUp: true } : {}),
     };
     const report = await askToRestore(ports, member, question);
+    onChange();
     const position = await awaitRestored(ports, member);
     // A later restore may want the last moments of the history that ends here.
     if (statusOf(snapshot, primaryId)?.archive !== undefined) await archiveNow(ports);

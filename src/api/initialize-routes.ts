@@ -9,7 +9,7 @@ import { readSnapshot } from "./cluster-snapshot.ts";
 import { OperationSchema } from "./event-documents.ts";
 import { keepRules } from "./existing-server.ts";
 import type { ApiPorts } from "./ports.ts";
-import { ApiProblem } from "./problem.ts";
+import { ApiProblem, inSteps } from "./problem.ts";
 import { callerOf, describeRoute } from "./route-context.ts";
 import { changeRequestOf, submit } from "./submit.ts";
 
@@ -29,17 +29,20 @@ export function initializeRoutes(ports: ApiPorts) {
       const isNew = state.initialization === null && begunBy(state, changeRequest) === null;
       const isExisting = body.method === "existing";
       if (isNew && member.kind === "data") await awaitRoom(ports, member.id, isExisting);
-      if (isNew && isExisting) await keepRules(ports, callerOf(request), member);
-      await submit(ports, changeRequest, {
-        kind: "initialize",
-        memberId: member.id,
-        operationId: changeRequest.commandId,
-        options: {
-          encoding: body.encoding ?? "UTF8",
-          locale: body.locale ?? "C.UTF-8",
-          walSegmentMb: body.walSegmentMb ?? DEFAULT_WAL_SEGMENT_MB,
-          ...(isExisting ? { isExisting } : {}),
-        },
+      await inSteps(async (onChange) => {
+        if (isNew && isExisting) await keepRules(ports, callerOf(request), member);
+        if (readSnapshot(ports).state.generation !== state.generation) onChange();
+        await submit(ports, changeRequest, {
+          kind: "initialize",
+          memberId: member.id,
+          operationId: changeRequest.commandId,
+          options: {
+            encoding: body.encoding ?? "UTF8",
+            locale: body.locale ?? "C.UTF-8",
+            walSegmentMb: body.walSegmentMb ?? DEFAULT_WAL_SEGMENT_MB,
+            ...(isExisting ? { isExisting } : {}),
+          },
+        });
       });
       return acceptedOperation(ports, changeRequest, set);
     },

@@ -20,7 +20,7 @@ import {
   VotingRequestSchema,
 } from "./member-documents.ts";
 import type { ApiPorts } from "./ports.ts";
-import { ApiProblem } from "./problem.ts";
+import { ApiProblem, inSteps } from "./problem.ts";
 import { callerOf, describeRoute, describeShared } from "./route-context.ts";
 import { JoinTokenRequestSchema, JoinTokenSchema } from "./setup-documents.ts";
 import { changeRequestOf, submit } from "./submit.ts";
@@ -129,14 +129,17 @@ export function memberRoutes(ports: ApiPorts) {
         // The stored form of "no zone" is an empty text.
         const tags = zone === undefined ? others : { ...others, zone: zone ?? "" };
         // This part can be refused, so it comes first: then a refusal changes nothing.
-        if (voting !== undefined) {
-          const changeRequest = changeRequestOf(ports, caller, `voting ${params.name}`, key);
-          await submit(ports, changeRequest, { kind: "set-member-voting", memberId, voting });
-        }
-        if (Object.keys(tags).length > 0) {
-          const changeRequest = changeRequestOf(ports, caller, `tags ${params.name}`, key);
-          await submit(ports, changeRequest, { kind: "set-member-tags", memberId, tags });
-        }
+        await inSteps(async (onChange) => {
+          if (voting !== undefined) {
+            const changeRequest = changeRequestOf(ports, caller, `voting ${params.name}`, key);
+            await submit(ports, changeRequest, { kind: "set-member-voting", memberId, voting });
+            onChange();
+          }
+          if (Object.keys(tags).length > 0) {
+            const changeRequest = changeRequestOf(ports, caller, `tags ${params.name}`, key);
+            await submit(ports, changeRequest, { kind: "set-member-tags", memberId, tags });
+          }
+        });
         return shownMember(ports, params.name);
       },
       {

@@ -30,6 +30,10 @@ const PROBLEM_SCHEMA: JsonObject = {
       items: { type: "object", properties: { field: { type: "string" }, message: { type: "string" } } },
     },
     lossOffer: { $ref: "#/components/schemas/LossOffer" },
+    isPartlyDone: {
+      type: "boolean",
+      description: "An earlier step of the request was carried out, and stays",
+    },
   },
   example: {
     ...new ApiProblem({

@@ -15,6 +15,8 @@ export interface ProblemDocument {
   readonly errors?: readonly { readonly field: string; readonly message: string }[];
   /** The loss that a person could accept to get the refused failover; `GET /v1/explain` shows the same. */
   readonly lossOffer?: LossOfferDocument;
+  /** An earlier step of the request was carried out, and stays. */
+  readonly isPartlyDone?: true;
 }
 
 const TITLES: Readonly<Record<number, string>> = {
@@ -42,6 +44,7 @@ interface ProblemParts {
   readonly hint?: string | null;
   readonly errors?: ProblemDocument["errors"];
   readonly lossOffer?: LossOfferDocument;
+  readonly isPartlyDone?: true;
   readonly headers?: Readonly<Record<string, string>>;
   /** The proven identity. Only for the audit trail, not for the client. */
   readonly by?: string | null;
@@ -60,7 +63,7 @@ export class ApiProblem extends Error {
   }
 
   toDocument(): ProblemDocument {
-    const { status, code, detail, hint, errors, lossOffer } = this.parts;
+    const { status, code, detail, hint, errors, lossOffer, isPartlyDone } = this.parts;
     return {
       type: `urn:guacamole:problem:${code}`,
       title: TITLES[status] ?? "Problem",
@@ -77,6 +80,7 @@ export class ApiProblem extends Error {
             })),
           }),
       ...(lossOffer === undefined ? {} : { lossOffer }),
+      ...(isPartlyDone === undefined ? {} : { isPartlyDone }),
     };
   }
 
@@ -85,6 +89,19 @@ export class ApiProblem extends Error {
       status: this.parts.status,
       headers: { ...this.parts.headers, "content-type": "application/problem+json" },
     });
+  }
+}
+
+/** For a request with several steps. `steps` calls its argument after a change, and each later problem says so. */
+export async function inSteps<T>(steps: (onChange: () => void) => Promise<T>): Promise<T> {
+  let hasChanged = false;
+  try {
+    return await steps(() => {
+      hasChanged = true;
+    });
+  } catch (error) {
+    if (!hasChanged || !(error instanceof ApiProblem)) throw error;
+    throw new ApiProblem({ ...error.parts, isPartlyDone: true });
   }
 }
 

@@ -15,7 +15,7 @@ import { namedMember } from "./cluster-routes.ts";
 import { type ClusterSnapshot, readSnapshot, requireReign, statusOf } from "./cluster-snapshot.ts";
 import { HostOperation } from "./host-operations.ts";
 import type { ApiPorts } from "./ports.ts";
-import { ApiProblem } from "./problem.ts";
+import { ApiProblem, inSteps } from "./problem.ts";
 import {
   AdoptRestoreSchema,
   type RestoreDocument,
@@ -74,7 +74,7 @@ export function restoreRoutes(ports: ApiPorts) {
         // A former primary may have it, if somebody put it there.
         if (statusOf(snapshot, member.id)?.postgres.kind === "primary") requireNoPrimary(snapshot, member);
         requireReign(snapshot, "to replace");
-        const adopt = () => adoptRestored(ports, callerOf(request), member);
+        const adopt = () => inSteps((onChange) => adoptRestored(ports, callerOf(request), member, onChange));
         return describeRestore(member, await operation.run(member, "", adopt));
       },
       {

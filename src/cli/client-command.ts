@@ -40,7 +40,7 @@ export function clientCommand(name: string) {
 
 /** @throws {CliError} if the options name no member. */
 export async function openClient(ports: CliPorts, options: ConnectionOptions): Promise<ApiClient> {
-  return new ApiClient(await resolveConnection(ports, options));
+  return new ApiClient(await resolveConnection(ports, options), ports.onChange);
 }
 
 /** Prints a result: as JSON or YAML for programs, with `render` for people. */

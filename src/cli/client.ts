@@ -2,6 +2,7 @@ import { isAway, Patience } from "../api/away.ts";
 import type { ProblemDocument } from "../api/problem.ts";
 import { messageOf } from "../base/message-of.ts";
 import { parseJson, TOO_DEEP, TooDeepError } from "../base/nesting.ts";
+import { isChange } from "./after-change.ts";
 import { type Connection, type Target, targetName } from "./connection.ts";
 import { CliError, EXIT, type ExitCode } from "./exit-code.ts";
 
@@ -26,9 +27,12 @@ export interface WriteOptions {
 /** Sends requests to the first endpoint that answers, each with a deadline. */
 export class ApiClient {
   readonly #connection: Connection;
+  readonly #onChange: (() => void) | undefined;
 
-  constructor(connection: Connection) {
+  /** @param onChange told of each request that has changed something. */
+  constructor(connection: Connection, onChange?: () => void) {
     this.#connection = connection;
+    this.#onChange = onChange;
   }
 
   /** @throws {CliError} */
@@ -119,9 +123,18 @@ export class ApiClient {
     for (const target of this.#connection.targets) {
       try {
         const response = await this.#fetch(target, method, path, request);
-        if (response.ok) return response;
+        if (response.ok) {
+          if (isChange(method, path)) this.#onChange?.();
+          return response;
+        }
         const isElsewhere = await isAway(response);
         const problem = await explainProblem(response);
+        if ((problem.problem as ProblemDocument | null)?.isPartlyDone === true) this.#onChange?.();
+        // This member may refuse the request just because the one before has carried it out.
+        if (mayHaveArrived && problem.exitCode === EXIT.refused) {
+          failures.push(`${targetName(target)}: ${problem.message}`);
+          break;
+        }
         if (!isElsewhere) throw problem;
         away ??= problem;
       } catch (error) {

@@ -5,7 +5,7 @@ import { editCommand, wantAgain } from "./apply-command.ts";
 import type { ApiClient } from "./client.ts";
 import { clientCommand, openClient, printResult } from "./client-command.ts";
 import { finish } from "./cluster-commands.ts";
-import { CliError, EXIT } from "./exit-code.ts";
+import { CliError, EXIT, isProblem } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
 import { renderParameters } from "./render-parameters.ts";
 import { renderHistory } from "./render-spec.ts";
@@ -276,7 +276,14 @@ async function restartWhatWaits(
 ): Promise<void> {
   const client = await openClient(ports, options);
   await untilPending(ports, client);
-  const begun = await beginRestart(ports, client, { onlyIfPending: true });
+  const begun = await beginRestart(ports, client, { onlyIfPending: true }).catch(async (error: unknown) => {
+    if (!isProblem(error, "not-pending")) throw error;
+    // The members' reports may be late. The servers themselves know.
+    const { pendingRestart } = await client.get<ParametersDocument>("/v1/parameters", READ_DEADLINE_MS);
+    if (pendingRestart.length > 0) throw error;
+    return null;
+  });
+  if (begun === null) return ports.terminal.err("No restart is needed.\n");
   await finish(ports, client, begun, { ...options, wait: true });
 }
 

@@ -37,3 +37,8 @@ export class CliError extends Error {
     this.problem = problem;
   }
 }
+
+/** Whether a member has answered with the problem that has this code. */
+export function isProblem(error: unknown, code: string): boolean {
+  return error instanceof CliError && (error.problem as { readonly code?: string } | null)?.code === code;
+}

@@ -18,6 +18,8 @@ export interface CliPorts {
    * stopped.
    */
   readerGone(): AbortSignal;
+  /** Told of each change that the command makes. `runCommandLine` supplies it, for the exit code. */
+  readonly onChange?: () => void;
   /** A new UUID, for an Idempotency-Key. */
   newId(): string;
   /** Path of the API's Unix socket, from a member's configuration file. */
@@ -47,7 +49,7 @@ export interface CliPorts {
   /** Checks whether a member can run on this host. Changes nothing. `configPath` null: the default. */
   examineHost(configPath: string | null): Promise<readonly HostFinding[]>;
   /** Makes this host's PostgreSQL a plain one. `configPath` null: the default. */
-  release(configPath: string | null): Promise<Result<Released, string>>;
+  release(configPath: string | null, onChange?: () => void): Promise<Result<Released, string>>;
   /** These resolve with the process's exit code. */
   accessLocally(options: LocalAccessOptions): Promise<number>;
   run(options: RunOptions): Promise<number>;

@@ -14,11 +14,9 @@ export function runsProcess([command]: readonly string[]): boolean {
 
 /** `runProgram` for `run` and `supervise`. */
 export function runProcessProgram(ports: CliPorts, argv: readonly string[]): Promise<number> {
-  return runCommandLine(ports, argv, (finish) =>
+  return runCommandLine(ports, argv, (own, finish) =>
     settle(
-      new Command("guacamole")
-        .addCommand(runCommand(ports, finish))
-        .addCommand(superviseCommand(ports, finish)),
+      new Command("guacamole").addCommand(runCommand(own, finish)).addCommand(superviseCommand(own, finish)),
       ports,
     ),
   );

@@ -61,7 +61,7 @@ Exit codes:
   2  wrong command line or configuration
   3  refused; nothing was changed
   4  unreachable: no member answers, or the cluster has no Raft leader; nothing was changed
-  5  failed: it started, and did not succeed
+  5  failed: it started, and did not succeed; a part may be done
   6  unknown: it may have happened; check before you repeat it
   7  a dry run of 'guacamole apply' would change something
 `;
@@ -153,5 +153,5 @@ export function createProgram(
 
 /** Runs one command line (without the program's name), and returns the exit code. */
 export function runProgram(ports: CliPorts, argv: readonly string[]): Promise<number> {
-  return runCommandLine(ports, argv, (finish) => createProgram(ports, finish, argv));
+  return runCommandLine(ports, argv, (own, finish) => createProgram(own, finish, argv));
 }

@@ -136,7 +136,7 @@ function forceCommand(ports: CliPorts) {
         return;
       }
       await confirm(ports, plan, yesILoseTheOthers, output);
-      const made = unwrap(await ports.recover.forceNewGroup(request));
+      const made = unwrap(await ports.recover.forceNewGroup(request, ports.onChange));
       printResult(ports, output, made, renderNewGroup);
     });
 }
@@ -160,7 +160,12 @@ function restoreCommand(ports: CliPorts) {
         memberName: member,
         makePrimary: makePrimary === true,
       };
-      printResult(ports, output, unwrap(await ports.recover.restore(request)), renderNewGroup);
+      printResult(
+        ports,
+        output,
+        unwrap(await ports.recover.restore(request, ports.onChange)),
+        renderNewGroup,
+      );
     });
 }
 

@@ -12,9 +12,9 @@ export interface RecoverPorts {
   /** What `forceNewGroup` would do. Changes nothing. */
   plan(request: NewGroupRequest): Promise<Result<NewGroupPlan, string>>;
   /** Makes this member a cluster of its own. Refused while the member runs. */
-  forceNewGroup(request: NewGroupRequest): Promise<Result<NewGroup, string>>;
+  forceNewGroup(request: NewGroupRequest, onChange?: () => void): Promise<Result<NewGroup, string>>;
   /** Makes a new member from a backup, in an empty data directory. */
-  restore(request: RestoreRequest): Promise<Result<NewGroup, string>>;
+  restore(request: RestoreRequest, onChange?: () => void): Promise<Result<NewGroup, string>>;
   /** Sets the addresses of the other members. Refused while the member runs. */
   setAddresses(request: SetAddressRequest): Promise<Result<readonly MovedMember[], string>>;
 }

@@ -28,7 +28,7 @@ export function releaseCommand(ports: CliPorts) {
     )
     .action(async ({ config, output, yes }) => {
       if (yes !== true) await confirm(ports);
-      const released = await ports.release(config ?? null);
+      const released = await ports.release(config ?? null, ports.onChange);
       if (!released.ok) throw new CliError(EXIT.refused, released.error);
       printResult(ports, output, released.value, renderReleased);
     });

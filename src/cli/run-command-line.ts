@@ -1,5 +1,6 @@
 /** Runs a command line and returns its exit code. Errors go to standard error, as text or as JSON. */
 import { CommanderError, type CommandUnknownOpts } from "@commander-js/extra-typings";
+import { afterChange } from "./after-change.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
 import { withoutControls } from "./render-table.ts";
@@ -7,15 +8,19 @@ import { withoutControls } from "./render-table.ts";
 /**
  * Runs one command line (without the program's name), and returns the exit code.
  *
- * @param create defines the program. Its argument takes the exit code of the commands that run a process.
+ * @param create defines the program. `finish` takes the exit code of the commands that run a process.
  */
 export async function runCommandLine(
   ports: CliPorts,
   argv: readonly string[],
-  create: (finish: (exitCode: number) => void) => CommandUnknownOpts,
+  create: (ports: CliPorts, finish: (exitCode: number) => void) => CommandUnknownOpts,
 ): Promise<number> {
   let exitCode: number = EXIT.ok;
-  const program = create((code) => {
+  let hasChanged = false;
+  const onChange = () => {
+    hasChanged = true;
+  };
+  const program = create({ ...ports, onChange }, (code) => {
     exitCode = code;
   });
   try {
@@ -24,8 +29,9 @@ export async function runCommandLine(
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
     if (!(error instanceof CliError)) throw error;
-    explain(ports, error, isJsonWanted(argv));
-    return error.exitCode;
+    const told = hasChanged ? afterChange(error) : error;
+    explain(ports, told, isJsonWanted(argv));
+    return told.exitCode;
   }
 }
 

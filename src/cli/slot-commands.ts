@@ -5,7 +5,7 @@ import type { SlotsDocument } from "../api/slot-documents.ts";
 import { type DeclaredDocument, lookUntil } from "./await-declared.ts";
 import type { ApiClient } from "./client.ts";
 import { clientCommand, openClient, printResult } from "./client-command.ts";
-import { CliError, EXIT } from "./exit-code.ts";
+import { CliError, EXIT, isProblem } from "./exit-code.ts";
 import { pause } from "./follow-operation.ts";
 import type { CliPorts } from "./ports.ts";
 import { renderBytes } from "./render-status.ts";
@@ -162,10 +162,7 @@ async function slotProblem(
   const look = () =>
     client.get<DeclaredDocument>(consumerPath(database, name)).catch((error: unknown) => {
       // A member of 0.3.0 does not tell.
-      const { code } = ((error instanceof CliError ? error.problem : null) ?? {}) as {
-        readonly code?: string;
-      };
-      if (code === "method-not-allowed") return { state: "in-force", reason: null };
+      if (isProblem(error, "method-not-allowed")) return { state: "in-force", reason: null };
       throw error;
     });
   const { state, reason } = await lookUntil(ports, look, (seen) => seen.state !== "pending");

@@ -164,9 +164,17 @@ export function noticesOf(
       .filter(isMeant)
       .map(({ name }) => name)
       .join(", ");
-  const atRestart = of(({ context }) => context === "postmaster");
+  const runsAlready = (name: string) => {
+    const wanted = changesOf(change).filter((each) => each.name === name.toLowerCase());
+    const hasAll = ({ answer }: ServerAnswer) => {
+      const setting = settingNamed(answer, name.toLowerCase());
+      return setting !== null && wanted.every((each) => isInEffect(each, setting) === true);
+    };
+    return wanted.length > 0 && servers.every(hasAll);
+  };
+  const atRestart = of(({ name, context }) => context === "postmaster" && !runsAlready(name));
   const atConnect = of(({ context }) => context === "backend" || context === "superuser-backend");
-  const limits = of(({ name }) => isStandbyLimit(name));
+  const limits = of(({ name }) => isStandbyLimit(name) && !runsAlready(name));
   const loaded = namesOf(change).filter((name) =>
     servers.every(({ answer }) => settingNamed(answer, name) === null),
   );
@@ -211,7 +219,7 @@ function isOn(value: string): boolean {
 }
 
 /** Whether the desired value is in effect. Null: unknown. */
-export function isInEffect(desired: DesiredParameter, setting: ServerSetting): boolean | null {
+export function isInEffect(desired: Pick<DesiredParameter, "value">, setting: ServerSetting): boolean | null {
   // A session's own value says nothing about the files.
   if (["database", "user", "database user", "client"].includes(setting.source)) return null;
   // PostgreSQL shows this while it archives nothing, whatever the files say.

@@ -82,7 +82,10 @@ export async function plan(request: NewGroupRequest): Promise<Result<NewGroupPla
 }
 
 /** Makes the stopped member of this directory a group of its own. */
-export async function forceNewGroup(request: NewGroupRequest): Promise<Result<NewGroup, string>> {
+export async function forceNewGroup(
+  request: NewGroupRequest,
+  onChange?: () => void,
+): Promise<Result<NewGroup, string>> {
   return alone(request.dataDir, async () => {
     const clusterId = newId() as ClusterId;
     const tried = tryRecovery(request, clusterId);
@@ -91,6 +94,7 @@ export async function forceNewGroup(request: NewGroupRequest): Promise<Result<Ne
     // Before the identity changes, as when a member joins: whoever is somebody can prove it.
     const certified = await certify(request.dataDir, state, memberId, clusterId);
     if (!certified.ok) return certified;
+    onChange?.();
     const databasePath = storePaths(request.dataDir).database;
     recoverGroup({ databasePath, clusterId, followUp: () => entries, rules: RULES, isDryRun: false });
     return ok({ ...planned, newClusterId: clusterId });
@@ -98,7 +102,10 @@ export async function forceNewGroup(request: NewGroupRequest): Promise<Result<Ne
 }
 
 /** Makes an empty directory a group of its own, from a backup. */
-export async function restore(request: RestoreRequest): Promise<Result<NewGroup, string>> {
+export async function restore(
+  request: RestoreRequest,
+  onChange?: () => void,
+): Promise<Result<NewGroup, string>> {
   return alone(request.dataDir, async () => {
     const { database, marker } = storePaths(request.dataDir);
     if (existsSync(database) || existsSync(marker)) {
@@ -117,6 +124,7 @@ export async function restore(request: RestoreRequest): Promise<Result<NewGroup,
     const { state, entries, data } = tried.value;
     const certified = await certify(request.dataDir, state, member.id, clusterId);
     if (!certified.ok) return certified;
+    onChange?.();
     const restored = restoreGroup({
       snapshotPath: request.file,
       databasePath: database,

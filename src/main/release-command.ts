@@ -25,8 +25,11 @@ const STOP_MS_MAX = 300_000;
 const END_MS_MAX = 20_000;
 const POLL_MS = 50;
 
-/** Refused while the member runs, and while another one could take over. */
-export async function release(configPath: string | null): Promise<Result<Released, string>> {
+/** Refused while the member runs, and while another one could take over. `onChange` is told before PostgreSQL is stopped. */
+export async function release(
+  configPath: string | null,
+  onChange?: () => void,
+): Promise<Result<Released, string>> {
   const config = loadMemberConfig(configPath, process.env);
   if (!config.ok) return err(`the configuration is not valid: ${config.error.join("; ")}`);
   const { postgres, dataDir } = config.value;
@@ -40,6 +43,7 @@ export async function release(configPath: string | null): Promise<Result<Release
     const { binDirectory } = installation.value;
     const paths = statePaths(postgres.dataDir);
     const lock = new StateLock(paths);
+    onChange?.();
     const stopped = await stopEverything(config.value, postgres, { binDirectory, paths, lock });
     if (!stopped.ok) return stopped;
     try {
