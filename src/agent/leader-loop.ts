@@ -3,6 +3,7 @@
  *
  * An observation, an applied command or a deadline starts a turn. It does one thing at a time, and the next turn sees the result.
  */
+
 import { unreachable } from "../base/assert.ts";
 import type { Clock } from "../base/clock.ts";
 import type { LogIndex, MemberId, Term } from "../base/ids.ts";
@@ -23,6 +24,7 @@ import {
 import { decideCluster } from "../decision/decide-cluster.ts";
 import { type ConfigDecision, decideConfig, type GroupView } from "../decision/decide-config.ts";
 import { decideMembership, isStopping } from "../decision/decide-membership.ts";
+import { STILL_STREAMING } from "../decision/paused-before.ts";
 import { REASONS, type Reason } from "../decision/reasons.ts";
 import { NO_REIGN_SEEN, type ReignSeen, seeReign } from "../decision/reign-seen.ts";
 import { type ReplaySeen, seeReplay } from "../decision/replay-seen.ts";
@@ -65,6 +67,7 @@ export class LeaderLoop {
   #ready: { readonly term: Term; readonly index: LogIndex } | null = null;
   #config: { readonly reason: Reason; readonly detail: string | null } | null = null;
   #formerLeaderId: MemberId | null = null;
+  #streamedAtMs: number | null = null;
   #currentLeaderId: MemberId | null = null;
   #reign: ReignSeen = NO_REIGN_SEEN;
   #handOver: HandOver | null = null;
@@ -157,6 +160,7 @@ export class LeaderLoop {
       leaseUntilMs: this.#grants.leaseUntilMs(raft.leadingSinceMs),
       primaryLsn: this.#grants.primaryLsn,
       formerLeaderId: this.#formerLeaderId,
+      streamedAtMs: this.#streamedAtMs,
       handOver: this.#handOver,
       restartSeen: this.#restart,
       replaySeen: this.#replay,
@@ -171,6 +175,7 @@ export class LeaderLoop {
     const isInformed = this.#isInformed();
     if (isInformed) this.#changeGroup(group, nowMs);
     const urgent = decideCluster(view);
+    if (STILL_STREAMING.has(urgent.reason)) this.#streamedAtMs = nowMs;
     const decision =
       urgent.kind === "hold" && isInformed ? (decideMembership(view, group) ?? urgent) : urgent;
     // It comes every minute, and says nothing of the cluster.

@@ -40,6 +40,7 @@ import { REASONS } from "../decision/reasons.ts";
 import { NO_REIGN_SEEN, type ReignSeen, seeReign } from "../decision/reign-seen.ts";
 import { servedRole } from "../decision/served-role.ts";
 import { CutOffWatch } from "./cut-off-watch.ts";
+import { DownWatch } from "./down-watch.ts";
 import { perform, saysOfArchive } from "./execute.ts";
 import { FailedStarts } from "./failed-starts.ts";
 import { HealthChecks } from "./health-checks.ts";
@@ -52,6 +53,7 @@ import {
   readLocalStatus,
   type WatchPrimary,
 } from "./local-status.ts";
+import { newsOf } from "./news.ts";
 import { OutsideView, witnessesOf } from "./outside-view.ts";
 import type { HooksPort, LocalPostgres } from "./ports.ts";
 import { PrimaryWatch } from "./primary-watch.ts";
@@ -150,6 +152,7 @@ export class MemberLoop {
   /** When the first look began that the supervisor, or PostgreSQL, did not answer. */
   #silentSinceMs: number | null = null;
   readonly #cutOff = new CutOffWatch();
+  readonly #down = new DownWatch();
   readonly #upstream = new UpstreamWatch();
   readonly #slot = new SlotWatch();
   readonly #failedStarts = new FailedStarts();
@@ -239,27 +242,10 @@ export class MemberLoop {
   /** Heartbeats and WAL positions are no news: a new state is, another leader, a connection, a primary that changed. */
   #onConsensus(): void {
     const { state } = this.#options.consensus;
-    const others = `${this.#describeOthers()} ${this.#describePrimary()}`;
+    const others = newsOf(this.#options.consensus, this.#primary(), this.#options.selfId);
     if (state === this.#seen?.state && others === this.#seen.others) return;
     this.#seen = { state, others };
     this.#turning.wake();
-  }
-
-  /** Who leads, and who is connected: where that changes, streams may have ended too. */
-  #describeOthers(): string {
-    const { raft, observations } = this.#options.consensus;
-    const connected = [...observations].filter(([, { isConnected }]) => isConnected).map(([id]) => id);
-    return `${raft.leaderId} ${connected.sort().join(",")}`;
-  }
-
-  /** What of another member that is primary may change this member's mind. */
-  #describePrimary(): string {
-    const primary = this.#primary();
-    if (primary === null || primary.status.memberId === this.#options.selfId) return "";
-    const { postgres, promises } = primary.status;
-    const ready =
-      postgres.kind === "primary" ? `${postgres.checkpointTimeline} ${postgres.isProvisioned}` : "";
-    return `${primary.isConnected} ${postgres.kind} ${promises.walEpoch} ${ready}`;
   }
 
   #primary(): Observation | null {
@@ -298,6 +284,8 @@ export class MemberLoop {
     }
     // Half of it may have been seen before a plan was through: it would be begun again, and a clone replaced by another.
     if (performed !== this.#performed) return 0;
+    const isStopping = this.#running?.plan.actions.some(endsServer) === true;
+    this.#down.noteLook(postgres, consensus.state.reign?.primaryId === selfId, isStopping, beganAtMs);
     const takesConnections = status.postgres.kind === "standby" || status.postgres.kind === "primary";
     if (this.#isReloadOwed && takesConnections) await this.#reload(local);
     const nowMs = this.#options.clock.nowMs();
@@ -482,6 +470,8 @@ export class MemberLoop {
       ...(this.#silentSinceMs === null
         ? {}
         : { unansweredMs: Math.round(this.#options.clock.nowMs() - this.#silentSinceMs) }),
+      ...this.#down.status(this.#options.clock.nowMs()),
+      ...(status.isSetReadOnly === true ? { isSetReadOnly: true } : {}),
       disks: status.disks,
       lease: status.lease ?? null,
       ...(cohortKnown === null ? {} : { cohortKnown }),
@@ -611,6 +601,7 @@ export class MemberLoop {
         if (current !== null && endsServer(action) && !(await this.#isDecidedAgain(plan, key))) break;
         current = action.kind;
         if (this.#running === null || this.#running.plan === plan) this.#acting = current;
+        if (endsServer(action)) this.#down.noteStop(clock.nowMs());
         await perform(action, local);
         // Other data: what the old could not do says nothing of it.
         if (action.kind === "clone") {

@@ -99,7 +99,7 @@ function identify(authorization: string | null, tokens: readonly ApiToken[] | nu
       "This needs a token, and the request has none.",
       tokens === null
         ? "This member belongs to no cluster yet, so no token exists: use its Unix socket on its own host."
-        : "Send 'Authorization: Bearer gcm_…' ('guacamole --token', or GUACAMOLE_TOKEN).",
+        : "Send 'Authorization: Bearer gcm_…' (the option --token, or GUACAMOLE_TOKEN).",
     );
   }
   const bearer = bearerIn(authorization);

@@ -35,6 +35,7 @@ export const WarningSchema = t.Object(
     code: t.Union([
       t.Literal("majority-lost"),
       t.Literal("commits-unguarded"),
+      t.Literal("read-only-by-default"),
       t.Literal("standby-name-shared"),
       t.Literal("declared-otherwise"),
       t.Literal("subscriptions-paused"),

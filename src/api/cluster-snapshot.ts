@@ -4,6 +4,7 @@ import { type MemberStatus, type Observation, type PrimaryStatus, servedAs } fro
 import type { ClusterState, Reign } from "../cluster/state.ts";
 import { memberName } from "../cluster/state.ts";
 import { isReigning, isWritable, streamingOf } from "../cluster/writable.ts";
+import { firstStep } from "./first-step.ts";
 import type { ApiPorts } from "./ports.ts";
 import { ApiProblem, notReadyProblem } from "./problem.ts";
 
@@ -16,6 +17,8 @@ export interface ClusterSnapshot {
   readonly appliedIndex: number;
   readonly observations: ReadonlyMap<MemberId, Observation>;
   readonly nowMs: number;
+  /** As in `ApiPorts`. Absent: null there. */
+  readonly founding?: string;
 }
 
 /** Null before this member formed or joined. */
@@ -23,7 +26,9 @@ export function tryReadSnapshot(ports: ApiPorts): ClusterSnapshot | null {
   const consensus = ports.consensus();
   const selfId = ports.memberId();
   if (consensus === null || selfId === null) return null;
+  const founding = ports.founding();
   return {
+    ...(founding === null ? {} : { founding }),
     selfId,
     selfStatus: ports.localStatus(),
     state: consensus.state,
@@ -42,13 +47,14 @@ export function readSnapshot(ports: ApiPorts): ClusterSnapshot {
 }
 
 /** @throws {ApiProblem} 409 `not-initialized`; `purpose` ends the sentence. */
-export function requireReign({ state: { reign } }: ClusterSnapshot, purpose: string): Reign {
+export function requireReign(snapshot: ClusterSnapshot, purpose: string): Reign {
+  const { reign } = snapshot.state;
   if (reign !== null) return reign;
   throw new ApiProblem({
     status: 409,
     code: "not-initialized",
     detail: `There is no primary ${purpose}: PostgreSQL is not initialized.`,
-    hint: "'guacamole init' creates the PostgreSQL cluster.",
+    hint: `${firstStep(snapshot)}.`,
   });
 }
 
@@ -93,8 +99,7 @@ export function writability(snapshot: ClusterSnapshot): {
   const no = (reason: string) => ({ isWritable: false, reason });
   const { state } = snapshot;
   const { reign } = state;
-  if (state.initialization === null)
-    return no("not initialized: 'guacamole init' creates the PostgreSQL cluster");
+  if (state.initialization === null) return no(`not initialized: ${firstStep(snapshot)}`);
   if (reign === null) return no("being initialized: no primary has been appointed yet");
   const name = memberName(state, reign.primaryId);
   if (reign.fence !== null) return no(`a failover is running: ${name} is being replaced`);

@@ -2,6 +2,7 @@ import { err, type Result } from "../base/result.ts";
 import type { DeclaredItem, DeclaredReport } from "../cluster/catalog.ts";
 import { memberName } from "../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable } from "./cluster-snapshot.ts";
+import { firstStep } from "./first-step.ts";
 import type { ApiPorts } from "./ports.ts";
 
 /** Whether declarations are in effect, as the primary's member reports. */
@@ -18,7 +19,7 @@ export async function askReport(
 ): Promise<Result<DeclaredReport, string>> {
   const { state } = snapshot;
   const { reign } = state;
-  if (reign === null) return err("there is no primary: 'guacamole init' creates the PostgreSQL cluster");
+  if (reign === null) return err(`there is no primary: ${firstStep(snapshot)}`);
   const { primaryId } = reign;
   const name = memberName(state, primaryId);
   if (isUnreachable(snapshot, primaryId)) return err(`the primary ${name} cannot be reached`);

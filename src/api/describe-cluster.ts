@@ -1,10 +1,12 @@
 /** The document of `GET /v1/cluster`. */
+
 import { type ClusterState, type Cohort, memberName } from "../cluster/state.ts";
 import type { ClusterDocument, ScheduledSwitchoverDocument } from "./cluster-documents.ts";
 import { type ClusterSnapshot, leadingOf, writability } from "./cluster-snapshot.ts";
 import { describeArchive } from "./describe-archive.ts";
 import { describeMember } from "./describe-member.ts";
 import { upgradeOf } from "./describe-releases.ts";
+import { firstStep } from "./first-step.ts";
 import { toInstant } from "./instant.ts";
 import type { ApiPorts } from "./ports.ts";
 import { describeAdvice, describeWarnings } from "./warnings.ts";
@@ -102,12 +104,17 @@ function describeDecision(
   const leading = leadingOf(snapshot);
   if (leaderId === null || leading === null) return null;
   const { heldMs = Number.POSITIVE_INFINITY, ...said } = leading;
-  const wayOut = heldMs < ADVICE_AFTER_MS ? null : presentWayOut(ports, leading.reason);
+  const wayOut = heldMs < ADVICE_AFTER_MS ? null : presentWayOut(ports, snapshot, leading.reason);
   return { by: memberName(snapshot.state, leaderId), ...said, wayOut };
 }
 
 /** The way out of the leader's hold, by the same explanation that `guacamole failover --accept-loss` asks for. */
-export function presentWayOut(ports: Pick<ApiPorts, "reasonOf" | "explain">, reason: string): string | null {
+export function presentWayOut(
+  ports: Pick<ApiPorts, "reasonOf" | "explain">,
+  snapshot: ClusterSnapshot,
+  reason: string,
+): string | null {
+  if (reason === "not-initialized") return `${firstStep(snapshot)}.`;
   if (ports.reasonOf(reason)?.wayOut == null) return null;
   return ports.reasonOf(reason, ports.explain(new Set())?.offer != null)?.wayOut ?? null;
 }

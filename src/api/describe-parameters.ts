@@ -66,6 +66,13 @@ export function describeParameters(view: ParametersView): ParametersDocument {
     pendingRestart: perMember(({ settings }) =>
       settings.filter(({ pendingRestart }) => pendingRestart).map(({ name }) => name),
     ),
+    alterSystem: asked.flatMap(({ id, said }) =>
+      alteredOn(said).map(({ name, value }) => ({
+        member: memberName(state, id),
+        name,
+        value: shown(name, value, hides) ?? "",
+      })),
+    ),
     takenOut: perMember(({ takenOut }) => takenOut),
     rewritten: perMember(({ rewritten = [] }) => rewritten),
     fileErrors: asked.flatMap(({ id, said }) =>
@@ -76,6 +83,16 @@ export function describeParameters(view: ParametersView): ParametersDocument {
     ),
     notices: [...notices],
   };
+}
+
+/** A member of an older release tells only of those that are in effect. */
+function alteredOn({ altered, settings }: ServerSettings): NonNullable<ServerSettings["altered"]> {
+  return (
+    altered ??
+    settings
+      .filter((setting) => sourceOf(setting, null) === "alter-system")
+      .map((setting) => ({ name: setting.name.toLowerCase(), value: showValue(setting) }))
+  );
 }
 
 /** The name comes from the request, and may be `constructor`. */

@@ -18,7 +18,19 @@ export const FailoverSchema = t.Object(
     reason: t.String(),
     reasonText: t.String(),
     evidence: t.Array(t.String(), { description: "What the leader observed, one sentence each" }),
-    detectionMs: orNull(t.Number({ description: "From the first sign of the failure to the decision" })),
+    detectionMs: orNull(
+      t.Number({
+        description: "From the first sign of the failure, or the stop of the old primary, to the decision",
+      }),
+    ),
+    pauseMs: t.Optional(
+      orNull(
+        t.Number({
+          description:
+            "How long no commit could be acknowledged. Null: that is not over, or its beginning is unknown",
+        }),
+      ),
+    ),
     phases: t.Array(
       t.Object({
         phase: t.String({ description: "revoked, promoted, writable or rejoined" }),
@@ -84,6 +96,21 @@ export const ExplanationSchema = t.Object(
       description:
         "Consumers of logical replication that could not continue if this standby became primary, by their slots. Standbys on which all could are left out",
     }),
+    unlogged: t.Optional(
+      orNull(
+        t.Object(
+          {
+            count: t.Number(),
+            first: t.Array(t.String(), { description: "The first ten, as database.schema.table" }),
+            unreadDatabases: t.Number({ description: "Databases that could not be read in time" }),
+          },
+          {
+            description:
+              "Unlogged tables, which a change of the primary empties. Null: no server could be asked",
+          },
+        ),
+      ),
+    ),
     leader: orNull(
       t.Object({ by: t.String(), reason: t.String(), text: t.String(), wayOut: orNull(t.String()) }),
     ),

@@ -13,6 +13,7 @@ import {
   type Reign,
   rulesOf,
 } from "../cluster/state.ts";
+import { downForMs, pauseOf } from "../cluster/write-pause.ts";
 import { idempotent, namedMember } from "./cluster-routes.ts";
 import {
   type ClusterSnapshot,
@@ -20,11 +21,13 @@ import {
   readSnapshot,
   requireReign,
   statusOf,
+  writability,
 } from "./cluster-snapshot.ts";
 import { consistencyQuery, readSnapshotWith } from "./consistency.ts";
 import { explainArchive } from "./describe-archive.ts";
 import { describeCohort, presentWayOut } from "./describe-cluster.ts";
 import { describeStranded } from "./describe-consumers.ts";
+import { unloggedDescriber } from "./describe-unlogged.ts";
 import {
   type ExplanationDocument,
   ExplanationSchema,
@@ -32,6 +35,7 @@ import {
   FailoverRequestSchema,
   FailoverSchema,
 } from "./failover-documents.ts";
+import { firstStep } from "./first-step.ts";
 import { toInstant } from "./instant.ts";
 import { formatLossOffer, type OfferedLoss, parseLossOffer } from "./loss-offer.ts";
 import type { ApiPorts } from "./ports.ts";
@@ -44,12 +48,13 @@ const OFFER_MS = 300_000;
 
 /** The history of the primary, what would happen if members were lost, and manual failovers. */
 export function failoverRoutes(ports: ApiPorts) {
+  const describeUnlogged = unloggedDescriber(ports);
   return new Elysia({ normalize: false })
     .get(
       "/v1/history",
       async ({ query }) => {
         const { state } = await readSnapshotWith(ports, query);
-        return (state.failovers ?? []).toReversed().map((record) => describeFailover(ports, record));
+        return (state.failovers ?? []).toReversed().map((record) => describeFailover(ports, state, record));
       },
       {
         query: consistencyQuery,
@@ -62,7 +67,7 @@ export function failoverRoutes(ports: ApiPorts) {
       async ({ params, query }) => {
         const { state } = await readSnapshotWith(ports, query);
         const record = state.failovers?.find(({ number }) => String(number) === params.number);
-        if (record !== undefined) return describeFailover(ports, record);
+        if (record !== undefined) return describeFailover(ports, state, record);
         throw new ApiProblem({
           status: 404,
           code: "failover-unknown",
@@ -85,7 +90,10 @@ export function failoverRoutes(ports: ApiPorts) {
       "/v1/explain",
       async ({ query }) => {
         const snapshot = await readSnapshotWith(ports, query);
-        return describeExplanation(ports, snapshot, lostMembers(snapshot, query));
+        return {
+          ...describeExplanation(ports, snapshot, lostMembers(snapshot, query)),
+          ...(await describeUnlogged(snapshot)),
+        };
       },
       {
         query: t.Composite([
@@ -160,7 +168,10 @@ async function endReign(
     reason: "operator",
     preferredId: preferred?.id ?? null,
     evidence: [],
-    detectionMs: null,
+    // A primary that works takes writes until the fence.
+    detectionMs: writability(snapshot).isWritable
+      ? 0
+      : downForMs(snapshot.observations.get(reign.primaryId), snapshot.nowMs),
   });
 }
 
@@ -172,11 +183,12 @@ function withLossOffer(ports: ApiPorts, error: unknown): unknown {
   return lossOffer === null ? error : new ApiProblem({ ...error.parts, lossOffer });
 }
 
-function describeFailover(ports: ApiPorts, record: FailoverRecord): FailoverDocument {
+function describeFailover(ports: ApiPorts, state: ClusterState, record: FailoverRecord): FailoverDocument {
   const { atMs, positions, phases, passedOver, evidence, ...rest } = record;
   return {
     ...rest,
     at: toInstant(atMs),
+    pauseMs: pauseOf(state.failovers ?? [], record),
     reasonText: ports.reasonOf(record.reason)?.text ?? record.reason,
     evidence: [...evidence],
     phases: phases.map((each) => ({ ...each })),
@@ -215,16 +227,19 @@ function describeExplanation(
 ): ExplanationDocument {
   const nameOf = (id: MemberId) => memberName(snapshot.state, id);
   const { reign } = snapshot.state;
-  const explained = explainOf(ports, lostIds);
+  const explained = explainOf(ports, snapshot, lostIds);
   const words = explained.reason === null ? null : ports.reasonOf(explained.reason, explained.offer !== null);
   const { detectionMs, writableAfterMs, loss, outcome, reason, isMajorityLeft } = explained;
+  const now = writability(snapshot);
+  const isHeldNow = outcome === "held" && lostIds.length === 0 && reign?.fence === null && !now.isWritable;
+  const stopped = isHeldNow ? `Not writable now: ${now.reason}. ` : "";
   return {
     lost: lostIds.map(nameOf),
     outcome,
-    sentence: sentenceOf(ports, snapshot, explained),
+    sentence: `${stopped}${sentenceOf(ports, snapshot, explained)}`,
     reason,
     reasonText: words?.text ?? null,
-    wayOut: words?.wayOut ?? null,
+    wayOut: reason === "not-initialized" ? `${firstStep(snapshot)}.` : (words?.wayOut ?? null),
     isMajorityLeft,
     primary: reign === null ? null : nameOf(reign.primaryId),
     successor: explained.successorId === null ? null : nameOf(explained.successorId),
@@ -244,7 +259,7 @@ function describeExplanation(
       lostIds.length > 0
         ? []
         : snapshot.state.members.map(({ id, name }) => {
-            const alone = explainOf(ports, [id]);
+            const alone = explainOf(ports, snapshot, [id]);
             return { member: name, outcome: alone.outcome, sentence: sentenceOf(ports, snapshot, alone) };
           }),
     seenAgoMs: Object.fromEntries(
@@ -256,10 +271,15 @@ function describeExplanation(
   };
 }
 
-function explainOf(ports: ApiPorts, lostIds: readonly MemberId[]): ExplainedLoss {
+function explainOf(ports: ApiPorts, snapshot: ClusterSnapshot, lostIds: readonly MemberId[]): ExplainedLoss {
   const explained = ports.explain(new Set(lostIds));
   if (explained === null) throw notReadyProblem(ports);
-  return explained;
+  // Writes that have stopped do not continue, whoever else is lost.
+  const { isWritable, reason } = writability(snapshot);
+  const goesOn = explained.outcome === "goes-on" || explained.outcome === "commits-weaker";
+  return goesOn && !isWritable
+    ? { ...explained, outcome: "commits-wait", reason: null, detail: reason }
+    : explained;
 }
 
 function sentenceOf(ports: ApiPorts, snapshot: ClusterSnapshot, explained: ExplainedLoss): string {
@@ -274,7 +294,7 @@ function sentenceOf(ports: ApiPorts, snapshot: ClusterSnapshot, explained: Expla
     case "commits-weaker":
       return "Writes continue with fewer copies of each commit.";
     case "commits-wait":
-      return `The primary stays, and commits wait: ${why}`;
+      return reason === null ? `Not writable now: ${detail}.` : `The primary stays, and commits wait: ${why}`;
     case "held":
       return `No automatic failover: ${why}`;
     case "failover": {
@@ -294,7 +314,7 @@ function describeLeader(ports: ApiPorts, snapshot: ClusterSnapshot): Explanation
     by: memberName(snapshot.state, leaderId),
     reason,
     text,
-    wayOut: presentWayOut(ports, reason),
+    wayOut: presentWayOut(ports, snapshot, reason),
   };
 }
 

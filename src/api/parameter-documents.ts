@@ -129,6 +129,11 @@ export const ParametersSchema = t.Object(
       { description: "Configured parameters, and those that differ from PostgreSQL's defaults" },
     ),
     pendingRestart: t.Array(t.Object({ member: t.String(), names: t.Array(t.String()) })),
+    alterSystem: t.Optional(
+      t.Array(t.Object({ member: t.String(), name: t.String(), value: t.String() }), {
+        description: "Every value that ALTER SYSTEM has set and that is kept, also before a reload",
+      }),
+    ),
     takenOut: t.Array(t.Object({ member: t.String(), names: t.Array(t.String()) }), {
       description: "ALTER SYSTEM changes of configured parameters that were reverted",
     }),

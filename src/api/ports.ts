@@ -21,6 +21,7 @@ import type { Parameters } from "../cluster/parameters.ts";
 import type { RestoreQuestion, RestoreReport } from "../cluster/restore.ts";
 import type { ServerSettings, TriedParameters } from "../cluster/server-settings.ts";
 import type { ClusterState } from "../cluster/state.ts";
+import type { UnloggedTables } from "../cluster/unlogged-tables.ts";
 import type { AuditRecordDocument } from "./event-documents.ts";
 
 /**
@@ -46,6 +47,8 @@ export interface ApiPorts {
   stalledReason(): string | null;
   /** Why `form` or `join` stopped halfway. Null: neither did. */
   startFailure(): Refusal | null;
+  /** With `init = "auto"`: what this host waits for, as a clause. Null: people form and initialize the cluster. */
+  founding(): string | null;
   /** Starts a new cluster with this member as its first voter. Only over the Unix socket. */
   form(request: FormRequest): Promise<Result<Formed, Refusal>>;
   /** Joins an existing cluster. Only over the Unix socket. */
@@ -74,6 +77,8 @@ export interface ApiPorts {
   ): { readonly text: string; readonly wayOut: string | null } | null;
   /** WAL that a former primary wrote after its successor's history had started. The error says why it is unknown. */
   forks(memberId: MemberId): Promise<Result<readonly Fork[], string>>;
+  /** The unlogged tables on a member's PostgreSQL. The error says why they are unknown. */
+  unloggedTables(memberId: MemberId): Promise<Result<UnloggedTables, string>>;
   /** The hardware of a member's host. The error says why it is unknown. */
   machine(memberId: MemberId): Promise<Result<MachineFacts, string>>;
   /** The PostgreSQL that runs on a member's host without guacamole. The error says why it is unknown. */

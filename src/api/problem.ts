@@ -121,20 +121,23 @@ export function outcomeProblem(outcome: RefusedOutcome): ApiProblem {
   return new ApiProblem({ status, code: outcome.code, detail: message, hint });
 }
 
-function notFormedProblem(): ApiProblem {
+function notFormedProblem(founding: string | null): ApiProblem {
   return new ApiProblem({
     status: 409,
     code: "not-formed",
     detail: "This member belongs to no cluster yet.",
-    hint: "On this host, 'guacamole form' starts a new cluster, and 'guacamole join ADDRESS --token TOKEN' joins an existing one.",
+    hint:
+      founding !== null
+        ? `init = "auto" forms or joins it by itself: ${founding}.`
+        : "On this host, 'guacamole form' starts a new cluster, and 'guacamole join ADDRESS --token TOKEN' joins an existing one.",
   });
 }
 
 /** This member belongs to no cluster yet, is still starting, or could not start. */
-export function notReadyProblem(ports: Pick<ApiPorts, "memberId" | "startFailure">): ApiProblem {
+export function notReadyProblem(ports: Pick<ApiPorts, "memberId" | "startFailure" | "founding">): ApiProblem {
   const failure = ports.startFailure();
   if (failure !== null) return refusalProblem({ ...failure, status: 503 });
-  return ports.memberId() === null ? notFormedProblem() : startingProblem();
+  return ports.memberId() === null ? notFormedProblem(ports.founding()) : startingProblem();
 }
 
 /** Names no cause, so it also suits a client whose token cannot be checked yet. */

@@ -1,4 +1,5 @@
 /** Checks a change of parameters with the servers that it is for, before it is proposed. */
+
 import { err } from "../base/result.ts";
 import {
   checkAgainstServers,
@@ -22,6 +23,7 @@ import type { ClusterState } from "../cluster/state.ts";
 import { type Caller, mayDo, scopesText } from "./access.ts";
 import { type ClusterSnapshot, isUnreachable } from "./cluster-snapshot.ts";
 import { type Answers, dataMembers, roleIn } from "./describe-parameters.ts";
+import { firstStep } from "./first-step.ts";
 import type { ApiPorts } from "./ports.ts";
 import { ApiProblem } from "./problem.ts";
 
@@ -44,7 +46,7 @@ export async function proveParameters(
   refuseMasks(change);
   refuseUnlessAllowed(caller, change);
   refuseIssues(checkNames(change));
-  if (state.reign === null) throw notInitialized();
+  if (state.reign === null) throw notInitialized(snapshot);
   const ids = state.members.map(({ id }) => id);
   const after = changedLayers(state.spec.postgres?.parameters ?? {}, change, ids);
   const answers = await askAll(ports, snapshot, [...namesOf(change), "shared_preload_libraries"]);
@@ -108,12 +110,12 @@ function refuseIssues(issues: readonly ParameterIssue[]): void {
   });
 }
 
-function notInitialized(): ApiProblem {
+function notInitialized(snapshot: ClusterSnapshot): ApiProblem {
   return new ApiProblem({
     status: 409,
     code: "not-initialized",
     detail: "PostgreSQL is not initialized yet, so it cannot check the parameters. Nothing was changed.",
-    hint: "'guacamole init' creates the PostgreSQL cluster.",
+    hint: `${firstStep(snapshot)}.`,
   });
 }
 

@@ -1,4 +1,5 @@
 /** Checks rules for connections before they are committed, also by PostgreSQL itself. */
+
 import { type AccessTrial, describeFault } from "../cluster/access-trial.ts";
 import {
   type AccessSpec,
@@ -14,6 +15,7 @@ import type { Member } from "../cluster/member.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { HbaDocument } from "./access-documents.ts";
 import { type ClusterSnapshot, isUnreachable } from "./cluster-snapshot.ts";
+import { firstStep } from "./first-step.ts";
 import type { ApiPorts } from "./ports.ts";
 import { ApiProblem } from "./problem.ts";
 
@@ -68,7 +70,7 @@ export async function proveRules(
       status: 409,
       code: "not-initialized",
       detail: "PostgreSQL is not initialized yet, so it cannot check the rules. Nothing was changed.",
-      hint: "'guacamole init' creates the PostgreSQL cluster.",
+      hint: `${firstStep(snapshot)}.`,
     });
   }
   const lines: AccessLines = {

@@ -39,7 +39,7 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
   },
   "not-initialized": {
     message: "PostgreSQL is not initialized yet.",
-    hint: "Run 'guacamole init' first.",
+    hint: "'guacamole status' says what to do first.",
   },
   "member-unknown": {
     message: "No member has this name.",

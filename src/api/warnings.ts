@@ -3,6 +3,7 @@
 import { expiresAtMs } from "../cluster/break-glass.ts";
 import { isMemberSlot } from "../cluster/logical-slots.ts";
 import { loginName, previousState } from "../cluster/login-pair.ts";
+import { dropSlotsSql, slotAddCommand } from "../cluster/slot-advice.ts";
 import { type ClusterState, memberName, standbyNameOf } from "../cluster/state.ts";
 import type { ClusterDocument } from "./cluster-documents.ts";
 import { type ClusterSnapshot, statusOf } from "./cluster-snapshot.ts";
@@ -12,6 +13,7 @@ import { describeConsumers } from "./describe-consumers.ts";
 import { describeKeptData } from "./describe-kept-data.ts";
 import { describeStop } from "./describe-member.ts";
 import { describePausedSubscriptions } from "./describe-paused.ts";
+import { describeReadOnly } from "./describe-read-only.ts";
 import { describeReleases } from "./describe-releases.ts";
 import { describeUnreturnedWal } from "./describe-restorable.ts";
 import { describeSlots } from "./describe-slots.ts";
@@ -23,6 +25,7 @@ export function describeWarnings(snapshot: ClusterSnapshot, now: string): Cluste
   return [
     ...describeLostMajority(snapshot),
     ...describeUnguarded(snapshot),
+    ...describeReadOnly(snapshot),
     ...describeRivals(snapshot),
     ...describeDeclared(snapshot),
     ...describePausedSubscriptions(snapshot),
@@ -162,8 +165,8 @@ function describeDeclared(snapshot: ClusterSnapshot): ClusterDocument["warnings"
   return [
     {
       code: "declared-otherwise",
-      text: `Some roles or databases on the primary are not as declared: ${impossible} could not be applied, ${drift} were changed manually.`,
-      hint: "'guacamole role list' and 'guacamole database list' show which, and why.",
+      text: `Some roles, databases, publications, subscriptions or slots on the primary are not as declared: ${impossible} could not be applied, ${drift} were changed manually.`,
+      hint: "'guacamole role list', 'guacamole database list', 'guacamole publication list', 'guacamole subscription list' and 'guacamole slot list' show which, and why.",
     },
   ];
 }
@@ -275,7 +278,7 @@ function describeIdleSlots(snapshot: ClusterSnapshot): ClusterDocument["warnings
       {
         code: "slot-unused",
         text: `${where} keeps WAL for replication slots that nothing uses: ${slots.join(", ")}. Slots stay behind at a failover or switchover.`,
-        hint: `If it is not needed there: SELECT pg_drop_replication_slot('${first.name}') on ${name}. Whatever uses it needs a slot on each primary: 'guacamole slot add ${first.name}'.`,
+        hint: `If it is not needed there: ${dropSlotsSql([first.name])} on ${name}. Whatever uses it needs a slot on each primary: '${slotAddCommand(first)}'.`,
       },
     ];
   });

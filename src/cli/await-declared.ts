@@ -16,12 +16,14 @@ export interface DeclaredDocument {
 /**
  * Waits until the primary matches the declaration.
  *
+ * @param noun the command whose `list` shows it.
  * @throws {CliError} `failed` if PostgreSQL refuses it, `unknown` if the primary does not confirm it in time.
  */
 export async function awaitDeclared<T extends DeclaredDocument>(
   ports: CliPorts,
   client: ApiClient,
   path: string,
+  noun: "role" | "database" | "publication" | "subscription",
 ): Promise<T> {
   const untilMs = ports.clock.nowMs() + IN_FORCE_MS_MAX;
   while (true) {
@@ -37,7 +39,7 @@ export async function awaitDeclared<T extends DeclaredDocument>(
       throw new CliError(
         EXIT.unknown,
         `The declaration is saved, but the primary has not confirmed it yet (${found.reason ?? found.state}).`,
-        "'guacamole role list' and 'guacamole database list' show its state.",
+        `'guacamole ${noun} list' shows its state.`,
       );
   }
 }

@@ -17,7 +17,7 @@ export function clientCertificateCommand(ports: CliPorts) {
   return new Command("client-certificate")
     .summary("let people and programs in by TLS client certificates of your own CA")
     .description(
-      `Sets which client certificates are accepted instead of tokens, and with which scopes. Members accept them on a separate port, set in their file ([api] certificate-listen = "0.0.0.0:8010"): 'guacamole --client-cert FILE --client-key FILE --endpoint HOST:8010', or 'curl --cert FILE --key FILE'. Tokens keep working.`,
+      `Sets which client certificates are accepted instead of tokens, and with which scopes. Members accept them on a separate port, set in their file ([api] certificate-listen = "0.0.0.0:8010"): 'guacamole status --client-cert FILE --client-key FILE --endpoint HOST:8010', or 'curl --cert FILE --key FILE'. Tokens keep working.`,
     )
     .addCommand(showCommand(ports), { isDefault: true })
     .addCommand(setCommand(ports))

@@ -171,7 +171,7 @@ function diffCommand(ports: CliPorts) {
   return clientCommand("diff")
     .summary("show pending restarts, and values that differ from the configuration")
     .description(
-      "Shows parameters that need a restart, values that differ from the configuration, reverted ALTER SYSTEM changes, repaired files, and lines of configuration files that PostgreSQL rejects.",
+      "Shows parameters that need a restart, values that differ from the configuration, every value that ALTER SYSTEM has set on a member, those that were reverted, repaired files, and lines of configuration files that PostgreSQL rejects.",
     )
     .addHelpText("after", "\nExample:\n  guacamole config diff --output json")
     .action(async (options) => {
@@ -187,7 +187,8 @@ function diffCommand(ports: CliPorts) {
       printResult(ports, options.output, { ...seen, parameters: differing }, (shown) =>
         renderParameters(shown, {
           isDetailed: false,
-          none: "All parameters are active as configured.\n",
+          none: (seen.alterSystem ?? []).length > 0 ? "" : "All parameters are active as configured.\n",
+          withAlterSystem: true,
           widthMax: ports.terminal.widthMax(),
         }),
       );
@@ -198,7 +199,7 @@ function driftCommand(ports: CliPorts) {
   return clientCommand("drift")
     .summary("choose what happens to ALTER SYSTEM changes of configured parameters")
     .description(
-      "'report' keeps ALTER SYSTEM changes and reports them in 'guacamole config diff'. 'correct' (default) reverts them within a second. Parameters that guacamole manages itself are always reverted.",
+      "'report' keeps ALTER SYSTEM changes and reports them in 'guacamole config diff'. 'correct' (default) reverts them within a second. Parameters that guacamole manages itself are always reverted; parameters that are not configured never are.",
     )
     .addArgument(
       new Argument("<policy>", "correct (revert) or report (keep)").choices(["correct", "report"] as const),

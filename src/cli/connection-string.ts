@@ -24,7 +24,11 @@ const SERVER_TYPES = { primary: "primary", standby: "preferSecondary", any: "any
 export function connectionString({ members }: ClusterDocument, asked: Connecting): string {
   const addresses = members.flatMap(({ postgresAddress }) => postgresAddress ?? []);
   if (addresses.length === 0)
-    throw new CliError(EXIT.refused, "No member has PostgreSQL yet.", "'guacamole init' creates it.");
+    throw new CliError(
+      EXIT.refused,
+      "No member has PostgreSQL yet.",
+      "'guacamole status' says what to do first.",
+    );
   const { user, database, role, format, more = {} } = asked;
   if (format === "keywords") {
     const places = addresses.map(split);

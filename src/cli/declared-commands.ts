@@ -51,7 +51,7 @@ export function declaredCommands<One extends Item, Many extends Items>(
   ) => {
     const client = await openClient(ports, options);
     const declared = await client.patch<One>(pathOf(name), body, { idempotencyKey: ports.newId() });
-    const shown = options.wait ? await awaitDeclared<One>(ports, client, pathOf(name)) : declared;
+    const shown = options.wait ? await awaitDeclared<One>(ports, client, pathOf(name), noun) : declared;
     printResult(ports, options.output, shown, render);
   };
 
@@ -89,7 +89,7 @@ export function declaredCommands<One extends Item, Many extends Items>(
       await warnFirst(ports, options, kind.dropWarning(name));
       await client.delete<Many>(`${pathOf(name)}?drop=true`, { idempotencyKey: ports.newId() });
       const shown = options.wait
-        ? await awaitDeclared<One>(ports, client, pathOf(name))
+        ? await awaitDeclared<One>(ports, client, pathOf(name), noun)
         : await client.get<One>(pathOf(name));
       printResult(ports, options.output, shown, render);
     });

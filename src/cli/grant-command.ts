@@ -56,7 +56,7 @@ export function grantCommand(
         idempotencyKey: ports.newId(),
       });
       const shown = options.wait
-        ? await awaitDeclared<DatabaseDocument>(ports, client, pathOf(name))
+        ? await awaitDeclared<DatabaseDocument>(ports, client, pathOf(name), "database")
         : agreed;
       printResult(ports, options.output, shown, render);
     });

@@ -19,7 +19,7 @@ export function identityProviderCommand(ports: CliPorts) {
   return new Command("identity-provider")
     .summary("let people in by single sign-on (OpenID Connect)")
     .description(
-      `Sets which OpenID Connect issuers are trusted, and which scopes their tokens get. Clients send such a token like one of guacamole's own: 'guacamole --token', GUACAMOLE_TOKEN, or 'Authorization: Bearer eyJ…'. If an issuer is down, guacamole's own tokens and the Unix sockets keep working.`,
+      `Sets which OpenID Connect issuers are trusted, and which scopes their tokens get. Clients send such a token like one of guacamole's own: with --token, GUACAMOLE_TOKEN, or 'Authorization: Bearer eyJ…'. If an issuer is down, guacamole's own tokens and the Unix sockets keep working.`,
     )
     .addCommand(listCommand(ports), { isDefault: true })
     .addCommand(setCommand(ports))

@@ -4,6 +4,7 @@ import { formatDuration, parseDuration } from "../base/duration.ts";
 import { clientCommand, openClient, printResult } from "./client-command.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
+import { renderTags } from "./render-members.ts";
 import { renderBytes } from "./render-status.ts";
 import { renderTable, withoutControls } from "./render-table.ts";
 import { bytes, milliseconds } from "./typed-values.ts";
@@ -298,7 +299,7 @@ function renderTopology(topology: TopologyDocument): string {
       renderUpstream(member),
       member.isInCohort ? "yes" : "",
       String(member.failoverPriority),
-      tagsOf(member),
+      renderTags(member).join(", "),
     ]),
   );
   return `${lines.map(withoutControls).join("\n")}\n\n${table}`;
@@ -336,17 +337,6 @@ function renderUpstream({
   const now = follows ?? upstream ?? "-";
   const isOther = configuredUpstream !== "primary" && configuredUpstream !== now;
   return isOther ? `${now} (${configuredUpstream})` : now;
-}
-
-function tagsOf(member: TopologyDocument["members"][number]): string {
-  return [
-    member.isNoFailover ? "no-failover" : "",
-    member.isNoSync ? "no-sync" : "",
-    member.isCloneSource ? "clone-source" : "",
-    member.zone === null ? "" : `zone ${member.zone}`,
-  ]
-    .filter((tag) => tag !== "")
-    .join(", ");
 }
 
 /** `guacamole pause` */

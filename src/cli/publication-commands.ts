@@ -63,8 +63,13 @@ function setCommand(ports: CliPorts) {
           : { operations: operations as NonNullable<PublicationRequest["operations"]> }),
         ...(viaRoot === true ? { viaRoot } : {}),
       };
-      await saveEntry<PublicationDocument>(ports, options, { path: PATH, database, name }, wish, (one) =>
-        render([one]),
+      await saveEntry<PublicationDocument>(
+        ports,
+        options,
+        "publication",
+        { path: PATH, database, name },
+        wish,
+        (one) => render([one]),
       );
     });
 }

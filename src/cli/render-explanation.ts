@@ -22,6 +22,7 @@ export function renderExplanation(explanation: ExplanationDocument): string {
     ...(isAsked || leader === null ? [] : ["", `The leader ${leader.by}: ${leader.text}`]),
     ...(isAsked || leader?.wayOut == null ? [] : [`What to do: ${leader.wayOut}`]),
     ...(isAsked || explanation.archive == null ? [] : [explanation.archive]),
+    ...renderUnlogged(explanation),
     // A member of an older release says nothing of them.
     ...(explanation.consumersLost ?? []).map(
       ({ member, slots }) =>
@@ -33,6 +34,22 @@ export function renderExplanation(explanation: ExplanationDocument): string {
   if (explanation.ifLost.length === 0) return text;
   const rows = explanation.ifLost.map((each) => [each.member, each.sentence]);
   return `${text}\n${renderTable(["if lost", "then"], rows)}`;
+}
+
+function renderUnlogged({ unlogged }: ExplanationDocument): readonly string[] {
+  if (unlogged === undefined) return [];
+  if (unlogged === null)
+    return ["A change of the primary empties unlogged tables. It is not known whether there are any."];
+  const { count, first, unreadDatabases } = unlogged;
+  const more = count > first.length ? `, and ${count - first.length} more` : "";
+  return [
+    ...(count === 0
+      ? []
+      : [`A change of the primary empties these unlogged tables: ${first.join(", ")}${more}.`]),
+    ...(unreadDatabases === 0
+      ? []
+      : [`Databases that were not searched for unlogged tables: ${unreadDatabases}.`]),
+  ];
 }
 
 /** The loss that a person could accept, and the command for it. */

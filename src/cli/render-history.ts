@@ -20,7 +20,7 @@ export function renderFailovers(
     { head: "to", text: ({ to }) => to ?? "-" },
     { head: "epoch", text: ({ epoch, nextEpoch }) => `${epoch} -> ${nextEpoch ?? "?"}`, leftOut: 6 },
     { head: "reason", text: ({ reason }) => reason },
-    { head: "writable in", text: (row) => renderMs(sinceFirstSign(row, "writable")), leftOut: 2 },
+    { head: "writable in", text: renderPause, leftOut: 2 },
     { head: "all back in", text: (row) => renderMs(sinceFirstSign(row, "rejoined")), leftOut: 5 },
     {
       head: "loss",
@@ -31,6 +31,13 @@ export function renderFailovers(
   return renderFitting(columns, failovers, widthMax, "'guacamole history show NO', or --output json");
 }
 
+/** Without its beginning, only a lower bound of the pause is known. Members of older releases send no `pauseMs`. */
+function renderPause(failover: FailoverDocument): string {
+  const { pauseMs } = failover;
+  const knownMs = pauseMs ?? sinceFirstSign(failover, "writable");
+  return `${pauseMs === null && knownMs !== null ? "over " : ""}${renderMs(knownMs)}`;
+}
+
 function sinceFirstSign(failover: FailoverDocument, phase: string): number | null {
   const step = failover.phases.find((each) => each.phase === phase);
   return step === undefined ? null : step.afterMs + (failover.detectionMs ?? 0);
@@ -38,6 +45,7 @@ function sinceFirstSign(failover: FailoverDocument, phase: string): number | nul
 
 const LABELS: Readonly<Record<string, string>> = {
   detected: "detected",
+  stopped: "old primary shut down",
   revoked: "revoked, successor chosen",
   appointed: "appointed",
   promoted: "out of recovery",
@@ -69,6 +77,9 @@ export function renderFailover(failover: FailoverDocument): string {
     "",
     ...positions(failover),
     "",
+    ...(failover.pauseMs === undefined || sinceFirstSign(failover, "writable") === null
+      ? []
+      : [`Writes paused for ${renderPause(failover)}.`]),
     failover.loss === null ? "No acknowledged commit was lost." : `Possible loss: ${failover.loss}.`,
   ];
   return `${parts.map(withoutControls).join("\n").trimEnd()}\n`;
@@ -99,10 +110,12 @@ function timeline(failover: FailoverDocument): readonly string[] {
 }
 
 /** The steps, from the first sign of the failure. */
-function stepsOf({ detectionMs, phases }: FailoverDocument): readonly Step[] {
+function stepsOf({ kind, detectionMs, phases }: FailoverDocument): readonly Step[] {
   const beforeMs = detectionMs ?? 0;
   const ends = [
-    ...(detectionMs === null ? [] : [{ phase: "detected", atMs: beforeMs }]),
+    ...(detectionMs === null
+      ? []
+      : [{ phase: kind === "switchover" ? "stopped" : "detected", atMs: beforeMs }]),
     ...phases.map(({ phase, afterMs }) => ({ phase, atMs: beforeMs + afterMs })),
   ];
   return ends.map(({ phase, atMs }, index) => ({

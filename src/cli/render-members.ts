@@ -5,8 +5,25 @@ import { renderTable, withoutControls } from "./render-table.ts";
 
 /** One row per member, with its role in the Raft group. Below are supervisors of another release. */
 export function renderMemberList(members: readonly MemberDocument[]): string {
+  const tagsOf = ({ tags }: MemberDocument) =>
+    [...renderTags(tags), ...(tags.failoverPriority === 0 ? [] : [`priority ${tags.failoverPriority}`])].join(
+      ", ",
+    );
+  const hasTags = members.some((member) => tagsOf(member) !== "");
   const table = renderTable(
-    ["member", "role", "state", "vote", "caught up", "leader", "version", "certificates until", "ca", "api"],
+    [
+      "member",
+      "role",
+      "state",
+      "vote",
+      "caught up",
+      "leader",
+      "version",
+      "certificates until",
+      "ca",
+      "api",
+      hasTags ? "tags" : "",
+    ],
     members.map((member) => [
       member.name,
       member.role,
@@ -18,12 +35,23 @@ export function renderMemberList(members: readonly MemberDocument[]): string {
       renderCertificates(member),
       renderIssuer(member),
       member.apiAddress,
+      tagsOf(member),
     ]),
   );
   const notes = members.flatMap(renderOtherSupervisor);
   return notes.length === 0
     ? table
     : `${table}\n${notes.map((note) => `${withoutControls(note)}\n`).join("")}`;
+}
+
+/** The tags that are set, without the priority. */
+export function renderTags(tags: Omit<MemberDocument["tags"], "failoverPriority">): readonly string[] {
+  return [
+    tags.isNoFailover ? "no-failover" : "",
+    tags.isNoSync ? "no-sync" : "",
+    tags.isCloneSource ? "clone-source" : "",
+    tags.zone === null ? "" : `zone ${tags.zone}`,
+  ].filter((tag) => tag !== "");
 }
 
 /** Members of older releases do not report their supervisor. */

@@ -1,4 +1,5 @@
 import type { ParametersDocument } from "../api/parameter-documents.ts";
+import { USED_BY_GUACAMOLE } from "../cluster/parameter-rules.ts";
 import { renderTable, widthOf, withoutControls } from "./render-table.ts";
 
 type Parameter = ParametersDocument["parameters"][number];
@@ -9,7 +10,9 @@ interface RenderOptions {
   readonly isDetailed: boolean;
   /** Printed if there are no parameters. */
   readonly none?: string;
-  /** The terminal's width in columns. Null: no terminal, so values are not cut. */
+  /** Also lists the values of ALTER SYSTEM. */
+  readonly withAlterSystem?: boolean;
+  /** The terminal's width in columns. Null: no terminal, so long values follow in full below the table. */
   readonly widthMax: number | null;
 }
 
@@ -21,7 +24,8 @@ export function renderParameters(document: ParametersDocument, options: RenderOp
       ? (none ?? "Every parameter has PostgreSQL's default.\n")
       : renderRows(document.parameters, options);
   const details = isDetailed ? document.parameters.map(describe) : [];
-  return [table, ...details, notesOf(document)].filter((part) => part !== "").join("\n");
+  const altered = options.withAlterSystem === true ? renderAltered(document) : "";
+  return [table, ...details, altered, notesOf(document)].filter((part) => part !== "").join("\n");
 }
 
 function renderRows(parameters: readonly Parameter[], { isDetailed, widthMax }: RenderOptions): string {
@@ -31,11 +35,35 @@ function renderRows(parameters: readonly Parameter[], { isDetailed, widthMax }: 
       parameters.flatMap((parameter) => rowsOf(parameter, valueMax)),
     );
   const whole = render(Number.POSITIVE_INFINITY);
-  if (isDetailed || widthMax === null || widthOf(whole) <= widthMax) return whole;
+  if (isDetailed || widthOf(whole) <= (widthMax ?? FILE_WIDTH_MAX)) return whole;
   const short = render(VALUE_MAX);
-  return short === whole
-    ? whole
-    : `${short}\nLong values are cut: 'guacamole config show NAME' shows one in full.\n`;
+  if (short === whole) return whole;
+  if (widthMax === null) return `${short}\n${parameters.flatMap(longValuesOf).join("")}`;
+  return `${short}\nLong values are cut: 'guacamole config show NAME' shows one in full.\n`;
+}
+
+/** For output that goes to a file, or to a pager. */
+const FILE_WIDTH_MAX = 160;
+
+function longValuesOf({ name, members }: Parameter): readonly string[] {
+  const values = members.flatMap(({ member, desired, effective }) => [
+    { member, kind: "active", value: effective ?? "" },
+    { member, kind: "configured", value: desired === effective ? "" : (desired ?? "") },
+  ]);
+  const long = values.filter(({ value }) => value.length > VALUE_MAX);
+  return [...Map.groupBy(long, ({ kind, value }) => `${kind}: ${value}`)].map(
+    ([said, where]) =>
+      `${withoutControls(`${name} on ${where.map(({ member }) => member).join(",")}, ${said}`)}\n`,
+  );
+}
+
+function renderAltered({ alterSystem = [] }: ParametersDocument): string {
+  return alterSystem
+    .map(
+      ({ member, name, value }) =>
+        `${withoutControls(`${member}: ALTER SYSTEM has set ${name} = '${value}'`)}\n`,
+    )
+    .join("");
 }
 
 /** A single long value would widen every row. */
@@ -60,12 +88,17 @@ function rowsOf({ name, members, overrides }: Parameter, valueMax: number): read
         who,
         cut(first.desired ?? "-", valueMax),
         first.desiredFrom ?? "",
-        cut(first.effective ?? "-", valueMax),
+        cut(activeOf(name, first), valueMax),
         first.source ?? "",
         [stateOf(first), exceptionsOf(overrides)].filter((part) => part !== "").join("; "),
       ],
     ];
   });
+}
+
+function activeOf(name: string, { desired, effective }: MemberParameter): string {
+  if (effective !== "") return effective ?? "-";
+  return name === USED_BY_GUACAMOLE && desired !== null ? "(guacamole runs it)" : "''";
 }
 
 function stateOf({ pendingRestart, isDrifting }: MemberParameter): string {

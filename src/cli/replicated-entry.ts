@@ -26,13 +26,14 @@ export function pathOf({ path, database, name }: Place): string {
 export async function saveEntry<One extends Entry>(
   ports: CliPorts,
   options: Connected & { readonly wait: boolean },
+  noun: "publication" | "subscription",
   place: Place,
   wish: object,
   render: (one: One) => string,
 ): Promise<void> {
   const client = await openClient(ports, options);
   const saved = await client.put<One>(pathOf(place), wish, { idempotencyKey: ports.newId() });
-  const shown = options.wait ? await awaitDeclared<One>(ports, client, pathOf(place)) : saved;
+  const shown = options.wait ? await awaitDeclared<One>(ports, client, pathOf(place), noun) : saved;
   printResult(ports, options.output, shown, render);
 }
 

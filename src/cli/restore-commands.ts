@@ -262,13 +262,14 @@ function waitsOf({ writableReason, members, decision }: ClusterDocument): string
 
 function renderRestores(restores: readonly RestoreDocument[]): string {
   if (restores.length === 0) return "Nothing was restored, and nothing is kept.\n";
-  const rows = restores.map(({ member, phase, target, reached, problem, progress, keptIn }) =>
-    [member, phase, target, problem ?? progress ?? reached ?? "", keptIn ?? "-"].map(withoutControls),
-  );
-  const notes = restores.flatMap(({ member, missing, copyIn }) => [
+  const rows = restores.map(({ member, phase, target }) => [member, phase, target]);
+  // Sentences and paths would make every row hundreds of columns wide.
+  const notes = restores.flatMap(({ member, reached, problem, progress, keptIn, missing, copyIn }) => [
+    ...((problem ?? progress ?? reached) == null ? [] : [`${member}: ${problem ?? progress ?? reached}`]),
     ...(missing === undefined ? [] : [`Data of ${member} may be missing: ${missing}.`]),
+    ...(keptIn == null ? [] : [`The data that ${member} had before is in ${keptIn}.`]),
     ...(copyIn === undefined ? [] : [`The copy of the backup on ${member} is ${copyIn}.`]),
   ]);
-  const table = renderTable(["member", "state", "target", "ended", "data from before"], rows);
+  const table = renderTable(["member", "state", "target"], rows);
   return `${table}${notes.map((note) => `${withoutControls(note)}\n`).join("")}`;
 }

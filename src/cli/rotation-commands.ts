@@ -67,7 +67,7 @@ export function rotateCommand(ports: CliPorts, pathOf: (name: string) => string)
       };
       // The change is committed, and nobody else knows the password. So it is printed even if the wait fails.
       printResult(ports, options.output, made, renderRotated);
-      if (options.wait) await awaitDeclared<RoleDocument>(ports, client, pathOf(name));
+      if (options.wait) await awaitDeclared<RoleDocument>(ports, client, pathOf(name), "role");
     });
 }
 
@@ -98,7 +98,7 @@ export function overlapCommand(ports: CliPorts, pathOf: (name: string) => string
       else if (overlapSeconds !== undefined) await client.patch<RoleDocument>(path, { overlapSeconds }, key);
       const isWaiting = options.wait && asked.includes(true);
       const role = isWaiting
-        ? await awaitDeclared<RoleDocument>(ports, client, pathOf(name))
+        ? await awaitDeclared<RoleDocument>(ports, client, pathOf(name), "role")
         : await client.get<RoleDocument>(pathOf(name));
       printResult(ports, options.output, role, renderLogins);
     });

@@ -109,7 +109,9 @@ function setCommand(ports: CliPorts) {
         ...(state === undefined ? {} : { isEnabled: state === "running" }),
         ...(password === null ? {} : { password }),
       };
-      await saveEntry<SubscriptionDocument>(ports, options, place, wish, (one) => render([one]));
+      await saveEntry<SubscriptionDocument>(ports, options, "subscription", place, wish, (one) =>
+        render([one]),
+      );
     });
 }
 
@@ -128,8 +130,13 @@ function passwordCommand(ports: CliPorts) {
         throw new CliError(EXIT.refused, `There is no subscription ${name} in ${database}.`);
       const password = await passwordOf(ports, options.stdin === true, true, before.source.user);
       if (password === null) throw new CliError(EXIT.usage, "the password is empty");
-      await saveEntry<SubscriptionDocument>(ports, options, place, { ...before, password }, (one) =>
-        render([one]),
+      await saveEntry<SubscriptionDocument>(
+        ports,
+        options,
+        "subscription",
+        place,
+        { ...before, password },
+        (one) => render([one]),
       );
     });
 }
@@ -149,7 +156,9 @@ function resumeCommand(ports: CliPorts) {
       const saved = await client.post<SubscriptionDocument>(`${path}/resume`, undefined, {
         idempotencyKey: ports.newId(),
       });
-      const shown = options.wait ? await awaitDeclared<SubscriptionDocument>(ports, client, path) : saved;
+      const shown = options.wait
+        ? await awaitDeclared<SubscriptionDocument>(ports, client, path, "subscription")
+        : saved;
       printResult(ports, options.output, shown, (one) => render([one]));
     });
 }

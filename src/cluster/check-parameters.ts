@@ -168,7 +168,10 @@ export function noticesOf(
     const wanted = changesOf(change).filter((each) => each.name === name.toLowerCase());
     const hasAll = ({ answer }: ServerAnswer) => {
       const setting = settingNamed(answer, name.toLowerCase());
-      return setting !== null && wanted.every((each) => isInEffect(each, setting) === true);
+      return (
+        setting !== null &&
+        wanted.every(({ value }) => isInEffect({ value, from: "cluster" }, setting) === true)
+      );
     };
     return wanted.length > 0 && servers.every(hasAll);
   };
@@ -219,7 +222,7 @@ function isOn(value: string): boolean {
 }
 
 /** Whether the desired value is in effect. Null: unknown. */
-export function isInEffect(desired: Pick<DesiredParameter, "value">, setting: ServerSetting): boolean | null {
+export function isInEffect(desired: DesiredParameter, setting: ServerSetting): boolean | null {
   // A session's own value says nothing about the files.
   if (["database", "user", "database user", "client"].includes(setting.source)) return null;
   // PostgreSQL shows this while it archives nothing, whatever the files say.

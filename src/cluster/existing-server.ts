@@ -1,6 +1,8 @@
 /** A PostgreSQL that ran before guacamole came: what it says of itself, and whether the cluster can take it over as it is. */
+
 import type { ExistingData } from "./existing-data.ts";
 import { ownerOf } from "./parameter-rules.ts";
+import { dropSlotsSql, slotAddCommand } from "./slot-advice.ts";
 
 export interface ExistingServer {
   readonly version: string;
@@ -109,6 +111,7 @@ function toDoFor(
     others.some((host) => host.data !== null && hostOf(host.address) === address);
   const left = standbys.filter(({ address }) => !isOfMember(address)).map(({ name }) => name);
   const physical = slots.filter(({ isLogical }) => !isLogical);
+  const ofMembers = physical.filter((slot) => isOfMemberStandby(slot, standbys, others));
   const logical = slots.filter(({ isLogical }) => isLogical);
   const names = (those: readonly ExistingSlot[]) => those.map(({ name }) => name).join(", ");
   return [
@@ -118,15 +121,36 @@ function toDoFor(
       : [
           `On no member's host: ${left.join(", ")}. They go on as long as the rules for connections and the port let them; after a failover they follow nobody`,
         ]),
-    ...(physical.length === 0
+    ...(ofMembers.length === 0
       ? []
       : [
-          `Members need no replication slots, and one that nobody uses keeps WAL. Afterwards: SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT active (now: ${names(physical)})`,
+          `The members' standbys need their replication slots no more, and those keep WAL. Afterwards: ${dropSlotsSql(ofMembers.map(({ name }) => name))}`,
         ]),
+    ...physical
+      .filter((slot) => !ofMembers.includes(slot))
+      .map(
+        (slot) =>
+          `The replication slot ${slot.name} stays behind at a failover, and keeps WAL. If a backup tool or the like needs it, afterwards: '${slotAddCommand(slot)}'. If nothing does: ${dropSlotsSql([slot.name])}`,
+      ),
     ...(logical.length === 0
       ? []
-      : [`Logical replication slots do not survive a failover: ${names(logical)}`]),
+      : [
+          `Logical replication slots survive a failover only with failover = true, on PostgreSQL 17.10, 18.4 and newer: ${names(logical)}. Afterwards 'guacamole slot list' shows which do`,
+        ]),
   ];
+}
+
+/** Only if that is certain: names of connections may be shared, and a backup tool may stream on a standby's host. */
+function isOfMemberStandby(
+  { usedBy }: ExistingSlot,
+  standbys: readonly ExistingStandby[],
+  others: readonly OtherHost[],
+): boolean {
+  const users = standbys.filter(({ name }) => name === usedBy);
+  const isOnlyMembers = ({ address }: ExistingStandby) =>
+    standbys.filter((each) => each.address === address).length <=
+    others.filter((host) => host.data?.serves === "standby" && hostOf(host.address) === address).length;
+  return users.length > 0 && users.every(isOnlyMembers);
 }
 
 function hostOf(address: string): string {

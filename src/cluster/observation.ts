@@ -10,6 +10,7 @@ import type { StandbyLimit } from "./parameter-rules.ts";
 import type { SubscriptionPlace } from "./paused-subscriptions.ts";
 import type { SlotsStatus } from "./replication-slots.ts";
 import type { FoundRestore } from "./restore.ts";
+import type { NamedSlot } from "./slot-advice.ts";
 import type { CohortName } from "./state.ts";
 import type { SubscriptionTrouble } from "./subscriptions.ts";
 import type { Ancestor, TimelineEpoch } from "./timelines.ts";
@@ -67,6 +68,10 @@ export interface MemberStatus {
   readonly postmasterState?: PostmasterState | null;
   /** For how long the supervisor or PostgreSQL has not answered the member. Absent: both answer. */
   readonly unansweredMs?: number;
+  /** For how long the appointed primary has served no clients. Absent: it does, or never did, or an older release. */
+  readonly downMs?: number;
+  /** ALTER SYSTEM has turned `default_transaction_read_only` on. Absent: it has not, or that is unknown. */
+  readonly isSetReadOnly?: true;
   /** The disks that PostgreSQL uses, as the supervisor reports them. Absent: unknown. */
   readonly disks?: readonly DiskStatus[];
   /** Test connections and test writes. Absent: there are none now. */
@@ -149,8 +154,7 @@ export interface ArchiveFailure {
 }
 
 /** A replication slot that nothing uses, but that keeps WAL. */
-export interface IdleSlot {
-  readonly name: string;
+export interface IdleSlot extends NamedSlot {
   readonly keptBytes: number;
 }
 

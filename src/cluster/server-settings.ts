@@ -40,6 +40,8 @@ export interface ServerSettings {
   readonly settings: readonly ServerSetting[];
   /** By the parameter's name in lower case. Absent: unknown. */
   readonly overrides?: Readonly<Record<string, ParameterOverrides>>;
+  /** What `postgresql.auto.conf` says, whether or not it is in effect. Names are in lower case. Absent: an older release. */
+  readonly altered?: readonly { readonly name: string; readonly value: string }[];
   /** Prefixes before a dot that parameters on this server have. */
   readonly prefixes: readonly string[];
   readonly fileErrors: readonly ConfigFileError[];

@@ -161,7 +161,7 @@ export interface FailoverRecord {
   readonly evidence: readonly string[];
   /** When the epoch was fenced, by the leader's wall clock. */
   readonly atMs: number;
-  /** From the first sign of the problem to the fence. */
+  /** From the first sign of the problem, or the stop for a switchover, to the fence. Null: unknown. */
   readonly detectionMs: number | null;
   /** The time since the fence, by the leader's monotonic clock if the same leader saw both. */
   readonly phases: readonly { readonly phase: FailoverPhase; readonly afterMs: number }[];

@@ -32,6 +32,8 @@ export interface ClusterView {
   readonly primaryLsn: Lsn | null;
   /** The previous leader, if this member knows it: its silence counts from its last heartbeat. */
   readonly formerLeaderId: MemberId | null;
+  /** When standbys were last seen to stream from a primary whose member was silent. Absent or null: never. */
+  readonly streamedAtMs?: number | null;
   /** The answer of the hook before-switchover. Absent or null: it was not asked. */
   readonly handOver?: HandOver | null;
   /** How long the present step of a planned restart has taken, as this leader saw it. Absent: none was seen. */

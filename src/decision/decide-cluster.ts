@@ -23,6 +23,7 @@ import {
   type Switchover,
 } from "../cluster/state.ts";
 import { isWritable } from "../cluster/writable.ts";
+import { downForMs } from "../cluster/write-pause.ts";
 import { chooseSuccessor } from "./choose-successor.ts";
 import { type ClusterDecision, hold, propose } from "./cluster-decision.ts";
 import {
@@ -44,6 +45,7 @@ import { decideSlots } from "./decide-slots.ts";
 import { decideStop } from "./decide-stop.ts";
 import { decideAfterRecovery } from "./going-on.ts";
 import { isFed } from "./is-fed.ts";
+import { pausedBeforeMs } from "./paused-before.ts";
 import { isLeasedReign } from "./quorum.ts";
 import type { Reason } from "./reasons.ts";
 import { isShuttingDown, judgePrimary, type Lost, PROMOTION_MS_MAX, type Suspect } from "./suspicion.ts";
@@ -192,7 +194,7 @@ function decideEndOfReign(view: ClusterView, reign: Reign): ClusterDecision | nu
   if (judgement.kind === "healthy") return null;
   if (judgement.kind === "suspect")
     return awaitLeaseEnd(view, reign, judgement) ?? hold(judgement.reason, judgement.detail, judgement.atMs);
-  return decideInPlace(view, judgement) ?? whyNotNow(view) ?? fence(reign, judgement);
+  return decideInPlace(view, judgement) ?? whyNotNow(view) ?? fence(view, reign, judgement);
 }
 
 /**
@@ -219,10 +221,10 @@ function decideInPlace(view: ClusterView, { reason }: Lost): ClusterDecision | n
   return awaited ?? giveUpInPlace(view.state.restart, memberName(view.state, step.memberId), status);
 }
 
-function fence({ epoch }: Reign, judgement: Lost): ClusterDecision {
-  const { reason, evidence, detectionMs } = judgement;
-  const told = { evidence, detectionMs: Math.round(detectionMs) };
-  return propose({ kind: "fence", epoch, reason, preferredId: null, ...told }, reason);
+function fence(view: ClusterView, reign: Reign, judgement: Lost): ClusterDecision {
+  const { reason, evidence } = judgement;
+  const told = { evidence, detectionMs: pausedBeforeMs(view, reign, judgement) };
+  return propose({ kind: "fence", epoch: reign.epoch, reason, preferredId: null, ...told }, reason);
 }
 
 /**
@@ -241,8 +243,10 @@ function decideSwitchover(view: ClusterView, reign: Reign, switchover: Switchove
   if (isShuttingDown(view, reign)) return hold("switchover-stopping");
   const judgement = judgePrimary(view, reign);
   if (judgement.kind === "lost") {
+    const detectionMs = downForMs(view.observations.get(reign.primaryId), view.nowMs);
+    const told = detectionMs === null ? {} : { detectionMs };
     return propose(
-      { kind: "fence", epoch: reign.epoch, reason: "switchover", preferredId: switchover.targetId },
+      { kind: "fence", epoch: reign.epoch, reason: "switchover", preferredId: switchover.targetId, ...told },
       "switchover",
     );
   }

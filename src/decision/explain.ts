@@ -2,6 +2,7 @@
  * What would happen if these members were lost now? It uses the decisions of a real failover: `chooseSuccessor` with a view in which
  * the lost members are silent and all others have pledged.
  */
+
 import type { MemberId } from "../base/ids.ts";
 import type { ExplainedLoss } from "../cluster/explained-loss.ts";
 import { mayDegrade } from "../cluster/spec.ts";
@@ -13,6 +14,7 @@ import { couldPledge, heardStandby, isHeard } from "./cluster-view.ts";
 import { crashLoop } from "./crash-loop.ts";
 import { needsLease } from "./quorum.ts";
 import type { Reason } from "./reasons.ts";
+import { judgePrimary } from "./suspicion.ts";
 
 type Explanation = ExplainedLoss<Reason>;
 
@@ -44,25 +46,31 @@ export function explainLoss(
   const isMajorityLeft = hasMajority(view, lost);
   if (reign === null) return { ...NOTHING, outcome: "no-primary", reason: "not-initialized", isMajorityLeft };
   const isConcerned = lost.has(reign.primaryId) || reign.fence !== null;
+  const held = whyNoFailover(view, reign, lost);
+  if (held !== null && (isConcerned || isDown(view, reign)))
+    return { ...NOTHING, outcome: "held", ...held, isMajorityLeft };
   if (!isConcerned)
     return { ...NOTHING, isMajorityLeft, ...explainCommits(view, reign, lost, isMajorityLeft) };
-  if (!isMajorityLeft)
-    return {
-      ...NOTHING,
-      outcome: "held",
-      reason: "majority-lost",
-      detail: whoeverVotes(view, lost),
-      isMajorityLeft,
-    };
-  const pauses = view.state.pauses ?? [];
-  if (reign.fence === null && pauses.length > 0) {
-    const detail = pauses.map(({ reason }) => reason).join("; ");
-    return { ...NOTHING, outcome: "held", reason: "paused", detail, isMajorityLeft };
-  }
-  const loop = crashLoop(view);
-  if (reign.fence === null && loop !== null && loop.untilMs > view.nowMs)
-    return { ...NOTHING, outcome: "held", reason: "crash-loop", isMajorityLeft };
   return { ...NOTHING, isMajorityLeft, ...explainSuccession(view, reign, lost, leaderId) };
+}
+
+/** The primary is lost already, and was not stopped to hand over. */
+function isDown(view: ClusterView, reign: Reign): boolean {
+  return view.state.switchover === null && judgePrimary(view, reign).kind === "lost";
+}
+
+/** What keeps the leader from replacing the primary, whatever the standbys have. Null: nothing. */
+function whyNoFailover(
+  view: ClusterView,
+  reign: Reign,
+  lost: ReadonlySet<MemberId>,
+): Pick<Explanation, "reason" | "detail"> | null {
+  if (!hasMajority(view, lost)) return { reason: "majority-lost", detail: whoeverVotes(view, lost) };
+  if (reign.fence !== null) return null;
+  const pauses = view.state.pauses ?? [];
+  if (pauses.length > 0) return { reason: "paused", detail: pauses.map(({ reason }) => reason).join("; ") };
+  const loop = crashLoop(view);
+  return loop !== null && loop.untilMs > view.nowMs ? { reason: "crash-loop", detail: null } : null;
 }
 
 const NO_MAJORITY = "too few voters would be left for a majority";

@@ -75,6 +75,11 @@ export class Founder {
     void this.#run();
   }
 
+  /** Why the cluster is not there yet, as a clause. */
+  get waitsFor(): string {
+    return this.#told ?? "it waits until all hosts have joined";
+  }
+
   /** Stops looking. Requests that were sent continue. */
   stop(): void {
     this.#stopping.abort();
@@ -163,7 +168,10 @@ export class Founder {
     const { raft, observations } = consensus;
     if (consensus.state.initialization !== null) return true;
     // Only the leader asks, so that the other members cause no refusals.
-    if (raft.leaderId !== selfId || !raft.isReady) return false;
+    if (raft.leaderId !== selfId || !raft.isReady) {
+      this.#told = null;
+      return false;
+    }
     const heard = await this.#hearAll();
     const step = decideInitialization({
       state: consensus.state,

@@ -24,6 +24,7 @@ import {
   RESTORE,
   TRY_ACCESS,
   TRY_PARAMETERS,
+  UNLOGGED_TABLES,
 } from "./member-calls.ts";
 import type { MemberProcessOptions } from "./member-options.ts";
 import type { SyslogForwarder } from "./syslog-forwarder.ts";
@@ -31,7 +32,10 @@ import { newId, newSecret } from "./system-random.ts";
 
 /** The member as it is at the moment of a request. */
 export interface ServedMember
-  extends Pick<ApiPorts, "memberId" | "startFailure" | "stalledReason" | "form" | "join" | "admit" | "meet"> {
+  extends Pick<
+    ApiPorts,
+    "memberId" | "startFailure" | "founding" | "stalledReason" | "form" | "join" | "admit" | "meet"
+  > {
   /** Null: it is starting, or belongs to no cluster. */
   readonly plane: () => ControlPlane | null;
   readonly certificateListener: () => ClientCertificateListener | null;
@@ -49,6 +53,7 @@ export function apiPorts(
     syslogForwarder,
     memberId,
     startFailure,
+    founding,
     stalledReason,
     form,
     join,
@@ -72,6 +77,7 @@ export function apiPorts(
     log,
     memberId,
     startFailure,
+    founding,
     stalledReason,
     form,
     join,
@@ -89,6 +95,7 @@ export function apiPorts(
       const answer = await call(of, LIST_FORKS, null);
       return answer.ok ? ok(answer.value.forks) : answer;
     },
+    unloggedTables: (of) => call(of, UNLOGGED_TABLES, null),
     machine: (of) => call(of, DESCRIBE_MACHINE, null),
     existingServer: (of) => call(of, DESCRIBE_EXISTING, null),
     reload: async (on) => {

@@ -1,6 +1,7 @@
 /**
  * What a member runs once it belongs to a cluster: consensus, the loops that look and decide, and what they are given.
  */
+
 import { readlinkSync } from "node:fs";
 import { join } from "node:path";
 import { ArchiveLoop } from "../agent/archive-loop.ts";
@@ -26,6 +27,7 @@ import { type MemberConsensus, startConsensus } from "../consensus/consensus-cli
 import { BreakGlassRoles } from "../postgres/break-glass-roles.ts";
 import { Catalog } from "../postgres/catalog.ts";
 import { Probe } from "../postgres/probe.ts";
+import { readUnloggedTables } from "../postgres/unlogged-tables.ts";
 import { storePaths } from "../store/marker.ts";
 import { hostTime } from "../supervisor/host-time.ts";
 import { apiTls } from "./api-certificate.ts";
@@ -279,6 +281,10 @@ async function startLoops(
     leaderLoop,
     supervisor,
     probe,
+    unloggedTables:
+      local === null || probe === null
+        ? null
+        : (deadlineMs) => readUnloggedTables({ ...local.settings, clock }, probe.home, deadlineMs),
     hooks,
     catalogLoop,
     powerfulRoles,

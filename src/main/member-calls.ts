@@ -19,6 +19,7 @@ import type { AccessLines } from "../cluster/managed-settings.ts";
 import type { Parameters } from "../cluster/parameters.ts";
 import type { RestoreQuestion, RestoreReport } from "../cluster/restore.ts";
 import type { ServerSettings, TriedParameters } from "../cluster/server-settings.ts";
+import type { UnloggedTables } from "../cluster/unlogged-tables.ts";
 import type { Probe } from "../postgres/probe.ts";
 import type { SupervisorRequest } from "../supervisor/protocol.ts";
 import type { Hooks } from "./hooks.ts";
@@ -29,6 +30,7 @@ export interface CalledMember {
   readonly memberId: MemberId;
   readonly supervisor: SupervisorLink | null;
   readonly probe: Probe | null;
+  readonly unloggedTables: ((deadlineMs: number) => Promise<UnloggedTables>) | null;
   readonly catalogLoop: CatalogLoop | null;
   readonly hooks: Hooks | null;
   readonly memberName: string;
@@ -98,6 +100,18 @@ export const RELOAD: MemberCall<null, object> = {
   answer: async (called) => {
     await askSupervisor(called, { kind: "reload" }, RELOAD.deadlineMs);
     return {};
+  },
+};
+
+/** Short, because `explain` waits for it. */
+const UNLOGGED_MS = 1_500;
+
+export const UNLOGGED_TABLES: MemberCall<null, UnloggedTables> = {
+  method: "unlogged-tables",
+  deadlineMs: UNLOGGED_MS + 1_000,
+  answer: async ({ unloggedTables }) => {
+    if (unloggedTables === null) throw new Error("this member has no PostgreSQL");
+    return unloggedTables(UNLOGGED_MS);
   },
 };
 
@@ -263,6 +277,7 @@ export const TRY_PARAMETERS: MemberCall<{ readonly parameters: Parameters }, Tri
 const CALLS: readonly MemberCall<never, unknown>[] = [
   LIST_FORKS,
   RELOAD,
+  UNLOGGED_TABLES,
   DESCRIBE_MACHINE,
   DESCRIBE_EXISTING,
   TRY_ACCESS,

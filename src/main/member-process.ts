@@ -180,6 +180,7 @@ export class MemberProcess {
         stalledReason: () => this.stalledReason(),
         form: (request) => this.#form(request),
         join: (request) => this.#join(request),
+        founding: () => this.#founder?.waitsFor ?? null,
         startFailure: () => this.#enrolment.failure,
         admit: async (request) => {
           const consensus = this.#plane?.consensus;

@@ -347,8 +347,8 @@ export class Probe {
       for (const setting of SESSION_OF_ANYBODY) await this.#within(untilMs, sql.unsafe(`SET ${setting}`));
       const [row] = await this.#within(untilMs, sql.unsafe<SettingsRow[]>(SETTINGS_QUERY, parameters));
       if (row === undefined) throw new Error("the query for settings answers with no row");
-      const { settings, overrides, prefixes, file_errors: fileErrors } = row;
-      return { settings, overrides, prefixes, fileErrors };
+      const { file_errors: fileErrors, ...others } = row;
+      return { ...others, fileErrors };
     } finally {
       sql.end({ timeout: 0 }).catch(ignoreClosed);
     }

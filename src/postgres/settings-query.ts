@@ -48,6 +48,9 @@ export const SETTINGS_QUERY = `
         SELECT name, count, json_agg(json_build_object('role', role, 'database', database, 'value', value) ORDER BY place) AS first
         FROM own WHERE place <= ${NAMED_MAX} GROUP BY name, count
       ) AS named) AS overrides,
+    (SELECT coalesce(json_agg(json_build_object('name', name, 'value', setting) ORDER BY name), '[]') FROM (
+      SELECT DISTINCT ON (lower(name)) lower(name) AS name, setting FROM pg_file_settings
+      WHERE sourcefile LIKE '%/postgresql.auto.conf' AND name IS NOT NULL ORDER BY lower(name), seqno DESC) AS lines) AS altered,
     (SELECT coalesce(json_agg(DISTINCT lower(split_part(name, '.', 1))), '[]')
       FROM pg_settings WHERE name LIKE '%.%') AS prefixes,
     (SELECT coalesce(json_agg(json_build_object(
@@ -59,6 +62,7 @@ export const SETTINGS_QUERY = `
 export interface SettingsRow {
   readonly settings: ServerSettings["settings"];
   readonly overrides: NonNullable<ServerSettings["overrides"]>;
+  readonly altered: NonNullable<ServerSettings["altered"]>;
   readonly prefixes: readonly string[];
   readonly file_errors: ServerSettings["fileErrors"];
 }
@@ -75,8 +79,8 @@ export const PENDING_QUERY = `
   SELECT
     (SELECT coalesce(json_agg(name ORDER BY name), '[]') FROM pg_settings
       WHERE ${IS_PENDING}) AS names,
-    (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'keptBytes', kept)), '[]') FROM (
-      SELECT slot_name, pg_wal_lsn_diff(
+    (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'keptBytes', kept, 'database', database, 'plugin', plugin)), '[]') FROM (
+      SELECT slot_name, database, plugin, pg_wal_lsn_diff(
         CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END, restart_lsn)::bigint AS kept
       FROM pg_replication_slots AS slot
       -- A server that synchronizes slots keeps copies that nobody can use.

@@ -28,7 +28,7 @@ import type { AccessRules } from "./access-rules.ts";
 import { readJson } from "./json-file.ts";
 import { OwnFiles } from "./own-files.ts";
 import { type PromiseBook, refusePledged, refuseStale, withNewest, withWal } from "./promises.ts";
-import type { SupervisorRequest } from "./protocol.ts";
+import type { SupervisorReport, SupervisorRequest } from "./protocol.ts";
 import { RequestRefused, refuseIf } from "./refused.ts";
 import type { StatePaths } from "./state-directory.ts";
 
@@ -251,6 +251,16 @@ export class Configuration {
 
   #hba(): string {
     return renderHba(this.#options.access.inForce, this.#options.breakGlassRules());
+  }
+
+  /** What people have changed behind guacamole, as in `SupervisorReport`. ALTER SYSTEM is as of the last `hash`. */
+  get byHand(): Pick<SupervisorReport, "takenOut" | "rewritten" | "isSetReadOnly"> {
+    const { takenOut, rewritten } = this;
+    return {
+      ...(takenOut.length === 0 ? {} : { takenOut }),
+      ...(rewritten.length === 0 ? {} : { rewritten }),
+      ...(this.#autoConf.isReadOnly ? { isSetReadOnly: true } : {}),
+    };
   }
 
   /** Parameters that ALTER SYSTEM had changed, and that were removed since this process started. */

@@ -573,7 +573,6 @@ export class Supervisor {
     const stampMs = this.#options.hostTime.nowMs();
     const dataDirectory = await this.#data.inspect();
     this.#configuration.tellTolerated();
-    const { takenOut, rewritten } = this.#configuration;
     const { problem } = this.#starting;
     const { found } = this.#restoring;
     const presence = this.#watch.presence.current;
@@ -601,8 +600,7 @@ export class Supervisor {
       promises: this.#promises.current,
       work: this.#bench.work,
       settingsHash: this.#configuration.hash,
-      ...(takenOut.length === 0 ? {} : { takenOut }),
-      ...(rewritten.length === 0 ? {} : { rewritten }),
+      ...this.#configuration.byHand,
       ...(problem === null ? {} : { startProblem: problem }),
       needsClone: this.#data.needsClone,
       refusesRevoked: this.#configuration.refusesRevoked,

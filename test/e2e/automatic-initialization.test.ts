@@ -53,6 +53,9 @@ describeLife(
       await life.cluster.start(second);
       await untilLogged(life, second, `no answer from 127.0.0.1:${first.apiPort}`);
       expect(countLogged(life, "member.formed")).toBe(0);
+      const { stderr } = await life.ask(second, "status");
+      expect(stderr).toContain(`no answer from 127.0.0.1:${first.apiPort}`);
+      expect(stderr).not.toContain("guacamole form");
 
       await life.cluster.start(first);
       const seen = await life.seen("three members, one of them primary", ({ members, reign }) => {

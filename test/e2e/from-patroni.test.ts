@@ -7,6 +7,7 @@ import { postgresUser } from "../../src/demo/postgres-user.ts";
 import { LedgerWriter } from "../../src/postgres/ledger-writer.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../support/cluster-life.ts";
 import { LOGIN } from "../support/cluster-story.ts";
+import { followAdvice } from "../support/follow-advice.ts";
 import { NamespaceNetwork } from "../support/network-namespaces.ts";
 import { HEALTH_PORT, PatroniCluster, whyNoPatroni } from "../support/patroni-cluster.ts";
 import { realClock } from "../support/postgres-clock.ts";
@@ -142,11 +143,16 @@ describeLife(
           shown.exitCode === 0 && (JSON.parse(shown.stdout) as ExistingServerDocument).obstacles.length === 0
         );
       });
-      const pauseMs = await pauseOf(life, async () => {
-        const adopted = await life.ask(primary, "adopt", primary.name, "--yes");
-        expect(adopted).toMatchObject({ exitCode: 0 });
-      });
+      sqlOn(life, primary, "SELECT pg_create_physical_replication_slot('barman', true)");
+      const plan = await life.ask(primary, "adopt", primary.name, "--dry-run", "--output", "json");
+      const { toDo } = JSON.parse(plan.stdout) as ExistingServerDocument;
+      const status = await life.ask(primary, "status");
+      expect(status.stdout).not.toContain("guacamole init");
+      const pauseMs = await pauseOf(life, () => followAdvice(primary, status.stdout, "--yes"));
       await life.untilWhole();
+      sqlOn(life, primary, /Afterwards: (SELECT .*)/.exec(toDo.join("\n"))?.[1] ?? "no advice");
+      expect(sqlOn(life, primary, "SELECT slot_name FROM pg_replication_slots")).toBe("barman");
+      await followAdvice(primary, toDo.find((line) => line.includes("barman")) ?? "");
       expect(await life.primary()).toBe(primary);
       expect(life.cluster.members.map(inodeOf)).toEqual([...inodes]);
       for (const member of life.cluster.members) {

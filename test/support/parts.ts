@@ -171,6 +171,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
       "restore-ledger",
       "restores",
       "restored-by-hand",
+      "said-and-done",
       "set-back-data",
       "side-by-side",
       "spec",

@@ -293,6 +293,8 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
       localStatus: () => fake.local,
       stalledReason: () => null,
       startFailure: () => null,
+      founding: () => null,
+      unloggedTables: async () => ok({ count: 0, first: [], unreadDatabases: 0 }),
       explain: (lost) => (fake.state === null ? null : explain(consensus, fake.selfId, clock, lost, null)),
       reasonOf,
       mayHandOver: async (_primaryId, to) => (to === "m3" ? err("the batch run is not over") : ok(null)),

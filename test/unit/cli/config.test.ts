@@ -69,6 +69,15 @@ describe("config", () => {
     expect(diff.out.split("\n")[1]).toMatch(/^max_connections +m2 .*pending restart$/);
   });
 
+  test("lists each member's values of ALTER SYSTEM", async () => {
+    const altered = [{ name: "app.tenant", value: "7" }];
+    const said = { settings: [], prefixes: [], fileErrors: [], takenOut: [] };
+    Object.assign(member.fake.ports, {
+      serverSettings: async (id: string) => ok({ ...said, altered: id === M2 ? altered : [] }),
+    });
+    expect((await guacamole(["config", "diff"])).out).toBe("m2: ALTER SYSTEM has set app.tenant = '7'\n");
+  });
+
   test("keeps ALTER SYSTEM changes if the policy says so, and lists them", async () => {
     const policy = async () => JSON.parse((await guacamole(["config", "--output", "json"])).out).drift;
     expect(await policy()).toBe("correct");

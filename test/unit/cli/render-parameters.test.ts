@@ -52,3 +52,12 @@ test("a long value is cut only if a person's terminal has no room", () => {
     expect(whole).toContain(CONNINFO);
   expect(render("host=10.0.0.1", 40)).not.toContain("cut");
 });
+
+test("in a file, a long value stands below the table, and widens no row", () => {
+  const long = CONNINFO.repeat(2);
+  const [head = "", , , note] = renderParameters(document(long), { isDetailed: false, widthMax: null }).split(
+    "\n",
+  );
+  expect(head.length).toBeLessThan(100);
+  expect(note).toBe(`primary_conninfo on m2, active: ${long}`);
+});

@@ -54,6 +54,25 @@ describe("a PostgreSQL that ran before guacamole", () => {
     expect(toDo.join()).toMatch(/disable postgresql@17-main\.service.*db2.*debezium/);
   });
 
+  test("has only those slots dropped that a member's standby uses for certain", () => {
+    const data = { systemIdentifier: "1", serves: "standby", manager: null } as const;
+    const others = [2, 3].map((n) => ({ member: `m${n}`, address: `10.0.0.${n}:5432`, data }));
+    const users = { m2: "10.0.0.2", m3: "10.0.0.3", barman: "10.0.0.3" };
+    const standbys = Object.entries(users).map(([name, address]) => ({ name, address, state: "streaming" }));
+    const slots = [...Object.keys(users), null].map((usedBy) => ({
+      name: usedBy ?? "idle",
+      isLogical: false,
+      usedBy,
+    }));
+    const [drop, ...kept] = planTakeover({ ...EXISTING, standbys, slots }, others, "1").toDo;
+    expect(drop).toEndWith("Afterwards: SELECT pg_drop_replication_slot('m2')");
+    expect(kept.map((line) => /'guacamole slot add (\w+)'/.exec(line)?.[1])).toEqual([
+      "m3",
+      "barman",
+      "idle",
+    ]);
+  });
+
   test("is refused where it could not become a primary with standbys, with the way out", () => {
     const minimal = { ...EXISTING, settings: [setting("wal_level", "minimal")] };
     expect(planTakeover(minimal).obstacles.join()).toContain("Set it to replica");

@@ -1,0 +1,28 @@
+/** For the history: how long clients have been without their primary when its epoch is ended. */
+import type { Reign } from "../cluster/state.ts";
+import { downForMs } from "../cluster/write-pause.ts";
+import type { ClusterView } from "./cluster-view.ts";
+import type { Reason } from "./reasons.ts";
+import type { Lost } from "./suspicion.ts";
+
+/** The leader's decisions while the primary's member is silent and its PostgreSQL works. */
+export const STILL_STREAMING: ReadonlySet<Reason> = new Set([
+  "primary-silent-but-streaming",
+  "primary-outlives-lease",
+]);
+
+/** From the end of the primary's service until now. */
+export function pausedBeforeMs(view: ClusterView, reign: Reign, { reason, detectionMs }: Lost): number {
+  const primary = view.observations.get(reign.primaryId);
+  const downMs = downForMs(primary, view.nowMs) ?? 0;
+  if (reason !== "member-lost" && reason !== "member-gone") return Math.round(Math.max(downMs, detectionMs));
+  const { electionMsMax, suspectMs } = view.state.spec.timing;
+  // The judgement counts from this leader's election, but clients have waited for that, too.
+  const silentMs = Math.min(
+    view.nowMs - (primary?.heardAtMs ?? view.nowMs - detectionMs),
+    detectionMs + electionMsMax,
+  );
+  // PostgreSQL may have outlived its member by days. Standbys notice the end of a stream within `suspectMs`.
+  const unstreamedMs = view.nowMs - (view.streamedAtMs ?? Number.NEGATIVE_INFINITY) + suspectMs;
+  return Math.round(Math.max(downMs, Math.min(silentMs, unstreamedMs)));
+}

@@ -1,0 +1,70 @@
+/** Each command line that a message of the program quotes is one that its parser accepts. */
+import { expect, test } from "bun:test";
+import { CommanderError, type CommandUnknownOpts } from "@commander-js/extra-typings";
+import type { CliPorts } from "../../src/cli/ports.ts";
+import { createProgram } from "../../src/cli/program.ts";
+import { listFiles, readSource } from "../support/source-tree.ts";
+
+const BLANK = "…";
+
+/** Advice may name a command, and leave its arguments to the reader. */
+const INCOMPLETE = [
+  "missingArgument",
+  "missingMandatoryOptionValue",
+  "optionMissingArgument",
+  "help",
+  "helpDisplayed",
+];
+
+function disarm(command: CommandUnknownOpts): void {
+  if (command.commands.length === 0) command.action(() => undefined);
+  for (const each of command.commands) disarm(each);
+}
+
+/** Null: the line is right. */
+function flawOf(line: string): string | null {
+  const terminal = { out: () => undefined, err: () => undefined };
+  const program = createProgram({ version: "0", terminal } as unknown as CliPorts, () => undefined);
+  disarm(program);
+  const words = line.match(/"[^"]*"|\S+/g)?.slice(1) ?? [];
+  try {
+    program.parse(words, { from: "user" });
+    return null;
+  } catch (error) {
+    if (!(error instanceof CommanderError)) throw error;
+    const code = error.code.replace("commander.", "");
+    const isOfBlank = code === "invalidArgument" && /'(?:…|[A-Z]+)' is invalid/.test(error.message);
+    return INCOMPLETE.includes(code) || isOfBlank ? null : error.message;
+  }
+}
+
+/** With a blank for what is filled in at run time, and a line for each of `a|b`. */
+function adviceIn(text: string): readonly string[] {
+  const quoted = text.replaceAll(/\$\{[^{}`\n]*\}/g, BLANK).matchAll(/'(guacamole [a-z-][^'`\\\n]*)\\?'/g);
+  return [...quoted].flatMap(([, line = ""]) => {
+    const [choices] = /\S+\|\S+/.exec(line) ?? [];
+    return choices === undefined ? [line] : choices.split("|").map((each) => line.replace(choices, each));
+  });
+}
+
+const ADVICE = [
+  ...new Set(
+    listFiles()
+      .filter(({ path }) => path.startsWith("src/") && path.endsWith(".ts"))
+      .flatMap((file) => adviceIn(readSource(file).text)),
+  ),
+];
+
+test("advice was found", () => expect(ADVICE.length).toBeGreaterThan(100));
+
+test("all advice is accepted", () => {
+  const flaws = ADVICE.map((line) => [line, flawOf(line)]).filter(([, flaw]) => flaw !== null);
+  expect(flaws).toEqual([]);
+});
+
+test.each([
+  "guacamole stauts",
+  "guacamole slot add a --databse b",
+  "guacamole member reinit m1 m2",
+  "guacamole config drift never",
+])("would be reported: %s", (line) => expect(flawOf(line)).not.toBeNull());
