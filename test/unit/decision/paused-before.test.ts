@@ -1,0 +1,32 @@
+import { expect, test } from "bun:test";
+import type { ClusterView } from "../../../src/decision/cluster-view.ts";
+import { pausedBeforeMs } from "../../../src/decision/paused-before.ts";
+import type { Reason } from "../../../src/decision/reasons.ts";
+import { clusterState, clusterView, NOW_MS, reign, type Seen, standby } from "../../support/situation.ts";
+
+const STATE = clusterState();
+const { suspectMs, electionMsMax } = STATE.spec.timing;
+
+function paused(reason: Reason, detectionMs: number, m1: Partial<Seen>, more: Partial<ClusterView> = {}) {
+  const view = clusterView(STATE, { m1: { postgres: standby(), ...m1 } }, more);
+  return pausedBeforeMs(view, reign(), { kind: "lost", reason, detectionMs, evidence: [] });
+}
+
+test("a crash counts from when the primary's member noticed it, however late the fence comes", () => {
+  expect(paused("postmaster-died", 10, { silentMs: 10, more: { downMs: 60_000 } })).toBe(60_010);
+});
+
+test("a member of an older release leaves it at the leader's judgement", () => {
+  expect(paused("postmaster-died", 10, {})).toBe(10);
+});
+
+test("silence includes the election of this leader, and no older one of its own", () => {
+  expect(paused("member-lost", 1_000, { silentMs: 1_100 })).toBe(1_100);
+  expect(paused("member-lost", 1_000, { silentMs: 90_000 })).toBe(1_000 + electionMsMax);
+});
+
+test("the time in which PostgreSQL worked without its member does not count", () => {
+  expect(paused("member-gone", 90_000, { silentMs: 90_000 }, { streamedAtMs: NOW_MS - 50 })).toBe(
+    50 + suspectMs,
+  );
+});
