@@ -103,8 +103,11 @@ export function killGroup({ pid, startTicks }: StartedProcess): void {
 }
 
 /** The fields of `/proc/<pid>/stat` after the name (which can contain anything), from the state on. Null: no such process. */
-export function processStat(pid: number): readonly string[] | null {
-  const text = readProcess(pid, "stat");
+export function processStat(
+  pid: number,
+  of: "process" | "main-thread" = "process",
+): readonly string[] | null {
+  const text = readProcess(pid, of === "process" ? "stat" : `task/${pid}/stat`);
   return text === null ? null : text.slice(text.lastIndexOf(")") + 2).split(" ");
 }
 
@@ -114,7 +117,10 @@ export function startTicksIn(stat: readonly string[]): number {
 }
 
 /** A file of a process in `/proc`. Null: the process has ended, or cannot be inspected. */
-export function readProcess(pid: number, file: "stat" | "comm" | "cmdline"): string | null {
+export function readProcess(
+  pid: number,
+  file: "stat" | "comm" | "cmdline" | `task/${number}/stat`,
+): string | null {
   try {
     return readFileSync(`/proc/${pid}/${file}`, "utf8");
   } catch (error) {

@@ -4,13 +4,15 @@ import type { Clock } from "../base/clock.ts";
 import { LENT_KEY_VARIABLE } from "../base/lent-key.ts";
 import type { Log } from "../base/log.ts";
 import type { StartedProcess } from "../postgres/own-processes.ts";
-import { isSameProcess, killProcess } from "./process-table.ts";
+import { isSameProcess, killProcess, mainThreadOf } from "./process-table.ts";
 
 export interface MemberGuardOptions {
   readonly clock: Clock;
   readonly log: Log;
   /** Starts a member as an independent process. */
   readonly start: (member: StartedMember) => void;
+  /** Absent: as the kernel shows it. */
+  readonly mainThreadOf?: typeof mainThreadOf;
 }
 
 /** Set in the environment of a member that a supervisor started: it gives way to one that a service manager or a person starts. */
@@ -25,7 +27,7 @@ export interface StartedMember extends StartedProcess {
   readonly outputFile: string | null;
 }
 
-/** After this part of a lease a silent member is replaced. The rest must be enough for the next one to renew the lease. */
+/** After this part of a lease a member that hangs is replaced. The rest must be enough for the next one to renew the lease. */
 const SILENCE_SHARE = 1 / 5;
 /** If this process itself paused longer than this, it cannot say who was silent. */
 const OWN_PAUSE_MS = 200;
@@ -35,12 +37,16 @@ const OTHERS_START_MS_MAX = 500;
 
 /**
  * While PostgreSQL is primary under a lease, its member must renew the lease. A frozen or missing member is replaced before the lease
- * ends. This works only on a host: in a pod the member's process is invisible.
+ * ends. One that only waits for a processor or a disk is left alone: the next would wait for them too, and has to start first.
+ * This works only on a host: in a pod the member's process is invisible.
  */
 export class MemberGuard {
   readonly #options: MemberGuardOptions;
   #member: StartedMember | null = null;
-  #heardAtMs = Number.NEGATIVE_INFINITY;
+  /** For how long the member could have spoken, and has not. */
+  #silentMs = 0;
+  /** Its processor time at the last look. Null: there was none since it spoke. */
+  #usedMs: number | null = null;
   /** Since when the member must be replaced. */
   #goneAtMs: number | null = null;
   #isGivenUp = false;
@@ -69,7 +75,8 @@ export class MemberGuard {
 
   /** Data has arrived from a member. */
   heard(): void {
-    this.#heardAtMs = this.#options.clock.nowMs();
+    this.#silentMs = 0;
+    this.#usedMs = null;
     this.#goneAtMs = null;
   }
 
@@ -79,12 +86,13 @@ export class MemberGuard {
     const member = this.#member;
     if (member === null || this.#isGivenUp) return;
     const nowMs = clock.nowMs();
-    // This process itself was paused, and has not read the member's requests yet.
-    if (nowMs - this.#consideredAtMs > OWN_PAUSE_MS) this.#heardAtMs = nowMs;
+    const passedMs = nowMs - this.#consideredAtMs;
     this.#consideredAtMs = nowMs;
-    const silentMs = nowMs - this.#heardAtMs;
     const { pid, startTicks } = member;
     if (isSameProcess(pid, startTicks)) {
+      // This process itself was paused, and has not read the member's requests yet.
+      const silentMs = passedMs > OWN_PAUSE_MS ? 0 : this.#silentMs + this.#ownShare(pid, passedMs);
+      this.#silentMs = silentMs;
       if (silentMs < leaseMs * SILENCE_SHARE) return;
       this.#isGivenUp = !killProcess(member);
       log.warn("supervisor.member.hung", { pid, silentMs: Math.round(silentMs), killed: !this.#isGivenUp });
@@ -102,6 +110,15 @@ export class MemberGuard {
       // Now only PostgreSQL's lease matters.
       log.error("supervisor.member.not-started", { command: member.command.join(" "), error: String(error) });
     }
+  }
+
+  /** How much of the time since the last look the member has slept, been stopped, or had a processor. */
+  #ownShare(pid: number, passedMs: number): number {
+    const thread = (this.#options.mainThreadOf ?? mainThreadOf)(pid);
+    const beforeMs = this.#usedMs;
+    this.#usedMs = thread?.usedMs ?? null;
+    if (thread?.wantsToRun !== true) return passedMs;
+    return Math.min(passedMs, thread.usedMs - (beforeMs ?? thread.usedMs));
   }
 }
 

@@ -45,6 +45,22 @@ export function processState(pid: number): "running" | "stopped" | "uninterrupti
   return state === "D" ? "uninterruptible" : "running";
 }
 
+/** Linux counts processor time in hundredths of a second, whatever its own tick is. */
+const TICK_MS = 10;
+
+/**
+ * Of a process's main thread: the processor time that it has had, and whether it waits for a processor or a disk now. Null: it does not
+ * exist.
+ */
+export function mainThreadOf(pid: number): { readonly usedMs: number; readonly wantsToRun: boolean } | null {
+  const fields = processStat(pid, "main-thread");
+  if (fields === null) return null;
+  return {
+    usedMs: (Number(fields[11]) + Number(fields[12])) * TICK_MS,
+    wantsToRun: /^[RD]$/.test(fields[0] ?? ""),
+  };
+}
+
 /** Children of a process that have ended and were not reaped yet. */
 export function zombiesOf(parent: number): readonly number[] {
   return readdirSync("/proc")

@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import { defined } from "../../../src/base/assert.ts";
 import { MemberGuard } from "../../../src/supervisor/member-guard.ts";
-import { processStartTicks } from "../../../src/supervisor/process-table.ts";
+import { mainThreadOf, processStartTicks } from "../../../src/supervisor/process-table.ts";
 import { realClock } from "../../support/postgres-clock.ts";
 
 const LEASE_MS = 3_000;
@@ -58,4 +58,35 @@ test("the next member gets the key of the one before, whose file the service man
   }
   for (; nowMs < LEASE_MS; nowMs += STEP_MS) guard.consider(LEASE_MS);
   expect(started).toEqual(["abc"]);
+});
+
+test.each([
+  ["waits for a processor or a disk", { wantsToRun: true, share: 0.05 }, false],
+  ["runs in circles", { wantsToRun: true, share: 1 }, true],
+  ["sleeps, or is stopped", { wantsToRun: false, share: 0 }, true],
+])("a silent member that %s", async (_what, { wantsToRun, share }, isKilled) => {
+  const member = Bun.spawn(["sleep", "60"], { stdio: ["ignore", "ignore", "ignore"] });
+  let nowMs = 0;
+  const warnings: string[] = [];
+  const ignore = () => undefined;
+  const guard = new MemberGuard({
+    clock: { ...realClock, nowMs: () => nowMs },
+    log: { error: ignore, warn: (event) => warnings.push(event), info: ignore, debug: ignore },
+    start: ignore,
+    mainThreadOf: () => ({ usedMs: nowMs * share, wantsToRun }),
+  });
+  try {
+    guard.introduce({ pid: member.pid, startTicks: defined(processStartTicks(member.pid), "it runs") });
+    guard.heard();
+    for (; nowMs < LEASE_MS; nowMs += STEP_MS) guard.consider(LEASE_MS);
+    expect(warnings.includes("supervisor.member.hung")).toBe(isKilled);
+  } finally {
+    member.kill("SIGKILL");
+    await member.exited;
+  }
+});
+
+test("the kernel shows that this thread runs, and has had a processor", () => {
+  expect(mainThreadOf(process.pid)?.wantsToRun).toBe(true);
+  expect(mainThreadOf(process.pid)?.usedMs).toBeGreaterThan(0);
 });
