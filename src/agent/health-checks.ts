@@ -3,16 +3,9 @@
  * written. Asked once a second, beside the member's loop: what hangs here must not hold up a pledge.
  */
 import type { Clock } from "../base/clock.ts";
-import type {
-  ArchiveFailure,
-  Checks,
-  EntryProblem,
-  IdleSlot,
-  PostgresStatus,
-  PostmasterState,
-  ServerLimits,
-} from "../cluster/observation.ts";
+import type { Checks, MemberStatus, PostgresStatus, PostmasterState } from "../cluster/observation.ts";
 import type { CheckResult } from "../cluster/probed-server.ts";
+import type { LastingRefusal, Refusal } from "../cluster/refusal.ts";
 import type { ProbePort } from "./ports.ts";
 
 const CHECK_MS = 1_000;
@@ -23,6 +16,9 @@ const SECOND_DEADLINE_MS = 3_000;
 const PAUSED_MS = 3_000;
 /** Of so many checks one asks what waits for a start: every parameter is read for that. */
 const CHECKS_PER_PENDING = 4;
+
+/** What the running server said when it was asked last. Each is absent if there is nothing to say, or it was not asked yet. */
+type Told = Pick<MemberStatus, "pendingRestart" | "limits" | "idleSlots" | "archiveFailure" | "entry">;
 
 export class HealthChecks {
   readonly #probe: ProbePort;
@@ -35,11 +31,10 @@ export class HealthChecks {
   #writeFailingSinceMs: number | null = null;
   #stoppedSinceMs: number | null = null;
   #detail: string | null = null;
-  #pendingRestart: readonly string[] = [];
-  #limits: ServerLimits | null = null;
-  #entry: EntryProblem | null = null;
-  #idleSlots: readonly IdleSlot[] = [];
-  #archiveFailure: ArchiveFailure | null = null;
+  /** The latest answer to each question. */
+  #answers: Partial<CheckResult> = {};
+  #refusing: (Refusal & { readonly sinceMs: number }) | null = null;
+  #admittedAtMs: number | null = null;
   /** The server that is asked: what another one said is none of it. */
   #instance: string | null = null;
   #checkCount = 0;
@@ -53,29 +48,28 @@ export class HealthChecks {
     this.#onNews = onNews;
   }
 
-  /** Parameters that wait for PostgreSQL to be started again, as of the last time that it was asked. */
-  get pendingRestart(): readonly string[] {
-    return this.#pendingRestart;
+  get told(): Told {
+    const {
+      pendingRestart = [],
+      limits,
+      idleSlots = [],
+      archiveFailure = null,
+      entry = null,
+    } = this.#answers;
+    return {
+      ...(idleSlots.length === 0 ? {} : { idleSlots }),
+      ...(archiveFailure === null ? {} : { archiveFailure }),
+      ...(entry === null ? {} : { entry }),
+      ...(pendingRestart.length === 0 ? {} : { pendingRestart }),
+      ...(limits === undefined ? {} : { limits }),
+    };
   }
 
-  /** What the running server has of the limits that standbys share; null: it was not asked yet. */
-  get limits(): ServerLimits | null {
-    return this.#limits;
-  }
-
-  /** Replication slots that WAL is kept for, and nobody used them the last time that it was asked. */
-  get idleSlots(): readonly IdleSlot[] {
-    return this.#idleSlots;
-  }
-
-  /** Null: the archive takes WAL, there is none, or that was not asked yet. */
-  get archiveFailure(): ArchiveFailure | null {
-    return this.#archiveFailure;
-  }
-
-  /** Why the member does not get in as the superuser; null: it does, or was not asked yet. */
-  get entry(): EntryProblem | null {
-    return this.#entry;
+  /** Null: this server was not seen to refuse sessions. */
+  refusalOf(instance: string | null): LastingRefusal | null {
+    if (this.#refusing === null || instance !== this.#instance) return null;
+    const { sinceMs, ...refusal } = this.#refusing;
+    return { ...refusal, forMs: Math.round(this.#clock.nowMs() - sinceMs) };
   }
 
   /** PostgreSQL was just told to read other settings. */
@@ -83,11 +77,16 @@ export class HealthChecks {
     this.#parametersOwed = 2;
   }
 
-  /** Asks again where that is due, and says for how long what has been failing. */
+  /**
+   * Asks again where that is due, and says for how long what has been failing.
+   *
+   * @param seen a refusal that the look has shown.
+   */
   consider(
     postgres: PostgresStatus,
     postmasterState: PostmasterState | null,
     instance: string | null = null,
+    seen: Refusal | null = null,
   ): Checks {
     const nowMs = this.#clock.nowMs();
     if (nowMs - this.#consideredAtMs > PAUSED_MS) this.#countAnew(nowMs);
@@ -96,7 +95,12 @@ export class HealthChecks {
     const isUp = kind === "primary" || kind === "standby" || kind === "unresponsive";
     this.#stoppedSinceMs = postmasterState === "stopped" ? (this.#stoppedSinceMs ?? nowMs) : null;
     if (!isUp || instance !== this.#instance) this.#forget();
+    const refusing = seen ?? this.#answers.refusal ?? null;
+    const isSame = instance === this.#instance && refusing?.cause === this.#refusing?.cause;
+    const sinceMs = (isSame ? this.#refusing?.sinceMs : undefined) ?? nowMs;
+    this.#refusing = refusing === null ? null : { ...refusing, sinceMs };
     this.#instance = instance;
+    const refusal = this.refusalOf(instance);
     if (isUp && !this.#isAsking && nowMs - this.#askedAtMs >= CHECK_MS) this.#ask(kind === "primary", nowMs);
     const sinceOf = (sinceMs: number | null) => (sinceMs === null ? null : Math.round(nowMs - sinceMs));
     return {
@@ -104,6 +108,8 @@ export class HealthChecks {
       writeFailingMs: sinceOf(this.#writeFailingSinceMs),
       postmasterStoppedMs: sinceOf(this.#stoppedSinceMs),
       detail: this.#detail,
+      ...(refusal === null ? {} : { refusal }),
+      ...(this.#admittedAtMs === null ? {} : { admittedAgoMs: Math.round(nowMs - this.#admittedAtMs) }),
     };
   }
 
@@ -112,13 +118,14 @@ export class HealthChecks {
     if (this.#connectionFailingSinceMs !== null) this.#connectionFailingSinceMs = nowMs;
     if (this.#writeFailingSinceMs !== null) this.#writeFailingSinceMs = nowMs;
     if (this.#stoppedSinceMs !== null) this.#stoppedSinceMs = nowMs;
+    if (this.#refusing !== null) this.#refusing = { ...this.#refusing, sinceMs: nowMs };
   }
 
   #ask(isPrimary: boolean, nowMs: number): void {
     this.#isAsking = true;
     this.#askedAtMs = nowMs;
     const instance = this.#instance;
-    const isOwed = this.#limits === null || this.#parametersOwed > 0;
+    const isOwed = this.#answers.limits === undefined || this.#parametersOwed > 0;
     const withParameters = isOwed || this.#checkCount % CHECKS_PER_PENDING === 0;
     this.#parametersOwed = Math.max(0, this.#parametersOwed - 1);
     this.#checkCount += 1;
@@ -133,33 +140,29 @@ export class HealthChecks {
   }
 
   /** What fails has been failing since it was asked. */
-  #take(
-    { connection, write, detail, pendingRestart, limits, idleSlots, archiveFailure, entry }: CheckResult,
-    askedAtMs: number,
-  ): void {
-    const before = `${this.#connectionFailingSinceMs !== null} ${this.#writeFailingSinceMs !== null}`;
+  #take({ connection, write, detail, isAdmitted, ...answers }: CheckResult, askedAtMs: number): void {
+    const before = this.#news;
     this.#connectionFailingSinceMs =
       connection === "failed" ? (this.#connectionFailingSinceMs ?? askedAtMs) : null;
     this.#writeFailingSinceMs = write === "failed" ? (this.#writeFailingSinceMs ?? askedAtMs) : null;
     this.#detail = detail;
-    const isFirst = this.#limits === null && limits !== undefined;
-    this.#pendingRestart = pendingRestart ?? this.#pendingRestart;
-    this.#limits = limits ?? this.#limits;
-    this.#idleSlots = idleSlots ?? this.#idleSlots;
-    this.#archiveFailure = archiveFailure === undefined ? this.#archiveFailure : archiveFailure;
-    this.#entry = entry === undefined ? this.#entry : entry;
-    const after = `${this.#connectionFailingSinceMs !== null} ${this.#writeFailingSinceMs !== null}`;
-    if (before !== after || isFirst) this.#onNews();
+    this.#answers = { ...this.#answers, ...answers };
+    if (isAdmitted === true) this.#admittedAtMs = askedAtMs;
+    if (before !== this.#news) this.#onNews();
+  }
+
+  /** A change of it is told at once. */
+  get #news(): string {
+    const { limits, refusal } = this.#answers;
+    const failing = [this.#connectionFailingSinceMs, this.#writeFailingSinceMs].map((ms) => ms !== null);
+    return [...failing, limits === undefined, refusal?.cause].join(" ");
   }
 
   #forget(): void {
     this.#connectionFailingSinceMs = null;
     this.#writeFailingSinceMs = null;
     this.#detail = null;
-    this.#pendingRestart = [];
-    this.#limits = null;
-    this.#entry = null;
-    this.#idleSlots = [];
-    this.#archiveFailure = null;
+    this.#answers = {};
+    this.#admittedAtMs = null;
   }
 }

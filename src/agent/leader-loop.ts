@@ -29,6 +29,7 @@ import { REASONS, type Reason } from "../decision/reasons.ts";
 import { NO_REIGN_SEEN, type ReignSeen, seeReign } from "../decision/reign-seen.ts";
 import { type ReplaySeen, seeReplay } from "../decision/replay-seen.ts";
 import { NO_RESTART_SEEN, type RestartSeen, seeRestart } from "../decision/restart-seen.ts";
+import { outlivesMember } from "../decision/suspicion.ts";
 import { type LeaseGrant, LeaseGrants } from "./lease-grants.ts";
 import { Turning } from "./turning.ts";
 
@@ -73,6 +74,7 @@ export class LeaderLoop {
   #handOver: HandOver | null = null;
   #restart: RestartSeen = NO_RESTART_SEEN;
   #replay: ReplaySeen | null = null;
+  #outlivedAtMs: number | null = null;
   readonly #grants: LeaseGrants;
   #decision: { readonly reason: Reason; readonly detail: string | null; readonly sinceMs: number } | null =
     null;
@@ -164,7 +166,9 @@ export class LeaderLoop {
       handOver: this.#handOver,
       restartSeen: this.#restart,
       replaySeen: this.#replay,
+      outlivedAtMs: this.#outlivedAtMs,
     };
+    if (outlivesMember(view)) this.#outlivedAtMs = nowMs;
     const group: GroupView = {
       state,
       selfId,

@@ -20,6 +20,7 @@ import type {
   WorkProgress,
 } from "../cluster/observation.ts";
 import type { ProbedStatus, ServerStatus } from "../cluster/probed-server.ts";
+import type { Refusal } from "../cluster/refusal.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { DataDirectory, SupervisorReport, SupervisorRequest } from "../supervisor/protocol.ts";
 import type { OutsideView } from "./outside-view.ts";
@@ -57,6 +58,8 @@ export interface LocalStatus {
   readonly timelineMark?: string | null;
   /** As in `SupervisorReport`. */
   readonly lacksWalRoom?: true;
+  /** What the look itself showed of it; a test connection may show more. Absent: none. */
+  readonly refusal?: Refusal | undefined;
   /** As in `WalReach`. Absent or null: not looked at, or not known. */
   readonly walUntilLsn?: Lsn | null;
 }
@@ -113,6 +116,7 @@ export async function readLocalStatus(
     settingsHash: supervisor.settingsHash,
     hasStandbySignal: supervisor.hasStandbySignal ?? true,
     postmasterState: supervisor.postmaster?.state ?? null,
+    refusal: supervisor.postmaster?.lostSocket ?? seen.refusal,
     instance: instanceOf(supervisor),
     disks: supervisor.disks ?? [],
     lease: supervisor.lease ?? null,
@@ -203,6 +207,7 @@ async function askSupervisor(
 interface Seen {
   readonly postgres: PostgresStatus;
   readonly supervisor: SupervisorReport;
+  readonly refusal?: Refusal | undefined;
 }
 
 async function readPostgres(
@@ -221,9 +226,29 @@ async function readPostgres(
     return { postgres: withoutPostmaster(supervisor.dataDirectory), supervisor };
   // One that the kernel shows as stopped is not waited for: that it does not answer is known.
   const isFrozen = supervisor.postmaster.state === "stopped";
-  const asked = await local.probe.look(isFrozen ? FROZEN_DEADLINE_MS : PROBE_DEADLINE_MS);
-  const look = asked.kind === "closed" ? await behindDoors(asked, supervisor, local, outside) : asked;
-  if (look.kind === "standby" && supervisor.postmaster.isPromoted === true)
+  const asked = await local.probe.look(
+    isFrozen ? FROZEN_DEADLINE_MS : PROBE_DEADLINE_MS,
+    instanceOf(supervisor),
+  );
+  if (asked.kind === "closed") {
+    const look = await behindDoors(asked, supervisor, local, outside);
+    return { ...(await complete(look, local, supervisor, watch)), refusal: asked.refusal };
+  }
+  const { lostSocket } = supervisor.postmaster;
+  // Without its socket it only seems to start. A primary that starts would count as crashed.
+  if (asked.kind === "starting" && lostSocket !== undefined && supervisor.hasStandbySignal !== true)
+    return { postgres: { kind: "unresponsive", detail: lostSocket.why }, supervisor };
+  return complete(asked, local, supervisor, watch);
+}
+
+/** Adds what only the supervisor knows. */
+async function complete(
+  look: ServerStatus,
+  local: LocalPostgres,
+  supervisor: SupervisorReport,
+  watch: WatchPrimary,
+): Promise<Seen> {
+  if (look.kind === "standby" && supervisor.postmaster?.isPromoted === true)
     return { postgres: { ...look, isPromoting: true }, supervisor };
   if (look.kind === "starting" && supervisor.hasStandbySignal === true)
     return { postgres: { ...look, ...(await recoveryOf(local)) }, supervisor };

@@ -93,6 +93,8 @@ export interface MemberLoopOptions {
   readonly syslog?: () => SyslogStatus | null;
   /** Absent, or null: there is no supervisor, or none has answered yet. */
   readonly supervisor?: () => SupervisorStatus | null;
+  /** Absent, or null: none was tried yet. */
+  readonly databases?: () => MemberStatus["databases"] | null;
   /** Absent: this member has none. */
   readonly certificates?: () => CertificatesStatus | null;
   /** How many of what is declared of roles and databases are not so. Absent: nobody here looks. */
@@ -324,6 +326,7 @@ export class MemberLoop {
       ...this.#cutOff.look(consensus.raft.leaderId !== null, status, nowMs),
       settingsHash: status.settingsHash,
       instance: status.instance,
+      refusal: this.#checks?.refusalOf(status.instance) ?? null,
       takesAccess: status.access !== undefined,
       takesMembers: status.takesMembers !== false,
       hashSettings: local.hashSettings,
@@ -444,6 +447,13 @@ export class MemberLoop {
     const logical = this.#options.logical?.() ?? null;
     const syslog = this.#options.syslog?.() ?? null;
     const supervisor = this.#options.supervisor?.() ?? null;
+    const databases = this.#options.databases?.() ?? null;
+    const checks = this.#checks?.consider(
+      status.postgres,
+      status.postmasterState,
+      status.instance,
+      status.refusal,
+    );
     const held = this.#retryLater.whyHeld(keyOf(plan), this.#options.clock.nowMs());
     const detail = this.#failure ?? held ?? plan.detail ?? access?.problem ?? status.startProblem ?? null;
     this.#sequence += 1;
@@ -485,10 +495,9 @@ export class MemberLoop {
       ...(syslog === null ? {} : { syslog }),
       ...(this.#specInForce === null ? {} : { spec: this.#specInForce }),
       ...(status.postgresMajor == null ? {} : { postgresMajor: status.postgresMajor }),
-      ...(this.#checks === null
-        ? {}
-        : { checks: this.#checks.consider(status.postgres, status.postmasterState, status.instance) }),
-      ...this.#waitingForStart(),
+      ...(checks === undefined ? {} : { checks }),
+      ...this.#checks?.told,
+      ...(databases === null ? {} : { databases }),
       ...(status.startProblem === undefined ? {} : { startProblem: status.startProblem }),
       ...(status.instance === null ? {} : { instance: status.instance }),
       ...(hooks === null ? {} : { hooks: hooks.status }),
@@ -511,22 +520,6 @@ export class MemberLoop {
     hooks?.tellRole(servedRole(consensus.state, this.#status));
     hooks?.tellChanges(primaryChanges(consensus.state));
     consensus.publish(this.#status);
-  }
-
-  /** What the running server said of its parameters, as far as it was asked. */
-  #waitingForStart(): Pick<
-    MemberStatus,
-    "pendingRestart" | "limits" | "idleSlots" | "archiveFailure" | "entry"
-  > {
-    const { pendingRestart = [], limits = null, idleSlots = [] } = this.#checks ?? {};
-    const { archiveFailure = null, entry = null } = this.#checks ?? {};
-    return {
-      ...(idleSlots.length === 0 ? {} : { idleSlots }),
-      ...(archiveFailure === null ? {} : { archiveFailure }),
-      ...(entry === null ? {} : { entry }),
-      ...(pendingRestart.length === 0 ? {} : { pendingRestart }),
-      ...(limits === null ? {} : { limits }),
-    };
   }
 
   /** This member reigns, or is about to, and only under a lease. */

@@ -22,7 +22,8 @@ export interface SupervisorPort {
 
 /** The SQL connection to the local PostgreSQL. */
 export interface ProbePort {
-  look(deadlineMs: number): Promise<ProbedStatus>;
+  /** @param instance names the server that runs. Absent: not known. */
+  look(deadlineMs: number, instance?: string | null): Promise<ProbedStatus>;
   provision(deadlineMs: number): Promise<void>;
   checkpoint(deadlineMs: number): Promise<void>;
   /** Ends the sessions that hold up a standby's replay, if any do. */

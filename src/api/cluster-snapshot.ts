@@ -1,6 +1,7 @@
 import type { MemberId } from "../base/ids.ts";
 import type { RaftStatus } from "../cluster/consensus.ts";
 import { type MemberStatus, type Observation, type PrimaryStatus, servedAs } from "../cluster/observation.ts";
+import { keepsAllOut } from "../cluster/refusal.ts";
 import type { ClusterState, Reign } from "../cluster/state.ts";
 import { memberName } from "../cluster/state.ts";
 import { isReigning, isWritable, streamingOf } from "../cluster/writable.ts";
@@ -115,6 +116,8 @@ export function writability(snapshot: ClusterSnapshot): {
   }
   const postgres = servedAs(status.postgres);
   if (postgres.kind === "standby") return no(`${name} is being promoted`);
+  const refusal = status.checks?.refusal;
+  if (keepsAllOut(refusal)) return no(`PostgreSQL on ${name} refuses new sessions: ${refusal.why}`);
   if (postgres.kind !== "primary")
     return no(`PostgreSQL on ${name} does not accept connections (${postgres.kind})`);
   if (!isReigning(reign, status)) return no(`${name} has given up its role as primary`);

@@ -3,6 +3,7 @@ import type { MemberId } from "../base/ids.ts";
 import { formatPosition } from "../base/lsn.ts";
 import { whyNeverPrimary } from "../cluster/delays.ts";
 import type { ExplainedLoss } from "../cluster/explained-loss.ts";
+import { whyUnfit } from "../cluster/fitness.ts";
 import type { Member } from "../cluster/member.ts";
 import { isReceivingFrom } from "../cluster/observation.ts";
 import {
@@ -428,7 +429,7 @@ function objectionTo(snapshot: ClusterSnapshot, { primaryId }: Reign, member: Me
   const { id, kind, isLeaving, stopped } = member;
   if (id === primaryId) return "is the primary";
   if (kind === "witness") return "has no PostgreSQL";
-  const never = whyNeverPrimary(snapshot.state.spec, member);
+  const never = whyNeverPrimary(snapshot.state.spec, member) ?? whyUnfit(snapshot, statusOf(snapshot, id));
   if (never !== null) return never;
   if (isLeaving) return "is being removed";
   if (stopped !== undefined) return "was stopped by an operator";

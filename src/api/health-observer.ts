@@ -1,6 +1,8 @@
 import type { Lsn } from "../base/lsn.ts";
+import { whyUnfit } from "../cluster/fitness.ts";
 import { type HealthView, healthStateOf } from "../cluster/health.ts";
 import { doubtOf } from "../cluster/known-data.ts";
+import { keepsAllOut } from "../cluster/refusal.ts";
 import { seenPrimary, tryReadSnapshot } from "./cluster-snapshot.ts";
 import type { ApiPorts } from "./ports.ts";
 
@@ -35,6 +37,8 @@ export class HealthObserver {
       isPrimarySeen: primary !== null,
       ...(selfStatus?.reason === "cut-off" ? { isCutOff: true } : {}),
       ...(selfStatus !== null && doubtOf(snapshot, selfStatus) !== null ? { isUnknown: true } : {}),
+      ...(keepsAllOut(selfStatus?.checks?.refusal) ? { isRefusing: true } : {}),
+      ...(whyUnfit(snapshot, selfStatus) === null ? {} : { isUnfit: true }),
       balancing: this.#ports.balancing,
     };
   }

@@ -2,6 +2,7 @@ import type { MemberId } from "../base/ids.ts";
 import { comparePositions } from "../base/lsn.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import { whyNeverPrimary } from "../cluster/delays.ts";
+import { sortsOtherwise, whyUnfit } from "../cluster/fitness.ts";
 import type { Member } from "../cluster/member.ts";
 import { positionOf, replayObjection } from "../cluster/observation.ts";
 import { whyOutside } from "../cluster/outside-cohort.ts";
@@ -83,7 +84,8 @@ function objectionTo(
 ): Objection | null {
   const stays = (why: string) => ({ why, mayPass: false });
   const passes = (why: string) => ({ why, mayPass: true });
-  const never = whyNeverPrimary(snapshot.state.spec, member);
+  const never =
+    whyNeverPrimary(snapshot.state.spec, member) ?? whyUnfit(snapshot, statusOf(snapshot, member.id));
   if (never !== null) return stays(never);
   if (member.isLeaving) return stays("is being removed");
   if (member.stopped !== undefined) return stays("was stopped by an operator");
@@ -140,12 +142,14 @@ function bestTarget(snapshot: ClusterSnapshot, reign: Reign): Result<Member, NoT
       objection: objectionTo(snapshot, reign, member),
     };
   });
+  const isLast = ({ id }: Member) => Number(sortsOtherwise(snapshot, statusOf(snapshot, id)));
   const [best] = looked
     .flatMap(({ member, position, objection }) =>
       objection === null && position !== null ? [{ member, position }] : [],
     )
     .toSorted(
       (a, b) =>
+        isLast(a.member) - isLast(b.member) ||
         b.member.tags.failoverPriority - a.member.tags.failoverPriority ||
         comparePositions(b.position, a.position),
     );

@@ -10,6 +10,7 @@ import { type ClusterSnapshot, statusOf } from "./cluster-snapshot.ts";
 import { describeForeignTimeline } from "./describe-archive.ts";
 import { describeAuthorityChange } from "./describe-authority.ts";
 import { describeConsumers } from "./describe-consumers.ts";
+import { describeDatabaseTroubles, describeRefusals } from "./describe-fitness.ts";
 import { describeKeptData } from "./describe-kept-data.ts";
 import { describeStop } from "./describe-member.ts";
 import { describePausedSubscriptions } from "./describe-paused.ts";
@@ -34,6 +35,8 @@ export function describeWarnings(snapshot: ClusterSnapshot, now: string): Cluste
     ...describeBreakGlass(snapshot.state),
     ...describeStartProblems(snapshot),
     ...describeEntryProblems(snapshot),
+    ...describeRefusals(snapshot),
+    ...describeDatabaseTroubles(snapshot),
     ...describeStopped(snapshot),
     ...describePausedReplay(snapshot),
     ...describeIdleSlots(snapshot),

@@ -33,6 +33,10 @@ export interface HealthView {
   readonly isCutOff?: true;
   /** Its data is not what the member had (`known-data.ts`). Absent: it is. */
   readonly isUnknown?: true;
+  /** PostgreSQL runs, and lets no application in (`refusal.ts`). Absent: it does. */
+  readonly isRefusing?: true;
+  /** A database cannot be used here that can on the primary (`fitness.ts`). Absent: not so. */
+  readonly isUnfit?: true;
   readonly balancing: Balancing;
 }
 
@@ -81,8 +85,8 @@ export function reignsUnderLease({ reign, spec }: HealthState): boolean {
  * If the supervisor does not answer, the state that SQL shows counts. But then nobody knows whether a lease is still
  * valid, so a primary that needs one does not count.
  */
-function postgresOf({ self, state }: HealthView): PostgresStatus | null {
-  if (self === null) return null;
+function postgresOf({ self, state, isRefusing }: HealthView): PostgresStatus | null {
+  if (self === null || isRefusing === true) return null;
   const served = servedAs(self.postgres);
   if (served === self.postgres || served.kind !== "primary") return served;
   return reignsUnderLease(state) ? self.postgres : served;
@@ -96,6 +100,7 @@ function primary(view: HealthView | null): Verdict {
   const appointed = leader(view);
   if (!appointed.isOk || view === null || view.state.reign === null) return appointed;
   if (view.isCutOff === true) return no("this host reaches neither the other members nor a standby");
+  if (view.isRefusing === true) return no("PostgreSQL refuses new sessions");
   const postgres = postgresOf(view);
   if (postgres?.kind !== "primary")
     return no("this member is the appointed primary, but its PostgreSQL does not run as primary yet");
@@ -138,6 +143,7 @@ function replica(view: HealthView | null, query: URLSearchParams): Verdict {
   if (standby?.kind !== "standby") return tagVerdict(view, query);
   if (standby.late !== undefined) return no("replays WAL with a delay");
   if (view.isUnknown === true) return no("has other data than this member had");
+  if (view.isUnfit === true) return no("applications would not work here: 'guacamole status' says why");
   const wanted = query.get("replication_state");
   if (wanted !== null && standby.walReceiver?.status !== wanted) return no("the replication state differs");
   const tags = tagVerdict(view, query);

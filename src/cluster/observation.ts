@@ -4,10 +4,12 @@ import { isSameAddress } from "../base/same-address.ts";
 import type { ArchiveStatus } from "./archive.ts";
 import type { AuthorityStep } from "./authority-change.ts";
 import type { BreakGlassStatus } from "./break-glass.ts";
+import type { DatabasesStatus } from "./database-troubles.ts";
 import type { ExistingData } from "./existing-data.ts";
 import type { LogicalStatus } from "./logical-slots.ts";
 import type { StandbyLimit } from "./parameter-rules.ts";
 import type { SubscriptionPlace } from "./paused-subscriptions.ts";
+import type { LastingRefusal } from "./refusal.ts";
 import type { SlotsStatus } from "./replication-slots.ts";
 import type { FoundRestore } from "./restore.ts";
 import type { NamedSlot } from "./slot-advice.ts";
@@ -76,6 +78,8 @@ export interface MemberStatus {
   readonly disks?: readonly DiskStatus[];
   /** Test connections and test writes. Absent: there are none now. */
   readonly checks?: Checks;
+  /** Whether each database can be used on this host. Absent: none was tried yet, or an older release. */
+  readonly databases?: DatabasesStatus;
   /** Parameters with a pending restart. Absent: none are known. */
   readonly pendingRestart?: readonly string[];
   /** Why PostgreSQL does not start with the configured parameters. Absent: it starts, or has not tried. */
@@ -302,6 +306,10 @@ export interface Checks {
   readonly writeFailingMs: number | null;
   /** The postmaster's process has been stopped. */
   readonly postmasterStoppedMs: number | null;
+  /** Absent: it refuses nobody, or only the member's own roles. */
+  readonly refusal?: LastingRefusal;
+  /** Since the last new session began that it let in. Absent: there was none, or an older release. */
+  readonly admittedAgoMs?: number;
   readonly detail: string | null;
 }
 

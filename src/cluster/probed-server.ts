@@ -10,6 +10,7 @@ import type {
   StandbyStatus,
   WalSender,
 } from "./observation.ts";
+import type { Refusal } from "./refusal.ts";
 
 export interface CheckQuestion {
   readonly isPrimary: boolean;
@@ -33,6 +34,10 @@ export interface CheckResult {
   readonly archiveFailure?: ArchiveFailure | null;
   /** Why the superuser does not get in; null: it does. Absent: not asked this time. */
   readonly entry?: EntryProblem | null;
+  /** Why others do not get in either; null: they do. Absent: nothing was learnt of that. */
+  readonly refusal?: Refusal | null;
+  /** The check had a new session, and not one that was kept. */
+  readonly isAdmitted?: true;
 }
 
 /** What a server says to whoever replicates from it. */
@@ -49,7 +54,13 @@ export interface OutsideLook {
 export type ProbedStatus =
   | ServerStatus
   /** It answers, and lets the member into no database. `outside` is null where it does not replicate either. */
-  | { readonly kind: "closed"; readonly detail: string; readonly outside: OutsideLook | null };
+  | {
+      readonly kind: "closed";
+      readonly detail: string;
+      readonly outside: OutsideLook | null;
+      /** Absent: it may let others in. */
+      readonly refusal?: Refusal;
+    };
 
 /** A server that answers queries, without what only the member knows (since when a setting is in effect). */
 export type ProbedServer =

@@ -1,7 +1,7 @@
 /**
  * Chooses the next primary: the most advanced of the pledged members. Among equals: one that is not being removed, then the named
- * target, then another than the primary that an operator wants replaced, then the highest `failover-priority`, then the one with the
- * least WAL left to replay.
+ * target, then another than the primary that an operator wants replaced, then one that sorts text as the primary did, then the highest
+ * `failover-priority`, then the one with the least WAL left to replay.
  */
 
 import { assert } from "../base/assert.ts";
@@ -9,26 +9,14 @@ import type { MemberId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
 import { isLossAccepted } from "../cluster/apply-policy.ts";
 import { whyNeverPrimary } from "../cluster/delays.ts";
+import { sortsOtherwise, whyUnfit } from "../cluster/fitness.ts";
 import { doubtOfMember } from "../cluster/known-data.ts";
 import { shouldRun } from "../cluster/member.ts";
 import { isNeverSynchronous } from "../cluster/outside-cohort.ts";
 import { followingEpoch } from "../cluster/recover-group.ts";
 import { RESTORED_LOSS } from "../cluster/restore.ts";
-import {
-  type ClusterSpec,
-  failoverOf,
-  isLeased as isLeasedSpec,
-  mayDegrade,
-  synchronousStandbysOf,
-} from "../cluster/spec.ts";
-import {
-  type Cohort,
-  type Fence,
-  isNamedByReign,
-  memberById,
-  type Reign,
-  rulesOf,
-} from "../cluster/state.ts";
+import { failoverOf, isLeased as isLeasedSpec, mayDegrade, synchronousStandbysOf } from "../cluster/spec.ts";
+import { type Cohort, isNamedByReign, memberById, type Reign, rulesOf } from "../cluster/state.ts";
 import type { TimelineEpoch } from "../cluster/timelines.ts";
 import {
   compareWal,
@@ -40,8 +28,8 @@ import {
 import { type ClusterView, dataMembers, heardStandby, isHeard, stayingDataMembers } from "./cluster-view.ts";
 import { type Relation, relate } from "./lineage.ts";
 import { areEnoughPledged, isLeasedReign, mayLackCommits, needsLease } from "./quorum.ts";
-import type { Reason } from "./reasons.ts";
 import { primaryAwaitedUntilMs, standbysAwaitedUntilMs } from "./recovering.ts";
+import { isRestartFirst } from "./restart-first.ts";
 
 /** A pledged member whose WAL is completely known and cannot grow in the old epoch. */
 interface Candidate {
@@ -51,6 +39,9 @@ interface Candidate {
   readonly replayLeftBytes: number;
   readonly priority: number;
   readonly isEligible: boolean;
+  /** Its pledge counts, but only an operator can have it appointed. Null: nothing is known against it. */
+  readonly whyUnfit: string | null;
+  readonly sortsOtherwise: boolean;
   readonly isPreferred: boolean;
   /** The old primary, after an operator has ended its epoch: among equals another member is chosen. */
   readonly isUnwanted: boolean;
@@ -75,6 +66,8 @@ export type Succession =
   | { readonly kind: "excluded"; readonly byId: MemberId; readonly missing: readonly MemberId[] }
   /** The only member with every commit may not be promoted. */
   | { readonly kind: "blocked"; readonly byId: MemberId; readonly offer: LossOffer | null }
+  /** Applications would not work on the only member that could be appointed. */
+  | { readonly kind: "unfit"; readonly why: string; readonly offer: LossOffer }
   /** Under a lease: whoever may be promoted has WAL of another history, with timelines of the same numbers. */
   | { readonly kind: "diverged"; readonly offer: LossOffer }
   /** Under a lease: the most advanced member lacks more than may be lost without a confirmation. */
@@ -130,7 +123,9 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   const isLeased = isLeasedReign(reign);
   const isLeaseOver = hasPrimaryStopped(view, reign) || view.nowMs >= view.leaseUntilMs;
   const [furthest] = ranked;
-  const hasSuccessorWithEnd = ranked.some((candidate) => hasEnd(candidate) && candidate.isEligible);
+  const hasSuccessorWithEnd = ranked.some(
+    (candidate) => hasEnd(candidate) && candidate.isEligible && candidate.whyUnfit === null,
+  );
   const isShownByStandbys =
     areEnoughPledged(
       reign,
@@ -162,13 +157,15 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   const holdsEverything = ({ position }: Candidate) => compareWal(position, furthest.position) === 0;
   // Under a lease alone no commit was promised to survive. Every other rule must be kept.
   const isPromised = rulesOf(reign).some((rule) => rule.isLeased !== true);
-  const able = ranked.find(
+  const able = ranked.filter(
     (each) =>
       each.isEligible &&
       (isPromised ? holdsEverything(each) || hasEnd(each) : relationOf(view, reign, each).kind !== "alien"),
   );
-  const chosen = taken ?? able;
+  const chosen = taken ?? able.find((each) => each.whyUnfit === null);
   if (chosen === undefined) {
+    const [{ memberId, position, whyUnfit: why = null } = furthest] = able;
+    if (able.length > 0 && why !== null) return { kind: "unfit", why, offer: { memberId, position } };
     const offer = offerOf(offered);
     return furthest.isEligible && offer !== null
       ? { kind: "diverged", offer }
@@ -358,22 +355,11 @@ function isOutsiderAboutToPledge(view: ClusterView, reign: Reign, id: MemberId):
   return standby !== null && (pledgedEpoch < reign.epoch || standby.walReceiver !== null);
 }
 
-/** The primary was gone, its member is heard, and the policy is to let it come back first. */
-function isToComeBack(view: ClusterView, reign: Reign): boolean {
-  return isRestartFirst(view.state.spec, reign.fence) && isHeard(view, reign.primaryId);
-}
-
-/** What says only that the primary was gone, and not that something is wrong with its host. */
-const ABSENCES: ReadonlySet<string> = new Set<Reason>(["postmaster-died", "member-gone", "member-lost"]);
-
-/**
- * Whether a primary that crashed, or was out of reach, is restarted instead of replaced. With a lease it may have commits that nobody else
- * has: also if it stopped because its whole network failed for a moment.
- */
-export function isRestartFirst(spec: ClusterSpec, fence: Fence | null): boolean {
-  if (fence === null || !ABSENCES.has(fence.reason)) return false;
-  const { onCrash } = failoverOf(spec);
-  return onCrash === "auto" ? isLeasedSpec(spec) : onCrash === "restart";
+/** The policy is to let the primary come back first, and its member is heard, or the fence says that it may come back. */
+function isToComeBack(view: ClusterView, { primaryId, fence }: Reign): boolean {
+  return (
+    isRestartFirst(view.state.spec, fence) && (isHeard(view, primaryId) || fence?.preferredId === primaryId)
+  );
 }
 
 /**
@@ -523,6 +509,8 @@ function pledgedMembers(
           (isPlanned(reign) && memberId === reign.primaryId) ||
           // Its delay is not in force yet: a commit may rest on it.
           (!member.tags.isNoFailover && isNamedByReign(view.state, memberId)),
+        whyUnfit: whyUnfit(view, observation.status),
+        sortsOtherwise: sortsOtherwise(view, observation.status),
         isPreferred: preferredOf(view, reign) === memberId,
         isUnwanted: reign.fence?.reason === "operator" && memberId === reign.primaryId,
         isLeaving: !shouldRun(member),
@@ -542,6 +530,7 @@ function byMerit(a: Candidate, b: Candidate): number {
     Number(a.isLeaving) - Number(b.isLeaving) ||
     Number(b.isPreferred) - Number(a.isPreferred) ||
     Number(a.isUnwanted) - Number(b.isUnwanted) ||
+    Number(a.sortsOtherwise) - Number(b.sortsOtherwise) ||
     b.priority - a.priority ||
     a.replayLeftBytes - b.replayLeftBytes ||
     (a.memberId < b.memberId ? -1 : 1)
@@ -619,11 +608,13 @@ function whyAbsent(view: ClusterView, id: MemberId): string {
 
 function whyLess(chosen: Candidate, other: Candidate): string {
   const behind = compareWal(chosen.position, other.position);
+  if (other.whyUnfit !== null) return other.whyUnfit;
   if (chosen.position.epoch > other.position.epoch) return `its WAL is of epoch ${other.position.epoch}`;
   if (behind > 0) return `behind by ${chosen.position.lsn - other.position.lsn} bytes`;
   if (!other.isEligible) return "tagged no-failover";
   if (other.isLeaving) return "being removed or stopped";
   if (chosen.isPreferred) return "not the switchover's target";
+  if (other.sortsOtherwise && !chosen.sortsOtherwise) return "has another version of a collation";
   if (other.priority < chosen.priority) return `priority ${other.priority} is lower`;
   return "as good";
 }

@@ -48,6 +48,7 @@ import { isFed } from "./is-fed.ts";
 import { pausedBeforeMs } from "./paused-before.ts";
 import { isLeasedReign } from "./quorum.ts";
 import type { Reason } from "./reasons.ts";
+import { restartsFirst } from "./restart-first.ts";
 import { isShuttingDown, judgePrimary, type Lost, PROMOTION_MS_MAX, type Suspect } from "./suspicion.ts";
 
 export function decideCluster(view: ClusterView): ClusterDecision {
@@ -140,6 +141,8 @@ function decideSuccession(view: ClusterView, reign: Reign): ClusterDecision {
       );
     case "blocked":
       return hold("most-advanced-not-eligible", nameOf(succession.byId));
+    case "unfit":
+      return hold("successor-unfit", `${nameOf(succession.offer.memberId)} ${succession.why}`);
     case "diverged":
       return hold("successor-diverged", nameOf(succession.offer.memberId));
     case "too-far-behind":
@@ -222,9 +225,10 @@ function decideInPlace(view: ClusterView, { reason }: Lost): ClusterDecision | n
 }
 
 function fence(view: ClusterView, reign: Reign, judgement: Lost): ClusterDecision {
-  const { reason, evidence } = judgement;
+  const { reason, evidence, mayComeBack = false } = judgement;
+  const preferredId = mayComeBack && restartsFirst(view.state.spec) ? reign.primaryId : null;
   const told = { evidence, detectionMs: pausedBeforeMs(view, reign, judgement) };
-  return propose({ kind: "fence", epoch: reign.epoch, reason, preferredId: null, ...told }, reason);
+  return propose({ kind: "fence", epoch: reign.epoch, reason, preferredId, ...told }, reason);
 }
 
 /**

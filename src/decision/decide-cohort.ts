@@ -6,6 +6,7 @@
  * once enough standbys of the new cohort have everything that the old rule may have acknowledged.
  */
 import type { MemberId } from "../base/ids.ts";
+import { sortsOtherwise, whyUnfit } from "../cluster/fitness.ts";
 import type { Member } from "../cluster/member.ts";
 import type { PrimaryStatus, StandbyConnection } from "../cluster/observation.ts";
 import { isCascaded, isInOtherZone, isNeverSynchronous } from "../cluster/outside-cohort.ts";
@@ -121,9 +122,13 @@ function nextStep(view: ClusterView, reign: Reign, primary: PrimaryStatus): Step
     return member !== undefined && isInOtherZone(view.state, reign.primaryId, member);
   });
   const direct = (ids: readonly MemberId[]) => ids.filter((id) => !followsOther(view, reign, id));
-  // A standby that could not pledge would delay the next failover, one in the primary's zone may be lost with it, and one that should
-  // follow another member keeps a slow line busy. But each is better than none.
-  const sets = isAcrossZones(view.state.spec) ? [elsewhere, able] : [able];
+  // A standby that could not pledge would delay the next failover, and so would one that is unfit and alone has the last commits. One in the
+  // primary's zone may be lost with it, and one that should follow another member keeps a slow line busy. But each is better than none.
+  const zones = isAcrossZones(view.state.spec) ? [elsewhere, able] : [able];
+  const statusOf = (id: MemberId) => view.observations.get(id)?.status;
+  const fit = zones.map((ids) => ids.filter((id) => whyUnfit(view, statusOf(id)) === null));
+  const alike = fit.map((ids) => ids.filter((id) => !sortsOtherwise(view, statusOf(id))));
+  const sets = zones.flatMap((ids, at) => [alike[at] ?? [], fit[at] ?? [], ids]);
   const preferred = sets.flatMap((ids) => [direct(ids), ids]);
   const staying = preferred.find(({ length }) => length >= synchronousStandbys) ?? eligible;
   const leased = leaseStep(view, reign, staying);

@@ -12,7 +12,6 @@ import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import type { PostgresStatus, PrimaryStatus, StandbyStatus } from "../cluster/observation.ts";
 import { isNamedByReign, memberById, type Reign, restartStepOf } from "../cluster/state.ts";
 import { desiredSynchronousStandbyNames, isWritable } from "../cluster/writable.ts";
-import { isRestartFirst } from "./choose-successor.ts";
 import { chooseUpstream } from "./choose-upstream.ts";
 import { CLONE_REASONS } from "./clone-reasons.ts";
 import { cloneSource } from "./clone-source.ts";
@@ -20,6 +19,7 @@ import { letClientsGo, settingsIfCutOff } from "./cut-off.ts";
 import { awaitOperator, forkToKeep, keepData, ownDoubt } from "./data-gate.ts";
 import { decideDelayed } from "./decide-delayed.ts";
 import { decideForeign, decideTakeover, isTakingOver } from "./decide-existing.ts";
+import { decideSickStandby } from "./decide-sick.ts";
 import { decideStoppedMember, isSettled, STANDBY_STOP_MS_MAX } from "./decide-stopped-member.ts";
 import {
   delayInForce,
@@ -35,6 +35,7 @@ import { fetchOf, type Lack, whatIsGone } from "./missing-wal.ts";
 import { type Action, act, type Plan, wait } from "./plan.ts";
 import { isLeasedReign, needsLease } from "./quorum.ts";
 import { REASONS } from "./reasons.ts";
+import { isRestartFirst } from "./restart-first.ts";
 
 type StartingStatus = Extract<PostgresStatus, { kind: "starting" }>;
 
@@ -57,7 +58,7 @@ export function decideMember(view: MemberView): Plan {
   const promise = decideGoingOn(view) ?? decidePromise(view);
   if (promise !== null) return promise;
   if (isReleased(view)) return decideLeaving(view);
-  const stopped = decideStoppedMember(view);
+  const stopped = decideStoppedMember(view) ?? decideSickStandby(view);
   if (stopped !== null) return stopped;
   switch (postgres.kind) {
     case "absent":

@@ -198,6 +198,8 @@ function whyHeld(
       return { reason: "standbys-not-eligible", detail: nameOf(succession.byId) };
     case "blocked":
       return { reason: "most-advanced-not-eligible", detail: nameOf(succession.byId) };
+    case "unfit":
+      return { reason: "successor-unfit", detail: `${nameOf(succession.offer.memberId)} ${succession.why}` };
     case "diverged":
       return { reason: "successor-diverged", detail: null };
     case "too-far-behind":

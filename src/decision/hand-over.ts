@@ -2,6 +2,7 @@
 import type { MemberId } from "../base/ids.ts";
 import { comparePositions } from "../base/lsn.ts";
 import { whyNeverPrimary } from "../cluster/delays.ts";
+import { sortsOtherwise, whyUnfit } from "../cluster/fitness.ts";
 import type { Member } from "../cluster/member.ts";
 import { positionOf, replayObjection } from "../cluster/observation.ts";
 import { whyOutside } from "../cluster/outside-cohort.ts";
@@ -27,10 +28,12 @@ export function chooseTarget(
   const asked = view.handOver?.question.scheduleId === id ? view.handOver.question.targetId : null;
   const wanted = others.filter((member) => targetId === null || member.id === targetId);
   const able = wanted.filter((member) => objectionTo(view, member) === null);
+  const isLast = ({ id }: Member) => Number(sortsOtherwise(view, view.observations.get(id)?.status));
   const best = able.toSorted(
     (a, b) =>
       // The member that the hook was asked about stays the target.
       Number(b.id === asked) - Number(a.id === asked) ||
+      isLast(a) - isLast(b) ||
       b.tags.failoverPriority - a.tags.failoverPriority ||
       compareProgress(view, b.id, a.id),
   )[0];
@@ -51,7 +54,8 @@ function compareProgress(view: ClusterView, a: MemberId, b: MemberId): number {
 
 /** Continues a sentence that begins with the member's name. */
 function objectionTo(view: ClusterView, member: Member): string | null {
-  const agreed = agreedObjection(view.state, member);
+  const agreed =
+    agreedObjection(view.state, member) ?? whyUnfit(view, view.observations.get(member.id)?.status);
   if (agreed !== null) return agreed;
   const { reign } = view.state;
   const rules = reign === null ? [] : [reign.cohort, ...(reign.pendingCohort ? [reign.pendingCohort] : [])];

@@ -3,6 +3,7 @@ import type { Lsn } from "../base/lsn.ts";
 import type { HeldData } from "../cluster/known-data.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import type { MemberStatus, Observation } from "../cluster/observation.ts";
+import type { LastingRefusal } from "../cluster/refusal.ts";
 import type { ClusterState } from "../cluster/state.ts";
 
 export interface WalReach {
@@ -33,6 +34,8 @@ export interface MemberView extends Omit<HeldData, "memberId"> {
   readonly lease: MemberStatus["lease"] | null;
   /** How long PostgreSQL has not answered. Null: it answers, or does not run. */
   readonly unansweredMs: number | null;
+  /** Absent or null: PostgreSQL was not seen to refuse sessions. */
+  readonly refusal?: LastingRefusal | null;
   /** How long PostgreSQL has been starting. Null: it is not. */
   readonly startingMs: number | null;
   /** The primary accepts this standby's connection again and again, but sends it nothing. Absent: no. */

@@ -31,6 +31,8 @@ export const REASONS = {
   "primary-not-answering": "PostgreSQL does not answer on the primary.",
   "postmaster-frozen": "PostgreSQL is frozen on the primary: it accepts no connections.",
   "not-taking-connections": "The primary accepts no new connections.",
+  "restarting-sick": "PostgreSQL refuses new sessions until it is restarted, so it is restarted.",
+  "successor-unfit": "Applications would not work on the only member that could take over.",
   "writes-stalled": "Writes hang on the primary.",
   "disk-stalled": "The primary's disk does not respond.",
   "disk-full": "The disk is full.",

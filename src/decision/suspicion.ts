@@ -9,7 +9,8 @@
  */
 import type { MemberId } from "../base/ids.ts";
 import { whyNeverPrimary } from "../cluster/delays.ts";
-import { shouldRun } from "../cluster/member.ts";
+import { whyUnfit } from "../cluster/fitness.ts";
+import { type Member, shouldRun } from "../cluster/member.ts";
 import {
   type DiskStatus,
   isReceivingFrom,
@@ -18,12 +19,14 @@ import {
   type StandbyStatus,
   servedAs,
 } from "../cluster/observation.ts";
+import { isCuredByRestart, REFUSAL_MS_MAX } from "../cluster/refusal.ts";
 import { failoverOf } from "../cluster/spec.ts";
 import { memberName, type Reign, standbyNameOf } from "../cluster/state.ts";
 import type { ClusterView } from "./cluster-view.ts";
 import { dataMembers, heardStandby, isHeard, postgresAddress, silentMs } from "./cluster-view.ts";
+import { isSpared } from "./decide-sick.ts";
 import { hasReignedBefore } from "./lineage.ts";
-import { areEnoughPledged } from "./quorum.ts";
+import { areEnoughPledged, isLeasedReign } from "./quorum.ts";
 import type { Reason } from "./reasons.ts";
 
 export type Judgement = { readonly kind: "healthy" } | Suspect | Lost;
@@ -44,6 +47,8 @@ export interface Lost {
   readonly evidence: readonly string[];
   /** How long the problem had lasted. */
   readonly detectionMs: number;
+  /** Its host is known to run, and a new PostgreSQL there would work. Absent: not known. */
+  readonly mayComeBack?: true;
 }
 
 /** How long a promotion may take before another member is tried. Crash recovery is not included. */
@@ -103,10 +108,20 @@ function judgeSilence(view: ClusterView, reign: Reign): Judgement {
   const streaming = streamingFrom(view, reign);
   if (streaming.length > 0) return suspect("primary-silent-but-streaming", streaming.join(", "));
   const name = nameOf(view, reign.primaryId);
-  return lost(isGone ? "member-gone" : "member-lost", silence, [
+  const verdict = lost(isGone ? "member-gone" : "member-lost", silence, [
     `${name} has been silent for ${Math.round(silence)} ms${isGone ? ", and its connections broke" : ""}`,
     `no reachable standby streams from ${name}`,
   ]);
+  // PostgreSQL outlived its member, so the host did. The supervisor ended it with the lease, and starts the next member.
+  const hasOutlived = (view.outlivedAtMs ?? Number.NEGATIVE_INFINITY) > view.nowMs - silence;
+  return hasOutlived && isLeasedReign(reign) ? { ...verdict, mayComeBack: true } : verdict;
+}
+
+/** The primary's member has been silent for too long, and its PostgreSQL still sends WAL. */
+export function outlivesMember(view: ClusterView): boolean {
+  const { reign } = view.state;
+  if (reign === null || silentMs(view, reign.primaryId) < silenceMsMax(view)) return false;
+  return streamingFrom(view, reign).length > 0;
 }
 
 /** Soon after an automatic failover silence must last longer. Otherwise an unstable network would cause one failover after another. */
@@ -171,7 +186,8 @@ function judgeMute(view: ClusterView, reign: Reign, status: MemberStatus): Judge
     judgeFrozen(status, name) ??
     judgeChecks(status, name) ??
     judgeUnseen(view, reign, status, name);
-  if (trouble === null) return suspect("primary-not-answering", detailOf(status));
+  if (trouble === null)
+    return judgeRefusal(view, reign, status) ?? suspect("primary-not-answering", detailOf(status));
   return withSuccessor(view, reign, trouble);
 }
 
@@ -203,7 +219,30 @@ function judgeServing(
     judgeDisks(view, status, name) ??
     judgeChecks(status, name) ??
     judgeCommits(view, reign, primary, name);
-  return trouble === null ? HEALTHY : withSuccessor(view, reign, trouble);
+  if (trouble === null) return judgeRefusal(view, reign, status) ?? HEALTHY;
+  return withSuccessor(view, reign, trouble);
+}
+
+/** Standbys that have lost the same are restarted first. After this time the primary is restarted without one. */
+const STANDBYS_CURED_MS = 15_000;
+
+/** A primary that is full or stops is only a warning: its load would follow, and whoever stops it wants that. */
+function judgeRefusal(view: ClusterView, reign: Reign, { checks }: MemberStatus): Judgement | null {
+  const refusal = checks?.refusal;
+  if (refusal === undefined || refusal.forMs < REFUSAL_MS_MAX) return null;
+  const { cause, why, forMs } = refusal;
+  const trouble = lost("not-taking-connections", forMs, [
+    `${nameOf(view, reign.primaryId)} has refused new sessions for ${forMs} ms: ${why}`,
+  ]);
+  if (cause === "fault")
+    return withSuccessor(view, reign, trouble, (id) => isSpared(view, reign.primaryId, refusal, id));
+  if (!isCuredByRestart(refusal)) return null;
+  const curable: Lost = { ...trouble, mayComeBack: true };
+  const members = dataMembers(view.state);
+  // When its epoch ends it starts again as a standby, and can be appointed like any other.
+  const mayRestart = members.some((member) => member.id === reign.primaryId && mayBePrimary(view, member));
+  const isDue = members.length === 1 || forMs >= STANDBYS_CURED_MS;
+  return mayRestart && isDue ? curable : withSuccessor(view, reign, curable);
 }
 
 function judgeFrozen({ checks, postmasterState }: MemberStatus, name: string): Lost | null {
@@ -270,16 +309,24 @@ function judgeCommits(
 }
 
 /** A primary that still answers is replaced only if another member can take over. Otherwise it stays and can be repaired. */
-function withSuccessor(view: ClusterView, reign: Reign, trouble: Lost): Judgement {
+function withSuccessor(
+  view: ClusterView,
+  reign: Reign,
+  trouble: Lost,
+  isBetter: (id: MemberId) => boolean = () => true,
+): Judgement {
   const able = dataMembers(view.state).filter(
     ({ id }) => id !== reign.primaryId && heardStandby(view, id) !== null && !hasTrouble(view, id),
   );
   const ids = new Set<MemberId>(able.map(({ id }) => id));
-  const mayFollow = able.some(
-    (member) => whyNeverPrimary(view.state.spec, member) === null && shouldRun(member),
-  );
+  const mayFollow = able.some((member) => mayBePrimary(view, member) && isBetter(member.id));
   if (mayFollow && areEnoughPledged(reign, ids, true)) return trouble;
   return suspect(trouble.reason, `${trouble.evidence.join("; ")}; no other member could follow`);
+}
+
+function mayBePrimary(view: ClusterView, member: Member): boolean {
+  const isFit = whyUnfit(view, view.observations.get(member.id)?.status) === null;
+  return isFit && whyNeverPrimary(view.state.spec, member) === null && shouldRun(member);
 }
 
 /** This member has the same problem. */

@@ -21,6 +21,8 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
     "Repair a standby that can take over: 'guacamole status' shows what each one waits for.",
   "not-taking-connections":
     "Repair a standby that can take over, or the primary: its log says why it refuses.",
+  "successor-unfit":
+    "Repair that host, or start the old primary: the failover continues by itself. 'guacamole failover --accept-loss' appoints that member as it is.",
   "writes-stalled": "Repair a standby that can take over, or the disk with the primary's WAL.",
   "disk-stalled": "Repair a standby that can take over, or the disk.",
   "disk-full": "Free space on the disk, or repair a standby whose disk has space.",

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { ArchiveLoop } from "../agent/archive-loop.ts";
 import { BreakGlassLoop } from "../agent/break-glass-loop.ts";
 import { CatalogLoop } from "../agent/catalog-loop.ts";
+import { DatabaseWatch } from "../agent/database-watch.ts";
 import { FormerMembers } from "../agent/former-members.ts";
 import { HostOperationsLoop } from "../agent/host-operations-loop.ts";
 import { LeaderLoop } from "../agent/leader-loop.ts";
@@ -66,6 +67,7 @@ export interface ControlPlane extends CalledMember {
   readonly powerfulRoles: PowerfulRolesLoop | null;
   readonly subscriptionWatch: SubscriptionWatch | null;
   readonly formerMembers: FormerMembers | null;
+  readonly databaseWatch: DatabaseWatch | null;
 }
 
 /** What the process has already. */
@@ -154,6 +156,7 @@ async function startLoops(
     archive: () => archiveLoop?.status ?? null,
     slots: () => slotLoop?.status ?? null,
     logical: () => logicalSlotLoop?.status ?? null,
+    databases: () => databaseWatch?.status ?? null,
     certificates: () => certificates.status,
     syslog: () => syslogForwarder?.status ?? null,
     release: options.release,
@@ -266,6 +269,10 @@ async function startLoops(
           clock,
           log,
         });
+  const databaseWatch: DatabaseWatch | null =
+    probe === null
+      ? null
+      : new DatabaseWatch({ consensus, server: probe, status: () => memberLoop.status, clock, log });
   const plane: ControlPlane = {
     memberId,
     memberName: config.name,
@@ -290,6 +297,7 @@ async function startLoops(
     powerfulRoles,
     subscriptionWatch,
     formerMembers,
+    databaseWatch,
   };
   consensus.onCall(async (from, method, payload) => {
     if (method === REPORT_METHOD) return reportFor({ consensus, clock, newId }, from, payload);
@@ -310,6 +318,7 @@ async function startLoops(
   powerfulRoles?.start();
   subscriptionWatch?.start();
   formerMembers?.start();
+  databaseWatch?.start();
   leaderLoop.start();
   return plane;
 }
@@ -327,6 +336,7 @@ export async function stopLoops({
   powerfulRoles,
   subscriptionWatch,
   formerMembers,
+  databaseWatch,
 }: ControlPlane): Promise<void> {
   await leaderLoop.stop();
   await breakGlass?.stop();
@@ -339,6 +349,7 @@ export async function stopLoops({
   await powerfulRoles?.stop();
   await subscriptionWatch?.stop();
   await formerMembers?.stop();
+  await databaseWatch?.stop();
 }
 
 async function openConsensus(

@@ -2,6 +2,7 @@ import postgres from "postgres";
 import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { Preparation, WalEnd } from "../cluster/backup.ts";
+import type { DatabaseTrouble } from "../cluster/database-troubles.ts";
 import { REPLICATION_ROLE } from "../cluster/hba-own.ts";
 import { MEMBER_SLOT_PREFIX, type SeenLogicalSlots } from "../cluster/logical-slots.ts";
 import { STANDBY_LIMITS } from "../cluster/parameter-rules.ts";
@@ -12,9 +13,11 @@ import type {
   ProbedServer,
   ProbedStatus,
 } from "../cluster/probed-server.ts";
+import type { Refusal } from "../cluster/refusal.ts";
 import type { SeenSlots, SlotStep } from "../cluster/replication-slots.ts";
 import { RETENTION_SLOT_PREFIX } from "../cluster/retention-slots.ts";
 import type { ServerSettings } from "../cluster/server-settings.ts";
+import { DATABASES_QUERY, troublesIn } from "./database-trial.ts";
 import { LOGICAL_SLOTS_QUERY, MARK_STATEMENT } from "./logical-slots-query.ts";
 import { mayStand, openSession, type SuperuserHome } from "./own-session.ts";
 import { prepare } from "./prepare.ts";
@@ -31,6 +34,7 @@ import {
   WRITE_STATEMENTS,
 } from "./probe-query.ts";
 import { parseOutside, parseProbeRow, type SystemRow } from "./probe-row.ts";
+import { refusalOf, whyFull } from "./refusals.ts";
 import { plainSession, superuserSession } from "./session-settings.ts";
 import {
   ARCHIVER_QUERY,
@@ -61,6 +65,8 @@ const LOGGED_MS = 15_000;
 /** How long a session takes to end that was told to, and replay to notice. */
 const SESSION_END_MS = 5;
 
+const DATABASES_TRIED = 3;
+
 class DeadlinePassed extends Error {
   override readonly name = "DeadlinePassed";
 }
@@ -83,6 +89,13 @@ export class Probe {
   #flushedLsn: string | null = null;
   /** Null: no server has said it yet. */
   #major: number | null = null;
+  #instance: string | null = null;
+  /** As they were listed last. */
+  #databases: readonly string[] = [];
+  /** This server's shared memory is gone. Sessions that need none of the lost parts still get in. */
+  #lostMemory: Refusal | null = null;
+  /** Applications get no connection, as of the last count. The superuser has some reserved. */
+  #full: Refusal | null = null;
 
   constructor(options: ProbeOptions) {
     this.#options = options;
@@ -94,15 +107,25 @@ export class Probe {
     return { database: this.#ways.database, major: this.#major };
   }
 
-  /** Looks once, in one round trip. Never rejects: what cannot be seen is said with its reason. */
-  async look(deadlineMs: number): Promise<ProbedStatus> {
+  /**
+   * Looks once, in one round trip. Never rejects: what cannot be seen is said with its reason.
+   *
+   * @param instance names the server that runs.
+   */
+  async look(deadlineMs: number, instance = this.#instance): Promise<ProbedStatus> {
+    if (instance !== this.#instance) {
+      [this.#instance, this.#lostMemory, this.#full] = [instance, null, null];
+      this.#ways.noteNewServer();
+    }
     const untilMs = this.#options.clock.nowMs() + deadlineMs;
     try {
       return await this.#lookOnce(untilMs);
     } catch (error) {
       this.#dropLooking();
-      if (error instanceof ShutOut)
-        return { kind: "closed", detail: error.message, outside: await this.#lookFromOutside(untilMs) };
+      if (error instanceof ShutOut) {
+        const [outside, refusal] = [await this.#lookFromOutside(untilMs), await this.#refusal(untilMs)];
+        return { kind: "closed", detail: error.message, outside, ...(refusal === null ? {} : { refusal }) };
+      }
       if (!STALE.has(errorCode(error))) return describeFailure(error, deadlineMs);
     }
     try {
@@ -174,6 +197,47 @@ export class Probe {
     }, true);
   }
 
+  /** The databases that applications may use. Rejects if it took too long. */
+  async databases(deadlineMs: number): Promise<readonly string[]> {
+    const rows = await this.#ask<{ name: string }>(DATABASES_QUERY, [], deadlineMs);
+    this.#databases = rows.map(({ name }) => name);
+    return this.#databases;
+  }
+
+  /** What applications would meet in this database. Rejects if nothing was learnt, as of a server that is full. */
+  async tryDatabase(database: string, deadlineMs: number): Promise<readonly DatabaseTrouble[]> {
+    const [untilMs, instance] = [this.#options.clock.nowMs() + deadlineMs, this.#instance];
+    const sql = await this.#open({ user: SUPERUSER, database }, untilMs, 5);
+    let isIn = false;
+    try {
+      // A catalog may be locked, and a session that waits does not notice that its client has gone.
+      await this.#within(untilMs, sql.unsafe(`SET statement_timeout = ${deadlineMs}`));
+      isIn = true;
+      return (await this.#within(untilMs, troublesIn(sql))).map((found) => ({ database, ...found }));
+    } catch (error) {
+      const refusal = refusalOf(error);
+      if (refusal?.cause === "memory" && instance === this.#instance) this.#lostMemory = refusal;
+      if (refusal?.cause !== "fault" || isIn) throw error;
+      return [{ database, kind: "login", name: "", why: refusal.why }];
+    } finally {
+      sql.end({ timeout: 0 }).catch(ignoreClosed);
+    }
+  }
+
+  /** Why applications do not get in. The databases that the member uses may be the only ones with a fault, so some of theirs are tried. */
+  async #refusal(untilMs: number): Promise<Refusal | null> {
+    const told = this.#ways.refusal;
+    if (told?.cause === "memory") this.#lostMemory = told;
+    if (this.#lostMemory !== null || told?.cause !== "fault") return this.#lostMemory ?? told ?? this.#full;
+    for (const database of this.#databases.filter((name) => name !== "postgres").slice(0, DATABASES_TRIED)) {
+      const sql = openSession({ ...this.#options, user: SUPERUSER, database }, { idleTimeout: 5 });
+      const answer = await this.#within(untilMs, sql.unsafe("SELECT")).then(() => null, refusalOf);
+      sql.end({ timeout: 0 }).catch(ignoreClosed);
+      if (answer?.cause !== "fault") return null;
+    }
+    return told;
+  }
+
   /** What the archiver says. Null: nothing is archived here. Rejects if it took too long. */
   async archiver(deadlineMs: number): Promise<ArchiverRow | null> {
     const [row = null] = await this.#ask<ArchiverRow>(ARCHIVER_QUERY, [], deadlineMs);
@@ -229,16 +293,19 @@ export class Probe {
 
   /**
    * Opens a connection of its own, as a client does, and where `isPrimary` has a little WAL written unless others wrote some
-   * since the check before; `withParameters` also asks what waits for a start. Never rejects. A server that answers with an error is there: what it says is not a failure.
+   * since the check before; `withParameters` also asks what waits for a start. Never rejects. A server that answers with an error
+   * does not hang: that is no failure, but may be a refusal.
    */
   async check(question: CheckQuestion, deadlineMs: number): Promise<CheckResult> {
     const untilMs = this.#options.clock.nowMs() + deadlineMs;
     try {
       const checked = await this.#ways.take((way) => this.#checkBy(way, question, untilMs));
-      return { ...checked, entry: this.#ways.problem };
+      return { ...checked, entry: this.#ways.problem, refusal: await this.#refusal(untilMs) };
     } catch (error) {
-      if (error instanceof ShutOut) return { ...UNKNOWN, entry: this.#ways.problem };
-      if (NOT_ACCEPTING.has(errorCode(error)) || error instanceof postgres.PostgresError) return UNKNOWN;
+      if (error instanceof ShutOut)
+        return { ...UNKNOWN, entry: this.#ways.problem, refusal: await this.#refusal(untilMs) };
+      if (NOT_ACCEPTING.has(errorCode(error)) || error instanceof postgres.PostgresError)
+        return { ...UNKNOWN, refusal: refusalOf(error) };
       return { connection: "failed", write: "unknown", detail: `a new connection: ${messageOf(error)}` };
     }
   }
@@ -246,7 +313,8 @@ export class Probe {
   /** Rejects where there is no connection, or nothing to be learnt by it. */
   async #checkBy(way: WayIn, question: CheckQuestion, untilMs: number): Promise<CheckResult> {
     const { clock } = this.#options;
-    const session = this.#takeChecking(way) ?? {
+    const kept = this.#takeChecking(way);
+    const session = kept ?? {
       sql: await this.#open(way, untilMs, 2 * (LOGGED_MS / 1_000)),
       way,
       sinceMs: clock.nowMs(),
@@ -256,9 +324,11 @@ export class Probe {
     try {
       const [row] = await this.#within(untilMs, sql.unsafe<CheckRow[]>(CHECK_QUERY));
       requireTrust(way, row);
+      if (question.withParameters || this.#full !== null)
+        this.#full = await this.#within(untilMs, whyFull(sql));
       const checked = await this.#checkFurther(sql, row, way, question, untilMs);
       isKept = row.is_logged && mayStand(way.database) && checked.write !== "failed";
-      return checked;
+      return kept === null ? { ...checked, isAdmitted: true } : checked;
     } finally {
       if (isKept) this.#checking = session;
       else sql.end({ timeout: 0 }).catch(ignoreClosed);

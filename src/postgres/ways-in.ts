@@ -6,6 +6,8 @@ import postgres from "postgres";
 import type { Clock } from "../base/clock.ts";
 import { REPLICATION_ROLE } from "../cluster/hba-own.ts";
 import type { EntryProblem } from "../cluster/observation.ts";
+import type { Refusal } from "../cluster/refusal.ts";
+import { refusalOf } from "./refusals.ts";
 
 export const SUPERUSER = "postgres";
 
@@ -29,6 +31,8 @@ const WAYS: readonly WayIn[] = [
 
 /** Each way that is refused is a line in PostgreSQL's log: the first ones are tried again this often while a later one works. */
 const FIRST_AGAIN_MS = 60_000;
+/** The same if the refusal is not about our login: that is a warning, which has to end soon after its cause. */
+const TROUBLE_AGAIN_MS = 2_000;
 /** While none works: doubled each time. */
 const NONE_AGAIN_MS = 500;
 const NONE_AGAIN_MS_MAX = 15_000;
@@ -61,7 +65,7 @@ export class WaysIn {
   /** The first that let us in last. */
   #open = 0;
   /** What was said on each way that did not. */
-  readonly #refusals = new Map<WayIn, string>();
+  readonly #refusals = new Map<WayIn, { readonly why: string; readonly refusal: Refusal | null }>();
   #triedFirstAtMs = Number.NEGATIVE_INFINITY;
   #shut: { readonly error: ShutOut; readonly untilMs: number; readonly pauseMs: number } | null = null;
 
@@ -75,11 +79,27 @@ export class WaysIn {
     return way?.user === SUPERUSER ? way.database : "postgres";
   }
 
-  /** Null: the superuser gets in. */
+  /** Null: the superuser gets in, or others do not either. */
   get problem(): EntryProblem | null {
     const isSuperuser = this.#shut === null && WAYS[this.#open]?.user === SUPERUSER;
     const [first] = this.#refusals.values();
-    return isSuperuser || first === undefined ? null : { why: first, remedy: remedyFor(first) };
+    if (isSuperuser || first === undefined || first.refusal !== null) return null;
+    return { why: first.why, remedy: remedyFor(first.why) };
+  }
+
+  /** What others are told, too. A fault counts only if no way is open: it may be of one database. Null: nothing. */
+  get refusal(): Refusal | null {
+    const told = [...this.#refusals.values()].flatMap(({ refusal }) => refusal ?? []);
+    const of = (cause: Refusal["cause"]) => told.find((each) => each.cause === cause);
+    return of("memory") ?? (this.#shut === null ? null : of("fault")) ?? of("full") ?? null;
+  }
+
+  /** Another server runs now: what the one before said of itself is not held against it. */
+  noteNewServer(): void {
+    if (this.refusal === null) return;
+    this.#refusals.clear();
+    this.#open = 0;
+    this.#shut = null;
   }
 
   /** Whether there is a better way by now than the one that was taken. */
@@ -96,7 +116,8 @@ export class WaysIn {
   async take<T>(enter: (way: WayIn) => Promise<T>, needsSuperuser = false): Promise<T> {
     const nowMs = this.#clock.nowMs();
     if (!needsSuperuser && this.#shut !== null && nowMs < this.#shut.untilMs) throw this.#shut.error;
-    const isFirstDue = needsSuperuser || nowMs - this.#triedFirstAtMs >= FIRST_AGAIN_MS;
+    const againMs = this.refusal === null ? FIRST_AGAIN_MS : TROUBLE_AGAIN_MS;
+    const isFirstDue = needsSuperuser || nowMs - this.#triedFirstAtMs >= againMs;
     if (isFirstDue) this.#triedFirstAtMs = nowMs;
     const from = isFirstDue || this.#shut !== null ? 0 : this.#open;
     for (const way of WAYS.slice(from)) {
@@ -107,11 +128,12 @@ export class WaysIn {
         return result;
       } catch (error) {
         if (!isRefusal(error)) throw error;
-        this.#refusals.set(way, whyRefused(way, error));
+        const refusal = refusalOf(error);
+        this.#refusals.set(way, { why: refusal?.why ?? whyRefused(way, error), refusal });
       }
     }
-    const [why = "PostgreSQL refuses the member"] = this.#refusals.values();
-    const error = new ShutOut(why);
+    const [first] = this.#refusals.values();
+    const error = new ShutOut(first?.why ?? "PostgreSQL refuses the member");
     if (!needsSuperuser) this.#isShut(error, nowMs);
     throw error;
   }
@@ -123,7 +145,11 @@ export class WaysIn {
   }
 
   #isShut(error: ShutOut, nowMs: number): void {
-    const pauseMs = Math.min(NONE_AGAIN_MS_MAX, 2 * (this.#shut?.pauseMs ?? NONE_AGAIN_MS / 2));
+    const isTrouble = [...this.#refusals.values()].some(({ refusal }) => refusal !== null);
+    const pauseMs = Math.min(
+      isTrouble ? TROUBLE_AGAIN_MS : NONE_AGAIN_MS_MAX,
+      2 * (this.#shut?.pauseMs ?? NONE_AGAIN_MS / 2),
+    );
     this.#shut = { error, untilMs: nowMs + pauseMs, pauseMs };
   }
 }

@@ -4,6 +4,7 @@ import type { Clock } from "../base/clock.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
+import type { Refusal } from "../cluster/refusal.ts";
 import { hasShutDown } from "../postgres/control-data.ts";
 import {
   closeToOthers,
@@ -26,6 +27,7 @@ import {
 import { giveOrdinaryPriority, serverEnvironment } from "../postgres/program.ts";
 import { saidOf } from "../postgres/try-config.ts";
 import { hasProcessEnded, openProcess } from "./libc.ts";
+import { lostSocket } from "./lost-socket.ts";
 import { isSameProcess, parentOf, processState, processTitle } from "./process-table.ts";
 
 export interface RunningPostmaster {
@@ -95,6 +97,7 @@ export class Postmaster {
   #isStopping = false;
   #isReloadOwed = false;
   #logStart = 0;
+  #socket: { readonly of: Held; readonly at: PidFile["socket"] } | null = null;
 
   constructor(options: PostmasterOptions) {
     this.#options = options;
@@ -104,6 +107,17 @@ export class Postmaster {
     if (this.#running === null) return null;
     const { pid, startedAtMs, startTicks } = this.#running;
     return { pid, startedAtMs, startTicks };
+  }
+
+  /** Null: the running server has its Unix socket, or has made none yet. */
+  get lostSocket(): Refusal | null {
+    const running = this.#running;
+    if (running === null) return null;
+    if (this.#socket?.of !== running) {
+      const file = readPidFile(this.#options.dataDirectory);
+      this.#socket = file?.pid === running.pid && file.hasSockets ? { of: running, at: file.socket } : null;
+    }
+    return this.#socket?.at == null ? null : lostSocket(this.#socket.at);
   }
 
   /** Every process of the server that runs, itself among them. */

@@ -24,6 +24,7 @@ import type {
   WorkProgress,
 } from "../cluster/observation.ts";
 import type { Parameters } from "../cluster/parameters.ts";
+import type { Refusal } from "../cluster/refusal.ts";
 import type { FoundRestore, RestoreQuestion, RestoreReport } from "../cluster/restore.ts";
 import type { Ancestor } from "../cluster/timelines.ts";
 
@@ -149,6 +150,8 @@ export interface SupervisorReport {
     readonly state?: PostmasterState;
     /** It was told to promote: what still is in recovery is on its way out of it. */
     readonly isPromoted?: boolean;
+    /** Absent: it has its Unix socket, or has made none yet. */
+    readonly lostSocket?: Refusal;
     /** By its processes; null: it has none. Only with `isStarting`. Absent: not asked for, or a release that does not say it. */
     readonly walReceiver?: WalReceiver | null;
   } | null;

@@ -624,16 +624,16 @@ export class Supervisor {
   }
 
   #lookAtPostmaster(isStarting: boolean): SupervisorReport["postmaster"] {
-    const { running } = this.#postmaster;
+    const { running, lostSocket } = this.#postmaster;
     // Where it has just ended, its end is told in a moment.
-    return running === null
-      ? null
-      : {
-          ...running,
-          state: processState(running.pid) ?? "running",
-          isPromoted: this.#promotion.isOn(running),
-          ...(isStarting ? { walReceiver: this.#walReceiver() } : {}),
-        };
+    if (running === null) return null;
+    return {
+      ...running,
+      state: processState(running.pid) ?? "running",
+      isPromoted: this.#promotion.isOn(running),
+      ...(lostSocket === null ? {} : { lostSocket }),
+      ...(isStarting ? { walReceiver: this.#walReceiver() } : {}),
+    };
   }
 
   #walReceiver(): WalReceiver | null {

@@ -173,6 +173,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
       "restored-by-hand",
       "said-and-done",
       "set-back-data",
+      "sick-servers",
       "side-by-side",
       "spec",
       "stale-reads",

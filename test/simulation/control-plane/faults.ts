@@ -43,6 +43,7 @@ interface Shares {
   readonly authorities?: number;
   readonly copies?: number;
   readonly lockOuts?: number;
+  readonly sicknesses?: number;
   readonly snapshots?: number;
   readonly pauses?: number;
   readonly moves?: number;
@@ -63,6 +64,7 @@ const MORE: Partial<Readonly<Record<Theme, Shares>>> = {
   authorities: { authorities: 150 },
   copies: { copies: 40 },
   "lock-outs": { lockOuts: 60, freezes: 30 },
+  sickness: { sicknesses: 60 },
   snapshots: { snapshots: 60, pauses: 30 },
   moves: { moves: 30 },
   stops: { stops: 120 },
@@ -143,6 +145,7 @@ export class Faults {
       [more.authorities ?? 3, () => people.turnAuthority()],
       [more.copies ?? 0, (host) => this.#copies.make(host)],
       [more.lockOuts ?? 0, (host) => this.#lockOut(host)],
+      [more.sicknesses ?? 0, (host) => this.#sicken(host)],
       [more.snapshots ?? 0, (host) => this.#setBack(host)],
       [more.pauses ?? 0, (host) => this.#pauseMachine(host)],
       [more.moves ?? 0, (host) => this.#moves.make(host)],
@@ -210,6 +213,7 @@ export class Faults {
       host.process?.thaw();
       host.postgres.thaw();
       host.postgres.isClosed = false;
+      host.postgres.lacksLocale = false;
       this.#mendDisk(host);
       host.supervisor.failingStarts = 0;
       host.supervisor.breaksRewind = false;
@@ -336,6 +340,23 @@ export class Faults {
       for (const { postgres } of isEverywhere ? hosts : [host]) postgres.isClosed = false;
       this.#world.note("nobody is locked out any more");
     });
+  }
+
+  /** A host loses a locale for a while. Or servers lose their shared memory, which nobody but their members mends. */
+  #sicken(host: Host): void {
+    const { chance, hosts } = this.#world;
+    if (chance.is(0.4)) {
+      host.postgres.lacksLocale = true;
+      this.#world.note(`${host.name} lacks a locale`);
+      this.#later(host, () => {
+        host.postgres.lacksLocale = false;
+      });
+      return;
+    }
+    for (const { name, postgres } of chance.is(0.3) ? hosts : [host]) {
+      postgres.sickness = { server: postgres.server, isShutOut: chance.is(0.5) };
+      this.#world.note(`${name} loses its shared memory`);
+    }
   }
 
   /**

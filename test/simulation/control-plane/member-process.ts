@@ -84,6 +84,11 @@ export class MemberProcess {
       slots: () => this.#slots?.status ?? null,
       logical: () => this.#logicalSlots?.status ?? null,
       certificates: () => certificates.status,
+      databases: () => ({
+        troubles: host.postgres.lacksLocale
+          ? [{ database: "shop", kind: "login", name: "", why: "no locale" }]
+          : [],
+      }),
       clock,
       log,
     });

@@ -39,6 +39,8 @@ function delayMs({ chance, theme, isHealed }: World): number {
   return chance.share() * (dice < 0.97 ? 60 : 400);
 }
 
+const LOST_MEMORY = { cause: "memory", why: "could not open shared memory segment" } as const;
+
 const LIMIT = { running: 100, wanted: 100 };
 const LIMITS: ServerLimits = {
   max_connections: LIMIT,
@@ -180,6 +182,8 @@ export class ModelProbePort implements ProbePort {
     return this.#ask(deadlineMs, mute, () => {
       if (!postgres.isOpen) return { kind: "starting", detail: "it takes no connections" };
       if (postgres.isFrozen) return null;
+      if (postgres.isSick && postgres.sickness?.isShutOut === true)
+        return { kind: "closed", detail: LOST_MEMORY.why, outside: null, refusal: LOST_MEMORY };
       return postgres.isClosed
         ? { kind: "closed", detail: "nobody may log in", outside: this.#outside() }
         : this.#seen();
@@ -198,6 +202,8 @@ export class ModelProbePort implements ProbePort {
       if (!postgres.isOpen)
         return { connection: "unknown", write: "unknown", detail: "it takes no connections" };
       if (postgres.isFrozen) return null;
+      if (postgres.isSick)
+        return { connection: "unknown", write: "unknown", detail: null, refusal: LOST_MEMORY };
       if (postgres.isClosed) return { connection: "unknown", write: "unknown", detail: null };
       isConnected = true;
       const parameters = withParameters ? { pendingRestart: [], limits: LIMITS } : {};
@@ -235,7 +241,8 @@ export class ModelProbePort implements ProbePort {
     const { postgres } = this.#host;
     const { server } = postgres;
     const result = await this.#ask<"done" | "gone" | "late">(deadlineMs, "late", () => {
-      if (!postgres.isOpen || postgres.isClosed || postgres.server !== server) return "gone";
+      if (!postgres.isOpen || postgres.isClosed || postgres.isSick || postgres.server !== server)
+        return "gone";
       if (postgres.isFrozen || postgres.isDiskStuck) return null;
       work();
       return "done";

@@ -116,6 +116,10 @@ export class ModelPostgres {
   isFrozen = false;
   /** Somebody changed roles and databases so that it lets its member into none. */
   isClosed = false;
+  /** The server that has lost its shared memory, and whether its member's session went with it. */
+  sickness: { readonly server: number; readonly isShutOut: boolean } | null = null;
+  /** Its host lacks the locale of a database. */
+  lacksLocale = false;
   /** Nothing can be written. */
   isDiskStuck = false;
   /** It ended as a primary, and its last record is the checkpoint that it ended with. */
@@ -146,6 +150,11 @@ export class ModelPostgres {
   constructor(name: string, world: ModelWorld) {
     this.name = name;
     this.#world = world;
+  }
+
+  /** Only a restart ends it. */
+  get isSick(): boolean {
+    return this.isRunning && this.sickness?.server === this.server;
   }
 
   get isRunning(): boolean {

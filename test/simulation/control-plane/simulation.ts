@@ -205,6 +205,7 @@ export class Simulation {
 
   /** The cluster takes writes, and every member streams or reigns. */
   isWhole(): boolean {
+    if (this.#world.hosts.some(({ postgres }) => postgres.isSick)) return false;
     const { latest, hosts } = this.#world;
     const { reign } = latest;
     if (this.#world.isBeyondHelp) return true;

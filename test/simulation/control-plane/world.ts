@@ -57,6 +57,7 @@ export type Theme =
   | "short-wal"
   | "copies"
   | "lock-outs"
+  | "sickness"
   | "snapshots"
   | "authorities"
   | "moves"

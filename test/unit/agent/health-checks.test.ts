@@ -128,7 +128,19 @@ test("HealthChecks keeps pending restarts until the next answer, or until the se
   at(2_000);
   checks.consider(PRIMARY, "running");
   await answer(WORKS);
-  expect(checks.pendingRestart).toEqual(["max_connections"]);
+  expect(checks.told.pendingRestart).toEqual(["max_connections"]);
   checks.consider({ kind: "absent" }, null);
-  expect(checks.pendingRestart).toEqual([]);
+  expect(checks.told).toEqual({});
+});
+
+test("HealthChecks counts a refusal from when it was seen, and does not hold it against the next server", async () => {
+  const { checks, at, answer } = checked();
+  const refusal = { cause: "memory", why: "gone" } as const;
+  checks.consider(PRIMARY, "running", "first");
+  await answer({ ...WORKS, refusal });
+  checks.consider(PRIMARY, "running", "first");
+  at(2_000);
+  expect(checks.consider(PRIMARY, "running", "first").refusal).toEqual({ ...refusal, forMs: 2_000 });
+  expect(checks.refusalOf("second")).toBeNull();
+  expect(checks.consider(PRIMARY, "running", "second").refusal).toBeUndefined();
 });

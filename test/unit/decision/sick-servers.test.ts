@@ -1,0 +1,148 @@
+/** Servers that refuse sessions, hosts that lack what a database needs, and a member that is only slow. */
+import { describe, expect, test } from "bun:test";
+import type { DatabaseTrouble } from "../../../src/cluster/database-troubles.ts";
+import type { MemberStatus } from "../../../src/cluster/observation.ts";
+import type { RefusalCause } from "../../../src/cluster/refusal.ts";
+import { DEFAULT_SPEC } from "../../../src/cluster/spec.ts";
+import { LEASED_COHORT } from "../../../src/decision/choose-successor.ts";
+import { decideCluster } from "../../../src/decision/decide-cluster.ts";
+import {
+  clusterState,
+  clusterView,
+  cohort,
+  epoch,
+  id,
+  lsn,
+  member,
+  NOW_MS,
+  pledgedStandby,
+  primary,
+  reign,
+  standby,
+} from "../../support/situation.ts";
+
+type More = Partial<MemberStatus>;
+
+const CALM = { connectionFailingMs: null, writeFailingMs: null, postmasterStoppedMs: null, detail: null };
+const refusing = (cause: RefusalCause, forMs = 5_000): More => ({
+  checks: { ...CALM, refusal: { cause, why: "no", forMs } },
+});
+const admitting = (admittedAgoMs = 500): More => ({ checks: { ...CALM, admittedAgoMs } });
+const having = (...kinds: readonly DatabaseTrouble["kind"][]): More => ({
+  databases: { troubles: kinds.map((kind) => ({ database: "shop", kind, name: "", why: "no" })) },
+});
+const ASYNC = { ...DEFAULT_SPEC, durability: { mode: "async", maxLagBytes: 2 ** 24 } } as const;
+
+function serving(m1: More, m2: More, m3 = m2, state = clusterState()) {
+  return decideCluster(
+    clusterView(state, {
+      m1: { postgres: primary(1, ["m2", "m3"]), more: m1 },
+      m2: { postgres: standby(), more: m2 },
+      m3: { postgres: standby(), more: m3 },
+    }),
+  );
+}
+
+const FENCED = { change: { kind: "fence", reason: "not-taking-connections", preferredId: null } };
+
+describe("a primary that refuses new sessions", () => {
+  test.each(["memory", "socket", "fault"] as const)("is replaced: %s", (cause) => {
+    expect(serving(refusing(cause), admitting())).toMatchObject(FENCED);
+    expect(serving(refusing(cause, 3_000), admitting())).toMatchObject({ reason: "steady" });
+  });
+
+  test.each(["full", "stopping", "socket-directory"] as const)("stays: %s", (cause) => {
+    expect(serving(refusing(cause, 600_000), admitting())).toMatchObject({ reason: "steady" });
+  });
+
+  test("stays with a fault that the standbys have, or may have by now", () => {
+    const held = { kind: "hold", reason: "not-taking-connections" };
+    expect(serving(refusing("fault", 600_000), refusing("fault"))).toMatchObject(held);
+    expect(serving(refusing("fault"), admitting(4_500))).toMatchObject(held);
+  });
+
+  test("waits for standbys that need a restart too, and then is restarted without them", () => {
+    expect(serving(refusing("memory"), refusing("memory"))).toMatchObject({ kind: "hold" });
+    expect(serving(refusing("memory", 15_000), refusing("memory"))).toMatchObject(FENCED);
+  });
+
+  test("is restarted if it is alone, but only where that helps", () => {
+    const state = clusterState({ members: [member("m1")], reign: reign({ cohort: cohort(0) }) });
+    const alone = (more: More) =>
+      decideCluster(clusterView(state, { m1: { postgres: primary(0, []), more } }, { selfId: id("m1") }));
+    expect(alone(refusing("memory"))).toMatchObject(FENCED);
+    expect(alone(refusing("fault"))).toMatchObject({ kind: "hold" });
+  });
+
+  test("comes back first under a lease, because it alone may have commits", () => {
+    const state = clusterState({ spec: ASYNC, reign: reign({ cohort: LEASED_COHORT }) });
+    expect(serving(refusing("memory"), {}, {}, state)).toMatchObject({ change: { preferredId: id("m1") } });
+  });
+});
+
+describe("a standby whose host lacks something", () => {
+  const fence = { reason: "member-lost", preferredId: null, fencedAtWallMs: 0 };
+  const preferred = member("m2", { tags: { failoverPriority: 10, isNoFailover: false } });
+  const state = clusterState({ members: [member("m1"), preferred, member("m3")], reign: reign({ fence }) });
+  const promises = { pledgedEpoch: epoch(1) };
+  const afterLoss = (m1: More | null, m2: More, m3: More, behindBytes = 0) => {
+    const ahead = pledgedStandby();
+    const behind = { ...ahead, receivedLsn: lsn(ahead.receivedLsn - behindBytes) };
+    return decideCluster(
+      clusterView(state, {
+        ...(m1 === null ? {} : { m1: { postgres: primary(1, ["m2", "m3"]), more: m1, silentMs: 5_000 } }),
+        m2: { postgres: ahead, promises, more: m2 },
+        m3: { postgres: behind, promises, more: m3 },
+      }),
+    );
+  };
+  const appointed = (name: string) => ({ change: { kind: "appoint", memberId: id(name) } });
+
+  test.each(["login", "library", "collation", "version"] as const)("is passed over: %s", (kind) => {
+    expect(afterLoss(having(), having(kind), having())).toMatchObject(appointed("m3"));
+    expect(afterLoss(null, having(kind), having())).toMatchObject(appointed("m3"));
+  });
+
+  test("is not held to what the primary lacked, too", () => {
+    expect(afterLoss(having("library"), having("library"), having())).toMatchObject(appointed("m2"));
+    expect(afterLoss(null, having("library"), having("library"))).toMatchObject(appointed("m2"));
+  });
+
+  test("holds the failover if it alone has the last commits, unless it only sorts otherwise", () => {
+    expect(afterLoss(having(), having("login"), having(), 8)).toMatchObject({ reason: "successor-unfit" });
+    expect(afterLoss(having(), having("version"), having(), 8)).toMatchObject(appointed("m2"));
+  });
+
+  test("leaves the synchronous standbys while another one is there", () => {
+    expect(serving(having(), having("login"), having())).toMatchObject({
+      change: { cohort: cohort(1, "m3") },
+    });
+    expect(serving(having(), having("login"))).toMatchObject({ reason: "steady" });
+  });
+});
+
+describe("a primary whose lease ended while its member was silent", () => {
+  const seen = {
+    m1: { postgres: primary(0, []), silentMs: 4_000 },
+    m2: { postgres: pledgedStandby(), promises: { pledgedEpoch: epoch(1) } },
+    m3: { postgres: pledgedStandby(), promises: { pledgedEpoch: epoch(1) } },
+  };
+
+  test.each([
+    [NOW_MS - 500, id("m1")],
+    [NOW_MS - 60_000, null],
+  ])("is preferred only if PostgreSQL outlived the member this time", (outlivedAtMs, preferredId) => {
+    const state = clusterState({ spec: ASYNC, reign: reign({ cohort: LEASED_COHORT }) });
+    expect(decideCluster(clusterView(state, seen, { outlivedAtMs }))).toMatchObject({
+      change: { kind: "fence", preferredId },
+    });
+  });
+
+  test("is waited for, but not for ever", () => {
+    const fence = { reason: "member-lost", preferredId: id("m1"), fencedAtWallMs: 0 };
+    const state = clusterState({ spec: ASYNC, reign: reign({ cohort: LEASED_COHORT, fence }) });
+    const decidedAt = (ms: number) => decideCluster(clusterView(state, seen, { fenceSinceMs: NOW_MS - ms }));
+    expect(decidedAt(5_000)).toMatchObject({ reason: "primary-restarting" });
+    expect(decidedAt(11_000)).toMatchObject({ change: { kind: "appoint" } });
+  });
+});
