@@ -24,7 +24,6 @@ import {
 import { decideCluster } from "../decision/decide-cluster.ts";
 import { type ConfigDecision, decideConfig, type GroupView } from "../decision/decide-config.ts";
 import { decideMembership, isStopping } from "../decision/decide-membership.ts";
-import { STILL_STREAMING } from "../decision/paused-before.ts";
 import { REASONS, type Reason } from "../decision/reasons.ts";
 import { NO_REIGN_SEEN, type ReignSeen, seeReign } from "../decision/reign-seen.ts";
 import { type ReplaySeen, seeReplay } from "../decision/replay-seen.ts";
@@ -74,7 +73,6 @@ export class LeaderLoop {
   #handOver: HandOver | null = null;
   #restart: RestartSeen = NO_RESTART_SEEN;
   #replay: ReplaySeen | null = null;
-  #outlivedAtMs: number | null = null;
   readonly #grants: LeaseGrants;
   #decision: { readonly reason: Reason; readonly detail: string | null; readonly sinceMs: number } | null =
     null;
@@ -166,9 +164,8 @@ export class LeaderLoop {
       handOver: this.#handOver,
       restartSeen: this.#restart,
       replaySeen: this.#replay,
-      outlivedAtMs: this.#outlivedAtMs,
     };
-    if (outlivesMember(view)) this.#outlivedAtMs = nowMs;
+    if (outlivesMember(view)) this.#streamedAtMs = nowMs;
     const group: GroupView = {
       state,
       selfId,
@@ -179,7 +176,6 @@ export class LeaderLoop {
     const isInformed = this.#isInformed();
     if (isInformed) this.#changeGroup(group, nowMs);
     const urgent = decideCluster(view);
-    if (STILL_STREAMING.has(urgent.reason)) this.#streamedAtMs = nowMs;
     const decision =
       urgent.kind === "hold" && isInformed ? (decideMembership(view, group) ?? urgent) : urgent;
     // It comes every minute, and says nothing of the cluster.

@@ -40,8 +40,6 @@ export interface ClusterView {
   readonly restartSeen?: RestartSeen;
   /** The replay of the appointed member before it opens. Absent or null: none was seen. */
   readonly replaySeen?: ReplaySeen | null;
-  /** When this leader last saw the primary's PostgreSQL outlive its member (`outlivesMember`). Absent or null: never. */
-  readonly outlivedAtMs?: number | null;
 }
 
 /** Whether the primary's host allows a switchover to this member. */

@@ -2,14 +2,7 @@
 import type { Reign } from "../cluster/state.ts";
 import { downForMs } from "../cluster/write-pause.ts";
 import type { ClusterView } from "./cluster-view.ts";
-import type { Reason } from "./reasons.ts";
 import type { Lost } from "./suspicion.ts";
-
-/** The leader's decisions while the primary's member is silent and its PostgreSQL works. */
-export const STILL_STREAMING: ReadonlySet<Reason> = new Set([
-  "primary-silent-but-streaming",
-  "primary-outlives-lease",
-]);
 
 /** From the end of the primary's service until now. */
 export function pausedBeforeMs(view: ClusterView, reign: Reign, { reason, detectionMs }: Lost): number {

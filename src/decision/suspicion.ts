@@ -94,6 +94,9 @@ export function judgePrimary(view: ClusterView, reign: Reign): Judgement {
 
 // ---- silence ----------------------------------------------------------------------------------------------------------
 
+/** A stream from a dead host seems alive for about a second. One that is seen this long after the member fell silent was alive. */
+const OUTLIVED_MS = 1_800;
+
 function judgeSilence(view: ClusterView, reign: Reign): Judgement {
   const { timing } = view.state.spec;
   const silence = silentMs(view, reign.primaryId);
@@ -113,15 +116,14 @@ function judgeSilence(view: ClusterView, reign: Reign): Judgement {
     `no reachable standby streams from ${name}`,
   ]);
   // PostgreSQL outlived its member, so the host did. The supervisor ended it with the lease, and starts the next member.
-  const hasOutlived = (view.outlivedAtMs ?? Number.NEGATIVE_INFINITY) > view.nowMs - silence;
+  const hasOutlived = (view.streamedAtMs ?? Number.NEGATIVE_INFINITY) >= view.nowMs - silence + OUTLIVED_MS;
   return hasOutlived && isLeasedReign(reign) ? { ...verdict, mayComeBack: true } : verdict;
 }
 
-/** The primary's member has been silent for too long, and its PostgreSQL still sends WAL. */
+/** The primary's member is silent, and its PostgreSQL still sends WAL. */
 export function outlivesMember(view: ClusterView): boolean {
   const { reign } = view.state;
-  if (reign === null || silentMs(view, reign.primaryId) < silenceMsMax(view)) return false;
-  return streamingFrom(view, reign).length > 0;
+  return reign !== null && !isHeard(view, reign.primaryId) && streamingFrom(view, reign).length > 0;
 }
 
 /** Soon after an automatic failover silence must last longer. Otherwise an unstable network would cause one failover after another. */

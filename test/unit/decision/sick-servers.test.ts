@@ -130,10 +130,11 @@ describe("a primary whose lease ended while its member was silent", () => {
 
   test.each([
     [NOW_MS - 500, id("m1")],
+    [NOW_MS - 3_000, null],
     [NOW_MS - 60_000, null],
-  ])("is preferred only if PostgreSQL outlived the member this time", (outlivedAtMs, preferredId) => {
+  ])("is preferred only if PostgreSQL outlived the member this time", (streamedAtMs, preferredId) => {
     const state = clusterState({ spec: ASYNC, reign: reign({ cohort: LEASED_COHORT }) });
-    expect(decideCluster(clusterView(state, seen, { outlivedAtMs }))).toMatchObject({
+    expect(decideCluster(clusterView(state, seen, { streamedAtMs }))).toMatchObject({
       change: { kind: "fence", preferredId },
     });
   });
