@@ -20,10 +20,12 @@ import {
   type HandOverQuestion,
   isHostAway,
   silentMs,
+  type WritableSeen,
 } from "../decision/cluster-view.ts";
 import { decideCluster } from "../decision/decide-cluster.ts";
 import { type ConfigDecision, decideConfig, type GroupView } from "../decision/decide-config.ts";
 import { decideMembership, isStopping } from "../decision/decide-membership.ts";
+import { seeWritable } from "../decision/paused-before.ts";
 import { REASONS, type Reason } from "../decision/reasons.ts";
 import { NO_REIGN_SEEN, type ReignSeen, seeReign } from "../decision/reign-seen.ts";
 import { type ReplaySeen, seeReplay } from "../decision/replay-seen.ts";
@@ -68,6 +70,7 @@ export class LeaderLoop {
   #config: { readonly reason: Reason; readonly detail: string | null } | null = null;
   #formerLeaderId: MemberId | null = null;
   #streamedAtMs: number | null = null;
+  #writable: WritableSeen | null = null;
   #currentLeaderId: MemberId | null = null;
   #reign: ReignSeen = NO_REIGN_SEEN;
   #handOver: HandOver | null = null;
@@ -146,6 +149,7 @@ export class LeaderLoop {
     this.#grants.consider(raft.leadingSinceMs);
     this.#restart = seeRestart(this.#restart, state.restart?.step ?? null, consensus.observations, nowMs);
     this.#replay = seeReplay(this.#replay, state.reign, consensus.observations, nowMs);
+    this.#writable = seeWritable(this.#writable, consensus, nowMs);
     const view: ClusterView = {
       state,
       selfId,
@@ -160,6 +164,7 @@ export class LeaderLoop {
       leaseUntilMs: this.#grants.leaseUntilMs(raft.leadingSinceMs),
       primaryLsn: this.#grants.primaryLsn,
       formerLeaderId: this.#formerLeaderId,
+      writableSeen: this.#writable,
       streamedAtMs: this.#streamedAtMs,
       handOver: this.#handOver,
       restartSeen: this.#restart,

@@ -228,6 +228,7 @@ export class MemberLoop {
         local.supervisor.onEvent((event) => {
           const wasStarting =
             this.#status?.postgres.kind === "starting" || this.#running?.plan.reason === "starting";
+          if (event.kind === "postmaster-exited") this.#down.noteStop(this.#options.clock.nowMs());
           this.#failedStarts.note(event, wasStarting, this.#isOutOfSpace);
           this.#turning.wake();
         }),

@@ -5,7 +5,7 @@ import { doubtOfMember } from "../cluster/known-data.ts";
 import { type Member, shouldRun } from "../cluster/member.ts";
 import type { Observation, StandbyStatus } from "../cluster/observation.ts";
 import { failoverOf } from "../cluster/spec.ts";
-import { type ClusterState, memberById } from "../cluster/state.ts";
+import { type ClusterState, memberById, type Reign } from "../cluster/state.ts";
 import type { ReplaySeen } from "./replay-seen.ts";
 import type { RestartSeen } from "./restart-seen.ts";
 
@@ -34,12 +34,19 @@ export interface ClusterView {
   readonly formerLeaderId: MemberId | null;
   /** When standbys were last seen to stream from a primary whose member was silent. Absent or null: never. */
   readonly streamedAtMs?: number | null;
+  /** When this leader first saw the present epoch accept writes. Absent or null: it has not yet. */
+  readonly writableSeen?: WritableSeen | null;
   /** The answer of the hook before-switchover. Absent or null: it was not asked. */
   readonly handOver?: HandOver | null;
   /** How long the present step of a planned restart has taken, as this leader saw it. Absent: none was seen. */
   readonly restartSeen?: RestartSeen;
   /** The replay of the appointed member before it opens. Absent or null: none was seen. */
   readonly replaySeen?: ReplaySeen | null;
+}
+
+export interface WritableSeen {
+  readonly epoch: Reign["epoch"];
+  readonly atMs: number;
 }
 
 /** Whether the primary's host allows a switchover to this member. */

@@ -354,12 +354,14 @@ function decideReign(view: ClusterView, reign: Reign): ClusterDecision {
 function decidePhase(view: ClusterView, reign: Reign, primary: PrimaryStatus): ClusterDecision | null {
   const record = recordOf(view.state, reign.epoch);
   if (record === undefined) return null;
-  const tell = (phase: FailoverPhase) => {
-    const sinceFenceMs = since(view, view.lastFenceSinceMs);
+  const tell = (phase: FailoverPhase, nowMs = view.nowMs) => {
+    const sinceFenceMs = since({ ...view, nowMs }, view.lastFenceSinceMs);
     return propose({ kind: "record-phase", epoch: reign.epoch, phase, sinceFenceMs }, "history-told");
   };
   if (!hasPhase(record, "writable"))
-    return isWritable(view.state, reign.primaryId, primary) ? tell("writable") : null;
+    return isWritable(view.state, reign.primaryId, primary)
+      ? tell("writable", view.writableSeen?.atMs)
+      : null;
   if (hasPhase(record, "rejoined")) return null;
   const others = runningDataMembers(view.state).filter(({ id }) => id !== reign.primaryId);
   const areAllBack = others.every((member) => isFed(view, reign, primary, member));

@@ -1,7 +1,8 @@
-/** For the history: how long clients have been without their primary when its epoch is ended. */
+/** For the history: when the pause of writes at a change of the primary begins and ends, as the leader sees it. */
 import type { Reign } from "../cluster/state.ts";
+import { isWritable } from "../cluster/writable.ts";
 import { downForMs } from "../cluster/write-pause.ts";
-import type { ClusterView } from "./cluster-view.ts";
+import type { ClusterView, WritableSeen } from "./cluster-view.ts";
 import type { Lost } from "./suspicion.ts";
 
 /** From the end of the primary's service until now. */
@@ -18,4 +19,18 @@ export function pausedBeforeMs(view: ClusterView, reign: Reign, { reason, detect
   // PostgreSQL may have outlived its member by days. Standbys notice the end of a stream within `suspectMs`.
   const unstreamedMs = view.nowMs - (view.streamedAtMs ?? Number.NEGATIVE_INFINITY) + suspectMs;
   return Math.round(Math.max(downMs, Math.min(silentMs, unstreamedMs)));
+}
+
+/** The end of the pause is noted at once: its entry in the log waits behind more urgent ones. */
+export function seeWritable(
+  before: WritableSeen | null,
+  { state, observations }: Pick<ClusterView, "state" | "observations">,
+  nowMs: number,
+): WritableSeen | null {
+  const { reign } = state;
+  if (reign === null || before?.epoch === reign.epoch) return before;
+  const status = observations.get(reign.primaryId)?.status;
+  const isOpen =
+    status?.promises.walEpoch === reign.epoch && isWritable(state, reign.primaryId, status.postgres);
+  return isOpen ? { epoch: reign.epoch, atMs: nowMs } : null;
 }

@@ -1,8 +1,16 @@
 import { expect, test } from "bun:test";
 import type { ClusterView } from "../../../src/decision/cluster-view.ts";
-import { pausedBeforeMs } from "../../../src/decision/paused-before.ts";
+import { pausedBeforeMs, seeWritable } from "../../../src/decision/paused-before.ts";
 import type { Reason } from "../../../src/decision/reasons.ts";
-import { clusterState, clusterView, NOW_MS, reign, type Seen, standby } from "../../support/situation.ts";
+import {
+  clusterState,
+  clusterView,
+  NOW_MS,
+  primary,
+  reign,
+  type Seen,
+  standby,
+} from "../../support/situation.ts";
 
 const STATE = clusterState();
 const { suspectMs, electionMsMax } = STATE.spec.timing;
@@ -29,4 +37,11 @@ test("the time in which PostgreSQL worked without its member does not count", ()
   expect(paused("member-gone", 90_000, { silentMs: 90_000 }, { streamedAtMs: NOW_MS - 50 })).toBe(
     50 + suspectMs,
   );
+});
+
+test("the pause ends at the first look that finds the epoch writable", () => {
+  const view = (postgres: Seen["postgres"]) => clusterView(STATE, { m1: { postgres } });
+  expect(seeWritable(null, view(standby()), 1)).toBeNull();
+  const serving = view(primary(1, ["m2", "m3"]));
+  expect(seeWritable(seeWritable(null, serving, 2), serving, 3)).toEqual({ epoch: reign().epoch, atMs: 2 });
 });
