@@ -1,5 +1,7 @@
 /** Carries out one action of a plan. Decides nothing: every `if` lives in `decision/`. Each branch may run twice. */
 import { unreachable } from "../base/assert.ts";
+import type { Log } from "../base/log.ts";
+import { messageOf } from "../base/message-of.ts";
 import type { Action } from "../decision/plan.ts";
 import type { SupervisorErrorCode, SupervisorRequest } from "../supervisor/protocol.ts";
 import type { LocalPostgres } from "./ports.ts";
@@ -34,11 +36,11 @@ export async function perform(action: Action, postgres: LocalPostgres): Promise<
     case "provision":
       return postgres.probe.provision(10 * SECOND_MS);
     case "free-replay":
-      return postgres.probe.freeReplay(SECOND_MS);
+      return freeReplay(postgres);
     case "end-sessions":
       return postgres.probe.endClients(action.whose, SECOND_MS);
     case "checkpoint":
-      return postgres.probe.checkpoint(HOUR_MS);
+      return postgres.probe.checkpoint(action.attemptMs ?? HOUR_MS);
     default: {
       const ask = (what: SupervisorAction) => postgres.supervisor.request(requestOf(what), deadlineMs(what));
       let response = await ask(action);
@@ -48,7 +50,32 @@ export async function perform(action: Action, postgres: LocalPostgres): Promise<
         response = stopped.ok ? await ask(action) : stopped;
       }
       if (!response.ok) throw new ActionFailed(action.kind, response.code, response.message);
+      if (action.kind === "stop" && action.freesReplay === true)
+        postgres.tellReplayFreed?.({ how: "restart", sessions: [] });
     }
+  }
+}
+
+/** The same, but the failure of a mere attempt is only logged. */
+export async function performStep(action: Action, postgres: LocalPostgres, log: Log): Promise<void> {
+  try {
+    await perform(action, postgres);
+  } catch (error) {
+    if (action.kind !== "checkpoint" || action.attemptMs === undefined) throw error;
+    log.warn("member.checkpoint-skipped", { error: messageOf(error) });
+  }
+}
+
+/** What was ended is told also if the rest fails. */
+async function freeReplay({ probe, tellReplayFreed }: LocalPostgres): Promise<void> {
+  const sessions = new Set<string>();
+  try {
+    await probe.freeReplay(SECOND_MS, (session) => {
+      if (session === null) tellReplayFreed?.({ how: "resume", sessions: [] });
+      else sessions.add(session);
+    });
+  } finally {
+    if (sessions.size > 0) tellReplayFreed?.({ how: "terminate", sessions: [...sessions] });
   }
 }
 

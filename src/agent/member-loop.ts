@@ -23,14 +23,12 @@ import type {
   Promises,
   SpecInForce,
   SupervisorStatus,
-  SynchronousStatus,
   SyslogStatus,
 } from "../cluster/observation.ts";
 import type { ProbedStatus } from "../cluster/probed-server.ts";
 import type { SlotsStatus } from "../cluster/replication-slots.ts";
 import { mayDegrade } from "../cluster/spec.ts";
 import { type ClusterState, type CohortName, leaseMsOf, newestCohort } from "../cluster/state.ts";
-import { isNamedIn } from "../cluster/synchronous-standby-names.ts";
 import { decideMember } from "../decision/decide-member.ts";
 import type { MemberView, WalReach } from "../decision/member-view.ts";
 import type { Action, Pace, Plan } from "../decision/plan.ts";
@@ -41,7 +39,7 @@ import { NO_REIGN_SEEN, type ReignSeen, seeReign } from "../decision/reign-seen.
 import { servedRole } from "../decision/served-role.ts";
 import { CutOffWatch } from "./cut-off-watch.ts";
 import { DownWatch } from "./down-watch.ts";
-import { perform, saysOfArchive } from "./execute.ts";
+import { perform, performStep, saysOfArchive } from "./execute.ts";
 import { FailedStarts } from "./failed-starts.ts";
 import { HealthChecks } from "./health-checks.ts";
 import type { LeaseGrant } from "./lease-grants.ts";
@@ -57,10 +55,12 @@ import { newsOf } from "./news.ts";
 import { OutsideView, witnessesOf } from "./outside-view.ts";
 import type { HooksPort, LocalPostgres } from "./ports.ts";
 import { PrimaryWatch } from "./primary-watch.ts";
+import { ReplayWatch } from "./replay-watch.ts";
 import { RetryLater } from "./retry-later.ts";
 import { endsServer, keyOf, mayOvertake } from "./running-plans.ts";
 import { SlotWatch } from "./slot-watch.ts";
 import { StreamingMonitor } from "./streaming-monitor.ts";
+import { SynchronousWatch } from "./synchronous-watch.ts";
 import { Turning } from "./turning.ts";
 import { UpstreamWatch } from "./upstream-watch.ts";
 
@@ -137,9 +137,7 @@ export class MemberLoop {
   readonly #retryLater = new RetryLater();
   readonly #unsubscribe: (() => void)[] = [];
   #running: Running | null = null;
-  #synchronous: SynchronousStatus | null = null;
-  /** At so many looks in a row every walsender went by it. */
-  #looksInEffect = 0;
+  readonly #synchronous = new SynchronousWatch();
   readonly #watch = new PrimaryWatch();
   readonly #outside = new OutsideView(() => {
     const { consensus, selfId } = this.#options;
@@ -157,6 +155,7 @@ export class MemberLoop {
   readonly #down = new DownWatch();
   readonly #upstream = new UpstreamWatch();
   readonly #slot = new SlotWatch();
+  readonly #replay = new ReplayWatch();
   readonly #failedStarts = new FailedStarts();
   #isOutOfSpace = false;
   /** How often WAL was fetched from the archive since this member streamed last. */
@@ -338,7 +337,7 @@ export class MemberLoop {
       canCopySlots: status.canCopySlots === true,
       avoidsSlot: this.#slot.isAvoided(nowMs),
     };
-    const plan = decideMember(view);
+    const plan = decideMember(this.#replay.note(view, nowMs));
     this.#upstream.note(view, consensus.state.reign, nowMs);
     this.#slot.note(view, nowMs);
     this.#publish(status, plan, cohortKnown);
@@ -389,31 +388,9 @@ export class MemberLoop {
     seen: Extract<ProbedStatus, { kind: "primary" }>,
   ): Pick<PrimaryStatus, "synchronous" | "standbys" | "commitWaitMs"> {
     return {
-      synchronous: this.#synchronousOf(seen),
+      synchronous: this.#synchronous.note(seen, this.#running?.plan.reason === "configuring"),
       ...this.#watch.observe(seen, this.#options.clock.nowMs()),
     };
-  }
-
-  /**
-   * The effective setting, and a WAL position at or after the moment at which it took effect. While the configuration is
-   * being changed the old one is still reported: it counts only once the plan, with its checkpoint, is through.
-   *
-   * The session that shows the setting may have read it before the walsenders, which release commits. So the position is taken anew until
-   * each of them shows the standing that the setting gives its standby, and once more, since their standing does not show a new k.
-   */
-  #synchronousOf(seen: Extract<ProbedStatus, { kind: "primary" }>): SynchronousStatus {
-    const names = seen.synchronousStandbyNames;
-    const isSame = this.#synchronous?.names === names;
-    if (isSame && this.#synchronous !== null && this.#looksInEffect > 1) return this.#synchronous;
-    const isChanging = this.#running?.plan.reason === "configuring";
-    if (isChanging && this.#synchronous !== null) return this.#synchronous;
-    const isInEffect = seen.standbys.every(
-      ({ name, state, syncState }) =>
-        state !== "streaming" || (syncState === "quorum") === isNamedIn(names, name),
-    );
-    this.#looksInEffect = isInEffect ? (isSame ? this.#looksInEffect : 0) + 1 : 0;
-    this.#synchronous = { names, sinceLsn: seen.writtenLsn };
-    return this.#synchronous;
   }
 
   /** Of which cohort the next look tells: a plan that was decided on an older one may still bring that one into effect. */
@@ -505,7 +482,7 @@ export class MemberLoop {
       ...(this.#isLeased() && status.stampMs !== null ? { leaseStampMs: status.stampMs } : {}),
     };
     if (status.postgres.kind !== "primary") {
-      this.#synchronous = null;
+      this.#synchronous.forget();
       this.#watch.forget();
     }
     if (plan.reason !== this.#reason) {
@@ -596,7 +573,7 @@ export class MemberLoop {
         current = action.kind;
         if (this.#running === null || this.#running.plan === plan) this.#acting = current;
         if (endsServer(action)) this.#down.noteStop(clock.nowMs());
-        await perform(action, local);
+        await performStep(action, local, log);
         // Other data: what the old could not do says nothing of it.
         if (action.kind === "clone") {
           this.#failedStarts.forget();

@@ -5,7 +5,7 @@ import type { DatabaseSpec, InsideQuestion } from "../cluster/declared.ts";
 import type { ReplicationReport } from "../cluster/logical-replication.ts";
 import type { SeenLogicalSlots } from "../cluster/logical-slots.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
-import type { HooksStatus } from "../cluster/observation.ts";
+import type { FreedReplay, HooksStatus } from "../cluster/observation.ts";
 import type { SubscriptionPlace } from "../cluster/paused-subscriptions.ts";
 import type { CheckQuestion, CheckResult, ProbedStatus } from "../cluster/probed-server.ts";
 import type { SeenSlots, SlotStep } from "../cluster/replication-slots.ts";
@@ -26,8 +26,8 @@ export interface ProbePort {
   look(deadlineMs: number, instance?: string | null): Promise<ProbedStatus>;
   provision(deadlineMs: number): Promise<void>;
   checkpoint(deadlineMs: number): Promise<void>;
-  /** Ends the sessions that hold up a standby's replay, if any do. */
-  freeReplay(deadlineMs: number): Promise<void>;
+  /** Ends what holds up a standby's replay, if anything does. `onEnded` is told each session; null stands for a pause. */
+  freeReplay(deadlineMs: number, onEnded: (session: string | null) => void): Promise<void>;
   /** Ends the sessions of clients, as `Action` says it. */
   endClients(whose: "clients" | "waiting-clients", deadlineMs: number): Promise<void>;
   /** Opens a new connection and, on a primary that writes nothing else, writes a little WAL. Never rejects. */
@@ -76,6 +76,8 @@ export interface HooksPort {
 export interface LocalPostgres {
   readonly supervisor: SupervisorPort;
   readonly probe: ProbePort;
+  /** For the cluster's events. Never waits, never throws. Absent: nobody listens. */
+  readonly tellReplayFreed?: (freed: FreedReplay) => void;
   readonly settings: Pick<ManagedSettings, "listenAddresses" | "port" | "socketDirectory">;
   readonly hashSettings: (settings: ManagedSettings) => string;
 }

@@ -50,6 +50,7 @@ export const WarningSchema = t.Object(
       t.Literal("database-unusable"),
       t.Literal("collation-differs"),
       t.Literal("replay-paused"),
+      t.Literal("replay-held-up"),
       t.Literal("slot-unused"),
       t.Literal("slot-behind"),
       t.Literal("member-stopped"),

@@ -83,6 +83,7 @@ export const EVENT_SENTENCES: Sentences = {
   "role.certificate": ({ role, by }) => `${by} issued a certificate for the role ${role}`,
   "role.certificate-revoked": ({ role, unnamed, count, by }) =>
     `${by} revoked ${count === 1 ? "a certificate" : `${count} certificates`} of ${listText(role, unnamed)}`,
+  "replay.freed": (fields) => `commits waited for the replay on ${fields.member}, so ${freedText(fields)}`,
   "hook.ran": (fields) => hookText(fields, "ran"),
   "hook.failed": (fields) => hookText(fields, "failed"),
   "config.drift": (fields) => `${driftText(fields)}: it stays, and overrides the settings of the cluster`,
@@ -102,6 +103,12 @@ const VOTING = {
   voter: "it votes",
   learner: "it does not vote",
 } as const;
+
+function freedText({ how, sessions, count }: EventFields["replay.freed"]): string {
+  if (how === "resume") return "guacamole ended its pause";
+  if (how === "restart") return "guacamole stopped PostgreSQL there to start it again: nothing less freed it";
+  return `guacamole ended ${count === 1 ? "a session" : `${count} sessions`} there: ${sessions}`;
+}
 
 function hookText({ hook, member, detail }: EventFields["hook.ran"], what: "ran" | "failed"): string {
   return `the hook ${hook} of ${member} ${what}${detail && `: ${detail}`}`;

@@ -16,6 +16,7 @@ import { describeStop } from "./describe-member.ts";
 import { describePausedSubscriptions } from "./describe-paused.ts";
 import { describeReadOnly } from "./describe-read-only.ts";
 import { describeReleases } from "./describe-releases.ts";
+import { describeHeldReplay } from "./describe-replay.ts";
 import { describeUnreturnedWal } from "./describe-restorable.ts";
 import { describeSlots } from "./describe-slots.ts";
 import { describeSubscriptionTroubles } from "./describe-subscriptions.ts";
@@ -38,7 +39,7 @@ export function describeWarnings(snapshot: ClusterSnapshot, now: string): Cluste
     ...describeRefusals(snapshot),
     ...describeDatabaseTroubles(snapshot),
     ...describeStopped(snapshot),
-    ...describePausedReplay(snapshot),
+    ...describeHeldReplay(snapshot),
     ...describeIdleSlots(snapshot),
     ...describeDeclaredSlots(snapshot),
     ...describeArchiveFailure(snapshot),
@@ -242,23 +243,6 @@ function describeStopped(snapshot: ClusterSnapshot): ClusterDocument["warnings"]
 
 /** On the primary a slot's user may come back soon, so a slot is reported only if it keeps this much WAL. */
 const KEPT_BYTES_TOLD = 2 ** 30;
-
-/** What it was paused for may be forgotten, and the standby shows older and older data. */
-function describePausedReplay(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
-  return snapshot.state.members.flatMap(({ id, name }) => {
-    const postgres = statusOf(snapshot, id)?.postgres;
-    if (postgres?.kind !== "standby" || postgres.isPaused !== true) return [];
-    // An operator wants it so.
-    if (postgres.late !== undefined && postgres.late.untilMs !== null) return [];
-    return [
-      {
-        code: "replay-paused",
-        text: `${name} receives WAL, but replay is paused there: it shows the data of that moment.`,
-        hint: `SELECT pg_wal_replay_resume() on ${name} continues it.`,
-      },
-    ];
-  });
-}
 
 /**
  * Slots are not copied to other members. After a change of the primary they stay on the old one, and keep WAL until

@@ -23,6 +23,21 @@ export function noteDrift(state: ClusterState, command: Command, change: ChangeO
   return accept(state, event(command, isLeft ? "config.drift" : "config.drift-undone", fields));
 }
 
+const SESSIONS_NAMED = 5;
+
+/** What a standby has ended, because commits waited for its replay. */
+export function noteReplayFreed(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"note-replay-freed">,
+): Applied {
+  const member = memberById(state, change.memberId);
+  if (member === undefined) return refuse(state, "member-unknown");
+  const { how, sessions } = change;
+  const named = { sessions: sessions.slice(0, SESSIONS_NAMED).join(", "), count: sessions.length };
+  return accept(state, event(command, "replay.freed", { member: member.name, how, ...named }));
+}
+
 /** What a superuser for a while leaves behind for longer. */
 export function notePowerfulRoles(
   state: ClusterState,

@@ -30,7 +30,13 @@ import {
   setMemberTags,
   setMemberVoting,
 } from "./apply-members.ts";
-import { noteDrift, noteHook, notePowerfulRoles, recordPowerfulRoles } from "./apply-notes.ts";
+import {
+  noteDrift,
+  noteHook,
+  notePowerfulRoles,
+  noteReplayFreed,
+  recordPowerfulRoles,
+} from "./apply-notes.ts";
 import { finishOperation, progressOperation } from "./apply-operations.ts";
 import { acceptLoss, changeSpec, pause, resume } from "./apply-policy.ts";
 import { appoint, changeCohort, fence, recordLineage, recordPhase, settleCohort } from "./apply-reign.ts";
@@ -150,6 +156,7 @@ const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
   "cancel-switchover": cancelSwitchover,
   "note-hook": noteHook,
   "note-drift": noteDrift,
+  "note-replay-freed": noteReplayFreed,
   "request-break-glass": requestBreakGlass,
   "approve-break-glass": approveBreakGlass,
   "extend-break-glass": extendBreakGlass,

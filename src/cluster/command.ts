@@ -6,7 +6,7 @@ import type { DeclaredChanges, PowerfulRoles } from "./declared.ts";
 import type { Scope } from "./identity.ts";
 import type { NotedLocalAccess } from "./local-access.ts";
 import type { DataNote, Member, MemberAddresses, MemberTags, VotingChoice } from "./member.ts";
-import type { ConfigDrift, HookResult } from "./observation.ts";
+import type { ConfigDrift, FreedReplay, HookResult } from "./observation.ts";
 import type { HostOperationKind } from "./operation-kind.ts";
 import type { DroppedSlot } from "./replication-slots.ts";
 import type { RestartStep, RestartStrategy } from "./restart.ts";
@@ -250,6 +250,8 @@ export type Change =
   | ({ readonly kind: "note-hook"; readonly memberId: MemberId } & Omit<HookResult, "atMs">)
   /** Records a manual change of PostgreSQL's configuration on a host. */
   | ({ readonly kind: "note-drift"; readonly memberId: MemberId } & ConfigDrift)
+  /** Records what a member has ended, because commits waited for its replay. */
+  | ({ readonly kind: "note-replay-freed"; readonly memberId: MemberId } & FreedReplay)
   /** Creates a temporary superuser for one person and one client address. The password is not part of the command. */
   | {
       readonly kind: "request-break-glass";

@@ -6,6 +6,7 @@
 import type { BreakGlassEnd } from "./break-glass.ts";
 import type { Scope } from "./identity.ts";
 import type { MemberAddresses, VotingChoice } from "./member.ts";
+import type { FreedReplay } from "./observation.ts";
 import type { HostOperationKind, OperationKind } from "./operation-kind.ts";
 import type { RestartStep } from "./restart.ts";
 
@@ -107,6 +108,8 @@ export interface EventFields {
     count: number;
     serial: string | null;
   };
+  /** `sessions`: the first few of `count`. */
+  readonly "replay.freed": OfMember & { how: FreedReplay["how"]; sessions: string; count: number };
   readonly "hook.ran": HookFields;
   readonly "hook.failed": HookFields;
   readonly "config.drift": DriftFields;

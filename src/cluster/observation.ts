@@ -425,6 +425,14 @@ export interface StandbyStatus {
   readonly isPromoting?: true;
 }
 
+/** What a member has ended, because commits waited for its replay. */
+export interface FreedReplay {
+  /** `resume`: a pause. `terminate`: sessions. `restart`: the server, since nothing less helped. */
+  readonly how: "resume" | "terminate" | "restart";
+  /** Each in words: its process, role and database. */
+  readonly sessions: readonly string[];
+}
+
 export interface LateStatus {
   /** Replay ends at this time. Null: it goes on. */
   readonly untilMs: number | null;

@@ -44,12 +44,15 @@ import { decideSchedule } from "./decide-schedule.ts";
 import { decideSlots } from "./decide-slots.ts";
 import { decideStop } from "./decide-stop.ts";
 import { decideAfterRecovery } from "./going-on.ts";
+import { awaitReplay } from "./held-replay.ts";
 import { isFed } from "./is-fed.ts";
 import { pausedBeforeMs } from "./paused-before.ts";
 import { isLeasedReign } from "./quorum.ts";
 import type { Reason } from "./reasons.ts";
 import { restartsFirst } from "./restart-first.ts";
 import { isShuttingDown, judgePrimary, type Lost, PROMOTION_MS_MAX, type Suspect } from "./suspicion.ts";
+
+const LACK_OF_STANDBYS: readonly Reason[] = ["quorum-lost", "cohort-settling"];
 
 export function decideCluster(view: ClusterView): ClusterDecision {
   const urgent = decideUrgent(view);
@@ -62,6 +65,7 @@ export function decideCluster(view: ClusterView): ClusterDecision {
     decideRestart(view, urgent) ??
     decideAuthority(view, urgent) ??
     decideSlots(view) ??
+    (LACK_OF_STANDBYS.includes(urgent.reason) ? awaitReplay(view) : null) ??
     urgent
   );
 }
@@ -195,6 +199,8 @@ function decideEndOfReign(view: ClusterView, reign: Reign): ClusterDecision | nu
   if (switchover !== null) return decideSwitchover(view, reign, switchover);
   const judgement = judgePrimary(view, reign);
   if (judgement.kind === "healthy") return null;
+  const replay = judgement.reason === "commits-stalled" ? awaitReplay(view) : null;
+  if (replay !== null) return replay;
   if (judgement.kind === "suspect")
     return awaitLeaseEnd(view, reign, judgement) ?? hold(judgement.reason, judgement.detail, judgement.atMs);
   return decideInPlace(view, judgement) ?? whyNotNow(view) ?? fence(view, reign, judgement);

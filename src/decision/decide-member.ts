@@ -10,7 +10,7 @@ import { unreachable } from "../base/assert.ts";
 import { formatLsn } from "../base/lsn.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import type { PostgresStatus, PrimaryStatus, StandbyStatus } from "../cluster/observation.ts";
-import { isNamedByReign, memberById, type Reign, restartStepOf } from "../cluster/state.ts";
+import { isNamedByReign, memberById, type Reign } from "../cluster/state.ts";
 import { desiredSynchronousStandbyNames, isWritable } from "../cluster/writable.ts";
 import { chooseUpstream } from "./choose-upstream.ts";
 import { CLONE_REASONS } from "./clone-reasons.ts";
@@ -20,22 +20,31 @@ import { awaitOperator, forkToKeep, keepData, ownDoubt } from "./data-gate.ts";
 import { decideDelayed } from "./decide-delayed.ts";
 import { decideForeign, decideTakeover, isTakingOver } from "./decide-existing.ts";
 import { decideSickStandby } from "./decide-sick.ts";
-import { decideStoppedMember, isSettled, STANDBY_STOP_MS_MAX } from "./decide-stopped-member.ts";
+import { decideStoppedMember, isSettled } from "./decide-stopped-member.ts";
 import {
   delayInForce,
   followingSettings,
   primarySettings,
+  reignOf,
   standbySettings,
   upstreamOf,
 } from "./desired-settings.ts";
 import { decideGoingOn } from "./going-on.ts";
+import { decideHeldReplay, isReplayHeld } from "./held-replay.ts";
 import { hasReignedBefore, mayHaveFollowedAlone, type Relation, relate, relateRecovery } from "./lineage.ts";
 import type { MemberView } from "./member-view.ts";
 import { fetchOf, type Lack, whatIsGone } from "./missing-wal.ts";
 import { type Action, act, type Plan, wait } from "./plan.ts";
+import {
+  decideHandOver,
+  decideRestartInPlace,
+  isToRestart,
+  restartStandby,
+  stopSickStandby,
+} from "./planned-stops.ts";
 import { isLeasedReign, needsLease } from "./quorum.ts";
-import { REASONS } from "./reasons.ts";
 import { isRestartFirst } from "./restart-first.ts";
+import { REASONS, type Reason } from "./reasons.ts";
 
 type StartingStatus = Extract<PostgresStatus, { kind: "starting" }>;
 
@@ -67,9 +76,9 @@ export function decideMember(view: MemberView): Plan {
     case "foreign":
       return decideStart(view);
     case "starting":
-      return decideStarting(view, postgres);
+      return decideRemedy(view) ?? decideStarting(view, postgres);
     case "unresponsive":
-      return decideMute(view, postgres.detail);
+      return decideRemedy(view) ?? decideMute(view, postgres.detail);
     case "standby":
       return decideStandby(view, postgres);
     case "primary":
@@ -149,6 +158,20 @@ function isMutePrimary({ postgres, hasStandbySignal }: MemberView): boolean {
 /** The server is restarting in place, and would accept writes as soon as it runs. */
 function isStartingPrimary({ postgres, hasStandbySignal, instance }: MemberView): boolean {
   return postgres.kind === "starting" && !hasStandbySignal && instance != null;
+}
+
+/** What an operator has asked for, of a server that is `starting` or `unresponsive`. Null: nothing, or it cannot be done now. */
+function decideRemedy(view: MemberView): Plan | null {
+  const { reign } = view.state;
+  if (reign === null || reign.fence !== null || view.instance == null) return null;
+  if (reign.primaryId === view.selfId) {
+    const reigns = isAppointed(view) && !view.hasStandbySignal;
+    return reigns ? (decideHandOver(view, reign) ?? decideRestartInPlace(view, reign)) : null;
+  }
+  if (isToRestart(view, "standby")) return stopSickStandby();
+  if (whyReplace(view) !== CLONE_REASONS.requested) return null;
+  const clone = decideClone(view, CLONE_REASONS.requested);
+  return clone.actions.length === 0 ? null : clone;
 }
 
 /** After this time a standby that hangs is restarted. */
@@ -341,6 +364,9 @@ function whyReplace(view: MemberView): string | null {
   return isPassedOver ? CLONE_REASONS.notAdopted : null;
 }
 
+/** With these the member has done its part, and waits for PostgreSQL. */
+const FOLLOWING: readonly Reason[] = ["configuring", "connecting", "streaming"];
+
 function decideStandby(view: MemberView, postgres: StandbyStatus): Plan {
   const { reign } = view.state;
   if (reign === null) return wait("waiting-for-primary");
@@ -365,34 +391,18 @@ function decideStandby(view: MemberView, postgres: StandbyStatus): Plan {
   }
   const replacement = whyReplace(view);
   if (replacement !== null) return decideClone(view, replacement);
-  return isToRestart(view, "standby") ? restartStandby(view, reign) : decideFollow(view, reign, postgres);
+  if (isToRestart(view, "standby")) return restartStandby(view, reign);
+  const plan = decideFollow(view, reign, postgres);
+  const isSetUp = plan.actions.length === 0 && FOLLOWING.includes(plan.reason);
+  return (isSetUp ? decideHeldReplay(view, reign, postgres) : null) ?? plan;
 }
 
-/** The failover waits until this replay has finished, and the replay may be blocked by a query. */
-function decideReplay({ isHeldUp, replayedLsn }: StandbyStatus): Plan {
-  return isHeldUp
+/** The failover waits until this replay has finished, and the replay may be held up. */
+function decideReplay(postgres: StandbyStatus): Plan {
+  const { replayedLsn } = postgres;
+  return isReplayHeld(postgres)
     ? act("replaying-own-wal", { kind: "free-replay", replayedLsn })
     : wait("replaying-own-wal", `replayed up to ${formatLsn(replayedLsn)}`, "urgent");
-}
-
-/** It is this member's turn in a planned restart, and the server to restart still runs. */
-function isToRestart({ state, selfId, instance }: MemberView, method: "standby" | "in-place"): boolean {
-  const step = restartStepOf(state, selfId);
-  if (step === null || step.method !== method || step.instance !== instance) return false;
-  return method === "standby" || step.epoch === state.reign?.epoch;
-}
-
-function restartStandby(view: MemberView, reign: Reign): Plan {
-  const { walEpoch, pledgedEpoch } = view.promises;
-  const mayFollow = walEpoch === reign.epoch && pledgedEpoch < reign.epoch;
-  const settings = mayFollow ? followingSettings(view, reign.primaryId) : standbySettings(view, null);
-  return act(
-    "restarting",
-    { kind: "checkpoint" },
-    { kind: "stop", mode: "fast", withinMs: STANDBY_STOP_MS_MAX },
-    { kind: "configure", ...reignOf(reign), settings },
-    { kind: "start", epoch: reign.epoch },
-  );
 }
 
 /** After this time the promotion is requested again, because the signal may have been lost. */
@@ -402,7 +412,7 @@ const PROMOTE_AGAIN_MS = 1_000;
  * The appointed member: first it sets the synchronous standbys, then it is promoted (F1, F4). That happens once per
  * epoch. If the server has crashed since, it waits for the leader, which ends the epoch.
  */
-function decidePromotion(view: MemberView, reign: Reign, { isHeldUp, replayedLsn }: StandbyStatus): Plan {
+function decidePromotion(view: MemberView, reign: Reign, postgres: StandbyStatus): Plan {
   if (view.promises.walEpoch === reign.epoch && reign.lineage !== null) return wait("waiting-for-primary");
   const settings = primarySettings(view);
   const isLeaseNeeded = needsLease(view.state);
@@ -411,9 +421,9 @@ function decidePromotion(view: MemberView, reign: Reign, { isHeldUp, replayedLsn
   if (isConfigured(view, settings)) {
     // With a lease required, the lease comes before the promotion (F6).
     if (isLeaseNeeded && !hasLease) return wait("waiting-for-lease", null, "urgent");
-    // All writes wait for this replay, which is blocked by a query.
-    if (isHeldUp && view.promises.walEpoch === reign.epoch)
-      return act("promoting", { kind: "free-replay", replayedLsn });
+    // All writes wait for this replay, which is held up.
+    if (isReplayHeld(postgres) && view.promises.walEpoch === reign.epoch)
+      return act("promoting", { kind: "free-replay", replayedLsn: postgres.replayedLsn });
     const wasAsked = view.promises.walEpoch === reign.epoch && view.reignKnownMs < PROMOTE_AGAIN_MS;
     return wasAsked ? wait("promoting", null, "urgent") : act("promoting", promote);
   }
@@ -539,17 +549,11 @@ function followAsConfigured(reign: Reign, settings: ManagedSettings): Plan {
   return act("configuring", { kind: "configure", ...reignOf(reign), settings }, { kind: "reload" });
 }
 
-/** If a clean shutdown takes longer than this, the switchover becomes an ordinary failover. */
-const HAND_OVER_MS_MAX = 3_000;
-
 function decidePrimary(view: MemberView, postgres: PrimaryStatus): Plan {
-  const { reign, switchover } = view.state;
+  const { reign } = view.state;
   if (reign === null) return wait("waiting-for-primary");
-  if (switchover !== null && switchover.epoch === reign.epoch) {
-    // With the pledge the last checkpoint proves which standbys have everything, without asking others.
-    const stop: Action = { kind: "stop", mode: "fast", withinMs: HAND_OVER_MS_MAX };
-    return act("handing-over", { kind: "checkpoint" }, stop, { kind: "pledge", epoch: reign.epoch });
-  }
+  const handOver = decideHandOver(view, reign);
+  if (handOver !== null) return handOver;
   const writable = primarySettings(view);
   const settings = settingsIfCutOff(view, writable);
   const isInEffect = postgres.synchronous.names === desiredSynchronousStandbyNames(view.state);
@@ -558,31 +562,15 @@ function decidePrimary(view: MemberView, postgres: PrimaryStatus): Plan {
   if (view.lease !== null && view.lease !== undefined && !needsLease(view.state)) {
     return act("configuring", { kind: "release-lease", epoch: reign.epoch });
   }
+  const restart = decideRestartInPlace(view, reign);
+  if (restart !== null) return restart;
   if (!postgres.isProvisioned) return act("provisioning", { kind: "provision" });
   if (postgres.checkpointTimeline !== postgres.timeline && mayCheckpoint(view, postgres)) {
     return act("checkpointing", { kind: "checkpoint" });
   }
-  if (isToRestart(view, "in-place")) return restartInPlace(view, reign);
   if (view.hasAside) return act("cleaning-up", { kind: "discard-aside" });
   // Until the synchronous standbys are settled, the epoch also depends on earlier ones, so the next look comes soon.
   return isSettled(reign) ? wait("serving") : wait("serving", null, "soon");
-}
-
-/** If a clean shutdown takes longer than this, the primary is not restarted in place, and a failover follows. */
-const IN_PLACE_STOP_MS_MAX = 5_000;
-
-/** The checkpoint runs before the shutdown, while the primary still accepts writes. */
-function restartInPlace(view: MemberView, { epoch }: Reign): Plan {
-  return act(
-    "restarting",
-    { kind: "checkpoint" },
-    {
-      kind: "restart-in-place",
-      epoch,
-      withinMs: IN_PLACE_STOP_MS_MAX,
-      needsLease: needsLease(view.state),
-    },
-  );
 }
 
 /** How long the first checkpoint of an epoch waits for the first commits. */
@@ -624,9 +612,4 @@ function configurePrimary(
 
 function isConfigured(view: MemberView, settings: ManagedSettings): boolean {
   return view.settingsHash === view.hashSettings(settings);
-}
-
-/** What the supervisor stores about an epoch before it accepts WAL of it. */
-function reignOf({ epoch, timelines }: Reign): Pick<Reign, "epoch" | "timelines"> {
-  return { epoch, timelines };
 }

@@ -2,9 +2,7 @@
 import { isNamedByReign, memberById, type Reign } from "../cluster/state.ts";
 import type { MemberView } from "./member-view.ts";
 import { type Action, act, type Plan, wait } from "./plan.ts";
-
-/** How long a standby may write a restartpoint. Without one it would have to replay more WAL after its start. */
-export const STANDBY_STOP_MS_MAX = 20_000;
+import { checkpointFirst, STANDBY_STOP_MS_MAX } from "./planned-stops.ts";
 
 /**
  * An operator stopped this member. Null: nobody did, or it still runs because a commit may rest on it. Until the stop has ended, that is
@@ -18,7 +16,7 @@ export function decideStoppedMember({ state, selfId, postgres }: MemberView): Pl
   );
   if (isUnderWay && !isSettled(state.reign)) return null;
   const stop: Action = { kind: "stop", mode: "fast", withinMs: STANDBY_STOP_MS_MAX };
-  if (postgres.kind === "standby") return act("stopping", { kind: "checkpoint" }, stop);
+  if (postgres.kind === "standby") return act("stopping", checkpointFirst({ postgres }), stop);
   if (postgres.kind === "starting" || postgres.kind === "unresponsive") return act("stopping", stop);
   return wait("stopped-by-operator", stopped.reason ?? null);
 }

@@ -12,6 +12,7 @@ import {
   isNamedByReign,
   memberById,
   memberName,
+  type Reign,
   standbyNameOf,
 } from "../cluster/state.ts";
 import { dataMembers } from "./cluster-view.ts";
@@ -155,4 +156,9 @@ export function upstreamOf(state: ClusterState, id: MemberId): Upstream {
   assert(address !== undefined, "an upstream is a member");
   const at = address.lastIndexOf(":");
   return { host: address.slice(0, at).replace(/^\[(.*)\]$/, "$1"), port: Number(address.slice(at + 1)) };
+}
+
+/** What the supervisor stores about an epoch before it accepts WAL of it. */
+export function reignOf({ epoch, timelines }: Reign): Pick<Reign, "epoch" | "timelines"> {
+  return { epoch, timelines };
 }

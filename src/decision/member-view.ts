@@ -40,6 +40,10 @@ export interface MemberView extends Omit<HeldData, "memberId"> {
   readonly startingMs: number | null;
   /** The primary accepts this standby's connection again and again, but sends it nothing. Absent: no. */
   readonly isRefusedWal?: boolean;
+  /** For how long commits have been waiting for this standby to connect. Absent: they do not. */
+  readonly awaitedMs?: number;
+  /** Meanwhile: for how long its replay has not moved. */
+  readonly replayStillMs?: number;
   /** The member that this standby should follow, and that sent it nothing for a while. Absent or null: none. */
   readonly avoidedUpstreamId?: MemberId | null;
   /** PostgreSQL copies logical slots to standbys, if it is set up for that. Absent: it cannot. */

@@ -19,16 +19,22 @@ export type Pace = "calm" | "soon" | "urgent";
 /** One action. `agent/execute.ts` carries it out and decides nothing. */
 export type Action =
   | MachineRequest
-  /** `withinMs`: after this time a fast stop becomes an immediate one. Absent: the default for open sessions. */
-  | { readonly kind: "stop"; readonly mode: "fast" | "immediate"; readonly withinMs?: number }
+  | {
+      readonly kind: "stop";
+      readonly mode: "fast" | "immediate";
+      /** After this time a fast stop becomes an immediate one. Absent: the default for open sessions. */
+      readonly withinMs?: number;
+      /** Nothing else has ended what holds up replay. */
+      readonly freesReplay?: true;
+    }
   /** Creates the roles that members need. */
   | { readonly kind: "provision" }
-  /** Ends the sessions that replay waits for, at `replayedLsn`. */
+  /** Ends the pause of replay, or the sessions that it waits for, at `replayedLsn`. */
   | { readonly kind: "free-replay"; readonly replayedLsn: Lsn }
   /** Ends the sessions of clients, or of those whose commits wait. Not those of members, break-glass access and the superuser on this host. */
   | { readonly kind: "end-sessions"; readonly whose: "clients" | "waiting-clients" }
-  /** SQL `CHECKPOINT`. */
-  | { readonly kind: "checkpoint" };
+  /** SQL `CHECKPOINT`. With `attemptMs` the plan goes on without it if it fails, or takes longer. */
+  | { readonly kind: "checkpoint"; readonly attemptMs?: number };
 
 /** Does nothing until something changes, and says what it waits for. */
 export function wait(reason: Reason, detail: string | null = null, pace: Pace = "calm"): Plan {

@@ -37,6 +37,8 @@ export const REASONS = {
   "disk-stalled": "The primary's disk does not respond.",
   "disk-full": "The disk is full.",
   "commits-stalled": "Commits wait: the standbys run, but cannot reach the primary.",
+  "replay-awaited":
+    "Commits wait for a standby that has to replay its WAL before it can connect to the primary.",
   "cohort-name-shared":
     "Two servers use the same standby name; commits do not wait for it until only one does.",
   paused: "Automatic failover is paused.",
@@ -145,6 +147,9 @@ export const REASONS = {
   pledging: "The old primary is being replaced: this standby stops receiving from it.",
   "replaying-own-wal":
     "PostgreSQL replays the WAL that it had at its start; the failover waits until its end is known.",
+  "freeing-replay": "Commits need this standby, so the pause or the query that holds up its replay is ended.",
+  "replaying-first":
+    "Commits need this standby. It connects to the primary when it has replayed the WAL that it has.",
   draining: "The primary is shutting down; this standby receives the rest of its WAL.",
   pledged: "No longer receives from the old primary; waits for the new one.",
   superseded: "This PostgreSQL runs as primary, but another one was appointed: it is stopped at once.",

@@ -27,6 +27,8 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
   "disk-stalled": "Repair a standby that can take over, or the disk.",
   "disk-full": "Free space on the disk, or repair a standby whose disk has space.",
   "commits-stalled": "Repair the network between the primary and its standbys.",
+  "replay-awaited":
+    "It continues by itself: guacamole ends a pause or a query that holds up the replay ('guacamole events'). Any other standby that you start helps, too.",
   "most-members-silent": "Check the network of the Raft leader ('guacamole consensus').",
   "majority-lost":
     "Start members until more than half of the voters run: the rest happens by itself. If they are lost for good, 'guacamole recover force-new-group' continues from one that is left.",

@@ -23,6 +23,7 @@ import type { Log } from "../base/log.ts";
 import { ok } from "../base/result.ts";
 import type { Change } from "../cluster/command.ts";
 import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
+import type { FreedReplay } from "../cluster/observation.ts";
 import { memberName } from "../cluster/state.ts";
 import { type MemberConsensus, startConsensus } from "../consensus/consensus-client.ts";
 import { BreakGlassRoles } from "../postgres/break-glass-roles.ts";
@@ -121,10 +122,14 @@ async function startLoops(
   if (!shown.ok) throw new CannotStart(shown.error);
   if (certificateListener !== null) openClientCertificateListener(certificateListener, consensus, material);
   const probe = config.postgres === null ? null : new Probe(serverHere(config.postgres, clock));
+  const tellReplayFreed = (freed: FreedReplay): void => {
+    log.warn("member.replay-freed", { how: freed.how, sessions: freed.sessions.join(", ") });
+    void noteForRecord(consensus, { kind: "note-replay-freed", memberId, ...freed }, clock.wallMs(), log);
+  };
   const local =
     config.postgres === null || supervisor === null || probe === null
       ? null
-      : localPostgres(config.postgres, supervisor, probe);
+      : { ...localPostgres(config.postgres, supervisor, probe), tellReplayFreed };
   supervisor?.onEvent((event) => {
     if (event.kind !== "changed-by-hand") return;
     const { place, names, isLeft } = event;

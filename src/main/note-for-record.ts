@@ -12,7 +12,7 @@ const DEADLINE_MS = 30_000;
 /** Where it cannot be agreed on, the member's own log has it. */
 export async function noteForRecord(
   consensus: Consensus,
-  change: Extract<Change, { readonly kind: "note-hook" | "note-drift" }>,
+  change: Extract<Change, { readonly kind: "note-hook" | "note-drift" | "note-replay-freed" }>,
   atMs: number,
   log: Log,
 ): Promise<void> {

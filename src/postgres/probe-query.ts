@@ -124,28 +124,43 @@ export const LOOK_QUERY = `
     END AS is_provisioned
   FROM recovery`;
 
+const RECOVERY_TARGETS = ["", "_lsn", "_name", "_time", "_xid"].map((end) => `recovery_target${end}`);
+
 /**
- * Ends whoever holds up replay. Of a lock that is known; for anything else replay waits for snapshots that are older than what it
- * applies, so the oldest are among them. A replay that waits already does not read how long it may (`max_standby_streaming_delay`).
+ * Ends what holds up replay, with a row for each session and a null for a pause. Who holds a lock is known. For anything else replay waits
+ * for snapshots that are older than what it applies, so the oldest are among them; for a tablespace it waits for transactions without one,
+ * too. A replay that waits already does not read how long it may (`max_standby_streaming_delay`).
+ *
+ * A server with a recovery target stays paused: there PostgreSQL takes the end of the pause as the order to promote.
  */
 export const FREE_REPLAY_QUERY = `
   WITH replay AS MATERIALIZED (
     SELECT pid, wait_event_type = 'Lock' AS is_locked FROM pg_stat_activity WHERE ${IS_HELD_UP}
   ), locks AS MATERIALIZED (
-    SELECT pid, granted, (locktype, database, relation, page, tuple, virtualxid, transactionid, classid, objid, objsubid)::text AS place
+    SELECT pid, granted, locktype,
+      (locktype, database, relation, page, tuple, virtualxid, transactionid, classid, objid, objsubid)::text AS place
     FROM pg_locks
   ), sessions AS MATERIALIZED (
-    SELECT pid, age(backend_xmin) AS age FROM pg_stat_activity
-    WHERE backend_type = 'client backend' AND pid <> pg_backend_pid() AND backend_xmin IS NOT NULL
-  ), holding AS (
-    SELECT theirs.pid FROM replay
-      JOIN locks AS wanted ON wanted.pid = replay.pid AND NOT wanted.granted
-      JOIN locks AS theirs ON theirs.place = wanted.place AND theirs.granted AND theirs.pid <> wanted.pid
-    UNION
-    SELECT sessions.pid FROM replay, sessions
-    WHERE NOT is_locked AND age = (SELECT max(age) FROM sessions)
+    SELECT pid, coalesce(age(backend_xmin), -1) AS age FROM pg_stat_activity
+    WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()
+      AND (backend_xmin IS NOT NULL OR pid IN (SELECT pid FROM locks WHERE locktype = 'virtualxid'))
+  ), holding AS MATERIALIZED (
+    SELECT pid, format('process %s of role %s in database %s', pid, usename, datname) AS session
+    FROM pg_stat_activity WHERE pid IN (
+      SELECT theirs.pid FROM replay
+        JOIN locks AS wanted ON wanted.pid = replay.pid AND NOT wanted.granted
+        JOIN locks AS theirs ON theirs.place = wanted.place AND theirs.granted AND theirs.pid <> wanted.pid
+      UNION
+      SELECT sessions.pid FROM replay, sessions
+      WHERE NOT is_locked AND age = (SELECT max(age) FROM sessions)
+    )
+  ), resumed AS MATERIALIZED (
+    SELECT pg_wal_replay_resume()
+    WHERE CASE WHEN pg_is_in_recovery() THEN pg_is_wal_replay_paused() ELSE false END
+      AND concat(${RECOVERY_TARGETS.map((name) => `current_setting('${name}')`).join(", ")}) = ''
   )
-  SELECT pg_terminate_backend(pid) FROM holding`;
+  SELECT session FROM holding WHERE pg_terminate_backend(pid)
+  UNION ALL SELECT NULL FROM resumed`;
 
 /**
  * Ends the sessions of clients. Whoever looks after this host stays: the superuser and members on its Unix socket, and break-glass access. So

@@ -154,10 +154,14 @@ export class Probe {
     });
   }
 
-  /** Ends the sessions that replay waits for, one after the other. Rejects if that took too long. */
-  async freeReplay(deadlineMs: number): Promise<void> {
+  /** Ends a pause of replay, or the sessions that it waits for, one after the other. Rejects if that took too long. */
+  async freeReplay(deadlineMs: number, onEnded: (session: string | null) => void): Promise<void> {
     await this.#work(deadlineMs, true, async (sql) => {
-      while ((await sql.unsafe(FREE_REPLAY_QUERY)).length > 0) {
+      for (;;) {
+        const ended = await sql.unsafe<{ session: string | null }[]>(FREE_REPLAY_QUERY);
+        for (const { session } of ended) onEnded(session);
+        // After a pause of its own PostgreSQL shuts down.
+        if (ended.every(({ session }) => session === null)) return;
         await this.#options.clock.sleep(SESSION_END_MS);
         // Replay sleeps for up to a second before it looks whether they have ended; any signal wakes it.
         await sql.unsafe("SELECT pg_reload_conf()");
