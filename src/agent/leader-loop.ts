@@ -31,6 +31,7 @@ import { NO_REIGN_SEEN, type ReignSeen, seeReign } from "../decision/reign-seen.
 import { type ReplaySeen, seeReplay } from "../decision/replay-seen.ts";
 import { NO_RESTART_SEEN, type RestartSeen, seeRestart } from "../decision/restart-seen.ts";
 import { outlivesMember } from "../decision/suspicion.ts";
+import { NO_WAITS_SEEN, seeWaits, type WaitsSeen } from "../decision/waits-seen.ts";
 import { type LeaseGrant, LeaseGrants } from "./lease-grants.ts";
 import { Turning } from "./turning.ts";
 
@@ -75,6 +76,7 @@ export class LeaderLoop {
   #reign: ReignSeen = NO_REIGN_SEEN;
   #handOver: HandOver | null = null;
   #restart: RestartSeen = NO_RESTART_SEEN;
+  #waits: WaitsSeen = NO_WAITS_SEEN;
   #replay: ReplaySeen | null = null;
   readonly #grants: LeaseGrants;
   #decision: { readonly reason: Reason; readonly detail: string | null; readonly sinceMs: number } | null =
@@ -142,12 +144,14 @@ export class LeaderLoop {
       this.#isConfigWanted = false;
       this.#handOver = null;
       this.#restart = NO_RESTART_SEEN;
+      this.#waits = NO_WAITS_SEEN;
       this.#replay = null;
       this.#grants.forget();
       return IDLE_MS;
     }
     this.#grants.consider(raft.leadingSinceMs);
     this.#restart = seeRestart(this.#restart, state.restart?.step ?? null, consensus.observations, nowMs);
+    this.#waits = seeWaits(this.#waits, state, consensus.observations, nowMs);
     this.#replay = seeReplay(this.#replay, state.reign, consensus.observations, nowMs);
     this.#writable = seeWritable(this.#writable, consensus, nowMs);
     const view: ClusterView = {
@@ -168,6 +172,7 @@ export class LeaderLoop {
       streamedAtMs: this.#streamedAtMs,
       handOver: this.#handOver,
       restartSeen: this.#restart,
+      waitsSeen: this.#waits,
       replaySeen: this.#replay,
     };
     if (outlivesMember(view)) this.#streamedAtMs = nowMs;

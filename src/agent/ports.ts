@@ -2,10 +2,11 @@
 import type { Epoch } from "../base/ids.ts";
 import type { CatalogFailure, CatalogGlance, CatalogStatement, ObservedCatalog } from "../cluster/catalog.ts";
 import type { DatabaseSpec, InsideQuestion } from "../cluster/declared.ts";
+import type { FreedReplay } from "../cluster/freed-replay.ts";
 import type { ReplicationReport } from "../cluster/logical-replication.ts";
 import type { SeenLogicalSlots } from "../cluster/logical-slots.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
-import type { FreedReplay, HooksStatus } from "../cluster/observation.ts";
+import type { HooksStatus } from "../cluster/observation.ts";
 import type { SubscriptionPlace } from "../cluster/paused-subscriptions.ts";
 import type { CheckQuestion, CheckResult, ProbedStatus } from "../cluster/probed-server.ts";
 import type { SeenSlots, SlotStep } from "../cluster/replication-slots.ts";

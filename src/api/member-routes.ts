@@ -5,7 +5,7 @@ import type { Member } from "../cluster/member.ts";
 import { memberByName } from "../cluster/state.ts";
 import { EmptyRequestSchema } from "./cluster-documents.ts";
 import { acceptedOperation, begunBy, idempotent, namedMember } from "./cluster-routes.ts";
-import { readSnapshot } from "./cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, readSnapshot, statusOf } from "./cluster-snapshot.ts";
 import { consistencyQuery, readSnapshotWith } from "./consistency.ts";
 import { certificateFingerprint, formatJoinToken, hashSecret } from "./credential.ts";
 import { describeMember } from "./describe-member.ts";
@@ -232,6 +232,7 @@ export function memberRoutes(ports: ApiPorts) {
           kind: "reinitialize-member",
           memberId: member.id,
           operationId: changeRequest.commandId,
+          ...presentData(readSnapshot(ports), member),
         });
         return acceptedOperation(ports, changeRequest, set);
       },
@@ -248,6 +249,12 @@ export function memberRoutes(ports: ApiPorts) {
         ),
       },
     );
+}
+
+/** Only what the member says now, and only where every member understands it. */
+function presentData(snapshot: ClusterSnapshot, { id }: Member): { readonly dataId?: string } {
+  const dataId = isUnreachable(snapshot, id) ? undefined : statusOf(snapshot, id)?.promises.dataId;
+  return dataId === undefined || snapshot.state.featureLevel < 6 ? {} : { dataId };
 }
 
 function describeFork(fork: Fork): ForkDocument {

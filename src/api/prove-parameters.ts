@@ -7,6 +7,7 @@ import {
   noticesOf,
   type ParameterIssue,
   type ServerAnswer,
+  settingNamed,
 } from "../cluster/check-parameters.ts";
 import type { Member } from "../cluster/member.ts";
 import { isGuarded } from "../cluster/parameter-rules.ts";
@@ -20,6 +21,7 @@ import {
 } from "../cluster/parameters.ts";
 import { MASK, mayCarrySecret } from "../cluster/secrets.ts";
 import type { ClusterState } from "../cluster/state.ts";
+import { PREPARED_LIMIT, whyTooFewPrepared } from "../cluster/values-in-force.ts";
 import { type Caller, mayDo, scopesText } from "./access.ts";
 import { type ClusterSnapshot, isUnreachable } from "./cluster-snapshot.ts";
 import { type Answers, dataMembers, roleIn } from "./describe-parameters.ts";
@@ -55,6 +57,7 @@ export async function proveParameters(
   if (isSet) requireServers(state, change, servers, answers);
   const present = new Set(namesOf(state.spec.postgres?.parameters ?? {}));
   refuseIssues(checkAgainstServers(change, after, servers, (name) => declares || present.has(name)));
+  refuseTooFewPrepared(change, after, servers);
   const untried = isSet ? await tryEverywhere(ports, state, after, servers) : [];
   const notices = [
     ...noticesOf(change, servers),
@@ -108,6 +111,25 @@ function refuseIssues(issues: readonly ParameterIssue[]): void {
     errors: issues.map(({ name, message }) => ({ field: name, message })),
     hint: `'guacamole config show ${first.name}' shows the active value and the possible ones.`,
   });
+}
+
+/** The trial start knows only of prepared transactions that a checkpoint has seen. @throws {ApiProblem} 422 */
+function refuseTooFewPrepared(
+  change: ParameterLayersChange,
+  after: ParameterLayers,
+  servers: readonly ServerAnswer[],
+): void {
+  if (!namesOf(change).includes(PREPARED_LIMIT)) return;
+  for (const { memberId, isPrimary, answer } of servers) {
+    const wanted = Number(parametersOf(after, memberId, isPrimary ? "primary" : "standby")?.[PREPARED_LIMIT]);
+    const why = whyTooFewPrepared(wanted, settingNamed(answer, PREPARED_LIMIT)?.inUse);
+    if (why !== null)
+      throw new ApiProblem({
+        status: 422,
+        code: "parameter-refused",
+        detail: `${why}. Nothing was changed.`,
+      });
+  }
 }
 
 function notInitialized(snapshot: ClusterSnapshot): ApiProblem {

@@ -1,7 +1,12 @@
 import { Elysia, t } from "elysia";
+import type { Change } from "../cluster/command.ts";
 import { type Member, shouldRun } from "../cluster/member.ts";
+import { isNeverSynchronous } from "../cluster/outside-cohort.ts";
 import type { RestartStrategy } from "../cluster/restart.ts";
-import { type Reign, standbyNameOf } from "../cluster/state.ts";
+import type { Reign } from "../cluster/state.ts";
+import { preferredUpstreams } from "../cluster/upstreams.ts";
+import { whyInVain } from "../cluster/values-in-force.ts";
+import { streamingOf } from "../cluster/writable.ts";
 import { EmptyRequestSchema } from "./cluster-documents.ts";
 import { acceptedOperation, begunBy, idempotent, namedMember, type Settable } from "./cluster-routes.ts";
 import {
@@ -30,7 +35,7 @@ const TIMEOUT_SECONDS = 120;
 export function restartRoutes(ports: ApiPorts) {
   const steer = async (id: string, request: Request, key: string | null, wish: Steering) => {
     const command = changeRequestOf(ports, callerOf(request), `${wish} ${id}`, key);
-    await submit(ports, command, { kind: "steer-restart", operationId: id, wish });
+    await submit(ports, command, steering(readSnapshot(ports), id, wish, command));
     const snapshot = readSnapshot(ports);
     const operation = snapshot.state.operations.find((each) => each.id === id);
     if (operation === undefined)
@@ -62,7 +67,7 @@ export function restartRoutes(ports: ApiPorts) {
           "operator",
           "postgres",
           "Rolling restart of PostgreSQL",
-          "Standbys first, one at a time: each must stream again before the next. The primary comes last, after a switchover if another member can take over. If a limit that standbys share is lowered, the primary comes first. It waits while the cluster is unhealthy, and stops at the first member that does not come back. Refused if commits would have to wait.",
+          "Standbys first, one at a time: each must stream again before the next. The primary comes last, after a switchover if another member can take over. If a limit that standbys share is lowered, the primary comes first. A member that is sick comes first. Otherwise it waits while the cluster is unhealthy, for at most `timeoutSeconds`, and stops at the first member that does not come back. It fails if a value is not in force afterwards. Refused if commits would have to wait.",
         ),
       },
     )
@@ -147,10 +152,30 @@ const STEERING: Readonly<Record<Steering, readonly [summary: string, description
   ],
   resume: ["Resume a paused rolling restart"],
   cancel: [
-    "Cancel a rolling restart",
-    "The member that is restarting comes back first. Members that were restarted stay so.",
+    "Cancel a rolling restart, or a switchover",
+    "The member that is restarting comes back first. Members that were restarted stay so. A switchover can be cancelled until its primary begins to shut down.",
   ],
 };
+
+/**
+ * A switchover can be taken back while its primary has not begun to shut down. If that begins just now, a failover follows, so not where a
+ * failover may lose commits.
+ */
+function steering(
+  snapshot: ClusterSnapshot,
+  operationId: string,
+  wish: Steering,
+  { caller }: ChangeRequest,
+): Change {
+  const { switchover, reign } = snapshot.state;
+  const by = caller.name ?? snapshot.state.tokens.find(({ id }) => id === caller.by)?.name ?? caller.by;
+  const isLossless = reign?.cohort.isLeased !== true && reign?.pendingCohort?.isLeased !== true;
+  const isEarly =
+    switchover?.operationId === operationId && reign?.fence === null && seenPrimary(snapshot) !== null;
+  return wish === "cancel" && isEarly && isLossless
+    ? { kind: "abort-switchover", operationId, reason: `${by} cancelled it` }
+    : { kind: "steer-restart", operationId, wish };
+}
 
 interface Planned {
   readonly members: readonly Member[];
@@ -172,6 +197,7 @@ async function plan(ports: ApiPorts, changeRequest: ChangeRequest, set: Settable
   const { members } = planned;
   const waiting = onlyIfPending ? members.filter((each) => isWaiting(snapshot, each)) : members;
   if (waiting.length === 0) throw nothingWaits();
+  if (onlyIfPending) requireEffect(snapshot, reign, waiting);
   // Includes members without a pending restart: they may not have noticed it yet, and are checked again when their
   // turn comes.
   const targets = members.map((member) => ({ memberId: member.id, instance: instanceOf(snapshot, member) }));
@@ -220,16 +246,36 @@ function nothingWaits(): ApiProblem {
   });
 }
 
+/** @throws {ApiProblem} 409 `condition-not-met`. */
+function requireEffect(snapshot: ClusterSnapshot, { primaryId }: Reign, members: readonly Member[]): void {
+  const why = whyInVain(
+    statusOf(snapshot, primaryId),
+    members.map(({ id }) => statusOf(snapshot, id)),
+  );
+  if (why !== null)
+    throw new ApiProblem({
+      status: 409,
+      code: "condition-not-met",
+      detail: `${why}. Nothing was restarted.`,
+    });
+}
+
 /** Enough standbys must remain for commits while one restarts. @throws {ApiProblem} 409 `restart-would-stall`. */
 function requireOthers(snapshot: ClusterSnapshot, { cohort, primaryId }: Reign, { id, name }: Member): void {
   const primary = seenPrimary(snapshot);
   if (id === primaryId || cohort.k === 0 || primary === null) return;
-  const streaming = new Set(
-    primary.standbys.filter((each) => each.state === "streaming").map((each) => each.name),
-  );
-  const left = cohort.standbyIds.filter(
-    (each) => each !== id && streaming.has(standbyNameOf(snapshot.state, each)),
-  ).length;
+  const { state } = snapshot;
+  const acknowledging = streamingOf(state, cohort, primary);
+  // Commits wait already, or not for this one.
+  if (!acknowledging.includes(id) || acknowledging.length < cohort.k) return;
+  // Its followers go to the primary first.
+  const followers = state.members.filter((each) => {
+    const [upstreamId, other] = preferredUpstreams(state, primaryId, each);
+    const mayStepIn =
+      shouldRun(each) && !isNeverSynchronous(state, each) && !isUnreachable(snapshot, each.id);
+    return upstreamId === id && other === undefined && mayStepIn && !acknowledging.includes(each.id);
+  });
+  const left = acknowledging.length - 1 + followers.length;
   if (left >= cohort.k) return;
   throw new ApiProblem({
     status: 409,

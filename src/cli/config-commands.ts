@@ -9,6 +9,7 @@ import { CliError, EXIT, isProblem } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
 import { renderParameters } from "./render-parameters.ts";
 import { renderHistory } from "./render-spec.ts";
+import { withoutControls } from "./render-table.ts";
 import { beginRestart, SESSIONS_END, untilPending } from "./restart-commands.ts";
 import { whole } from "./spec-commands.ts";
 import { suggestCommand } from "./suggest-command.ts";
@@ -143,8 +144,7 @@ function setCommand(ports: CliPorts) {
           `If a restart is needed, this does a rolling restart. ${SESSIONS_END}`,
           await strandedConsumers(await openClient(ports, options), undefined),
         );
-      await change(ports, options, { ...inLayer(options, changes), ...declared });
-      if (options.restart === true) await restartWhatWaits(ports, options);
+      await change(ports, options, { ...inLayer(options, changes), ...declared }, options.restart === true);
     });
 }
 
@@ -257,6 +257,7 @@ async function change(
   ports: CliPorts,
   options: Parameters<typeof openClient>[1] & { readonly output: Parameters<typeof printResult>[1] },
   body: ParametersChange,
+  restarts = false,
 ): Promise<void> {
   const client = await openClient(ports, options);
   const changed = await client.patch<ParametersDocument>("/v1/parameters", body, {
@@ -265,9 +266,19 @@ async function change(
   });
   const shown = await untilInEffect(ports, client, changed);
   const widthMax = ports.terminal.widthMax();
-  printResult(ports, options.output, shown, (seen) =>
-    renderParameters(seen, { isDetailed: false, widthMax }),
-  );
+  const print = (document: ParametersDocument) =>
+    printResult(ports, options.output, document, (seen) =>
+      renderParameters(seen, { isDetailed: false, widthMax }),
+    );
+  // People see the values after the restart, which are the result. Programs get the change first, and then the operation.
+  const isShownLater = restarts && options.output === "table" && shown.pendingRestart.length > 0;
+  if (!isShownLater) print(shown);
+  else for (const notice of shown.notices) ports.terminal.out(`${withoutControls(notice)}\n`);
+  if (restarts) await restartWhatWaits(ports, options);
+  if (!isShownLater) return;
+  const names = encodeURIComponent(shown.parameters.map(({ name }) => name).join(","));
+  const now = await client.get<ParametersDocument>(`/v1/parameters?name=${names}`, READ_DEADLINE_MS);
+  print(now);
 }
 
 /** Restarts PostgreSQL where a restart is pending, or says that none is. */

@@ -40,7 +40,7 @@ export function operationCommand(ports: CliPorts) {
   return new Command("operation")
     .summary("show long-running operations; pause, resume or cancel a rolling restart")
     .description(
-      "Shows long-running operations and their results. A rolling restart can be paused, resumed and cancelled.",
+      "Shows long-running operations and their results. A rolling restart can be paused, resumed and cancelled, and a switchover cancelled. An operation that makes no progress ends by itself, and says what it waited for.",
     )
     .addCommand(list)
     .addCommand(show)

@@ -24,7 +24,7 @@ export function restartCommand(ports: CliPorts) {
   return clientCommand("restart")
     .summary("rolling restart of PostgreSQL")
     .description(
-      "Restarts PostgreSQL on all members, one after another: standbys first, and the primary last, after a switchover if another member can take over. Each member must be back and streaming before the next. If max_connections or a similar limit is lowered, the primary comes first.\n\nIt waits while the cluster is unhealthy, and stops at the first member that does not come back. It continues without this command: 'guacamole operation pause|resume|cancel ID' controls it.",
+      "Restarts PostgreSQL on all members, one after another: standbys first, and the primary last, after a switchover if another member can take over. Each member must be back and streaming before the next. If max_connections or a similar limit is lowered, the primary comes first.\n\nA member that is sick comes first. Otherwise it waits while the cluster is unhealthy, for at most --timeout, and stops at the first member that does not come back. It fails if a value is not in force afterwards. It continues without this command: 'guacamole operation pause|resume|cancel ID' controls it.",
     )
     .argument("[members...]", "only these members (default: all)")
     .option("--pending-only", "only members with a pending restart ('guacamole config diff')")
@@ -161,9 +161,9 @@ const STEERING = {
     description: "Continues a rolling restart after 'guacamole operation pause'.",
   },
   cancel: {
-    summary: "cancel a rolling restart",
+    summary: "cancel a rolling restart, or a switchover",
     description:
-      "Cancels a rolling restart. The member that is restarting comes back first, and no further member is restarted.",
+      "Cancels a rolling restart. The member that is restarting comes back first, and no further member is restarted. A switchover can be cancelled until its primary begins to shut down.",
   },
 } as const;
 

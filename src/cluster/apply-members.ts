@@ -192,9 +192,14 @@ export function markDataReady(
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
   return accept(
-    withMember(state, { ...member, data: "ready" }),
+    withMember(state, withData(member, "ready")),
     event(command, "member.data-ready", { member: member.name }),
   );
+}
+
+function withData(member: Member, data: Member["data"], givenUpDataId?: string): Member {
+  const { givenUpDataId: _former, ...rest } = member;
+  return { ...rest, data, ...(givenUpDataId === undefined ? {} : { givenUpDataId }) };
 }
 
 /** Replaces a standby's data with a new copy of the primary's. */
@@ -219,7 +224,7 @@ export function reinitializeMember(
     line: line("reinitialize.begun", { member: member.name }),
   });
   return accept(
-    withMember(begun, { ...member, data: "replace" }),
+    withMember(begun, withData(member, "replace", change.dataId)),
     event(command, "member.reinitialize", { member: member.name, operation: change.operationId }),
   );
 }

@@ -3,10 +3,11 @@ import type { Position } from "../base/lsn.ts";
 import type { AuthorityAdvance, CertificateAuthority } from "./authority-change.ts";
 import type { BreakGlassEnd } from "./break-glass.ts";
 import type { DeclaredChanges, PowerfulRoles } from "./declared.ts";
+import type { FreedReplay } from "./freed-replay.ts";
 import type { Scope } from "./identity.ts";
 import type { NotedLocalAccess } from "./local-access.ts";
 import type { DataNote, Member, MemberAddresses, MemberTags, VotingChoice } from "./member.ts";
-import type { ConfigDrift, FreedReplay, HookResult } from "./observation.ts";
+import type { ConfigDrift, HookResult } from "./observation.ts";
 import type { HostOperationKind } from "./operation-kind.ts";
 import type { DroppedSlot } from "./replication-slots.ts";
 import type { RestartStep, RestartStrategy } from "./restart.ts";
@@ -212,7 +213,13 @@ export type Change =
       readonly number?: number;
     }
   | { readonly kind: "mark-data-ready"; readonly memberId: MemberId }
-  | { readonly kind: "reinitialize-member"; readonly memberId: MemberId; readonly operationId: string }
+  | {
+      readonly kind: "reinitialize-member";
+      readonly memberId: MemberId;
+      readonly operationId: string;
+      /** The data directory that is to go. Absent: it is not known. */
+      readonly dataId?: string;
+    }
   /** Stops a member's PostgreSQL until `start-member`. A primary hands over first. */
   | {
       readonly kind: "stop-member";

@@ -4,9 +4,9 @@
  */
 
 import type { BreakGlassEnd } from "./break-glass.ts";
+import type { FreedReplay } from "./freed-replay.ts";
 import type { Scope } from "./identity.ts";
 import type { MemberAddresses, VotingChoice } from "./member.ts";
-import type { FreedReplay } from "./observation.ts";
 import type { HostOperationKind, OperationKind } from "./operation-kind.ts";
 import type { RestartStep } from "./restart.ts";
 

@@ -29,6 +29,8 @@ export interface Member extends MemberAddresses {
    * directory must not be created again (F7). `replace`: an operation will clone it again although there may be data.
    */
   readonly data: "none" | "ready" | "replace";
+  /** With `replace`: the data directory that is to go. Absent: it was not known. */
+  readonly givenUpDataId?: string;
   /** The operator's setting for its vote. Absent: `auto`. */
   readonly voting?: VotingChoice;
   /**
@@ -93,3 +95,17 @@ export interface MemberTags {
 export const ZONE = /^[A-Za-z0-9._-]{1,60}$/;
 
 export const DEFAULT_TAGS: MemberTags = { failoverPriority: 0, isNoFailover: false };
+
+/**
+ * An operator has asked for a new copy, and this is not yet it. Where the ids do not tell, replaced data beside it does; but that may be
+ * left from an earlier copy that never streamed.
+ */
+export function isToBeReplaced(
+  member: Member | undefined,
+  dataId: string | undefined,
+  hasAside: boolean,
+): boolean {
+  if (member?.data !== "replace") return false;
+  const { givenUpDataId } = member;
+  return givenUpDataId === undefined || dataId === undefined ? !hasAside : dataId === givenUpDataId;
+}

@@ -221,7 +221,15 @@ export interface CertificatesStatus {
  * server.
  */
 export type ServerLimits = Readonly<
-  Record<StandbyLimit, { readonly running: number; readonly wanted: number }>
+  Record<
+    StandbyLimit,
+    {
+      readonly running: number;
+      readonly wanted: number;
+      /** How many a start would have to find room for. Absent or null: none, or not known. */
+      readonly inUse?: number | null;
+    }
+  >
 >;
 
 /** Revisions are those of `AccessSpec`. Null: the default rules. */
@@ -423,14 +431,6 @@ export interface StandbyStatus {
   readonly startedAtMs?: number;
   /** This server was told to promote, so its newest timeline may be its own. Absent: it was not. */
   readonly isPromoting?: true;
-}
-
-/** What a member has ended, because commits waited for its replay. */
-export interface FreedReplay {
-  /** `resume`: a pause. `terminate`: sessions. `restart`: the server, since nothing less helped. */
-  readonly how: "resume" | "terminate" | "restart";
-  /** Each in words: its process, role and database. */
-  readonly sessions: readonly string[];
 }
 
 export interface LateStatus {

@@ -14,6 +14,8 @@ export interface ServerSetting {
   readonly source: string;
   readonly sourceFile: string | null;
   readonly pendingRestart: boolean;
+  /** Of `max_prepared_transactions`: how many there are. Absent or null: another parameter, or an older release. */
+  readonly inUse?: number | null;
   readonly description: string;
 }
 

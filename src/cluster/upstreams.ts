@@ -9,7 +9,7 @@ import type { MemberId } from "../base/ids.ts";
 import { delayOf } from "./delays.ts";
 import { type Member, shouldRun } from "./member.ts";
 import type { ClusterSpec, Upstreams } from "./spec.ts";
-import { type ClusterState, memberById, memberByName } from "./state.ts";
+import { type ClusterState, isNamedByReign, memberById, memberByName } from "./state.ts";
 
 /** Instead of a member's name: another member in the same zone. */
 export const NEAREST = "nearest";
@@ -44,8 +44,19 @@ function neighbours(state: ClusterState, primaryId: MemberId, member: Member): r
   return [...direct, ...before].map(({ id }) => id);
 }
 
-function mayFeed({ spec }: ClusterState, member: Member): boolean {
-  return member.kind === "data" && shouldRun(member) && delayOf(spec, member.name) === null;
+function mayFeed(state: ClusterState, member: Member): boolean {
+  const isAble = member.kind === "data" && shouldRun(member) && delayOf(state.spec, member.name) === null;
+  return isAble && !isAboutToGo(state, member);
+}
+
+/** Commits may wait for it, and it is to be restarted or rebuilt. So its followers go to the primary first, and acknowledge in its place. */
+function isAboutToGo(state: ClusterState, { id, data }: Member): boolean {
+  const { restart } = state;
+  if (restart?.step?.memberId === id) return true;
+  const isNext =
+    restart?.isPaused !== true &&
+    restart?.targets.some((each) => each.memberId === id && each.restarts === 0) === true;
+  return (isNext || data === "replace") && isNamedByReign(state, id);
 }
 
 /** Why these cannot be the configured upstreams, as a sentence. Null: they can. */

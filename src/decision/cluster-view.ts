@@ -2,12 +2,13 @@ import type { MemberId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
 import type { Result } from "../base/result.ts";
 import { doubtOfMember } from "../cluster/known-data.ts";
-import { type Member, shouldRun } from "../cluster/member.ts";
+import { isToBeReplaced, type Member, shouldRun } from "../cluster/member.ts";
 import type { Observation, StandbyStatus } from "../cluster/observation.ts";
 import { failoverOf } from "../cluster/spec.ts";
 import { type ClusterState, memberById, type Reign } from "../cluster/state.ts";
 import type { ReplaySeen } from "./replay-seen.ts";
 import type { RestartSeen } from "./restart-seen.ts";
+import type { WaitsSeen } from "./waits-seen.ts";
 
 /** Everything that the leader's decisions may depend on. */
 export interface ClusterView {
@@ -40,6 +41,8 @@ export interface ClusterView {
   readonly handOver?: HandOver | null;
   /** How long the present step of a planned restart has taken, as this leader saw it. Absent: none was seen. */
   readonly restartSeen?: RestartSeen;
+  /** For how long operations have not advanced. Absent: none was seen. */
+  readonly waitsSeen?: WaitsSeen;
   /** The replay of the appointed member before it opens. Absent or null: none was seen. */
   readonly replaySeen?: ReplaySeen | null;
 }
@@ -123,6 +126,6 @@ export function isHostAway(state: ClusterState, id: MemberId): boolean {
 
 /** An operation will clone the member again, and has not started yet. What it streams now is old data. */
 export function isAboutToBeReplaced(view: ClusterView, id: MemberId): boolean {
-  const isAsked = memberById(view.state, id)?.data === "replace";
-  return isAsked && view.observations.get(id)?.status.isRebuilt !== true;
+  const status = view.observations.get(id)?.status;
+  return isToBeReplaced(memberById(view.state, id), status?.promises.dataId, status?.isRebuilt === true);
 }

@@ -39,6 +39,7 @@ import { crashLoop } from "./crash-loop.ts";
 import { decideAuthority } from "./decide-authority.ts";
 import { decideEnd } from "./decide-break-glass.ts";
 import { decideCohort } from "./decide-cohort.ts";
+import { decideOverdue } from "./decide-overdue.ts";
 import { awaitInPlace, awaitStreams, decideRestart, giveUpInPlace } from "./decide-restart.ts";
 import { decideSchedule } from "./decide-schedule.ts";
 import { decideSlots } from "./decide-slots.ts";
@@ -59,6 +60,7 @@ export function decideCluster(view: ClusterView): ClusterDecision {
   if (urgent.kind === "propose") return urgent;
   return (
     decideLostSwitchover(view) ??
+    decideOverdue(view, urgent) ??
     decideSchedule(view, urgent) ??
     decideBreakGlassEnd(view) ??
     decideStop(view, urgent) ??
@@ -225,7 +227,7 @@ function awaitLeaseEnd(view: ClusterView, reign: Reign, { reason, detail }: Susp
 function decideInPlace(view: ClusterView, { reason }: Lost): ClusterDecision | null {
   const step = inPlaceStep(view.state);
   if (step === null || view.state.restart == null) return null;
-  const awaited = reason === "postmaster-died" ? awaitInPlace(view, step) : null;
+  const awaited = awaitInPlace(view, step, reason === "postmaster-died");
   const status = view.observations.get(step.memberId)?.status;
   return awaited ?? giveUpInPlace(view.state.restart, memberName(view.state, step.memberId), status);
 }

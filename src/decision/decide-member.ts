@@ -9,6 +9,7 @@
 import { unreachable } from "../base/assert.ts";
 import { formatLsn } from "../base/lsn.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
+import { isToBeReplaced } from "../cluster/member.ts";
 import type { PostgresStatus, PrimaryStatus, StandbyStatus } from "../cluster/observation.ts";
 import { isNamedByReign, memberById, type Reign } from "../cluster/state.ts";
 import { desiredSynchronousStandbyNames, isWritable } from "../cluster/writable.ts";
@@ -355,7 +356,7 @@ function whyReplace(view: MemberView): string | null {
   const { reign } = view.state;
   if (reign?.primaryId === view.selfId) return null;
   if (view.needsClone !== null) return view.needsClone;
-  const isAsked = memberById(view.state, view.selfId)?.data === "replace" && !view.hasAside;
+  const isAsked = isToBeReplaced(memberById(view.state, view.selfId), view.promises.dataId, view.hasAside);
   // While an epoch is ending, this data may be all that is left. Without a record of its epochs nobody can compare it with others.
   const mayBeNeeded = reign != null && reign.fence !== null && view.promises.walEpoch > 0;
   if (isAsked && !mayBeNeeded) return CLONE_REASONS.requested;

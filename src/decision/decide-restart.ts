@@ -15,18 +15,24 @@ import { whyOutside } from "../cluster/outside-cohort.ts";
 import { isStandbyLimit, STANDBY_LIMITS } from "../cluster/parameter-rules.ts";
 import type { PlannedRestart, RestartStep, RestartTarget } from "../cluster/restart.ts";
 import { inPlaceStep, memberById, memberName, type Reign, standbyNameOf } from "../cluster/state.ts";
-import { isWritable } from "../cluster/writable.ts";
+import { whyInVain, whyNotAtNextStart } from "../cluster/values-in-force.ts";
+import { isWritable, streamingOf } from "../cluster/writable.ts";
 import { type ClusterDecision, hold, propose } from "./cluster-decision.ts";
 import { type ClusterView, heardStandby, isHeard, runningDataMembers } from "./cluster-view.ts";
 import { askFirst, chooseTarget } from "./hand-over.ts";
 import { isFed } from "./is-fed.ts";
+import { PRIMARY_CHECKPOINT_MS_MAX } from "./planned-stops.ts";
 import { REASONS } from "./reasons.ts";
 import { NO_RESTART_SEEN } from "./restart-seen.ts";
+import { judgePrimary } from "./suspicion.ts";
+import { waitedMs } from "./waits-seen.ts";
 
 /** After this time the primary counts as lost, and the ordinary rules apply. */
 export const IN_PLACE_MS_MAX = 30_000;
-/** How long the checkpoint before the shutdown may take. The primary accepts writes meanwhile. */
-const CHECKPOINT_MS_MAX = 10 * 60_000;
+/** How long a primary that counts as lost may take to begin its restart. */
+const SICK_PRIMARY_MS_MAX = 15_000;
+/** Trouble that lasts so long is not a server that reconnects, or was busy for a moment. */
+export const SICK_MS_MIN = 3_000;
 /** A member that cannot restart reports it at once, but an earlier report does not count. */
 const REFUSAL_MS_MIN = 2_000;
 /** How much a standby may lack and still count as caught up. */
@@ -46,19 +52,33 @@ export function decideRestart(view: ClusterView, otherwise: ClusterDecision): Cl
   if (restart.cancelledBy !== undefined)
     return end(restart, "failed", `${restart.cancelledBy} cancelled the restart`);
   if (restart.isPaused === true || view.state.switchover !== null) return null;
-  const primary = view.observations.get(reign.primaryId)?.status.postgres;
   const trouble = whyNotNow(view, reign, otherwise);
-  if (trouble !== null || primary?.kind !== "primary") {
-    const why = trouble ?? "the primary does not answer";
-    return otherwise.reason === "steady" ? tellWaiting(view, restart, why) : null;
-  }
-  return decideNext(view, reign, restart);
+  if (trouble === null) return decideNext(view, reign, restart);
+  if (otherwise.kind !== "hold") return null;
+  const passedMs = waitedMs(view, restart.operationId);
+  const remedy = passedMs < SICK_MS_MIN ? null : decideRemedy(view, reign, restart, otherwise);
+  if (remedy !== null) return remedy;
+  if (passedMs < restart.timeoutMs) return tellWaiting(view, restart, trouble, otherwise);
+  return end(
+    restart,
+    "failed",
+    `the cluster did not become healthy within ${Math.round(passedMs / 1000)} s: ${trouble.replace(/\.$/, "")}. No further member was restarted. Repair it (see 'guacamole status'), then restart again`,
+  );
 }
 
-/** Reports the waiting once. The leader's reason says what it waits for. */
-function tellWaiting(view: ClusterView, { operationId }: PlannedRestart, why: string): ClusterDecision {
+/** Reports the waiting once. The leader's reason says what it waits for, unless it has a more pressing one. */
+function tellWaiting(
+  view: ClusterView,
+  { operationId }: PlannedRestart,
+  why: string,
+  otherwise: ClusterDecision | null = null,
+): ClusterDecision | null {
   const operation = view.state.operations.find(({ id }) => id === operationId);
-  if (operation === undefined || operation.phase === "waiting") return hold("restart-waiting", why);
+  const isSteady = otherwise === null || otherwise.reason === "steady";
+  // A failover has the log to itself.
+  if (!isSteady && waitedMs(view, operationId) < SICK_MS_MIN) return null;
+  if (operation === undefined || operation.phase === "waiting")
+    return isSteady ? hold("restart-waiting", why) : null;
   const message = `waiting until the cluster is healthy: ${why}`;
   return propose(
     { kind: "progress-operation", operationId, phase: "waiting", message },
@@ -122,7 +142,7 @@ function decideStep(
 
 function notEnded(status: MemberStatus | undefined): string {
   const kind = status?.postgres.kind;
-  const isUp = kind === "primary" || kind === "standby";
+  const isUp = kind === "primary" || kind === "standby" || kind === "unresponsive";
   return isUp ? "has not stopped yet" : "is not running again";
 }
 
@@ -140,16 +160,28 @@ function whyGivenUp(
   if (method === "in-place") {
     const isRefused = status?.detail?.startsWith("restart-in-place:") === true && downSinceMs === null;
     if (isRefused && passedMs >= REFUSAL_MS_MIN) return status?.detail ?? missing;
-    const maxMs = Math.max(CHECKPOINT_MS_MAX, timeoutMs);
+    const maxMs = PRIMARY_CHECKPOINT_MS_MAX + Math.max(IN_PLACE_MS_MAX, timeoutMs);
     return passedMs < maxMs ? null : `after ${Math.round(passedMs / 1000)} s it ${missing}${said}`;
   }
   return passedMs < timeoutMs ? null : `after ${Math.round(passedMs / 1000)} s it ${missing}${said}`;
 }
 
-/** The primary is away because of a planned restart. Null: that is over, or there is none, and the ordinary rules apply. */
-export function awaitInPlace(view: ClusterView, step: RestartStep): ClusterDecision | null {
+/**
+ * The primary counts as lost during its planned restart. Null: that is not the restart's doing, or it is over, and the ordinary rules apply.
+ *
+ * @param isDown its server does not run as primary. Otherwise it is sick, which may be why it is restarted.
+ */
+export function awaitInPlace(view: ClusterView, step: RestartStep, isDown: boolean): ClusterDecision | null {
   const status = view.observations.get(step.memberId)?.status;
-  const { downSinceMs } = view.restartSeen ?? NO_RESTART_SEEN;
+  const { sinceMs, downSinceMs } = view.restartSeen ?? NO_RESTART_SEEN;
+  if (!isDown) {
+    const isThere =
+      isHeard(view, step.memberId) && view.observations.get(step.memberId)?.isConnected === true;
+    const isDue = isThere && status?.instance === step.instance;
+    return isDue && view.nowMs < sinceMs + SICK_PRIMARY_MS_MAX
+      ? hold("primary-started-again", memberName(view.state, step.memberId), sinceMs + SICK_PRIMARY_MS_MAX)
+      : null;
+  }
   const untilMs = (downSinceMs ?? view.nowMs) + IN_PLACE_MS_MAX;
   const isAtIt = status?.work?.kind === "start" || status?.postgres.kind === "starting";
   if (!isAtIt || view.nowMs >= untilMs) return null;
@@ -189,8 +221,13 @@ export function giveUpInPlace(
 
 // ---- whether another may be begun -------------------------------------------------------------------------------------
 
-/** Why no further member may be stopped now. Null: the cluster is healthy. */
-function whyNotNow(view: ClusterView, reign: Reign, otherwise: ClusterDecision): string | null {
+/** Why no further member may be stopped now. Null: the cluster is healthy, but for the standby `exceptId`. */
+function whyNotNow(
+  view: ClusterView,
+  reign: Reign,
+  otherwise: ClusterDecision,
+  exceptId: MemberId | null = null,
+): string | null {
   const { state } = view;
   if (otherwise.kind !== "hold") return "another change is being committed";
   if (otherwise.reason !== "steady") return REASONS[otherwise.reason];
@@ -203,7 +240,7 @@ function whyNotNow(view: ClusterView, reign: Reign, otherwise: ClusterDecision):
   if (primary.limits === undefined)
     return `${memberName(state, reign.primaryId)} has not reported its limits yet`;
   for (const member of runningDataMembers(state)) {
-    if (member.id === reign.primaryId) continue;
+    if (member.id === reign.primaryId || member.id === exceptId) continue;
     const why = whyNotBack(view, reign, member);
     if (why !== null) return `${member.name} ${why}`;
   }
@@ -242,10 +279,55 @@ function whyNotBack(view: ClusterView, reign: Reign, member: Member): string | n
   return status.limits === undefined ? "has not reported its limits yet" : null;
 }
 
+// ---- a sick member ----------------------------------------------------------------------------------------------------
+
+/** The cluster is not healthy, and a member that is to be restarted is the reason: its restart may be the remedy. Null: none is. */
+function decideRemedy(
+  view: ClusterView,
+  reign: Reign,
+  restart: PlannedRestart,
+  otherwise: ClusterDecision,
+): ClusterDecision | null {
+  if (reign.fence !== null || reign.lineage === null || !isHeard(view, reign.primaryId)) return null;
+  const due = restart.targets.filter((target) => {
+    const status = isHeard(view, target.memberId)
+      ? view.observations.get(target.memberId)?.status
+      : undefined;
+    return status?.instance !== undefined && status.work === null && isDue(view, reign, restart, target);
+  });
+  const judgement = judgePrimary(view, reign);
+  const status = view.observations.get(reign.primaryId)?.status;
+  // Commits also stall because of the standbys.
+  const isFailing = judgement.kind !== "healthy" && judgement.reason !== "commits-stalled";
+  if (due.some(({ memberId }) => memberId === reign.primaryId) && status !== undefined) {
+    const isStuck = restart.targets.length === 1 && !isWritable(view.state, reign.primaryId, status.postgres);
+    const isSick =
+      (isFailing && judgement.reason !== "primary-silent") || isStuck || status.limits === undefined;
+    if (isSick && standbyWithLess(view, reign) === null) return restartPrimary(view, reign, restart);
+  }
+  const sick = inOrder(view, due).filter(({ memberId }) => {
+    const member = memberById(view.state, memberId);
+    // No standby streams from a primary that is failing, and the failover needs them.
+    const mayBeNeeded = memberId === reign.primaryId || (isFailing && heardStandby(view, memberId) !== null);
+    return member !== undefined && !mayBeNeeded && whyNotBack(view, reign, member) !== null;
+  });
+  const spared = sick.find(({ memberId }) => !wouldStall(view, reign, memberId));
+  if (spared !== undefined) return begin(view, restart, spared.memberId, "standby", reign);
+  const [needed] = sick;
+  return needed !== undefined && whyNotNow(view, reign, otherwise, needed.memberId) === null
+    ? restartStandby(view, reign, restart, needed)
+    : null;
+}
+
 // ---- who is next ------------------------------------------------------------------------------------------------------
 
-function decideNext(view: ClusterView, reign: Reign, restart: PlannedRestart): ClusterDecision {
+function decideNext(view: ClusterView, reign: Reign, restart: PlannedRestart): ClusterDecision | null {
   const due = restart.targets.filter((target) => isDue(view, reign, restart, target));
+  const statusOf = (id: MemberId) => view.observations.get(id)?.status;
+  const servers = restart.targets.map(({ memberId }) => statusOf(memberId));
+  const inVain =
+    restart.isPendingOnly && due.length > 0 ? whyInVain(statusOf(reign.primaryId), servers) : null;
+  if (inVain !== null) return end(restart, "failed", `${inVain}. No further member was restarted`);
   const standbys = due.filter(({ memberId }) => memberId !== reign.primaryId);
   const primary = due.find(({ memberId }) => memberId === reign.primaryId);
   const held = primary === undefined ? null : standbyWithLess(view, reign);
@@ -253,7 +335,7 @@ function decideNext(view: ClusterView, reign: Reign, restart: PlannedRestart): C
     return restartPrimary(view, reign, restart);
   const next = inOrder(view, standbys)[0];
   if (next !== undefined) return restartStandby(view, reign, restart, next);
-  if (primary === undefined) return end(restart, "succeeded", summary(view, restart));
+  if (primary === undefined) return conclude(view, reign, restart);
   if (held !== null) return end(restart, "failed", held);
   return restartPrimary(view, reign, restart);
 }
@@ -330,10 +412,10 @@ function restartStandby(
   reign: Reign,
   restart: PlannedRestart,
   { memberId }: RestartTarget,
-): ClusterDecision {
+): ClusterDecision | null {
   const name = memberName(view.state, memberId);
-  const left = standbysLeft(view, reign, memberId);
-  if (left < reign.cohort.k && !restart.mayStall)
+  const left = acknowledging(view, reign).filter((id) => id !== memberId).length;
+  if (wouldStall(view, reign, memberId) && !restart.mayStall)
     return end(
       restart,
       "failed",
@@ -342,20 +424,22 @@ function restartStandby(
   return begin(view, restart, memberId, "standby", reign);
 }
 
-/** How many standbys could acknowledge without this one. */
-function standbysLeft(view: ClusterView, reign: Reign, without: MemberId): number {
-  const primary = view.observations.get(reign.primaryId)?.status.postgres as PrimaryStatus;
-  const streaming = primary.standbys.filter(({ state }) => state === "streaming").map(({ name }) => name);
-  return reign.cohort.standbyIds.filter(
-    (id) => id !== without && streaming.includes(standbyNameOf(view.state, id)),
-  ).length;
+/** Commits go on now, and would not without this standby. */
+function wouldStall(view: ClusterView, reign: Reign, id: MemberId): boolean {
+  const ids = acknowledging(view, reign);
+  return ids.includes(id) && ids.length === reign.cohort.k;
+}
+
+function acknowledging(view: ClusterView, reign: Reign): readonly MemberId[] {
+  const primary = view.observations.get(reign.primaryId)?.status.postgres;
+  return primary?.kind === "primary" ? streamingOf(view.state, reign.cohort, primary) : [];
 }
 
 /**
  * By a switchover if another member can take over: it already runs with the new values, and clients notice only the switchover. In
  * place if a limit is lowered (every standby still has the higher value), or if nobody can take over.
  */
-function restartPrimary(view: ClusterView, reign: Reign, restart: PlannedRestart): ClusterDecision {
+function restartPrimary(view: ClusterView, reign: Reign, restart: PlannedRestart): ClusterDecision | null {
   const { strategy, operationId } = restart;
   const { primaryId, epoch } = reign;
   if (strategy === "in-place" || (strategy === "auto" && shrinks(view, reign)))
@@ -387,7 +471,7 @@ function begin(
   memberId: MemberId,
   method: RestartStep["method"],
   { epoch }: Reign,
-): ClusterDecision {
+): ClusterDecision | null {
   const instance = view.observations.get(memberId)?.status.instance;
   const { operationId } = restart;
   if (instance === undefined)
@@ -398,11 +482,19 @@ function begin(
   );
 }
 
-function summary(view: ClusterView, { targets }: PlannedRestart): string {
-  const waiting = targets.flatMap(({ memberId }) => {
+/** Nobody is left to restart. That is a success only if no value waits any more. */
+function conclude(view: ClusterView, reign: Reign, restart: PlannedRestart): ClusterDecision {
+  const waiting = restart.targets.flatMap(({ memberId }) => {
     const names = view.observations.get(memberId)?.status.pendingRestart ?? [];
     return names.length === 0 ? [] : [`${memberName(view.state, memberId)} (${names.join(", ")})`];
   });
-  const all = "every member has been restarted";
-  return waiting.length === 0 ? all : `${all}; a restart is still pending: ${waiting.join("; ")}`;
+  if (waiting.length === 0) return end(restart, "succeeded", "every member has been restarted");
+  const why =
+    whyNotAtNextStart(view.observations.get(reign.primaryId)?.status) ??
+    "A server keeps a higher value while the primary has one, or while slots, subscriptions or prepared transactions need it";
+  return end(
+    restart,
+    "failed",
+    `the restarts are done, but these values are not in force: ${waiting.join("; ")}. ${why}. See 'guacamole config diff'`,
+  );
 }

@@ -36,6 +36,7 @@ export function isToRestart(
   return method === "standby" || step.epoch === state.reign?.epoch;
 }
 
+/** A standby that answers. It follows at once only if it has followed this epoch before. */
 export function restartStandby(view: MemberView, reign: Reign): Plan {
   const { walEpoch, pledgedEpoch } = view.promises;
   const mayFollow = walEpoch === reign.epoch && pledgedEpoch < reign.epoch;

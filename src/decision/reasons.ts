@@ -78,7 +78,7 @@ export const REASONS = {
   "most-advanced-not-eligible": "The only standby with every acknowledged commit is excluded from failover.",
   "most-advanced-appointed": "The new primary has every acknowledged commit.",
   switchover: "A planned switchover.",
-  "switchover-stopping": "The old primary is shutting down cleanly.",
+  "switchover-stopping": "The old primary writes a checkpoint, and then shuts down cleanly.",
   "switchover-scheduled": "A scheduled switchover is due.",
   "switchover-due": "A scheduled switchover is due, and waits a moment for an obstacle to pass.",
   "switchover-asking":
@@ -106,6 +106,7 @@ export const REASONS = {
   "slots-dropped": "Replication slots that were taken out of the spec are dropped on every member.",
   "operation-progress": "An operation has advanced.",
   "operation-done": "An operation has finished.",
+  "operation-overdue": "An operation has made no progress for too long, and is given up.",
   "cohort-releasing": "A member leaves the synchronous standbys: commits no longer wait for it.",
   "removal-would-block":
     "A member is to leave the synchronous standbys, but too few others stream: commits would wait.",

@@ -7,7 +7,7 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
   "promotion-under-way": "It continues by itself. A promotion that makes no progress is given up after 30 s.",
   "primary-started-again": "It continues by itself, or is given up after 30 s; then a failover may follow.",
   "restart-waiting":
-    "It continues by itself. 'guacamole operation pause' or 'guacamole operation cancel' stops it.",
+    "It continues by itself, or is given up after its timeout. 'guacamole operation pause' or 'guacamole operation cancel' stops it.",
   "restart-under-way": "It continues by itself.",
   "stop-waiting": "It continues within seconds, or is given up. 'guacamole member start' cancels the stop.",
   "primary-silent": "It is decided in less than a second.",
@@ -51,7 +51,8 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
   "successor-diverged": "Start the old primary, or accept the loss: 'guacamole failover --accept-loss'.",
   "successor-too-far-behind":
     "Start the old primary, raise the limit ('guacamole topology set --max-lag'), or accept the loss: 'guacamole failover --accept-loss'.",
-  "switchover-stopping": "It continues by itself, or is given up.",
+  "switchover-stopping":
+    "It continues by itself, after two minutes also without the checkpoint. 'guacamole operation cancel' cancels it.",
   "switchover-due": "It begins within seconds, or is given up. 'guacamole switchover --cancel' cancels it.",
   "switchover-asking": "It continues when the hook before-switchover has ended.",
   "cohort-settling": "It continues when enough standbys have every commit.",

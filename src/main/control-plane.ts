@@ -23,7 +23,7 @@ import type { Log } from "../base/log.ts";
 import { ok } from "../base/result.ts";
 import type { Change } from "../cluster/command.ts";
 import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
-import type { FreedReplay } from "../cluster/observation.ts";
+import type { FreedReplay } from "../cluster/freed-replay.ts";
 import { memberName } from "../cluster/state.ts";
 import { type MemberConsensus, startConsensus } from "../consensus/consensus-client.ts";
 import { BreakGlassRoles } from "../postgres/break-glass-roles.ts";

@@ -1,16 +1,38 @@
 import type { ArchiverReport } from "../cluster/archive.ts";
 import type { ArchiveFailure, IdleSlot, ServerLimits } from "../cluster/observation.ts";
+import { STANDBY_LIMITS, WAL_SENDERS_MIN } from "../cluster/parameter-rules.ts";
 import type { ServerSettings } from "../cluster/server-settings.ts";
+import { PREPARED_LIMIT } from "../cluster/values-in-force.ts";
 
 /** Of the roles and databases with a value of their own. */
 const NAMED_MAX = 20;
 
+/** What the supervisor raises on the command line, if the data needs more than the files say (`standby-limits.ts`, `kept-in-use.ts`). */
+const RAISED = [...STANDBY_LIMITS, "wal_level", "max_replication_slots", "max_active_replication_origins"];
+
+/** Of a row of `pg_settings` among these: what the files say. Fewer WAL senders are never started. */
+const IN_FILES = `(
+  SELECT CASE
+    WHEN pg_settings.vartype <> 'integer' THEN lower(value)
+    WHEN value !~ '^[0-9]{1,9}$' THEN pg_settings.boot_val
+    WHEN pg_settings.name = 'max_wal_senders' THEN greatest(value::int, ${WAL_SENDERS_MIN})::text
+    ELSE value::int::text
+  END FROM coalesce((
+    SELECT file.setting FROM pg_file_settings AS file WHERE lower(file.name) = pg_settings.name ORDER BY seqno DESC LIMIT 1
+  ), pg_settings.boot_val) AS value)`;
+
 /**
- * Of a row of `pg_settings`. PostgreSQL keeps the mark of a value that was taken out of the files again before it was ever in effect, and
- * marks what files say beside its command line, which decides.
+ * Of a row of `pg_settings`. PostgreSQL keeps the mark of a value that was taken out of the files again before it was ever in effect. Its
+ * mark says nothing about the command line: most of that is guacamole's own, but what was raised there waits while the files differ.
  */
-const IS_PENDING = `(pending_restart AND source <> 'command line' AND (source <> 'default' OR EXISTS (
-  SELECT FROM pg_file_settings AS file WHERE lower(file.name) = lower(pg_settings.name))))`;
+const IS_PENDING = `(CASE
+  WHEN source <> 'command line' THEN pending_restart AND (source <> 'default' OR EXISTS (
+    SELECT FROM pg_file_settings AS file WHERE lower(file.name) = lower(pg_settings.name)))
+  WHEN name IN (${RAISED.map((name) => `'${name}'`).join(", ")}) THEN setting <> ${IN_FILES}
+  ELSE false END)`;
+
+/** Of a row of `pg_settings`. */
+const IN_USE = `CASE name WHEN '${PREPARED_LIMIT}' THEN (SELECT count(*) FROM pg_prepared_xacts) END`;
 
 /**
  * What a server says of its parameters: those in `$1` (names in lower case, as a JSON list; null: all), and whatever is not as
@@ -39,7 +61,7 @@ export const SETTINGS_QUERY = `
     (SELECT coalesce(json_agg(json_build_object(
         'name', name, 'setting', coalesce(CASE source WHEN 'session' THEN reset_val ELSE setting END, ''), 'unit', unit, 'type', vartype, 'context', context,
         'min', min_val, 'max', max_val, 'choices', enumvals, 'source', source, 'sourceFile', sourcefile,
-        'pendingRestart', ${IS_PENDING}, 'description', coalesce(short_desc, '')) ORDER BY lower(name)), '[]')
+        'pendingRestart', ${IS_PENDING}, 'inUse', ${IN_USE}, 'description', coalesce(short_desc, '')) ORDER BY lower(name)), '[]')
       FROM pg_settings, asked
       WHERE is_all OR lower(name) = ANY (names) OR pending_restart
         OR source NOT IN ('default', 'override', 'client', 'session') OR lower(name) IN (SELECT own.name FROM own)) AS settings,
@@ -73,7 +95,7 @@ const SLOTS_MAX = 5;
 /**
  * What waits for a start; the replication slots that WAL is kept for although nobody uses them; and of the limits that a standby shares
  * with its primary (names in `$1`, as a JSON list), what the server runs with and what its files say. The files are read only where one
- * of them waits. A setting of the command line waits for nothing, whatever files say of it.
+ * of them waits.
  */
 export const PENDING_QUERY = `
   SELECT
@@ -88,12 +110,11 @@ export const PENDING_QUERY = `
       ORDER BY kept DESC LIMIT ${SLOTS_MAX}) AS idle) AS idle_slots,
     (SELECT json_build_object('wal', last_failed_wal, 'lastTakenAt', extract(epoch FROM last_archived_time)::bigint)
       FROM pg_stat_archiver WHERE last_failed_time > coalesce(last_archived_time, '-infinity')) AS archive_failure,
-    (SELECT json_object_agg(s.name, json_build_object('running', s.setting::bigint, 'wanted', CASE
-        WHEN NOT s.pending_restart THEN s.setting
-        ELSE coalesce((SELECT substring(f.setting from '^[0-9]+$') FROM pg_file_settings f
-          WHERE lower(f.name) = s.name ORDER BY f.seqno DESC LIMIT 1), s.boot_val)
-      END::bigint))
-      FROM pg_settings s WHERE s.name IN (SELECT json_array_elements_text($1::text::json))) AS limits`;
+    (SELECT json_object_agg(name, json_strip_nulls(json_build_object(
+        'running', setting::bigint,
+        'wanted', (CASE WHEN pending_restart OR source = 'command line' THEN ${IN_FILES} ELSE setting END)::bigint,
+        'inUse', nullif(${IN_USE}, 0))))
+      FROM pg_settings WHERE name IN (SELECT json_array_elements_text($1::text::json))) AS limits`;
 
 /** One row of `PENDING_QUERY`. */
 export interface PendingRow {

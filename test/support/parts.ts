@@ -168,6 +168,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
       "planned-restarts",
       "recover-group",
       "random-declarations",
+      "remedies",
       "restore-ledger",
       "restores",
       "restored-by-hand",

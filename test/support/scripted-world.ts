@@ -39,6 +39,7 @@ import type { Action, Plan } from "../../src/decision/plan.ts";
 import { REASONS } from "../../src/decision/reasons.ts";
 import { NO_REIGN_SEEN, type ReignSeen, seeReign } from "../../src/decision/reign-seen.ts";
 import { NO_RESTART_SEEN, type RestartSeen, seeRestart } from "../../src/decision/restart-seen.ts";
+import { NO_WAITS_SEEN, seeWaits, type WaitsSeen } from "../../src/decision/waits-seen.ts";
 import { ScriptedPostgres, type WalRecord } from "./scripted-postgres.ts";
 import { clusterState, id, member } from "./situation.ts";
 
@@ -104,6 +105,7 @@ export class ScriptedWorld {
   #leaderlessSinceMs: number | null = null;
   #reignSeen: ReignSeen = NO_REIGN_SEEN;
   #restartSeen: RestartSeen = NO_RESTART_SEEN;
+  #waitsSeen: WaitsSeen = NO_WAITS_SEEN;
   #holding = "";
   #nowMs = 100_000;
   #toldFromMs = 100_000;
@@ -494,6 +496,7 @@ export class ScriptedWorld {
     this.#reignSeen = seeReign(this.#reignSeen, state.reign, this.#nowMs);
     const step = state.restart?.step ?? null;
     this.#restartSeen = seeRestart(this.#restartSeen, step, this.#leader.observations, this.#nowMs);
+    this.#waitsSeen = seeWaits(this.#waitsSeen, state, this.#leader.observations, this.#nowMs);
     return {
       state,
       selfId: this.#leader.id,
@@ -509,6 +512,7 @@ export class ScriptedWorld {
       primaryLsn: null,
       formerLeaderId: this.#formerLeaderId,
       restartSeen: this.#restartSeen,
+      waitsSeen: this.#waitsSeen,
     };
   }
 

@@ -7,7 +7,7 @@ import type { PlannedRestart, RestartStep } from "../../../src/cluster/restart.t
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import type { ClusterView } from "../../../src/decision/cluster-view.ts";
 import { decideCluster } from "../../../src/decision/decide-cluster.ts";
-import { IN_PLACE_MS_MAX } from "../../../src/decision/decide-restart.ts";
+import { IN_PLACE_MS_MAX, SICK_MS_MIN } from "../../../src/decision/decide-restart.ts";
 import {
   clusterState,
   clusterView,
@@ -171,7 +171,7 @@ describe("a planned restart", () => {
     const targets = [{ memberId: id("m2"), instance: "old-m2", restarts: 1 }];
     const again: Server = { ...shrinks, instance: "new" };
     expect(say({ restart: { targets }, servers: { m1: { running: 200 }, m2: again } })).toContain(
-      "a restart is still pending: m2 (max_connections)",
+      "failed: the restarts are done, but these values are not in force: m2 (max_connections)",
     );
   });
 
@@ -268,6 +268,65 @@ describe("a planned restart", () => {
     const back = say({ restart: { isPaused: true, step: step("m2") }, servers: { m2: NEW } });
     expect(back).toBe("back m2: m2 is back");
   });
+});
+
+describe("a restart that has waited for a while", () => {
+  const waited = (passedMs: number, situation: Situation) => {
+    const waitsSeen = new Map([
+      ["op1", { stage: "", copiedBytes: null, replayedLsn: null, sinceMs: NOW_MS - passedMs }],
+    ]);
+    const state = { operations: [{ ...OPERATION, phase: "waiting" }], ...situation.state };
+    return say({ ...situation, state, view: { waitsSeen } });
+  };
+  const only = (name: string) => ({
+    targets: [{ memberId: id(name), instance: `old-${name}`, restarts: 0 }],
+  });
+  const cut: Server = { seen: { postgres: standby({ walReceiver: null }) } };
+  const mute: Server = { seen: { postgres: { kind: "unresponsive", detail: "" } } };
+
+  test("takes a sick standby first, also while commits wait", () => {
+    expect(waited(SICK_MS_MIN - 1, { servers: { m3: cut } })).toBe("restart-waiting");
+    expect(waited(SICK_MS_MIN, { servers: { m3: cut } })).toBe("m3 standby");
+    const m1: Server = { seen: { postgres: primary(1, ["m2", "m3"], { standbys: [] }) } };
+    expect(waited(SICK_MS_MIN, { servers: { m1, m2: cut, m3: cut }, restart: only("m3") })).toBe(
+      "m3 standby",
+    );
+  });
+
+  test("does not take one that commits need, or that a failover may", () => {
+    const m1: Server = {
+      seen: { postgres: primary(1, ["m2", "m3"], { standbys: primary(1, ["m3"]).standbys }) },
+    };
+    expect(waited(SICK_MS_MIN, { servers: { m1, m2: cut, m3: mute }, restart: only("m3") })).not.toBe(
+      "m3 standby",
+    );
+    expect(waited(SICK_MS_MIN, { servers: { m1: mute, m3: cut }, restart: only("m3") })).not.toBe(
+      "m3 standby",
+    );
+  });
+
+  test("takes a sick primary", () => {
+    const restart = { ...only("m1"), strategy: "in-place" } as const;
+    expect(waited(SICK_MS_MIN, { servers: { m1: mute }, restart })).toBe("m1 in-place");
+    expect(waited(SICK_MS_MIN, { servers: { m1: mute }, restart: only("m1") })).toMatch(/^switchover/);
+  });
+
+  test("fails at its timeout, with what it waited for", () => {
+    const situation = { servers: { m3: cut }, restart: only("m2") };
+    expect(waited(59_999, situation)).toBe("restart-waiting");
+    expect(waited(60_000, situation)).toStartWith(
+      "failed: the cluster did not become healthy within 60 s: m3 does not stream",
+    );
+  });
+});
+
+test("nobody is restarted for a value that prepared transactions keep out", () => {
+  const kept = { ...limits(100, 100), max_prepared_transactions: { running: 5, wanted: 0, inUse: 1 } };
+  const server: Server = { pending: ["max_prepared_transactions"], seen: { more: { limits: kept } } };
+  const servers = { m1: server, m2: server, m3: server };
+  expect(say({ servers, restart: { isPendingOnly: true } })).toStartWith(
+    "failed: max_prepared_transactions cannot be 0 while a transaction is prepared",
+  );
 });
 
 describe("the restart of one member", () => {
