@@ -275,7 +275,7 @@ function requireOthers(snapshot: ClusterSnapshot, { cohort, primaryId }: Reign, 
       shouldRun(each) && !isNeverSynchronous(state, each) && !isUnreachable(snapshot, each.id);
     return upstreamId === id && other === undefined && mayStepIn && !acknowledging.includes(each.id);
   });
-  const left = acknowledging.length - 1 + followers.length;
+  const left = acknowledging.length - 1 + (state.featureLevel < 6 ? 0 : followers.length);
   if (left >= cohort.k) return;
   throw new ApiProblem({
     status: 409,

@@ -52,6 +52,8 @@ function mayFeed(state: ClusterState, member: Member): boolean {
 /** Commits may wait for it, and it is to be restarted or rebuilt. So its followers go to the primary first, and acknowledge in its place. */
 function isAboutToGo(state: ClusterState, { id, data }: Member): boolean {
   const { restart } = state;
+  // Followers of an older release would stay.
+  if (state.featureLevel < 6) return false;
   if (restart?.step?.memberId === id) return true;
   const isNext =
     restart?.isPaused !== true &&

@@ -55,6 +55,7 @@ export function decideRestart(view: ClusterView, otherwise: ClusterDecision): Cl
   const trouble = whyNotNow(view, reign, otherwise);
   if (trouble === null) return decideNext(view, reign, restart);
   if (otherwise.kind !== "hold") return null;
+  if (isComplete(view, reign, restart)) return conclude(view, reign, restart);
   const passedMs = waitedMs(view, restart.operationId);
   const remedy = passedMs < SICK_MS_MIN ? null : decideRemedy(view, reign, restart, otherwise);
   if (remedy !== null) return remedy;
@@ -480,6 +481,15 @@ function begin(
     { kind: "begin-restart-step", operationId, memberId, instance, method, epoch },
     "restart-member",
   );
+}
+
+/** Every member of the restart has had its turn, and is back. The health of others is none of its business then. */
+function isComplete(view: ClusterView, reign: Reign, restart: PlannedRestart): boolean {
+  return restart.targets.every((target) => {
+    const member = memberById(view.state, target.memberId);
+    if (member === undefined || member.isLeaving) return true;
+    return !isDue(view, reign, restart, target) && whyNotBack(view, reign, member) === null;
+  });
 }
 
 /** Nobody is left to restart. That is a success only if no value waits any more. */

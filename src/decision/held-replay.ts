@@ -21,10 +21,10 @@ const FREEING_MS_MAX = 10_000;
 /** Replay that has moved within this time is under way. */
 const MOVING_MS = 2_000;
 
-/** A query or a pause holds replay up. Not the pause at a moment that an operator chose: its end would promote the server. */
+/** A query or a pause holds replay up. Not the pause of a delayed standby: it may be all that keeps a dropped table. */
 export function isReplayHeld(postgres: PostgresStatus): boolean {
   if (postgres.kind !== "standby") return false;
-  return postgres.isHeldUp === true || (postgres.isPaused === true && postgres.late?.untilMs == null);
+  return postgres.isHeldUp === true || (postgres.isPaused === true && postgres.late === undefined);
 }
 
 /** The primary runs, and has too few standbys for a commit. This standby could be one of them, and receives nothing from it. */

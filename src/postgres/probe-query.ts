@@ -131,7 +131,7 @@ const RECOVERY_TARGETS = ["", "_lsn", "_name", "_time", "_xid"].map((end) => `re
  * for snapshots that are older than what it applies, so the oldest are among them; for a tablespace it waits for transactions without one,
  * too. A replay that waits already does not read how long it may (`max_standby_streaming_delay`).
  *
- * A server with a recovery target stays paused: there PostgreSQL takes the end of the pause as the order to promote.
+ * A delayed standby stays paused. So does a server with a recovery target: there PostgreSQL takes the end of the pause as the order to promote.
  */
 export const FREE_REPLAY_QUERY = `
   WITH replay AS MATERIALIZED (
@@ -157,6 +157,7 @@ export const FREE_REPLAY_QUERY = `
   ), resumed AS MATERIALIZED (
     SELECT pg_wal_replay_resume()
     WHERE CASE WHEN pg_is_in_recovery() THEN pg_is_wal_replay_paused() ELSE false END
+      AND current_setting('recovery_min_apply_delay') = '0'
       AND concat(${RECOVERY_TARGETS.map((name) => `current_setting('${name}')`).join(", ")}) = ''
   )
   SELECT session FROM holding WHERE pg_terminate_backend(pid)

@@ -311,6 +311,10 @@ describe("a restart that has waited for a while", () => {
     expect(waited(SICK_MS_MIN, { servers: { m1: mute }, restart: only("m1") })).toMatch(/^switchover/);
   });
 
+  test("is complete beside another member that is sick", () => {
+    expect(waited(0, { servers: { m2: NEW, m3: cut }, restart: only("m2") })).toStartWith("succeeded");
+  });
+
   test("fails at its timeout, with what it waited for", () => {
     const situation = { servers: { m3: cut }, restart: only("m2") };
     expect(waited(59_999, situation)).toBe("restart-waiting");
