@@ -44,8 +44,8 @@ import {
   stopSickStandby,
 } from "./planned-stops.ts";
 import { isLeasedReign, needsLease } from "./quorum.ts";
-import { isRestartFirst } from "./restart-first.ts";
 import { REASONS, type Reason } from "./reasons.ts";
+import { isRestartFirst } from "./restart-first.ts";
 
 type StartingStatus = Extract<PostgresStatus, { kind: "starting" }>;
 

@@ -76,9 +76,10 @@ export const SETTINGS_QUERY = `
     (SELECT coalesce(json_agg(DISTINCT lower(split_part(name, '.', 1))), '[]')
       FROM pg_settings WHERE name LIKE '%.%') AS prefixes,
     (SELECT coalesce(json_agg(json_build_object(
-        'file', sourcefile, 'line', sourceline, 'name', name, 'error', error) ORDER BY seqno), '[]')
+        'file', coalesce(sourcefile, ''), 'line', coalesce(sourceline, 0), 'name', name, 'error', error) ORDER BY seqno), '[]')
       FROM pg_file_settings
-      WHERE error IS NOT NULL AND error <> 'setting could not be applied') AS file_errors`;
+      -- These two only say that a value, or its removal, waits for a restart.
+      WHERE error <> 'setting could not be applied' AND error NOT LIKE '% cannot be changed without restarting the server') AS file_errors`;
 
 /** One row of `SETTINGS_QUERY`. */
 export interface SettingsRow {

@@ -23,6 +23,15 @@ async function takeSocket(life: ClusterLife, member: LocalMember): Promise<void>
   );
 }
 
+async function processOf(life: ClusterLife, member: LocalMember, type: string): Promise<number> {
+  let pid = 0;
+  await life.until(`${member.name} has a ${type}`, async () => {
+    pid = Number(await life.sql(member, `SELECT pid FROM pg_stat_activity WHERE backend_type = '${type}'`));
+    return pid > 0;
+  });
+  return pid;
+}
+
 async function roles(life: ClusterLife): Promise<readonly [LocalMember, LocalMember, LocalMember]> {
   await life.untilWhole();
   const [one, other] = await life.standbys();
@@ -65,7 +74,7 @@ describeLife(
       const [primary, successor, paused] = await roles(life);
       await life.sql(paused, "SELECT pg_wal_replay_pause()");
       await life.command("member", "set", paused.name, "--failover", "no");
-      await life.sql(paused, "SELECT pg_terminate_backend(pid) FROM pg_stat_wal_receiver");
+      process.kill(await processOf(life, paused, "walreceiver"), "SIGTERM");
       await life.seen("it is not said to receive WAL", ({ warnings }) =>
         warnings.some(({ code, text }) => code === "replay-paused" && text.includes("receives no WAL")),
       );
@@ -136,7 +145,7 @@ describeLife(
           )) === "t",
       );
       await life.cluster.killEverything(primary);
-      await life.sql(low, "SELECT pg_terminate_backend(pid) FROM pg_stat_wal_receiver");
+      process.kill(await processOf(life, low, "walreceiver"), "SIGTERM");
       await life.until(
         "it has the limit",
         async () => (await life.sql(low, "SHOW max_connections")) === "130",
@@ -192,9 +201,7 @@ describeLife(
 
     part("cancel a switchover whose checkpoint hangs", async (life) => {
       const [primary, target] = await roles(life);
-      const pid = Number(
-        await life.sql(primary, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'"),
-      );
+      const pid = await processOf(life, primary, "checkpointer");
       const before = life.cluster.postmasterPid(primary);
       process.kill(pid, "SIGSTOP");
       const begun = await life.command("switchover", target.name, "--no-wait", "--output", "json");
@@ -219,7 +226,7 @@ describeLife(
       expect(pending.exitCode).toBe(3);
       const all = await life.ask(primary, "restart");
       expect(all.stderr).toContain("not in force");
-      expect(all.exitCode).toBe(1);
+      expect(all.exitCode).toBe(5);
       await life.sql(await life.primary(), "COMMIT PREPARED 'kept'");
       await life.command("config", "set", "max_prepared_transactions=0", "--restart");
       expect(await shown(life, "max_prepared_transactions")).toEqual(["0", "0", "0"]);
