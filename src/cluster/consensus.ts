@@ -70,7 +70,7 @@ export interface RaftStatus {
   readonly followers: readonly FollowerStatus[];
   /** The hash of the applied state. Equal on all members at the same index. */
   readonly stateHash: StateHash | null;
-  /** This member's disk is full: it accepts no proposals and gives up the leadership. Absent: it is not. */
+  /** This member's disk is full: it accepts no large proposals, and gives the leadership to a member with room. Absent: it is not. */
   readonly isDiskFull?: boolean;
 }
 

@@ -126,6 +126,7 @@ export class ConsensusWorker {
     this.#guarded = new GuardedStore({
       store: this.#store,
       freeBallast: () => this.#store.freeBallast(),
+      reuseSpace: () => this.#store.reuseSpace(),
       makeBallast: () => {
         makeBallast(start.databasePath);
         return existsSync(ballastPathOf(start.databasePath));
@@ -222,7 +223,7 @@ export class ConsensusWorker {
     this.#guarded.makeRoom(() => {
       this.#write(() => {
         this.#node.compact(TRAILING_ON_FULL_DISK);
-        this.#store.checkpoint();
+        this.#store.holdSpace();
       });
       this.#postRaft();
     });

@@ -1,7 +1,7 @@
 /**
  * Watches the member's store: how long commits take, and what happens on a full disk. A full disk undoes a transaction cleanly, so the
- * same one is tried once more after the ballast file was deleted. After that callers must check `isFull`. Any other error is thrown,
- * and the process must end.
+ * same one is tried once more after the ballast file was deleted, and later in the space that the store holds. Any other error is
+ * thrown, and the process must end.
  */
 import type { LogIndex, Term } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
@@ -18,6 +18,8 @@ export interface GuardOptions {
   readonly store: LogStore;
   /** Deletes the ballast file. @returns whether there was one. */
   readonly freeBallast: () => boolean;
+  /** Lets the next write use the space that the store has already. */
+  readonly reuseSpace: () => void;
   /** Creates the ballast file again. @returns whether there was space for it. */
   readonly makeBallast: () => boolean;
   readonly nowMs: () => number;
@@ -35,7 +37,7 @@ export class GuardedStore implements LogStore {
     this.#options = options;
   }
 
-  /** The disk was full, and the ballast file is gone. The next time ends the member. */
+  /** The disk was full, and the ballast file is gone. The member lives on the space that its store holds. */
   get isFull(): boolean {
     return this.#isFull;
   }
@@ -52,7 +54,7 @@ export class GuardedStore implements LogStore {
     return this.#options.store.termAt(index);
   }
 
-  /** @throws {DiskFullError} if the disk is full for the second time; any other error of the disk. */
+  /** @throws {DiskFullError} if the second attempt meets a full disk, too; any other error of the disk. */
   commit(batch: StoreBatch): readonly Applied[] {
     const { nowMs, store } = this.#options;
     const beganMs = nowMs();
@@ -89,11 +91,14 @@ export class GuardedStore implements LogStore {
     try {
       return write();
     } catch (error) {
-      if (!(error instanceof DiskFullError) || this.#isFull) throw error;
-      this.#isFull = true;
-      this.#mustCompact = true;
-      const isFreed = this.#options.freeBallast();
-      this.#options.log.error("disk.full", { message: error.message, isBallastFreed: isFreed });
+      if (!(error instanceof DiskFullError)) throw error;
+      if (!this.#isFull) {
+        this.#isFull = true;
+        this.#mustCompact = true;
+        const isFreed = this.#options.freeBallast();
+        this.#options.log.error("disk.full", { message: error.message, isBallastFreed: isFreed });
+      }
+      this.#options.reuseSpace();
       return write();
     }
   }

@@ -7,6 +7,9 @@ import { dirname, join } from "node:path";
 
 export const BALLAST_BYTES = 4 * 1024 * 1024;
 
+/** Of the freed space, for the database and for its WAL each: enough for a thousand small entries. */
+export const HELD_BYTES = (BALLAST_BYTES * 3) / 8;
+
 const CHUNK_BYTES = 256 * 1024;
 
 /** The ballast file of a database. */

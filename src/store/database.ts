@@ -183,6 +183,36 @@ export function checkpointWhole(raw: Database): void {
   checkpoint(raw, "TRUNCATE");
 }
 
+/** Lets the next commit begin the WAL anew, in the space that the file has. Otherwise like `checkpointIfDue`. */
+export function rewindWal(raw: Database): void {
+  checkpoint(raw, "PASSIVE");
+}
+
+/**
+ * Makes the database and its WAL each hold this much unused space, which no other program can take. No row changes.
+ *
+ * @throws errors of the disk, except that it is full: then they keep what they have.
+ */
+export function holdSpace(raw: Database, bytes: number): void {
+  rewindWal(raw);
+  const before = raw.query<{ secure_delete: number }, []>("PRAGMA secure_delete").get()?.secure_delete ?? 0;
+  // Otherwise SQLite does not write pages that are free at the commit.
+  raw.run("PRAGMA secure_delete = ON");
+  try {
+    raw
+      .transaction(() => {
+        raw.run(`CREATE TABLE held_space AS SELECT zeroblob(${bytes})`);
+        raw.run("DROP TABLE held_space");
+      })
+      .immediate();
+  } catch (error) {
+    if (!isDiskFull(error)) throw error;
+  } finally {
+    raw.run(`PRAGMA secure_delete = ${["OFF", "ON", "FAST"][before]}`);
+  }
+  rewindWal(raw);
+}
+
 function checkpoint(raw: Database, mode: "PASSIVE" | "TRUNCATE"): void {
   try {
     raw.query(`PRAGMA wal_checkpoint(${mode})`).get();

@@ -10,13 +10,15 @@ import type { StoredEvent } from "../cluster/consensus.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { Entry, EntryId, HardState, PlacedConfig } from "../raft/engine/message.ts";
 import type { Applied, LogStore, StagedSnapshot, StoreBatch, StoredRaft } from "../raft/ports.ts";
-import { freeBallast, makeBallast } from "./ballast.ts";
+import { freeBallast, HELD_BYTES, makeBallast } from "./ballast.ts";
 import { chainHash } from "./chain.ts";
 import {
   checkpointIfDue,
   checkpointWhole,
+  holdSpace,
   isDiskFull,
   refuseOtherKey,
+  rewindWal,
   type StoreDatabase,
 } from "./database.ts";
 import { verifyLog } from "./log-check.ts";
@@ -218,11 +220,25 @@ export class SqliteLogStore implements LogStore {
     return freeBallast(this.#database.path);
   }
 
-  /** Copies the WAL into the database and frees its space. It takes milliseconds, so call it in idle moments, and on full disks. */
+  /** Copies the WAL into the database and frees its space. It takes milliseconds, so call it in idle moments. */
   checkpoint(): void {
     assert(!this.#isBroken, "nothing is written after a failed commit");
     this.#sync(true);
     checkpointWhole(this.#database.raw);
+  }
+
+  /** On a full disk: the next commits use the space of the WAL again. */
+  reuseSpace(): void {
+    assert(!this.#isBroken, "nothing is written after a failed commit");
+    this.#sync(true);
+    rewindWal(this.#database.raw);
+  }
+
+  /** Takes most of what the ballast file has freed into the store's own files, before the program that filled the disk takes it. */
+  holdSpace(): void {
+    assert(!this.#isBroken, "nothing is written after a failed commit");
+    this.#sync(true);
+    holdSpace(this.#database.raw, HELD_BYTES);
   }
 
   /** Closes the database. Call nothing afterwards. */

@@ -8,6 +8,6 @@ export class DiskFullError extends StoreError {
   override readonly name = "DiskFullError";
 
   constructor(path: string, options?: ErrorOptions) {
-    super(`the disk with ${path} is full: free space on it. Until then this member does nothing`, options);
+    super(`the disk with ${path} is full: free space on it`, options);
   }
 }

@@ -273,12 +273,11 @@ export const DISK_FAULTS: readonly Fault[] = [
     },
   },
   {
-    title: "the disk of the last member is full, and its ballast is not enough",
+    title: "the disk of the last member is full, and another program takes what its ballast has freed",
     async strike({ group }) {
       const victim = lastOf(group);
       await fillUntilNoticed(group, victim);
       fillDisk(victim);
-      expect(await group.ended(victim)).toBe(EXIT_DISK_FULL);
       return {
         able: group.othersThan(victim),
         mend: () => makeRoom(group, victim),

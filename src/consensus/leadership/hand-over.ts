@@ -60,7 +60,7 @@ export const CALM_MS = 10_000;
 export function decideHandOver(view: HandOverView): HandOver {
   const trouble = troubleOf(view);
   if (trouble === null) return { kind: "stay", reason: "this member is healthy" };
-  // With a full disk the leader can write no entries, so it does not wait.
+  // With a full disk the leader may soon have to end, so it does not wait.
   if (!view.own.isDiskFull && view.nowMs - view.leadingSinceMs < CALM_MS) {
     return {
       kind: "stay",
@@ -71,8 +71,9 @@ export function decideHandOver(view: HandOverView): HandOver {
     return { kind: "stay", reason: `${trouble.reason}, but it tried to hand over a moment ago` };
   }
   const to = bestOf(view, trouble.measure);
-  // Every other member is better than a leader that can write no entries.
-  if (to === null && !view.own.isDiskFull)
+  // A member of which nothing is known may have room. Among full disks the leadership would go round, and nobody would decide.
+  const mayHaveRoom = (id: MemberId) => !view.health.some((one) => one.memberId === id && one.isDiskFull);
+  if (to === null && !(view.own.isDiskFull && view.candidateIds.some(mayHaveRoom)))
     return { kind: "stay", reason: `${trouble.reason}, but no other voter is known to be healthier` };
   return { kind: "hand-over", to, reason: trouble.reason };
 }

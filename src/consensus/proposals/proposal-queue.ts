@@ -18,6 +18,9 @@ export interface QueuePorts {
   propose(data: Uint8Array): ReturnType<RaftNode["propose"]>;
 }
 
+/** Where all disks are full, the little space that the stores hold is for entries like those of a failover. */
+const BYTES_MAX_ON_FULL_DISK = 8 * 1024;
+
 export class ProposalQueue {
   readonly #ports: QueuePorts;
 
@@ -26,7 +29,6 @@ export class ProposalQueue {
   }
 
   take(entry: EntryData): Acceptance {
-    if (this.#ports.isDiskFull()) return refuse("the disk of the leader is full: make room on it");
     if (entry.kind === "command") {
       const why = whyNotUnderstood(this.#ports.state(), entry.command);
       if (why !== null)
@@ -37,6 +39,8 @@ export class ProposalQueue {
       const reason = `a command of ${data.byteLength} bytes is larger than ${COMMAND_BYTES_MAX}`;
       return { ok: false, reason, isFinal: true };
     }
+    if (data.byteLength > BYTES_MAX_ON_FULL_DISK && this.#ports.isDiskFull())
+      return refuse("the disk of the leader is full: make room on it");
     return this.#propose(data);
   }
 

@@ -9,7 +9,7 @@ const BATCH: StoreBatch = { snapshot: null, entries: [], hard: null, committed: 
 
 function world(answers: readonly (Error | "taken")[]) {
   const left = [...answers];
-  const at = { nowMs: 0, commitMs: 0, hasRoom: false, freed: 0 };
+  const at = { nowMs: 0, commitMs: 0, hasRoom: false, freed: 0, reused: 0 };
   const lines: string[] = [];
   const note = (event: string) => lines.push(event);
   const log: Log = { error: note, warn: note, info: note, debug: note };
@@ -33,6 +33,9 @@ function world(answers: readonly (Error | "taken")[]) {
     freeBallast: () => {
       at.freed += 1;
       return true;
+    },
+    reuseSpace: () => {
+      at.reused += 1;
     },
     makeBallast: () => at.hasRoom,
     nowMs: () => at.nowMs,
@@ -61,10 +64,12 @@ test("on a full disk the ballast file is deleted and the same batch is written; 
   expect([compacting.at.freed, compacting.guarded.isFull]).toEqual([1, true]);
 });
 
-test("a second full disk ends the member, unless there was room in between", () => {
+test("the member ends only if the second attempt fails, too, and has a ballast file again once there is room", () => {
   expect(() => world([full(), full()]).guarded.commit(BATCH)).toThrow(DiskFullError);
-  const later = world([full(), "taken", full()]);
+  const later = world([full(), "taken", full(), "taken", full(), full()]);
   later.guarded.commit(BATCH);
+  later.guarded.commit(BATCH);
+  expect([later.at.freed, later.at.reused]).toEqual([1, 2]);
   expect(() => later.guarded.commit(BATCH)).toThrow(DiskFullError);
   const between = world([full(), "taken", full(), "taken"]);
   between.guarded.commit(BATCH);

@@ -85,3 +85,8 @@ test("a leader with a full disk does not wait, and in the end accepts any succes
   const alsoFull = known(M2, { isDiskFull: true });
   expect(decideHandOver(view(full, { health: [alsoFull] }))).toMatchObject({ kind: "hand-over", to: null });
 });
+
+test("where all disks are full, the leadership stays", () => {
+  const full = { isDiskFull: true };
+  expect(decideHandOver(view(full, { health: [known(M2, full), known(M3, full)] })).kind).toBe("stay");
+});

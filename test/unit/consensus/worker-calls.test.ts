@@ -84,7 +84,9 @@ function desk(ports: Partial<QueuePorts> = {}) {
 test("the leader writes no entry that a member could not read, and says why", () => {
   const wish: EntryData = { kind: "command", command: tokenCommand("a"), session: null };
   expect(desk().made.take(wish)).toMatchObject({ ok: true });
-  expect(desk({ isDiskFull: () => true }).made.take(wish)).toMatchObject({
+  const onFullDisk = desk({ isDiskFull: () => true }).made;
+  expect(onFullDisk.take(wish)).toMatchObject({ ok: true });
+  expect(onFullDisk.take({ ...wish, command: tokenCommand("a".repeat(10_000)) })).toMatchObject({
     isFinal: false,
     reason: expect.stringContaining("disk of the leader is full"),
   });

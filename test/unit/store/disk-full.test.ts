@@ -83,6 +83,34 @@ describe.skipIf(cannotMount)("a full disk", () => {
       store.close();
     }));
 
+  test("leaves a store that holds space a thousand entries, though another program takes all the rest", () =>
+    onTinyDisk(40 * MEGABYTE, (directory) => {
+      const path = formIn(directory);
+      const store = openStore(path);
+      store.checkpoint();
+      fillUp(directory);
+      store.freeBallast();
+      store.holdSpace();
+      fillUp(directory);
+      const { applied } = store.load();
+      let reused = 0;
+      for (let count = 0; count < 1_000; count += 1) {
+        try {
+          append(store, 1);
+        } catch (error) {
+          expect(error).toBeInstanceOf(DiskFullError);
+          reused += 1;
+          store.reuseSpace();
+          append(store, 1);
+        }
+      }
+      expect(reused).toBeGreaterThan(0);
+      store.close();
+      const again = openStore(path);
+      expect(again.load().applied).toBe((applied + 1_000) as LogIndex);
+      again.close();
+    }));
+
   test("does not prevent compaction, because the ballast file can be deleted for it", () =>
     onTinyDisk(40 * MEGABYTE, (directory) => {
       const path = formIn(directory);
