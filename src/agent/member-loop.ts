@@ -91,6 +91,7 @@ export interface MemberLoopOptions {
   readonly logical?: () => LogicalStatus | null;
   /** Absent, or null: the audit trail is sent to no syslog daemon. */
   readonly syslog?: () => SyslogStatus | null;
+  readonly room?: () => Pick<MemberStatus, "lowDisks">;
   /** Absent, or null: there is no supervisor, or none has answered yet. */
   readonly supervisor?: () => SupervisorStatus | null;
   /** Absent, or null: none was tried yet. */
@@ -461,6 +462,7 @@ export class MemberLoop {
       ...this.#down.status(this.#options.clock.nowMs()),
       ...(status.isSetReadOnly === true ? { isSetReadOnly: true } : {}),
       disks: status.disks,
+      ...this.#options.room?.(),
       lease: status.lease ?? null,
       ...(cohortKnown === null ? {} : { cohortKnown }),
       ...(access === null ? {} : { access }),

@@ -34,6 +34,8 @@ export const WarningSchema = t.Object(
   {
     code: t.Union([
       t.Literal("majority-lost"),
+      t.Literal("disk-full"),
+      t.Literal("disk-low"),
       t.Literal("commits-unguarded"),
       t.Literal("read-only-by-default"),
       t.Literal("standby-name-shared"),

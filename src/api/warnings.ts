@@ -10,6 +10,7 @@ import { type ClusterSnapshot, statusOf } from "./cluster-snapshot.ts";
 import { describeForeignTimeline } from "./describe-archive.ts";
 import { describeAuthorityChange } from "./describe-authority.ts";
 import { describeConsumers } from "./describe-consumers.ts";
+import { describeDisks, goneWithLowDisk } from "./describe-disks.ts";
 import { describeDatabaseTroubles, describeRefusals } from "./describe-fitness.ts";
 import { describeKeptData } from "./describe-kept-data.ts";
 import { describeStop } from "./describe-member.ts";
@@ -26,6 +27,7 @@ import { toInstant } from "./instant.ts";
 export function describeWarnings(snapshot: ClusterSnapshot, now: string): ClusterDocument["warnings"] {
   return [
     ...describeLostMajority(snapshot),
+    ...describeDisks(snapshot),
     ...describeUnguarded(snapshot),
     ...describeReadOnly(snapshot),
     ...describeRivals(snapshot),
@@ -58,22 +60,22 @@ export function describeWarnings(snapshot: ClusterSnapshot, now: string): Cluste
  * Only the answering member can report this. If a majority is connected, an election is running, which needs no
  * warning.
  */
-function describeLostMajority({
-  state,
-  raft,
-  selfId,
-  observations,
-}: ClusterSnapshot): ClusterDocument["warnings"] {
+function describeLostMajority(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+  const { state, raft, selfId, observations } = snapshot;
   const others = state.members.filter(({ id }) => id !== selfId);
   const heard = raft.voterIds.filter((id) => id === selfId || observations.get(id)?.isConnected === true);
   if (raft.leaderId !== null || 2 * heard.length > raft.voterIds.length) return [];
   const known = others.map(({ name, peerAddress }) => `${name} at ${peerAddress}`).join(", ");
   const moved = state.members.map(({ name }) => `${name}=ADDRESS`).join(" ");
+  const full = goneWithLowDisk(snapshot).join(", ");
+  const cause = full === "" ? "" : ` The likely cause: guacamole's own disk had no room left on ${full}.`;
+  const first =
+    full === "" ? "Start the other members." : `Free space on ${full}, and start guacamole there.`;
   return [
     {
       code: "majority-lost",
-      text: `There is no majority: this member reaches too few others, so there is no failover and no change of settings. It expects ${known}.`,
-      hint: `Start the other members. If the addresses are wrong, stop guacamole on all hosts, run 'guacamole recover set-address ${moved}' on each, and start it again. If most members are lost for good, see 'guacamole recover --help'.`,
+      text: `There is no majority: this member reaches too few others, so there is no failover and no change of settings. It expects ${known}.${cause}`,
+      hint: `${first} If the addresses are wrong, stop guacamole on all hosts, run 'guacamole recover set-address ${moved}' on each, and start it again. If most members are lost for good, see 'guacamole recover --help'.`,
     },
   ];
 }

@@ -16,3 +16,17 @@ export function parseByteSize(text: string): Result<number, string> {
   const bytes = Math.round(Number(digits) * 1024 ** PREFIXES.indexOf(prefix.toLowerCase()));
   return Number.isSafeInteger(bytes) ? ok(bytes) : err("a size is wanted, and no disk holds this one");
 }
+
+const UNITS = ["B", "kB", "MB", "GB", "TB", "PB"] as const;
+
+/** Bytes in PostgreSQL's units (powers of 1024), with at most three digits. */
+export function renderBytes(bytes: number): string {
+  let value = bytes;
+  let unit = 0;
+  while (value >= 999.5 && unit < UNITS.length - 1) {
+    value /= 1024;
+    unit += 1;
+  }
+  const digits = unit === 0 || value >= 99.5 ? 0 : 1;
+  return `${value.toFixed(digits)} ${UNITS[unit] ?? "B"}`;
+}

@@ -1,10 +1,11 @@
 import type { OperationDocument } from "../api/event-documents.ts";
 import type { ExistingServerDocument } from "../api/existing-server-documents.ts";
+import { renderBytes } from "../base/byte-size.ts";
 import { clientCommand, openClient, printResult } from "./client-command.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 import { followOperation } from "./follow-operation.ts";
 import type { CliPorts } from "./ports.ts";
-import { renderBytes, renderOperation } from "./render-status.ts";
+import { renderOperation } from "./render-status.ts";
 import { renderTable, withoutControls } from "./render-table.ts";
 
 /** `guacamole adopt` */

@@ -1,12 +1,13 @@
 import { Command } from "@commander-js/extra-typings";
 import type { BackupsDocument, BegunBackupDocument } from "../api/backup-documents.ts";
 import type { OperationDocument } from "../api/event-documents.ts";
+import { renderBytes } from "../base/byte-size.ts";
 import type { ApiClient } from "./client.ts";
 import { clientCommand, openClient, printResult } from "./client-command.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 import { followOperation, pause } from "./follow-operation.ts";
 import type { CliPorts } from "./ports.ts";
-import { renderBytes, renderRestorable } from "./render-status.ts";
+import { renderRestorable } from "./render-status.ts";
 import { renderTable } from "./render-table.ts";
 
 const POLL_MS = 500;

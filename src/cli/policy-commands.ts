@@ -1,11 +1,11 @@
 import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import type { PausesDocument, TopologyChange, TopologyDocument } from "../api/policy-documents.ts";
+import { renderBytes } from "../base/byte-size.ts";
 import { formatDuration, parseDuration } from "../base/duration.ts";
 import { clientCommand, openClient, printResult } from "./client-command.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
 import { renderTags } from "./render-members.ts";
-import { renderBytes } from "./render-status.ts";
 import { renderTable, withoutControls } from "./render-table.ts";
 import { bytes, milliseconds } from "./typed-values.ts";
 

@@ -1,6 +1,6 @@
 import type { ConsensusDocument } from "../api/consensus-documents.ts";
 import type { ForkDocument, MemberDocument } from "../api/member-documents.ts";
-import { renderBytes } from "./render-status.ts";
+import { renderBytes } from "../base/byte-size.ts";
 import { renderTable, withoutControls } from "./render-table.ts";
 
 /** One row per member, with its role in the Raft group. Below are supervisors of another release. */

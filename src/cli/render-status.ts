@@ -2,6 +2,7 @@ import type { ArchiveDocument } from "../api/archive-documents.ts";
 import type { ClusterDocument, ScheduledSwitchoverDocument } from "../api/cluster-documents.ts";
 import type { OperationDocument } from "../api/event-documents.ts";
 import type { MemberDocument } from "../api/member-documents.ts";
+import { renderBytes } from "../base/byte-size.ts";
 import { formatDuration } from "../base/duration.ts";
 import { renderTable, withoutControls } from "./render-table.ts";
 
@@ -149,20 +150,6 @@ const RATE_MS_MIN = 2_000;
 /** Whole minutes from one minute on. */
 function roughly(seconds: number): number {
   return seconds < 60 ? seconds : 60 * Math.round(seconds / 60);
-}
-
-const UNITS = ["B", "kB", "MB", "GB", "TB", "PB"] as const;
-
-/** Bytes in PostgreSQL's units (powers of 1024), with at most three digits. */
-export function renderBytes(bytes: number): string {
-  let value = bytes;
-  let unit = 0;
-  while (value >= 999.5 && unit < UNITS.length - 1) {
-    value /= 1024;
-    unit += 1;
-  }
-  const digits = unit === 0 || value >= 99.5 ? 0 : 1;
-  return `${value.toFixed(digits)} ${UNITS[unit] ?? "B"}`;
 }
 
 function renderArchive(archive: ArchiveDocument): string {

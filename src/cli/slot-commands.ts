@@ -2,13 +2,13 @@ import { Command } from "@commander-js/extra-typings";
 import type { ClusterDocument } from "../api/cluster-documents.ts";
 import type { ConsumerDocument } from "../api/logical-documents.ts";
 import type { SlotsDocument } from "../api/slot-documents.ts";
+import { renderBytes } from "../base/byte-size.ts";
 import { type DeclaredDocument, lookUntil } from "./await-declared.ts";
 import type { ApiClient } from "./client.ts";
 import { clientCommand, openClient, printResult } from "./client-command.ts";
 import { CliError, EXIT, isProblem } from "./exit-code.ts";
 import { pause } from "./follow-operation.ts";
 import type { CliPorts } from "./ports.ts";
-import { renderBytes } from "./render-status.ts";
 import { renderTable, withoutControls } from "./render-table.ts";
 
 const PATH = "/v1/replication/slots";

@@ -2,12 +2,12 @@ import { constants } from "node:fs";
 import { type FileHandle, open, rename, rm } from "node:fs/promises";
 import { dirname } from "node:path";
 import type { ConsensusDocument } from "../api/consensus-documents.ts";
+import { renderBytes } from "../base/byte-size.ts";
 import { messageOf } from "../base/message-of.ts";
 import { clientCommand, openClient, printResult } from "./client-command.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
 import { renderConsensus } from "./render-members.ts";
-import { renderBytes } from "./render-status.ts";
 
 /** `guacamole consensus` */
 export function consensusCommand(ports: CliPorts) {

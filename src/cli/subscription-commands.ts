@@ -1,6 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import type { ClusterDocument } from "../api/cluster-documents.ts";
 import type { SubscriptionDocument, SubscriptionRequest } from "../api/logical-documents.ts";
+import { renderBytes } from "../base/byte-size.ts";
 import { awaitDeclared } from "./await-declared.ts";
 import type { ApiClient } from "./client.ts";
 import { clientCommand, openClient, printResult } from "./client-command.ts";
@@ -8,7 +9,6 @@ import { changing } from "./declared-commands.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
 import { readPipedLine } from "./read-text.ts";
-import { renderBytes } from "./render-status.ts";
 import { withoutControls } from "./render-table.ts";
 import { dropEntry, type Place, pathOf, renderEntries, saveEntry } from "./replicated-entry.ts";
 

@@ -1,10 +1,10 @@
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import type { ParametersDocument } from "../api/parameter-documents.ts";
 import type { SuggestionsDocument } from "../api/suggest-routes.ts";
+import { renderBytes } from "../base/byte-size.ts";
 import { clientCommand, openClient, printResult } from "./client-command.ts";
 import type { CliPorts } from "./ports.ts";
 import { renderParameters } from "./render-parameters.ts";
-import { renderBytes } from "./render-status.ts";
 import { renderTable, withoutControls } from "./render-table.ts";
 
 const READ_DEADLINE_MS = 10_000;

@@ -5,6 +5,7 @@ import type { ArchiveStatus } from "./archive.ts";
 import type { AuthorityStep } from "./authority-change.ts";
 import type { BreakGlassStatus } from "./break-glass.ts";
 import type { DatabasesStatus } from "./database-troubles.ts";
+import type { LowDisk } from "./disk-room.ts";
 import type { ExistingData } from "./existing-data.ts";
 import type { LogicalStatus } from "./logical-slots.ts";
 import type { StandbyLimit } from "./parameter-rules.ts";
@@ -76,6 +77,8 @@ export interface MemberStatus {
   readonly isSetReadOnly?: true;
   /** The disks that PostgreSQL uses, as the supervisor reports them. Absent: unknown. */
   readonly disks?: readonly DiskStatus[];
+  /** File systems of this host that are full, or nearly so. Absent: there are none, or an older release. */
+  readonly lowDisks?: readonly LowDisk[];
   /** Test connections and test writes. Absent: there are none now. */
   readonly checks?: Checks;
   /** Whether each database can be used on this host. Absent: none was tried yet, or an older release. */

@@ -32,6 +32,7 @@ import { Probe } from "../postgres/probe.ts";
 import { readUnloggedTables } from "../postgres/unlogged-tables.ts";
 import { storePaths } from "../store/marker.ts";
 import { hostTime } from "../supervisor/host-time.ts";
+import { statePaths } from "../supervisor/state-directory.ts";
 import { apiTls } from "./api-certificate.ts";
 import { CertificateKeeper } from "./certificate-keeper.ts";
 import { checkedWalFile } from "./checked-wal-file.ts";
@@ -47,6 +48,7 @@ import { hostsOf, namedAddressesOf } from "./membership.ts";
 import { noteForRecord, proposeFound } from "./note-for-record.ts";
 import type { OwnCertificateFiles } from "./own-certificate.ts";
 import { REPORT_METHOD, reportAddresses, reportFor } from "./report-addresses.ts";
+import { RoomWatch } from "./room-watch.ts";
 import type { SupervisorLink } from "./supervisor-link.ts";
 import type { SyslogForwarder } from "./syslog-forwarder.ts";
 import { newId, systemRandom } from "./system-random.ts";
@@ -65,6 +67,7 @@ export interface ControlPlane extends CalledMember {
   readonly slotLoop: SlotLoop | null;
   readonly logicalSlotLoop: LogicalSlotLoop | null;
   readonly leaderLoop: LeaderLoop;
+  readonly roomWatch: RoomWatch;
   readonly powerfulRoles: PowerfulRolesLoop | null;
   readonly subscriptionWatch: SubscriptionWatch | null;
   readonly formerMembers: FormerMembers | null;
@@ -137,6 +140,7 @@ async function startLoops(
     void noteForRecord(consensus, change, clock.wallMs(), log);
   });
   const hooks = makeHooks(options, consensus, memberId);
+  const roomWatch = watchRoom(options);
   const leaderLoop = new LeaderLoop({
     selfId: memberId,
     consensus,
@@ -164,6 +168,7 @@ async function startLoops(
     databases: () => databaseWatch?.status ?? null,
     certificates: () => certificates.status,
     syslog: () => syslogForwarder?.status ?? null,
+    room: () => roomWatch.status,
     release: options.release,
     supervisor: () => supervisor?.status ?? null,
     clock,
@@ -291,6 +296,7 @@ async function startLoops(
     slotLoop,
     logicalSlotLoop,
     leaderLoop,
+    roomWatch,
     supervisor,
     probe,
     unloggedTables:
@@ -313,6 +319,7 @@ async function startLoops(
   certificates.start();
   reportAddresses({ consensus, memberId, named: namedAddressesOf(config), clock, log, newId });
   syslogForwarder?.attach(consensus, memberId);
+  roomWatch.start(consensus);
   memberLoop.start();
   breakGlass?.start();
   archiveLoop?.start();
@@ -331,6 +338,7 @@ async function startLoops(
 /** Nothing is decided or done any more; consensus and PostgreSQL go on. */
 export async function stopLoops({
   leaderLoop,
+  roomWatch,
   breakGlass,
   archiveLoop,
   hostOperations,
@@ -344,6 +352,7 @@ export async function stopLoops({
   databaseWatch,
 }: ControlPlane): Promise<void> {
   await leaderLoop.stop();
+  await roomWatch.stop();
   await breakGlass?.stop();
   await archiveLoop?.stop();
   await hostOperations?.stop();
@@ -437,6 +446,11 @@ function keepCertificates(
     clock,
     log,
   });
+}
+
+function watchRoom({ config: { dataDir, postgres }, clock, log }: MemberProcessOptions): RoomWatch {
+  const paths = postgres === null ? null : statePaths(postgres.dataDir);
+  return new RoomWatch({ own: dataDir, postgres: paths, backups: postgres?.backupDir ?? null }, clock, log);
 }
 
 function makeHooks(

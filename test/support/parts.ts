@@ -152,6 +152,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
       "delayed-standby",
       "existing-database",
       "from-patroni",
+      "full-disks",
       "fuzzed-api",
       "hooks",
       "late-data",

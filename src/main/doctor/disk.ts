@@ -1,8 +1,8 @@
 import { constants, open, statfs } from "node:fs/promises";
+import { renderBytes } from "../../base/byte-size.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { within } from "../../base/within.ts";
 import type { HostFinding } from "../../cli/host-finding.ts";
-import { renderBytes } from "../../cli/render-status.ts";
 import { nearestExisting } from "../../supervisor/machine.ts";
 import { systemClock } from "../system-clock.ts";
 

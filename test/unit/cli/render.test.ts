@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
+import { renderBytes } from "../../../src/base/byte-size.ts";
 import { parseEndpoint } from "../../../src/cli/connection.ts";
-import { renderBytes } from "../../../src/cli/render-status.ts";
 import { renderTable } from "../../../src/cli/render-table.ts";
 import { readServerSentEvents } from "../../../src/cli/server-sent-events.ts";
 
