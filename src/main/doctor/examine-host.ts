@@ -15,6 +15,7 @@ import { examineDisk } from "./disk.ts";
 import { examineFiles } from "./files.ts";
 import { examineAddresses, examinePorts } from "./network.ts";
 import { examineData, examinePrograms, examineWatchdog } from "./postgres.ts";
+import { examineRemoveIpc } from "./remove-ipc.ts";
 
 /** @param configPath null: none was named. */
 export async function examineHost(
@@ -42,6 +43,7 @@ export async function examineHost(
     ...(await examinePorts(config)),
     ...(await examineAddresses(config)),
     examineClock(),
+    ...(postgres === null ? [] : examineRemoveIpc(postgres)),
     ...(postgres === null ? [] : examineWatchdog(watchdog, postgres.user)),
   ];
 }
