@@ -63,6 +63,7 @@ export const WarningSchema = t.Object(
       t.Literal("delayed-data-kept"),
       t.Literal("certificate"),
       t.Literal("audit-syslog"),
+      t.Literal("postgres-untested"),
       t.Literal("releases-differ"),
       t.Literal("authority-changing"),
       t.Literal("break-glass-open"),

@@ -13,6 +13,7 @@ import { describeConsumers } from "./describe-consumers.ts";
 import { describeDisks, goneWithLowDisk } from "./describe-disks.ts";
 import { describeDatabaseTroubles, describeRefusals } from "./describe-fitness.ts";
 import { describeKeptData } from "./describe-kept-data.ts";
+import { describeUntestedMajors } from "./describe-majors.ts";
 import { describeStop } from "./describe-member.ts";
 import { describePausedSubscriptions } from "./describe-paused.ts";
 import { describeReadOnly } from "./describe-read-only.ts";
@@ -51,6 +52,7 @@ export function describeWarnings(snapshot: ClusterSnapshot, now: string): Cluste
     ...describeKeptData(snapshot),
     ...describeCertificateProblems(snapshot),
     ...describeSyslogProblems(snapshot),
+    ...describeUntestedMajors(snapshot),
     ...describeReleases(snapshot),
     ...describeAuthorityChange(snapshot),
   ];

@@ -16,6 +16,7 @@ import type { ReplicationReport } from "../cluster/logical-replication.ts";
 import type { SubscriptionPlace } from "../cluster/paused-subscriptions.ts";
 import { maskedText } from "../cluster/secrets.ts";
 import type { SubscriptionSample } from "../cluster/subscriptions.ts";
+import { OLDEST_MAJOR } from "../cluster/tested-majors.ts";
 import {
   CATALOG_QUERY,
   type CatalogRow,
@@ -39,7 +40,6 @@ import { mayStand, openSession, type SuperuserHome } from "./own-session.ts";
 import { RowFilterTrials } from "./row-filter-trial.ts";
 import { eventsSeen, superuserSession } from "./session-settings.ts";
 import { SlowStatements } from "./slow-statements.ts";
-import { OLDEST_MAJOR } from "./versions.ts";
 import { SUPERUSER } from "./ways-in.ts";
 
 export interface CatalogOptions {

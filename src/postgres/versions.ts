@@ -1,6 +1,7 @@
 import { accessSync, constants, existsSync, readdirSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { err, ok, type Result } from "../base/result.ts";
+import { NEWEST_TESTED_MAJOR, OLDEST_MAJOR, whyUntested } from "../cluster/tested-majors.ts";
 
 /** A complete PostgreSQL installation that is new enough. */
 export interface Installation {
@@ -9,9 +10,6 @@ export interface Installation {
   readonly version: string;
   readonly major: number;
 }
-
-/** Older versions lack necessary features (a reload of `primary_conninfo`, `pg_rewind --config-file`, …). */
-export const OLDEST_MAJOR = 15;
 
 const PROGRAMS = ["postgres", "initdb", "pg_basebackup", "pg_rewind", "pg_controldata"] as const;
 
@@ -66,7 +64,7 @@ export function parseServerVersion(
 /**
  * Finds a complete installation in the directories of Debian and Red Hat, PostgreSQL's default, and `path` (as in `$PATH`).
  *
- * @param major the major version of the data, which is preferred. Null, or if it is missing: the newest.
+ * @param major the major version of the data, which is preferred. Null, or if it is missing: the newest that is tested.
  */
 function findInstallation(path: string, major: number | null): Result<Installation, string> {
   const candidates = [
@@ -78,19 +76,28 @@ function findInstallation(path: string, major: number | null): Result<Installati
   const isBetter = (one: Installation, other: Installation | null) =>
     other === null || (other.major !== major && (one.major === major || one.major > other.major));
   let best: Installation | null = null;
+  let untested: Installation | null = null;
   let nearest: string | null = null;
   for (const candidate of new Set(candidates)) {
     if (!existsSync(join(candidate, "postgres"))) continue;
     const found = inspectInstallation(candidate);
     if (!found.ok) nearest ??= found.error;
+    else if (found.value.major !== major && whyUntested(found.value.major) !== null) untested ??= found.value;
     else if (isBetter(found.value, best)) best = found.value;
   }
   if (best !== null) return ok(best);
+  if (untested !== null) return err(whyNotChosen(untested, major));
   return err(
     nearest ??
       `no PostgreSQL was found (looked in /usr/lib/postgresql, /usr/pgsql-*, /usr/local/pgsql and PATH); install ` +
-        `PostgreSQL ${OLDEST_MAJOR} or newer, or set postgres.bin-dir`,
+        `PostgreSQL ${OLDEST_MAJOR} to ${NEWEST_TESTED_MAJOR}, or set postgres.bin-dir`,
   );
+}
+
+function whyNotChosen({ major, binDirectory }: Installation, ofData: number | null): string {
+  return ofData === null
+    ? `${whyUntested(major)}, and no other was found: install PostgreSQL ${NEWEST_TESTED_MAJOR}, or set postgres.bin-dir to ${binDirectory} to use ${major} anyway`
+    : `the data is of PostgreSQL ${ofData}, and only ${major} was found (${binDirectory}): install PostgreSQL ${ofData}, or set postgres.bin-dir to where it is`;
 }
 
 /**

@@ -3,6 +3,7 @@ import { dirname } from "node:path";
 import type { Result } from "../../base/result.ts";
 import type { HostFinding } from "../../cli/host-finding.ts";
 import { MAKE_ROOM } from "../../cluster/make-room.ts";
+import { UNTESTED_HINT, whyUntested } from "../../cluster/tested-majors.ts";
 import { mountPointsUnder } from "../../disk/mount-point.ts";
 import { inspectDataDirectory } from "../../postgres/data-directory.ts";
 import { allPostgresIn, directoryId } from "../../postgres/own-processes.ts";
@@ -15,8 +16,11 @@ import type { PostgresConfig, WatchdogConfig } from "../config.ts";
 export function examinePrograms(installation: Result<Installation, string>): HostFinding {
   const subject = "PostgreSQL";
   if (!installation.ok) return { subject, state: "wrong", detail: installation.error, hint: null };
-  const { version, binDirectory } = installation.value;
-  return { subject, state: "good", detail: `${version} in ${binDirectory}`, hint: null };
+  const { version, major, binDirectory } = installation.value;
+  const detail = `${version} in ${binDirectory}`;
+  const untested = whyUntested(major);
+  if (untested === null) return { subject, state: "good", detail, hint: null };
+  return { subject, state: "doubtful", detail: `${detail}: ${untested}`, hint: UNTESTED_HINT };
 }
 
 /** What is in the data directory, and whether PostgreSQL's system user may put one into its place. */

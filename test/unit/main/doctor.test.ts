@@ -74,6 +74,11 @@ describe("doctor on a host", () => {
     expect(readdirSync(root, { recursive: true })).toEqual(before);
   });
 
+  test("has doubts about a major version that was never tested", async () => {
+    writeFileSync(join(root, "bin/postgres"), "#!/bin/sh\necho 'postgres (PostgreSQL) 99.1'\n");
+    expect(told(await examine(), "PostgreSQL")).toMatch(/^doubtful: 99\.1 in .* not with 99$/);
+  });
+
   test("reports a port that another program uses", async () => {
     const port = await taken(0);
     const findings = await examine({ GUACAMOLE_PEER_LISTEN: `127.0.0.1:${port}` });

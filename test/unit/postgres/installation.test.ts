@@ -3,6 +3,7 @@ import { chmodSync, mkdirSync, mkdtempSync, rmSync, utimesSync, writeFileSync } 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { ClusterId } from "../../../src/base/ids.ts";
+import { NEWEST_TESTED_MAJOR } from "../../../src/cluster/tested-majors.ts";
 import { inspectDataDirectory, markDataDirectory } from "../../../src/postgres/data-directory.ts";
 import { inspectInstallation, installationOf } from "../../../src/postgres/versions.ts";
 
@@ -37,9 +38,9 @@ test("a version that is too old is refused with its number", () => {
   expect(inspectInstallation(directory)).toMatchObject({ ok: true, value: { major: 16, version: "16.1" } });
 });
 
-test("of several major versions the data's is used; without data, the configured or the newest one", () => {
+test("of several major versions the data's is used; one that was never tested only if it is configured, or the data's", () => {
   const root = directory;
-  const places = [97, 99, 98].map((major) => {
+  const places = [16, 99, NEWEST_TESTED_MAJOR].map((major) => {
     directory = join(root, String(major));
     mkdirSync(directory);
     for (const name of ["initdb", "pg_basebackup", "pg_rewind", "pg_controldata"]) program(name);
@@ -53,11 +54,16 @@ test("of several major versions the data's is used; without data, the configured
     const found = installationOf(binDirectory, path, ofData);
     return found.ok ? found.value.major : found.error;
   };
-  expect([chosen(null, null), chosen(null, 97), chosen(98, null), chosen(98, 97), chosen(97, 97)]).toEqual([
-    99, 97, 98, 97, 97,
+  const newest = NEWEST_TESTED_MAJOR;
+  expect([chosen(null, null), chosen(null, 16), chosen(newest, 16), chosen(16, null)]).toEqual([
+    newest,
+    16,
+    16,
+    16,
   ]);
+  expect([chosen(99, null), chosen(null, 99), chosen(16, 99)]).toEqual([99, 99, 99]);
   // The data's programs are missing: whoever looks at the data is told which ones to install.
-  expect([chosen(98, 96), chosen(null, 96)]).toEqual([98, 99]);
+  expect([chosen(16, 96), chosen(null, 96)]).toEqual([16, newest]);
 });
 
 test("a data directory counts as guacamole's only with guacamole's mark, and with programs of its version", () => {
