@@ -2,6 +2,7 @@
 import type { MemberId } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
 import {
+  decodesOnDemand,
   type LogicalSlot,
   type LogicalStatus,
   type SeenLogicalSlots,
@@ -10,6 +11,7 @@ import {
 } from "../cluster/logical-slots.ts";
 import {
   describeLogicalSlots,
+  describeUncopiedSlots,
   type LogicalSlotsView,
   planLogicalSlots,
 } from "../decision/plan-logical-slots.ts";
@@ -59,10 +61,13 @@ export class LogicalSlotLoop {
   async #turn(): Promise<number> {
     const isWanted = wantsLogicalSlots(this.#options.consensus.state);
     const primary = this.#primary();
-    if (!isWanted) this.#status = null;
-    if (primary === undefined || !(isWanted || this.#mayHaveSlots)) return IDLE_MS;
+    // There a consumer can make a slot that nothing copies, and an operator must learn of it before the primary changes.
+    const isWatched = primary === null && decodesOnDemand(this.#options.status()?.postgresMajor ?? 0);
+    if (!isWanted && !isWatched) this.#status = null;
+    if (primary === undefined || !(isWanted || isWatched || this.#mayHaveSlots)) return IDLE_MS;
     try {
       const seen = await this.#tend(isWanted, primary);
+      if (!isWanted && isWatched) this.#status = describeUncopiedSlots(seen);
       this.#mayHaveSlots = isWanted || seen.members.length > 0;
       this.#complaint = "";
     } catch (error) {

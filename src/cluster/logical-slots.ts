@@ -37,6 +37,11 @@ export function isLogical({ postgres }: ClusterSpec): boolean {
   return postgres?.parameters?.cluster?.["wal_level"] === "logical";
 }
 
+/** Whether PostgreSQL makes and keeps logical slots with `wal_level = replica`, too. */
+export function decodesOnDemand(major: number): boolean {
+  return major >= 19;
+}
+
 /** By major: the first release in which copying slots holds up no promotion. Later majors always could. */
 const LEAST_MINOR: Readonly<Record<number, number>> = { 17: 10, 18: 4 };
 const FIRST_MAJOR = 17;

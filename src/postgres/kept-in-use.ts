@@ -7,6 +7,7 @@
  */
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
+import { decodesOnDemand } from "../cluster/logical-slots.ts";
 import { runProgram } from "./program.ts";
 
 /** A parameter, what it has to be at least, and for what. */
@@ -41,7 +42,7 @@ export function needsOf(dataDirectory: string, major: number): readonly Need[] {
   const prepared = namesIn(join(dataDirectory, "pg_twophase")).length;
   const originsLimit = major < 18 ? "max_replication_slots" : "max_active_replication_origins";
   return [
-    ...(logical.length === 0 ? [] : [logicalWal(logical)]),
+    ...(logical.length === 0 || decodesOnDemand(major) ? [] : [logicalWal(logical)]),
     ...atLeast("max_replication_slots", slots.length, `replication slots: ${listed(slots)}`),
     ...atLeast(originsLimit, origins, `the progress of subscriptions: ${origins} of them`),
     ...atLeast(

@@ -25,13 +25,13 @@ const SLOTS = `
 const publisherOf = (subscription: string) => `
   CASE WHEN ${subscription}.subconninfo ~ '^host=''?/' THEN '' ELSE split_part(${subscription}.subconninfo, ' user=', 1) END`;
 
-/** The subscriptions with the names in `$1`, and all slots. */
+/** The subscriptions with the names in `$1`, and all slots. Since 19 one may have a foreign server, and no connection string. */
 export const LOGICAL_QUERY = `
   SELECT
     split_part(current_setting('unix_socket_directories'), ',', 1) AS "socketDirectory",
     current_setting('port')::int AS port,
     (SELECT coalesce(json_agg(json_build_object(
-        'name', subname, 'isEnabled', subenabled, 'isSafe', ${IS_SAFE}, 'source', subconninfo,
+        'name', subname, 'isEnabled', subenabled, 'isSafe', ${IS_SAFE}, 'source', coalesce(subconninfo, ''),
         'isConnected', EXISTS (SELECT FROM pg_stat_subscription WHERE subid = own.oid AND relid IS NULL AND received_lsn IS NOT NULL),
         'publications', to_json(subpublications), 'slot', subslotname,
         'comment', coalesce(obj_description(own.oid, 'pg_subscription'), ''),
@@ -41,9 +41,9 @@ export const LOGICAL_QUERY = `
           FROM pg_subscription_rel
             JOIN pg_class ON pg_class.oid = srrelid
             JOIN pg_namespace ON pg_namespace.oid = relnamespace
-          WHERE srsubid = own.oid))), '[]')
+          WHERE srsubid = own.oid AND relkind <> 'S'))), '[]')
       FROM pg_subscription AS own WHERE subname IN ${namesIn("$1")} AND subdbid = ${THIS_DATABASE}) AS subscriptions,
-    (SELECT coalesce(json_agg(json_build_object('slot', subslotname, 'isOwn', ${publisherOf("own")} = '')), '[]')
+    (SELECT coalesce(json_agg(json_build_object('slot', subslotname, 'isOwn', coalesce(${publisherOf("own")} = '', false))), '[]')
       FROM pg_subscription AS own WHERE subslotname IS NOT NULL) AS "subscribedSlots",
     ${SLOTS},
     (SELECT coalesce(json_agg(roname), '[]') FROM pg_replication_origin WHERE roname LIKE 'guacamole\\_slot\\_%') AS marks`;
@@ -73,21 +73,26 @@ export const DATABASES_QUERY = `
   SELECT coalesce(json_agg(datname ORDER BY datname), '[]') AS databases
   FROM pg_database WHERE datallowconn AND NOT datistemplate`;
 
-/** A worker has heard its publisher once it is connected. */
+/** A worker has heard its publisher once it is connected. The one for sequences, since 19, has no table and no leader either. */
 const WORKERS = `
   pg_subscription
     JOIN pg_stat_subscription_stats AS stats ON stats.subid = pg_subscription.oid
     LEFT JOIN pg_stat_subscription AS worker
-      ON worker.subid = pg_subscription.oid AND worker.relid IS NULL AND to_jsonb(worker)->>'leader_pid' IS NULL`;
-const ERRORS = "(stats.apply_error_count + stats.sync_error_count)::float8 AS errors";
-const COPYING =
-  "FROM pg_subscription_rel WHERE srsubid = pg_subscription.oid AND srsubstate NOT IN ('r', 's')";
+      ON worker.subid = pg_subscription.oid AND worker.relid IS NULL AND to_jsonb(worker)->>'leader_pid' IS NULL
+        AND coalesce(to_jsonb(worker)->>'worker_type', 'apply') = 'apply'`;
+/** The columns have other names since 19. */
+const ERRORS =
+  "(SELECT sum(value::float8) FROM jsonb_each_text(to_jsonb(stats)) WHERE key LIKE '%error_count') AS errors";
+/** Since 19 that catalog has sequences, too. */
+const SUBSCRIBED = `FROM pg_subscription_rel WHERE srsubid = pg_subscription.oid
+  AND NOT EXISTS (SELECT FROM pg_sequence WHERE seqrelid = srrelid)`;
+const COPYING = `${SUBSCRIBED} AND srsubstate NOT IN ('r', 's')`;
 
 /** The subscriptions of the connected database, as they are now. */
 export const SUBSCRIPTIONS_QUERY = `
   SELECT current_database() AS database, pg_subscription.subname AS name, subslotname AS slot,
     worker.received_lsn IS NOT NULL AS "isRunning",
-    (SELECT count(*)::int FROM pg_subscription_rel WHERE srsubid = pg_subscription.oid) AS tables,
+    (SELECT count(*)::int ${SUBSCRIBED}) AS tables,
     (SELECT count(*)::int ${COPYING}) AS copying,
     to_char(worker.last_msg_receipt_time AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"') AS "heardAt",
     ${ERRORS},

@@ -6,9 +6,9 @@ import { OWN_NAME } from "./own-session.ts";
 /** More are not told: one is enough to look. */
 const UNGUARDED_MAX = 10;
 
-/** Of a row of `pg_stat_activity`: it is the process that replays WAL, and it waits for a session to end. */
+/** Of a row of `pg_stat_activity`: it is the process that replays WAL, and it waits for a session to end. `BufferCleanup`: since 19. */
 const IS_HELD_UP = `backend_type = 'startup'
-      AND (wait_event_type IN ('Lock', 'BufferPin') OR wait_event LIKE 'RecoveryConflict%')`;
+      AND (wait_event_type IN ('Lock', 'BufferPin') OR wait_event = 'BufferCleanup' OR wait_event LIKE 'RecoveryConflict%')`;
 
 /**
  * All that is asked of a server, in one statement and one round trip. Functions that fail in the other role stand behind
