@@ -21,7 +21,7 @@ const HARMS: Readonly<Record<DiskPlace, string>> = {
   data: "PostgreSQL cannot write there",
   wal: "PostgreSQL cannot write there",
   tablespace: "PostgreSQL cannot write there",
-  state: "this member cannot take part in a failover",
+  state: "guacamole cannot change PostgreSQL's configuration there",
   member: "guacamole ends there once its reserve is used up, and failovers need a majority of the members",
   backups: "backups fail",
 };

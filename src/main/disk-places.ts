@@ -16,14 +16,14 @@ export type Place = readonly [place: DiskPlace, path: string];
 type Holder = readonly [by: RoomTaker, path: string];
 
 /** Files come and go, and a container sees only some of the disks. */
-const OUT_OF_SIGHT: ReadonlySet<unknown> = new Set(["ENOENT", "ENOTDIR", "EACCES"]);
+const NOT_VISIBLE: ReadonlySet<unknown> = new Set(["ENOENT", "ENOTDIR", "EACCES"]);
 
 /** Null: the file is not there for this process. */
-export async function ifInSight<T>(work: Promise<T>): Promise<T | null> {
+export async function ifVisible<T>(work: Promise<T>): Promise<T | null> {
   try {
     return await work;
   } catch (error) {
-    if (error instanceof Error && "code" in error && OUT_OF_SIGHT.has(error.code)) return null;
+    if (error instanceof Error && "code" in error && NOT_VISIBLE.has(error.code)) return null;
     throw error;
   }
 }
@@ -43,7 +43,7 @@ export async function localPlaces({ own, postgres }: MemberPaths): Promise<reado
 
 async function tablespaceLinks(dataDirectory: string): Promise<readonly string[]> {
   const links = join(dataDirectory, "pg_tblspc");
-  return ((await ifInSight(readdir(links))) ?? []).map((name) => join(links, name));
+  return ((await ifVisible(readdir(links))) ?? []).map((name) => join(links, name));
 }
 
 /** Where two of them are the same directory, the first counts. */
@@ -83,19 +83,19 @@ export async function measureTakers(
   const roots = new Map<string, RoomTaker>();
   const wanted = disk.places.includes("backups") ? paths : { ...paths, backups: null };
   for (const [by, path] of await holdersOf(wanted)) {
-    const real = await ifInSight(realpath(path));
+    const real = await ifVisible(realpath(path));
     if (real !== null && !roots.has(real)) roots.set(real, by);
   }
   const linked = new Set<number>();
   const amountIn = async (path: string): Promise<number> => {
-    const file = signal.aborted ? null : await ifInSight(lstat(path));
+    const file = signal.aborted ? null : await ifVisible(lstat(path));
     if (file === null || file.dev !== device || linked.has(file.ino)) return 0;
     let amount = disk.lacks === "bytes" ? file.blocks * 512 : 1;
     if (!file.isDirectory()) {
       if (file.nlink > 1) linked.add(file.ino);
       return amount;
     }
-    for (const name of (await ifInSight(readdir(path))) ?? []) {
+    for (const name of (await ifVisible(readdir(path))) ?? []) {
       const inner = join(path, name);
       if (!roots.has(inner)) amount += await amountIn(inner);
     }

@@ -7,7 +7,7 @@ import { messageOf } from "../base/message-of.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 import { type LowDisk, lackOf, type Room, type Taken } from "../cluster/disk-room.ts";
 import type { MemberStatus } from "../cluster/observation.ts";
-import { ifInSight, localPlaces, type MemberPaths, measureTakers, type Place } from "./disk-places.ts";
+import { ifVisible, localPlaces, type MemberPaths, measureTakers, type Place } from "./disk-places.ts";
 
 const CALM_MS = 5_000;
 const LOW_MS = 1_000;
@@ -94,7 +94,7 @@ export class RoomWatch {
     };
     const seen: Seen[] = [];
     for (const place of (await lane.places().catch(unread)) ?? []) {
-      const one = await ifInSight(lookAt(place, seen)).catch(unread);
+      const one = await ifVisible(readPlace(place, seen)).catch(unread);
       if (one !== null) seen.push(one);
     }
     lane.seen = seen;
@@ -142,7 +142,7 @@ export class RoomWatch {
   }
 }
 
-async function lookAt([place, named]: Place, before: readonly Seen[]): Promise<Seen> {
+async function readPlace([place, named]: Place, before: readonly Seen[]): Promise<Seen> {
   const { dev: device } = await stat(named);
   const same = before.find((each) => each.device === device);
   if (same !== undefined) return { ...same, place };

@@ -33,7 +33,7 @@ export function examineRemoveIpc({ user, dataDir }: PostgresConfig): readonly Ho
 
 /** @param root of the host's files. @throws {Error} if one of them cannot be read. */
 export function judgeRemoveIpc(root: string, user: PostgresUser, dataDir: string): readonly HostFinding[] {
-  if (!existsSync(join(root, "run/systemd/seats"))) return [];
+  if (!existsSync(join(root, "run/systemd/sessions"))) return [];
   const subject = "shared memory";
   const { username, uid } = user;
   const good = (why: string): HostFinding[] => [

@@ -7,7 +7,7 @@ import { judgeRemoveIpc } from "../../../src/main/doctor/remove-ipc.ts";
 let root: string;
 beforeEach(() => {
   root = mkdtempSync(join(tmpdir(), "guacamole-logind-"));
-  mkdirSync(join(root, "run/systemd/seats"), { recursive: true });
+  mkdirSync(join(root, "run/systemd/sessions"), { recursive: true });
 });
 afterEach(() => rmSync(root, { recursive: true }));
 
