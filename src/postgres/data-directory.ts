@@ -77,10 +77,15 @@ export function whyNoMountPoint(dataDirectory: string): string {
  * @returns whether one of them was set.
  */
 export function closeToOthers(path: string, forbidden: number): boolean {
-  const stat = statSync(path, { throwIfNoEntry: false });
-  if (stat === undefined || (stat.mode & forbidden) === 0 || stat.uid !== process.getuid?.()) return false;
-  chmodSync(path, stat.mode & 0o7777 & ~forbidden);
+  if (!isOpenToOthers(path, forbidden)) return false;
+  chmodSync(path, statSync(path).mode & 0o7777 & ~forbidden);
   return true;
+}
+
+/** Whether `closeToOthers` has something to do. */
+export function isOpenToOthers(path: string, forbidden: number): boolean {
+  const stat = statSync(path, { throwIfNoEntry: false });
+  return stat !== undefined && (stat.mode & forbidden) !== 0 && stat.uid === process.getuid?.();
 }
 
 /** PostgreSQL's major version of the data, whoever created it. Null: there is none, or it cannot be read. */

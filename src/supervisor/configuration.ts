@@ -14,7 +14,7 @@ import type { Parameters } from "../cluster/parameters.ts";
 import { writeDurably } from "../disk/durable-file.ts";
 import { AutoConfWatch, cleanAutoConf } from "../postgres/auto-conf.ts";
 import type { ReplicationConnection } from "../postgres/conninfo.ts";
-import { closeToOthers, isToRecover } from "../postgres/data-directory.ts";
+import { closeToOthers, isOpenToOthers, isToRecover } from "../postgres/data-directory.ts";
 import {
   type ConfigPlaces,
   hashSettings,
@@ -278,6 +278,8 @@ export class Configuration {
     const settings = this.effective;
     const isAsWanted = this.#isWritten && !this.#options.access.isOwed && !this.#files.areEdited;
     if (settings === null || !isAsWanted) return null;
+    // Also beside a running server: its WAL receiver reads the key at each connection.
+    if (isOpenToOthers(this.#paths.keyFile, 0o077)) return null;
     const settled = settledSettings(settings, this.#places());
     const isClean = this.#autoConf.find(this.#paths.dataDirectory, settled).length === 0;
     return isClean ? hashSettings(settings) : null;
