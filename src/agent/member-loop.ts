@@ -96,6 +96,7 @@ export interface MemberLoopOptions {
   readonly supervisor?: () => SupervisorStatus | null;
   /** Absent, or null: none was tried yet. */
   readonly databases?: () => MemberStatus["databases"] | null;
+  readonly obstacles?: () => MemberStatus["obstacles"] | null;
   /** Absent: this member has none. */
   readonly certificates?: () => CertificatesStatus | null;
   /** How many of what is declared of roles and databases are not so. Absent: nobody here looks. */
@@ -424,6 +425,7 @@ export class MemberLoop {
     const archive = this.#options.archive?.() ?? null;
     const slots = this.#options.slots?.() ?? null;
     const logical = this.#options.logical?.() ?? null;
+    const obstacles = this.#options.obstacles?.() ?? null;
     const syslog = this.#options.syslog?.() ?? null;
     const supervisor = this.#options.supervisor?.() ?? null;
     const databases = this.#options.databases?.() ?? null;
@@ -472,6 +474,7 @@ export class MemberLoop {
       ...(archive === null ? {} : { archive }),
       ...(slots === null ? {} : { slots }),
       ...(logical === null ? {} : { logical }),
+      ...(obstacles === null ? {} : { obstacles }),
       ...(syslog === null ? {} : { syslog }),
       ...(this.#specInForce === null ? {} : { spec: this.#specInForce }),
       ...(status.postgresMajor == null ? {} : { postgresMajor: status.postgresMajor }),

@@ -17,7 +17,7 @@ import {
 } from "../cluster/replication-slots.ts";
 import { isRetentionSlot, retainingMembers } from "../cluster/retention-slots.ts";
 import type { ClusterState } from "../cluster/state.ts";
-import { describeSlots, planSlots, type SlotsView } from "../decision/plan-slots.ts";
+import { describeSlots, lostSlots, planSlots, type SlotsView } from "../decision/plan-slots.ts";
 import { retentionView } from "../decision/retention-view.ts";
 import type { SlotsPort } from "./ports.ts";
 import { Turning } from "./turning.ts";
@@ -42,6 +42,8 @@ export class SlotLoop {
   #status: SlotsStatus | null = null;
   /** Slots for members may be left from before this member started, so it looks for them once even if none is wanted. */
   #mayRetain = true;
+  /** A lost slot is replaced at once, so only this tells of it. */
+  #lost: readonly string[] = [];
   /** Why the last step for a slot failed. */
   readonly #failures = new Map<string, string>();
 
@@ -79,11 +81,13 @@ export class SlotLoop {
       const look = async () =>
         this.#views(state, primary, await this.#options.server.slots(names, DEADLINE_MS));
       const before = await look();
+      const [declared] = before;
+      this.#lost = primary === null && declared !== undefined ? lostSlots(this.#lost, declared) : [];
       const steps = before.flatMap(planSlots);
       for (const step of steps) await this.#carryOut(step);
-      const slots = (steps.length === 0 ? before : await look()).flatMap((view) =>
-        describeSlots(view, this.#failures),
-      );
+      const slots = (steps.length === 0 ? before : await look())
+        .flatMap((view) => describeSlots(view, this.#failures))
+        .map((slot) => (this.#lost.includes(slot.name) ? { ...slot, wasLost: true as const } : slot));
       this.#mayRetain = slots.some(({ name }) => isRetentionSlot(name));
       this.#status = names.length + slots.length === 0 ? null : { generation: state.generation, slots };
     } catch (error) {

@@ -1,6 +1,7 @@
 import type { MemberId } from "../base/ids.ts";
 import type { RaftStatus } from "../cluster/consensus.ts";
 import { type MemberStatus, type Observation, type PrimaryStatus, servedAs } from "../cluster/observation.ts";
+import { stopsWrites } from "../cluster/obstacles.ts";
 import { keepsAllOut } from "../cluster/refusal.ts";
 import type { ClusterState, Reign } from "../cluster/state.ts";
 import { memberName } from "../cluster/state.ts";
@@ -121,6 +122,8 @@ export function writability(snapshot: ClusterSnapshot): {
   if (postgres.kind !== "primary")
     return no(`PostgreSQL on ${name} does not accept connections (${postgres.kind})`);
   if (!isReigning(reign, status)) return no(`${name} has given up its role as primary`);
+  if (stopsWrites(status.obstacles?.wraparound))
+    return no(`PostgreSQL on ${name} assigns no more transaction IDs, to prevent a wraparound`);
   const streaming = streamingOf(state, reign.cohort, postgres).length;
   const { k } = reign.cohort;
   if (!isWritable(state, reign.primaryId, postgres)) {

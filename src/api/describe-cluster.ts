@@ -5,6 +5,7 @@ import type { ClusterDocument, ScheduledSwitchoverDocument } from "./cluster-doc
 import { type ClusterSnapshot, leadingOf, writability } from "./cluster-snapshot.ts";
 import { describeArchive } from "./describe-archive.ts";
 import { describeMember } from "./describe-member.ts";
+import { wayPastObstacles } from "./describe-obstacles.ts";
 import { upgradeOf } from "./describe-releases.ts";
 import { firstStep } from "./first-step.ts";
 import { toInstant } from "./instant.ts";
@@ -104,7 +105,10 @@ function describeDecision(
   const leading = leadingOf(snapshot);
   if (leaderId === null || leading === null) return null;
   const { heldMs = Number.POSITIVE_INFINITY, ...said } = leading;
-  const wayOut = heldMs < ADVICE_AFTER_MS ? null : presentWayOut(ports, snapshot, leading.reason);
+  const wayOut =
+    heldMs < ADVICE_AFTER_MS
+      ? null
+      : wayPastObstacles(snapshot, leading.reason, presentWayOut(ports, snapshot, leading.reason));
   return { by: memberName(snapshot.state, leaderId), ...said, wayOut };
 }
 

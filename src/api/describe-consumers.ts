@@ -43,8 +43,11 @@ export function describeConsumers(snapshot: ClusterSnapshot): ConsumerDocument[]
   ];
 }
 
+/** Of a slot that PostgreSQL has invalidated. */
+export const LOST = "PostgreSQL has removed what it needs, so its consumer has to copy everything anew";
+
 function problemOf({ isLost, isKept }: LogicalSlot, whyNoCopies: string | null): string | null {
-  if (isLost) return "PostgreSQL has removed what it needs, so its consumer has to copy everything anew";
+  if (isLost) return LOST;
   if (whyNoCopies !== null) return `it is lost when the primary changes: ${whyNoCopies}`;
   return isKept ? null : "it is lost when the primary changes: it was created without failover = true";
 }

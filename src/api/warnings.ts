@@ -9,12 +9,14 @@ import type { ClusterDocument } from "./cluster-documents.ts";
 import { type ClusterSnapshot, statusOf } from "./cluster-snapshot.ts";
 import { describeForeignTimeline } from "./describe-archive.ts";
 import { describeAuthorityChange } from "./describe-authority.ts";
-import { describeConsumers } from "./describe-consumers.ts";
+import { describeConsumers, LOST } from "./describe-consumers.ts";
 import { describeDisks, goneWithLowDisk } from "./describe-disks.ts";
 import { describeDatabaseTroubles, describeRefusals } from "./describe-fitness.ts";
 import { describeKeptData } from "./describe-kept-data.ts";
+import { describeLostSlots } from "./describe-lost-slots.ts";
 import { describeUntestedMajors } from "./describe-majors.ts";
 import { describeStop } from "./describe-member.ts";
+import { describeObstacles, namesBeforeMajority } from "./describe-obstacles.ts";
 import { describePausedSubscriptions } from "./describe-paused.ts";
 import { describeReadOnly } from "./describe-read-only.ts";
 import { describeReleases } from "./describe-releases.ts";
@@ -31,6 +33,7 @@ export function describeWarnings(snapshot: ClusterSnapshot, now: string): Cluste
     ...describeDisks(snapshot),
     ...describeUnguarded(snapshot),
     ...describeReadOnly(snapshot),
+    ...describeObstacles(snapshot),
     ...describeRivals(snapshot),
     ...describeDeclared(snapshot),
     ...describePausedSubscriptions(snapshot),
@@ -44,6 +47,7 @@ export function describeWarnings(snapshot: ClusterSnapshot, now: string): Cluste
     ...describeStopped(snapshot),
     ...describeHeldReplay(snapshot),
     ...describeIdleSlots(snapshot),
+    ...describeLostSlots(snapshot),
     ...describeDeclaredSlots(snapshot),
     ...describeArchiveFailure(snapshot),
     ...describeArchiveConflicts(snapshot),
@@ -77,7 +81,7 @@ function describeLostMajority(snapshot: ClusterSnapshot): ClusterDocument["warni
     {
       code: "majority-lost",
       text: `There is no majority: this member reaches too few others, so there is no failover and no change of settings. It expects ${known}.${cause}`,
-      hint: `${first} If the addresses are wrong, stop guacamole on all hosts, run 'guacamole recover set-address ${moved}' on each, and start it again. If most members are lost for good, see 'guacamole recover --help'.`,
+      hint: `${namesBeforeMajority(snapshot)}${first} If the addresses are wrong, stop guacamole on all hosts, run 'guacamole recover set-address ${moved}' on each, and start it again. If most members are lost for good, see 'guacamole recover --help'.`,
     },
   ];
 }
@@ -89,7 +93,8 @@ export function describeAdvice(snapshot: ClusterSnapshot): ClusterDocument["advi
 
 function adviceOnConsumers(snapshot: ClusterSnapshot): ClusterDocument["advice"] {
   return describeConsumers(snapshot).flatMap(({ slot, problem }) =>
-    problem === null
+    // A lost slot is a warning.
+    problem === null || problem === LOST
       ? []
       : [
           {
@@ -204,8 +209,10 @@ function describeStartProblems(snapshot: ClusterSnapshot): ClusterDocument["warn
   return snapshot.state.members.flatMap(({ id, name }) => {
     const why = statusOf(snapshot, id)?.startProblem;
     if (why === undefined) return [];
-    const hint =
-      "Correct the parameter ('guacamole config show'), then run 'guacamole restart --pending-only'.";
+    // A clone has that file from its source, whose PostgreSQL may be a later minor version with more parameters.
+    const hint = why.includes("postgresql.auto.conf")
+      ? `Remove that line from the file on ${name}: PostgreSQL then starts by itself. If the primary has it too, run ALTER SYSTEM RESET there, or install its version of PostgreSQL on ${name}.`
+      : "Correct the parameter ('guacamole config show'), then run 'guacamole restart --pending-only'.";
     return [{ code: "start-refused", text: `${name}: ${why}.`, hint }];
   });
 }

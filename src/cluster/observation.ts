@@ -8,6 +8,7 @@ import type { DatabasesStatus } from "./database-troubles.ts";
 import type { LowDisk } from "./disk-room.ts";
 import type { ExistingData } from "./existing-data.ts";
 import type { LogicalStatus } from "./logical-slots.ts";
+import type { Obstacles } from "./obstacles.ts";
 import type { StandbyLimit } from "./parameter-rules.ts";
 import type { SubscriptionPlace } from "./paused-subscriptions.ts";
 import type { LastingRefusal } from "./refusal.ts";
@@ -118,6 +119,8 @@ export interface MemberStatus {
   readonly breakGlass?: BreakGlassStatus;
   /** The state of declared roles and databases. Only from a primary. */
   readonly declared?: DeclaredStatus;
+  /** What stands in the way of applications although PostgreSQL runs. Absent: nothing is known to. */
+  readonly obstacles?: Obstacles;
   /** The state of the audit trail's copy in syslog. Absent: syslog is not configured. */
   readonly syslog?: SyslogStatus;
   /** When the certificates expire. Absent: an older release. */

@@ -32,12 +32,14 @@ export interface SlotStatus {
   readonly keptBytes: number;
   /** Somebody receives WAL through it. */
   readonly isActive: boolean;
+  /** Its predecessor was lost since this member started, and nobody has used this one yet. Absent: it was not. */
+  readonly wasLost?: true;
   /** Why it is not as declared. Absent: it is. */
   readonly problem?: string;
 }
 
 /** A replication slot on a server. */
-export interface SeenSlot extends Omit<SlotStatus, "problem"> {
+export interface SeenSlot extends Omit<SlotStatus, "problem" | "wasLost"> {
   readonly isPhysical: boolean;
   /** PostgreSQL has removed WAL that it should keep (`max_slot_wal_keep_size`). */
   readonly isLost: boolean;

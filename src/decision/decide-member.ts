@@ -506,8 +506,9 @@ function cutOffFirst(view: MemberView, reign: Reign, postgres: StandbyStatus): P
   if (!isPledged && !isConfigured(view, settings)) return followAsConfigured(reign, settings);
   // A delayed standby never has replayed all its WAL, and receives none.
   const isHeldBack = postgres.late !== undefined && postgres.isReplayingOwnWal === true;
-  return postgres.walReceiver === null || isHeldBack
-    ? null
+  if (postgres.walReceiver === null || isHeldBack) return null;
+  return postgres.isReplayingOwnWal === true
+    ? wait("configuring", `it replays its own WAL first, now at ${formatLsn(postgres.replayedLsn)}`, "urgent")
     : wait("configuring", "the old WAL receiver is still ending", "urgent");
 }
 

@@ -47,6 +47,17 @@ export function planSlots(view: SlotsView): readonly SlotStep[] {
   ];
 }
 
+/** The declared slots whose users have missed WAL, and have not come back since. */
+export function lostSlots(
+  before: readonly string[],
+  { declared, seen }: Pick<SlotsView, "declared" | "seen">,
+): readonly string[] {
+  return declared.filter((name) => {
+    const slot = seen.find((each) => each.name === name && each.isPhysical);
+    return slot?.isLost === true || (before.includes(name) && slot?.isActive !== true);
+  });
+}
+
 /** The slots as the member reports them: those that exist, and those that could not be created. */
 export function describeSlots(
   { declared, dropped, seen }: Pick<SlotsView, "declared" | "dropped" | "seen">,

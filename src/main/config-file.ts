@@ -9,6 +9,7 @@ import {
   readDataDir,
 } from "./config.ts";
 import { hostFacts } from "./host-facts.ts";
+import { keptName } from "./member-name.ts";
 
 /** Where a member's own file is looked for if nobody names one. */
 export const USUAL_CONFIG = "/etc/guacamole/guacamole.toml";
@@ -26,7 +27,7 @@ export function loadMemberConfig(
   const path = configPath ?? USUAL_CONFIG;
   const text = configPath !== null || existsSync(path) ? readTextFile(path) : ok("");
   if (!text.ok) return err([text.error]);
-  const config = parseMemberConfig(text.value, environment, hostFacts());
+  const config = parseMemberConfig(text.value, environment, { ...hostFacts(), keptName });
   if (config.ok) return ok(withWarnings(config.value, path, text.value));
   // What is said of a line is said of this file; the rest may be of the environment.
   return err(config.error.map((each) => (each.startsWith("line ") ? `${path}: ${each}` : each)));

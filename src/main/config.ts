@@ -99,6 +99,8 @@ export interface HostFacts {
   readonly hostName: string;
   /** The first address that others may reach, or null where there is only loopback. */
   readonly firstAddress: string | null;
+  /** The name that the member in this directory has in its cluster. Absent, or null: there is none. */
+  readonly keptName?: (dataDir: string) => string | null;
 }
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -384,8 +386,10 @@ function build(reader: Reader, facts: HostFacts, warnings: readonly string[]): M
     ...(certificateListen === null ? {} : { "api.certificate-listen": certificateListen }),
     ...(healthListen === null ? {} : { "api.health-listen": healthListen }),
   });
+  const kept = facts.keptName?.(dataDir) ?? null;
+  const named = kept !== null && reader.text("name") === null ? kept : buildName(reader, facts);
   return {
-    name: buildName(reader, facts),
+    name: kept ?? named,
     dataDir,
     founding: buildFounding(reader, api.listen.port),
     api,
@@ -400,7 +404,7 @@ function build(reader: Reader, facts: HostFacts, warnings: readonly string[]): M
     syslog: buildSyslog(reader),
     tags: buildTags(reader),
     balancing: buildBalancing(reader),
-    warnings,
+    warnings: kept === null || kept === named ? warnings : [...warnings, notRenamed(kept, named)],
   };
 }
 
@@ -491,6 +495,10 @@ function buildWatchdog(reader: Reader): WatchdogConfig {
 /** Beside PostgreSQL's data directory, where PostgreSQL's system user may write. */
 function supervisorSocketPath(dataDir: string, postgres: PostgresConfig | null): string {
   return postgres === null ? `${dataDir}/supervisor.sock` : defaultSocketPath(postgres.dataDir);
+}
+
+function notRenamed(kept: string, named: string): string {
+  return `this member is ${kept} in its cluster, so the name '${named}' has no effect: to rename it, remove it and let it join again`;
 }
 
 function buildName(reader: Reader, { hostName }: HostFacts): string {

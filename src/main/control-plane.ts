@@ -14,6 +14,7 @@ import { LeaderLoop } from "../agent/leader-loop.ts";
 import { LEASE_METHOD, type LeaseGrant, parseLeaseGrant } from "../agent/lease-grants.ts";
 import { LogicalSlotLoop } from "../agent/logical-slot-loop.ts";
 import { MemberLoop, type MemberLoopOptions } from "../agent/member-loop.ts";
+import { ObstacleWatch } from "../agent/obstacle-watch.ts";
 import { PowerfulRolesLoop } from "../agent/powerful-roles-loop.ts";
 import { SlotLoop } from "../agent/slot-loop.ts";
 import { SubscriptionWatch } from "../agent/subscription-watch.ts";
@@ -24,11 +25,13 @@ import { ok } from "../base/result.ts";
 import type { Change } from "../cluster/command.ts";
 import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
 import type { FreedReplay } from "../cluster/freed-replay.ts";
-import { memberName } from "../cluster/state.ts";
+import { memberById, memberName } from "../cluster/state.ts";
 import { type MemberConsensus, startConsensus } from "../consensus/consensus-client.ts";
 import { BreakGlassRoles } from "../postgres/break-glass-roles.ts";
 import { Catalog } from "../postgres/catalog.ts";
+import { readIdAges } from "../postgres/id-ages.ts";
 import { Probe } from "../postgres/probe.ts";
+import { whyUnresolved } from "../postgres/resolve-name.ts";
 import { readUnloggedTables } from "../postgres/unlogged-tables.ts";
 import { storePaths } from "../store/marker.ts";
 import { hostTime } from "../supervisor/host-time.ts";
@@ -43,6 +46,7 @@ import { beginIncarnation } from "./incarnation.ts";
 import { linkSupervisor, localPostgres, serverHere, supervisorStart } from "./local-postgres.ts";
 import { answerMember, type CalledMember, mayHandOver } from "./member-calls.ts";
 import { readMemberTls } from "./member-files.ts";
+import { keepName } from "./member-name.ts";
 import { CannotStart, type MemberProcessOptions } from "./member-options.ts";
 import { hostsOf, namedAddressesOf } from "./membership.ts";
 import { noteForRecord, proposeFound } from "./note-for-record.ts";
@@ -66,6 +70,7 @@ export interface ControlPlane extends CalledMember {
   readonly hostOperations: HostOperationsLoop | null;
   readonly slotLoop: SlotLoop | null;
   readonly logicalSlotLoop: LogicalSlotLoop | null;
+  readonly obstacleWatch: ObstacleWatch;
   readonly leaderLoop: LeaderLoop;
   readonly roomWatch: RoomWatch;
   readonly powerfulRoles: PowerfulRolesLoop | null;
@@ -166,6 +171,7 @@ async function startLoops(
     slots: () => slotLoop?.status ?? null,
     logical: () => logicalSlotLoop?.status ?? null,
     databases: () => databaseWatch?.status ?? null,
+    obstacles: () => obstacleWatch.status,
     certificates: () => certificates.status,
     syslog: () => syslogForwarder?.status ?? null,
     room: () => roomWatch.status,
@@ -234,6 +240,21 @@ async function startLoops(
           clock,
           log,
         });
+  const obstacleWatch: ObstacleWatch = new ObstacleWatch({
+    selfId: memberId,
+    consensus,
+    status: () => memberLoop.status,
+    whyUnresolved,
+    local:
+      local === null || probe === null
+        ? null
+        : {
+            supervisor: local.supervisor,
+            idAges: () => readIdAges({ ...local.settings, clock }, probe.home),
+          },
+    clock,
+    log,
+  });
   const propose = (change: Change) => proposeFound(consensus, memberId, clock.wallMs(), change, log);
   const catalogLoop: CatalogLoop | null =
     config.postgres === null || probe === null
@@ -295,6 +316,7 @@ async function startLoops(
     hostOperations,
     slotLoop,
     logicalSlotLoop,
+    obstacleWatch,
     leaderLoop,
     roomWatch,
     supervisor,
@@ -316,6 +338,7 @@ async function startLoops(
     await memberLoop.takeLease(parseLeaseGrant(payload));
     return {};
   });
+  keepName(config.dataDir, memberById(consensus.state, memberId)?.name ?? config.name, log);
   certificates.start();
   reportAddresses({ consensus, memberId, named: namedAddressesOf(config), clock, log, newId });
   syslogForwarder?.attach(consensus, memberId);
@@ -326,6 +349,7 @@ async function startLoops(
   hostOperations?.start();
   slotLoop?.start();
   logicalSlotLoop?.start();
+  obstacleWatch.start();
   catalogLoop?.start();
   powerfulRoles?.start();
   subscriptionWatch?.start();
@@ -344,6 +368,7 @@ export async function stopLoops({
   hostOperations,
   slotLoop,
   logicalSlotLoop,
+  obstacleWatch,
   memberLoop,
   catalogLoop,
   powerfulRoles,
@@ -358,6 +383,7 @@ export async function stopLoops({
   await hostOperations?.stop();
   await slotLoop?.stop();
   await logicalSlotLoop?.stop();
+  obstacleWatch.stop();
   await memberLoop.stop();
   await catalogLoop?.stop();
   await powerfulRoles?.stop();

@@ -1,4 +1,5 @@
 import { listForks } from "../postgres/forks.ts";
+import { tryUpstream } from "../postgres/try-upstream.ts";
 import type { Installation } from "../postgres/versions.ts";
 import type { AccessRules } from "./access-rules.ts";
 import type { ExistingData } from "./existing-data.ts";
@@ -10,6 +11,7 @@ import type { StatePaths } from "./state-directory.ts";
 const KINDS = [
   "list-forks",
   "try-access",
+  "try-upstream",
   "describe-machine",
   "describe-existing",
   "list-local-access",
@@ -46,6 +48,13 @@ export class HostQuestions {
         return { forks: await listForks(paths.forkedDirectory, installation.binDirectory) };
       case "try-access":
         return { trial: await access.try(request.lines) };
+      case "try-upstream": {
+        const { caFile, certificateFile, keyFile } = paths;
+        const files = { caFile, certificateFile, keyFile };
+        const source = { ...request.source, ...files, applicationName: "guacamole", database: null };
+        const upstreamProblem = await tryUpstream(installation.binDirectory, source);
+        return upstreamProblem === null ? {} : { upstreamProblem };
+      }
       case "describe-machine":
         return { machine: machineFacts(paths.dataDirectory) };
       case "describe-existing":

@@ -87,6 +87,8 @@ function parseRequest(fields: Fields): SupervisorRequest {
     case "list-unarchived-wal":
     case "forget-restore":
       return { kind };
+    case "try-upstream":
+      return { kind, source: upstream(fields["source"], "source") };
     case "note-archive": {
       const archive = fields["archive"] === null ? null : record(fields["archive"], "archive");
       const file = (name: string) => (archive?.[name] == null ? null : walFile(archive[name], name));

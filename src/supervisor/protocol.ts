@@ -11,7 +11,7 @@ import type { HealthNotice, HealthPlace } from "../cluster/health-notice.ts";
 import type { LocalAccess } from "../cluster/local-access.ts";
 import type { MachineFacts } from "../cluster/machine-facts.ts";
 import type { MachineRequest } from "../cluster/machine-request.ts";
-import type { AccessLines } from "../cluster/managed-settings.ts";
+import type { AccessLines, Upstream } from "../cluster/managed-settings.ts";
 import type {
   AccessStatus,
   ConfigDrift,
@@ -83,6 +83,8 @@ export type SupervisorRequest =
   | { readonly kind: "guard-break-glass"; readonly grants: readonly GuardedGrant[] }
   /** Who came in on this host without asking anybody: the answer has `localAccess`. `told` names what need not be told again. */
   | { readonly kind: "list-local-access"; readonly told: readonly string[] }
+  /** Connects to a server as a WAL receiver does, and receives nothing: the answer has `upstreamProblem` if that fails. */
+  | { readonly kind: "try-upstream"; readonly source: Upstream }
   /** What the machine has: the answer has `machine`. */
   | { readonly kind: "describe-machine" }
   /** What the PostgreSQL that ran here before guacamole says of itself: the answer has `existing`. */
@@ -249,6 +251,7 @@ export type SupervisorResponse =
       /** Where they were asked for. */
       readonly forks?: readonly Fork[];
       readonly trial?: AccessTrial;
+      readonly upstreamProblem?: string;
       readonly machine?: MachineFacts;
       readonly existing?: ExistingServer;
       readonly localAccess?: readonly LocalAccess[];

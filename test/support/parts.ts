@@ -155,6 +155,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
       "full-disks",
       "fuzzed-api",
       "hooks",
+      "host-changes",
       "late-data",
       "load-balancer",
       "membership",

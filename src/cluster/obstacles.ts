@@ -1,0 +1,81 @@
+/** What a member has found to stand in the way of applications, outside guacamole. It is only told: no decision depends on it. */
+
+export interface Obstacles {
+  /** Host names of other members that this host cannot resolve. Absent: there are none. */
+  readonly names?: readonly UnresolvedName[];
+  /** Absent: this standby streams, has not tried for long, or gets a connection to the primary. */
+  readonly upstream?: UpstreamRefusal;
+  /** Only from a primary. Absent: far from it. */
+  readonly wraparound?: Wraparound;
+}
+
+export interface UnresolvedName {
+  readonly host: string;
+  readonly why: string;
+}
+
+/** A connection like the WAL receiver's fails. */
+export interface UpstreamRefusal {
+  /** host:port. */
+  readonly address: string;
+  /** In libpq's words. */
+  readonly why: string;
+}
+
+/** PostgreSQL is about to assign no more IDs of one kind, because VACUUM has not frozen the oldest. */
+export interface Wraparound {
+  readonly kind: "transaction" | "multixact";
+  /** The one with the oldest ID. */
+  readonly database: string;
+  /** How many more are assigned. */
+  readonly left: number;
+  /** What keeps VACUUM from freezing. Null: nothing is known to. */
+  readonly holder: Holder | null;
+}
+
+export interface Holder {
+  readonly kind: "prepared" | "slot" | "session" | "standby";
+  /** The transaction's identifier, the slot's name, the process id, or the standby's `application_name`. */
+  readonly name: string;
+  readonly database: string | null;
+}
+
+/** The database with the oldest ID of a kind, and how many were assigned since. */
+export interface OldestId {
+  readonly database: string;
+  readonly age: number;
+}
+
+export interface IdAges {
+  readonly transaction: OldestId;
+  readonly multixact: OldestId;
+  /** The oldest. */
+  readonly holder: (Holder & { readonly age: number }) | null;
+}
+
+/** At this age PostgreSQL stops: three million before the IDs wrap around. */
+const AGE_MAX = 2 ** 31 - 1 - 3_000_000;
+/** About where PostgreSQL's own last resort begins (`vacuum_failsafe_age`). */
+const LEFT_TOLD = 500_000_000;
+/** A VACUUM that can freeze all but so many IDs ends the danger, so nothing younger is to blame. */
+const HOLDER_AGE_MIN = 1_000_000_000;
+
+/** Null: there are plenty of both kinds. */
+export function wraparoundOf({ transaction, multixact, holder }: IdAges): Wraparound | null {
+  const kind = multixact.age > transaction.age ? "multixact" : "transaction";
+  const { database, age } = kind === "multixact" ? multixact : transaction;
+  const left = Math.max(0, AGE_MAX - age);
+  if (left > LEFT_TOLD) return null;
+  if (holder === null || holder.age < HOLDER_AGE_MIN) return { kind, database, left, holder: null };
+  return {
+    kind,
+    database,
+    left,
+    holder: { kind: holder.kind, name: holder.name, database: holder.database },
+  };
+}
+
+/** Without multixact IDs only some statements fail: those that lock a row together with another transaction. */
+export function stopsWrites(wraparound: Wraparound | undefined): boolean {
+  return wraparound?.kind === "transaction" && wraparound.left === 0;
+}
