@@ -53,10 +53,7 @@ function whyOverdue(view: ClusterView, operation: Operation, wait: Wait): string
   const { kind, memberId } = operation;
   const name = memberName(view.state, memberId);
   const isLong = wait.passedMs >= WORK_MS_MAX;
-  if (isHostOperation(kind))
-    return silentMs(view, memberId) < STILL_MS_MAX
-      ? null
-      : `${name} does not answer, so the result is not known. When it is back, 'guacamole backup list' and 'guacamole restore status' show what there is`;
+  if (isHostOperation(kind)) return whyHostWorkOverdue(view, operation, wait.passedMs);
   const mayWork = !isLong && isAtWork(heardStatus(view, memberId));
   const obstacle = () => leaderSays(wait.otherwise) ?? memberSays(view, memberId);
   switch (kind) {
@@ -82,6 +79,23 @@ function whyOverdue(view: ClusterView, operation: Operation, wait: Wait): string
     default:
       return unreachable(kind);
   }
+}
+
+/** A restore may replay for hours without a line, and `restore forget` cancels it. So may the check of a backup's files. */
+function whyHostWorkOverdue(
+  view: ClusterView,
+  { kind, memberId, phase, log }: Operation,
+  passedMs: number,
+): string | null {
+  const name = memberName(view.state, memberId);
+  if (silentMs(view, memberId) >= STILL_MS_MAX)
+    return `${name} does not answer, so the result is not known. When it is back, 'guacamole backup list' and 'guacamole restore status' show what there is`;
+  // The longer a backup takes, the rarer are its lines (`follow-host-operation.ts`).
+  const toldMs = (log.at(-1)?.atMs ?? 0) - (log[0]?.atMs ?? 0);
+  const isStuck = kind === "backup" && phase !== "checking" && passedMs >= Math.max(WORK_MS_MAX, toldMs / 2);
+  return isStuck
+    ? `the backup on ${name} stands still (${phase}), so the result is not known. Check its storage and its PostgreSQL; 'guacamole backup list' shows whether it has become complete`
+    : null;
 }
 
 function whyNoHandOver(view: ClusterView, { id, memberId }: Operation, obstacle: string): string {

@@ -53,7 +53,10 @@ function progressOf(
   { kind, memberId, log, phase }: Operation,
   observations: ReadonlyMap<MemberId, Observation>,
 ): Omit<WaitSeen, "sinceMs"> {
-  const stage = `${phase} ${log.length} ${log.at(-1)?.atMs} ${reign?.epoch} ${switchover?.operationId}`;
+  const last = log.at(-1);
+  // Its member repeats the line while nothing moves.
+  if (kind === "backup") return { stage: `${phase} ${last?.message}`, copiedBytes: null, replayedLsn: null };
+  const stage = `${phase} ${log.length} ${last?.atMs} ${reign?.epoch} ${switchover?.operationId}`;
   // These may wait for the copy of any member.
   const ids = kind === "initialize" || kind === "restart" ? members.map(({ id }) => id) : [memberId];
   const copied = ids.flatMap((id) => observations.get(id)?.status.work?.doneBytes ?? []);

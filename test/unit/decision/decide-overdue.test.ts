@@ -91,8 +91,10 @@ test("an initialization is undone only while it has made nothing", () => {
   expect(say("initialize", WORK_MS_MAX, STUCK, none)).toBeNull();
 });
 
-test("a backup ends only if its host is gone, and is not said to have failed there", () => {
-  expect(say("backup", WORK_MS_MAX)).toBeNull();
+test("a backup ends if it stands still or its host is gone, and is not said to have failed there", () => {
+  expect(say("backup", WORK_MS_MAX - 1)).toBeNull();
+  expect(say("backup", WORK_MS_MAX)).toContain("stands still");
+  expect(say("restore", WORK_MS_MAX)).toBeNull();
   expect(say("backup", STILL_MS_MAX, { ...STUCK, silentMs: STILL_MS_MAX })).toContain(
     "the result is not known",
   );
