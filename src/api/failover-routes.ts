@@ -21,6 +21,7 @@ import {
   isUnreachable,
   readSnapshot,
   requireReign,
+  seenPrimary,
   statusOf,
   writability,
 } from "./cluster-snapshot.ts";
@@ -275,13 +276,20 @@ function describeExplanation(
 function explainOf(ports: ApiPorts, snapshot: ClusterSnapshot, lostIds: readonly MemberId[]): ExplainedLoss {
   const explained = ports.explain(new Set(lostIds));
   if (explained === null) throw notReadyProblem(ports);
-  // Writes that have stopped do not continue, whoever else is lost.
   const { isWritable, reason } = writability(snapshot);
-  const goesOn = explained.outcome === "goes-on" || explained.outcome === "commits-weaker";
-  return goesOn && !isWritable
-    ? { ...explained, outcome: "commits-wait", reason: null, detail: reason }
-    : explained;
+  const { reign, switchover } = snapshot.state;
+  if (isWritable || reign === null || reign.fence !== null || lostIds.includes(reign.primaryId))
+    return explained;
+  // Writes that have stopped do not continue, whoever else is lost.
+  const isDown = switchover === null && seenPrimary(snapshot) === null;
+  const without = isDown ? ports.explain(new Set([...lostIds, reign.primaryId])) : null;
+  if (without !== null && LASTING_HOLDS.has(without.reason)) return without;
+  if (!isDown && explained.outcome === "commits-wait") return explained;
+  return { ...explained, outcome: "commits-wait", reason: null, detail: reason };
 }
+
+/** Why a primary that is down is not replaced, whatever the standbys have. */
+const LASTING_HOLDS: ReadonlySet<string | null> = new Set(["paused", "crash-loop", "majority-lost"]);
 
 function sentenceOf(ports: ApiPorts, snapshot: ClusterSnapshot, explained: ExplainedLoss): string {
   const { outcome, reason, detail, successorId, writableAfterMs, loss } = explained;

@@ -14,7 +14,6 @@ import { couldPledge, heardStandby, isHeard } from "./cluster-view.ts";
 import { crashLoop } from "./crash-loop.ts";
 import { needsLease } from "./quorum.ts";
 import type { Reason } from "./reasons.ts";
-import { judgePrimary } from "./suspicion.ts";
 
 type Explanation = ExplainedLoss<Reason>;
 
@@ -46,17 +45,11 @@ export function explainLoss(
   const isMajorityLeft = hasMajority(view, lost);
   if (reign === null) return { ...NOTHING, outcome: "no-primary", reason: "not-initialized", isMajorityLeft };
   const isConcerned = lost.has(reign.primaryId) || reign.fence !== null;
-  const held = whyNoFailover(view, reign, lost);
-  if (held !== null && (isConcerned || isDown(view, reign)))
-    return { ...NOTHING, outcome: "held", ...held, isMajorityLeft };
   if (!isConcerned)
     return { ...NOTHING, isMajorityLeft, ...explainCommits(view, reign, lost, isMajorityLeft) };
+  const held = whyNoFailover(view, reign, lost);
+  if (held !== null) return { ...NOTHING, outcome: "held", ...held, isMajorityLeft };
   return { ...NOTHING, isMajorityLeft, ...explainSuccession(view, reign, lost, leaderId) };
-}
-
-/** The primary is lost already, and was not stopped to hand over. */
-function isDown(view: ClusterView, reign: Reign): boolean {
-  return view.state.switchover === null && judgePrimary(view, reign).kind === "lost";
 }
 
 /** What keeps the leader from replacing the primary, whatever the standbys have. Null: nothing. */
