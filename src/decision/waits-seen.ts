@@ -9,6 +9,8 @@ export interface WaitSeen {
   /** How far its member has copied, and replayed. Null: it does not say. */
   readonly copiedBytes: number | null;
   readonly replayedLsn: number | null;
+  /** How often in this stage a copy has ended, or begun again. */
+  readonly setbacks: number;
   readonly sinceMs: number;
 }
 
@@ -16,6 +18,9 @@ export interface WaitSeen {
 export type WaitsSeen = ReadonlyMap<string, WaitSeen>;
 
 export const NO_WAITS_SEEN: WaitsSeen = new Map();
+
+/** Beside one copy for each member. */
+const ATTEMPTS_MAX = 3;
 
 /** Updates the record. */
 export function seeWaits(
@@ -28,31 +33,30 @@ export function seeWaits(
   if (running.length === 0) return NO_WAITS_SEEN;
   return new Map(
     running.map((operation) => {
-      const now = { ...progressOf(state, operation, observations), sinceMs: nowMs };
       const before = seen.get(operation.id);
-      return [
-        operation.id,
-        before === undefined || hasAdvanced(before, now) ? now : { ...now, sinceMs: before.sinceMs },
-      ];
+      const progress = progressOf(state, operation, observations);
+      if (before?.stage !== progress.stage)
+        return [operation.id, { ...progress, setbacks: 0, sinceMs: nowMs }];
+      const setbacks = before.setbacks + Number((progress.copiedBytes ?? 0) < (before.copiedBytes ?? 0));
+      // Work that begins again and again, and gets nowhere, is no progress.
+      const mayCopy = setbacks < state.members.length + ATTEMPTS_MAX;
+      const hasAdvanced =
+        (mayCopy && grew(before.copiedBytes, progress.copiedBytes)) ||
+        grew(before.replayedLsn, progress.replayedLsn);
+      return [operation.id, { ...progress, setbacks, sinceMs: hasAdvanced ? nowMs : before.sinceMs }];
     }),
   );
 }
 
-/** Work that begins again and again, and gets nowhere, is no progress. */
-function hasAdvanced(before: WaitSeen, now: WaitSeen): boolean {
-  const grew = (was: number | null, is: number | null) => was !== null && is !== null && is > was;
-  return (
-    before.stage !== now.stage ||
-    grew(before.copiedBytes, now.copiedBytes) ||
-    grew(before.replayedLsn, now.replayedLsn)
-  );
+function grew(was: number | null, is: number | null): boolean {
+  return was !== null && is !== null && is > was;
 }
 
 function progressOf(
   { reign, switchover, members }: ClusterState,
   { kind, memberId, log, phase }: Operation,
   observations: ReadonlyMap<MemberId, Observation>,
-): Omit<WaitSeen, "sinceMs"> {
+): Omit<WaitSeen, "sinceMs" | "setbacks"> {
   const last = log.at(-1);
   // Its member repeats the line while nothing moves.
   if (kind === "backup") return { stage: `${phase} ${last?.message}`, copiedBytes: null, replayedLsn: null };

@@ -112,6 +112,9 @@ test("a copy that grows is progress, and one that begins again and again is not"
   expect(waited(0, 10, 20)).toBe(0);
   expect(waited(0, 10, 10, 10)).toBe(2);
   expect(waited(null, 0, null, 0)).toBe(3);
+  const attempts = (count: number) => Array.from({ length: count }, () => [null, 0, 10, 20]).flat();
+  expect(waited(...attempts(2))).toBe(0);
+  expect(waited(...attempts(20))).toBeGreaterThan(40);
 });
 
 test("data is replaced on request also if an earlier copy that never streamed has left its old data", () => {

@@ -273,7 +273,7 @@ describe("a planned restart", () => {
 describe("a restart that has waited for a while", () => {
   const waited = (passedMs: number, situation: Situation) => {
     const waitsSeen = new Map([
-      ["op1", { stage: "", copiedBytes: null, replayedLsn: null, sinceMs: NOW_MS - passedMs }],
+      ["op1", { stage: "", copiedBytes: null, replayedLsn: null, setbacks: 0, sinceMs: NOW_MS - passedMs }],
     ]);
     const state = { operations: [{ ...OPERATION, phase: "waiting" }], ...situation.state };
     return say({ ...situation, state, view: { waitsSeen } });
