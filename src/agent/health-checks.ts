@@ -3,6 +3,7 @@
  * written. Asked once a second, beside the member's loop: what hangs here must not hold up a pledge.
  */
 import type { Clock } from "../base/clock.ts";
+import type { Lsn } from "../base/lsn.ts";
 import type { Checks, MemberStatus, PostgresStatus, PostmasterState } from "../cluster/observation.ts";
 import type { CheckResult } from "../cluster/probed-server.ts";
 import type { LastingRefusal, Refusal } from "../cluster/refusal.ts";
@@ -14,6 +15,8 @@ const CHECK_DEADLINE_MS = 1_000;
 const SECOND_DEADLINE_MS = 3_000;
 /** The member's loop looks several times a second. After a longer gap this process was paused, and nobody looked at PostgreSQL. */
 const PAUSED_MS = 3_000;
+/** A commit that did not wait for the disk is on it after this time. */
+const FLUSHED_MS = 1_000;
 /** Of so many checks one asks what waits for a start: every parameter is read for that. */
 const CHECKS_PER_PENDING = 4;
 
@@ -33,8 +36,8 @@ export class HealthChecks {
   #detail: string | null = null;
   /** The latest answer to each question. */
   #answers: Partial<CheckResult> = {};
-  #refusing: (Refusal & { readonly sinceMs: number }) | null = null;
-  #admittedAtMs: number | null = null;
+  #refusing: (Omit<LastingRefusal, "forMs"> & { readonly sinceMs: number }) | null = null;
+  #admitted: { readonly atMs: number; readonly replayedLsn: Lsn } | null = null;
   /** The server that is asked: what another one said is none of it. */
   #instance: string | null = null;
   #checkCount = 0;
@@ -95,13 +98,11 @@ export class HealthChecks {
     const isUp = kind === "primary" || kind === "standby" || kind === "unresponsive";
     this.#stoppedSinceMs = postmasterState === "stopped" ? (this.#stoppedSinceMs ?? nowMs) : null;
     if (!isUp || instance !== this.#instance) this.#forget();
-    const refusing = seen ?? this.#answers.refusal ?? null;
-    const isSame = instance === this.#instance && refusing?.cause === this.#refusing?.cause;
-    const sinceMs = (isSame ? this.#refusing?.sinceMs : undefined) ?? nowMs;
-    this.#refusing = refusing === null ? null : { ...refusing, sinceMs };
+    if (instance !== this.#instance) this.#refusing = null;
+    this.#noteRefusal(seen ?? this.#answers.refusal ?? null, postgres, nowMs);
     this.#instance = instance;
-    const refusal = this.refusalOf(instance);
-    if (isUp && !this.#isAsking && nowMs - this.#askedAtMs >= CHECK_MS) this.#ask(kind === "primary", nowMs);
+    const [refusal, admitted] = [this.refusalOf(instance), this.#admitted];
+    if (isUp && !this.#isAsking && nowMs - this.#askedAtMs >= CHECK_MS) this.#ask(postgres, nowMs);
     const sinceOf = (sinceMs: number | null) => (sinceMs === null ? null : Math.round(nowMs - sinceMs));
     return {
       connectionFailingMs: sinceOf(this.#connectionFailingSinceMs),
@@ -109,7 +110,21 @@ export class HealthChecks {
       postmasterStoppedMs: sinceOf(this.#stoppedSinceMs),
       detail: this.#detail,
       ...(refusal === null ? {} : { refusal }),
-      ...(this.#admittedAtMs === null ? {} : { admittedAgoMs: Math.round(nowMs - this.#admittedAtMs) }),
+      ...(admitted === null
+        ? {}
+        : { admitted: { agoMs: Math.round(nowMs - admitted.atMs), replayedLsn: admitted.replayedLsn } }),
+    };
+  }
+
+  #noteRefusal(refusal: Refusal | null, postgres: PostgresStatus, nowMs: number): void {
+    const before = refusal?.cause === this.#refusing?.cause ? this.#refusing : null;
+    const sinceMs = before?.sinceMs ?? nowMs;
+    const isFlushed = postgres.kind === "primary" && nowMs - sinceMs >= FLUSHED_MS;
+    this.#refusing = refusal && {
+      ...(isFlushed ? { writtenLsn: postgres.writtenLsn } : {}),
+      ...before,
+      ...refusal,
+      sinceMs,
     };
   }
 
@@ -121,7 +136,8 @@ export class HealthChecks {
     if (this.#refusing !== null) this.#refusing = { ...this.#refusing, sinceMs: nowMs };
   }
 
-  #ask(isPrimary: boolean, nowMs: number): void {
+  #ask(postgres: PostgresStatus, nowMs: number): void {
+    const isPrimary = postgres.kind === "primary";
     this.#isAsking = true;
     this.#askedAtMs = nowMs;
     const instance = this.#instance;
@@ -135,19 +151,23 @@ export class HealthChecks {
       this.#isAsking = false;
       // No check takes much longer than its deadline, unless this process was paused.
       const askedAtMs = Math.max(nowMs, this.#clock.nowMs() - PAUSED_MS);
-      if (instance === this.#instance) this.#take(result, askedAtMs);
+      if (instance !== this.#instance) return;
+      const { isAdmitted, ...rest } = result;
+      if (isAdmitted === true)
+        this.#admitted =
+          postgres.kind === "standby" ? { atMs: askedAtMs, replayedLsn: postgres.replayedLsn } : null;
+      this.#take(rest, askedAtMs);
     });
   }
 
   /** What fails has been failing since it was asked. */
-  #take({ connection, write, detail, isAdmitted, ...answers }: CheckResult, askedAtMs: number): void {
+  #take({ connection, write, detail, ...answers }: CheckResult, askedAtMs: number): void {
     const before = this.#news;
     this.#connectionFailingSinceMs =
       connection === "failed" ? (this.#connectionFailingSinceMs ?? askedAtMs) : null;
     this.#writeFailingSinceMs = write === "failed" ? (this.#writeFailingSinceMs ?? askedAtMs) : null;
     this.#detail = detail;
     this.#answers = { ...this.#answers, ...answers };
-    if (isAdmitted === true) this.#admittedAtMs = askedAtMs;
     if (before !== this.#news) this.#onNews();
   }
 
@@ -163,6 +183,6 @@ export class HealthChecks {
     this.#writeFailingSinceMs = null;
     this.#detail = null;
     this.#answers = {};
-    this.#admittedAtMs = null;
+    this.#admitted = null;
   }
 }

@@ -1,7 +1,9 @@
 import type { MemberId } from "../base/ids.ts";
 import type { RaftStatus } from "../cluster/consensus.ts";
+import { whyUnfit } from "../cluster/fitness.ts";
 import { type MemberStatus, type Observation, type PrimaryStatus, servedAs } from "../cluster/observation.ts";
 import { stopsWrites } from "../cluster/obstacles.ts";
+import { whyOutside } from "../cluster/outside-cohort.ts";
 import { keepsAllOut } from "../cluster/refusal.ts";
 import type { ClusterState, Reign } from "../cluster/state.ts";
 import { memberName } from "../cluster/state.ts";
@@ -80,6 +82,22 @@ export function seenPrimary(snapshot: ClusterSnapshot): PrimaryStatus | null {
   const status = statusOf(snapshot, reign.primaryId);
   const postgres = status === null ? null : servedAs(status.postgres);
   return postgres?.kind === "primary" ? postgres : null;
+}
+
+/** The standbys that stream, and acknowledge commits or would if another one went: one that is unfit is left out only while others are there. */
+export function ableToAcknowledge(
+  snapshot: ClusterSnapshot,
+  { cohort, primaryId }: Reign,
+  primary: PrimaryStatus,
+): readonly MemberId[] {
+  const { state } = snapshot;
+  const able = state.members.filter((member) => {
+    const isSpare =
+      whyUnfit(snapshot, statusOf(snapshot, member.id)) !== null &&
+      whyOutside(state, primaryId, member) === null;
+    return isSpare || cohort.standbyIds.includes(member.id);
+  });
+  return streamingOf(state, { ...cohort, standbyIds: able.map(({ id }) => id) }, primary);
 }
 
 /** The standbys of the cohort that say themselves that they receive from the primary. */

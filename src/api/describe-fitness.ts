@@ -7,13 +7,13 @@ import { type ClusterSnapshot, isUnreachable, statusOf } from "./cluster-snapsho
 
 type Warnings = ClusterDocument["warnings"];
 
-const BY_ITSELF =
-  "guacamole restarts or replaces it within seconds, a primary only while failover is not paused";
+const byItself = (name: string) =>
+  `guacamole restarts or replaces it within seconds, but no primary while failover is paused, and no standby that is delayed or paused: 'guacamole member restart ${name}' does`;
 
 const HINTS: Readonly<Record<RefusalCause, (name: string) => string>> = {
-  memory: () =>
-    `${BY_ITSELF}. Something removes its files in /dev/shm: 'guacamole doctor' on that host tells whether systemd's RemoveIPC does.`,
-  socket: () => `${BY_ITSELF}. Keep cleaners of temporary files out of [postgres] socket-dir.`,
+  memory: (name) =>
+    `${byItself(name)}. Something removes its files in /dev/shm: 'guacamole doctor' on that host tells whether systemd's RemoveIPC does.`,
+  socket: (name) => `${byItself(name)}. Keep cleaners of temporary files out of [postgres] socket-dir.`,
   "socket-directory": () =>
     "Make that directory, owned by PostgreSQL's user. Then guacamole restarts or replaces the server.",
   fault: (name) =>

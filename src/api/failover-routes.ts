@@ -332,19 +332,23 @@ function describeLeader(ports: ApiPorts, snapshot: ClusterSnapshot): Explanation
 function describeOffer(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
-  { offer, detail }: ExplainedLoss,
+  { offer, detail, reason }: ExplainedLoss,
 ): ExplanationDocument["lossOffer"] {
   const { reign } = snapshot.state;
   if (offer === null || reign === null || reign.fence === null) return null;
   const expiresAtMs = ports.clock.wallMs() + OFFER_MS;
   const { timeline, lsn } = offer.position;
   const loss = { epoch: reign.epoch, memberId: offer.memberId, position: { timeline, lsn }, expiresAtMs };
+  const hasEveryCommit =
+    reason === "successor-unfit" && rulesOf(reign).every(({ isLeased }) => isLeased !== true);
   return {
     token: formatLossOffer(loss, snapshot.state.authority.privateKeyPem),
     epoch: reign.epoch,
     member: memberName(snapshot.state, offer.memberId),
     position: formatPosition(offer.position),
-    wouldLose: `every commit that was acknowledged after ${formatPosition(offer.position)}; no reachable member knows how many${detail === null ? "" : ` (${detail})`}${mayGoOn(snapshot, reign)}`,
+    wouldLose: hasEveryCommit
+      ? `no acknowledged commit, but ${detail}`
+      : `every commit that was acknowledged after ${formatPosition(offer.position)}; no reachable member knows how many${detail === null ? "" : ` (${detail})`}${mayGoOn(snapshot, reign)}`,
     expiresAt: toInstant(expiresAtMs),
   };
 }

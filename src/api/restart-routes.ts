@@ -6,10 +6,10 @@ import type { RestartStrategy } from "../cluster/restart.ts";
 import type { Reign } from "../cluster/state.ts";
 import { preferredUpstreams } from "../cluster/upstreams.ts";
 import { whyInVain } from "../cluster/values-in-force.ts";
-import { streamingOf } from "../cluster/writable.ts";
 import { EmptyRequestSchema } from "./cluster-documents.ts";
 import { acceptedOperation, begunBy, idempotent, namedMember, type Settable } from "./cluster-routes.ts";
 import {
+  ableToAcknowledge,
   type ClusterSnapshot,
   isUnreachable,
   readSnapshot,
@@ -261,11 +261,12 @@ function requireEffect(snapshot: ClusterSnapshot, { primaryId }: Reign, members:
 }
 
 /** Enough standbys must remain for commits while one restarts. @throws {ApiProblem} 409 `restart-would-stall`. */
-function requireOthers(snapshot: ClusterSnapshot, { cohort, primaryId }: Reign, { id, name }: Member): void {
+function requireOthers(snapshot: ClusterSnapshot, reign: Reign, { id, name }: Member): void {
+  const { cohort, primaryId } = reign;
   const primary = seenPrimary(snapshot);
   if (id === primaryId || cohort.k === 0 || primary === null) return;
   const { state } = snapshot;
-  const acknowledging = streamingOf(state, cohort, primary);
+  const acknowledging = ableToAcknowledge(snapshot, reign, primary);
   // Commits wait already, or not for this one.
   if (!acknowledging.includes(id) || acknowledging.length < cohort.k) return;
   // Its followers go to the primary first.

@@ -1,10 +1,9 @@
 import { Elysia, t } from "elysia";
 import type { Member } from "../cluster/member.ts";
 import { mayDegrade } from "../cluster/spec.ts";
-import { streamingOf } from "../cluster/writable.ts";
 import { EmptyRequestSchema } from "./cluster-documents.ts";
 import { acceptedOperation, idempotent, namedMember } from "./cluster-routes.ts";
-import { readSnapshot, requireReign, seenPrimary } from "./cluster-snapshot.ts";
+import { ableToAcknowledge, readSnapshot, requireReign, seenPrimary } from "./cluster-snapshot.ts";
 import { OperationSchema } from "./event-documents.ts";
 import { StopRequestSchema } from "./member-documents.ts";
 import type { ApiPorts } from "./ports.ts";
@@ -100,7 +99,7 @@ async function requireOthers(ports: ApiPorts, member: Member): Promise<void> {
   const primary = seenPrimary(snapshot);
   const isCounted = isPrimary || reign.cohort.standbyIds.includes(id);
   if (primary === null || !isCounted || mayDegrade(snapshot.state.spec)) return;
-  const left = streamingOf(snapshot.state, reign.cohort, primary).filter((each) => each !== id).length;
+  const left = ableToAcknowledge(snapshot, reign, primary).filter((each) => each !== id).length;
   // One of them becomes primary.
   if (left - (isPrimary ? 1 : 0) >= reign.cohort.k) return;
   throw new ApiProblem({

@@ -11,6 +11,8 @@ import type { ClusterState } from "./state.ts";
 export interface Hosts {
   readonly state: Pick<ClusterState, "reign">;
   readonly observations: ReadonlyMap<MemberId, Observation>;
+  /** Where `observations` leaves out members that are thought lost: their last reports still count. Absent: it leaves out none. */
+  readonly lastReports?: ReadonlyMap<MemberId, Observation>;
 }
 
 /** Why applications would not work on this member, as the end of a sentence that starts with its name. Null: nothing is known against it. */
@@ -36,7 +38,7 @@ function ownTroubles(hosts: Hosts, { memberId, databases }: MemberStatus): reado
   const primary = primaryOf(hosts)?.databases;
   if (primary !== undefined && primary.isPartial !== true)
     return troubles.filter((own) => !primary.troubles.some((theirs) => covers(theirs, own)));
-  const isAnySound = [...hosts.observations.values()].some(
+  const isAnySound = [...(hosts.lastReports ?? hosts.observations).values()].some(
     ({ status }) => status.databases?.troubles.length === 0 && status.databases.isPartial !== true,
   );
   return isAnySound ? troubles : [];
@@ -48,6 +50,10 @@ function covers(theirs: DatabaseTrouble, own: DatabaseTrouble): boolean {
   return theirs.database === own.database && (isSame || theirs.kind === "login");
 }
 
-function primaryOf({ state: { reign }, observations }: Hosts): MemberStatus | undefined {
-  return reign === null ? undefined : observations.get(reign.primaryId)?.status;
+function primaryOf({
+  state: { reign },
+  observations,
+  lastReports = observations,
+}: Hosts): MemberStatus | undefined {
+  return reign === null ? undefined : lastReports.get(reign.primaryId)?.status;
 }

@@ -322,8 +322,8 @@ export interface Checks {
   readonly postmasterStoppedMs: number | null;
   /** Absent: it refuses nobody, or only the member's own roles. */
   readonly refusal?: LastingRefusal;
-  /** Since the last new session began that it let in. Absent: there was none, or an older release. */
-  readonly admittedAgoMs?: number;
+  /** The last new session that a standby let in, and what it had replayed before. Absent: there was none, or an older release. */
+  readonly admitted?: { readonly agoMs: number; readonly replayedLsn: Lsn };
   readonly detail: string | null;
 }
 

@@ -1,4 +1,5 @@
 /** A PostgreSQL that runs, and refuses new sessions for a reason that has nothing to do with the role that asks. */
+import type { Lsn } from "../base/lsn.ts";
 
 export type RefusalCause =
   /** Its files in `/dev/shm` were removed. */
@@ -22,6 +23,8 @@ export interface Refusal {
 
 export interface LastingRefusal extends Refusal {
   readonly forMs: number;
+  /** Of a primary: WAL that has caused it ends here at the latest. Absent: not known. */
+  readonly writtenLsn?: Lsn;
 }
 
 /** After this time a refusal is acted on. A server that ends removes its socket, too. */

@@ -1,6 +1,7 @@
 import type { MemberId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
 import type { Result } from "../base/result.ts";
+import type { Hosts } from "../cluster/fitness.ts";
 import { doubtOfMember } from "../cluster/known-data.ts";
 import { isToBeReplaced, type Member, shouldRun } from "../cluster/member.ts";
 import type { Observation, StandbyStatus } from "../cluster/observation.ts";
@@ -11,7 +12,7 @@ import type { RestartSeen } from "./restart-seen.ts";
 import type { WaitsSeen } from "./waits-seen.ts";
 
 /** Everything that the leader's decisions may depend on. */
-export interface ClusterView {
+export interface ClusterView extends Pick<Hosts, "lastReports"> {
   readonly state: ClusterState;
   readonly selfId: MemberId;
   readonly observations: ReadonlyMap<MemberId, Observation>;

@@ -50,7 +50,7 @@ import { isFed } from "./is-fed.ts";
 import { pausedBeforeMs } from "./paused-before.ts";
 import { isLeasedReign } from "./quorum.ts";
 import type { Reason } from "./reasons.ts";
-import { restartsFirst } from "./restart-first.ts";
+import { prefersReturn } from "./restart-first.ts";
 import { isShuttingDown, judgePrimary, type Lost, PROMOTION_MS_MAX, type Suspect } from "./suspicion.ts";
 
 const LACK_OF_STANDBYS: readonly Reason[] = ["quorum-lost", "cohort-settling"];
@@ -233,8 +233,8 @@ function decideInPlace(view: ClusterView, { reason }: Lost): ClusterDecision | n
 }
 
 function fence(view: ClusterView, reign: Reign, judgement: Lost): ClusterDecision {
-  const { reason, evidence, mayComeBack = false } = judgement;
-  const preferredId = mayComeBack && restartsFirst(view.state.spec) ? reign.primaryId : null;
+  const { reason, evidence } = judgement;
+  const preferredId = prefersReturn(view.state.spec, judgement) ? reign.primaryId : null;
   const told = { evidence, detectionMs: pausedBeforeMs(view, reign, judgement) };
   return propose({ kind: "fence", epoch: reign.epoch, reason, preferredId, ...told }, reason);
 }

@@ -6,12 +6,19 @@
  * once enough standbys of the new cohort have everything that the old rule may have acknowledged.
  */
 import type { MemberId } from "../base/ids.ts";
-import { sortsOtherwise, whyUnfit } from "../cluster/fitness.ts";
+import { whyUnfit } from "../cluster/fitness.ts";
 import type { Member } from "../cluster/member.ts";
 import type { PrimaryStatus, StandbyConnection } from "../cluster/observation.ts";
 import { isCascaded, isInOtherZone, isNeverSynchronous } from "../cluster/outside-cohort.ts";
 import { isAcrossZones, isLeased, mayDegrade, synchronousStandbysOf } from "../cluster/spec.ts";
-import { type Cohort, memberById, newestCohort, type Reign, standbyNameOf } from "../cluster/state.ts";
+import {
+  type ClusterState,
+  type Cohort,
+  memberById,
+  newestCohort,
+  type Reign,
+  standbyNameOf,
+} from "../cluster/state.ts";
 import { isNamedIn } from "../cluster/synchronous-standby-names.ts";
 import { cohortNames } from "../cluster/writable.ts";
 import { LEASED_COHORT } from "./choose-successor.ts";
@@ -125,10 +132,8 @@ function nextStep(view: ClusterView, reign: Reign, primary: PrimaryStatus): Step
   // A standby that could not pledge would delay the next failover, and so would one that is unfit and alone has the last commits. One in the
   // primary's zone may be lost with it, and one that should follow another member keeps a slow line busy. But each is better than none.
   const zones = isAcrossZones(view.state.spec) ? [elsewhere, able] : [able];
-  const statusOf = (id: MemberId) => view.observations.get(id)?.status;
-  const fit = zones.map((ids) => ids.filter((id) => whyUnfit(view, statusOf(id)) === null));
-  const alike = fit.map((ids) => ids.filter((id) => !sortsOtherwise(view, statusOf(id))));
-  const sets = zones.flatMap((ids, at) => [alike[at] ?? [], fit[at] ?? [], ids]);
+  const isFit = (id: MemberId) => whyUnfit(view, view.observations.get(id)?.status) === null;
+  const sets = needsAll(view.state) ? zones : zones.flatMap((ids) => [ids.filter(isFit), ids]);
   const preferred = sets.flatMap((ids) => [direct(ids), ids]);
   const staying = preferred.find(({ length }) => length >= synchronousStandbys) ?? eligible;
   const leased = leaseStep(view, reign, staying);
@@ -173,6 +178,13 @@ function nextStep(view: ClusterView, reign: Reign, primary: PrimaryStatus): Step
   if (isEnough) return { cohort: { standbyIds: left, k }, reason: "cohort-shrinking" };
   if (!mayDegrade(view.state.spec) || k === 0) return { cohort: null, reason: "quorum-lost" };
   return { cohort: { standbyIds, k: k - 1 }, reason: "cohort-weakening" };
+}
+
+/** A restart takes one standby after the other away, and an initialization ends when all acknowledge. */
+function needsAll({ restart, operations }: ClusterState): boolean {
+  return (
+    restart != null || operations.some(({ kind, status }) => kind === "initialize" && status === "running")
+  );
 }
 
 /** The standby could help to end this epoch: it would pledge, and has space for WAL. */

@@ -165,7 +165,14 @@ function afterwards(view: ClusterView, reign: Reign, lost: ReadonlySet<MemberId>
   );
   const past = Number.NEGATIVE_INFINITY;
   return [
-    { ...view, state: { ...view.state, reign: ended }, observations, fenceSinceMs: past, leaseUntilMs: past },
+    {
+      ...view,
+      state: { ...view.state, reign: ended },
+      observations,
+      lastReports: view.observations,
+      fenceSinceMs: past,
+      leaseUntilMs: past,
+    },
     ended,
   ];
 }

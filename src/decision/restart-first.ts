@@ -2,6 +2,7 @@
 import { type ClusterSpec, failoverOf, isLeased } from "../cluster/spec.ts";
 import type { Fence } from "../cluster/state.ts";
 import type { Reason } from "./reasons.ts";
+import type { Lost } from "./suspicion.ts";
 
 /** What says only that the primary was gone, and not that something is wrong with its host. */
 const ABSENCES: ReadonlySet<string> = new Set<Reason>(["postmaster-died", "member-gone", "member-lost"]);
@@ -13,11 +14,16 @@ const ABSENCES: ReadonlySet<string> = new Set<Reason>(["postmaster-died", "membe
 export function isRestartFirst(spec: ClusterSpec, fence: Fence | null): boolean {
   if (fence === null) return false;
   const isCurable = fence.reason === "not-taking-connections" && fence.preferredId !== null;
-  return (ABSENCES.has(fence.reason) || isCurable) && restartsFirst(spec);
+  return isCurable || (ABSENCES.has(fence.reason) && restartsFirst(spec));
+}
+
+/** Whether the fence is to prefer the old primary. One that still runs has not crashed, and under a lease it may have commits alone. */
+export function prefersReturn(spec: ClusterSpec, { reason, mayComeBack }: Lost): boolean {
+  return mayComeBack === true && (restartsFirst(spec) || (isLeased(spec) && !ABSENCES.has(reason)));
 }
 
 /** The policy `onCrash`. */
-export function restartsFirst(spec: ClusterSpec): boolean {
+function restartsFirst(spec: ClusterSpec): boolean {
   const { onCrash } = failoverOf(spec);
   return onCrash === "auto" ? isLeased(spec) : onCrash === "restart";
 }

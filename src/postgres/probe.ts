@@ -34,7 +34,7 @@ import {
   WRITE_STATEMENTS,
 } from "./probe-query.ts";
 import { parseOutside, parseProbeRow, type SystemRow } from "./probe-row.ts";
-import { refusalOf, whyFull } from "./refusals.ts";
+import { LEAVE_LAST_QUERY, refusalOf, whyFull } from "./refusals.ts";
 import { plainSession, superuserSession } from "./session-settings.ts";
 import {
   ARCHIVER_QUERY,
@@ -308,6 +308,9 @@ export class Probe {
     } catch (error) {
       if (error instanceof ShutOut)
         return { ...UNKNOWN, entry: this.#ways.problem, refusal: await this.#refusal(untilMs) };
+      // If that fails, the next check tries again.
+      if (refusalOf(error)?.cause === "stopping" && this.#looking !== null)
+        await this.#within(untilMs, this.#looking.sql.unsafe(LEAVE_LAST_QUERY)).catch(ignoreClosed);
       if (NOT_ACCEPTING.has(errorCode(error)) || error instanceof postgres.PostgresError)
         return { ...UNKNOWN, refusal: refusalOf(error) };
       return { connection: "failed", write: "unknown", detail: `a new connection: ${messageOf(error)}` };

@@ -5,6 +5,7 @@
  */
 import postgres from "postgres";
 import type { Refusal, RefusalCause } from "../cluster/refusal.ts";
+import { OWN_NAME } from "./own-session.ts";
 
 /** A file that may not be opened has the same SQLSTATE as a role without a privilege. These parts of PostgreSQL know only files. */
 const OF_FILES = /^(relmapper|relcache|md|fd|slru|dsm_impl)\.c$/;
@@ -41,3 +42,12 @@ export async function whyFull(sql: postgres.Sql): Promise<Refusal | null> {
   const why = `all of max_connections = ${row.allowed} are in use, but for the ${row.reserved} that are reserved`;
   return { cause: "full", why };
 }
+
+/** A smart shutdown waits for all sessions. guacamole's own stay as long as any other does, to see the server, and then end. */
+export const LEAVE_LAST_QUERY = `
+  WITH sessions AS MATERIALIZED (
+    SELECT pid, application_name = '${OWN_NAME}' AND client_addr IS NULL AS is_own
+    FROM pg_stat_activity WHERE backend_type = 'client backend'
+  )
+  SELECT pg_terminate_backend(pid) FROM (SELECT pid FROM sessions ORDER BY pid = pg_backend_pid()) AS own_last
+  WHERE (SELECT bool_and(is_own) FROM sessions)`;

@@ -57,10 +57,19 @@ describeLife(
   "servers that run, and do not serve",
   () => makeCluster(3, newestPostgres(), [HOST, HOST, HOST]),
   (part) => {
+    part("a smart shutdown does not wait for guacamole's own sessions", async (life) => {
+      await life.bringUp();
+      const primary = await life.primary();
+      const pid = life.cluster.postmasterPid(primary);
+      if (pid === null) throw new Error("it does not run");
+      process.kill(pid, "SIGTERM");
+      expect(await life.successorOf(primary)).not.toBe(primary);
+      await life.untilWhole();
+    });
+
     part(
       "a primary without its shared memory is not called writable, and is replaced after a pause",
       async (life) => {
-        await life.bringUp();
         await life.startWriting();
         const primary = await life.primary();
         // The statistics of some hundred tables need a segment of their own.
@@ -141,15 +150,43 @@ describeLife(
         3,
         expect.stringContaining("cannot use the database shop"),
       ]);
+      for (const { name } of [sound, lacking]) await life.command("member", "restart", name);
+      await life.seen(
+        "it is left out again",
+        ({ reign }) => reign?.cohort.standbys.join() === sound.name && reign.pendingCohort === null,
+      );
       await life.cluster.killEverything(primary);
       expect(await life.successorOf(primary)).toBe(sound);
-      await life.cluster.start(primary);
 
-      install(lacking);
+      // Now neither standby has it.
+      rmSync(localesOf(primary), { recursive: true });
+      await life.cluster.start(primary);
       await life.untilWhole();
-      await life.command("member", "restart", lacking.name);
+      await life.seen(
+        "both are unfit",
+        ({ reign, warnings }) =>
+          reign?.cohort.standbys.length === 2 &&
+          reign.pendingCohort === null &&
+          warnings.some(({ text }) => [primary, lacking].every(({ name }) => text.includes(name))),
+      );
+      expect(await life.command("explain", "--if", `${sound.name} lost`)).toContain("No automatic failover");
+      await life.cluster.killEverything(sound);
+      const { decision } = await life.seen(
+        "the leader holds",
+        (seen) => seen.decision?.reason === "successor-unfit" && seen.decision.wayOut !== null,
+      );
+      expect(decision?.wayOut).toContain("'guacamole failover --accept-loss'");
+      const { stderr } = await life.ask(lacking, "failover", "--accept-loss");
+      expect(stderr).toContain("no acknowledged commit, but");
+      const [, token = ""] = /add --accept-loss (\S+)/.exec(stderr) ?? [];
+      expect(await life.ask(lacking, "failover", "--accept-loss", token)).toMatchObject({ exitCode: 0 });
+      await life.successorOf(sound);
+      await life.cluster.start(sound);
+
+      for (const member of [primary, lacking]) install(member);
       await untilCalm(life);
-      expect(await isHealthy(life, lacking, "/replica")).toBe(true);
+      for (const member of await life.standbys())
+        expect(await isHealthy(life, member, "/replica")).toBe(true);
     });
 
     part("under a lease, a primary whose member comes late is appointed again", async (life) => {

@@ -140,7 +140,11 @@ test("HealthChecks counts a refusal from when it was seen, and does not hold it 
   await answer({ ...WORKS, refusal });
   checks.consider(PRIMARY, "running", "first");
   at(2_000);
-  expect(checks.consider(PRIMARY, "running", "first").refusal).toEqual({ ...refusal, forMs: 2_000 });
+  expect(checks.consider(PRIMARY, "running", "first").refusal).toEqual({
+    ...refusal,
+    forMs: 2_000,
+    writtenLsn: PRIMARY.writtenLsn,
+  });
   expect(checks.refusalOf("second")).toBeNull();
   expect(checks.consider(PRIMARY, "running", "second").refusal).toBeUndefined();
 });

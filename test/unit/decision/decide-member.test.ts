@@ -1026,3 +1026,17 @@ test("data whose promises were left behind is neither started nor counted as ple
   const replaced = clusterState({ members: [member("m1"), member("m2", { data: "replace" }), member("m3")] });
   expect(say(decideMember(view(STOPPED, replaced, { promises: promised })))).toContain("clone m1 replacing");
 });
+
+test("a standby that a restart would cure is stopped, unless that ends a pause or a delay", () => {
+  const refusal = { cause: "socket", why: "gone", forMs: 5_000 } as const;
+  const reasonOf = (postgres: PostgresStatus, state = clusterState(), extra: Partial<MemberView> = {}) =>
+    decideMember(view(postgres, state, { refusal, ...extra })).reason;
+  expect(reasonOf(standby())).toBe("restarting-sick");
+  expect(reasonOf(standby(), clusterState(), { refusal: { ...refusal, cause: "fault" } })).toBe("streaming");
+  expect(reasonOf(standby({ isPaused: true }))).toBe("streaming");
+  const delayed = clusterState({
+    spec: { ...DEFAULT_SPEC, replication: { delays: { m2: { ms: 60_000 } } } },
+    reign: reign({ cohort: cohort(1, "m3") }),
+  });
+  expect(reasonOf({ kind: "starting", detail: "ENOENT" }, delayed)).toBe("starting");
+});

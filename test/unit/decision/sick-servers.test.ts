@@ -3,7 +3,7 @@ import { describe, expect, test } from "bun:test";
 import type { DatabaseTrouble } from "../../../src/cluster/database-troubles.ts";
 import type { MemberStatus } from "../../../src/cluster/observation.ts";
 import type { RefusalCause } from "../../../src/cluster/refusal.ts";
-import { DEFAULT_SPEC } from "../../../src/cluster/spec.ts";
+import { DEFAULT_FAILOVER, DEFAULT_SPEC } from "../../../src/cluster/spec.ts";
 import { LEASED_COHORT } from "../../../src/decision/choose-successor.ts";
 import { decideCluster } from "../../../src/decision/decide-cluster.ts";
 import {
@@ -27,7 +27,9 @@ const CALM = { connectionFailingMs: null, writeFailingMs: null, postmasterStoppe
 const refusing = (cause: RefusalCause, forMs = 5_000): More => ({
   checks: { ...CALM, refusal: { cause, why: "no", forMs } },
 });
-const admitting = (admittedAgoMs = 500): More => ({ checks: { ...CALM, admittedAgoMs } });
+const admitting = (agoMs = 500, replayedLsn = standby().receivedLsn): More => ({
+  checks: { ...CALM, admitted: { agoMs, replayedLsn } },
+});
 const having = (...kinds: readonly DatabaseTrouble["kind"][]): More => ({
   databases: { troubles: kinds.map((kind) => ({ database: "shop", kind, name: "", why: "no" })) },
 });
@@ -59,6 +61,7 @@ describe("a primary that refuses new sessions", () => {
     const held = { kind: "hold", reason: "not-taking-connections" };
     expect(serving(refusing("fault", 600_000), refusing("fault"))).toMatchObject(held);
     expect(serving(refusing("fault"), admitting(4_500))).toMatchObject(held);
+    expect(serving(refusing("fault"), admitting(500, lsn(1)))).toMatchObject(held);
   });
 
   test("waits for standbys that need a restart too, and then is restarted without them", () => {
@@ -74,10 +77,16 @@ describe("a primary that refuses new sessions", () => {
     expect(alone(refusing("fault"))).toMatchObject({ kind: "hold" });
   });
 
-  test("comes back first under a lease, because it alone may have commits", () => {
-    const state = clusterState({ spec: ASYNC, reign: reign({ cohort: LEASED_COHORT }) });
-    expect(serving(refusing("memory"), {}, {}, state)).toMatchObject({ change: { preferredId: id("m1") } });
-  });
+  test.each(["auto", "failover"] as const)(
+    "comes back first under a lease, because it alone may have commits: %s",
+    (onCrash) => {
+      const state = clusterState({
+        spec: { ...ASYNC, failover: { ...DEFAULT_FAILOVER, onCrash } },
+        reign: reign({ cohort: LEASED_COHORT }),
+      });
+      expect(serving(refusing("memory"), {}, {}, state)).toMatchObject({ change: { preferredId: id("m1") } });
+    },
+  );
 });
 
 describe("a standby whose host lacks something", () => {
