@@ -7,15 +7,16 @@ import { SUPERUSER } from "./ways-in.ts";
 
 /**
  * It takes no transaction ID itself. A standby that reports its queries (`hot_standby_feedback`) shows in its slot, or else in its sender.
+ * PostgreSQL does not count a database that an interrupted DROP DATABASE has left invalid, which has the connection limit -2.
  *
  * @see https://www.postgresql.org/docs/current/routine-vacuuming.html#VACUUM-FOR-WRAPAROUND
  */
 const AGES_QUERY = `
   SELECT
     (SELECT json_build_object('database', datname, 'age', age(datfrozenxid))
-      FROM pg_database ORDER BY age(datfrozenxid) DESC LIMIT 1) AS transaction,
+      FROM pg_database WHERE datconnlimit <> -2 ORDER BY age(datfrozenxid) DESC LIMIT 1) AS transaction,
     (SELECT json_build_object('database', datname, 'age', mxid_age(datminmxid))
-      FROM pg_database ORDER BY mxid_age(datminmxid) DESC LIMIT 1) AS multixact,
+      FROM pg_database WHERE datconnlimit <> -2 ORDER BY mxid_age(datminmxid) DESC LIMIT 1) AS multixact,
     (SELECT to_json(holders) FROM (
       SELECT 'prepared' AS kind, gid AS name, database::text, age(transaction) AS age FROM pg_prepared_xacts
       UNION ALL

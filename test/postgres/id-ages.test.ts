@@ -32,6 +32,14 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
       start();
       expect(wraparoundOf(await ages())).toBeNull();
 
+      server.sql("CREATE DATABASE dropped");
+      const old = `'${2 ** 31 + 1_000_000}'`;
+      server.sql(
+        `UPDATE pg_database SET datconnlimit = -2, datfrozenxid = ${old}, datminmxid = ${old} WHERE datname = 'dropped'`,
+      );
+      expect(wraparoundOf(await ages())).toBeNull();
+      server.sql("DROP DATABASE dropped");
+
       const session = server.sqlInBackground("SELECT txid_current(), pg_sleep(3600)");
       const { name: pid } = await until("a session holds an ID", async () => (await ages()).holder);
       expect(server.sql(`SELECT pg_terminate_backend(${pid}, 3600000)`)).toBe("t");
