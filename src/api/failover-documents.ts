@@ -20,7 +20,8 @@ export const FailoverSchema = t.Object(
     evidence: t.Array(t.String(), { description: "What the leader observed, one sentence each" }),
     detectionMs: orNull(
       t.Number({
-        description: "From the first sign of the failure, or the stop of the old primary, to the decision",
+        description:
+          "From the first sign of the failure, or the stop of the old primary, to the decision. Null: that beginning is unknown",
       }),
     ),
     pauseMs: t.Optional(

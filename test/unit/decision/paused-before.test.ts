@@ -13,7 +13,7 @@ import {
 } from "../../support/situation.ts";
 
 const STATE = clusterState();
-const { suspectMs, electionMsMax } = STATE.spec.timing;
+const { suspectMs } = STATE.spec.timing;
 
 function paused(reason: Reason, detectionMs: number, m1: Partial<Seen>, more: Partial<ClusterView> = {}) {
   const view = clusterView(STATE, { m1: { postgres: standby(), ...m1 } }, more);
@@ -25,12 +25,18 @@ test("a crash counts from when the primary's member noticed it, however late the
 });
 
 test("a member of an older release leaves it at the leader's judgement", () => {
-  expect(paused("postmaster-died", 10, {})).toBe(10);
+  expect(paused("postmaster-died", 10, { more: { featureLevel: 5 } })).toBe(10);
 });
 
-test("silence includes the election of this leader, and no older one of its own", () => {
+test("the beginning is unknown if the leader or the primary's member has started since", () => {
+  const lost = { kind: "lost", reason: "member-lost", detectionMs: 1_000, evidence: [] } as const;
+  expect(pausedBeforeMs(clusterView(STATE, {}), reign(), lost)).toBeNull();
+  expect(paused("postmaster-died", 10, { more: { featureLevel: 6 } })).toBeNull();
+});
+
+test("silence includes the election of this leader; of a longer time without one nothing is known", () => {
   expect(paused("member-lost", 1_000, { silentMs: 1_100 })).toBe(1_100);
-  expect(paused("member-lost", 1_000, { silentMs: 90_000 })).toBe(1_000 + electionMsMax);
+  expect(paused("member-lost", 1_000, { silentMs: 90_000 })).toBeNull();
 });
 
 test("the time in which PostgreSQL worked without its member does not count", () => {
