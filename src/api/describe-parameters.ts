@@ -4,7 +4,7 @@ import type { Result } from "../base/result.ts";
 import { isInEffect, settingNamed } from "../cluster/check-parameters.ts";
 import type { Member } from "../cluster/member.ts";
 import { isGuarded, ownerOf } from "../cluster/parameter-rules.ts";
-import { rangeOf, showValue } from "../cluster/parameter-value.ts";
+import { normalizeValue, rangeOf, showValue } from "../cluster/parameter-value.ts";
 import {
   type DesiredParameter,
   desiredParameters,
@@ -14,7 +14,9 @@ import {
 } from "../cluster/parameters.ts";
 import { type Hides, MASK } from "../cluster/secrets.ts";
 import type { ParameterOverrides, ServerSetting, ServerSettings } from "../cluster/server-settings.ts";
+import { isSameValue } from "../cluster/shown-value.ts";
 import { type ClusterState, memberName } from "../cluster/state.ts";
+import { type ClusterSnapshot, statusOf } from "./cluster-snapshot.ts";
 import type { ParametersDocument } from "./parameter-documents.ts";
 
 type ParameterDocument = ParametersDocument["parameters"][number];
@@ -26,12 +28,13 @@ export interface ParametersView {
   /** Only these; null: those that are configured or differ from PostgreSQL's defaults. */
   readonly names: readonly string[] | null;
   readonly notices: readonly string[];
+  readonly unapplied?: ParametersDocument["unapplied"];
   /** Which values the caller may not see. */
   readonly hides: Hides;
 }
 
 export function describeParameters(view: ParametersView): ParametersDocument {
-  const { state, answers, names, notices, hides } = view;
+  const { state, answers, names, notices, hides, unapplied = [] } = view;
   const layers = state.spec.postgres?.parameters ?? {};
   const asked = [...answers].flatMap(([id, answer]) => (answer.ok ? [{ id, said: answer.value }] : []));
   const of = (name: string) => asked.flatMap(({ said }) => settingNamed(said, name) ?? [])[0] ?? null;
@@ -52,7 +55,9 @@ export function describeParameters(view: ParametersView): ParametersDocument {
         const setting = answer?.ok === true ? settingNamed(answer.value, name) : null;
         const role = roleIn(state, member.id);
         const desired = desiredParameters(layers, member.id, role).get(name) ?? null;
-        const value = describeValue(desired, setting);
+        const altered =
+          answer?.ok === true ? answer.value.altered?.find((each) => each.name === name) : undefined;
+        const value = describeValue(desired, setting, altered?.value);
         const { desired: wanted, effective } = value;
         return {
           member: member.name,
@@ -81,8 +86,20 @@ export function describeParameters(view: ParametersView): ParametersDocument {
     unseen: [...answers].flatMap(([id, answer]) =>
       answer.ok ? [] : [{ member: memberName(state, id), why: answer.error }],
     ),
+    ...(unapplied.length === 0 ? {} : { unapplied }),
     notices: [...notices],
   };
+}
+
+/** Members that have not reported the present settings as applied. */
+export function describeUnapplied(snapshot: ClusterSnapshot): ParametersDocument["unapplied"] {
+  return dataMembers(snapshot.state).flatMap(({ id, name }) => {
+    const status = statusOf(snapshot, id);
+    if (status === null || (status.spec?.generation ?? 0) >= snapshot.state.generation) return [];
+    return [
+      { member: name, why: status.detail === null ? status.reason : `${status.reason}: ${status.detail}` },
+    ];
+  });
 }
 
 /** A member of an older release tells only of those that are in effect. */
@@ -188,20 +205,32 @@ function takesEffect({ context }: ServerSetting): ParameterDocument["takesEffect
 
 type MemberParameter = ParameterDocument["members"][number];
 
+/** @param altered the value of ALTER SYSTEM, which is the one that a restart brings. */
 function describeValue(
   desired: DesiredParameter | null,
   setting: ServerSetting | null,
+  altered: string | undefined,
 ): Omit<MemberParameter, "member" | "role"> {
   const isAsWanted = desired === null || setting === null ? null : isInEffect(desired, setting);
   const pendingRestart = setting?.pendingRestart ?? false;
+  const isOverridden =
+    desired !== null &&
+    setting !== null &&
+    altered !== undefined &&
+    !meansSame(desired.value, altered, setting);
   return {
     desired: desired?.value ?? null,
     desiredFrom: desired?.from ?? null,
     effective: setting === null ? null : showValue(setting),
     source: setting === null ? null : sourceOf(setting, isAsWanted === true ? desired : null),
     pendingRestart,
-    isDrifting: isAsWanted === false && !pendingRestart,
+    isDrifting: isAsWanted === false && (!pendingRestart || isOverridden),
   };
+}
+
+function meansSame(one: string, other: string, setting: ServerSetting): boolean {
+  const [first, second] = [normalizeValue(one, setting), normalizeValue(other, setting)];
+  return first.ok && second.ok && isSameValue(first.value, { ...setting, setting: second.value });
 }
 
 function sourceOf({ source, sourceFile }: ServerSetting, wanted: DesiredParameter | null): string {
@@ -209,7 +238,12 @@ function sourceOf({ source, sourceFile }: ServerSetting, wanted: DesiredParamete
   // The session that asked has its own value here, which hides where the server's value comes from.
   if (source === "session") return wanted?.from ?? "unknown";
   if (source !== "configuration file") return source;
-  if (sourceFile?.endsWith("/postgresql.auto.conf") === true) return "alter-system";
-  if (sourceFile?.endsWith(".guacamole/postgresql.conf") === true) return wanted?.from ?? "guacamole";
-  return "base-file";
+  const file = sourceOfFile(sourceFile ?? "");
+  return file === "guacamole" ? (wanted?.from ?? file) : file;
+}
+
+/** Who writes a configuration file. */
+export function sourceOfFile(path: string): "alter-system" | "guacamole" | "base-file" {
+  if (path.endsWith("/postgresql.auto.conf")) return "alter-system";
+  return path.endsWith(".guacamole/postgresql.conf") ? "guacamole" : "base-file";
 }

@@ -153,6 +153,12 @@ export const ParametersSchema = t.Object(
     unseen: t.Array(t.Object({ member: t.String(), why: t.String() }), {
       description: "Members whose PostgreSQL could not be asked",
     }),
+    unapplied: t.Optional(
+      t.Array(t.Object({ member: t.String(), why: t.String() }), {
+        description:
+          "Members that have not applied this generation yet, and what they wait for. Absent: none",
+      }),
+    ),
     notices: t.Array(t.String(), { description: "Which effects of the change come later" }),
   },
   { title: "Parameters" },

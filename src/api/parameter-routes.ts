@@ -9,7 +9,7 @@ import { type Caller, mayDo } from "./access.ts";
 import { changeSpec } from "./change-spec.ts";
 import { readSnapshot } from "./cluster-snapshot.ts";
 import { consistencyQuery, readSnapshotWith } from "./consistency.ts";
-import { describeParameters } from "./describe-parameters.ts";
+import { describeParameters, describeUnapplied } from "./describe-parameters.ts";
 import { ParametersChangeSchema, ParametersSchema } from "./parameter-documents.ts";
 import type { ApiPorts } from "./ports.ts";
 import { askAll, proveParameters } from "./prove-parameters.ts";
@@ -34,6 +34,7 @@ export function parameterRoutes(ports: ApiPorts) {
           answers,
           names,
           notices: [],
+          unapplied: describeUnapplied(snapshot),
           hides: maySee(callerOf(request)),
         });
       },
@@ -86,6 +87,7 @@ export function parameterRoutes(ports: ApiPorts) {
           answers: await askAll(ports, readSnapshot(ports), names),
           names,
           notices: told ?? [],
+          unapplied: describeUnapplied(readSnapshot(ports)),
           hides: maySee(caller),
         });
       },

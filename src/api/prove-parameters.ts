@@ -60,7 +60,7 @@ export async function proveParameters(
   refuseTooFewPrepared(change, after, servers);
   const untried = isSet ? await tryEverywhere(ports, state, after, servers) : [];
   const notices = [
-    ...noticesOf(change, servers),
+    ...noticesOf(change, servers, state.spec.postgres?.drift === "report"),
     ...unaskedNotices(state, answers),
     ...untried.map(
       ({ member, why }) =>

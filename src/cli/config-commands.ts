@@ -6,6 +6,7 @@ import type { ApiClient } from "./client.ts";
 import { clientCommand, openClient, printResult } from "./client-command.ts";
 import { finish } from "./cluster-commands.ts";
 import { CliError, EXIT, isProblem } from "./exit-code.ts";
+import { type Layer, notInForce } from "./not-in-force.ts";
 import type { CliPorts } from "./ports.ts";
 import { renderParameters } from "./render-parameters.ts";
 import { renderHistory } from "./render-spec.ts";
@@ -119,7 +120,7 @@ function setCommand(ports: CliPorts) {
   return clientCommand("set")
     .summary("set parameters: for the cluster, or with --role or --member for a part of it")
     .description(
-      "Sets parameters. Every reachable member checks name and value first, and whether PostgreSQL would start with them; otherwise nothing changes. Most changes are active at once. The answer names those that need a restart.",
+      "Sets parameters. Every reachable member checks name and value first, and whether PostgreSQL would start with them; otherwise nothing changes. Most changes are active at once. The answer names those that need a restart. It fails if another value stays in force on a member that runs, and then restarts nothing.",
     )
     .argument("<values...>", "name=value, as in postgresql.conf")
     .addOption(roleOption())
@@ -230,11 +231,6 @@ const roleOption = () =>
     .conflicts("member");
 const memberOption = () => new Option("--member <member>", "for this member");
 
-interface Layer {
-  readonly role?: "primary" | "standby" | undefined;
-  readonly member?: string | undefined;
-}
-
 function inLayer(
   { role, member }: Layer,
   changes: NonNullable<ParametersChange["cluster"]>,
@@ -255,7 +251,7 @@ function parseAssignment(text: string): readonly [string, string] {
 
 async function change(
   ports: CliPorts,
-  options: Parameters<typeof openClient>[1] & { readonly output: Parameters<typeof printResult>[1] },
+  options: Parameters<typeof openClient>[1] & Layer & { readonly output: Parameters<typeof printResult>[1] },
   body: ParametersChange,
   restarts = false,
 ): Promise<void> {
@@ -264,21 +260,33 @@ async function change(
     idempotencyKey: ports.newId(),
     deadlineMs: CHANGE_DEADLINE_MS,
   });
-  const shown = await untilInEffect(ports, client, changed);
+  const shown = await untilInEffect(ports, client, changed, options);
   const widthMax = ports.terminal.widthMax();
   const print = (document: ParametersDocument) =>
     printResult(ports, options.output, document, (seen) =>
       renderParameters(seen, { isDetailed: false, widthMax }),
     );
+  const hindrance = notInForce(shown, options);
   // People see the values after the restart, which are the result. Programs get the change first, and then the operation.
-  const isShownLater = restarts && options.output === "table" && shown.pendingRestart.length > 0;
+  const isShownLater =
+    restarts && options.output === "table" && shown.pendingRestart.length > 0 && hindrance === null;
   if (!isShownLater) print(shown);
   else for (const notice of shown.notices) ports.terminal.out(`${withoutControls(notice)}\n`);
-  if (restarts) await restartWhatWaits(ports, options);
-  if (!isShownLater) return;
-  const names = encodeURIComponent(shown.parameters.map(({ name }) => name).join(","));
-  const now = await client.get<ParametersDocument>(`/v1/parameters?name=${names}`, READ_DEADLINE_MS);
-  print(now);
+  if (hindrance !== null) {
+    if (restarts && options.output === "table") ports.terminal.err("Nothing is restarted.\n");
+    throw hindrance;
+  }
+  if (!restarts) return;
+  await restartWhatWaits(ports, options);
+  const now = await untilInEffect(ports, client, await readAgain(client, shown), options);
+  if (isShownLater) print(now);
+  const left = notInForce(now, options);
+  if (left !== null) throw left;
+}
+
+function readAgain(client: ApiClient, { parameters }: ParametersDocument): Promise<ParametersDocument> {
+  const names = encodeURIComponent(parameters.map(({ name }) => name).join(","));
+  return client.get<ParametersDocument>(`/v1/parameters?name=${names}`, READ_DEADLINE_MS);
 }
 
 /** Restarts PostgreSQL where a restart is pending, or says that none is. */
@@ -300,6 +308,8 @@ async function restartWhatWaits(
 }
 
 const RELOAD_MS_MAX = 5_000;
+/** For a member that says it has not applied the change. */
+const APPLY_MS_MAX = 20_000;
 const RELOAD_LOOK_MS = 250;
 
 /**
@@ -310,14 +320,18 @@ async function untilInEffect(
   ports: CliPorts,
   client: ApiClient,
   changed: ParametersDocument,
+  layer: Layer,
 ): Promise<ParametersDocument> {
-  const names = changed.parameters.map(({ name }) => name).join(",");
-  const untilMs = ports.clock.nowMs() + RELOAD_MS_MAX;
+  const sinceMs = ports.clock.nowMs();
+  const isWorthWaiting = (document: ParametersDocument) => {
+    const waitedMs = ports.clock.nowMs() - sinceMs;
+    if (waitedMs < RELOAD_MS_MAX && isDrifting(document)) return true;
+    return waitedMs < APPLY_MS_MAX && notInForce(document, layer)?.exitCode === EXIT.unknown;
+  };
   let seen = changed;
-  while (isDrifting(seen) && ports.clock.nowMs() < untilMs) {
+  while (isWorthWaiting(seen)) {
     await ports.clock.sleep(RELOAD_LOOK_MS);
-    const path = `/v1/parameters?name=${encodeURIComponent(names)}`;
-    seen = { ...(await client.get<ParametersDocument>(path, READ_DEADLINE_MS)), notices: changed.notices };
+    seen = { ...(await readAgain(client, changed)), notices: changed.notices };
   }
   return seen;
 }

@@ -102,8 +102,8 @@ function activeOf(name: string, { desired, effective }: MemberParameter): string
 }
 
 function stateOf({ pendingRestart, isDrifting }: MemberParameter): string {
-  if (pendingRestart) return "pending restart";
-  return isDrifting ? "NOT as configured" : "";
+  if (isDrifting) return "NOT as configured";
+  return pendingRestart ? "pending restart" : "";
 }
 
 function exceptionsOf({ count }: Parameter["overrides"]): string {

@@ -147,10 +147,15 @@ function unknown(name: string, { answer }: ServerAnswer): ParameterIssue {
   return { name, code: "parameter-unknown", message: `${name} ${why}.` };
 }
 
-/** What an accepted change does not do at once, one sentence each. */
+/**
+ * What an accepted change does not do at once, one sentence each.
+ *
+ * @param keepsAltered values of ALTER SYSTEM stay, so no restart brings in another.
+ */
 export function noticesOf(
   change: ParameterLayersChange,
   servers: readonly ServerAnswer[],
+  keepsAltered = false,
 ): readonly string[] {
   const named = namesOf(change).flatMap((name) => {
     for (const { answer } of servers) {
@@ -175,9 +180,13 @@ export function noticesOf(
     };
     return wanted.length > 0 && servers.every(hasAll);
   };
-  const atRestart = of(({ name, context }) => context === "postmaster" && !runsAlready(name));
+  const isOverridden = (name: string) =>
+    keepsAltered &&
+    servers.every(({ answer }) => answer.altered?.some((each) => each.name === name.toLowerCase()));
+  const waits = (name: string) => !runsAlready(name) && !isOverridden(name);
+  const atRestart = of(({ name, context }) => context === "postmaster" && waits(name));
   const atConnect = of(({ context }) => context === "backend" || context === "superuser-backend");
-  const limits = of(({ name }) => isStandbyLimit(name) && !runsAlready(name));
+  const limits = of(({ name }) => isStandbyLimit(name) && waits(name));
   const loaded = namesOf(change).filter((name) =>
     servers.every(({ answer }) => settingNamed(answer, name) === null),
   );
@@ -217,7 +226,7 @@ function copiesSlots(change: ParameterLayersChange): boolean {
 }
 
 /** This needs no server. PostgreSQL accepts every prefix of these words. */
-function isOn(value: string): boolean {
+export function isOn(value: string): boolean {
   return /^(?:on|t|y|1)/i.test(value);
 }
 
