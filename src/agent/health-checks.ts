@@ -21,7 +21,10 @@ const FLUSHED_MS = 1_000;
 const CHECKS_PER_PENDING = 4;
 
 /** What the running server said when it was asked last. Each is absent if there is nothing to say, or it was not asked yet. */
-type Told = Pick<MemberStatus, "pendingRestart" | "limits" | "idleSlots" | "archiveFailure" | "entry">;
+type Told = Pick<
+  MemberStatus,
+  "pendingRestart" | "limits" | "idleSlots" | "lostSlots" | "readOnly" | "archiveFailure" | "entry"
+>;
 
 export class HealthChecks {
   readonly #probe: ProbePort;
@@ -56,11 +59,15 @@ export class HealthChecks {
       pendingRestart = [],
       limits,
       idleSlots = [],
+      lostSlots = [],
+      readOnly = null,
       archiveFailure = null,
       entry = null,
     } = this.#answers;
     return {
       ...(idleSlots.length === 0 ? {} : { idleSlots }),
+      ...(lostSlots.length === 0 ? {} : { lostSlots }),
+      ...(readOnly === null ? {} : { readOnly }),
       ...(archiveFailure === null ? {} : { archiveFailure }),
       ...(entry === null ? {} : { entry }),
       ...(pendingRestart.length === 0 ? {} : { pendingRestart }),

@@ -47,8 +47,6 @@ export interface LocalStatus {
   /** What the test of its data needs besides. Absent: nothing. */
   readonly data?: Pick<MemberStatus, "isRestored" | "foundRestore" | "reach" | "presence">;
   /** As in `SupervisorReport`. */
-  readonly isSetReadOnly?: true;
-  /** As in `SupervisorReport`. */
   readonly startProblem?: string;
   /** Null: not known. */
   readonly postgresMajor?: number | null;
@@ -132,7 +130,6 @@ export async function readLocalStatus(
     },
     ...(supervisor.lacksWalRoom === true ? { lacksWalRoom: true } : {}),
     ...(supervisor.startProblem === undefined ? {} : { startProblem: supervisor.startProblem }),
-    ...(supervisor.isSetReadOnly === true ? { isSetReadOnly: true } : {}),
     canCopySlots: whyNoCopies(supervisor.postgresVersion) === null,
     postgresMajor: /^\d+/.test(supervisor.postgresVersion)
       ? Number.parseInt(supervisor.postgresVersion, 10)

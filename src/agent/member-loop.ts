@@ -462,7 +462,6 @@ export class MemberLoop {
         ? {}
         : { unansweredMs: Math.round(this.#options.clock.nowMs() - this.#silentSinceMs) }),
       ...this.#down.status(this.#options.clock.nowMs()),
-      ...(status.isSetReadOnly === true ? { isSetReadOnly: true } : {}),
       disks: status.disks,
       ...this.#options.room?.(),
       lease: status.lease ?? null,

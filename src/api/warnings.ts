@@ -1,9 +1,10 @@
 /** The warnings in `status`, each with a code, a sentence and a hint. */
 
 import { expiresAtMs } from "../cluster/break-glass.ts";
+import { declaredLogicalSlots } from "../cluster/declared.ts";
 import { isMemberSlot } from "../cluster/logical-slots.ts";
 import { loginName, previousState } from "../cluster/login-pair.ts";
-import { dropSlotsSql, slotAddCommand } from "../cluster/slot-advice.ts";
+import { dropSlotsSql, type NamedSlot, slotAddCommand } from "../cluster/slot-advice.ts";
 import { type ClusterState, memberName, standbyNameOf } from "../cluster/state.ts";
 import type { ClusterDocument } from "./cluster-documents.ts";
 import { type ClusterSnapshot, statusOf } from "./cluster-snapshot.ts";
@@ -18,7 +19,7 @@ import { describeUntestedMajors } from "./describe-majors.ts";
 import { describeStop } from "./describe-member.ts";
 import { describeObstacles, namesBeforeMajority } from "./describe-obstacles.ts";
 import { describePausedSubscriptions } from "./describe-paused.ts";
-import { describeReadOnly } from "./describe-read-only.ts";
+import { adviceOnReadOnly, describeReadOnly } from "./describe-read-only.ts";
 import { describeReleases } from "./describe-releases.ts";
 import { describeHeldReplay } from "./describe-replay.ts";
 import { describeUnreturnedWal } from "./describe-restorable.ts";
@@ -88,7 +89,7 @@ function describeLostMajority(snapshot: ClusterSnapshot): ClusterDocument["warni
 
 /** Not among the warnings: programs may wait until there are none. */
 export function describeAdvice(snapshot: ClusterSnapshot): ClusterDocument["advice"] {
-  return [...adviceOnTls(snapshot.state), ...adviceOnConsumers(snapshot)];
+  return [...adviceOnTls(snapshot.state), ...adviceOnConsumers(snapshot), ...adviceOnReadOnly(snapshot)];
 }
 
 function adviceOnConsumers(snapshot: ClusterSnapshot): ClusterDocument["advice"] {
@@ -276,10 +277,20 @@ function describeIdleSlots(snapshot: ClusterSnapshot): ClusterDocument["warnings
       {
         code: "slot-unused",
         text: `${where} keeps WAL for replication slots that nothing uses: ${slots.join(", ")}. Slots stay behind at a failover or switchover.`,
-        hint: `If it is not needed there: ${dropSlotsSql([first.name])} on ${name}. Whatever uses it needs a slot on each primary: '${slotAddCommand(first)}'.`,
+        hint: idleSlotHint(snapshot.state, first, name, isPrimary),
       },
     ];
   });
+}
+
+function idleSlotHint({ spec }: ClusterState, slot: NamedSlot, member: string, isPrimary: boolean): string {
+  const drop = `If it is not needed there: ${dropSlotsSql([slot.name])} on ${member}.`;
+  if (!declaredLogicalSlots(spec.declared).some(({ name }) => name === slot.name))
+    return `${drop} Whatever uses it needs a slot on each primary: '${slotAddCommand(slot)}'.`;
+  // On the primary a declared slot that is dropped by SQL is made anew.
+  return isPrimary
+    ? `Start its consumer. If nothing needs it: 'guacamole slot remove ${slot.name}'.`
+    : `${drop} It is declared, so each primary gets its own.`;
 }
 
 /** A declared slot that keeps much WAL on the primary, or that a member does not have as declared. */

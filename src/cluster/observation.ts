@@ -11,6 +11,7 @@ import type { LogicalStatus } from "./logical-slots.ts";
 import type { Obstacles } from "./obstacles.ts";
 import type { StandbyLimit } from "./parameter-rules.ts";
 import type { SubscriptionPlace } from "./paused-subscriptions.ts";
+import type { ReadOnlyDefaults } from "./read-only.ts";
 import type { LastingRefusal } from "./refusal.ts";
 import type { SlotsStatus } from "./replication-slots.ts";
 import type { FoundRestore } from "./restore.ts";
@@ -74,8 +75,8 @@ export interface MemberStatus {
   readonly unansweredMs?: number;
   /** For how long the appointed primary has served no clients. Absent: it does, or never did, or an older release. */
   readonly downMs?: number;
-  /** ALTER SYSTEM has turned `default_transaction_read_only` on. Absent: it has not, or that is unknown. */
-  readonly isSetReadOnly?: true;
+  /** What makes new sessions read-only. Absent: nothing does, or that is unknown. */
+  readonly readOnly?: ReadOnlyDefaults;
   /** The disks that PostgreSQL uses, as the supervisor reports them. Absent: unknown. */
   readonly disks?: readonly DiskStatus[];
   /** File systems of this host that are full, or nearly so. Absent: there are none, or an older release. */
@@ -92,6 +93,8 @@ export interface MemberStatus {
   readonly entry?: EntryProblem;
   /** Unused replication slots that keep WAL: the few with the most WAL. Absent: there are none. */
   readonly idleSlots?: readonly IdleSlot[];
+  /** Replication slots that PostgreSQL has invalidated, but for those of members. Absent: there are none, or an older release. */
+  readonly lostSlots?: readonly NamedSlot[];
   /** Declared replication slots, and those that are to be dropped. Absent: there are none, or nothing is known of them yet. */
   readonly slots?: SlotsStatus;
   /** Logical replication slots, and what keeps them across a failover. Absent: there is no logical replication, or nothing is known of it yet. */

@@ -10,7 +10,9 @@ import type {
   StandbyStatus,
   WalSender,
 } from "./observation.ts";
+import type { ReadOnlyDefaults } from "./read-only.ts";
 import type { Refusal } from "./refusal.ts";
+import type { NamedSlot } from "./slot-advice.ts";
 
 export interface CheckQuestion {
   readonly isPrimary: boolean;
@@ -30,6 +32,10 @@ export interface CheckResult {
   readonly limits?: ServerLimits;
   /** Told together with it. */
   readonly idleSlots?: readonly IdleSlot[];
+  /** Told together with it. */
+  readonly lostSlots?: readonly NamedSlot[];
+  /** Told together with it. Null: new sessions may write. */
+  readonly readOnly?: ReadOnlyDefaults | null;
   /** Null: the archive takes WAL, or there is none. */
   readonly archiveFailure?: ArchiveFailure | null;
   /** Why the superuser does not get in; null: it does. Absent: not asked this time. */

@@ -21,7 +21,8 @@ export function dropSlotsSql(names: readonly string[]): string {
   return `SELECT ${names.map((name) => `pg_drop_replication_slot('${name}')`).join(", ")}`;
 }
 
-function shellWord(text: string): string {
+/** The text as one argument of a command that stands within single quotes. */
+export function shellWord(text: string): string {
   if (/^\w[\w.-]*$/.test(text)) return text;
   // Within double quotes an interactive shell expands '!', and keeps a backslash before it.
   return `"${text.replace(/["$`\\]/g, "\\$&").replaceAll("!", '"\\!"')}"`;

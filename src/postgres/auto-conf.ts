@@ -48,35 +48,18 @@ export function hasInAutoConf(dataDirectory: string, name: string): boolean {
 
 /** Finds ALTER SYSTEM's values of some parameters. It reads the file only after a change. */
 export class AutoConfWatch {
-  #seen: { readonly key: string; readonly found: readonly string[]; readonly isReadOnly: boolean } | null =
-    null;
-
-  /** Whether the file turned `default_transaction_read_only` on, at the last `find`. */
-  get isReadOnly(): boolean {
-    return this.#seen?.isReadOnly === true;
-  }
+  #seen: { readonly key: string; readonly found: readonly string[] } | null = null;
 
   /** Those of `names` that the file sets. */
   find(dataDirectory: string, names: ReadonlySet<string>): readonly string[] {
     const file = autoConfOf(dataDirectory);
     const stat = statSync(file, { throwIfNoEntry: false });
-    if (stat === undefined) {
-      this.#seen = null;
-      return [];
-    }
+    if (stat === undefined) return [];
     const key = `${stat.ino} ${stat.mtimeMs} ${stat.size} ${[...names].join()}`;
-    if (this.#seen?.key !== key) {
-      const text = readFileSync(file, "utf8");
-      this.#seen = { key, found: ownedSettingsIn(text, names), isReadOnly: setsReadOnly(text) };
-    }
+    if (this.#seen?.key !== key)
+      this.#seen = { key, found: ownedSettingsIn(readFileSync(file, "utf8"), names) };
     return this.#seen.found;
   }
-}
-
-/** The last line counts. PostgreSQL accepts every prefix of these words. */
-function setsReadOnly(text: string): boolean {
-  const line = text.split("\n").findLast((each) => settingOf(each) === "default_transaction_read_only");
-  return /^\s*\w+[\s=]+'?(?:on|t|y|1)/i.test(line ?? "");
 }
 
 function autoConfOf(dataDirectory: string): string {

@@ -34,6 +34,7 @@ import {
   WRITE_STATEMENTS,
 } from "./probe-query.ts";
 import { parseOutside, parseProbeRow, type SystemRow } from "./probe-row.ts";
+import { withServersReadOnly } from "./read-only-query.ts";
 import { LEAVE_LAST_QUERY, refusalOf, whyFull } from "./refusals.ts";
 import { plainSession, superuserSession } from "./session-settings.ts";
 import {
@@ -322,7 +323,7 @@ export class Probe {
     const { clock } = this.#options;
     const kept = this.#takeChecking(way);
     const session = kept ?? {
-      sql: await this.#open(way, untilMs, 2 * (LOGGED_MS / 1_000)),
+      sql: await this.#open(way, untilMs, 2 * (LOGGED_MS / 1_000), withServersReadOnly),
       way,
       sinceMs: clock.nowMs(),
     };
@@ -376,16 +377,11 @@ export class Probe {
   }
 
   /** That it is not told is no failure of the server. */
-  async #pendingRestart(
-    sql: postgres.Sql,
-    untilMs: number,
-  ): Promise<Pick<CheckResult, "pendingRestart" | "limits" | "idleSlots" | "archiveFailure">> {
+  async #pendingRestart(sql: postgres.Sql, untilMs: number): Promise<PendingRow> {
     try {
       const asked = sql.unsafe<PendingRow[]>(PENDING_QUERY, [JSON.stringify(STANDBY_LIMITS)]);
       const [row] = await this.#within(untilMs, asked);
-      if (row === undefined) return {};
-      const { names, limits, idle_slots: idleSlots, archive_failure: archiveFailure } = row;
-      return { pendingRestart: names, limits, idleSlots, archiveFailure };
+      return row ?? {};
     } catch {
       // The next check tells whether something is wrong.
       return {};
@@ -535,7 +531,12 @@ export class Probe {
   }
 
   /** A session of ours, once it is known what the server takes. Rejects with what it says where it says nothing else. */
-  async #open(way: WayIn, untilMs: number, idleTimeout: number): Promise<postgres.Sql> {
+  async #open(
+    way: WayIn,
+    untilMs: number,
+    idleTimeout: number,
+    adapt = (settings: Readonly<Record<string, string>>) => settings,
+  ): Promise<postgres.Sql> {
     const place = { ...this.#options, ...way };
     const protocol: Readonly<Record<string, string>> =
       way.isWalSender === true ? { replication: "database" } : {};
@@ -545,7 +546,7 @@ export class Probe {
     };
     const open = () =>
       openSession(place, {
-        settings: { ...settingsFor(this.#major), ...EVENTS_UNSEEN[way.user], ...protocol },
+        settings: { ...adapt(settingsFor(this.#major)), ...EVENTS_UNSEEN[way.user], ...protocol },
         idleTimeout,
         onMajor,
       });
@@ -593,7 +594,7 @@ function requireTrust<R extends { readonly sees_all: boolean }>(
 }
 
 async function writeLittle(sql: postgres.Sql): Promise<void> {
-  await sql.begin(async (transaction) => {
+  await sql.begin("read write", async (transaction) => {
     await transaction.unsafe(WRITE_STATEMENTS.local);
     await transaction.unsafe(WRITE_STATEMENTS.write);
   });

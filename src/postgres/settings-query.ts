@@ -1,8 +1,10 @@
 import type { ArchiverReport } from "../cluster/archive.ts";
-import type { ArchiveFailure, IdleSlot, ServerLimits } from "../cluster/observation.ts";
+import { MEMBER_SLOT_PREFIX } from "../cluster/logical-slots.ts";
 import { STANDBY_LIMITS, WAL_SENDERS_MIN } from "../cluster/parameter-rules.ts";
+import type { CheckResult } from "../cluster/probed-server.ts";
 import type { ServerSettings } from "../cluster/server-settings.ts";
 import { PREPARED_LIMIT } from "../cluster/values-in-force.ts";
+import { READ_ONLY_DEFAULTS } from "./read-only-query.ts";
 
 /** Of the roles and databases with a value of their own. */
 const NAMED_MAX = 20;
@@ -94,23 +96,28 @@ export interface SettingsRow {
 const SLOTS_MAX = 5;
 
 /**
- * What waits for a start; the replication slots that WAL is kept for although nobody uses them; and of the limits that a standby shares
- * with its primary (names in `$1`, as a JSON list), what the server runs with and what its files say. The files are read only where one
- * of them waits.
+ * What waits for a start; the replication slots that WAL is kept for although nobody uses them, and those that are lost; what makes
+ * sessions read-only; and of the limits that a standby shares with its primary (names in `$1`, as a JSON list), what the server runs with and
+ * what its files say. The files are read only where one of them waits.
  */
 export const PENDING_QUERY = `
   SELECT
     (SELECT coalesce(json_agg(name ORDER BY name), '[]') FROM pg_settings
-      WHERE ${IS_PENDING}) AS names,
+      WHERE ${IS_PENDING}) AS "pendingRestart",
     (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'keptBytes', kept, 'database', database, 'plugin', plugin)), '[]') FROM (
       SELECT slot_name, database, plugin, pg_wal_lsn_diff(
         CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END, restart_lsn)::bigint AS kept
       FROM pg_replication_slots AS slot
       -- A server that synchronizes slots keeps copies that nobody can use.
       WHERE NOT active AND NOT temporary AND restart_lsn IS NOT NULL AND (to_jsonb(slot)->>'synced') IS DISTINCT FROM 'true'
-      ORDER BY kept DESC LIMIT ${SLOTS_MAX}) AS idle) AS idle_slots,
+        AND wal_status IS DISTINCT FROM 'lost'
+      ORDER BY kept DESC LIMIT ${SLOTS_MAX}) AS idle) AS "idleSlots",
+    (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'database', database) ORDER BY slot_name), '[]')
+      FROM pg_replication_slots
+      WHERE wal_status = 'lost' AND NOT starts_with(slot_name::text, '${MEMBER_SLOT_PREFIX}')) AS "lostSlots",
+    ${READ_ONLY_DEFAULTS} AS "readOnly",
     (SELECT json_build_object('wal', last_failed_wal, 'lastTakenAt', extract(epoch FROM last_archived_time)::bigint)
-      FROM pg_stat_archiver WHERE last_failed_time > coalesce(last_archived_time, '-infinity')) AS archive_failure,
+      FROM pg_stat_archiver WHERE last_failed_time > coalesce(last_archived_time, '-infinity')) AS "archiveFailure",
     (SELECT json_object_agg(name, json_strip_nulls(json_build_object(
         'running', setting::bigint,
         'wanted', (CASE WHEN pending_restart OR source = 'command line' THEN ${IN_FILES} ELSE setting END)::bigint,
@@ -118,12 +125,10 @@ export const PENDING_QUERY = `
       FROM pg_settings WHERE name IN (SELECT json_array_elements_text($1::text::json))) AS limits`;
 
 /** One row of `PENDING_QUERY`. */
-export interface PendingRow {
-  readonly names: readonly string[];
-  readonly idle_slots: readonly IdleSlot[];
-  readonly archive_failure: ArchiveFailure | null;
-  readonly limits: ServerLimits;
-}
+export type PendingRow = Pick<
+  CheckResult,
+  "pendingRestart" | "idleSlots" | "lostSlots" | "readOnly" | "archiveFailure" | "limits"
+>;
 
 /**
  * What the archiver says of itself. No row where nothing is archived, or where every member archives all that it receives. The file that

@@ -253,13 +253,12 @@ export class Configuration {
     return renderHba(this.#options.access.inForce, this.#options.breakGlassRules());
   }
 
-  /** What people have changed behind guacamole, as in `SupervisorReport`. ALTER SYSTEM is as of the last `hash`. */
-  get byHand(): Pick<SupervisorReport, "takenOut" | "rewritten" | "isSetReadOnly"> {
+  /** What people have changed behind guacamole, as in `SupervisorReport`. */
+  get byHand(): Pick<SupervisorReport, "takenOut" | "rewritten"> {
     const { takenOut, rewritten } = this;
     return {
       ...(takenOut.length === 0 ? {} : { takenOut }),
       ...(rewritten.length === 0 ? {} : { rewritten }),
-      ...(this.#autoConf.isReadOnly ? { isSetReadOnly: true } : {}),
     };
   }
 

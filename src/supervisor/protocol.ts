@@ -184,8 +184,6 @@ export interface SupervisorReport {
   readonly settingsHash: string | null;
   /** Settings that ALTER SYSTEM had changed although they are managed: taken out since the supervisor started. */
   readonly takenOut?: readonly string[];
-  /** ALTER SYSTEM has turned `default_transaction_read_only` on. */
-  readonly isSetReadOnly?: true;
   /** Files of guacamole's that somebody had changed: written anew since the supervisor started. */
   readonly rewritten?: readonly string[];
   /** Why PostgreSQL did not start with the parameters that are wanted. Absent: it did, or has not tried. */

@@ -93,6 +93,44 @@ describeLife(
       await untilWithout(life, "read-only-by-default");
     });
 
+    part("so is one that its configuration or a database makes read-only; a role is advice", async (life) => {
+      const primary = await life.primary();
+      await life.command("config", "set", "default_transaction_read_only=on");
+      await followAdvice(primary, await hintOf(life, "read-only-by-default"));
+      await untilWithout(life, "read-only-by-default");
+      await life.sql(primary, "ALTER ROLE app SET default_transaction_read_only = on");
+      const { warnings } = await life.seen("the advice", ({ advice }) =>
+        advice.some(({ text }) => text.includes("role app")),
+      );
+      expect(warnings.map(({ code }) => code)).not.toContain("read-only-by-default");
+      await life.sql(primary, "ALTER ROLE app RESET default_transaction_read_only");
+      await life.sql(primary, "CREATE DATABASE past");
+      await life.sql(primary, "ALTER DATABASE past SET default_transaction_read_only = on");
+      await followAdvice(primary, await hintOf(life, "read-only-by-default"));
+      await untilWithout(life, "read-only-by-default");
+    });
+
+    part("a value that ALTER SYSTEM overrides fails, and restarts nobody", async (life) => {
+      const primary = await life.primary();
+      const started = () => life.sql(primary, "SELECT pg_postmaster_start_time()");
+      const before = await started();
+      await life.command("config", "drift", "report");
+      await life.sql(primary, "ALTER SYSTEM SET max_files_per_process = 800");
+      const { exitCode, stderr } = await life.ask(
+        primary,
+        "config",
+        "set",
+        "max_files_per_process=900",
+        "--restart",
+      );
+      expect(exitCode).toBe(5);
+      expect(stderr).toContain(`max_files_per_process is not in force on ${primary.name}: ALTER SYSTEM`);
+      expect(await started()).toBe(before);
+      await life.sql(primary, "ALTER SYSTEM RESET max_files_per_process");
+      await life.command("config", "reset", "max_files_per_process");
+      await life.command("config", "drift", "correct");
+    });
+
     part("explain names the unlogged tables, which a switchover empties", async (life) => {
       const primary = await life.primary();
       for (let number = 10; number < 22; number += 1)
