@@ -57,7 +57,7 @@ export function goneWithLowDisk(snapshot: ClusterSnapshot): readonly string[] {
     .map(({ name }) => name);
 }
 
-/** The reserve that a member frees on a full disk shows as room for a while. */
+/** A member of an earlier release frees its reserve on a full disk, which shows as room for a while. */
 function isOwnUsedUp(disk: LowDisk): boolean {
   return disk.places.includes("member") && (isFull(disk) || disk.freeBytes < 8 * 2 ** 20);
 }

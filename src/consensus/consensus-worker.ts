@@ -6,7 +6,6 @@
  * reported to the main thread. This file connects the parts and runs the turns; each part has a file of its own.
  */
 
-import { existsSync } from "node:fs";
 import { dirname } from "node:path";
 import type { LogIndex, MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
@@ -16,7 +15,6 @@ import { PeerTransport } from "../peer/transport.ts";
 import type { Message } from "../raft/engine/message.ts";
 import { type NodeStatus, RaftNode } from "../raft/node.ts";
 import type { Applied } from "../raft/ports.ts";
-import { ballastPathOf, makeBallast } from "../store/ballast.ts";
 import { commandReply } from "../store/command-reply.ts";
 import { openDatabase } from "../store/database.ts";
 import { type StoreIdentity, verifyIdentity } from "../store/identity.ts";
@@ -120,17 +118,15 @@ export class ConsensusWorker {
     }
     this.#identity = identity;
     this.#store = new SqliteLogStore(database, loggedRules(log));
+    // Before anybody waits for this member: the first time, it writes megabytes.
+    this.#store.keepReserve();
     const nowMs = ports.nowMs();
     this.#waker = this.#makeWaker();
     this.#leaderHeardAtMs = nowMs;
     this.#guarded = new GuardedStore({
       store: this.#store,
-      freeBallast: () => this.#store.freeBallast(),
+      keepReserve: () => this.#store.keepReserve(),
       reuseSpace: () => this.#store.reuseSpace(),
-      makeBallast: () => {
-        makeBallast(start.databasePath);
-        return existsSync(ballastPathOf(start.databasePath));
-      },
       nowMs: () => this.#ports.nowMs(),
       log,
     });
@@ -189,7 +185,6 @@ export class ConsensusWorker {
     for (let tick = 1; tick <= ticks; tick += 1) this.#node.tick(tick === ticks ? 1 + lostTicks : 1);
     this.#turn();
     this.#snapshots.look();
-    if (this.#guarded.lookForRoom()) this.#postRaft();
     if (this.#leadingSinceMs !== null) {
       const status = this.#node.status();
       this.#watch.look(status, this.#leadingSinceMs);
@@ -220,12 +215,8 @@ export class ConsensusWorker {
     if (this.#isEnded) return;
     if (this.#pendingChange.attempt(this.#node, this.#raft)) this.#postRaft();
     this.#write(() => this.#node.process());
-    this.#guarded.makeRoom(() => {
-      this.#write(() => {
-        this.#node.compact(TRAILING_ON_FULL_DISK);
-        this.#store.holdSpace();
-      });
-      this.#postRaft();
+    this.#write(() => {
+      if (this.#guarded.keepRoom(() => this.#node.compact(TRAILING_ON_FULL_DISK))) this.#postRaft();
     });
     this.#followTiming();
     if (this.#raft.role === "leader") this.#exchange.sendDigest(this.#timing.heartbeatMs);

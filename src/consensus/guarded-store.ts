@@ -1,7 +1,6 @@
 /**
  * Watches the member's store: how long commits take, and what happens on a full disk. A full disk undoes a transaction cleanly, so the
- * same one is tried once more after the ballast file was deleted, and later in the space that the store holds. Any other error is
- * thrown, and the process must end.
+ * same one is tried once more in the store's reserve. Any other error is thrown, and the process must end.
  */
 import type { LogIndex, Term } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
@@ -11,17 +10,24 @@ import { DiskFullError } from "../store/store-error.ts";
 import { COMMIT_SLOW_MS } from "./leadership/hand-over.ts";
 import { SlidingMax } from "./status/sliding-max.ts";
 
-/** Somebody may free space on a full disk at any time. */
+/** Somebody may fill the disk, or free space on it, at any time. */
 const LOOK_EVERY_MS = 10_000;
+
+/** The log grows into the reserve, so after this much the next look does not wait. */
+const LOOK_EVERY_BYTES = 256 * 1024;
+
+/** About what an entry takes besides its data, with its reply and its event. */
+const ENTRY_BYTES = 512;
+
+/** Each entry may change a page, and all pages of a transaction must fit into the reserve of the WAL. */
+const COMPACTED_AT_ONCE_ON_FULL_DISK = 256;
 
 export interface GuardOptions {
   readonly store: LogStore;
-  /** Deletes the ballast file. @returns whether there was one. */
-  readonly freeBallast: () => boolean;
+  /** Fills the store's reserve up. @returns whether it is there, and the disk has room besides. */
+  readonly keepReserve: () => boolean;
   /** Lets the next write use the space that the store has already. */
   readonly reuseSpace: () => void;
-  /** Creates the ballast file again. @returns whether there was space for it. */
-  readonly makeBallast: () => boolean;
   readonly nowMs: () => number;
   readonly log: Log;
 }
@@ -32,12 +38,13 @@ export class GuardedStore implements LogStore {
   #isFull = false;
   #mustCompact = false;
   #lookedAtMs = Number.NEGATIVE_INFINITY;
+  #bytesSinceLook = 0;
 
   constructor(options: GuardOptions) {
     this.#options = options;
   }
 
-  /** The disk was full, and the ballast file is gone. The member lives on the space that its store holds. */
+  /** The disk is full, and the member lives on its store's reserve. */
   get isFull(): boolean {
     return this.#isFull;
   }
@@ -61,30 +68,55 @@ export class GuardedStore implements LogStore {
     const applied = this.#withRoom(() => store.commit(batch));
     const endedMs = nowMs();
     this.commits.add(endedMs - beganMs, endedMs);
+    for (const { data } of batch.entries) this.#bytesSinceLook += ENTRY_BYTES + data.byteLength;
+    if (batch.snapshot !== null) this.#bytesSinceLook += LOOK_EVERY_BYTES;
     return applied;
   }
 
   /** @throws like `commit`. */
   compact(upTo: LogIndex): EntryId {
-    return this.#withRoom(() => this.#options.store.compact(upTo));
+    const { store } = this.#options;
+    return this.#withRoom(() => {
+      const step = COMPACTED_AT_ONCE_ON_FULL_DISK;
+      if (this.#isFull)
+        for (let at = store.load().floor.index + step; at < upTo; at += step)
+          this.#withRoom(() => store.compact(at as LogIndex));
+      return store.compact(upTo);
+    });
   }
 
-  /** Call it after each turn. On a full disk it calls `compact` once, with the space of the ballast file. */
-  makeRoom(compact: () => void): void {
-    if (!this.#mustCompact) return;
+  /**
+   * Call it after each turn. It keeps the reserve filled, and calls `compact` once when the disk has become full. Writes within the reserve
+   * do not fail, so it does not wait for one that does.
+   *
+   * @returns whether `isFull` has changed.
+   * @throws like `commit`.
+   */
+  keepRoom(compact: () => void): boolean {
+    const { keepReserve, log, nowMs } = this.#options;
+    const wasFull = this.#isFull;
+    if (nowMs() - this.#lookedAtMs >= LOOK_EVERY_MS || this.#bytesSinceLook >= LOOK_EVERY_BYTES) {
+      this.#lookedAtMs = nowMs();
+      this.#bytesSinceLook = 0;
+      if (!keepReserve()) {
+        this.#becomeFull("the disk with guacamole's own files is full: free space on it");
+      } else if (wasFull) {
+        this.#isFull = false;
+        log.info("disk.room", { message: "there is room on the disk again" });
+      }
+    }
+    if (!this.#mustCompact) return this.#isFull !== wasFull;
     this.#mustCompact = false;
     compact();
+    return true;
   }
 
-  /** Call it often: when there is space again, it creates the ballast file. @returns whether that has happened. */
-  lookForRoom(): boolean {
-    const nowMs = this.#options.nowMs();
-    if (!this.#isFull || nowMs - this.#lookedAtMs < LOOK_EVERY_MS) return false;
-    this.#lookedAtMs = nowMs;
-    if (!this.#options.makeBallast()) return false;
-    this.#isFull = false;
-    this.#options.log.info("disk.room", { message: "there is room on the disk again" });
-    return true;
+  #becomeFull(message: string): void {
+    if (this.#isFull) return;
+    this.#isFull = true;
+    this.#mustCompact = true;
+    this.#lookedAtMs = this.#options.nowMs();
+    this.#options.log.error("disk.full", { message });
   }
 
   #withRoom<Result>(write: () => Result): Result {
@@ -92,12 +124,7 @@ export class GuardedStore implements LogStore {
       return write();
     } catch (error) {
       if (!(error instanceof DiskFullError)) throw error;
-      if (!this.#isFull) {
-        this.#isFull = true;
-        this.#mustCompact = true;
-        const isFreed = this.#options.freeBallast();
-        this.#options.log.error("disk.full", { message: error.message, isBallastFreed: isFreed });
-      }
+      this.#becomeFull(error.message);
       this.#options.reuseSpace();
       return write();
     }

@@ -8,8 +8,9 @@ import { messageOf } from "../base/message-of.ts";
 import { syncDirectory } from "../disk/durable-file.ts";
 import { encryptedValue } from "./encrypted-places.ts";
 import { migrate, verifySchema } from "./migrations.ts";
+import { keepWalAtClose } from "./reserve.ts";
 import { RowCipher } from "./row-cipher.ts";
-import { DiskFullError, StoreError } from "./store-error.ts";
+import { DiskFullError, isDiskFull, StoreError } from "./store-error.ts";
 import { makeStoreKey, readStoreKey, storeKeyPathOf } from "./store-key.ts";
 import { refuseRottenWal } from "./wal-check.ts";
 
@@ -60,8 +61,11 @@ export function openDatabase(path: string, options: OpenOptions = {}): StoreData
     throw new StoreError(`cannot open the database ${path}: ${messageOf(error)}`, { cause: error });
   }
   const finalizeAll = trackStatements(raw);
+  let isOpen = false;
   const close = () => {
     finalizeAll();
+    if (isOpen) keepWalAtClose(raw, path);
+    isOpen = false;
     raw.close(true);
   };
   try {
@@ -69,6 +73,7 @@ export function openDatabase(path: string, options: OpenOptions = {}): StoreData
     setting(raw, "locking_mode = EXCLUSIVE", "locking_mode", "exclusive");
     refuseOldSqlite(raw);
     configure(raw);
+    isOpen = true;
     const cipher = new RowCipher(readStoreKey(keyPath) ?? newKey(raw, path, keyPath));
     migrate(raw, path);
     verifySchema(raw, path);
@@ -188,31 +193,6 @@ export function rewindWal(raw: Database): void {
   checkpoint(raw, "PASSIVE");
 }
 
-/**
- * Makes the database and its WAL each hold this much unused space, which no other program can take. No row changes.
- *
- * @throws errors of the disk, except that it is full: then they keep what they have.
- */
-export function holdSpace(raw: Database, bytes: number): void {
-  rewindWal(raw);
-  const before = raw.query<{ secure_delete: number }, []>("PRAGMA secure_delete").get()?.secure_delete ?? 0;
-  // Otherwise SQLite does not write pages that are free at the commit.
-  raw.run("PRAGMA secure_delete = ON");
-  try {
-    raw
-      .transaction(() => {
-        raw.run(`CREATE TABLE held_space AS SELECT zeroblob(${bytes})`);
-        raw.run("DROP TABLE held_space");
-      })
-      .immediate();
-  } catch (error) {
-    if (!isDiskFull(error)) throw error;
-  } finally {
-    raw.run(`PRAGMA secure_delete = ${["OFF", "ON", "FAST"][before]}`);
-  }
-  rewindWal(raw);
-}
-
 function checkpoint(raw: Database, mode: "PASSIVE" | "TRUNCATE"): void {
   try {
     raw.query(`PRAGMA wal_checkpoint(${mode})`).get();
@@ -225,16 +205,6 @@ interface WalState {
   /** In pages. */
   readonly log: number;
   readonly checkpointed: number;
-}
-
-/**
- * Whether the disk is full. SQLite has undone the transaction then; any other error of the disk is final. (If the kernel notices a full
- * disk only at the sync, SQLite reports an I/O error, and it counts as one.)
- */
-export function isDiskFull(error: unknown): boolean {
-  return (
-    error instanceof Error && "code" in error && (error.code === "SQLITE_FULL" || error.code === "ENOSPC")
-  );
 }
 
 /**

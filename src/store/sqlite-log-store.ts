@@ -10,13 +10,10 @@ import type { StoredEvent } from "../cluster/consensus.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { Entry, EntryId, HardState, PlacedConfig } from "../raft/engine/message.ts";
 import type { Applied, LogStore, StagedSnapshot, StoreBatch, StoredRaft } from "../raft/ports.ts";
-import { freeBallast, HELD_BYTES, makeBallast } from "./ballast.ts";
 import { chainHash } from "./chain.ts";
 import {
   checkpointIfDue,
   checkpointWhole,
-  holdSpace,
-  isDiskFull,
   refuseOtherKey,
   rewindWal,
   type StoreDatabase,
@@ -32,12 +29,13 @@ import {
   writeHard,
 } from "./log-rows.ts";
 import { configOf } from "./placed-config.ts";
+import { keepReserve } from "./reserve.ts";
 import { verifyRows } from "./row-checksum.ts";
 import { readSnapshot, type SnapshotFile, writeSnapshotFile } from "./snapshot-file.ts";
 import { readRows, replaceRows } from "./snapshot-rows.ts";
 import type { StateHash } from "./state-hash.ts";
 import { type Rules, StateMachine } from "./state-machine.ts";
-import { DiskFullError, StoreError } from "./store-error.ts";
+import { DiskFullError, isDiskFull, StoreError } from "./store-error.ts";
 import { UNSYNCED_COMMITS_MAX } from "./wal-check.ts";
 
 /** The present end of the log. It is replaced after a transaction is durable, or read again from disk. */
@@ -81,7 +79,6 @@ export class SqliteLogStore implements LogStore {
     this.#promotableFrom = stored.promotableFrom;
     this.#at = { ...stored, floorChain, lastChain };
     this.#machine = new StateMachine(database, rules, stored.applied, stateHash);
-    if (expected === "history") makeBallast(database.path);
   }
 
   /** The applied cluster state. Null before the first command. */
@@ -215,11 +212,6 @@ export class SqliteLogStore implements LogStore {
     }
   }
 
-  /** Deletes the ballast file, which frees enough space for a compaction. False if it was deleted before. */
-  freeBallast(): boolean {
-    return freeBallast(this.#database.path);
-  }
-
   /** Copies the WAL into the database and frees its space. It takes milliseconds, so call it in idle moments. */
   checkpoint(): void {
     assert(!this.#isBroken, "nothing is written after a failed commit");
@@ -234,11 +226,14 @@ export class SqliteLogStore implements LogStore {
     rewindWal(this.#database.raw);
   }
 
-  /** Takes most of what the ballast file has freed into the store's own files, before the program that filled the disk takes it. */
-  holdSpace(): void {
+  /** Fills up the space that the store holds for a full disk. @returns whether it is there, and the disk has room besides. */
+  keepReserve(): boolean {
     assert(!this.#isBroken, "nothing is written after a failed commit");
     this.#sync(true);
-    holdSpace(this.#database.raw, HELD_BYTES);
+    this.#isBroken = true;
+    const hasRoom = keepReserve(this.#database.raw, this.#database.path);
+    this.#isBroken = false;
+    return hasRoom;
   }
 
   /** Closes the database. Call nothing afterwards. */

@@ -3,11 +3,21 @@ export class StoreError extends Error {
   override readonly name: string = "StoreError";
 }
 
-/** The disk is full. The transaction was undone, and the store can continue: delete the ballast file, compact, and wait for space. */
+/** The disk is full. The transaction was undone, and the store can continue: in its reserve, until there is space. */
 export class DiskFullError extends StoreError {
   override readonly name = "DiskFullError";
 
   constructor(path: string, options?: ErrorOptions) {
     super(`the disk with ${path} is full: free space on it`, options);
   }
+}
+
+/**
+ * Whether the disk is full. SQLite has undone the transaction then; any other error of the disk is final. (If the kernel notices a full
+ * disk only at the sync, SQLite reports an I/O error, and it counts as one.)
+ */
+export function isDiskFull(error: unknown): boolean {
+  return (
+    error instanceof Error && "code" in error && (error.code === "SQLITE_FULL" || error.code === "ENOSPC")
+  );
 }

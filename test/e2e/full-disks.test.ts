@@ -26,13 +26,10 @@ describeLife(
           "each disk is a warning",
           ({ warnings }) => warnings.filter(({ code }) => code === "disk-full").length === members.length,
         );
-        let megabytes = 4;
-        await life.until("each member has given up its ballast", async () => {
-          megabytes += 1;
-          await life.command("config", "set", `work_mem=${megabytes}MB`);
-          return members.every((member) => life.countMemberEvents(member, "disk.full") > 0);
-        });
-        await life.command("config", "set", "work_mem=4MB");
+        await life.until("each member lives on its reserve", async () =>
+          members.every((member) => life.countMemberEvents(member, "disk.full") > 0),
+        );
+        await life.command("config", "set", "work_mem=5MB");
         for (const disk of disks) disk.fill();
         const former = await life.primary();
         const [pid] = readFileSync(join(former.dataDirectory, "postmaster.pid"), "utf8").split("\n");

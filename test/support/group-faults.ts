@@ -273,18 +273,6 @@ export const DISK_FAULTS: readonly Fault[] = [
     },
   },
   {
-    title: "the disk of the last member is full, and another program takes what its ballast has freed",
-    async strike({ group }) {
-      const victim = lastOf(group);
-      await fillUntilNoticed(group, victim);
-      fillDisk(victim);
-      return {
-        able: group.othersThan(victim),
-        mend: () => makeRoom(group, victim),
-      };
-    },
-  },
-  {
     title: "the last member loses its disk, and is replaced under a new id",
     async strike({ group }) {
       const victim = lastOf(group);
@@ -335,7 +323,7 @@ async function fillUntilNoticed(group: ConsensusGroup, victim: GroupMember): Pro
   });
 }
 
-/** A member that was left with its ballast goes on with it; one that used it up has ended, and is started again. */
+/** A member goes on in its reserve; one that used it up has ended, and is started again. */
 async function makeRoom(group: ConsensusGroup, victim: GroupMember): Promise<void> {
   const before = group.logged(victim, "disk.room").length;
   freeDisk(victim);

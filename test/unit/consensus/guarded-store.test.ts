@@ -9,7 +9,7 @@ const BATCH: StoreBatch = { snapshot: null, entries: [], hard: null, committed: 
 
 function world(answers: readonly (Error | "taken")[]) {
   const left = [...answers];
-  const at = { nowMs: 0, commitMs: 0, hasRoom: false, freed: 0, reused: 0 };
+  const at = { nowMs: 0, commitMs: 0, hasRoom: true, looked: 0, reused: 0 };
   const lines: string[] = [];
   const note = (event: string) => lines.push(event);
   const log: Log = { error: note, warn: note, info: note, debug: note };
@@ -23,6 +23,7 @@ function world(answers: readonly (Error | "taken")[]) {
       write();
       return [];
     },
+    load: () => ({ floor: { index: 0 } }),
     compact: () => {
       write();
       return { index: 0 as LogIndex, term: 0 };
@@ -30,14 +31,13 @@ function world(answers: readonly (Error | "taken")[]) {
   } as unknown as LogStore;
   const guarded = new GuardedStore({
     store,
-    freeBallast: () => {
-      at.freed += 1;
-      return true;
+    keepReserve: () => {
+      at.looked += 1;
+      return at.hasRoom;
     },
     reuseSpace: () => {
       at.reused += 1;
     },
-    makeBallast: () => at.hasRoom,
     nowMs: () => at.nowMs,
     log,
   });
@@ -46,50 +46,51 @@ function world(answers: readonly (Error | "taken")[]) {
 
 const full = () => new DiskFullError("/data/guacamole.db");
 
-test("on a full disk the ballast file is deleted and the same batch is written; the same holds for a compaction", () => {
+test("on a full disk the same batch is written into the reserve; the same holds for a compaction", () => {
   const { at, lines, guarded } = world([full(), "taken", "taken"]);
   guarded.commit(BATCH);
-  expect([at.freed, guarded.isFull, lines]).toEqual([1, true, ["disk.full"]]);
+  expect([at.reused, guarded.isFull, lines]).toEqual([1, true, ["disk.full"]]);
   guarded.commit(BATCH);
-  expect(at.freed).toBe(1);
+  expect(at.reused).toBe(1);
   let compacted = 0;
-  for (let turn = 0; turn < 2; turn += 1) {
-    guarded.makeRoom(() => {
-      compacted += 1;
-    });
-  }
-  expect(compacted).toBe(1);
+  const compact = () => {
+    compacted += 1;
+  };
+  expect([guarded.keepRoom(compact), guarded.keepRoom(compact), compacted]).toEqual([true, false, 1]);
   const compacting = world([full(), "taken"]);
   compacting.guarded.compact(5 as LogIndex);
-  expect([compacting.at.freed, compacting.guarded.isFull]).toEqual([1, true]);
+  expect([compacting.at.reused, compacting.guarded.isFull]).toEqual([1, true]);
 });
 
-test("the member ends only if the second attempt fails, too, and has a ballast file again once there is room", () => {
+test("the member ends only if the second attempt fails, too", () => {
   expect(() => world([full(), full()]).guarded.commit(BATCH)).toThrow(DiskFullError);
   const later = world([full(), "taken", full(), "taken", full(), full()]);
   later.guarded.commit(BATCH);
   later.guarded.commit(BATCH);
-  expect([later.at.freed, later.at.reused]).toEqual([1, 2]);
+  expect(later.at.reused).toBe(2);
   expect(() => later.guarded.commit(BATCH)).toThrow(DiskFullError);
-  const between = world([full(), "taken", full(), "taken"]);
-  between.guarded.commit(BATCH);
-  between.guarded.lookForRoom();
-  expect(between.guarded.isFull).toBe(true);
-  between.at.hasRoom = true;
-  between.at.nowMs += 9999;
-  between.guarded.lookForRoom();
-  expect(between.guarded.isFull).toBe(true);
-  between.at.nowMs += 1;
-  between.guarded.lookForRoom();
-  expect([between.guarded.isFull, between.lines]).toEqual([false, ["disk.full", "disk.room"]]);
-  between.guarded.commit(BATCH);
-  expect(between.at.freed).toBe(2);
+});
+
+test("a full disk is noticed before a write fails, and so is room on it, by one look in ten seconds", () => {
+  const { at, lines, guarded } = world([]);
+  const after = (ms: number) => {
+    at.nowMs += ms;
+    return [guarded.keepRoom(() => lines.push("compacted")), guarded.isFull];
+  };
+  expect(after(0)).toEqual([false, false]);
+  at.hasRoom = false;
+  expect(after(9_999)).toEqual([false, false]);
+  expect(after(1)).toEqual([true, true]);
+  expect(after(10_000)).toEqual([false, true]);
+  at.hasRoom = true;
+  expect(after(10_000)).toEqual([true, false]);
+  expect([at.looked, lines]).toEqual([4, ["disk.full", "compacted", "disk.room"]]);
 });
 
 test("any other error is thrown, and nothing is tried again", () => {
   const { at, guarded, left } = world([new Error("disk I/O error"), "taken"]);
   expect(() => guarded.commit(BATCH)).toThrow("disk I/O error");
-  expect([at.freed, guarded.isFull, left.length]).toEqual([0, false, 1]);
+  expect([at.reused, guarded.isFull, left.length]).toEqual([0, false, 1]);
 });
 
 test("the duration of commits is measured", () => {

@@ -1,15 +1,27 @@
 import { Database } from "bun:sqlite";
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
-import { closeSync, existsSync, openSync, rmSync, statfsSync, statSync, writeSync } from "node:fs";
+import {
+  closeSync,
+  existsSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  statfsSync,
+  statSync,
+  writeFileSync,
+  writeSync,
+} from "node:fs";
 import { join } from "node:path";
 import type { LogIndex, Term } from "../../../src/base/ids.ts";
-import { BALLAST_BYTES, ballastPathOf } from "../../../src/store/ballast.ts";
-import { isDiskFull, openDatabase } from "../../../src/store/database.ts";
+import { GuardedStore } from "../../../src/consensus/guarded-store.ts";
+import type { LogStore } from "../../../src/raft/ports.ts";
+import { openDatabase } from "../../../src/store/database.ts";
 import { loadIdentity } from "../../../src/store/identity.ts";
 import { storePaths } from "../../../src/store/marker.ts";
+import { RESERVE_BYTES } from "../../../src/store/reserve.ts";
 import type { SqliteLogStore } from "../../../src/store/sqlite-log-store.ts";
-import { DiskFullError, StoreError } from "../../../src/store/store-error.ts";
-import { commandEntry, formIn, inDirectory, M1, noteCommand, openStore, write } from "./sample.ts";
+import { DiskFullError, isDiskFull, StoreError } from "../../../src/store/store-error.ts";
+import { commandEntry, entry, formIn, inDirectory, M1, noteCommand, openStore, write } from "./sample.ts";
 import { canMount, canMountImages, onLyingDisk, onTinyDisk } from "./tiny-disk.ts";
 
 // A busy machine takes its time.
@@ -21,7 +33,7 @@ const cannotMount = !(await canMount());
 // Nor is there everywhere a loop device to put a file system on.
 const cannotMountImages = !(await canMountImages());
 
-function append(store: SqliteLogStore, count: number): void {
+function append(store: LogStore, count: number): void {
   const first = store.load().last.index + 1;
   const entries = Array.from({ length: count }, (_, at) =>
     commandEntry(first + at, 1, noteCommand(`c${first + at}`)),
@@ -30,9 +42,20 @@ function append(store: SqliteLogStore, count: number): void {
   write(store, { entries, committed: entries, hard: { term: 1 as Term, vote: M1, commit } });
 }
 
+function guard(store: SqliteLogStore): GuardedStore {
+  const ignore = () => undefined;
+  return new GuardedStore({
+    store,
+    keepReserve: () => store.keepReserve(),
+    reuseSpace: () => store.reuseSpace(),
+    nowMs: () => 0,
+    log: { error: ignore, warn: ignore, info: ignore, debug: ignore },
+  });
+}
+
 /** Takes all the room that is left. */
 function fillUp(directory: string): void {
-  const file = openSync(join(directory, "filler"), "w");
+  const file = openSync(join(directory, "filler"), "a");
   const chunk = new Uint8Array(4096).fill(1);
   try {
     while (writeSync(file, chunk) > 0);
@@ -83,67 +106,74 @@ describe.skipIf(cannotMount)("a full disk", () => {
       store.close();
     }));
 
-  test("leaves a store that holds space a thousand entries, though another program takes all the rest", () =>
-    onTinyDisk(40 * MEGABYTE, (directory) => {
-      const path = formIn(directory);
-      const store = openStore(path);
-      store.checkpoint();
-      fillUp(directory);
-      store.freeBallast();
-      store.holdSpace();
-      fillUp(directory);
-      const { applied } = store.load();
-      let reused = 0;
-      for (let count = 0; count < 1_000; count += 1) {
-        try {
-          append(store, 1);
-        } catch (error) {
-          expect(error).toBeInstanceOf(DiskFullError);
-          reused += 1;
-          store.reuseSpace();
-          append(store, 1);
-        }
-      }
-      expect(reused).toBeGreaterThan(0);
-      store.close();
-      const again = openStore(path);
-      expect(again.load().applied).toBe((applied + 1_000) as LogIndex);
-      again.close();
-    }));
-
-  test("does not prevent compaction, because the ballast file can be deleted for it", () =>
+  test("leaves a store with a reserve a thousand entries, through restarts, and never gets a byte back from it", () =>
     onTinyDisk(40 * MEGABYTE, (directory) => {
       const path = formIn(directory);
       let store = openStore(path);
-      expect(statSync(ballastPathOf(path)).size).toBe(BALLAST_BYTES);
-      for (let turn = 0; turn < 20; turn += 1) append(store, 100);
-      store.checkpoint();
-      fillUp(directory);
-      expect(errorOf(() => append(store, 5_000))).toBeInstanceOf(DiskFullError);
+      expect(store.keepReserve()).toBe(true);
       const { applied } = store.load();
-      expect(errorOf(() => store.compact((applied - 10) as LogIndex))).toBeInstanceOf(DiskFullError);
-      expect(store.load().floor.index as number).toBe(0);
-      // A restart does not make it worse: there is room for nothing, and nothing is needed to start.
-      store.close();
-      store = openStore(path);
+      fillUp(directory);
+      for (let start = 0; start < 4; start += 1) {
+        expect(store.keepReserve()).toBe(false);
+        const guarded = guard(store);
+        for (let count = 0; count < 250; count += 1) append(guarded, 1);
+        store.close();
+        expect(loadIdentity(path)).not.toBeNull();
+        expect(statfsSync(directory).bavail).toBe(0);
+        store = openStore(path);
+      }
       expect(existsSync(`${path}-shm`)).toBe(false);
-      expect(errorOf(() => append(store, 400))).toBeInstanceOf(DiskFullError);
-      expect(store.load().applied).toBe(applied);
-
-      expect(store.freeBallast()).toBe(true);
-      expect(store.freeBallast()).toBe(false);
-      expect(store.compact((applied - 10) as LogIndex).index).toBe((applied - 10) as LogIndex);
-      store.checkpoint();
-      // What was forgotten is room in the database: without any more on the disk, new entries fit.
-      for (let turn = 0; turn < 5; turn += 1) append(store, 10);
-      expect(store.load().applied).toBe((applied + 50) as LogIndex);
-      store.close();
-      // There is no room to make the ballast again, and that stops nobody.
-      openStore(path).close();
-      expect(existsSync(ballastPathOf(path))).toBe(false);
+      expect(store.load().applied).toBe((applied + 1_000) as LogIndex);
       rmSync(join(directory, "filler"));
-      openStore(path).close();
-      expect(existsSync(ballastPathOf(path))).toBe(true);
+      expect(store.keepReserve()).toBe(true);
+      store.close();
+    }));
+
+  test("finds the reserve whole after the log has grown, and does not prevent the compaction of a log that is larger", () =>
+    onTinyDisk(60 * MEGABYTE, (directory) => {
+      const store = openStore(formIn(directory));
+      const guarded = guard(store);
+      const grow = () => {
+        const first = store.load().last.index + 1;
+        const entries = Array.from({ length: 100 }, (_, at) =>
+          entry(first + at, 1, "noop", new Uint8Array(3_000)),
+        );
+        write(guarded, {
+          entries,
+          committed: entries,
+          hard: { term: 1 as Term, vote: M1, commit: (first + 99) as LogIndex },
+        });
+      };
+      const keepRoom = () => guarded.keepRoom(() => guarded.compact(store.appliedIndex));
+      for (let turn = 0; turn < 40; turn += 1) {
+        grow();
+        expect(keepRoom()).toBe(false);
+      }
+      fillUp(directory);
+      for (let turn = 0; turn < 4; turn += 1) grow();
+      expect([keepRoom(), guarded.isFull]).toEqual([true, true]);
+      expect(store.load().floor.index).toBe(store.appliedIndex);
+      // What was forgotten is room in the database.
+      for (let turn = 0; turn < 30; turn += 1) grow();
+      store.close();
+    }));
+
+  test("loses nothing when the reserve is used up", () =>
+    onTinyDisk(24 * MEGABYTE, (directory) => {
+      const path = formIn(directory);
+      const store = openStore(path);
+      store.keepReserve();
+      fillUp(directory);
+      const guarded = guard(store);
+      const failure = errorOf(() => {
+        for (;;) append(guarded, 100);
+      });
+      expect(failure).toBeInstanceOf(DiskFullError);
+      const kept = store.load();
+      store.close();
+      const again = openStore(path);
+      expect(again.load()).toEqual(kept);
+      again.close();
     }));
 
   test("during forming is reported, and leaves no files", () =>
@@ -175,24 +205,59 @@ describe.skipIf(cannotMount)("a full disk", () => {
     }));
 });
 
-describe("the ballast file", () => {
-  test("really takes its space, and is written once", () =>
+describe("the reserve", () => {
+  test("really takes its space, is written once, and replaces the file of earlier releases", () =>
     inDirectory((directory) => {
       const path = formIn(directory);
-      openStore(path).close();
-      const { ino, blocks, mode } = statSync(ballastPathOf(path));
-      expect(blocks * 512).toBeGreaterThanOrEqual(BALLAST_BYTES);
-      expect(mode & 0o777).toBe(0o600);
-      openStore(path).close();
-      expect(statSync(ballastPathOf(path)).ino).toBe(ino);
+      const former = join(directory, "guacamole.ballast");
+      writeFileSync(former, "x");
+      const start = () => {
+        const store = openStore(path);
+        expect(store.keepReserve()).toBe(true);
+        store.close();
+        return readFileSync(path);
+      };
+      expect(start().equals(start())).toBe(true);
+      for (const file of [path, `${path}-wal`]) {
+        expect(statSync(file).blocks * 512).toBeGreaterThanOrEqual(RESERVE_BYTES);
+        expect(statSync(file).mode & 0o777).toBe(0o600);
+      }
+      expect(existsSync(former)).toBe(false);
     }));
 
-  test.skipIf(cannotMount)("is not written if that would take the last room", () =>
-    onTinyDisk(6 * MEGABYTE, (directory) => {
+  test("leaves no commit in the WAL of a closed database: that may be replaced, lose its WAL, or have a damaged one", () =>
+    inDirectory((directory) => {
       const path = formIn(directory);
-      openStore(path).close();
-      expect(existsSync(ballastPathOf(path))).toBe(false);
-      expect(statfsSync(directory).bavail * statfsSync(directory).bsize).toBeGreaterThan(5 * MEGABYTE);
+      const live = (count: number) => {
+        const store = openStore(path);
+        store.keepReserve();
+        for (let turn = 0; turn < count; turn += 1) append(store, 1);
+        const { applied } = store.load();
+        store.close();
+        return { applied, database: readFileSync(path), wal: readFileSync(`${path}-wal`) };
+      };
+      const appliedWith = (database: Uint8Array, wal: Uint8Array) => {
+        writeFileSync(path, database);
+        writeFileSync(`${path}-wal`, wal);
+        return live(0).applied;
+      };
+      const [early, late] = [live(20), live(20)];
+      expect(appliedWith(early.database, late.wal)).toBe(early.applied);
+      expect(appliedWith(late.database, early.wal)).toBe(late.applied);
+      expect(appliedWith(late.database, new Uint8Array())).toBe(late.applied);
+      for (const at of [0, 17, 41, 5_000, 100_000, 400_000]) {
+        const wal = Buffer.from(late.wal);
+        wal[at] = (wal[at] ?? 0) ^ 1;
+        expect(appliedWith(late.database, wal)).toBe(late.applied);
+      }
+    }));
+
+  test.skipIf(cannotMount)("is not taken if that would take the last room", () =>
+    onTinyDisk(10 * MEGABYTE, (directory) => {
+      const store = openStore(formIn(directory));
+      expect(store.keepReserve()).toBe(false);
+      store.close();
+      expect(statfsSync(directory).bavail * statfsSync(directory).bsize).toBeGreaterThan(9 * MEGABYTE);
     }),
   );
 });
