@@ -105,10 +105,7 @@ function describeDecision(
   const leading = leadingOf(snapshot);
   if (leaderId === null || leading === null) return null;
   const { heldMs = Number.POSITIVE_INFINITY, ...said } = leading;
-  const wayOut =
-    heldMs < ADVICE_AFTER_MS
-      ? null
-      : wayPastObstacles(snapshot, leading.reason, presentWayOut(ports, snapshot, leading.reason));
+  const wayOut = heldMs < ADVICE_AFTER_MS ? null : presentWayOut(ports, snapshot, leading.reason);
   return { by: memberName(snapshot.state, leaderId), ...said, wayOut };
 }
 
@@ -119,8 +116,8 @@ export function presentWayOut(
   reason: string,
 ): string | null {
   if (reason === "not-initialized") return `${firstStep(snapshot)}.`;
-  if (ports.reasonOf(reason)?.wayOut == null) return null;
-  return ports.reasonOf(reason, ports.explain(new Set())?.offer != null)?.wayOut ?? null;
+  const hasOffer = ports.reasonOf(reason)?.wayOut != null && ports.explain(new Set())?.offer != null;
+  return wayPastObstacles(snapshot, reason, ports.reasonOf(reason, hasOffer)?.wayOut ?? null);
 }
 
 export function describeCohort(snapshot: ClusterSnapshot, cohort: Cohort): { standbys: string[]; k: number } {

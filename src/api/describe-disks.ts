@@ -57,6 +57,15 @@ export function goneWithLowDisk(snapshot: ClusterSnapshot): readonly string[] {
     .map(({ name }) => name);
 }
 
+/** Whether a disk that PostgreSQL needs to start is full, by the member's report or by what its start has said. */
+export function lacksRoomToStart({ lowDisks = [], startProblem = "" }: MemberStatus): boolean {
+  const isNeeded = (place: DiskPlace) => place !== "member" && place !== "backups";
+  return (
+    /No space left on device|Disk quota exceeded/.test(startProblem) ||
+    lowDisks.some((disk) => isFull(disk) && disk.places.some(isNeeded))
+  );
+}
+
 /** A member of an earlier release frees its reserve on a full disk, which shows as room for a while. */
 function isOwnUsedUp(disk: LowDisk): boolean {
   return disk.places.includes("member") && (isFull(disk) || disk.freeBytes < 8 * 2 ** 20);

@@ -4,6 +4,7 @@ import { type Holder, type Obstacles, stopsWrites, type Wraparound } from "../cl
 import { memberName } from "../cluster/state.ts";
 import type { ClusterDocument } from "./cluster-documents.ts";
 import { type ClusterSnapshot, isUnreachable, seenPrimary, statusOf } from "./cluster-snapshot.ts";
+import { lacksRoomToStart } from "./describe-disks.ts";
 
 type Warnings = ClusterDocument["warnings"];
 
@@ -64,7 +65,20 @@ export function wayPastObstacles(
 ): string | null {
   const isForStandbys = WAITS_FOR_STANDBYS.includes(reason);
   if (!isForStandbys && reason !== "waiting-for-pledges") return usual;
-  return (isForStandbys ? wayToPrimary(snapshot) : null) ?? wayThroughRecovery(snapshot, usual);
+  const way = isForStandbys ? wayToPrimary(snapshot) : null;
+  return way ?? wayToRoom(snapshot, usual) ?? wayThroughRecovery(snapshot, usual);
+}
+
+/** The usual way out stays, for a disk that cannot get room soon. */
+function wayToRoom(snapshot: ClusterSnapshot, usual: string | null): string | null {
+  const names = snapshot.state.members
+    .filter(({ id, kind }) => {
+      const status = statusOf(snapshot, id);
+      return kind === "data" && !isUnreachable(snapshot, id) && status != null && lacksRoomToStart(status);
+    })
+    .map(({ name }) => name);
+  if (names.length === 0) return null;
+  return `Enlarge the full disk of ${names.join(", ")}, or free space on it.${usual === null ? "" : ` Otherwise: ${usual}`}`;
 }
 
 function wayToPrimary(snapshot: ClusterSnapshot): string | null {

@@ -11,7 +11,7 @@ import { type ClusterSnapshot, statusOf } from "./cluster-snapshot.ts";
 import { describeForeignTimeline } from "./describe-archive.ts";
 import { describeAuthorityChange } from "./describe-authority.ts";
 import { describeConsumers, LOST } from "./describe-consumers.ts";
-import { describeDisks, goneWithLowDisk } from "./describe-disks.ts";
+import { describeDisks, goneWithLowDisk, lacksRoomToStart } from "./describe-disks.ts";
 import { describeDatabaseTroubles, describeRefusals } from "./describe-fitness.ts";
 import { describeKeptData } from "./describe-kept-data.ts";
 import { describeLostSlots } from "./describe-lost-slots.ts";
@@ -208,12 +208,16 @@ function describeOverlaps({ spec }: ClusterState, now: string): ClusterDocument[
 
 function describeStartProblems(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
   return snapshot.state.members.flatMap(({ id, name }) => {
-    const why = statusOf(snapshot, id)?.startProblem;
-    if (why === undefined) return [];
+    const status = statusOf(snapshot, id);
+    const why = status?.startProblem;
+    if (status == null || why === undefined) return [];
     // A clone has that file from its source, whose PostgreSQL may be a later minor version with more parameters.
-    const hint = why.includes("postgresql.auto.conf")
+    const ofParameter = why.includes("postgresql.auto.conf")
       ? `Remove that line from the file on ${name}: PostgreSQL then starts by itself. If the primary has it too, run ALTER SYSTEM RESET there, or install its version of PostgreSQL on ${name}.`
       : "Correct the parameter ('guacamole config show'), then run 'guacamole restart --pending-only'.";
+    const hint = lacksRoomToStart(status)
+      ? `Enlarge the full disk of ${name}, or free space on it: PostgreSQL then starts by itself.`
+      : ofParameter;
     return [{ code: "start-refused", text: `${name}: ${why}.`, hint }];
   });
 }

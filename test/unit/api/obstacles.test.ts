@@ -53,6 +53,32 @@ test("a start that fails by ALTER SYSTEM is not blamed on the cluster's paramete
   expect(warnings.find(({ code }) => code === "start-refused")?.hint).toStartWith("Remove that line");
 });
 
+test("a full disk chooses the hint of a start that fails, and the way out where commits wait", () => {
+  const hintOf = (over: Partial<MemberStatus>) => {
+    const snapshot = { ...seeing({}, over), raft: createFake().ports.consensus()?.raft };
+    const warnings = describeWarnings(snapshot as ClusterSnapshot, "2027-01-01T00:00:00Z");
+    return warnings.find(({ code }) => code === "start-refused")?.hint;
+  };
+  const full = {
+    path: "/d",
+    lacks: "bytes",
+    freeBytes: 0,
+    usedBytes: 1,
+    freeInodes: 1,
+    totalInodes: 2,
+  } as const;
+  const ofWal = { lowDisks: [{ ...full, places: ["wal"] }] } as const;
+  const ofBackups = { lowDisks: [{ ...full, places: ["backups"] }] } as const;
+  expect(hintOf({ startProblem: "could not write lock file: No space left on device" })).toContain(
+    "free space",
+  );
+  expect(hintOf({ ...ofWal, startProblem: "in another language" })).toContain("free space");
+  expect(hintOf({ ...ofBackups, startProblem: "no huge pages" })).toStartWith("Correct the parameter");
+  const way = (snapshot: ClusterSnapshot) => wayPastObstacles(snapshot, "quorum-lost", "usual");
+  expect(way(seeing({}, ofWal))).toBe("Enlarge the full disk of m2, or free space on it. Otherwise: usual");
+  expect([way(seeing({}, ofBackups)), way(seeing({}, ofWal, false))]).toEqual(["usual", "usual"]);
+});
+
 function ages(transaction: number, multixact = 0, holderAge = transaction): IdAges {
   return {
     transaction: { database: "orders", age: transaction },
