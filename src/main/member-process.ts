@@ -17,10 +17,9 @@ import { err, type Result } from "../base/result.ts";
 import { whyRemoved } from "../consensus/removal-note.ts";
 import { EXIT_REMOVED } from "../consensus/worker-protocol.ts";
 import type { Founder } from "../founding/founder.ts";
-import { closeToOthers } from "../postgres/data-directory.ts";
 import { loadIdentity } from "../store/identity.ts";
 import { storePaths } from "../store/marker.ts";
-import { storeKeyPathOf } from "../store/store-key.ts";
+import { closeKeyToGroup, storeKeyPathOf } from "../store/store-key.ts";
 import { ConnectionLimit } from "../supervisor/connection-limit.ts";
 import { STAND_IN_VARIABLE } from "../supervisor/member-guard.ts";
 import { NextRelease } from "../supervisor/next-release.ts";
@@ -44,7 +43,6 @@ import { type SyslogForwarder, syslogForwarderOf } from "./syslog-forwarder.ts";
 
 /** A turn of the member's loop that takes longer than this means that the process hangs. */
 const STALLED_MS = 30_000;
-const GROUP_ACCESS = 0o070;
 const PEER_PORT_HINT =
   "Nothing was changed. Stop the program that uses it, or give [peer] listen in guacamole.toml (GUACAMOLE_PEER_LISTEN) another port and restart.";
 
@@ -97,9 +95,7 @@ export class MemberProcess {
     if (config.postgres !== null) supervisorStart(this.#options, config.postgres);
     this.#own = readOwnCertificate(config.apiCertificate);
     const { database } = storePaths(config.dataDir);
-    // A volume gives its group access to every file (`fsGroup` in Kubernetes), and such a key is refused.
-    if (closeToOthers(storeKeyPathOf(database), GROUP_ACCESS))
-      log.warn("member.key-closed", { to: "its group" });
+    if (closeKeyToGroup(storeKeyPathOf(database))) log.warn("member.key-closed", { to: "its group" });
     const removed = whyRemoved(database);
     if (removed !== null) throw new CannotStart(removed, EXIT_REMOVED);
     const identity = loadIdentity(database);

@@ -4,7 +4,7 @@
  */
 
 import { randomBytes } from "node:crypto";
-import { lstatSync, readFileSync, statSync } from "node:fs";
+import { chmodSync, lstatSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { LENT_KEY_VARIABLE } from "../base/lent-key.ts";
 import { messageOf } from "../base/message-of.ts";
@@ -37,13 +37,21 @@ export function readStoreKey(path: string): Uint8Array | null {
   const file = lent === undefined ? readPrivately(path) : null;
   const text = lent ?? file?.text;
   if (text === undefined) return null;
-  if (file !== null && !isPrivate(file))
+  if (file !== null && !isPrivate(file) && !isOnlyOpenToGroup(path, file))
     throw new StoreError(`${path} can be read by other users of this host: chmod 600 ${path}`);
   if (!/^[0-9a-f]{64}\n?$/.test(text))
     throw new StoreError(
       `${path} is not a key of guacamole: restore the right one, or remove this member from the cluster, and let the host join as a new one with an empty data-dir`,
     );
   return Buffer.from(text.trim(), "hex");
+}
+
+/** Takes away the access that a volume has given the key's group. @returns whether there was any. */
+export function closeKeyToGroup(path: string): boolean {
+  const file = process.env[LENT_KEY_VARIABLE] === undefined ? readPrivately(path) : null;
+  if (file === null || isPrivate(file) || !isOnlyOpenToGroup(path, file)) return false;
+  chmodSync(path, file.mode & 0o700);
+  return true;
 }
 
 /** Creates a key, durably, before anything is encrypted with it. @throws errors of the disk. */
@@ -67,6 +75,16 @@ interface KeyFile {
 function isPrivate({ mode, uid, gid }: KeyFile): boolean {
   const isCredential = uid === 0 && gid === 0 && (mode & 0o777) === 0o440;
   return isCredential || (mode & 0o077) === 0;
+}
+
+/**
+ * A volume gives its group access to every file (`fsGroup` in Kubernetes). The member's next start takes it away if the key is the member's
+ * own, so no reader refuses such a key. Root also reads for the member that owns the directory.
+ */
+function isOnlyOpenToGroup(path: string, { mode, uid }: KeyFile): boolean {
+  const reader = process.getuid?.();
+  const isOwn = uid === reader || (reader === 0 && uid === statSync(dirname(path)).uid);
+  return isOwn && (mode & 0o007) === 0;
 }
 
 /** Null: there is no such file. One that may not be looked at is there. */

@@ -9,6 +9,7 @@ import {
   readFileSync,
   renameSync,
   rmSync,
+  statSync,
   symlinkSync,
   writeFileSync,
 } from "node:fs";
@@ -19,7 +20,7 @@ import { formStore } from "../../../src/store/identity.ts";
 import { storePaths } from "../../../src/store/marker.ts";
 import { inspectStore } from "../../../src/store/recover.ts";
 import { RowCipher } from "../../../src/store/row-cipher.ts";
-import { keyKeptElsewhere, storeKeyPathOf } from "../../../src/store/store-key.ts";
+import { closeKeyToGroup, keyKeptElsewhere, storeKeyPathOf } from "../../../src/store/store-key.ts";
 import {
   CLUSTER,
   commandEntry,
@@ -154,10 +155,26 @@ describe("an encryption key", () => {
       const path = formIn(directory);
       chmodSync(storeKeyPathOf(path), 0o440);
       openStore(path).close();
-      chownSync(storeKeyPathOf(path), 0, 1);
+      expect(closeKeyToGroup(storeKeyPathOf(path))).toBe(false);
+      chownSync(storeKeyPathOf(path), 1, 1);
       expect(() => openStore(path)).toThrow("can be read by other users");
+      expect(closeKeyToGroup(storeKeyPathOf(path))).toBe(false);
+      // Root reads for the member.
+      chownSync(directory, 1, 1);
+      openStore(path).close();
     }),
   );
+
+  test("that a volume has opened to its group is read by all, and closed by a start alone", () =>
+    inDirectory((directory) => {
+      const path = formIn(directory);
+      const key = storeKeyPathOf(path);
+      chmodSync(key, 0o660);
+      expect(inspectStore(path).flaws).toEqual([]);
+      expect(statSync(key).mode & 0o777).toBe(0o660);
+      expect([closeKeyToGroup(key), closeKeyToGroup(key)]).toEqual([true, false]);
+      expect(statSync(key).mode & 0o777).toBe(0o600);
+    }));
 
   test("that may not be looked at is not taken for one that is gone", () =>
     inDirectory((directory) => {
@@ -187,7 +204,7 @@ describe("an encryption key", () => {
     [
       "that others may read",
       `${"ab".repeat(32)}\n`,
-      0o640,
+      0o644,
       "can be read by other users of this host: chmod 600",
     ],
   ])("%s is refused with a clear message", (_, text, mode, message) =>
