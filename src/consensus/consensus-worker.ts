@@ -118,8 +118,6 @@ export class ConsensusWorker {
     }
     this.#identity = identity;
     this.#store = new SqliteLogStore(database, loggedRules(log));
-    // Before anybody waits for this member: the first time, it writes megabytes.
-    this.#store.keepReserve();
     const nowMs = ports.nowMs();
     this.#waker = this.#makeWaker();
     this.#leaderHeardAtMs = nowMs;
