@@ -1,9 +1,11 @@
 /** Warnings of servers that refuse sessions, and of databases that cannot be used on some host. */
+import type { MemberId } from "../base/ids.ts";
 import type { DatabaseTrouble } from "../cluster/database-troubles.ts";
 import { whyUnfit } from "../cluster/fitness.ts";
 import type { RefusalCause } from "../cluster/refusal.ts";
 import type { ClusterDocument } from "./cluster-documents.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "./cluster-snapshot.ts";
+import { lacksRoomToStart } from "./describe-disks.ts";
 
 type Warnings = ClusterDocument["warnings"];
 
@@ -24,6 +26,14 @@ const HINTS: Readonly<Record<RefusalCause, (name: string) => string>> = {
     `Somebody began a shutdown there, which waits for the open sessions. 'guacamole member restart ${name}' ends them.`,
 };
 
+const FREE_SPACE = "A disk of that host is full: free space on it.";
+
+/** A new session may have to write a file, and PostgreSQL reports that failure like a damaged one. */
+function lacksRoom(snapshot: ClusterSnapshot, id: MemberId): boolean {
+  const status = statusOf(snapshot, id);
+  return status !== null && lacksRoomToStart(status);
+}
+
 /** A server that ends, as in a restart, refuses sessions for a moment. */
 const TOLD_AFTER_MS = 1_000;
 
@@ -40,7 +50,7 @@ export function describeRefusals(snapshot: ClusterSnapshot): Warnings {
       {
         code: cause === "full" ? "server-full" : "sessions-refused",
         text: `PostgreSQL on ${name} refuses ${whom}: ${why}.`,
-        hint: HINTS[cause](name),
+        hint: cause === "fault" && lacksRoom(snapshot, id) ? FREE_SPACE : HINTS[cause](name),
       },
     ];
   });
@@ -82,7 +92,7 @@ export function describeDatabaseTroubles(snapshot: ClusterSnapshot): Warnings {
       {
         code: "database-unusable",
         text: `${what} cannot be ${first.kind === "login" ? "used" : "fully used"} on ${where}: ${first.why}.${consequence}`,
-        hint: `${REMEDIES[first.kind]}${isOfPrimaryAlone ? " Meanwhile 'guacamole switchover' moves the primary to another host." : ""}`,
+        hint: `${first.kind === "login" && lacksRoom(snapshot, first.id) ? FREE_SPACE : REMEDIES[first.kind]}${isOfPrimaryAlone ? " Meanwhile 'guacamole switchover' moves the primary to another host." : ""}`,
       },
     ];
   });

@@ -126,7 +126,7 @@ function decideStep(
     return end(
       restart,
       "failed",
-      `${name} does not start with the configured parameters: ${startProblem}. No other member was restarted. Correct the parameter ('guacamole config show'), then restart again`,
+      `${name} does not start with the configured parameters: ${startProblem}. No other member was restarted. Do what 'guacamole status' advises, then restart again`,
     );
   if (missing === null) return done(`${name} is back`);
   const tooLong = whyGivenUp(view, restart, step, missing);
