@@ -180,22 +180,13 @@ function setting(raw: Database, assignment: string, name: string, wanted: string
  */
 export function checkpointIfDue(raw: Database): void {
   const wal = raw.query<WalState, []>("PRAGMA wal_checkpoint(NOOP)").get();
-  if (wal !== null && wal.log - wal.checkpointed >= CHECKPOINT_PAGES) checkpoint(raw, "PASSIVE");
+  if (wal !== null && wal.log - wal.checkpointed >= CHECKPOINT_PAGES) rewindWal(raw);
 }
 
-/** Copies the whole WAL into the database and empties it. Otherwise like `checkpointIfDue`. */
-export function checkpointWhole(raw: Database): void {
-  checkpoint(raw, "TRUNCATE");
-}
-
-/** Lets the next commit begin the WAL anew, in the space that the file has. Otherwise like `checkpointIfDue`. */
+/** The same for any WAL, so that the next commit begins it anew, in the space that the file has. */
 export function rewindWal(raw: Database): void {
-  checkpoint(raw, "PASSIVE");
-}
-
-function checkpoint(raw: Database, mode: "PASSIVE" | "TRUNCATE"): void {
   try {
-    raw.query(`PRAGMA wal_checkpoint(${mode})`).get();
+    raw.query("PRAGMA wal_checkpoint(PASSIVE)").get();
   } catch (error) {
     if (!isDiskFull(error)) throw error;
   }

@@ -11,13 +11,7 @@ import type { ClusterState } from "../cluster/state.ts";
 import type { Entry, EntryId, HardState, PlacedConfig } from "../raft/engine/message.ts";
 import type { Applied, LogStore, StagedSnapshot, StoreBatch, StoredRaft } from "../raft/ports.ts";
 import { chainHash } from "./chain.ts";
-import {
-  checkpointIfDue,
-  checkpointWhole,
-  refuseOtherKey,
-  rewindWal,
-  type StoreDatabase,
-} from "./database.ts";
+import { checkpointIfDue, refuseOtherKey, rewindWal, type StoreDatabase } from "./database.ts";
 import { verifyLog } from "./log-check.ts";
 import {
   appendEntry,
@@ -210,13 +204,6 @@ export class SqliteLogStore implements LogStore {
     } catch (error) {
       throw isDiskFull(error) ? new DiskFullError(path, { cause: error }) : error;
     }
-  }
-
-  /** Copies the WAL into the database and frees its space. It takes milliseconds, so call it in idle moments. */
-  checkpoint(): void {
-    assert(!this.#isBroken, "nothing is written after a failed commit");
-    this.#sync(true);
-    checkpointWhole(this.#database.raw);
   }
 
   /** On a full disk: the next commits use the space of the WAL again. */

@@ -25,7 +25,6 @@ function databaseIn(directory: string): string {
   store.compact(index(20));
   // Pages without a use are part of the file, too.
   write(store, { hard: { ...store.load().hard, commit: index(90) } });
-  store.checkpoint();
   store.close();
   return path;
 }

@@ -218,8 +218,6 @@ describe("the sync mode", () => {
       }
       // Twelve megabytes went through it.
       expect(size()).toBeLessThan(6 * 1024 * 1024);
-      store.checkpoint();
-      expect(size()).toBe(0);
       store.close();
     }));
 });
