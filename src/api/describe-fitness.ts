@@ -10,7 +10,7 @@ import { lacksRoomToStart } from "./describe-disks.ts";
 type Warnings = ClusterDocument["warnings"];
 
 const byItself = (name: string) =>
-  `guacamole restarts or replaces it within seconds, but no primary while failover is paused, and no standby that is delayed or paused: 'guacamole member restart ${name}' does`;
+  `guacamole restarts or replaces it within seconds where that is safe. Otherwise run 'guacamole member restart ${name}', which also ends a pause of replay`;
 
 const HINTS: Readonly<Record<RefusalCause, (name: string) => string>> = {
   memory: (name) =>

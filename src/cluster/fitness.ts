@@ -5,7 +5,7 @@
 import type { MemberId } from "../base/ids.ts";
 import type { DatabaseTrouble } from "./database-troubles.ts";
 import type { MemberStatus, Observation } from "./observation.ts";
-import { isCuredByRestart, keepsAllOut } from "./refusal.ts";
+import { keepsAllOut } from "./refusal.ts";
 import type { ClusterState } from "./state.ts";
 
 export interface Hosts {
@@ -19,7 +19,7 @@ export interface Hosts {
 export function whyUnfit(hosts: Hosts, status: MemberStatus | null | undefined): string | null {
   if (status == null || status.memberId === hosts.state.reign?.primaryId) return null;
   const refusal = status.checks?.refusal;
-  if (refusal !== undefined && isCuredByRestart(refusal)) return `needs a restart (${refusal.why})`;
+  if (refusal?.cause === "memory") return `needs a restart (${refusal.why})`;
   if (keepsAllOut(refusal) && primaryOf(hosts)?.checks?.refusal?.cause !== refusal.cause)
     return `refuses new sessions (${refusal.why})`;
   const trouble = ownTroubles(hosts, status).find(({ kind }) => kind !== "version");

@@ -42,6 +42,7 @@ interface Candidate {
   /** Its pledge counts, but only an operator can have it appointed. Null: nothing is known against it. */
   readonly whyUnfit: string | null;
   readonly sortsOtherwise: boolean;
+  readonly lacksSocket: boolean;
   readonly isPreferred: boolean;
   /** The old primary, after an operator has ended its epoch: among equals another member is chosen. */
   readonly isUnwanted: boolean;
@@ -162,7 +163,10 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
       each.isEligible &&
       (isPromised ? holdsEverything(each) || hasEnd(each) : relationOf(view, reign, each).kind !== "alien"),
   );
-  const chosen = taken ?? able.find((each) => each.whyUnfit === null);
+  // What a member is passed over for must cost no commits, also where none were promised.
+  const isAsGood = (each: Candidate) =>
+    hasEnd(each) || compareWal(each.position, (able[0] ?? each).position) === 0;
+  const chosen = taken ?? able.find((each) => each.whyUnfit === null && isAsGood(each));
   if (chosen === undefined) {
     const [{ memberId, position, whyUnfit: why = null } = furthest] = able;
     if (able.length > 0 && why !== null) return { kind: "unfit", why, offer: { memberId, position } };
@@ -511,6 +515,7 @@ function pledgedMembers(
           (!member.tags.isNoFailover && isNamedByReign(view.state, memberId)),
         whyUnfit: whyUnfit(view, observation.status),
         sortsOtherwise: sortsOtherwise(view, observation.status),
+        lacksSocket: observation.status.checks?.refusal?.cause.startsWith("socket") === true,
         isPreferred: preferredOf(view, reign) === memberId,
         isUnwanted: reign.fence?.reason === "operator" && memberId === reign.primaryId,
         isLeaving: !shouldRun(member),
@@ -531,6 +536,7 @@ function byMerit(a: Candidate, b: Candidate): number {
     Number(b.isPreferred) - Number(a.isPreferred) ||
     Number(a.isUnwanted) - Number(b.isUnwanted) ||
     Number(a.sortsOtherwise) - Number(b.sortsOtherwise) ||
+    Number(a.lacksSocket) - Number(b.lacksSocket) ||
     b.priority - a.priority ||
     a.replayLeftBytes - b.replayLeftBytes ||
     (a.memberId < b.memberId ? -1 : 1)
@@ -615,6 +621,7 @@ function whyLess(chosen: Candidate, other: Candidate): string {
   if (other.isLeaving) return "being removed or stopped";
   if (chosen.isPreferred) return "not the switchover's target";
   if (other.sortsOtherwise && !chosen.sortsOtherwise) return "has another version of a collation";
+  if (other.lacksSocket && !chosen.lacksSocket) return "has lost its Unix socket";
   if (other.priority < chosen.priority) return `priority ${other.priority} is lower`;
   return "as good";
 }

@@ -310,7 +310,9 @@ function decideRemedy(
     const member = memberById(view.state, memberId);
     // No standby streams from a primary that is failing, and the failover needs them.
     const mayBeNeeded = memberId === reign.primaryId || (isFailing && heardStandby(view, memberId) !== null);
-    return member !== undefined && !mayBeNeeded && whyNotBack(view, reign, member) !== null;
+    // A pause is no sickness, and a restart ends it: that needs a request for this member alone.
+    const isPaused = heardStandby(view, memberId)?.isPaused === true && restart.targets.length > 1;
+    return member !== undefined && !mayBeNeeded && !isPaused && whyNotBack(view, reign, member) !== null;
   });
   const spared = sick.find(({ memberId }) => !wouldStall(view, reign, memberId));
   if (spared !== undefined) return begin(view, restart, spared.memberId, "standby", reign);

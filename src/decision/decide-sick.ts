@@ -15,12 +15,31 @@ export function decideSickStandby(view: MemberView): Plan | null {
   const { state, selfId, refusal, postgres } = view;
   const isAppointed = state.reign?.primaryId === selfId && state.reign.fence === null;
   if (refusal == null || isAppointed || !view.hasStandbySignal) return null;
-  // A restart ends a pause of replay, which may be all that keeps a dropped table. Without a session a pause is not seen.
+  if (!isCuredByRestart(refusal) || refusal.forMs < REFUSAL_MS_MAX || delayInForce(view) !== null)
+    return null;
+  const isNeeded = isAwaitedByCommits(view) || (view.fenceKnownMs ?? 0) >= REFUSAL_MS_MAX;
+  // A restart ends a pause of replay, which may be all that keeps a dropped table.
   const isPaused = postgres.kind === "standby" && postgres.isPaused === true;
-  if (delayInForce(view) !== null || (isPaused && !isAwaitedByCommits(view))) return null;
-  if (!isCuredByRestart(refusal) || refusal.forMs < REFUSAL_MS_MAX) return null;
+  // Without its socket it still acknowledges commits, and no start is sure to succeed.
+  const isRisky = refusal.cause === "socket" && !canBeSpared(view);
+  if ((isPaused || isRisky) && !isNeeded) return null;
   const stop = { kind: "stop", mode: "fast", withinMs: SICK_STOP_MS_MAX } as const;
   return { ...act("restarting-sick", stop), detail: refusal.why };
+}
+
+/** Commits go on without this standby. Of those that have lost their sockets, the first in the list of members goes first. */
+function canBeSpared({ state: { reign, members }, selfId, observations }: MemberView): boolean {
+  if (reign === null) return true;
+  const place = members.findIndex(({ id }) => id === selfId);
+  const staying = members.filter(({ id }, at) => {
+    const seen = observations.get(id);
+    if (at === place || seen?.isConnected !== true) return false;
+    const { postgres, checks } = seen.status;
+    if (checks?.refusal?.cause === "socket") return at > place;
+    return postgres.kind === "standby" && postgres.walReceiver?.status === "streaming";
+  });
+  const { standbyIds, k } = reign.pendingCohort ?? reign.cohort;
+  return !standbyIds.includes(selfId) || staying.filter(({ id }) => standbyIds.includes(id)).length >= k;
 }
 
 /** What befalls all hosts at once has shown on each by then. */

@@ -16,6 +16,8 @@ import { act, type Plan, wait } from "./plan.ts";
 
 /** How long other standbys get to connect. Less than commits may wait before the primary is replaced. */
 const OTHERS_MS_MAX = 2_000;
+/** The same before a planned change ends a pause, which cannot be undone: enough for an old primary to come back. */
+const OTHERS_BEFORE_PAUSE_MS_MAX = 10_000;
 /** Replay that is still held up at the same position after this time is freed by a restart. */
 const FREEING_MS_MAX = 10_000;
 /** Replay that has moved within this time is under way. */
@@ -62,9 +64,17 @@ export function decideHeldReplay(view: MemberView, reign: Reign, postgres: Stand
     const isBusy = postgres.walReceiver === null || postgres.isReplayingOwnWal === true;
     return isBusy && replayStillMs < MOVING_MS ? wait("replaying-first", null, "soon") : null;
   }
-  if (awaitedMs < OTHERS_MS_MAX && mayOthersDo(view, reign))
-    return wait("connecting", "its replay is held up; other standbys may do", "soon");
-  return Math.min(awaitedMs, replayStillMs) < FREEING_MS_MAX
+  const isPlanned = reign.reason === "switchover" || view.state.restart != null;
+  const patienceMs = isPlanned && postgres.isPaused === true ? OTHERS_BEFORE_PAUSE_MS_MAX : OTHERS_MS_MAX;
+  const othersMs = mayOthersDo(view, reign) ? patienceMs : 0;
+  // With the second reason the leader does not blame the primary for commits that wait.
+  if (awaitedMs < othersMs)
+    return wait(
+      awaitedMs < OTHERS_MS_MAX ? "connecting" : "replaying-first",
+      "its replay is held up; other standbys may do",
+      "soon",
+    );
+  return Math.min(awaitedMs - Math.max(0, othersMs - OTHERS_MS_MAX), replayStillMs) < FREEING_MS_MAX
     ? act("freeing-replay", { kind: "free-replay", replayedLsn: postgres.replayedLsn })
     : act("freeing-replay", { kind: "stop", mode: "immediate", freesReplay: true });
 }
@@ -76,8 +86,12 @@ function mayOthersDo(view: MemberView, reign: Reign): boolean {
   const able = members.filter((member, at) => {
     const seen = view.observations.get(member.id);
     const postgres = seen?.status.postgres;
-    if (at === place || seen?.isConnected !== true || postgres?.kind !== "standby") return false;
+    if (at === place || member.id === reign.primaryId || seen?.isConnected !== true || postgres === undefined)
+      return false;
     if (!mayAcknowledge(view, member) || delayOf(view.state.spec, member.name) !== null) return false;
+    // An old primary is on its way back.
+    if (postgres.kind !== "standby")
+      return ["stopped", "starting"].includes(postgres.kind) && seen.status.startProblem === undefined;
     return at < place || !isReplayHeld(postgres) || isFedByPrimary(view, reign, postgres);
   });
   return able.length >= (reign.pendingCohort ?? reign.cohort).k;

@@ -19,6 +19,7 @@ import {
   type StandbyStatus,
   servedAs,
 } from "../cluster/observation.ts";
+import { isNeverSynchronous } from "../cluster/outside-cohort.ts";
 import { isCuredByRestart, REFUSAL_MS_MAX } from "../cluster/refusal.ts";
 import { failoverOf } from "../cluster/spec.ts";
 import { memberName, type Reign, standbyNameOf } from "../cluster/state.ts";
@@ -229,7 +230,7 @@ function judgeServing(
 const STANDBYS_CURED_MS = 15_000;
 
 /** A primary that is full or stops is only a warning: its load would follow, and whoever stops it wants that. */
-function judgeRefusal(view: ClusterView, reign: Reign, { checks }: MemberStatus): Judgement | null {
+function judgeRefusal(view: ClusterView, reign: Reign, { checks, postgres }: MemberStatus): Judgement | null {
   const refusal = checks?.refusal;
   if (refusal === undefined || refusal.forMs < REFUSAL_MS_MAX) return null;
   const { cause, why, forMs } = refusal;
@@ -241,6 +242,15 @@ function judgeRefusal(view: ClusterView, reign: Reign, { checks }: MemberStatus)
   if (!isCuredByRestart(refusal)) return null;
   const curable: Lost = { ...trouble, mayComeBack: true };
   const members = dataMembers(view.state);
+  if (cause === "socket" && postgres.kind === "primary") {
+    // Clients and load balancers notice nothing yet, and it may not start again: the others must do without it.
+    const sound = members.filter(({ id }) => {
+      const isStreaming = heardStandby(view, id)?.walReceiver?.status === "streaming";
+      return isStreaming && view.observations.get(id)?.status.checks?.refusal === undefined;
+    });
+    const counted = sound.filter((member) => !isNeverSynchronous(view.state, member));
+    return counted.length > reign.cohort.k ? withSuccessor(view, reign, curable) : null;
+  }
   // When its epoch ends it starts again as a standby, and can be appointed like any other.
   const mayRestart = members.some((member) => member.id === reign.primaryId && mayBePrimary(view, member));
   const isDue = members.length === 1 || forMs >= STANDBYS_CURED_MS;

@@ -1028,12 +1028,19 @@ test("data whose promises were left behind is neither started nor counted as ple
 });
 
 test("a standby that a restart would cure is stopped, unless that ends a pause or a delay", () => {
-  const refusal = { cause: "socket", why: "gone", forMs: 5_000 } as const;
+  const refusal = { cause: "memory", why: "gone", forMs: 5_000 } as const;
   const reasonOf = (postgres: PostgresStatus, state = clusterState(), extra: Partial<MemberView> = {}) =>
     decideMember(view(postgres, state, { refusal, ...extra })).reason;
   expect(reasonOf(standby())).toBe("restarting-sick");
   expect(reasonOf(standby(), clusterState(), { refusal: { ...refusal, cause: "fault" } })).toBe("streaming");
   expect(reasonOf(standby({ isPaused: true }))).toBe("streaming");
+  const socket = { refusal: { ...refusal, cause: "socket" } } as const;
+  const beside = (postgres: PostgresStatus) => ({
+    ...socket,
+    observations: new Map([[id("m3"), observation("m3", { postgres })]]),
+  });
+  expect(reasonOf(standby(), clusterState(), beside(standby()))).toBe("restarting-sick");
+  expect(reasonOf(standby(), clusterState(), beside(STOPPED))).toBe("streaming");
   const delayed = clusterState({
     spec: { ...DEFAULT_SPEC, replication: { delays: { m2: { ms: 60_000 } } } },
     reign: reign({ cohort: cohort(1, "m3") }),

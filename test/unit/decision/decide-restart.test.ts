@@ -305,6 +305,12 @@ describe("a restart that has waited for a while", () => {
     );
   });
 
+  test("takes a paused standby for sick only if it is named alone", () => {
+    const m3: Server = { seen: { postgres: standby({ walReceiver: null, isPaused: true }) } };
+    expect(waited(SICK_MS_MIN, { servers: { m3 } })).toBe("restart-waiting");
+    expect(waited(SICK_MS_MIN, { servers: { m3 }, restart: only("m3") })).toBe("m3 standby");
+  });
+
   test("takes a sick primary", () => {
     const restart = { ...only("m1"), strategy: "in-place" } as const;
     expect(waited(SICK_MS_MIN, { servers: { m1: mute }, restart })).toBe("m1 in-place");

@@ -112,3 +112,10 @@ test("the leader neither blames the network nor replaces the primary while a sta
   expect(decided("connecting")).toMatchObject({ kind: "propose", reason: "commits-stalled" });
   expect(decided("replaying-first")).toMatchObject({ kind: "hold", reason: "replay-awaited", detail: "m2" });
 });
+
+test("after a switchover a pause outlasts the old primary's start", () => {
+  const m3: Seen = { postgres: { kind: "starting", detail: "" } };
+  const state = clusterState({ reign: reign({ reason: "switchover" }) });
+  const sayAfter = (awaitedMs: number) => say(viewOf("m2", PAUSED, { m3 }, { state, awaitedMs }));
+  expect([500, 9_000, 10_000].map(sayAfter)).toEqual(["connecting", "replaying-first", "free-replay"]);
+});

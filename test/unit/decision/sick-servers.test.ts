@@ -69,6 +69,12 @@ describe("a primary that refuses new sessions", () => {
     expect(serving(refusing("memory", 15_000), refusing("memory"))).toMatchObject(FENCED);
   });
 
+  test("keeps serving without its socket unless the others could do without it", () => {
+    expect(serving(refusing("socket", 600_000), admitting(), refusing("socket"))).toMatchObject({
+      reason: "steady",
+    });
+  });
+
   test("is restarted if it is alone, but only where that helps", () => {
     const state = clusterState({ members: [member("m1")], reign: reign({ cohort: cohort(0) }) });
     const alone = (more: More) =>
@@ -120,6 +126,21 @@ describe("a standby whose host lacks something", () => {
   test("holds the failover if it alone has the last commits, unless it only sorts otherwise", () => {
     expect(afterLoss(having(), having("login"), having(), 8)).toMatchObject({ reason: "successor-unfit" });
     expect(afterLoss(having(), having("version"), having(), 8)).toMatchObject(appointed("m2"));
+  });
+
+  test("is not passed over under a lease either, if it has more commits", () => {
+    const leased = { ...state, spec: ASYNC, reign: reign({ fence, cohort: LEASED_COHORT }) };
+    const ahead = pledgedStandby();
+    const view = clusterView(leased, {
+      m2: { postgres: ahead, promises, more: having("library") },
+      m3: { postgres: { ...ahead, receivedLsn: lsn(ahead.receivedLsn - 8) }, promises, more: having() },
+    });
+    expect(decideCluster(view)).toMatchObject({ reason: "successor-unfit" });
+  });
+
+  test("is only chosen last if it lacks its socket", () => {
+    expect(afterLoss(having(), refusing("socket"), having())).toMatchObject(appointed("m3"));
+    expect(afterLoss(having(), refusing("socket"), having(), 8)).toMatchObject(appointed("m2"));
   });
 
   test("leaves the synchronous standbys while another one is there", () => {
