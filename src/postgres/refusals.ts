@@ -43,7 +43,7 @@ export async function whyFull(sql: postgres.Sql): Promise<Refusal | null> {
   return { cause: "full", why };
 }
 
-/** A smart shutdown waits for all sessions. guacamole's own stay as long as any other does, to see the server, and then end. */
+/** A smart shutdown waits for all sessions. guacamole's own stay while there are others, to see the server, and then end. */
 export const LEAVE_LAST_QUERY = `
   WITH sessions AS MATERIALIZED (
     SELECT pid, application_name = '${OWN_NAME}' AND client_addr IS NULL AS is_own
