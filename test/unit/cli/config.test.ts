@@ -46,12 +46,16 @@ describe("config", () => {
   });
 
   test("sets values for the cluster, a role and a member, and removes them", async () => {
-    expect((await guacamole(["config", "set", "work_mem=64MB"])).code).toBe(0);
-    expect((await guacamole(["config", "set", "work_mem=32MB", "--role", "standby"])).code).toBe(0);
+    // These servers never take a value, so each change is committed and not in force.
+    expect(await guacamole(["config", "set", "work_mem=64MB"])).toMatchObject({
+      code: 6,
+      err: expect.stringContaining("The change is committed, but work_mem is not in force"),
+    });
+    expect((await guacamole(["config", "set", "work_mem=32MB", "--role", "standby"])).code).toBe(6);
     const { out } = await guacamole(["config", "set", "work_mem=16MB", "--member", "m2"]);
     expect(out).toContain("work_mem   m2       16MB        member   4MB");
     expect(out).toContain("NOT as configured");
-    expect((await guacamole(["config", "reset", "work_mem", "--member", "m2"])).code).toBe(0);
+    expect((await guacamole(["config", "reset", "work_mem", "--member", "m2"])).code).toBe(6);
     const seen = await guacamole(["config", "show", "--output", "json"]);
     expect(JSON.parse(seen.out)).toMatchObject({
       desired: { cluster: { work_mem: "64MB" }, standby: { work_mem: "32MB" }, members: {} },
