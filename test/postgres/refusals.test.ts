@@ -47,22 +47,30 @@ describePrimary(
       run("DROP FUNCTION f; DROP ROLE app");
     });
 
-    test("a collation that is in use is tried, and its version compared", async () => {
+    test("a collation that is in use is tried", async () => {
       const run = (text: string) => expect(primary.sqlIn("shop", text)).toBe("");
-      run(`CREATE COLLATION "it's" (provider = icu, locale = 'de'); CREATE COLLATION unused FROM "it's"`);
-      run(
-        `CREATE COLLATION plain (locale = 'C.utf8'); CREATE TABLE t (a text COLLATE "it's", b text COLLATE plain)`,
-      );
+      run(`CREATE COLLATION "it's" (locale = 'C.utf8'); CREATE COLLATION unused FROM "it's"`);
+      run(`CREATE TABLE t (a text COLLATE "it's")`);
       expect(await troubles("shop")).toEqual([]);
-      run("UPDATE pg_collation SET collversion = '2.17' WHERE collname IN ('it''s', 'unused')");
-      run(
-        "UPDATE pg_collation SET collcollate = 'xx_XX.utf8', collctype = 'xx_XX.utf8' WHERE collname = 'plain'",
-      );
-      expect((await troubles("shop")).sort()).toEqual([
-        ["collation", "plain"],
-        ["version", "it's"],
-      ]);
+      const gone = "collcollate = 'xx_XX.utf8', collctype = 'xx_XX.utf8'";
+      run(`UPDATE pg_collation SET ${gone} WHERE collname IN ('it''s', 'unused')`);
+      expect(await troubles("shop")).toEqual([["collation", "it's"]]);
       run("DROP TABLE t");
+    });
+
+    test("the versions of a database's collations are compared with the host's", async () => {
+      const { server } = primary;
+      server.sql("CREATE DATABASE moved");
+      const hasIcu = server.sql("SELECT count(*) FROM pg_collation WHERE collname = 'de-x-icu'") === "1";
+      if (hasIcu) expect(primary.sqlIn("moved", 'CREATE TABLE t (a text COLLATE "de-x-icu")')).toBe("");
+      expect(await troubles("moved")).toEqual([]);
+      primary.sqlIn("moved", "UPDATE pg_collation SET collversion = '2.17' WHERE collprovider = 'i'");
+      server.sql("UPDATE pg_database SET datcollversion = '2.17' WHERE datname = 'moved'");
+      expect(await troubles("moved")).toEqual([
+        ["version", ""],
+        ...(hasIcu ? [["version", "de-x-icu"]] : []),
+      ]);
+      expect(server.sql("DROP DATABASE moved")).toBe("");
     });
 
     test("a database whose locale is missing lets nobody in, and the server is not sick", async () => {
