@@ -41,6 +41,20 @@ export const ExistingServerSchema = t.Object(
       description: "Settings that guacamole sets itself; `by`: what decides them then",
     }),
     others: t.Array(t.String(), { description: "What becomes of the other members" }),
+    changes: t.Array(
+      t.Object({
+        member: orNull(t.String({ description: "null: all members, or the cluster" })),
+        subject: t.String({
+          description: "A parameter, a file, a slot, a rule",
+          examples: ["wal_log_hints"],
+        }),
+        before: t.String(),
+        after: t.String(),
+        why: t.String(),
+      }),
+      { description: "Everything that is different after the takeover" },
+    ),
+    warnings: t.Array(t.String(), { description: "What to know beforehand" }),
     toDo: t.Array(t.String(), { description: "What is left to do by hand" }),
     obstacles: t.Array(t.String(), { description: "Why it cannot be taken over as it is; empty: it can" }),
   },

@@ -1,9 +1,11 @@
 /** Shows a PostgreSQL that runs on a member's host without guacamole, and what a takeover would change. */
 import { Elysia, t } from "elysia";
-import type { ExistingServer, TakeoverPlan } from "../cluster/existing-server.ts";
+import { OF_THE_OLD_FILES } from "../cluster/existing-server.ts";
+import { ownerOf } from "../cluster/parameter-rules.ts";
+import { fateOfOthers } from "../cluster/takeover/servers.ts";
 import { namedMember } from "./cluster-routes.ts";
 import { readSnapshot } from "./cluster-snapshot.ts";
-import { planFor, readExisting } from "./existing-server.ts";
+import { lookAndPlan, type PlannedTakeover } from "./existing-server.ts";
 import { type ExistingServerDocument, ExistingServerSchema } from "./existing-server-documents.ts";
 import type { ApiPorts } from "./ports.ts";
 import { describeRoute } from "./route-context.ts";
@@ -13,8 +15,7 @@ export function existingServerRoutes(ports: ApiPorts) {
     "/v1/members/:name/existing-server",
     async ({ params }) => {
       const member = namedMember(readSnapshot(ports).state, params.name);
-      const server = await readExisting(ports, member);
-      return describeExisting(server, planFor(readSnapshot(ports), member, server));
+      return describeExisting(await lookAndPlan(ports, member, {}));
     },
     {
       params: t.Object({ name: t.String({ description: "Name of a member", examples: ["m1"] }) }),
@@ -29,21 +30,28 @@ export function existingServerRoutes(ports: ApiPorts) {
   );
 }
 
-function describeExisting(server: ExistingServer, plan: TakeoverPlan): ExistingServerDocument {
-  const { version, service, databases, tablespaces, slots, standbys, extensions, refusedWal } = server;
-  const { kept, replaced, others, toDo, obstacles } = plan;
+function describeExisting({ takeover, plan }: PlannedTakeover): ExistingServerDocument {
+  const { version, service, databases, tablespaces, slots, standbys, extensions, refusedWal } =
+    takeover.server;
+  const { changes, warnings, toDo, obstacles } = plan;
+  const settings = takeover.server.settings.filter(({ name }) => !OF_THE_OLD_FILES.has(name));
   return {
     version,
     service,
     databases: databases.map((each) => ({ ...each })),
     tablespaces: [...tablespaces],
-    slots: slots.map((each) => ({ ...each })),
-    standbys: standbys.map((each) => ({ ...each })),
+    slots: slots.map(({ name, isLogical, usedBy }) => ({ name, isLogical, usedBy })),
+    standbys: standbys.map(({ name, address, state }) => ({ name, address, state })),
     extensions: [...extensions],
     refusedWal,
-    kept: kept.map(({ name, value }) => ({ name, value })),
-    replaced: replaced.map(({ name, value, by }) => ({ name, value, by })),
-    others: [...others],
+    kept: settings.flatMap(({ name, value }) => (ownerOf(name) === null ? [{ name, value }] : [])),
+    replaced: settings.flatMap(({ name, value }) => {
+      const by = ownerOf(name);
+      return by === null ? [] : [{ name, value, by }];
+    }),
+    others: [...fateOfOthers(takeover)],
+    changes: [...changes],
+    warnings: [...warnings],
     toDo: [...toDo],
     obstacles: [...obstacles],
   };

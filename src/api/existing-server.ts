@@ -1,54 +1,72 @@
-/** The first steps of a takeover of a running PostgreSQL. */
-import {
-  type ExistingServer,
-  type OtherHost,
-  planTakeover,
-  type TakeoverPlan,
-} from "../cluster/existing-server.ts";
+/** The first steps of a takeover of a running PostgreSQL: all hosts are asked, and what the plan adopts is committed. */
+import { isSameJson } from "../base/json-hash.ts";
+import { err } from "../base/result.ts";
 import type { Member } from "../cluster/member.ts";
+import type { Takeover, TakeoverChoices, TakeoverHost } from "../cluster/takeover/host.ts";
+import { planTakeover, type TakeoverPlan } from "../cluster/takeover/plan.ts";
 import { changeSpec } from "./change-spec.ts";
-import { type ClusterSnapshot, readSnapshot, statusOf } from "./cluster-snapshot.ts";
+import { readSnapshot, statusOf } from "./cluster-snapshot.ts";
 import type { ApiPorts } from "./ports.ts";
 import { ApiProblem } from "./problem.ts";
-import { requestedAccess } from "./requested-rules.ts";
 import type { RequestCaller } from "./route-context.ts";
+import { changeRequestOf, submit } from "./submit.ts";
+import { planRules } from "./takeover-rules.ts";
+
+export interface PlannedTakeover {
+  readonly takeover: Takeover;
+  readonly plan: TakeoverPlan;
+}
+
+/** @throws {ApiProblem} 409 if the server on `member` cannot be read, with the reason. */
+export async function lookAndPlan(
+  ports: ApiPorts,
+  member: Member,
+  choices: TakeoverChoices,
+): Promise<PlannedTakeover> {
+  const members = readSnapshot(ports).state.members.filter(({ kind }) => kind === "data");
+  const answers = await Promise.all(members.map(({ id }) => ports.hostFacts(id)));
+  const snapshot = readSnapshot(ports);
+  const hosts: TakeoverHost[] = [];
+  const silent: string[] = [];
+  members.forEach((each, at) => {
+    const answer = answers[at] ?? err("it was not asked");
+    if (!answer.ok && each.id === member.id) throw notTakenOver(member, answer.error);
+    const postgres = statusOf(snapshot, each.id)?.postgres;
+    const data = postgres?.kind === "foreign" ? postgres.existing : null;
+    if (answer.ok) hosts.push({ member: each, data, facts: answer.value });
+    else silent.push(`${each.name} does not say what is on its host: ${answer.error}. Repair or remove it.`);
+  });
+  const primary = hosts.find((host) => host.member.id === member.id);
+  if (primary === undefined) throw notTakenOver(member, "this member has no PostgreSQL");
+  const { server } = primary.facts;
+  if (!server.ok) throw notTakenOver(member, server.error);
+  const others = hosts.filter((host) => host !== primary);
+  const takeover = { state: snapshot.state, primary, server: server.value, others, choices };
+  return { takeover, plan: planTakeover(takeover, planRules(takeover), { obstacles: silent }) };
+}
 
 /**
- * Makes the rules of the server's pg_hba.conf and pg_ident.conf the cluster's. The server has accepted these files,
- * so no other one needs to check them.
+ * Commits what the plan adopts, so that the server has it from its first start in the cluster.
  *
- * @throws {ApiProblem} 409 if the server cannot be taken over; 422 with the lines that other members could not use.
+ * @throws {ApiProblem} 409 with the plan's obstacles.
  */
-export async function keepRules(ports: ApiPorts, caller: RequestCaller, member: Member): Promise<void> {
-  const server = await readExisting(ports, member);
-  const { obstacles } = planFor(readSnapshot(ports), member, server);
-  if (obstacles.length > 0) throw notTakenOver(member, obstacles.join(" "));
-  await changeSpec(ports, { caller, route: "existing-rules", headers: {} }, async ({ state }, generation) => {
-    if (state.spec.access !== undefined) return { change: null, told: null };
-    const { hba, ident } = server;
-    const maps = ident.trim() === "" ? { identMaps: [] } : { identText: ident };
-    const access = requestedAccess(state, { text: hba, ...maps });
-    return { change: { kind: "change-spec", generation, spec: { ...state.spec, access } }, told: null };
+export async function prepareTakeover(
+  ports: ApiPorts,
+  caller: RequestCaller,
+  member: Member,
+  choices: TakeoverChoices,
+): Promise<void> {
+  const { plan } = await lookAndPlan(ports, member, choices);
+  if (plan.obstacles.length > 0) throw notTakenOver(member, plan.obstacles.join(" "));
+  await changeSpec(ports, { caller, route: "takeover", headers: {} }, async ({ state }, generation) => {
+    const spec = plan.spec(state.spec);
+    const isSame = isSameJson(spec, state.spec);
+    return { change: isSame ? null : { kind: "change-spec", generation, spec }, told: null };
   });
-}
-
-/** As `planTakeover`, with what is known of the other members. */
-export function planFor(snapshot: ClusterSnapshot, member: Member, server: ExistingServer): TakeoverPlan {
-  const dataOf = ({ id }: Member): OtherHost["data"] => {
-    const postgres = statusOf(snapshot, id)?.postgres;
-    return postgres?.kind === "foreign" ? postgres.existing : null;
-  };
-  const others = snapshot.state.members
-    .filter(({ id, kind }) => kind === "data" && id !== member.id)
-    .map((other) => ({ member: other.name, address: other.postgresAddress, data: dataOf(other) }));
-  return planTakeover(server, others, dataOf(member)?.systemIdentifier ?? null);
-}
-
-/** @throws {ApiProblem} 409 if the server cannot be read, with the reason. */
-export async function readExisting(ports: ApiPorts, member: Member): Promise<ExistingServer> {
-  const found = await ports.existingServer(member.id);
-  if (found.ok) return found.value;
-  throw notTakenOver(member, found.error);
+  for (const { memberId, tags } of plan.tags) {
+    const changeRequest = changeRequestOf(ports, caller, `takeover tags ${memberId}`, null);
+    await submit(ports, changeRequest, { kind: "set-member-tags", memberId, tags });
+  }
 }
 
 function notTakenOver({ name }: Member, why: string): ApiProblem {

@@ -7,7 +7,7 @@ import { DEFAULT_WAL_SEGMENT_MB, InitializeRequestSchema } from "./cluster-docum
 import { acceptedOperation, begunBy, idempotent, namedMember } from "./cluster-routes.ts";
 import { readSnapshot } from "./cluster-snapshot.ts";
 import { OperationSchema } from "./event-documents.ts";
-import { keepRules } from "./existing-server.ts";
+import { prepareTakeover } from "./existing-server.ts";
 import type { ApiPorts } from "./ports.ts";
 import { ApiProblem, inSteps } from "./problem.ts";
 import { callerOf, describeRoute } from "./route-context.ts";
@@ -30,7 +30,7 @@ export function initializeRoutes(ports: ApiPorts) {
       const isExisting = body.method === "existing";
       if (isNew && member.kind === "data") await awaitRoom(ports, member.id, isExisting);
       await inSteps(async (onChange) => {
-        if (isNew && isExisting) await keepRules(ports, callerOf(request), member);
+        if (isNew && isExisting) await prepareTakeover(ports, callerOf(request), member, {});
         if (readSnapshot(ports).state.generation !== state.generation) onChange();
         await submit(ports, changeRequest, {
           kind: "initialize",

@@ -8,7 +8,6 @@ import type { BackupReport, Preparation, WalEnd } from "../cluster/backup.ts";
 import type { DeclaredReport } from "../cluster/catalog.ts";
 import type { RequestOrigin } from "../cluster/command.ts";
 import type { Consensus } from "../cluster/consensus.ts";
-import type { ExistingServer } from "../cluster/existing-server.ts";
 import type { ExplainedLoss } from "../cluster/explained-loss.ts";
 import type { Fork } from "../cluster/fork.ts";
 import type { Balancing } from "../cluster/health.ts";
@@ -21,6 +20,7 @@ import type { Parameters } from "../cluster/parameters.ts";
 import type { RestoreQuestion, RestoreReport } from "../cluster/restore.ts";
 import type { ServerSettings, TriedParameters } from "../cluster/server-settings.ts";
 import type { ClusterState } from "../cluster/state.ts";
+import type { HostFacts } from "../cluster/takeover/host.ts";
 import type { UnloggedTables } from "../cluster/unlogged-tables.ts";
 import type { AuditRecordDocument } from "./event-documents.ts";
 
@@ -81,8 +81,8 @@ export interface ApiPorts {
   unloggedTables(memberId: MemberId): Promise<Result<UnloggedTables, string>>;
   /** The hardware of a member's host. The error says why it is unknown. */
   machine(memberId: MemberId): Promise<Result<MachineFacts, string>>;
-  /** The PostgreSQL that runs on a member's host without guacamole. The error says why it is unknown. */
-  existingServer(memberId: MemberId): Promise<Result<ExistingServer, string>>;
+  /** What a member's host says for the plan of a takeover. The error says why it is unknown. */
+  hostFacts(memberId: MemberId): Promise<Result<HostFacts, string>>;
   /** Reloads a member's PostgreSQL. The error says why that was not possible. */
   reload(memberId: MemberId): Promise<Result<null, string>>;
   /**

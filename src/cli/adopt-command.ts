@@ -56,7 +56,7 @@ function renderAdopted(member: string, { toDo }: ExistingServerDocument): string
 }
 
 /** Longer than the member waits for the running server. */
-const LOOK_MS = 12_000;
+const LOOK_MS = 30_000;
 
 async function confirm(ports: CliPorts, member: string, existing: ExistingServerDocument): Promise<void> {
   const what = `PostgreSQL on ${member} is restarted: its clients are disconnected for some seconds`;
@@ -73,7 +73,7 @@ function list(title: string, all: readonly string[]): readonly string[] {
 
 function renderExisting(server: ExistingServerDocument): string {
   const { version, service, databases, tablespaces, standbys, slots, extensions, refusedWal } = server;
-  const { kept, replaced, others, toDo, obstacles } = server;
+  const { kept, replaced, others, changes, warnings, toDo, obstacles } = server;
   const bytes = databases.reduce((sum, each) => sum + each.bytes, 0);
   const names = databases.map(({ name }) => name).join(", ");
   const about = [
@@ -113,6 +113,16 @@ function renderExisting(server: ExistingServerDocument): string {
             replaced.map(({ name, value, by }) => [name, value, by]),
           ),
     ),
+    section(
+      "This changes:",
+      lines(
+        changes.map(
+          ({ member, subject, before, after, why }) =>
+            `${member === null ? "" : `${member}: `}${subject}: ${before} -> ${after} (${why})`,
+        ),
+      ),
+    ),
+    section("Take note:", lines(warnings)),
     section("The other members:", lines(others)),
     section("Left for you to do:", lines(toDo)),
     section("It cannot be taken over as it is:", lines(obstacles)),

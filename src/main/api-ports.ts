@@ -12,7 +12,7 @@ import {
   BACKUPS,
   callMember,
   DECLARED_REPORT,
-  DESCRIBE_EXISTING,
+  DESCRIBE_HOST,
   DESCRIBE_MACHINE,
   LIST_FORKS,
   type MemberCall,
@@ -97,7 +97,7 @@ export function apiPorts(
     },
     unloggedTables: (of) => call(of, UNLOGGED_TABLES, null),
     machine: (of) => call(of, DESCRIBE_MACHINE, null),
-    existingServer: (of) => call(of, DESCRIBE_EXISTING, null),
+    hostFacts: (of) => call(of, DESCRIBE_HOST, null),
     reload: async (on) => {
       const answer = await call(on, RELOAD, null);
       return answer.ok ? ok(null) : answer;

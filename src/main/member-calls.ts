@@ -19,6 +19,7 @@ import type { AccessLines } from "../cluster/managed-settings.ts";
 import type { Parameters } from "../cluster/parameters.ts";
 import type { RestoreQuestion, RestoreReport } from "../cluster/restore.ts";
 import type { ServerSettings, TriedParameters } from "../cluster/server-settings.ts";
+import type { HostFacts } from "../cluster/takeover/host.ts";
 import type { UnloggedTables } from "../cluster/unlogged-tables.ts";
 import type { Probe } from "../postgres/probe.ts";
 import type { SupervisorRequest } from "../supervisor/protocol.ts";
@@ -129,8 +130,19 @@ export const DESCRIBE_MACHINE: MemberCall<null, MachineFacts> = {
   },
 };
 
-/** Of a PostgreSQL that ran there before guacamole. */
-export const DESCRIBE_EXISTING: MemberCall<null, ExistingServer> = {
+/** For the plan of a takeover. */
+export const DESCRIBE_HOST: MemberCall<null, HostFacts> = {
+  method: "describe-host",
+  deadlineMs: 20_000,
+  answer: async (called) => {
+    const { host } = await askSupervisor(called, { kind: "describe-host" }, DESCRIBE_HOST.deadlineMs);
+    if (host === undefined) throw new Error("its supervisor runs an older release");
+    return host;
+  },
+};
+
+/** Members of release 0.3.0 plan a takeover from this alone. */
+const DESCRIBE_EXISTING: MemberCall<null, ExistingServer> = {
   method: "describe-existing",
   deadlineMs: 8_000,
   answer: async (called) => {
@@ -280,6 +292,7 @@ const CALLS: readonly MemberCall<never, unknown>[] = [
   UNLOGGED_TABLES,
   DESCRIBE_MACHINE,
   DESCRIBE_EXISTING,
+  DESCRIBE_HOST,
   TRY_ACCESS,
   DECLARED_REPORT,
   REPLICATION_REPORT,

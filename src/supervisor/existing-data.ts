@@ -1,7 +1,9 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { type ExistingServer, planTakeover } from "../cluster/existing-server.ts";
+import { type ExistingServer, OF_THE_OLD_FILES } from "../cluster/existing-server.ts";
 import type { MachineRequest } from "../cluster/machine-request.ts";
+import { ownerOf } from "../cluster/parameter-rules.ts";
+import { obstaclesOf } from "../cluster/takeover/servers.ts";
 import { writeDurably } from "../disk/durable-file.ts";
 import { markDataDirectory } from "../postgres/data-directory.ts";
 import { baseFileOf, readExistingServer, writeCheckpoint } from "../postgres/existing-server.ts";
@@ -71,7 +73,10 @@ export class ExistingData {
     }
     if (contents.kind !== "ours") {
       const server = await this.describe();
-      const { obstacles, kept } = planTakeover(server);
+      const obstacles = obstaclesOf(server);
+      const kept = server.settings.filter(
+        ({ name }) => ownerOf(name) === null && !OF_THE_OLD_FILES.has(name),
+      );
       if (obstacles.length > 0) throw new RequestRefused("unavailable", obstacles.join(" "));
       const baseFile = join(paths.dataDirectory, "postgresql.conf");
       const isInForce = server.configFile === baseFile;

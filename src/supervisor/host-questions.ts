@@ -7,6 +7,7 @@ import { moveTold, readTrace } from "./local-trace.ts";
 import { machineFacts } from "./machine.ts";
 import type { SupervisorRequest, SupervisorResponse } from "./protocol.ts";
 import type { StatePaths } from "./state-directory.ts";
+import { readHostFacts } from "./takeover/host-facts.ts";
 
 const KINDS = [
   "list-forks",
@@ -14,6 +15,7 @@ const KINDS = [
   "try-upstream",
   "describe-machine",
   "describe-existing",
+  "describe-host",
   "list-local-access",
 ] as const;
 
@@ -59,6 +61,8 @@ export class HostQuestions {
         return { machine: machineFacts(paths.dataDirectory) };
       case "describe-existing":
         return { existing: await existing.describe() };
+      case "describe-host":
+        return { host: await readHostFacts(existing) };
       case "list-local-access":
         if (request.told.length > 0) moveTold(paths.localAccessDirectory, new Set(request.told));
         return { localAccess: readTrace(paths.localAccessDirectory) };

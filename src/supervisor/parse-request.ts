@@ -82,6 +82,7 @@ function parseRequest(fields: Fields): SupervisorRequest {
     case "hand-over":
     case "describe-machine":
     case "describe-existing":
+    case "describe-host":
     case "list-shared-ports":
     case "list-inherited-wal":
     case "list-unarchived-wal":

@@ -26,6 +26,7 @@ import type {
 import type { Parameters } from "../cluster/parameters.ts";
 import type { Refusal } from "../cluster/refusal.ts";
 import type { FoundRestore, RestoreQuestion, RestoreReport } from "../cluster/restore.ts";
+import type { HostFacts } from "../cluster/takeover/host.ts";
 import type { Ancestor } from "../cluster/timelines.ts";
 
 /**
@@ -89,6 +90,8 @@ export type SupervisorRequest =
   | { readonly kind: "describe-machine" }
   /** What the PostgreSQL that ran here before guacamole says of itself: the answer has `existing`. */
   | { readonly kind: "describe-existing" }
+  /** All that the plan of a takeover needs to know of this host: the answer has `host`. */
+  | { readonly kind: "describe-host" }
   /** What was kept before rewinds: the answer has `forks`. */
   | { readonly kind: "list-forks" }
   /** How far the archive has all WAL. Null: there is no archive. */
@@ -252,6 +255,7 @@ export type SupervisorResponse =
       readonly upstreamProblem?: string;
       readonly machine?: MachineFacts;
       readonly existing?: ExistingServer;
+      readonly host?: HostFacts;
       readonly localAccess?: readonly LocalAccess[];
       readonly inheritedWal?: { readonly files: readonly InheritedFile[]; readonly fromWal: string | null };
       readonly unarchivedWal?: UnarchivedWal;

@@ -38,6 +38,7 @@ import type { ServerSetting } from "../../../src/cluster/server-settings.ts";
 import { DEFAULT_SPEC } from "../../../src/cluster/spec.ts";
 import type { ClusterState, Reign } from "../../../src/cluster/state.ts";
 import { explain, reasonOf } from "../../../src/main/explain.ts";
+import { hostFactsOf } from "../../support/host-facts.ts";
 
 /** A member and a cluster as the API sees them, without anything real behind them. */
 
@@ -299,7 +300,7 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
       reasonOf,
       mayHandOver: async (_primaryId, to) => (to === "m3" ? err("the batch run is not over") : ok(null)),
       tryAccess: async (memberId, lines) => fake.tryAccess(memberId, lines),
-      existingServer: async () => fake.existing,
+      hostFacts: async (id) => ok(hostFactsOf(id === M1 ? fake.existing : err("no PostgreSQL runs there"))),
       machine: async (memberId) => (memberId === M3 ? err("m3 does not answer") : ok(MACHINE)),
       reload: async (memberId) => (memberId === M3 ? err("m3 does not answer") : ok(null)),
       forks: async (memberId) => (memberId === M3 ? err("m3 does not answer") : ok(fake.forks)),

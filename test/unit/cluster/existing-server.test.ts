@@ -1,47 +1,12 @@
 import { describe, expect, test } from "bun:test";
-import {
-  type ExistingServer,
-  type ExistingSetting,
-  planTakeover,
-} from "../../../src/cluster/existing-server.ts";
+import { planTakeover as plan } from "../../../src/cluster/takeover/plan.ts";
 import { baseFileOf } from "../../../src/postgres/existing-server.ts";
+import { EXISTING, setting } from "../../support/host-facts.ts";
+import { takeoverOf } from "../../support/takeover.ts";
 
-const setting = (name: string, value: string, source: ExistingSetting["source"] = "file") => ({
-  name,
-  value,
-  source,
-});
-
-const EXISTING: ExistingServer = {
-  version: "17.5",
-  isStandby: false,
-  hasSuperuser: true,
-  configFile: "/etc/postgresql/17/main/postgresql.conf",
-  hba: "host all all all scram-sha-256\n",
-  ident: "",
-  settings: [
-    setting("work_mem", "7MB"),
-    setting("port", "5432"),
-    setting("external_pid_file", "/run/17.pid"),
-  ],
-  databases: [{ name: "orders", bytes: 1024 }],
-  tablespaces: [],
-  slots: [],
-  standbys: [],
-  extensions: [],
-  refusedWal: null,
-  service: null,
-  manager: null,
-};
+const planTakeover = (...hosts: Parameters<typeof takeoverOf>) => plan(takeoverOf(...hosts));
 
 describe("a PostgreSQL that ran before guacamole", () => {
-  test("keeps its settings, but for those that guacamole makes and those that name its old files", () => {
-    const { kept, replaced, toDo, obstacles } = planTakeover(EXISTING);
-    expect(kept.map(({ name }) => name)).toEqual(["work_mem"]);
-    expect(replaced).toEqual([{ ...setting("port", "5432"), by: expect.stringContaining("guacamole.toml") }]);
-    expect([toDo, obstacles]).toEqual([[], []]);
-  });
-
   test("has its service, standbys and slots named, since they are left to people", () => {
     const server = {
       ...EXISTING,
@@ -55,8 +20,6 @@ describe("a PostgreSQL that ran before guacamole", () => {
   });
 
   test("has only those slots dropped that a member's standby uses for certain", () => {
-    const data = { systemIdentifier: "1", serves: "standby", manager: null } as const;
-    const others = [2, 3].map((n) => ({ member: `m${n}`, address: `10.0.0.${n}:5432`, data }));
     const users = { m2: "10.0.0.2", m3: "10.0.0.3", barman: "10.0.0.3" };
     const standbys = Object.entries(users).map(([name, address]) => ({ name, address, state: "streaming" }));
     const slots = [...Object.keys(users), null].map((usedBy) => ({
@@ -64,7 +27,7 @@ describe("a PostgreSQL that ran before guacamole", () => {
       isLogical: false,
       usedBy,
     }));
-    const [drop, ...kept] = planTakeover({ ...EXISTING, standbys, slots }, others, "1").toDo;
+    const [drop, ...kept] = planTakeover({ ...EXISTING, standbys, slots }, [{}, {}]).toDo;
     expect(drop).toEndWith("Afterwards: SELECT pg_drop_replication_slot('m2')");
     expect(kept.map((line) => /'guacamole slot add (\w+)'/.exec(line)?.[1])).toEqual([
       "m3",

@@ -1,0 +1,51 @@
+/** What a takeover is planned from: the cluster as it is, and what each host says of itself. */
+import type { Result } from "../../base/result.ts";
+import type { ExistingData } from "../existing-data.ts";
+import type { ExistingServer } from "../existing-server.ts";
+import type { Member } from "../member.ts";
+import type { ClusterState } from "../state.ts";
+
+/** The answer of a host with PostgreSQL, also where its data directory is empty. */
+export interface HostFacts {
+  /** The error says why no server was read: none runs, or it lets nobody in. */
+  readonly server: Result<ExistingServer, string>;
+}
+
+export interface TakeoverHost {
+  readonly member: Member;
+  /** Null: its data directory is empty. Undefined: it holds something that is no PostgreSQL of this major, or is not known. */
+  readonly data: ExistingData | null | undefined;
+  readonly facts: HostFacts;
+}
+
+/** What the operator has said in the request. */
+export interface TakeoverChoices {
+  readonly durability?: "quorum" | "async";
+}
+
+export interface Takeover {
+  readonly state: ClusterState;
+  readonly primary: TakeoverHost;
+  /** The server on `primary`. */
+  readonly server: ExistingServer;
+  /** The other members with PostgreSQL that have answered. */
+  readonly others: readonly TakeoverHost[];
+  readonly choices: TakeoverChoices;
+}
+
+/** The other hosts that have a copy of the primary's data. */
+export function standbyHosts({ primary, others }: Takeover): readonly TakeoverHost[] {
+  return others.filter(
+    ({ data }) => data != null && data.systemIdentifier === primary.data?.systemIdentifier,
+  );
+}
+
+/** Null: it was not read. */
+export function serverOn({ facts }: TakeoverHost): ExistingServer | null {
+  return facts.server.ok ? facts.server.value : null;
+}
+
+/** The host in the address of its PostgreSQL, as `pg_stat_replication` shows it. */
+export function addressOf({ member: { postgresAddress } }: TakeoverHost): string {
+  return postgresAddress.slice(0, postgresAddress.lastIndexOf(":")).replace(/^\[(.*)\]$/, "$1");
+}

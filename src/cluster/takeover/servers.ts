@@ -1,0 +1,73 @@
+/** Whether the servers that are there can become the cluster's primary and its standbys. */
+import type { ExistingServer } from "../existing-server.ts";
+import { addressOf, standbyHosts, type Takeover, type TakeoverHost } from "./host.ts";
+import type { PlanPart } from "./part.ts";
+
+/** Also names the standbys that no member runs. */
+export function planServers(takeover: Takeover): PlanPart {
+  const { server, others } = takeover;
+  const standbys = standbyHosts(takeover);
+  const elsewhere = server.standbys
+    .filter(({ address }) => !others.some((host) => host.data !== null && addressOf(host) === address))
+    .map(({ name }) => name);
+  return {
+    toDo: [
+      ...(server.service === null
+        ? []
+        : [`Before a reboot, disable the old service: systemctl disable ${server.service}`]),
+      ...(elsewhere.length === 0
+        ? []
+        : [
+            `On no member's host: ${elsewhere.join(", ")}. They go on as long as the rules for connections and the port let them; after a failover they follow nobody`,
+          ]),
+    ],
+    obstacles: [
+      ...obstaclesOf(server),
+      ...others.flatMap((host) => obstacleOn(host, standbys.includes(host))),
+    ],
+  };
+}
+
+/** What becomes of the other members, a sentence each. */
+export function fateOfOthers(takeover: Takeover): readonly string[] {
+  const standbys = standbyHosts(takeover);
+  return takeover.others.flatMap((host) => {
+    const { name } = host.member;
+    if (host.data === null) return [`${name} gets a copy`];
+    return standbys.includes(host) ? [`${name}: its standby is taken over as it is, and restarted once`] : [];
+  });
+}
+
+function obstacleOn({ member: { name }, data }: TakeoverHost, isSame: boolean): readonly string[] {
+  if (data === null) return [];
+  if (data === undefined || !isSame)
+    return [`The data directory of ${name} holds something else, which is never replaced: rename it.`];
+  if (data.serves === "primary")
+    return [`The PostgreSQL on ${name} is a primary, too: stop it, and rename its data directory.`];
+  return data.manager === null ? [] : [stillManaged(name, data.manager)];
+}
+
+function stillManaged(where: string, manager: string): string {
+  const how = manager.startsWith("patroni") ? "'patronictl pause --wait', then " : "";
+  return `${manager} still manages the PostgreSQL on ${where === "" ? "this host" : where}, and would work against guacamole: ${how}stop and disable its service.`;
+}
+
+/** Why this server cannot become a primary with standbys. The supervisor asks it once more, before it stops the server. */
+export function obstaclesOf({
+  isStandby,
+  hasSuperuser,
+  settings,
+  manager,
+}: ExistingServer): readonly string[] {
+  const walLevel = settings.find(({ name }) => name === "wal_level")?.value;
+  return [
+    ...(isStandby ? ["It is a standby. Take over its primary instead."] : []),
+    ...(manager === null ? [] : [stillManaged("", manager)]),
+    ...(hasSuperuser
+      ? []
+      : ["It has no superuser 'postgres' that can log in. Create it: CREATE ROLE postgres SUPERUSER LOGIN"]),
+    ...(walLevel === "minimal"
+      ? ["Its wal_level is minimal, which no standby can follow. Set it to replica, and restart it once."]
+      : []),
+  ];
+}

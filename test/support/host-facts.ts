@@ -1,0 +1,43 @@
+/** What a host says for the plan of a takeover. */
+import type { Result } from "../../src/base/result.ts";
+import type { ExistingServer, ExistingSetting } from "../../src/cluster/existing-server.ts";
+import type { HostFacts } from "../../src/cluster/takeover/host.ts";
+
+export const setting = (name: string, value: string, source: ExistingSetting["source"] = "file") => ({
+  name,
+  value,
+  source,
+});
+
+export const EXISTING: ExistingServer = {
+  version: "17.5",
+  isStandby: false,
+  hasSuperuser: true,
+  configFile: "/etc/postgresql/17/main/postgresql.conf",
+  hba: "host all all all scram-sha-256\n",
+  ident: "",
+  settings: [
+    setting("work_mem", "7MB"),
+    setting("port", "5432"),
+    setting("external_pid_file", "/run/17.pid"),
+  ],
+  databases: [{ name: "orders", bytes: 1024 }],
+  tablespaces: [],
+  slots: [],
+  standbys: [],
+  extensions: [],
+  refusedWal: null,
+  service: null,
+  manager: null,
+};
+
+export function hostFactsOf(
+  server: Result<ExistingServer, string>,
+  more: Partial<HostFacts> = {},
+): HostFacts {
+  return {
+    // One on each line.
+    server,
+    ...more,
+  };
+}
