@@ -94,6 +94,9 @@ export interface MemberTags {
 /** Valid names of zones. */
 export const ZONE = /^[A-Za-z0-9._-]{1,60}$/;
 
+/** A tag of the user's own, `NAME=VALUE`, as it stands in a URL. */
+export const CUSTOM_TAG = /^([\w.-]{1,60})=([\w.:-]{1,60})$/;
+
 export const DEFAULT_TAGS: MemberTags = { failoverPriority: 0, isNoFailover: false };
 
 /**

@@ -5,7 +5,7 @@ import { plainValue } from "../base/plain-text.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import { shortened } from "../base/shortened.ts";
 import type { Balancing } from "../cluster/health.ts";
-import { DEFAULT_TAGS, type MemberTags, ZONE } from "../cluster/member.ts";
+import { CUSTOM_TAG, DEFAULT_TAGS, type MemberTags, ZONE } from "../cluster/member.ts";
 import type { FoundingConfig } from "../founding/founder.ts";
 import { defaultSocketPath } from "../supervisor/supervise.ts";
 import { parseWatchdogMode, WATCHDOG_MODES, type WatchdogMode } from "../supervisor/watchdog.ts";
@@ -471,9 +471,6 @@ function buildTags(reader: Reader): MemberTags {
     ...(zone === null ? {} : { zone }),
   };
 }
-
-/** Names and values as they stand in an URL. */
-const CUSTOM_TAG = /^([\w.-]{1,60})=([\w.:-]{1,60})$/;
 
 function buildBalancing(reader: Reader): Balancing {
   const texts = (reader.text("tags.custom") ?? "").split(/[\s,]+/).filter((text) => text !== "");

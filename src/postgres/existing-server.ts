@@ -82,7 +82,7 @@ export async function readExistingServer(
   return extensions.ok ? ok({ ...server, extensions: [...new Set(extensions.value)].sort() }) : extensions;
 }
 
-async function ask(
+export async function ask(
   binDirectory: string,
   { directory, port }: ExistingSocket,
   commands: readonly string[],

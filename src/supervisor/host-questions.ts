@@ -62,7 +62,7 @@ export class HostQuestions {
       case "describe-existing":
         return { existing: await existing.describe() };
       case "describe-host":
-        return { host: await readHostFacts(existing) };
+        return { host: await readHostFacts(existing, this.#options) };
       case "list-local-access":
         if (request.told.length > 0) moveTold(paths.localAccessDirectory, new Set(request.told));
         return { localAccess: readTrace(paths.localAccessDirectory) };

@@ -38,6 +38,8 @@ export function hostFactsOf(
   return {
     // One on each line.
     server,
+    patroni: null,
+    replication: null,
     ...more,
   };
 }

@@ -4,11 +4,17 @@ import type { ExistingData } from "../existing-data.ts";
 import type { ExistingServer } from "../existing-server.ts";
 import type { Member } from "../member.ts";
 import type { ClusterState } from "../state.ts";
+import type { PatroniFacts } from "./patroni/facts.ts";
+import type { ReplicationFacts } from "./replication-facts.ts";
 
 /** The answer of a host with PostgreSQL, also where its data directory is empty. */
 export interface HostFacts {
   /** The error says why no server was read: none runs, or it lets nobody in. */
   readonly server: Result<ExistingServer, string>;
+  /** Null: nothing shows that Patroni has managed this data. */
+  readonly patroni: PatroniFacts | null;
+  /** Null: no server was read. */
+  readonly replication: ReplicationFacts | null;
 }
 
 export interface TakeoverHost {

@@ -1,10 +1,16 @@
 import { err, ok } from "../../base/result.ts";
 import type { HostFacts } from "../../cluster/takeover/host.ts";
 import type { ExistingData } from "../existing-data.ts";
+import type { ExistingDataOptions } from "../existing-standby.ts";
 import { RequestRefused } from "../refused.ts";
+import { readPatroni } from "./patroni-files.ts";
+import { readReplicationFacts } from "./replication-facts.ts";
 
 /** What this host says for the plan of a takeover. Changes nothing. */
-export async function readHostFacts(existing: ExistingData): Promise<HostFacts> {
+export async function readHostFacts(
+  existing: ExistingData,
+  { paths, installation }: Pick<ExistingDataOptions, "paths" | "installation">,
+): Promise<HostFacts> {
   const server = await existing.describe().then(ok, (error: unknown) => {
     if (error instanceof RequestRefused) return err(error.message);
     throw error;
@@ -12,5 +18,9 @@ export async function readHostFacts(existing: ExistingData): Promise<HostFacts> 
   return {
     // One on each line.
     server,
+    patroni: readPatroni(paths),
+    replication: server.ok
+      ? await readReplicationFacts(installation.binDirectory, paths.dataDirectory)
+      : null,
   };
 }

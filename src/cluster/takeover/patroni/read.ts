@@ -1,0 +1,158 @@
+/** Reads Patroni's documents as Patroni 3 and 4 do (`tags.py`, `global_config.py`). */
+import { CUSTOM_TAG } from "../../member.ts";
+import type { PatroniDynamic, PatroniFeature, PatroniLocal, PatroniSlot, PatroniTags } from "./facts.ts";
+
+export type Section = Readonly<Record<string, unknown>>;
+
+/** Anything else counts as an empty one. */
+export function sectionOf(value: unknown): Section {
+  return isSection(value) ? value : {};
+}
+
+export function isSection(value: unknown): value is Section {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
+const MAX_LAG_BYTES_DEFAULT = 1024 * 1024;
+
+/** @param document patroni.dynamic.json */
+export function readDynamic(document: Section): PatroniDynamic {
+  const mode = document["synchronous_mode"];
+  const isSynchronous = isOn(mode) || String(mode).toLowerCase() === "quorum";
+  const isStrict = isOn(document["synchronous_mode_strict"]);
+  const count = Math.max(integerOf(document["synchronous_node_count"]) ?? 1, isStrict ? 1 : 0);
+  const standbyCluster = sectionOf(document["standby_cluster"]);
+  return {
+    isPaused: isOn(document["pause"]),
+    synchronous: isSynchronous && count > 0 ? { count, isStrict } : null,
+    maxLagBytes: Math.max(0, integerOf(document["maximum_lag_on_failover"]) ?? MAX_LAG_BYTES_DEFAULT),
+    slots: slotsOf(document),
+    features: [
+      ...featuresOfPostgres(document),
+      ...those({
+        check_timeline: isOn(document["check_timeline"]),
+        failsafe_mode: isOn(document["failsafe_mode"]),
+        maximum_lag_on_syncnode: (integerOf(document["maximum_lag_on_syncnode"]) ?? 0) > 0,
+        primary_start_timeout: "primary_start_timeout" in document || "master_start_timeout" in document,
+        standby_cluster: ["host", "port", "restore_command"].some((key) => isSet(standbyCluster[key])),
+        ttl: ["ttl", "loop_wait", "retry_timeout"].some((key) => key in document),
+      }),
+    ],
+  };
+}
+
+/** @param document patroni.yml */
+export function readLocal(document: Section, source: string): PatroniLocal {
+  const tags = sectionOf(document["tags"]);
+  const watchdog = document["watchdog"];
+  return {
+    source,
+    name: textOf(document["name"] ?? sectionOf(document["postgresql"])["name"]),
+    tags: tagsOf(tags),
+    features: [
+      ...featuresOfPostgres(document),
+      ...those({
+        citus: isSet(document["citus"]),
+        nostream: isOn(tags["nostream"]),
+        "restapi.certfile": isSet(sectionOf(document["restapi"])["certfile"]),
+        sync_priority: (integerOf(tags["sync_priority"]) ?? 0) > 1,
+        watchdog: isSet(watchdog) && isSet(sectionOf(watchdog)["mode"] ?? "automatic"),
+      }),
+    ],
+  };
+}
+
+/** As Patroni's `slot_name_from_member_name`. */
+export function memberSlotOfPatroni(name: string): string {
+  const escaped = (char: string) =>
+    "-.".includes(char) ? "_" : `u${String(char.codePointAt(0)).padStart(4, "0")}`;
+  return name
+    .toLowerCase()
+    .replace(/[^a-z0-9_]/gu, escaped)
+    .slice(0, 63);
+}
+
+/** Both documents may have this section. */
+function featuresOfPostgres(document: Section): readonly PatroniFeature[] {
+  const postgres = sectionOf(document["postgresql"]);
+  const methods = postgres["create_replica_methods"];
+  return those({
+    callbacks: isSet(postgres["callbacks"]),
+    pre_promote: isSet(postgres["pre_promote"]),
+    before_stop: isSet(postgres["before_stop"]),
+    create_replica_methods: Array.isArray(methods) && methods.some((method) => method !== "basebackup"),
+    "settings by role": Object.keys(postgres).some((key) =>
+      /^(parameters|pg_hba|pg_ident)_(primary|replica|standby_leader)$/.test(key),
+    ),
+  });
+}
+
+function those(found: Partial<Record<PatroniFeature, boolean>>): readonly PatroniFeature[] {
+  return (Object.keys(found) as PatroniFeature[]).filter((feature) => found[feature]);
+}
+
+function slotsOf(document: Section): readonly PatroniSlot[] {
+  if (!isOn(sectionOf(document["postgresql"])["use_slots"] ?? true)) return [];
+  const said = ["permanent_replication_slots", "permanent_slots", "slots"].map((key) => document[key]);
+  return Object.entries(sectionOf(said.find(isSet))).flatMap(([name, value]): PatroniSlot[] => {
+    const { type, ...slot } = sectionOf(value);
+    const [database, plugin] = [textOf(slot["database"]), textOf(slot["plugin"])];
+    if ((type ?? "logical") === "logical" && database !== null && plugin !== null)
+      return [{ name, type: "logical", database, plugin }];
+    const isPhysical = isSection(value) ? (type ?? "physical") === "physical" : !isSet(value);
+    return isPhysical ? [{ name, type: "physical", database: null, plugin: null }] : [];
+  });
+}
+
+const PATRONIS_TAGS: ReadonlySet<string> = new Set([
+  "clonefrom",
+  "failover_priority",
+  "nofailover",
+  "noloadbalance",
+  "nostream",
+  "nosync",
+  "replicatefrom",
+  "sync_priority",
+]);
+
+function tagsOf(tags: Section): PatroniTags {
+  // The tag wins over the priority, and a priority of 0 or less stands for the tag.
+  const isNever = (tag: string, priority: string) =>
+    tags[tag] == null ? (integerOf(tags[priority]) ?? 1) <= 0 : isSet(tags[tag]);
+  const priority = integerOf(tags["failover_priority"]) ?? 0;
+  const isNoFailover = isNever("nofailover", "failover_priority");
+  const own = Object.entries(tags).filter(([name]) => !PATRONIS_TAGS.has(name));
+  const isUsable = ([name, value]: readonly [string, unknown]) =>
+    typeof value !== "object" && CUSTOM_TAG.test(`${name}=${String(value)}`);
+  return {
+    isNoFailover,
+    failoverPriority: priority > 0 && !isNoFailover ? priority : null,
+    isNoSync: isNever("nosync", "sync_priority"),
+    isNoLoadBalance: isSet(tags["noloadbalance"]),
+    isCloneFrom: isSet(tags["clonefrom"]),
+    replicateFrom: textOf(tags["replicatefrom"]),
+    custom: Object.fromEntries(own.filter(isUsable).map(([name, value]) => [name, String(value)])),
+    unusable: own.filter((tag) => !isUsable(tag)).map(([name]) => name),
+  };
+}
+
+/** As Patroni's `parse_bool`. */
+function isOn(value: unknown): boolean {
+  return ["on", "true", "yes", "1"].includes(String(value).toLowerCase());
+}
+
+/** As Python's `bool`, so the text "false" is set. Patroni reads YAML 1.1, in which `no` and `off` are false; here they arrive as texts. */
+function isSet(value: unknown): boolean {
+  if (typeof value === "string") return !/^(|no|No|NO|off|Off|OFF)$/.test(value);
+  return typeof value === "object" && value !== null ? Object.keys(value).length > 0 : Boolean(value);
+}
+
+function integerOf(value: unknown): number | null {
+  if (typeof value !== "number" && (typeof value !== "string" || value.trim() === "")) return null;
+  const number = Math.round(Number(value));
+  return Number.isSafeInteger(number) ? number : null;
+}
+
+function textOf(value: unknown): string | null {
+  return (typeof value === "string" && value !== "") || typeof value === "number" ? String(value) : null;
+}
