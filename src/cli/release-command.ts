@@ -10,7 +10,7 @@ export function releaseCommand(ports: CliPorts) {
   return new Command("release")
     .summary("leave a plain PostgreSQL on this host, without guacamole")
     .description(
-      "Stops the PostgreSQL on this host, and writes its configuration to the usual files in its data directory, so that it starts without guacamole. Pause automatic failover, and stop guacamole on this host first. Data and replication stay as they are.",
+      "Stops the PostgreSQL on this host, and writes its configuration to the usual files in its data directory, so that it starts without guacamole. A cluster of Debian's that was taken over gets it in /etc/postgresql, and starts at boot again. Pause automatic failover, and stop guacamole on this host first. Data and replication stay as they are.",
     )
     .addOption(
       new Option("-o, --output <format>", "output format")
@@ -42,13 +42,23 @@ async function confirm(ports: CliPorts): Promise<void> {
   if (typed?.trim().toLowerCase() !== "y") throw new CliError(EXIT.refused, "nothing was changed");
 }
 
-function renderReleased({ isStandby, follows, startCommand, keptIn }: Released): string {
+function renderReleased({
+  isStandby,
+  follows,
+  startCommand,
+  debianCluster,
+  notes,
+  keptIn,
+}: Released): string {
   const role = isStandby
     ? `It starts as a standby${follows === null ? "; 'pg_ctl promote' makes it a primary" : ` of ${follows}`}.`
     : "It starts as a primary.";
   return [
-    `PostgreSQL is released. ${role} As its system user:`,
+    debianCluster === undefined
+      ? `PostgreSQL is released. ${role} As its system user:`
+      : `PostgreSQL is Debian's cluster ${debianCluster} again. ${role} As root:`,
     `  ${startCommand}`,
+    ...notes,
     `guacamole's files for it are in ${keptIn}. Remove them when you do not need them.`,
   ]
     .map((line) => `${withoutControls(line)}\n`)

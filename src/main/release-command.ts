@@ -1,13 +1,16 @@
 /** `guacamole release`: leaves a plain PostgreSQL on this host, with its configuration in its usual files. */
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { err, ok, type Result } from "../base/result.ts";
 import type { Released } from "../cli/released.ts";
+import { pathWord } from "../cluster/former-ways.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import { isRetentionSlot } from "../cluster/retention-slots.ts";
 import { renameDurably, writeDurably } from "../disk/durable-file.ts";
 import { inspectDataDirectory, majorOfData, unmarkDataDirectory } from "../postgres/data-directory.ts";
+import { signalProcess } from "../postgres/own-processes.ts";
 import { renderReleasedConf, usualPlaces } from "../postgres/released-config.ts";
+import { guardPointerOf, withoutGuard } from "../postgres/start-guard.ts";
 import { installationOf } from "../postgres/versions.ts";
 import { storePaths } from "../store/marker.ts";
 import { inspectStore } from "../store/recover.ts";
@@ -18,6 +21,15 @@ import type { MemberConfig, PostgresConfig } from "./config.ts";
 import { loadMemberConfig } from "./config-file.ts";
 import { reachSupervisor } from "./reach-supervisor.ts";
 import { alone } from "./recover-command.ts";
+import {
+  debiansPlaces,
+  formerOf,
+  freeName,
+  giveToDebian,
+  keepFormer,
+  liftGuards,
+  whyNotToDebian,
+} from "./release-former.ts";
 import { systemClock } from "./system-clock.ts";
 
 /** A clean shutdown writes a checkpoint. */
@@ -63,6 +75,8 @@ function whyNot(dataDir: string, { dataDir: dataDirectory }: PostgresConfig): st
   const paths = statePaths(dataDirectory);
   if (existsSync(paths.rewindMarkFile) || existsSync(paths.cloneMarkFile))
     return "its data is incomplete, because a rewind or a clone was interrupted: start guacamole, which completes it";
+  const closed = whyNotToDebian(formerOf(paths));
+  if (closed !== null) return closed;
   const { state } = inspectStore(storePaths(dataDir).database);
   if (state === null || state.members.length === 1 || (state.pauses ?? []).length > 0) return null;
   return "the other members would replace this PostgreSQL when it stops. Start guacamole, run 'guacamole pause --reason …', and stop it again";
@@ -80,7 +94,7 @@ async function stopEverything(
   supervisor.close();
   if (!stopped.ok) return err(`PostgreSQL does not stop: ${stopped.message}`);
   const holder = findLockHolder(paths);
-  if (holder !== null) process.kill(holder.pid, "SIGTERM");
+  if (holder !== null) signalProcess(holder, "SIGTERM");
   const untilMs = systemClock.nowMs() + END_MS_MAX;
   while (!lock.take()) {
     if (systemClock.nowMs() > untilMs)
@@ -100,7 +114,9 @@ function letGo(paths: StatePaths, binDirectory: string): Result<Released, string
   if (kept.value === null) return err("PostgreSQL was never configured here: there is nothing to keep");
   const { settings } = kept.value as { readonly settings: ManagedSettings };
   const refusesRevoked = existsSync(paths.revocationsFile);
-  const places = usualPlaces(dataDirectory, majorOfData(dataDirectory) ?? 0, refusesRevoked);
+  const former = formerOf(paths);
+  const usual = usualPlaces(dataDirectory, majorOfData(dataDirectory) ?? 0, refusesRevoked);
+  const places = former.debian === null ? usual : debiansPlaces(usual, former.debian);
   const copies = (["hbaFile", "identFile", "caFile", "certificateFile", "keyFile"] as const).map(
     (file) => [paths[file], places[file]] as const,
   );
@@ -109,19 +125,26 @@ function letGo(paths: StatePaths, binDirectory: string): Result<Released, string
     keepFormer(to);
     writeDurably(to, readFileSync(from, "utf8").replace(/^# Written by guacamole\..*\n/, ""));
   }
-  const base = keepFormer(places.configFile) ?? "";
-  writeDurably(places.configFile, renderReleasedConf(settings, base, places));
+  const text = renderReleasedConf(settings, baseOf(paths, usual.configFile), places);
+  keepFormer(usual.configFile);
+  if (former.debian === null) writeDurably(usual.configFile, text);
+  const debian = former.debian === null ? null : giveToDebian(paths, former.debian, text);
+  const notes = [...(debian?.notes ?? []), ...liftGuards(paths, former.others)];
+  rmSync(guardPointerOf(dataDirectory), { force: true });
   dropRetentionSlots(dataDirectory);
   unmarkDataDirectory(dataDirectory);
   const keptIn = freeName(`${stateDirectory}.released`);
   renameDurably(stateDirectory, keptIn);
   const { upstream } = settings;
   const isStandby = existsSync(join(dataDirectory, "standby.signal"));
+  const byHand = [join(binDirectory, "pg_ctl"), "-D", dataDirectory, "-l", `${dataDirectory}.log`];
   return ok({
     dataDirectory,
     follows: isStandby && upstream !== null ? `${upstream.host}:${upstream.port}` : null,
     isStandby,
-    startCommand: `${join(binDirectory, "pg_ctl")} -D ${dataDirectory} -l ${dataDirectory}.log start`,
+    startCommand: debian?.startCommand ?? [...byHand, "start"].map(pathWord).join(" "),
+    ...(debian === null ? {} : { debianCluster: debian.cluster }),
+    notes,
     keptIn,
   });
 }
@@ -134,18 +157,10 @@ function dropRetentionSlots(dataDirectory: string): void {
       renameDurably(join(slots, name), join(slots, `${name}.tmp`));
 }
 
-/** Keeps the first version of a file that is about to be replaced. @returns that version. Null: there was none. */
-function keepFormer(file: string): string | null {
-  const former = `${file}.before-release`;
-  if (!existsSync(former)) {
-    if (!existsSync(file)) return null;
-    writeDurably(former, readFileSync(file, "utf8"));
-  }
-  return readFileSync(former, "utf8");
-}
-
-function freeName(path: string): string {
-  let name = path;
-  for (let number = 2; existsSync(name); number += 1) name = `${path}-${number}`;
-  return name;
+/** The data directory's own settings. They are put aside first, because a release that was interrupted has replaced that file. */
+function baseOf({ stateDirectory }: StatePaths, baseFile: string): string {
+  const aside = join(stateDirectory, "base-at-release.conf");
+  if (!existsSync(aside))
+    writeDurably(aside, existsSync(baseFile) ? withoutGuard(readFileSync(baseFile, "utf8")) : "");
+  return readFileSync(aside, "utf8");
 }

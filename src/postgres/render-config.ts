@@ -244,6 +244,9 @@ export function renderPostgresqlConf(settings: ManagedSettings, places: ConfigPl
     line(["data_directory", places.dataDirectory]),
     line(["hba_file", places.hbaFile]),
     line(["ident_file", places.identFile]),
+    // Also on the command line. If the base file's guard had the last word, PostgreSQL would log an error at each reload.
+    line(["listen_addresses", settings.listenAddresses]),
+    line(["unix_socket_directories", settings.socketDirectory]),
     ...reloadableSettings(settings, places).map(line),
     "",
   ].join("\n");

@@ -10,6 +10,7 @@ import { join } from "node:path";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import { STANDBY_LIMITS, type StandbyLimit, WAL_SENDERS_MIN } from "../cluster/parameter-rules.ts";
 import { runProgram } from "./program.ts";
+import { withoutGuard } from "./start-guard.ts";
 
 /** The minimum values, by the control file. */
 export type StandbyLimits = Readonly<Record<StandbyLimit, number>>;
@@ -45,7 +46,7 @@ export async function renderRaisedLimits(options: {
   const { binDirectory, dataDirectory, commandLine, settings, needed } = options;
   const wanted = Object.entries(settings.parameters ?? {}).map(([name, value]) => `${name} = '${value}'`);
   const files = ["postgresql.conf", "postgresql.auto.conf"].map((name) => join(dataDirectory, name));
-  const texts = files.filter(existsSync).map((file) => readFileSync(file, "utf8"));
+  const texts = files.filter(existsSync).map((file) => withoutGuard(readFileSync(file, "utf8")));
   const doubtful = doubtfulLimits([...texts, wanted.join("\n")], needed);
   const raised = await Promise.all(
     doubtful.map(async (name) => {

@@ -14,7 +14,7 @@ import type { Parameters } from "../cluster/parameters.ts";
 import { writeDurably } from "../disk/durable-file.ts";
 import { AutoConfWatch, cleanAutoConf } from "../postgres/auto-conf.ts";
 import type { ReplicationConnection } from "../postgres/conninfo.ts";
-import { closeToOthers, isOpenToOthers, isToRecover } from "../postgres/data-directory.ts";
+import { closeToOthers, isOpenToOthers, isToRecover, ownDirectory } from "../postgres/data-directory.ts";
 import {
   type ConfigPlaces,
   hashSettings,
@@ -23,6 +23,7 @@ import {
   settledSettings,
 } from "../postgres/render-config.ts";
 import { renderHba, renderIdent } from "../postgres/render-hba.ts";
+import { isGuarded, writeGuard } from "../postgres/start-guard.ts";
 import { tryConfiguration } from "../postgres/try-config.ts";
 import type { AccessRules } from "./access-rules.ts";
 import { readJson } from "./json-file.ts";
@@ -205,11 +206,21 @@ export class Configuration {
     this.#isWritten = true;
     // A restore that is still to be recovered has its target there.
     if (!existsSync(this.#paths.dataDirectory) || isToRecover(this.#paths.dataDirectory)) return;
+    this.#keepGuard();
     const found = cleanAutoConf(this.#paths.dataDirectory, settledSettings(settings, places));
     for (const name of found) this.#takenOut.add(name);
     if (found.length === 0) return;
     this.#options.log.warn("supervisor.alter-system.undone", { names: found.join(", ") });
     this.#options.onDrift({ place: "alter-system", names: found, isLeft: false });
+  }
+
+  /** A clone, a rewind and a restore replace the guard's files in the data directory. A full disk holds up no promotion for it. */
+  #keepGuard(): void {
+    try {
+      if (ownDirectory(this.#paths.dataDirectory) !== null && isGuarded(this.#paths)) writeGuard(this.#paths);
+    } catch (error) {
+      this.#options.log.warn("supervisor.guard.not-written", { error: String(error) });
+    }
   }
 
   #write(file: string, text: string): void {

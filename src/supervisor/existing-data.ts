@@ -1,6 +1,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { type ExistingServer, OF_THE_OLD_FILES } from "../cluster/existing-server.ts";
+import type { FormerWays } from "../cluster/former-ways.ts";
 import type { MachineRequest } from "../cluster/machine-request.ts";
 import { ownerOf } from "../cluster/parameter-rules.ts";
 import { obstaclesOf } from "../cluster/takeover/servers.ts";
@@ -9,7 +10,8 @@ import { markDataDirectory } from "../postgres/data-directory.ts";
 import { baseFileOf, readExistingServer, writeCheckpoint } from "../postgres/existing-server.ts";
 import { directoryId, postgresIn } from "../postgres/own-processes.ts";
 import { type ExistingDataOptions, takeOverStandby } from "./existing-standby.ts";
-import { managerOf } from "./other-manager.ts";
+import { closeFormerWays, completeClosing, findFormerWays, prepareClosing } from "./former/closing.ts";
+import { managerOf, serviceOf } from "./other-manager.ts";
 import { readPidFile } from "./postmaster.ts";
 import { RequestRefused } from "./refused.ts";
 
@@ -54,6 +56,25 @@ export class ExistingData {
     return { ...server, service: serviceOf(file.pid), manager: managerOf(paths.dataDirectory) };
   }
 
+  /** @param configFile that of the running server. */
+  formerWays(configFile?: string): Promise<FormerWays> {
+    return findFormerWays(this.#options.paths, configFile);
+  }
+
+  /** On a host whose data is the cluster's. @throws {RequestRefused} with what stays open. */
+  async closeFormerWays(): Promise<void> {
+    try {
+      await closeFormerWays(this.#options);
+    } finally {
+      this.#options.configuration.apply();
+    }
+  }
+
+  /** @throws {RequestRefused} while a takeover has left a former way open. */
+  beforeStart(): Promise<void> {
+    return completeClosing(this.#options);
+  }
+
   /**
    * Makes the data the cluster's and stops the server that runs on it: it starts again as every member's does. The mark is written
    * last, so that a takeover that was cut short leaves a server that can be started as before.
@@ -78,6 +99,7 @@ export class ExistingData {
         ({ name }) => ownerOf(name) === null && !OF_THE_OLD_FILES.has(name),
       );
       if (obstacles.length > 0) throw new RequestRefused("unavailable", obstacles.join(" "));
+      await prepareClosing(paths, server.configFile);
       const baseFile = join(paths.dataDirectory, "postgresql.conf");
       const isInForce = server.configFile === baseFile;
       const present = existsSync(baseFile) ? readFileSync(baseFile, "utf8") : null;
@@ -90,17 +112,8 @@ export class ExistingData {
       markDataDirectory(paths.dataDirectory, clusterId);
       log.info("supervisor.data.taken-over", { version: server.version, service: server.service });
     }
+    await closeFormerWays(this.#options);
     if (!(await postmaster.stop("fast", STOP_MS_MAX)))
       throw new RequestRefused("unavailable", "the server that ran there does not end");
-  }
-}
-
-/** By its control group, which systemd names after the service. */
-function serviceOf(pid: number): string | null {
-  try {
-    return /\/([^/\n]+\.service)(?:\/|$)/m.exec(readFileSync(`/proc/${pid}/cgroup`, "utf8"))?.[1] ?? null;
-  } catch {
-    // It has ended, or is not ours to see: the service is only named to people.
-    return null;
   }
 }

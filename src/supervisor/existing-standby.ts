@@ -1,6 +1,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { assert } from "../base/assert.ts";
+import type { Clock } from "../base/clock.ts";
 import type { ClusterId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import { type StandbyToBe, whyNoStandby } from "../cluster/existing-data.ts";
@@ -11,6 +12,7 @@ import { askPrimary, COPIED_FILES, type PrimaryAnswer, readStandby } from "../po
 import type { Installation } from "../postgres/versions.ts";
 import type { Configuration } from "./configuration.ts";
 import type { CurrentTask } from "./current-task.ts";
+import { closeFormerWays, prepareClosing } from "./former/closing.ts";
 import type { LocalData } from "./local-data.ts";
 import { managerOf } from "./other-manager.ts";
 import type { Postmaster } from "./postmaster.ts";
@@ -28,6 +30,7 @@ export interface ExistingDataOptions {
   readonly data: LocalData;
   readonly bench: CurrentTask;
   readonly postmaster: Postmaster;
+  readonly clock: Clock;
   readonly log: Log;
 }
 
@@ -60,6 +63,7 @@ export async function takeOverStandby(
   const { signal } = bench.beginCancellable(standby.epoch);
   try {
     const { files } = await requireSameHistory(options, standby, signal);
+    await prepareClosing(paths);
     if (signal.aborted) throw new RequestRefused("pledged", "it was cancelled");
     if (!(await postmaster.endStranger(STOP_MS_MAX)))
       throw new RequestRefused("running", "the standby that runs there does not end");
@@ -76,6 +80,7 @@ export async function takeOverStandby(
     data.forgetControl();
     data.forgetNoted();
     log.info("supervisor.standby.taken-over", { epoch: standby.epoch });
+    await closeFormerWays(options);
   } finally {
     bench.finish();
   }

@@ -28,14 +28,21 @@ export function findLockHolder(paths: Pick<StatePaths, "lockFile" | "supervisorL
   return null;
 }
 
+/** In another container the same path is another file. The path is compared first, because other files may be on a disk that hangs. */
 function hasLocked(pid: string, lockFile: string): boolean {
   return readdirSync(`/proc/${pid}/fd`).some((file) =>
     seen(
       () =>
         readlinkSync(`/proc/${pid}/fd/${file}`) === lockFile &&
+        isSameFile(`/proc/${pid}/fd/${file}`, lockFile) &&
         /^lock:.* FLOCK /m.test(readFileSync(`/proc/${pid}/fdinfo/${file}`, "utf8")),
     ),
   );
+}
+
+function isSameFile(one: string, other: string): boolean {
+  const [a, b] = [statSync(one, { bigint: true }), statSync(other, { bigint: true })];
+  return a.dev === b.dev && a.ino === b.ino;
 }
 
 /** A member opens this file as the output of each supervisor that it starts (`spawn.ts`), and renames it when it is long. */

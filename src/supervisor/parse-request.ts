@@ -78,6 +78,7 @@ function parseRequest(fields: Fields): SupervisorRequest {
       };
     case "reload":
     case "discard-aside":
+    case "close-former-ways":
     case "list-forks":
     case "hand-over":
     case "describe-machine":

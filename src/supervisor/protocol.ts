@@ -92,6 +92,8 @@ export type SupervisorRequest =
   | { readonly kind: "describe-existing" }
   /** All that the plan of a takeover needs to know of this host: the answer has `host`. */
   | { readonly kind: "describe-host" }
+  /** Closes the former ways to start data that is the cluster's, also beside a running server. Refused with what stays open. */
+  | { readonly kind: "close-former-ways" }
   /** What was kept before rewinds: the answer has `forks`. */
   | { readonly kind: "list-forks" }
   /** How far the archive has all WAL. Null: there is no archive. */

@@ -175,12 +175,7 @@ export class Supervisor {
       log,
     };
     this.#existing = new ExistingData({ ...parts, postmaster: this.#postmaster });
-    this.#questions = new HostQuestions({
-      paths,
-      installation,
-      access: this.#access,
-      existing: this.#existing,
-    });
+    this.#questions = new HostQuestions({ ...parts, access: this.#access, existing: this.#existing });
     this.#cloning = new Cloning({ ...parts, endStandby: () => this.#endStandby() });
     this.#rewinding = new Rewinding(parts);
     this.#fetching = new Fetching({ ...parts, endStandby: () => this.#endStandby() });
@@ -371,6 +366,8 @@ export class Supervisor {
         return this.#bench.enqueue(() => this.#cloning.initdb(request));
       case "take-over":
         return this.#bench.enqueue(() => this.#existing.takeOver(request));
+      case "close-former-ways":
+        return this.#bench.enqueue(() => this.#existing.closeFormerWays());
       case "clone":
         return this.#bench.enqueue(() => this.#cloning.clone(request));
       case "rewind":
@@ -500,6 +497,7 @@ export class Supervisor {
   }
 
   async #start(epoch: Epoch, stopCountWhenAsked: number): Promise<void> {
+    await this.#existing.beforeStart();
     await this.#watch.lookAnew();
     refuseIf(refuseStale(this.#promises.current, epoch));
     this.#data.requireOurs("start");

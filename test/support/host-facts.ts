@@ -31,6 +31,14 @@ export const EXISTING: ExistingServer = {
   manager: null,
 };
 
+export const NO_FORMER_WAYS: HostFacts["former"] = {
+  configurations: [],
+  units: [],
+  whyNoUnits: null,
+  manager: null,
+  guardLine: "include_if_exists = '/data.guacamole/guard-former.conf'",
+};
+
 export function hostFactsOf(
   server: Result<ExistingServer, string>,
   more: Partial<HostFacts> = {},
@@ -40,6 +48,7 @@ export function hostFactsOf(
     server,
     patroni: null,
     replication: null,
+    former: NO_FORMER_WAYS,
     ...more,
   };
 }

@@ -2,6 +2,7 @@
 import type { Result } from "../../base/result.ts";
 import type { ExistingData } from "../existing-data.ts";
 import type { ExistingServer } from "../existing-server.ts";
+import type { FormerWays } from "../former-ways.ts";
 import type { Member } from "../member.ts";
 import type { ClusterState } from "../state.ts";
 import type { PatroniFacts } from "./patroni/facts.ts";
@@ -15,6 +16,7 @@ export interface HostFacts {
   readonly patroni: PatroniFacts | null;
   /** Null: no server was read. */
   readonly replication: ReplicationFacts | null;
+  readonly former: FormerWays;
 }
 
 export interface TakeoverHost {

@@ -1,4 +1,5 @@
 /** The plan of a takeover. `adopt --dry-run` shows it, and `adopt` carries out the same one. */
+import { planFormerWays } from "./former-ways.ts";
 import type { Takeover } from "./host.ts";
 import type { PlanPart } from "./part.ts";
 import { planServers } from "./servers.ts";
@@ -9,6 +10,7 @@ export type TakeoverPlan = Required<PlanPart>;
 const PARTS: readonly ((takeover: Takeover) => PlanPart)[] = [
   // One on each line, in the order in which people read them.
   planServers,
+  planFormerWays,
   planSlots,
 ];
 

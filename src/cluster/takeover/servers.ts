@@ -12,9 +12,6 @@ export function planServers(takeover: Takeover): PlanPart {
     .map(({ name }) => name);
   return {
     toDo: [
-      ...(server.service === null
-        ? []
-        : [`Before a reboot, disable the old service: systemctl disable ${server.service}`]),
       ...(elsewhere.length === 0
         ? []
         : [

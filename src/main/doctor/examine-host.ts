@@ -13,6 +13,7 @@ import { systemClock } from "../system-clock.ts";
 import { examineClock } from "./clock.ts";
 import { examineDisk } from "./disk.ts";
 import { examineFiles } from "./files.ts";
+import { examineFormerWays } from "./former-ways.ts";
 import { examineAddresses, examinePorts } from "./network.ts";
 import { examineData, examinePrograms, examineWatchdog } from "./postgres.ts";
 import { examineRemoveIpc } from "./remove-ipc.ts";
@@ -38,6 +39,7 @@ export async function examineHost(
     ...(postgres === null
       ? []
       : [examineData(postgres, installation), await examineDisk("PostgreSQL's disk", postgres.dataDir)]),
+    ...(postgres === null ? [] : await examineFormerWays(postgres)),
     await examineDisk("member's disk", dataDir),
     ...examineFiles(config, systemClock.wallMs()),
     ...(await examinePorts(config)),

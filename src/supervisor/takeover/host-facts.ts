@@ -22,5 +22,6 @@ export async function readHostFacts(
     replication: server.ok
       ? await readReplicationFacts(installation.binDirectory, paths.dataDirectory)
       : null,
+    former: await existing.formerWays(server.ok ? server.value.configFile : undefined),
   };
 }

@@ -205,6 +205,14 @@ function dataDirOf(document: Section): string | null {
   return typeof path === "string" ? path : null;
 }
 
+/** `data_dir` in a file, a directory of files, or a text. Null: it is not said, or cannot be read. */
+export function patronisDataDir(
+  source: { readonly path: string } | { readonly text: string },
+): string | null {
+  const document = "path" in source ? load(source.path) : parse(source.text);
+  return document === null ? null : dataDirOf(document);
+}
+
 function isSame(one: string, other: string): boolean {
   const id = directoryId(one);
   return id !== null && id === directoryId(other);

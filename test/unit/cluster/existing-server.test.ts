@@ -7,16 +7,15 @@ import { takeoverOf } from "../../support/takeover.ts";
 const planTakeover = (...hosts: Parameters<typeof takeoverOf>) => plan(takeoverOf(...hosts));
 
 describe("a PostgreSQL that ran before guacamole", () => {
-  test("has its service, standbys and slots named, since they are left to people", () => {
+  test("has its standbys and slots named, since they are left to people", () => {
     const server = {
       ...EXISTING,
-      service: "postgresql@17-main.service",
       standbys: [{ name: "db2", address: "10.0.0.9", state: "streaming" }],
       slots: [{ name: "debezium", isLogical: true, usedBy: null }],
     };
     const { toDo } = planTakeover(server);
-    expect(toDo).toHaveLength(3);
-    expect(toDo.join()).toMatch(/disable postgresql@17-main\.service.*db2.*debezium/);
+    expect(toDo).toHaveLength(2);
+    expect(toDo.join()).toMatch(/db2.*debezium/);
   });
 
   test("has only those slots dropped that a member's standby uses for certain", () => {

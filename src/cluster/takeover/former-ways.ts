@@ -1,0 +1,55 @@
+import { leftToRoot, sentenceOf, unknownUnits } from "../former-ways.ts";
+import type { Takeover, TakeoverHost } from "./host.ts";
+import type { PlannedChange, PlanPart } from "./part.ts";
+
+/** What guacamole changes on each host, and what it leaves to root. */
+export function planFormerWays({ primary, others }: Takeover): PlanPart {
+  const hosts = [primary, ...others];
+  return {
+    changes: [...hosts.flatMap(changesOn), OWN_FILE],
+    warnings: hosts.flatMap(({ member, facts: { former } }) =>
+      former.whyNoUnits === null ? [] : [`On ${member.name} ${unknownUnits(former.whyNoUnits)}.`],
+    ),
+    obstacles: hosts.flatMap(({ member, data, facts: { former } }) =>
+      // The manager of a host with data is named with its server.
+      leftToRoot(data == null ? former : { ...former, manager: null }).map(
+        (way) => `On ${member.name}, ${sentenceOf(way)}`,
+      ),
+    ),
+  };
+}
+
+const OWN_FILE: PlannedChange = {
+  member: null,
+  subject: "postgresql.conf in the data directory",
+  before: "starts a server",
+  after: "starts none without guacamole",
+  why: "pg_ctl or an old service would start a second primary. Copies from backups and pg_upgrade still start. Hosts that join later are closed in the same way, start.conf included",
+};
+
+function changesOn({ member, facts: { former } }: TakeoverHost): readonly PlannedChange[] {
+  return former.configurations.flatMap(({ file, isGuarded, isWritable, start }) => [
+    ...(start === null || start.mode === "disabled" || !start.isWritable
+      ? []
+      : [
+          {
+            member: member.name,
+            subject: start.file,
+            before: start.mode,
+            after: "disabled",
+            why: "Debian's service and pg_ctlcluster would start a second primary. 'guacamole release' sets it back",
+          },
+        ]),
+    ...(isGuarded || !isWritable
+      ? []
+      : [
+          {
+            member: member.name,
+            subject: file,
+            before: "starts a server",
+            after: "is not read, and starts none",
+            why: "Changes to it and to the files beside it have no effect any more, and pg_lsclusters says 'down'. It gets a note at its top, and one line at its end",
+          },
+        ]),
+  ]);
+}

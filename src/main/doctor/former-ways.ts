@@ -1,0 +1,31 @@
+import { existsSync } from "node:fs";
+import { messageOf } from "../../base/message-of.ts";
+import type { HostFinding } from "../../cli/host-finding.ts";
+import { openWays, unknownUnits } from "../../cluster/former-ways.ts";
+import { ownDirectory } from "../../postgres/data-directory.ts";
+import { guardFileOf } from "../../postgres/start-guard.ts";
+import { findFormerWays } from "../../supervisor/former/closing.ts";
+import { statePaths } from "../../supervisor/state-directory.ts";
+import type { PostgresConfig } from "../config.ts";
+
+/** What else would start the cluster's data on this host. Before a takeover, its plan says that. */
+export async function examineFormerWays({ dataDir }: PostgresConfig): Promise<readonly HostFinding[]> {
+  const doubt = (detail: string, hint: string | null): HostFinding => ({
+    subject: "former service",
+    state: "doubtful",
+    detail,
+    hint,
+  });
+  try {
+    const paths = statePaths(dataDir);
+    if (ownDirectory(paths.dataDirectory) === null) return [];
+    const ways = await findFormerWays(paths);
+    const hasGuard = existsSync(guardFileOf(paths));
+    return [
+      ...openWays(ways, hasGuard).map(({ what, remedy }) => doubt(what, remedy)),
+      ...(ways.whyNoUnits === null || !hasGuard ? [] : [doubt(unknownUnits(ways.whyNoUnits), null)]),
+    ];
+  } catch (error) {
+    return [doubt(`it is not known what else starts PostgreSQL: ${messageOf(error)}`, null)];
+  }
+}
