@@ -1,8 +1,9 @@
 /** Shows a PostgreSQL that runs on a member's host without guacamole, and what a takeover would change. */
 import { Elysia, t } from "elysia";
-import { OF_THE_OLD_FILES } from "../cluster/existing-server.ts";
 import { ownerOf } from "../cluster/parameter-rules.ts";
+import { shownSetting } from "../cluster/takeover/parameters.ts";
 import { fateOfOthers } from "../cluster/takeover/servers.ts";
+import { keptSettings } from "../cluster/takeover/settings.ts";
 import { namedMember } from "./cluster-routes.ts";
 import { readSnapshot } from "./cluster-snapshot.ts";
 import { lookAndPlan, type PlannedTakeover } from "./existing-server.ts";
@@ -34,7 +35,10 @@ function describeExisting({ takeover, plan }: PlannedTakeover): ExistingServerDo
   const { version, service, databases, tablespaces, slots, standbys, extensions, refusedWal } =
     takeover.server;
   const { changes, warnings, toDo, obstacles } = plan;
-  const settings = takeover.server.settings.filter(({ name }) => !OF_THE_OLD_FILES.has(name));
+  const settings = takeover.server.settings.map((each) => ({
+    ...each,
+    value: shownSetting(each.name, each.value),
+  }));
   return {
     version,
     service,
@@ -44,7 +48,7 @@ function describeExisting({ takeover, plan }: PlannedTakeover): ExistingServerDo
     standbys: standbys.map(({ name, address, state }) => ({ name, address, state })),
     extensions: [...extensions],
     refusedWal,
-    kept: settings.flatMap(({ name, value }) => (ownerOf(name) === null ? [{ name, value }] : [])),
+    kept: keptSettings(settings).map(({ name, value }) => ({ name, value })),
     replaced: settings.flatMap(({ name, value }) => {
       const by = ownerOf(name);
       return by === null ? [] : [{ name, value, by }];

@@ -2,6 +2,8 @@
 import { isSameJson } from "../base/json-hash.ts";
 import { err } from "../base/result.ts";
 import type { Member } from "../cluster/member.ts";
+import { parametersOf } from "../cluster/parameters.ts";
+import type { ClusterSpec } from "../cluster/spec.ts";
 import type { Takeover, TakeoverChoices, TakeoverHost } from "../cluster/takeover/host.ts";
 import { planTakeover, type TakeoverPlan } from "../cluster/takeover/plan.ts";
 import { changeSpec } from "./change-spec.ts";
@@ -42,7 +44,29 @@ export async function lookAndPlan(
   if (!server.ok) throw notTakenOver(member, server.error);
   const others = hosts.filter((host) => host !== primary);
   const takeover = { state: snapshot.state, primary, server: server.value, others, choices };
-  return { takeover, plan: planTakeover(takeover, planRules(takeover), { obstacles: silent }) };
+  const plan = planTakeover(takeover, planRules(takeover), { obstacles: silent });
+  const unfit = await tryOnHosts(ports, hosts, plan.spec(snapshot.state.spec));
+  return { takeover, plan: { ...plan, obstacles: [...plan.obstacles, ...unfit] } };
+}
+
+/** Each host may become the primary's, so each needs the libraries, locales, directories and memory that the parameters name. */
+async function tryOnHosts(
+  ports: ApiPorts,
+  hosts: readonly TakeoverHost[],
+  { postgres }: ClusterSpec,
+): Promise<readonly string[]> {
+  const tried = hosts.map(async ({ member: { id, name } }) => {
+    const result = await ports.tryParameters(id, parametersOf(postgres?.parameters, id, "primary") ?? {});
+    if (result.kind === "fits") return [];
+    return result.kind === "refused"
+      ? [
+          `PostgreSQL on ${name} would not start with these settings: ${result.why}. Give that host what they need, or change them.`,
+        ]
+      : [
+          `It is not known whether PostgreSQL on ${name} starts with these settings: ${result.why}. Try again.`,
+        ];
+  });
+  return (await Promise.all(tried)).flat();
 }
 
 /**

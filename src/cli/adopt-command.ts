@@ -1,12 +1,12 @@
 import type { OperationDocument } from "../api/event-documents.ts";
 import type { ExistingServerDocument } from "../api/existing-server-documents.ts";
-import { renderBytes } from "../base/byte-size.ts";
 import { clientCommand, openClient, printResult } from "./client-command.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 import { followOperation } from "./follow-operation.ts";
 import type { CliPorts } from "./ports.ts";
 import { renderOperation } from "./render-status.ts";
-import { renderTable, withoutControls } from "./render-table.ts";
+import { withoutControls } from "./render-table.ts";
+import { renderExisting } from "./render-takeover.ts";
 
 /** `guacamole adopt` */
 export function adoptCommand(ports: CliPorts) {
@@ -42,6 +42,7 @@ export function adoptCommand(ports: CliPorts) {
       const body = { method: "existing", primary: member };
       const begun = await client.post<OperationDocument>("/v1/cluster/initialize", body, {
         idempotencyKey: ports.newId(),
+        deadlineMs: LOOK_MS,
       });
       const operation = options.wait ? await followOperation(ports, client, begun) : begun;
       printResult(ports, options.output, operation, (value) =>
@@ -55,76 +56,18 @@ function renderAdopted(member: string, { toDo }: ExistingServerDocument): string
   return [done, ...toDo].map((line) => `${withoutControls(line)}\n`).join("");
 }
 
-/** Longer than the member waits for the running server. */
-const LOOK_MS = 30_000;
+/** Longer than the member waits for the hosts, and for their trials of the parameters. */
+const LOOK_MS = 60_000;
 
 async function confirm(ports: CliPorts, member: string, existing: ExistingServerDocument): Promise<void> {
-  const what = `PostgreSQL on ${member} is restarted: its clients are disconnected for some seconds`;
+  const what = `A takeover restarts PostgreSQL on ${member}, and disconnects its clients for some seconds`;
   if (!ports.terminal.isInteractive)
-    throw new CliError(EXIT.usage, `${what}; nothing was changed`, "In a script: --yes, after --dry-run.");
+    throw new CliError(
+      EXIT.usage,
+      `${what}. It needs a confirmation; nothing was changed`,
+      "In a script: --yes, after --dry-run.",
+    );
   ports.terminal.err(`${renderExisting(existing)}\n`);
   const typed = await ports.readLine(`${what}. Take it over? [y/N] `);
   if (typed?.trim().toLowerCase() !== "y") throw new CliError(EXIT.refused, "nothing was changed");
-}
-
-function list(title: string, all: readonly string[]): readonly string[] {
-  return all.length === 0 ? [] : [`${title}: ${all.join(", ")}`];
-}
-
-function renderExisting(server: ExistingServerDocument): string {
-  const { version, service, databases, tablespaces, standbys, slots, extensions, refusedWal } = server;
-  const { kept, replaced, others, changes, warnings, toDo, obstacles } = server;
-  const bytes = databases.reduce((sum, each) => sum + each.bytes, 0);
-  const names = databases.map(({ name }) => name).join(", ");
-  const about = [
-    `PostgreSQL ${version}${service === null ? "" : `, started by ${service}`}`,
-    `databases: ${names} (${renderBytes(bytes)})`,
-    ...list("tablespaces", tablespaces),
-    ...list("extensions, whose packages all hosts need", extensions),
-    ...list(
-      "standbys",
-      standbys.map(({ name, address, state }) => `${name} (${address ?? "this host"}, ${state})`),
-    ),
-    ...list(
-      "replication slots",
-      slots.map(({ name, usedBy }) => `${name} (${usedBy === null ? "unused" : `used by ${usedBy}`})`),
-    ),
-    ...(refusedWal === null ? [] : [`its archive refuses ${refusedWal}`]),
-  ];
-  const section = (title: string, text: string) => (text === "" ? "" : `\n${title}\n${text}`);
-  const lines = (texts: readonly string[]) => texts.map((text) => `  ${withoutControls(text)}\n`).join("");
-  return [
-    about.map((line) => `${withoutControls(line)}\n`).join(""),
-    section(
-      "These settings stay:",
-      kept.length === 0
-        ? ""
-        : renderTable(
-            ["setting", "value"],
-            kept.map(({ name, value }) => [name, value]),
-          ),
-    ),
-    section(
-      "Guacamole sets these itself:",
-      replaced.length === 0
-        ? ""
-        : renderTable(
-            ["setting", "value now", "from then on"],
-            replaced.map(({ name, value, by }) => [name, value, by]),
-          ),
-    ),
-    section(
-      "This changes:",
-      lines(
-        changes.map(
-          ({ member, subject, before, after, why }) =>
-            `${member === null ? "" : `${member}: `}${subject}: ${before} -> ${after} (${why})`,
-        ),
-      ),
-    ),
-    section("Take note:", lines(warnings)),
-    section("The other members:", lines(others)),
-    section("Left for you to do:", lines(toDo)),
-    section("It cannot be taken over as it is:", lines(obstacles)),
-  ].join("");
 }

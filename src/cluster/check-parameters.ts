@@ -237,6 +237,8 @@ export function isInEffect(desired: DesiredParameter, setting: ServerSetting): b
   // PostgreSQL shows this while it archives nothing, whatever the files say.
   if (setting.name === "archive_command" && setting.setting === "(disabled)") return null;
   if (setting.name === USED_BY_GUACAMOLE) return null;
+  // PostgreSQL shows the size that it has computed for these values.
+  if (setting.source === "override" && /^(?:-1|0)$/.test(desired.value.trim())) return true;
   const normalized = normalizeValue(desired.value, setting);
   return normalized.ok ? isSameValue(normalized.value, setting) : null;
 }

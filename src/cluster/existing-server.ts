@@ -1,5 +1,7 @@
 /** What a PostgreSQL that ran before guacamole came says of itself. Members of release 0.3.0 read it, too. */
 
+import type { ServerSetting } from "./server-settings.ts";
+
 export interface ExistingServer {
   readonly version: string;
   /** It follows another server. */
@@ -11,6 +13,10 @@ export interface ExistingServer {
   readonly ident: string;
   /** What its files and its command line set, with units. */
   readonly settings: readonly ExistingSetting[];
+  /** All of them, also those with defaults. Absent: not known. */
+  readonly parameters?: readonly ExistingParameter[];
+  /** Values in its files that are not in force. Absent: not known. */
+  readonly pending?: readonly { readonly name: string; readonly value: string }[];
   readonly databases: readonly { readonly name: string; readonly bytes: number }[];
   /** Each with its directory. */
   readonly tablespaces: readonly string[];
@@ -47,5 +53,5 @@ export interface ExistingSetting {
   readonly source: "file" | "command-line" | "alter-system";
 }
 
-/** Settings that say where the old files are: they mean nothing to a server that has files of its own. */
-export const OF_THE_OLD_FILES: ReadonlySet<string> = new Set(["external_pid_file", "stats_temp_directory"]);
+/** A parameter with the value in force. The name is in lower case. */
+export type ExistingParameter = Pick<ServerSetting, "name" | "setting" | "unit" | "type" | "choices">;

@@ -333,7 +333,10 @@ class Reader {
     const listenKey = `${section}.listen`;
     const advertiseKey = `${section}.advertise`;
     const said = this.text(listenKey) ?? fallback;
-    const listen = parseHostPort(said);
+    // PostgreSQL opens "::" for IPv6 alone, so both kinds need its own word.
+    const isEvery = section === "postgres" && said.startsWith("*:");
+    const parsed = parseHostPort(isEvery ? said.replace("*", "0.0.0.0") : said);
+    const listen = isEvery && parsed !== null ? { ...parsed, host: "*" } : parsed;
     if (listen === null) {
       this.fail(listenKey, noHostPort(said, "0.0.0.0:8008 or [::]:8008"));
       return { listen: { host: "127.0.0.1", port: 1 }, advertise: "" };
@@ -610,5 +613,5 @@ function refuseSharedPorts(reader: Reader, listens: Readonly<Record<string, Host
 }
 
 function isWildcard(host: string): boolean {
-  return host === "0.0.0.0" || host === "::";
+  return host === "0.0.0.0" || host === "::" || host === "*";
 }

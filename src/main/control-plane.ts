@@ -43,7 +43,13 @@ import type { ClientCertificateListener } from "./client-certificate-listener.ts
 import { Hooks } from "./hooks.ts";
 import { formatHostPort } from "./host-port.ts";
 import { beginIncarnation } from "./incarnation.ts";
-import { linkSupervisor, localPostgres, serverHere, supervisorStart } from "./local-postgres.ts";
+import {
+  linkSupervisor,
+  localPostgres,
+  ownSettingsHere,
+  serverHere,
+  supervisorStart,
+} from "./local-postgres.ts";
 import { answerMember, type CalledMember, mayHandOver } from "./member-calls.ts";
 import { readMemberTls } from "./member-files.ts";
 import { keepName } from "./member-name.ts";
@@ -325,6 +331,7 @@ async function startLoops(
       local === null || probe === null
         ? null
         : (deadlineMs) => readUnloggedTables({ ...local.settings, clock }, probe.home, deadlineMs),
+    ownSettings: ownSettingsHere(config.postgres, config.name),
     hooks,
     catalogLoop,
     powerfulRoles,

@@ -1,19 +1,25 @@
 /** The PostgreSQL beside this member: its supervisor, and how to ask it. */
 
+import { accessSync, constants } from "node:fs";
 import type { LocalPostgres } from "../agent/ports.ts";
 import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/message-of.ts";
+import type { OwnSettings } from "../cluster/takeover/host.ts";
 import { majorOfData } from "../postgres/data-directory.ts";
 import type { Probe, ProbeOptions } from "../postgres/probe.ts";
+import { usualPlaces } from "../postgres/released-config.ts";
 import { hashSettings } from "../postgres/render-config.ts";
+import { ownSettingsOf } from "../postgres/takeover/own-settings.ts";
 import { installationOf } from "../postgres/versions.ts";
 import { storePaths } from "../store/marker.ts";
 import { keyKeptElsewhere, storeKeyPathOf } from "../store/store-key.ts";
+import { statePaths } from "../supervisor/state-directory.ts";
 import { defaultSocketPath } from "../supervisor/supervise.ts";
 import type { PostgresConfig } from "./config.ts";
 import { readMemberTls } from "./member-files.ts";
 import { CannotStart, type MemberProcessOptions } from "./member-options.ts";
 import { SupervisorLink, type SupervisorLinkOptions } from "./supervisor-link.ts";
+import { tryPort } from "./try-port.ts";
 
 /** How long sessions may hold up the stop of a removed member's PostgreSQL before it becomes an immediate one. */
 const RETIRE_STOP_MS = 10_000;
@@ -79,16 +85,39 @@ export function localPostgres(
   supervisor: SupervisorLink,
   probe: Probe,
 ): LocalPostgres {
-  return {
-    supervisor,
-    probe,
-    settings: {
-      listenAddresses: postgres.listen.host,
-      port: postgres.listen.port,
-      socketDirectory: postgres.socketDir,
-    },
-    hashSettings,
+  return { supervisor, probe, settings: localSettings(postgres), hashSettings };
+}
+
+function localSettings({ listen, socketDir }: PostgresConfig): LocalPostgres["settings"] {
+  return { listenAddresses: listen.host, port: listen.port, socketDirectory: socketDir };
+}
+
+/** Says what guacamole would set on this host. Null: it has no PostgreSQL. */
+export function ownSettingsHere(
+  postgres: PostgresConfig | null,
+  memberName: string,
+): (() => OwnSettings) | null {
+  if (postgres === null) return null;
+  return () => {
+    const paths = statePaths(postgres.dataDir);
+    const places = { ...usualPlaces(postgres.dataDir, majorOfData(postgres.dataDir) ?? 0, false), ...paths };
+    const own = ownSettingsOf({ memberName, ...localSettings(postgres) }, places);
+    return {
+      ...own,
+      whyNoPort: tryPort(postgres.listen)?.code ?? null,
+      canMakeSocket: mayWrite(postgres.socketDir),
+    };
   };
+}
+
+function mayWrite(directory: string): boolean {
+  try {
+    accessSync(directory, constants.W_OK | constants.X_OK);
+    return true;
+  } catch {
+    // Missing or closed: the remedy is the same.
+    return false;
+  }
 }
 
 /** Of a member that was removed: nobody shall read from a server that follows no more. Its data is left as it is. */

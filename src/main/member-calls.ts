@@ -19,7 +19,7 @@ import type { AccessLines } from "../cluster/managed-settings.ts";
 import type { Parameters } from "../cluster/parameters.ts";
 import type { RestoreQuestion, RestoreReport } from "../cluster/restore.ts";
 import type { ServerSettings, TriedParameters } from "../cluster/server-settings.ts";
-import type { HostFacts } from "../cluster/takeover/host.ts";
+import type { HostFacts, OwnSettings } from "../cluster/takeover/host.ts";
 import type { UnloggedTables } from "../cluster/unlogged-tables.ts";
 import type { Probe } from "../postgres/probe.ts";
 import type { SupervisorRequest } from "../supervisor/protocol.ts";
@@ -32,6 +32,7 @@ export interface CalledMember {
   readonly supervisor: SupervisorLink | null;
   readonly probe: Probe | null;
   readonly unloggedTables: ((deadlineMs: number) => Promise<UnloggedTables>) | null;
+  readonly ownSettings: (() => OwnSettings) | null;
   readonly catalogLoop: CatalogLoop | null;
   readonly hooks: Hooks | null;
   readonly memberName: string;
@@ -81,8 +82,8 @@ async function askSupervisor({ supervisor }: CalledMember, request: SupervisorRe
 const FORKS_MS = 8_000;
 /** PostgreSQL reads rules in a tenth of a second; one trial may wait for another. */
 const TRIAL_MS = 8_000;
-/** Longer than a trial may take, shorter than whoever asked waits. */
-const TRY_MS = 10_000;
+/** Longer than a trial may take, with an initdb on an empty host; shorter than whoever asked waits. */
+const TRY_MS = 25_000;
 const SETTINGS_MS = 3_000;
 
 export const LIST_FORKS: MemberCall<null, { readonly forks: readonly Fork[] }> = {
@@ -137,7 +138,7 @@ export const DESCRIBE_HOST: MemberCall<null, HostFacts> = {
   answer: async (called) => {
     const { host } = await askSupervisor(called, { kind: "describe-host" }, DESCRIBE_HOST.deadlineMs);
     if (host === undefined) throw new Error("its supervisor runs an older release");
-    return host;
+    return called.ownSettings === null ? host : { ...host, own: called.ownSettings() };
   },
 };
 

@@ -4,9 +4,9 @@ import { join } from "node:path";
 import { parseJson } from "../base/nesting.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import { quoteConninfoValue } from "../cluster/conninfo-value.ts";
-import type { ExistingServer, ExistingSetting } from "../cluster/existing-server.ts";
+import type { ExistingServer } from "../cluster/existing-server.ts";
 import { runProgram } from "./program.ts";
-import { quoteSetting } from "./render-config.ts";
+import { PARAMETERS_QUERY, type ParameterRow, settingsInForce } from "./takeover/settings-in-force.ts";
 
 /** Where it takes connections on this host. */
 export interface ExistingSocket {
@@ -16,11 +16,7 @@ export interface ExistingSocket {
 
 const CONNECT_SECONDS = 5;
 
-/**
- * In one row. `current_setting` says each value with its unit, as a file may say it.
- *
- * @see https://www.postgresql.org/docs/current/view-pg-settings.html
- */
+/** In one row. */
 const EXISTING_QUERY = `
   SELECT
     current_setting('server_version') AS version,
@@ -29,23 +25,7 @@ const EXISTING_QUERY = `
     current_setting('config_file') AS "configFile",
     pg_read_file(current_setting('hba_file')) AS hba,
     pg_read_file(current_setting('ident_file')) AS ident,
-    (SELECT coalesce(json_agg(json_build_object('name', lower(name), 'value', value, 'source', CASE
-          WHEN is_typed THEN 'command-line'
-          WHEN sourcefile LIKE '%/postgresql.auto.conf' THEN 'alter-system'
-          ELSE 'file' END) ORDER BY lower(name)), '[]')
-      FROM (
-        SELECT name, current_setting(name) AS value, source = 'command line' AS is_typed, sourcefile
-          FROM pg_settings WHERE source IN ('configuration file', 'command line')
-        UNION ALL
-        -- Settings of applications: pg_settings does not have them.
-        SELECT name, setting, false, sourcefile
-          FROM pg_file_settings WHERE applied AND name LIKE '%.%' AND name NOT IN (SELECT name FROM pg_settings)
-        UNION ALL
-        -- Where this session has a value of its own, pg_settings does not show that of the files.
-        SELECT name, setting, false, sourcefile
-          FROM pg_file_settings WHERE applied AND lower(name) IN (
-            SELECT lower(name) FROM pg_settings WHERE source IN ('global', 'database', 'user', 'database user', 'client'))
-      ) AS every) AS settings,
+    (${PARAMETERS_QUERY}) AS parameters,
     (SELECT coalesce(json_agg(json_build_object('name', datname, 'bytes', pg_database_size(oid)) ORDER BY datname), '[]')
       FROM pg_database WHERE NOT datistemplate AND datallowconn) AS databases,
     (SELECT coalesce(json_agg(spcname || ' (' || pg_tablespace_location(oid) || ')' ORDER BY spcname), '[]')
@@ -73,7 +53,10 @@ export async function readExistingServer(
   const read = await ask(binDirectory, socket, [`SELECT row_to_json(r) FROM (${EXISTING_QUERY}) AS r`]);
   if (!read.ok) return read;
   // The server's own answer to our own query: its form is known.
-  const server = parseJson(read.value[0] ?? "") as Omit<ExistingServer, OfHost | "extensions">;
+  const row = parseJson(read.value[0] ?? "") as Omit<ExistingServer, OfHost | "extensions" | "parameters"> & {
+    readonly parameters: readonly ParameterRow[];
+  };
+  const server = { ...row, ...settingsInForce(row.parameters) };
   const inEach = server.databases.flatMap(({ name }) => [
     `\\connect -reuse-previous=on "dbname=${quoteConninfoValue(name).replaceAll('"', '""')}"`,
     EXTENSIONS_QUERY,
@@ -109,28 +92,4 @@ export async function ask(
  */
 export async function writeCheckpoint(binDirectory: string, socket: ExistingSocket): Promise<void> {
   await ask(binDirectory, socket, ["CHECKPOINT", "CHECKPOINT"]);
-}
-
-const TAKEN_OVER = "# Settings of the PostgreSQL that ran here before the takeover.";
-
-/**
- * The base file (`postgresql.conf` in the data directory) with the settings that it does not say yet: those of a configuration that
- * lies elsewhere or in files that it includes, and those of the command line. Standbys get this one file. Null: it says everything already.
- *
- * @param present the text of that file; null where there is none.
- * @param isInForce it was the server's configuration file.
- */
-export function baseFileOf(
-  present: string | null,
-  isInForce: boolean,
-  kept: readonly ExistingSetting[],
-): string | null {
-  if (present?.includes(TAKEN_OVER)) return null;
-  const included = present?.replace(/^(\s*)(include\w*\b)/gim, "$1# $2") ?? null;
-  const isWhole = isInForce && included === present;
-  const missing = kept.filter(({ source }) => source === "command-line" || (source === "file" && !isWhole));
-  if (missing.length === 0 && isWhole) return null;
-  const lines = missing.map(({ name, value }) => `${name} = ${quoteSetting(value)}`);
-  const before = isInForce && included !== null ? `${included.trimEnd()}\n\n` : "";
-  return `${before}${TAKEN_OVER}\n${lines.join("\n")}\n`;
 }

@@ -119,7 +119,7 @@ export function startTicksIn(stat: readonly string[]): number {
 /** A file of a process in `/proc`. Null: the process has ended, or cannot be inspected. */
 export function readProcess(
   pid: number,
-  file: "stat" | "comm" | "cmdline" | `task/${number}/stat`,
+  file: "stat" | "comm" | "cmdline" | "environ" | `task/${number}/stat`,
 ): string | null {
   try {
     return readFileSync(`/proc/${pid}/${file}`, "utf8");

@@ -38,7 +38,8 @@ const IN_USE = `CASE name WHEN '${PREPARED_LIMIT}' THEN (SELECT count(*) FROM pg
 
 /**
  * What a server says of its parameters: those in `$1` (names in lower case, as a JSON list; null: all), and whatever is not as
- * PostgreSQL has it by itself. What this session has set for itself is read as it was before. Roles and databases may have values
+ * PostgreSQL has it by itself. What this session has set for itself is read as it was before, and so are keepalives, which a Unix
+ * socket shows as 0. Roles and databases may have values
  * of their own, thousands of them: the first few of each parameter are named.
  *
  * @see https://www.postgresql.org/docs/current/view-pg-settings.html
@@ -61,7 +62,8 @@ export const SETTINGS_QUERY = `
   )
   SELECT
     (SELECT coalesce(json_agg(json_build_object(
-        'name', name, 'setting', coalesce(CASE source WHEN 'session' THEN reset_val ELSE setting END, ''), 'unit', unit, 'type', vartype, 'context', context,
+        'name', name, 'setting', coalesce(CASE WHEN source = 'session' OR name LIKE 'tcp\\_%' THEN reset_val ELSE setting END, ''),
+        'unit', unit, 'type', vartype, 'context', context,
         'min', min_val, 'max', max_val, 'choices', enumvals, 'source', source, 'sourceFile', sourcefile,
         'pendingRestart', ${IS_PENDING}, 'inUse', ${IN_USE}, 'description', coalesce(short_desc, '')) ORDER BY lower(name)), '[]')
       FROM pg_settings, asked

@@ -24,6 +24,8 @@ import {
 } from "../postgres/render-config.ts";
 import { renderHba, renderIdent } from "../postgres/render-hba.ts";
 import { isGuarded, writeGuard } from "../postgres/start-guard.ts";
+import { UNCONFIGURED } from "../postgres/takeover/own-settings.ts";
+import { tryBeforeTakeover } from "../postgres/takeover/trial.ts";
 import { tryConfiguration } from "../postgres/try-config.ts";
 import type { AccessRules } from "./access-rules.ts";
 import { readJson } from "./json-file.ts";
@@ -312,13 +314,20 @@ export class Configuration {
 
   async #try(binDirectory: string, parameters: Parameters): Promise<void> {
     const settings = this.effective;
-    if (settings === null || !existsSync(this.#paths.dataDirectory))
+    if (settings !== null && !existsSync(this.#paths.dataDirectory))
       throw new RequestRefused("unavailable", "there is no configured PostgreSQL here to try it with");
+    this.requireCertificates();
     const { trialDirectory } = this.#paths;
     const places = this.#places();
     const started = this.#readStarted();
-    const trial = { binDirectory, places, trialDirectory, started, settings: { ...settings, parameters } };
-    const tried = await tryConfiguration(trial);
+    const trial = {
+      binDirectory,
+      places,
+      trialDirectory,
+      started,
+      settings: { ...(settings ?? UNCONFIGURED), parameters },
+    };
+    const tried = await (settings === null ? tryBeforeTakeover(trial) : tryConfiguration(trial));
     if (!tried.ok) throw new RequestRefused("program-failed", tried.error);
   }
 

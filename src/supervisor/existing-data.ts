@@ -1,14 +1,11 @@
-import { existsSync, readFileSync } from "node:fs";
-import { join } from "node:path";
-import { type ExistingServer, OF_THE_OLD_FILES } from "../cluster/existing-server.ts";
+import type { ExistingServer } from "../cluster/existing-server.ts";
 import type { FormerWays } from "../cluster/former-ways.ts";
 import type { MachineRequest } from "../cluster/machine-request.ts";
-import { ownerOf } from "../cluster/parameter-rules.ts";
 import { obstaclesOf } from "../cluster/takeover/servers.ts";
-import { writeDurably } from "../disk/durable-file.ts";
 import { markDataDirectory } from "../postgres/data-directory.ts";
-import { baseFileOf, readExistingServer, writeCheckpoint } from "../postgres/existing-server.ts";
+import { readExistingServer, writeCheckpoint } from "../postgres/existing-server.ts";
 import { directoryId, postgresIn } from "../postgres/own-processes.ts";
+import { writeBaseFile } from "../postgres/takeover/base-file.ts";
 import { type ExistingDataOptions, takeOverStandby } from "./existing-standby.ts";
 import { closeFormerWays, completeClosing, findFormerWays, prepareClosing } from "./former/closing.ts";
 import { managerOf, serviceOf } from "./other-manager.ts";
@@ -95,20 +92,12 @@ export class ExistingData {
     if (contents.kind !== "ours") {
       const server = await this.describe();
       const obstacles = obstaclesOf(server);
-      const kept = server.settings.filter(
-        ({ name }) => ownerOf(name) === null && !OF_THE_OLD_FILES.has(name),
-      );
       if (obstacles.length > 0) throw new RequestRefused("unavailable", obstacles.join(" "));
       await prepareClosing(paths, server.configFile);
-      const baseFile = join(paths.dataDirectory, "postgresql.conf");
-      const isInForce = server.configFile === baseFile;
-      const present = existsSync(baseFile) ? readFileSync(baseFile, "utf8") : null;
-      const text = baseFileOf(present, isInForce, kept);
       // The last checkpoint is part of the shutdown, while nobody can write: it is to have little left to do.
       const socket = readPidFile(paths.dataDirectory)?.socket ?? null;
       if (socket !== null) await writeCheckpoint(installation.binDirectory, socket);
-      if (text !== null && present !== null) writeDurably(`${baseFile}.before-guacamole`, present);
-      if (text !== null) writeDurably(baseFile, text);
+      writeBaseFile(paths.dataDirectory, server.settings);
       markDataDirectory(paths.dataDirectory, clusterId);
       log.info("supervisor.data.taken-over", { version: server.version, service: server.service });
     }

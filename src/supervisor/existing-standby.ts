@@ -1,4 +1,3 @@
-import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { assert } from "../base/assert.ts";
 import type { Clock } from "../base/clock.ts";
@@ -6,9 +5,9 @@ import type { ClusterId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import { type StandbyToBe, whyNoStandby } from "../cluster/existing-data.ts";
 import { MEMBER_DATABASES } from "../cluster/hba-own.ts";
-import { writeDurably } from "../disk/durable-file.ts";
 import { markDataDirectory } from "../postgres/data-directory.ts";
 import { askPrimary, COPIED_FILES, type PrimaryAnswer, readStandby } from "../postgres/existing-standby.ts";
+import { replaceKeeping } from "../postgres/takeover/base-file.ts";
 import type { Installation } from "../postgres/versions.ts";
 import type { Configuration } from "./configuration.ts";
 import type { CurrentTask } from "./current-task.ts";
@@ -73,7 +72,7 @@ export async function takeOverStandby(
     refuseIf(refusePledged(promises.current, standby.epoch));
     assert(postmaster.strangerPid === null, "only data on which no server works changes hands");
     for (const [index, name] of COPIED_FILES.entries())
-      replaceFile(join(dataDirectory, name), files[index] ?? null);
+      replaceKeeping(join(dataDirectory, name), files[index] ?? "");
     // First: marked data of no epoch would be cloned.
     promises.keep(withWal(promises.current, standby));
     markDataDirectory(dataDirectory, clusterId);
@@ -108,13 +107,4 @@ async function requireSameHistory(
   if (!answer.value.hasPage)
     throw kept("the cluster's primary does not have its newest WAL, or has it no longer");
   return answer.value;
-}
-
-/** With the text of the primary's. The former one stays beside it. */
-function replaceFile(file: string, text: string | null): void {
-  const former = existsSync(file) ? readFileSync(file, "utf8") : null;
-  if (text === null || text === former) return;
-  const kept = `${file}.before-guacamole`;
-  if (former !== null && !existsSync(kept)) writeDurably(kept, former);
-  writeDurably(file, text);
 }

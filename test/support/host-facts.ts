@@ -49,6 +49,7 @@ export function hostFactsOf(
     patroni: null,
     replication: null,
     former: NO_FORMER_WAYS,
+    lostEnvironment: [],
     ...more,
   };
 }

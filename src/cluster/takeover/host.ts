@@ -4,6 +4,7 @@ import type { ExistingData } from "../existing-data.ts";
 import type { ExistingServer } from "../existing-server.ts";
 import type { FormerWays } from "../former-ways.ts";
 import type { Member } from "../member.ts";
+import type { Parameters } from "../parameters.ts";
 import type { ClusterState } from "../state.ts";
 import type { PatroniFacts } from "./patroni/facts.ts";
 import type { ReplicationFacts } from "./replication-facts.ts";
@@ -17,6 +18,23 @@ export interface HostFacts {
   /** Null: no server was read. */
   readonly replication: ReplicationFacts | null;
   readonly former: FormerWays;
+  /** Names of that server's environment variables which ours would not have as they are. */
+  readonly lostEnvironment: readonly string[];
+  /** The member adds it to its supervisor's answer. */
+  readonly own?: OwnSettings;
+}
+
+/** What guacamole sets on a host, by the names of the parameters. */
+export interface OwnSettings {
+  /** Where nobody says anything else. */
+  readonly defaults: Parameters;
+  readonly primary: Parameters;
+  readonly standby: Parameters;
+  readonly logFile: string;
+  /** Why its address cannot be opened now, by whichever server has it. Null: it is free. */
+  readonly whyNoPort: string | null;
+  /** Its system user may make files in the directory for the Unix socket. */
+  readonly canMakeSocket: boolean;
 }
 
 export interface TakeoverHost {

@@ -1,6 +1,7 @@
 /** The plan of a takeover. `adopt --dry-run` shows it, and `adopt` carries out the same one. */
 import { planFormerWays } from "./former-ways.ts";
 import type { Takeover } from "./host.ts";
+import { planParameters } from "./parameters.ts";
 import type { PlanPart } from "./part.ts";
 import { planServers } from "./servers.ts";
 import { planSlots } from "./slots.ts";
@@ -11,6 +12,7 @@ const PARTS: readonly ((takeover: Takeover) => PlanPart)[] = [
   // One on each line, in the order in which people read them.
   planServers,
   planFormerWays,
+  planParameters,
   planSlots,
 ];
 

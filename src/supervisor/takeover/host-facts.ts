@@ -3,6 +3,7 @@ import type { HostFacts } from "../../cluster/takeover/host.ts";
 import type { ExistingData } from "../existing-data.ts";
 import type { ExistingDataOptions } from "../existing-standby.ts";
 import { RequestRefused } from "../refused.ts";
+import { lostEnvironment } from "./environment.ts";
 import { readPatroni } from "./patroni-files.ts";
 import { readReplicationFacts } from "./replication-facts.ts";
 
@@ -18,6 +19,7 @@ export async function readHostFacts(
   return {
     // One on each line.
     server,
+    lostEnvironment: server.ok ? lostEnvironment(paths.dataDirectory) : [],
     patroni: readPatroni(paths),
     replication: server.ok
       ? await readReplicationFacts(installation.binDirectory, paths.dataDirectory)

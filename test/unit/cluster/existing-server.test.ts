@@ -1,6 +1,5 @@
 import { describe, expect, test } from "bun:test";
 import { planTakeover as plan } from "../../../src/cluster/takeover/plan.ts";
-import { baseFileOf } from "../../../src/postgres/existing-server.ts";
 import { EXISTING, setting } from "../../support/host-facts.ts";
 import { takeoverOf } from "../../support/takeover.ts";
 
@@ -42,22 +41,5 @@ describe("a PostgreSQL that ran before guacamole", () => {
     expect(planTakeover({ ...EXISTING, hasSuperuser: false }).obstacles.join()).toContain(
       "CREATE ROLE postgres",
     );
-  });
-});
-
-describe("the base file after a takeover", () => {
-  const kept = [setting("a.b", "it's"), setting("x", "1", "command-line"), setting("y", "2", "alter-system")];
-
-  test("has everything of a configuration that lay elsewhere, whatever stood unused in its place", () => {
-    const text = baseFileOf("z = 3\n", false, kept) ?? "";
-    expect(text).toContain("a.b = 'it''s'\nx = '1'\n");
-    expect(text).not.toMatch(/^[yz] =/m);
-  });
-
-  test("stays as it was where it was in force, with what the command line said behind it", () => {
-    const text = baseFileOf("z = 3\n", true, kept) ?? "";
-    expect(text).toMatch(/^z = 3\n\n#.*\nx = '1'\n$/);
-    expect(baseFileOf(text, true, kept)).toBeNull();
-    expect(baseFileOf("z = 3\n", true, [setting("a.b", "1")])).toBeNull();
   });
 });

@@ -357,6 +357,8 @@ describe("a change of parameters", () => {
     // What PostgreSQL shows while archive_mode is off.
     const archiving = setting("archive_command", { type: "string", setting: "(disabled)" });
     expect(isInEffect({ value: "/bin/true", from: "cluster" }, archiving)).toBeNull();
+    const computed = setting("wal_buffers", { setting: "512", source: "override" });
+    expect(isInEffect({ value: "-1", from: "cluster" }, computed)).toBe(true);
   });
 
   test.each([
