@@ -203,11 +203,6 @@ export function noticesOf(
           "default_transaction_read_only: the primary accepts writes only from sessions that run 'SET default_transaction_read_only = off'. Health checks still report it as writable.",
         ]
       : []),
-    ...(copiesSlots(change)
-      ? [
-          "sync_replication_slots: guacamole sets it by itself. With wal_level = logical, logical replication slots with failover = true are copied to standbys.",
-        ]
-      : []),
     ...(loaded.length === 0
       ? []
       : [`${loaded.join(", ")}: could not be checked, because no loaded library defines it.`]),
@@ -219,10 +214,6 @@ function makesReadOnly(change: ParameterLayersChange): boolean {
     ({ name, value, layer }) =>
       name === "default_transaction_read_only" && layer !== "standby" && isOn(value),
   );
-}
-
-function copiesSlots(change: ParameterLayersChange): boolean {
-  return changesOf(change).some(({ name, value }) => name === "sync_replication_slots" && isOn(value));
 }
 
 /** This needs no server. PostgreSQL accepts every prefix of these words. */

@@ -10,6 +10,10 @@ const OWNED: Readonly<Record<string, string>> = {
   synchronous_commit: "'guacamole topology set' sets what a commit waits for; a session can lower it",
   primary_conninfo: "members follow the primary by themselves: 'guacamole switchover' changes it",
   primary_slot_name: "members follow the primary by themselves",
+  synchronized_standby_slots:
+    "with wal_level = logical, consumers wait for the standbys that commits wait for",
+  sync_replication_slots:
+    "with wal_level = logical, standbys copy the logical slots that have failover = true",
   recovery_min_apply_delay: "'guacamole topology set --apply-delay' sets it, for one member",
   listen_addresses: "it is set on each host: [postgres] listen in guacamole.toml",
   port: "it is set on each host: [postgres] listen in guacamole.toml",

@@ -1,5 +1,5 @@
 import type { MemberId } from "../base/ids.ts";
-import { USED_BY_GUACAMOLE } from "./parameter-rules.ts";
+import { ownerOf, USED_BY_GUACAMOLE } from "./parameter-rules.ts";
 
 /** The operators' parameters: names in lower case, values as in PostgreSQL's files. */
 export type Parameters = Readonly<Record<string, string>>;
@@ -51,7 +51,9 @@ export function desiredParameters(
 ): ReadonlyMap<string, DesiredParameter> {
   const desired = new Map<string, DesiredParameter>();
   const put = (parameters: Parameters | undefined, from: ParameterScope) => {
-    for (const [name, value] of Object.entries(parameters ?? {})) desired.set(name, { value, from });
+    // Earlier releases let operators set some that are guacamole's now.
+    for (const [name, value] of Object.entries(parameters ?? {}))
+      if (ownerOf(name) === null) desired.set(name, { value, from });
   };
   put(layers.cluster, "cluster");
   put(layers[role], "role");

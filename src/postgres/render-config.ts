@@ -129,14 +129,15 @@ function reloadableSettings(
     ["wal_retrieve_retry_interval", settings.upstream === null ? "5s" : "100ms"],
     ...(places.keepsOldWal === true ? ([["wal_recycle", "off"]] as const) : []),
     ...(places.major < 16 ? ([["promote_trigger_file", ""]] as const) : []),
-    ...(settings.logical === undefined
+    // Also without logical replication: a slot that the base file names, and that no standby uses, would stop every consumer.
+    ...(places.major < 17
       ? []
       : ([
           ["sync_replication_slots", slotName === "" ? "off" : "on"],
-          // The primary keeps the rows that the copies need.
-          ["hot_standby_feedback", "on"],
-          ["synchronized_standby_slots", settings.logical.awaitedSlots.join(",")],
+          ["synchronized_standby_slots", settings.logical?.awaitedSlots.join(",") ?? ""],
         ] as const)),
+    // The primary keeps the rows that the copies of its logical slots need.
+    ...(settings.logical === undefined ? [] : ([["hot_standby_feedback", "on"]] as const)),
   ];
 }
 

@@ -319,12 +319,6 @@ describe("a change of parameters", () => {
     expect(said("off").join(" ")).not.toContain("takes writes only");
   });
 
-  test("that is to keep logical slots on standbys comes with a notice of what does that", () => {
-    const said = (value: string) => noticesOf({ cluster: { sync_replication_slots: value } }, [server()]);
-    expect(said("on").join(" ")).toContain("wal_level = logical");
-    expect(said("off").join(" ")).not.toContain("has no effect");
-  });
-
   test("can contain an extension's parameter together with its library", () => {
     const both = {
       cluster: { shared_preload_libraries: "pg_stat_statements", "pg_stat_statements.max": "500" },
