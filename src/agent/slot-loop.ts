@@ -11,6 +11,7 @@ import type { Consensus } from "../cluster/consensus.ts";
 import type { MemberStatus } from "../cluster/observation.ts";
 import {
   declaredSlots,
+  isAwaited,
   type SeenSlots,
   type SlotStep,
   type SlotsStatus,
@@ -104,6 +105,7 @@ export class SlotLoop {
       {
         declared: declaredSlots(state.spec),
         dropped: (state.droppedSlots ?? []).map(({ name }) => name),
+        awaited: (state.droppedSlots ?? []).filter((slot) => isAwaited(state, slot)).map(({ name }) => name),
         seen: seen.slots,
         redoLsn: seen.redoLsn,
         positions,

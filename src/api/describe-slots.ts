@@ -1,7 +1,7 @@
 /** Declared replication slots and those for members, with their state on each member. */
 import { formatLsn } from "../base/lsn.ts";
 import type { Member } from "../cluster/member.ts";
-import { declaredSlots, type SlotStatus } from "../cluster/replication-slots.ts";
+import { declaredSlots, isAwaited, type SlotStatus } from "../cluster/replication-slots.ts";
 import { neededFrom, retainingMembers, retentionSlotOf } from "../cluster/retention-slots.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "./cluster-snapshot.ts";
 import type { SlotsDocument } from "./slot-documents.ts";
@@ -11,7 +11,9 @@ export function describeSlots(snapshot: ClusterSnapshot): SlotsDocument {
   const data = members.filter(({ kind }) => kind === "data");
   const names = [
     ...declaredSlots(spec).map((name) => ({ name, isDeclared: true })),
-    ...droppedSlots.map(({ name }) => ({ name, isDeclared: false })),
+    ...droppedSlots
+      .filter((slot) => !isAwaited(snapshot.state, slot))
+      .map(({ name }) => ({ name, isDeclared: false })),
   ];
   const forOthers = names.map(({ name, isDeclared }) => {
     const neededLsn = reign === null ? null : (slotOn(snapshot, reign.primaryId, name)?.restartLsn ?? null);

@@ -12,7 +12,6 @@ import type { ApiPorts } from "./ports.ts";
 import { ApiProblem } from "./problem.ts";
 import type { RequestCaller } from "./route-context.ts";
 import { changeRequestOf, submit } from "./submit.ts";
-import { planRules } from "./takeover-rules.ts";
 
 export interface PlannedTakeover {
   readonly takeover: Takeover;
@@ -44,7 +43,7 @@ export async function lookAndPlan(
   if (!server.ok) throw notTakenOver(member, server.error);
   const others = hosts.filter((host) => host !== primary);
   const takeover = { state: snapshot.state, primary, server: server.value, others, choices };
-  const plan = planTakeover(takeover, planRules(takeover), { obstacles: silent });
+  const plan = planTakeover(takeover, { obstacles: silent });
   const unfit = await tryOnHosts(ports, hosts, plan.spec(snapshot.state.spec));
   return { takeover, plan: { ...plan, obstacles: [...plan.obstacles, ...unfit] } };
 }
@@ -79,7 +78,7 @@ export async function prepareTakeover(
   caller: RequestCaller,
   member: Member,
   choices: TakeoverChoices,
-): Promise<void> {
+): Promise<TakeoverPlan> {
   const { plan } = await lookAndPlan(ports, member, choices);
   if (plan.obstacles.length > 0) throw notTakenOver(member, plan.obstacles.join(" "));
   await changeSpec(ports, { caller, route: "takeover", headers: {} }, async ({ state }, generation) => {
@@ -91,6 +90,7 @@ export async function prepareTakeover(
     const changeRequest = changeRequestOf(ports, caller, `takeover tags ${memberId}`, null);
     await submit(ports, changeRequest, { kind: "set-member-tags", memberId, tags });
   }
+  return plan;
 }
 
 function notTakenOver({ name }: Member, why: string): ApiProblem {

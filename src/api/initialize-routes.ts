@@ -30,7 +30,8 @@ export function initializeRoutes(ports: ApiPorts) {
       const isExisting = body.method === "existing";
       if (isNew && member.kind === "data") await awaitRoom(ports, member.id, isExisting);
       await inSteps(async (onChange) => {
-        if (isNew && isExisting) await prepareTakeover(ports, callerOf(request), member, {});
+        const plan = isNew && isExisting ? await prepareTakeover(ports, callerOf(request), member, {}) : null;
+        const formerSlots = plan?.formerSlots ?? [];
         if (readSnapshot(ports).state.generation !== state.generation) onChange();
         await submit(ports, changeRequest, {
           kind: "initialize",
@@ -41,6 +42,7 @@ export function initializeRoutes(ports: ApiPorts) {
             locale: body.locale ?? "C.UTF-8",
             walSegmentMb: body.walSegmentMb ?? DEFAULT_WAL_SEGMENT_MB,
             ...(isExisting ? { isExisting } : {}),
+            ...(formerSlots.length === 0 ? {} : { formerSlots }),
           },
         });
       });

@@ -4,6 +4,7 @@ import { assert } from "../base/assert.ts";
 import type { Generation } from "../base/ids.ts";
 import type { Applied, ChangeOf } from "./applied.ts";
 import { accept, event, refuse } from "./applied.ts";
+import { droppedSlotsWith } from "./apply-slots.ts";
 import type { Command } from "./command.ts";
 import { FEATURE_LEVEL } from "./feature-level.ts";
 import { line } from "./operation-lines.ts";
@@ -62,7 +63,7 @@ export function initialize(state: ClusterState, command: Command, change: Change
     line: line(isExisting ? "take-over.begun" : "initialize.begun", { member: member.name }),
   });
   return accept(
-    { ...begun, initialization },
+    { ...begun, initialization, ...droppedSlotsWith(state, change.options.formerSlots) },
     event(command, "postgres.initialize", { member: member.name, operation: change.operationId }),
   );
 }

@@ -2,7 +2,7 @@
 import type { Generation } from "../base/ids.ts";
 import { type Applied, accept, type ChangeOf, refuse } from "./applied.ts";
 import type { Command } from "./command.ts";
-import { declaredSlots } from "./replication-slots.ts";
+import { declaredSlots, type FormerSlot } from "./replication-slots.ts";
 import type { ClusterSpec } from "./spec.ts";
 import type { ClusterState } from "./state.ts";
 
@@ -20,6 +20,21 @@ export function droppedSlotsAfter(
     .map((name) => ({ name, generation }));
   const droppedSlots = [...before, ...removed];
   return droppedSlots.length === 0 && state.droppedSlots === undefined ? {} : { droppedSlots };
+}
+
+/** The slots to drop once an initialization has begun. Those of an earlier one, which was undone, do not count. */
+export function droppedSlotsWith(
+  { droppedSlots: before, generation, spec }: ClusterState,
+  formerSlots: readonly FormerSlot[] = [],
+): Pick<ClusterState, "droppedSlots"> {
+  const added = formerSlots
+    .filter(({ name, isCopy }) => isCopy !== true && !declaredSlots(spec).includes(name))
+    .map(({ name, memberIds }) => ({ name, generation, after: memberIds }));
+  if (before === undefined && added.length === 0) return {};
+  const kept = (before ?? []).filter(
+    ({ name, after }) => after === undefined && !added.some((slot) => slot.name === name),
+  );
+  return { droppedSlots: [...kept, ...added] };
 }
 
 /** Every member has dropped these slots. One that was declared again meanwhile stays. */

@@ -21,7 +21,14 @@ export interface StandbyToBe {
   readonly timeline: TimelineId;
   readonly ancestors: readonly Ancestor[];
   readonly source: Upstream;
+  /** Its copies of logical slots that nothing would move on. Absent: none. */
+  readonly staleSlots?: readonly string[];
 }
+
+/** By these words the leader knows a refusal that will not pass by itself. */
+export const KEPT_AS_IT_IS = "is kept as it is";
+export const TO_HAVE_IT_CLONED =
+  "To have it cloned, stop the PostgreSQL that runs there, and rename the directory";
 
 /** What the data says of itself, beyond `FoundData`. */
 export interface StandbyData extends FoundData {

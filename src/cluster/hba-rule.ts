@@ -57,7 +57,7 @@ export interface AccessSpec {
 
 export const RULES_MAX = 2_000;
 export const IDENT_MAPS_MAX = 500;
-const NAMES_MAX = 200;
+export const NAMES_MAX = 200;
 export const COMMENT_MAX = 2_000;
 const OPTIONS_MAX = 40;
 /** The name of a rule or entry. It cannot be a number. */

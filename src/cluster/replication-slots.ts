@@ -2,9 +2,10 @@
  * Physical replication slots that operators declare for others, such as backup tools. Every member with PostgreSQL has them
  * (`roadmap/0017-upstreams.md`). What is no longer declared is remembered until it is gone everywhere.
  */
-import type { Generation } from "../base/ids.ts";
+import type { Generation, MemberId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
 import type { ClusterSpec } from "./spec.ts";
+import type { ClusterState } from "./state.ts";
 
 /** PostgreSQL's rule for the names of slots. */
 export const SLOT_NAME = /^[a-z0-9_]{1,63}$/;
@@ -16,6 +17,22 @@ export interface DroppedSlot {
   readonly name: string;
   /** The settings that no longer had it. */
   readonly generation: Generation;
+  /** It is a `FormerSlot`, and stays until these members run in the cluster. Absent: it goes at once. */
+  readonly after?: readonly MemberId[];
+}
+
+/** A slot that a server had before the takeover, and that nothing uses afterwards. */
+export interface FormerSlot {
+  readonly name: string;
+  /** It is the physical slot of their servers, on whichever member it is. */
+  readonly memberIds: readonly MemberId[];
+  /** Instead it is a logical slot of the primary, of which these standbys have copies that nothing would move on. */
+  readonly isCopy?: true;
+}
+
+/** Whether a slot still keeps WAL for a standby that has not streamed from the cluster yet. */
+export function isAwaited({ members }: Pick<ClusterState, "members">, { after = [] }: DroppedSlot): boolean {
+  return members.some(({ id, data }) => after.includes(id) && data !== "ready");
 }
 
 /** The declared and dropped slots on one member, as it saw them last. */

@@ -1,4 +1,5 @@
 /** What to do about replication slots that guacamole has not made. Each command names its slot, so that it harms no other. */
+import { quoteConninfoValue } from "./conninfo-value.ts";
 
 export interface NamedSlot {
   readonly name: string;
@@ -26,4 +27,10 @@ export function shellWord(text: string): string {
   if (/^\w[\w.-]*$/.test(text)) return text;
   // Within double quotes an interactive shell expands '!', and keeps a backslash before it.
   return `"${text.replace(/["$`\\]/g, "\\$&").replaceAll("!", '"\\!"')}"`;
+}
+
+/** Gives a logical slot `failover = true`, on PostgreSQL 17 and newer. It waits while a consumer uses the slot. */
+export function failoverSlotCommand({ name, database }: NamedSlot): string {
+  const place = `dbname=${quoteConninfoValue(database ?? "")} replication=database`;
+  return `psql ${shellWord(place)} -c 'ALTER_REPLICATION_SLOT "${name}" (FAILOVER true)'`;
 }

@@ -9,7 +9,7 @@ import type { Member } from "./member.ts";
 import type { OperationKind } from "./operation-kind.ts";
 import type { OperationLine } from "./operation-lines.ts";
 import type { RestorePause } from "./paused-subscriptions.ts";
-import type { DroppedSlot } from "./replication-slots.ts";
+import type { DroppedSlot, FormerSlot } from "./replication-slots.ts";
 import type { PlannedRestart, RestartStep } from "./restart.ts";
 import type { RoleCertificate } from "./role-certificate.ts";
 import type { ClusterSpec } from "./spec.ts";
@@ -227,6 +227,8 @@ export interface InitdbOptions {
   readonly walSegmentMb?: number;
   /** The member takes over the PostgreSQL that runs in its data directory. Absent: initdb creates a new one. */
   readonly isExisting?: true;
+  /** What that server and its standbys need no more. Absent: nothing. */
+  readonly formerSlots?: readonly FormerSlot[];
 }
 
 /** The synchronous standbys: `k` of them must have flushed a commit before it is acknowledged. */

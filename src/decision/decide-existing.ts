@@ -45,7 +45,11 @@ export function decideForeign(
   if (isOtherFirst(view, systemIdentifier)) return wait("taking-over-others", null, "soon");
   const { epoch, timelines, lineage } = reign;
   const source = upstreamOf(state, reign.primaryId);
-  const asStandby = { systemIdentifier, epoch, timelines, ...lineage, source };
+  const staleSlots = (state.initialization?.options.formerSlots ?? [])
+    .filter(({ isCopy, memberIds }) => isCopy === true && memberIds.includes(selfId))
+    .map(({ name }) => name);
+  const stale = staleSlots.length === 0 ? {} : { staleSlots };
+  const asStandby = { systemIdentifier, epoch, timelines, ...lineage, source, ...stale };
   return act("taking-over", { kind: "take-over", clusterId: state.clusterId, asStandby });
 }
 

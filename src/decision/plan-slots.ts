@@ -12,6 +12,8 @@ export interface SlotsView {
   readonly declared: readonly string[];
   /** No longer declared. */
   readonly dropped: readonly string[];
+  /** Those of them that still keep WAL for a standby that is being taken over. Absent: none. */
+  readonly awaited?: readonly string[];
   /** The slots with these names. */
   readonly seen: readonly SeenSlot[];
   /** How far the slots' users are, where that is known. Null: they move the slots themselves, as on the primary. */
@@ -23,10 +25,10 @@ export interface SlotsView {
 }
 
 export function planSlots(view: SlotsView): readonly SlotStep[] {
-  const { declared, dropped, seen, positions, heldElsewhere, redoLsn } = view;
+  const { declared, dropped, awaited = [], seen, positions, heldElsewhere, redoLsn } = view;
   const slotOf = (name: string) => seen.find((slot) => slot.name === name);
   const mayDrop = (slot: SeenSlot | undefined) => slot?.isPhysical === true && !slot.isActive;
-  const gone = dropped.filter((name) => mayDrop(slotOf(name)));
+  const gone = dropped.filter((name) => !awaited.includes(name) && mayDrop(slotOf(name)));
   return [
     ...gone.map((name) => ({ kind: "drop", name }) as const),
     ...declared.flatMap((name): readonly SlotStep[] => {

@@ -5,18 +5,20 @@ import type { TimelineId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
 import { ok, type Result } from "../base/result.ts";
 import type { StandbyData } from "../cluster/existing-data.ts";
-import type { WalPage } from "../cluster/noted-data.ts";
+import type { HistoryFacts } from "../cluster/takeover/standbys.ts";
 import { askByPsql } from "./ask-by-psql.ts";
 import type { ReplicationConnection } from "./conninfo.ts";
 import { readControlData } from "./control-data.ts";
 import { readDataTrace } from "./data-trace.ts";
+import { newestPieces, type WalPiece } from "./takeover/wal-tail.ts";
+import { segmentsIn } from "./wal-pages.ts";
 import { hasRecordAt } from "./wal-records.ts";
 import { openIfThere, segmentName, type WalForm } from "./wal-segments.ts";
 
 export interface ReadStandby {
   readonly data: StandbyData;
-  /** The newest page of the WAL that will not change. */
-  readonly page: WalPage;
+  /** The end of its WAL, the newest piece first. */
+  readonly pieces: readonly WalPiece[];
   readonly form: WalForm;
 }
 
@@ -24,9 +26,11 @@ export interface ReadStandby {
 export async function readStandby(binDirectory: string, dataDirectory: string): Promise<ReadStandby | null> {
   const trace = await readDataTrace(binDirectory, dataDirectory);
   const control = await readControlData(binDirectory, dataDirectory);
-  if (trace === null || trace.newest === null || !control.ok) return null;
+  if (trace === null || !control.ok) return null;
   const { consistentAt, walSegmentBytes: segmentBytes, walPageBytes: pageBytes } = control.value;
   const form = { segmentBytes, pageBytes };
+  const pieces = newestPieces(join(dataDirectory, "pg_wal"), form);
+  if (pieces.length === 0) return null;
   const { newestTimeline } = trace.found;
   const continuesAfter = (lsn: Lsn): boolean => {
     const startLsn = lsn - (lsn % segmentBytes);
@@ -39,7 +43,17 @@ export async function readStandby(binDirectory: string, dataDirectory: string): 
       closeSync(file);
     }
   };
-  return { data: { ...trace.found, consistentAt, continuesAfter }, page: trace.newest.page, form };
+  return { data: { ...trace.found, consistentAt, continuesAfter }, pieces, form };
+}
+
+/** The same for the plan of a takeover, also of a primary. */
+export async function readHistory(binDirectory: string, dataDirectory: string): Promise<HistoryFacts | null> {
+  const read = await readStandby(binDirectory, dataDirectory);
+  const newestLsn = read?.pieces[0]?.lsn;
+  if (read === null || newestLsn === undefined) return null;
+  const { continuesAfter: _, ...data } = read.data;
+  const starts = segmentsIn(join(dataDirectory, "pg_wal"), read.form).map(({ startLsn }) => startLsn);
+  return { data, fromLsn: starts.sort((one, other) => one - other)[0] ?? newestLsn, newestLsn };
 }
 
 const FIRST_TIMELINE = 1 as TimelineId;
@@ -48,8 +62,8 @@ const FIRST_TIMELINE = 1 as TimelineId;
 export const COPIED_FILES = ["postgresql.conf", "postgresql.auto.conf"] as const;
 
 export interface PrimaryAnswer {
-  /** Some file of its WAL has this very page. */
-  readonly hasPage: boolean;
+  /** Its WAL has the end of the standby's, byte for byte. */
+  readonly hasWal: boolean;
   /** In the order of `COPIED_FILES`. Null: it does not have the file. */
   readonly files: readonly (string | null)[];
 }
@@ -58,15 +72,11 @@ export interface PrimaryAnswer {
 export async function askPrimary(
   binDirectory: string,
   source: ReplicationConnection,
-  { page, form }: Pick<ReadStandby, "page" | "form">,
+  { pieces, form }: Pick<ReadStandby, "pieces" | "form">,
   signal: AbortSignal,
 ): Promise<Result<PrimaryAnswer, string>> {
-  // All timelines may have it.
-  const segment = segmentName(FIRST_TIMELINE, page.lsn, form.segmentBytes).slice(8);
-  const at = page.lsn % form.segmentBytes;
   const statements = [
-    `SELECT coalesce(bool_or(encode(sha256(pg_read_binary_file('pg_wal/' || name, ${at}, ${form.pageBytes}, true)), 'hex') LIKE '${page.hash}%'), false)
-      FROM pg_ls_dir('pg_wal', true, false) AS name WHERE name ~ '^[0-9A-F]{8}${segment}(\\.partial)?$'`,
+    ...pieces.map((piece) => pieceQuery(piece, form)),
     ...COPIED_FILES.map(
       (file) =>
         `SELECT coalesce(translate(encode(pg_read_binary_file('${file}', 0, 1000000, true), 'base64'), E'\\n', ''), '-')`,
@@ -74,9 +84,22 @@ export async function askPrimary(
   ];
   const asked = await askByPsql(binDirectory, source, statements, signal);
   if (!asked.ok) return asked;
-  const [hasPage = "", ...files] = asked.value;
+  const [newest, older = GONE] = asked.value.slice(0, pieces.length);
+  const files = asked.value.slice(pieces.length);
   return ok({
-    hasPage: hasPage === "t",
+    // The segment before may be removed as soon as a new one begins.
+    hasWal: newest === SAME && (older === SAME || (older === GONE && pieces[0]?.isDated === true)),
     files: files.map((text) => (text === "-" ? null : Buffer.from(text, "base64").toString("utf8"))),
   });
+}
+
+const SAME = "true";
+const GONE = "gone";
+
+/** All timelines may have it. */
+function pieceQuery({ lsn, bytes, hash }: WalPiece, { segmentBytes }: WalForm): string {
+  const segment = segmentName(FIRST_TIMELINE, lsn, segmentBytes).slice(8);
+  const piece = `pg_read_binary_file('pg_wal/' || name, ${lsn % segmentBytes}, ${bytes}, true)`;
+  return `SELECT coalesce(bool_or(encode(sha256(${piece}), 'hex') = '${hash}')::text, '${GONE}')
+    FROM pg_ls_dir('pg_wal', true, false) AS name WHERE name ~ '^[0-9A-F]{8}${segment}(\\.partial)?$'`;
 }

@@ -66,13 +66,14 @@ export function walPagesAt(walDirectory: string, lsn: Lsn, form: WalForm): reado
   });
 }
 
-function segmentsIn(walDirectory: string, { segmentBytes }: WalForm) {
+/** In no order. */
+export function segmentsIn(walDirectory: string, { segmentBytes }: WalForm) {
   const names = existsSync(walDirectory) ? readdirSync(walDirectory) : [];
   return names.flatMap((name) => parseWalSegment(name, segmentBytes) ?? []);
 }
 
-/** Pages are written in their order. */
-function countWritten(file: number, startLsn: Lsn, { segmentBytes, pageBytes }: WalForm): number {
+/** How many pages of a segment have been begun. They are written in their order. */
+export function countWritten(file: number, startLsn: Lsn, { segmentBytes, pageBytes }: WalForm): number {
   // Many files only wait to be used again.
   if (!hasPageAt(file, 0, startLsn)) return 0;
   let written = 1;

@@ -15,6 +15,11 @@ const PREVIOUS_AT = 8;
 const INFO_AT = 16;
 const MANAGER_AT = 17;
 const XLOG_SWITCH = 0x40;
+/** Both kinds of checkpoint (`XLOG_CHECKPOINT_SHUTDOWN`, `XLOG_CHECKPOINT_ONLINE`). */
+const CHECKPOINTS: readonly (number | null)[] = [0x00, 0x10];
+/** `RM_XACT_ID`, and `XLOG_XACT_COMMIT` within `XLOG_XACT_OPMASK`. */
+const TRANSACTIONS = 1;
+const COMMIT_MASK = 0x70;
 const ALIGNMENT = 8;
 
 /** The kind of a record of PostgreSQL's own resource manager (`RM_XLOG_ID`); null: another manager's. */
@@ -88,16 +93,42 @@ function lastRecordStart(file: number, startLsn: number, form: WalForm): number 
     else unwritten = middle;
   }
   for (let page = written - 1; page >= 0; page -= 1) {
-    const header = Buffer.alloc(PAGE_HEADER_BYTES);
-    readSync(file, header, 0, header.length, page * pageBytes);
-    const continued =
-      endianness() === "LE"
-        ? header.readUInt32LE(CONTINUED_BYTES_AT)
-        : header.readUInt32BE(CONTINUED_BYTES_AT);
-    const at = afterPageHeader(page * pageBytes, form) + aligned(continued);
+    const at = firstRecordStart(file, page * pageBytes, form);
     if (at < (page + 1) * pageBytes) return at;
   }
   return null;
+}
+
+/** After the end of the record that began on an earlier page: beyond this page, if that fills it. */
+function firstRecordStart(file: number, pageAt: number, form: WalForm): number {
+  const header = Buffer.alloc(PAGE_HEADER_BYTES);
+  readSync(file, header, 0, header.length, pageAt);
+  const continued =
+    endianness() === "LE" ? header.readUInt32LE(CONTINUED_BYTES_AT) : header.readUInt32BE(CONTINUED_BYTES_AT);
+  return afterPageHeader(pageAt, form) + aligned(continued);
+}
+
+/**
+ * How many bytes of a page that was begun are WAL, and whether a commit or a checkpoint is among them. A standby receives up to the end of a
+ * record or of a page; what follows in its file may be anything.
+ */
+export function wholeOfPage(
+  file: number,
+  pageAt: number,
+  startLsn: number,
+  form: WalForm,
+): { readonly bytes: number; readonly isDated: boolean } {
+  const end = pageAt + form.pageBytes;
+  let at = firstRecordStart(file, pageAt, form);
+  let isDated = false;
+  while (at + RECORD_HEADER_BYTES <= end && hasRecordAt(file, at, startLsn, form)) {
+    const header = readRecordBytes(file, at, RECORD_HEADER_BYTES, form);
+    if (header === null) break;
+    at += aligned(lengthOf(header));
+    const isCommit = header[MANAGER_AT] === TRANSACTIONS && ((header[INFO_AT] ?? 0) & COMMIT_MASK) === 0;
+    isDated ||= at <= end && (isCommit || CHECKPOINTS.includes(kindOf(header)));
+  }
+  return { bytes: Math.min(at, end) - pageAt, isDated };
 }
 
 /** Null: the segment ends with it. */

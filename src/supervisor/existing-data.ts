@@ -39,6 +39,11 @@ export class ExistingData {
         "the running PostgreSQL has no Unix socket (unix_socket_directories)",
       );
     const read = await readExistingServer(installation.binDirectory, file.socket);
+    if (!read.ok && /database "postgres" (does not exist|is not currently accepting)/.test(read.error))
+      throw new RequestRefused(
+        "unavailable",
+        "members need the database postgres, which is missing or takes no connections. Run in another one: CREATE DATABASE postgres, or ALTER DATABASE postgres ALLOW_CONNECTIONS true",
+      );
     if (!read.ok)
       throw new RequestRefused(
         "unavailable",

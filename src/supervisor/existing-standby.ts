@@ -1,10 +1,17 @@
+import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { assert } from "../base/assert.ts";
 import type { Clock } from "../base/clock.ts";
 import type { ClusterId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
-import { type StandbyToBe, whyNoStandby } from "../cluster/existing-data.ts";
+import {
+  KEPT_AS_IT_IS,
+  type StandbyToBe,
+  TO_HAVE_IT_CLONED,
+  whyNoStandby,
+} from "../cluster/existing-data.ts";
 import { MEMBER_DATABASES } from "../cluster/hba-own.ts";
+import { renameDurably } from "../disk/durable-file.ts";
 import { markDataDirectory } from "../postgres/data-directory.ts";
 import { askPrimary, COPIED_FILES, type PrimaryAnswer, readStandby } from "../postgres/existing-standby.ts";
 import { replaceKeeping } from "../postgres/takeover/base-file.ts";
@@ -73,6 +80,7 @@ export async function takeOverStandby(
     assert(postmaster.strangerPid === null, "only data on which no server works changes hands");
     for (const [index, name] of COPIED_FILES.entries())
       replaceKeeping(join(dataDirectory, name), files[index] ?? "");
+    dropSlots(dataDirectory, standby.staleSlots ?? []);
     // First: marked data of no epoch would be cloned.
     promises.keep(withWal(promises.current, standby));
     markDataDirectory(dataDirectory, clusterId);
@@ -92,19 +100,23 @@ async function requireSameHistory(
 ): Promise<PrimaryAnswer> {
   const { binDirectory } = installation;
   const kept = (why: string) =>
-    new RequestRefused(
-      "foreign",
-      `${paths.dataDirectory} is kept as it is: ${why}. To have it cloned, stop the PostgreSQL that runs there, and rename the directory`,
-    );
+    new RequestRefused("foreign", `${paths.dataDirectory} ${KEPT_AS_IT_IS}: ${why}. ${TO_HAVE_IT_CLONED}`);
   const read = await readStandby(binDirectory, paths.dataDirectory);
-  if (read === null) throw kept("its control file cannot be read, or it has too little WAL to compare");
+  if (read === null) throw kept("its control file or its WAL cannot be read");
   const why = whyNoStandby(read.data, standby);
   if (why !== null) throw kept(why);
   const [database] = MEMBER_DATABASES;
   const connection = configuration.connection(standby.source, "guacamole_take_over", database);
   const answer = await askPrimary(binDirectory, connection, read, signal);
   if (!answer.ok) throw new RequestRefused("unavailable", `the primary was not asked: ${answer.error}`);
-  if (!answer.value.hasPage)
+  if (!answer.value.hasWal)
     throw kept("the cluster's primary does not have its newest WAL, or has it no longer");
   return answer.value;
+}
+
+/** SQL cannot drop a slot that PostgreSQL has copied. At its start PostgreSQL removes those whose directories end in `.tmp`. */
+function dropSlots(dataDirectory: string, names: readonly string[]): void {
+  const slots = join(dataDirectory, "pg_replslot");
+  for (const name of readdirSync(slots).filter((each) => names.includes(each)))
+    renameDurably(join(slots, name), join(slots, `${name}.tmp`));
 }

@@ -288,6 +288,7 @@ function standbyToBe(fields: Fields): StandbyToBe {
     timeline: whole(fields["timeline"], "timeline") as TimelineId,
     ancestors: ancestors(fields["ancestors"]),
     source: upstream(fields["source"], "source"),
+    ...(fields["staleSlots"] === undefined ? {} : { staleSlots: texts(fields["staleSlots"], "staleSlots") }),
   };
 }
 

@@ -2,6 +2,7 @@
 import type { Result } from "../../src/base/result.ts";
 import type { ExistingServer, ExistingSetting } from "../../src/cluster/existing-server.ts";
 import type { HostFacts } from "../../src/cluster/takeover/host.ts";
+import { accessOf, historyOf, SLOTS } from "./slots-and-rules.ts";
 
 export const setting = (name: string, value: string, source: ExistingSetting["source"] = "file") => ({
   name,
@@ -46,6 +47,9 @@ export function hostFactsOf(
   return {
     // One on each line.
     server,
+    slots: server.ok ? SLOTS : null,
+    access: server.ok ? accessOf(server.value.hba, server.value.ident) : null,
+    history: server.ok ? historyOf(server.value.isStandby) : null,
     patroni: null,
     replication: null,
     former: NO_FORMER_WAYS,

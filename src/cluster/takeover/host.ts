@@ -6,8 +6,11 @@ import type { FormerWays } from "../former-ways.ts";
 import type { Member } from "../member.ts";
 import type { Parameters } from "../parameters.ts";
 import type { ClusterState } from "../state.ts";
+import type { AccessFacts } from "./access-facts.ts";
 import type { PatroniFacts } from "./patroni/facts.ts";
 import type { ReplicationFacts } from "./replication-facts.ts";
+import type { SlotFacts } from "./slot-facts.ts";
+import type { HistoryFacts } from "./standbys.ts";
 
 /** The answer of a host with PostgreSQL, also where its data directory is empty. */
 export interface HostFacts {
@@ -17,6 +20,11 @@ export interface HostFacts {
   readonly patroni: PatroniFacts | null;
   /** Null: no server was read. */
   readonly replication: ReplicationFacts | null;
+  /** Null, as the next: no server was read. */
+  readonly slots: SlotFacts | null;
+  readonly access: AccessFacts | null;
+  /** Null: there is no data, or it cannot be read. */
+  readonly history: HistoryFacts | null;
   readonly former: FormerWays;
   /** Names of that server's environment variables which ours would not have as they are. */
   readonly lostEnvironment: readonly string[];

@@ -1,5 +1,6 @@
 import type { MemberId } from "../../base/ids.ts";
 import type { MemberTags } from "../member.ts";
+import type { FormerSlot } from "../replication-slots.ts";
 import type { ClusterSpec } from "../spec.ts";
 
 /** One thing that is different after the takeover. */
@@ -26,4 +27,19 @@ export interface PlanPart {
   readonly spec?: (spec: ClusterSpec) => ClusterSpec;
   /** So are these. */
   readonly tags?: readonly { readonly memberId: MemberId; readonly tags: Partial<MemberTags> }[];
+  /** Members drop these by themselves. */
+  readonly formerSlots?: readonly FormerSlot[];
+}
+
+/** All parts as one, in their order. */
+export function sumOf(parts: readonly PlanPart[]): Required<PlanPart> {
+  return {
+    changes: parts.flatMap(({ changes = [] }) => changes),
+    warnings: parts.flatMap(({ warnings = [] }) => warnings),
+    toDo: parts.flatMap(({ toDo = [] }) => toDo),
+    obstacles: parts.flatMap(({ obstacles = [] }) => obstacles),
+    spec: (before) => parts.reduce((spec, part) => part.spec?.(spec) ?? spec, before),
+    tags: parts.flatMap(({ tags = [] }) => tags),
+    formerSlots: parts.flatMap(({ formerSlots = [] }) => formerSlots),
+  };
 }

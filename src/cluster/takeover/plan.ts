@@ -1,10 +1,15 @@
 /** The plan of a takeover. `adopt --dry-run` shows it, and `adopt` carries out the same one. */
+
+import { planConsumers } from "./consumers.ts";
 import { planFormerWays } from "./former-ways.ts";
 import type { Takeover } from "./host.ts";
 import { planParameters } from "./parameters.ts";
-import type { PlanPart } from "./part.ts";
+import { type PlanPart, sumOf } from "./part.ts";
+import { planRoles } from "./roles.ts";
+import { planRules } from "./rules.ts";
 import { planServers } from "./servers.ts";
 import { planSlots } from "./slots.ts";
+import { planStandbys } from "./standbys.ts";
 
 export type TakeoverPlan = Required<PlanPart>;
 
@@ -13,18 +18,14 @@ const PARTS: readonly ((takeover: Takeover) => PlanPart)[] = [
   planServers,
   planFormerWays,
   planParameters,
+  planStandbys,
+  planRoles,
+  planRules,
   planSlots,
+  planConsumers,
 ];
 
 /** @param more parts that a higher layer makes. */
 export function planTakeover(takeover: Takeover, ...more: readonly PlanPart[]): TakeoverPlan {
-  const parts = [...PARTS.map((plan) => plan(takeover)), ...more];
-  return {
-    changes: parts.flatMap(({ changes = [] }) => changes),
-    warnings: parts.flatMap(({ warnings = [] }) => warnings),
-    toDo: parts.flatMap(({ toDo = [] }) => toDo),
-    obstacles: parts.flatMap(({ obstacles = [] }) => obstacles),
-    spec: (before) => parts.reduce((spec, part) => part.spec?.(spec) ?? spec, before),
-    tags: parts.flatMap(({ tags = [] }) => tags),
-  };
+  return sumOf([...PARTS.map((plan) => plan(takeover)), ...more]);
 }

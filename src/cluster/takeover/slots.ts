@@ -1,45 +1,147 @@
-/** What becomes of the replication slots. */
-import type { ExistingSlot, ExistingStandby } from "../existing-server.ts";
+/** What becomes of the physical replication slots. Nothing is dropped or declared on a guess: where the user is not certain, the plan asks. */
+import { renderBytes } from "../../base/byte-size.ts";
+import { isMemberSlot } from "../logical-slots.ts";
+import { declaredSlots, SLOTS_MAX } from "../replication-slots.ts";
 import { dropSlotsSql, slotAddCommand } from "../slot-advice.ts";
-import { addressOf, type Takeover, type TakeoverHost } from "./host.ts";
-import type { PlanPart } from "./part.ts";
+import type { ClusterSpec } from "../spec.ts";
+import type { Takeover, TakeoverHost } from "./host.ts";
+import { type PlanPart, sumOf } from "./part.ts";
+import { hostsWithData, isPermanent, namesOfHosts, type PlacedSlot, slotsByName } from "./slot-places.ts";
 
-/** Of the primary. */
-export function planSlots({ server: { slots, standbys }, others }: Takeover): PlanPart {
-  const physical = slots.filter(({ isLogical }) => !isLogical);
-  const ofMembers = physical.filter((slot) => isOfMemberStandby(slot, standbys, others));
-  const logical = slots.filter(({ isLogical }) => isLogical);
-  const names = (those: readonly ExistingSlot[]) => those.map(({ name }) => name).join(", ");
-  const toDo = [
-    ...(ofMembers.length === 0
-      ? []
-      : [
-          `The members' standbys need their replication slots no more, and those keep WAL. Afterwards: ${dropSlotsSql(ofMembers.map(({ name }) => name))}`,
-        ]),
-    ...physical
-      .filter((slot) => !ofMembers.includes(slot))
-      .map(
-        (slot) =>
-          `The replication slot ${slot.name} stays behind at a failover, and keeps WAL. If a backup tool or the like needs it, afterwards: '${slotAddCommand(slot)}'. If nothing does: ${dropSlotsSql([slot.name])}`,
-      ),
-    ...(logical.length === 0
-      ? []
-      : [
-          `Logical replication slots survive a failover only with failover = true, on PostgreSQL 17.10, 18.4 and newer: ${names(logical)}. Afterwards 'guacamole slot list' shows which do`,
-        ]),
-  ];
-  return { toDo };
+/** Members of earlier releases would drop a slot at once. */
+export const FORMER_SLOTS_LEVEL = 6;
+
+export function planSlots(takeover: Takeover): PlanPart {
+  const declared = new Set(declaredSlots(takeover.state.spec));
+  const parts: PlanPart[] = [];
+  for (const [name, places] of slotsByName(takeover, "physical")) {
+    const owners = ownersOf(takeover, name);
+    const isDeclarable = declared.has(name) || declared.size < SLOTS_MAX;
+    if (owners.length > 0 && !declared.has(name)) parts.push(ofMembers(takeover, name, places, owners));
+    else if (isMemberSlot(name)) parts.push(withOurName(name, places));
+    else if (declared.has(name) || (isDeclarable && isToDeclare(takeover, name, places))) {
+      declared.add(name);
+      parts.push(declaring(name, places));
+    } else parts.push(asking(name, places));
+  }
+  return sumOf(parts);
 }
 
-/** Only if that is certain: names of connections may be shared, and a backup tool may stream on a standby's host. */
-function isOfMemberStandby(
-  { usedBy }: ExistingSlot,
-  standbys: readonly ExistingStandby[],
-  others: readonly TakeoverHost[],
-): boolean {
-  const users = standbys.filter(({ name }) => name === usedBy);
-  const isOnlyMembers = ({ address }: ExistingStandby) =>
-    standbys.filter((each) => each.address === address).length <=
-    others.filter((host) => host.data?.serves === "standby" && addressOf(host) === address).length;
-  return users.length > 0 && users.every(isOnlyMembers);
+/** The members whose servers are configured to stream through a slot of this name. */
+export function ownersOf(takeover: Takeover, name: string): readonly TakeoverHost[] {
+  return hostsWithData(takeover).filter((host) => {
+    // A primary may have the setting from its time as a standby, and somebody else the slot by now.
+    const own = host === takeover.primary ? null : host.facts.slots?.settings.primary_slot_name;
+    return own === name || host.facts.patroni?.memberSlot === name;
+  });
+}
+
+function ofMembers(
+  { state }: Takeover,
+  name: string,
+  places: readonly PlacedSlot[],
+  owners: readonly TakeoverHost[],
+): PlanPart {
+  const whose = namesOfHosts(owners);
+  if (state.featureLevel < FORMER_SLOTS_LEVEL || !isUsedOnlyBy(owners, places))
+    return {
+      toDo: [
+        `The replication slot ${name} seems to be that of ${whose}, which needs it no more once it streams from the cluster. It keeps WAL until the disk is full. If nothing else uses it then, on ${namesOfHosts(places)}: ${dropSlotsSql([name])}`,
+      ],
+    };
+  return {
+    changes: places.map(({ member }) => ({
+      member: member.name,
+      subject: `slot ${name}`,
+      before: `keeps WAL for ${whose}`,
+      after: `dropped once ${whose} runs in the cluster`,
+      why: "nothing would use it, and its WAL would fill the disk",
+    })),
+    formerSlots: [{ name, memberIds: owners.map(({ member }) => member.id) }],
+  };
+}
+
+/** Each connection through a slot of this name comes from the host of another owner that streams through one. */
+function isUsedOnlyBy(owners: readonly TakeoverHost[], places: readonly PlacedSlot[]): boolean {
+  const left = new Set(owners.map(({ facts }) => facts));
+  return places.every(({ name, user }) => {
+    if (user === null) return true;
+    const { address } = user;
+    const owner = [...left].find(
+      ({ slots, replication }) =>
+        slots?.receiver?.slot === name &&
+        (address === null || replication?.addresses.includes(address) === true),
+    );
+    return owner !== undefined && left.delete(owner);
+  });
+}
+
+/** Members drop the idle slots with their prefix. */
+function withOurName(name: string, places: readonly PlacedSlot[]): PlanPart {
+  return {
+    obstacles: [
+      `The replication slot ${name} has a name that guacamole needs for itself. Give its user another slot, and run on ${namesOfHosts(places)}: ${dropSlotsSql([name])}`,
+    ],
+  };
+}
+
+/** Standbys move a declared slot on to where the primary's is. So it must have its user there, and none of its own on a standby. */
+function isToDeclare(takeover: Takeover, name: string, [first, ...others]: readonly PlacedSlot[]): boolean {
+  if (first?.isOnPrimary !== true || first.isLost || others.some(({ user }) => user !== null)) return false;
+  // It may be a standby's that was not read, on the way to being taken over.
+  const isUnknown = hostsWithData(takeover).some(
+    ({ data, facts }) => data?.serves === "standby" && facts.slots === null,
+  );
+  return isPermanent(takeover, name) || (first.user !== null && others.length === 0 && !isUnknown);
+}
+
+function declaring(name: string, places: readonly PlacedSlot[]): PlanPart {
+  const user = places[0]?.user ?? null;
+  const withSlot = (spec: ClusterSpec): ClusterSpec => ({
+    ...spec,
+    replication: { ...spec.replication, slots: [...new Set([...declaredSlots(spec), name])].sort() },
+  });
+  return {
+    changes: [
+      {
+        member: null,
+        subject: `slot ${name}`,
+        before: `on ${namesOfHosts(places)}`,
+        after: "declared, on every member",
+        why: `so ${user?.name || "its user"} can go on after a failover`,
+      },
+    ],
+    warnings:
+      user === null
+        ? [
+            `Nothing uses the replication slot ${name} now, and it keeps WAL on every member. If nothing will, afterwards: 'guacamole slot remove ${name}'`,
+          ]
+        : [],
+    spec: withSlot,
+  };
+}
+
+function asking(name: string, places: readonly PlacedSlot[]): PlanPart {
+  const used = places.filter(({ user }) => user !== null);
+  const idle = places.filter(({ user }) => user === null);
+  const kept = renderBytes(Math.max(0, ...idle.map(({ keptBytes }) => keptBytes)));
+  const [first] = places;
+  const declare =
+    first?.isOnPrimary === true && !first.isLost && places.slice(1).every(({ user }) => user === null);
+  const ifNeeded = declare
+    ? ` If a backup tool or the like needs it, afterwards: '${slotAddCommand({ name })}'.`
+    : "";
+  return {
+    toDo: [
+      ...used.map(
+        ({ member, user }) =>
+          `The replication slot ${name}, which ${user?.name || "somebody"} uses, stays on ${member.name} alone, also after a failover.${ifNeeded}`,
+      ),
+      ...(idle.length === 0
+        ? []
+        : [
+            `Nothing uses the replication slot ${name} on ${namesOfHosts(idle)} now. It stays there, and keeps WAL (${kept} so far).${ifNeeded} If nothing needs it, there: ${dropSlotsSql([name])}`,
+          ]),
+    ],
+  };
 }

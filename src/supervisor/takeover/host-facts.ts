@@ -6,6 +6,7 @@ import { RequestRefused } from "../refused.ts";
 import { lostEnvironment } from "./environment.ts";
 import { readPatroni } from "./patroni-files.ts";
 import { readReplicationFacts } from "./replication-facts.ts";
+import { readSlotsAndRules } from "./slots-and-rules.ts";
 
 /** What this host says for the plan of a takeover. Changes nothing. */
 export async function readHostFacts(
@@ -20,6 +21,7 @@ export async function readHostFacts(
     // One on each line.
     server,
     lostEnvironment: server.ok ? lostEnvironment(paths.dataDirectory) : [],
+    ...(await readSlotsAndRules(installation.binDirectory, paths.dataDirectory, server.ok)),
     patroni: readPatroni(paths),
     replication: server.ok
       ? await readReplicationFacts(installation.binDirectory, paths.dataDirectory)

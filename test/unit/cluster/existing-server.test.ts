@@ -6,32 +6,14 @@ import { takeoverOf } from "../../support/takeover.ts";
 const planTakeover = (...hosts: Parameters<typeof takeoverOf>) => plan(takeoverOf(...hosts));
 
 describe("a PostgreSQL that ran before guacamole", () => {
-  test("has its standbys and slots named, since they are left to people", () => {
+  test("has its standbys named, since they are left to people", () => {
     const server = {
       ...EXISTING,
       standbys: [{ name: "db2", address: "10.0.0.9", state: "streaming" }],
-      slots: [{ name: "debezium", isLogical: true, usedBy: null }],
     };
     const { toDo } = planTakeover(server);
-    expect(toDo).toHaveLength(2);
-    expect(toDo.join()).toMatch(/db2.*debezium/);
-  });
-
-  test("has only those slots dropped that a member's standby uses for certain", () => {
-    const users = { m2: "10.0.0.2", m3: "10.0.0.3", barman: "10.0.0.3" };
-    const standbys = Object.entries(users).map(([name, address]) => ({ name, address, state: "streaming" }));
-    const slots = [...Object.keys(users), null].map((usedBy) => ({
-      name: usedBy ?? "idle",
-      isLogical: false,
-      usedBy,
-    }));
-    const [drop, ...kept] = planTakeover({ ...EXISTING, standbys, slots }, [{}, {}]).toDo;
-    expect(drop).toEndWith("Afterwards: SELECT pg_drop_replication_slot('m2')");
-    expect(kept.map((line) => /'guacamole slot add (\w+)'/.exec(line)?.[1])).toEqual([
-      "m3",
-      "barman",
-      "idle",
-    ]);
+    expect(toDo).toHaveLength(1);
+    expect(toDo.join()).toContain("db2");
   });
 
   test("is refused where it could not become a primary with standbys, with the way out", () => {

@@ -1,0 +1,182 @@
+/** What becomes of logical replication: the slots of consumers, the settings that they depend on, and the server's own subscriptions. */
+import { validateDatabaseName } from "../check-database.ts";
+import { validateLogical } from "../check-logical.ts";
+import { changedDeclaration } from "../declared.ts";
+import { DEFAULT_PLUGIN } from "../logical-replication.ts";
+import { isMemberSlot, whyNoCopies } from "../logical-slots.ts";
+import { dropSlotsSql, failoverSlotCommand } from "../slot-advice.ts";
+import type { ClusterSpec } from "../spec.ts";
+import type { Takeover } from "./host.ts";
+import { type PlannedChange, type PlanPart, sumOf } from "./part.ts";
+import type { FoundSubscription, SlotFacts } from "./slot-facts.ts";
+import { hostsWithData, isPermanent, namesOfHosts, type PlacedSlot, slotsByName } from "./slot-places.ts";
+import { FORMER_SLOTS_LEVEL, ownersOf } from "./slots.ts";
+
+export function planConsumers(takeover: Takeover): PlanPart {
+  const facts = takeover.primary.facts.slots;
+  if (facts === null) return { obstacles: ["Its replication slots were not read. Try again."] };
+  const copies = facts.settings.wal_level === "logical" && whyNoCopies(takeover.server.version) === null;
+  return sumOf([
+    { changes: changedSettings(takeover, copies) },
+    copies ? ofRoom(takeover, facts) : {},
+    ...[...slotsByName(takeover, "logical").values()].map((places) => ofSlot(takeover, places, copies)),
+    ofSubscriptions(facts.subscriptions),
+  ]);
+}
+
+/** @param copies the cluster's standbys will copy logical slots. */
+function changedSettings(takeover: Takeover, copies: boolean): readonly PlannedChange[] {
+  const why = copies
+    ? "standbys copy the logical slots that have failover = true"
+    : "guacamole uses it only with wal_level = logical, on PostgreSQL 17.10, 18.4 and newer";
+  const wanted = {
+    primary_slot_name: copies ? "a slot of guacamole's, on a standby" : "",
+    sync_replication_slots: copies ? "on, on a standby" : "off",
+    synchronized_standby_slots: copies
+      ? "the slots of the standbys that commits wait for; none with async"
+      : "",
+    ...(copies ? { hot_standby_feedback: "on" } : {}),
+  };
+  return hostsWithData(takeover).flatMap(({ member, facts }) =>
+    Object.entries(wanted).flatMap(([subject, after]) => {
+      const before = facts.slots?.settings[subject as keyof typeof wanted];
+      if (before === undefined || before === after) return [];
+      return [{ member: member.name, subject, before: before || "''", after: after || "''", why }];
+    }),
+  );
+}
+
+/** Consumers wait for standbys that stream through slots of guacamole's. Without room for these they would wait for ever. */
+function ofRoom(takeover: Takeover, { all, settings }: SlotFacts): PlanPart {
+  const staying = all.filter(({ name }) => ownersOf(takeover, name).length === 0).length;
+  const needed = staying + takeover.others.length;
+  return needed <= Number(settings.max_replication_slots)
+    ? {}
+    : {
+        obstacles: [
+          `Its max_replication_slots is ${settings.max_replication_slots}, and with a slot for each other member it needs ${needed}. Drop slots that nothing needs, or raise it and restart PostgreSQL once.`,
+        ],
+      };
+}
+
+function ofSlot(takeover: Takeover, places: readonly PlacedSlot[], copies: boolean): PlanPart {
+  const original = places.find(({ isOnPrimary }) => isOnPrimary);
+  const elsewhere = places.filter(({ isOnPrimary }) => !isOnPrimary);
+  const copied = elsewhere.filter((slot) => isCopy(takeover, slot, original));
+  // PostgreSQL goes on with its own copies.
+  const stale = copied.filter(({ isSynced }) => !(isSynced && copies));
+  return sumOf([
+    original === undefined ? {} : ofOriginal(takeover, original, copies, copied.length > 0),
+    ofStaleCopies(takeover, stale),
+    ...elsewhere.filter((slot) => !copied.includes(slot)).map(ofStandbysOwn),
+  ]);
+}
+
+/** From PostgreSQL 16 on a consumer may have a slot of its own on a standby, of any name. */
+function isCopy(takeover: Takeover, slot: PlacedSlot, original: PlacedSlot | undefined): boolean {
+  if (slot.isSynced) return true;
+  if (slot.user !== null || original?.database !== slot.database) return false;
+  return isPermanent(takeover, slot.name) || Number.parseInt(takeover.server.version, 10) < 16;
+}
+
+function ofOriginal(takeover: Takeover, slot: PlacedSlot, copies: boolean, wasCopied: boolean): PlanPart {
+  const { name, member, isLost, isFailover } = slot;
+  if (isLost)
+    return {
+      toDo: [
+        `PostgreSQL has invalidated the logical replication slot ${name}, so its consumer gets nothing. On ${member.name}: ${dropSlotsSql([name])}`,
+      ],
+    };
+  const isKept = copies && isFailover;
+  const never = whyNoCopies(takeover.server.version);
+  const why = never ?? "it lacks failover = true";
+  const lost = `The consumer of the logical replication slot ${name} goes on after the takeover. After a failover or switchover its slot is gone, and it has to copy everything anew`;
+  const isPatronis = isPermanent(takeover, name);
+  const change = { member: null, subject: `slot ${name}`, why };
+  return sumOf([
+    isPatronis ? declaring(takeover, slot) : {},
+    !isKept && (wasCopied || isPatronis)
+      ? { changes: [{ ...change, before: "copied to standbys", after: "lost when the primary changes" }] }
+      : {},
+    isKept ? {} : { warnings: [`${lost}: ${why}`] },
+    isFailover || never !== null
+      ? {}
+      : {
+          toDo: [
+            `To keep the slot ${name} through failovers, stop its consumer for a moment, and run as postgres on the primary's host: ${failoverSlotCommand(slot)}. For a subscription on PostgreSQL 17 or newer, run there instead: ALTER SUBSCRIPTION … DISABLE, then … SET (failover = true), then … ENABLE`,
+          ],
+        },
+  ]);
+}
+
+/** Only what an operator has declared before. A subscriber drops its own slot, which would then count as lost. */
+function declaring({ state }: Takeover, { name, database, plugin }: PlacedSlot): PlanPart {
+  const slot = plugin === null || plugin === DEFAULT_PLUGIN ? {} : { plugin };
+  if (database === null || isMemberSlot(name)) return {};
+  if ((validateDatabaseName(database) ?? validateLogical({ logicalSlots: { [name]: slot } })) !== null)
+    return {};
+  const withSlot = (spec: ClusterSpec): ClusterSpec => {
+    const { since: _, ...present } = spec.declared?.databases?.[database] ?? { since: 0 };
+    const logicalSlots = { ...spec.declared?.databases?.[database]?.logicalSlots, [name]: slot };
+    const databases = { [database]: { ...present, isTrusted: true as const, logicalSlots } };
+    const declared = changedDeclaration(spec.declared, { databases }, state.generation + 1);
+    return declared === null ? spec : { ...spec, declared };
+  };
+  const change = { before: "permanent in Patroni", after: `declared in the database ${database}` };
+  return {
+    changes: [{ member: null, subject: `slot ${name}`, ...change, why: "so that its loss is a warning" }],
+    spec: withSlot,
+  };
+}
+
+function ofStaleCopies({ state }: Takeover, stale: readonly PlacedSlot[]): PlanPart {
+  const name = stale[0]?.name;
+  if (name === undefined) return {};
+  if (state.featureLevel < FORMER_SLOTS_LEVEL)
+    return {
+      obstacles: [
+        `Nothing would move the copies of the replication slot ${name} on ${namesOfHosts(stale)} on, and they would fill the disks. Members drop them once the upgrade of guacamole is finished: 'guacamole upgrade finish'.`,
+      ],
+    };
+  return {
+    changes: stale.map(({ member }) => ({
+      member: member.name,
+      subject: `slot ${name}`,
+      before: "a copy of the primary's",
+      after: "dropped",
+      why: "nothing would move it on, and its WAL would fill the disk",
+    })),
+    formerSlots: [{ name, memberIds: stale.map(({ member }) => member.id), isCopy: true }],
+  };
+}
+
+function ofStandbysOwn({ name, member, user }: PlacedSlot): PlanPart {
+  const stays = `The logical replication slot ${name} on the standby ${member.name} stays there alone`;
+  return user === null
+    ? {
+        toDo: [
+          `${stays}, and keeps WAL. Nothing uses it now. If nothing needs it, there: ${dropSlotsSql([name])}`,
+        ],
+      }
+    : {
+        warnings: [
+          `${stays}. Whenever ${member.name} streams without a slot and is away, as for a restart, a VACUUM of the catalogs on the primary can invalidate it`,
+        ],
+      };
+}
+
+function ofSubscriptions(subscriptions: readonly FoundSubscription[]): PlanPart {
+  if (subscriptions.length === 0) return {};
+  const names = subscriptions.map(({ name, database }) => `${name} (${database})`).join(", ");
+  return {
+    warnings: [
+      `The subscriptions ${names} go on, and are not in the spec. After a failover they connect from another member's host: their publishers must let each in, and files that their connection strings name must be on each`,
+    ],
+    toDo: subscriptions
+      .filter(({ isUnsafe }) => isUnsafe)
+      .map(
+        ({ name, database }) =>
+          `The subscription ${name} confirms changes that no standby has, and a failover loses them. In the database ${database}: ALTER SUBSCRIPTION "${name.replaceAll('"', '""')}" SET (synchronous_commit = on)`,
+      ),
+  };
+}

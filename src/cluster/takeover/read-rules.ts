@@ -1,0 +1,67 @@
+/** The rules and maps in a host's files, in the cluster's form. */
+import { err, ok, type Result } from "../../base/result.ts";
+import { REPLICATION_ROLE } from "../hba-own.ts";
+import { type HbaRule, type IdentMap, SECRET_OPTIONS } from "../hba-rule.ts";
+import { type LineFault, parseHba, parseIdent, renderRuleLine } from "../hba-text.ts";
+import { MASK } from "../secrets.ts";
+import type { AccessFacts, RuleFile, RuleFileLine } from "./access-facts.ts";
+
+export interface FoundRules {
+  readonly hba: readonly HbaRule[];
+  readonly maps: readonly IdentMap[];
+}
+
+/** The maps of guacamole's own rules. A server that `guacamole release` has let go has both in its files. */
+const OWN_MAP = /^guacamole(_members)?$/;
+
+/** The errors begin with file and line. */
+export function readRules({ hba, ident }: AccessFacts): Result<FoundRules, readonly string[]> {
+  const rules = parsed(hba, parseHba);
+  const wasOurs = rules.ok && rules.value.some(isForMembers);
+  const isOwnEntry = ({ text }: RuleFileLine) => wasOurs && OWN_MAP.test(text.split(/\s/, 1)[0] ?? "");
+  const maps = parsed({ ...ident, lines: ident.lines.filter((line) => !isOwnEntry(line)) }, parseIdent);
+  if (!rules.ok || !maps.ok) return err([...(rules.ok ? [] : rules.error), ...(maps.ok ? [] : maps.error)]);
+  const isOwn = (rule: HbaRule) =>
+    isForMembers(rule) || (wasOurs && OWN_MAP.test(rule.options?.["map"] ?? ""));
+  return ok({ hba: rules.value.filter((rule) => !isOwn(rule)), maps: maps.value });
+}
+
+function isForMembers({ users }: HbaRule): boolean {
+  return users.join() === REPLICATION_ROLE;
+}
+
+function parsed<Item>(
+  { lines, faults }: RuleFile,
+  parse: (text: string) => Result<readonly Item[], readonly LineFault[]>,
+): Result<readonly Item[], readonly string[]> {
+  // Lines are joined already.
+  const read = parse(lines.map(({ text }) => (text.endsWith("\\") ? `${text} ` : text)).join("\n"));
+  const ours = read.ok
+    ? []
+    : read.error.map(({ line, message }) => ({ place: lines[line - 1]?.place ?? "", text: message }));
+  const all = [...faults, ...ours.filter(({ place }) => !faults.some((each) => each.place === place))];
+  if (read.ok && all.length === 0) return read;
+  // An error quotes what it does not understand, which may be a part of a secret that lacks its quotes.
+  const hasSecret = (at: string) =>
+    lines.some(({ place, text }) => place === at && [...SECRET_OPTIONS].some((name) => text.includes(name)));
+  return err(
+    all.map(({ place, text }) =>
+      hasSecret(place)
+        ? `${place}: it has an error that is not shown, because the line has a secret (a value with blanks or commas needs double quotes)`
+        : `${place}: ${text}`,
+    ),
+  );
+}
+
+/** A rule in one line for people, without its secrets. */
+export function shownRule(rule: HbaRule): string {
+  const options = Object.entries(rule.options ?? {}).map(
+    ([name, value]) => [name, SECRET_OPTIONS.has(name) ? MASK : value] as const,
+  );
+  return shownLine(renderRuleLine({ ...rule, options: Object.fromEntries(options) }));
+}
+
+/** Without the blanks that make columns. */
+export function shownLine(line: string): string {
+  return line.replace(/("[^"]*")| +/g, (_, quoted: string | undefined) => quoted ?? " ");
+}

@@ -1,0 +1,35 @@
+/** What members need of the server's roles and databases. */
+import { BREAK_GLASS_PREFIX } from "../break-glass.ts";
+import { REPLICATION_ROLE } from "../hba-own.ts";
+import type { Takeover } from "./host.ts";
+import type { PlanPart } from "./part.ts";
+
+/** Somebody else's role with one of guacamole's names would lose its password, or be dropped. */
+export function planRoles({ primary }: Takeover): PlanPart {
+  const { roles = [], connectionLimit = -1 } = primary.facts.access ?? {};
+  const taken = roles.filter(({ name, isAsOurs }) =>
+    name === REPLICATION_ROLE ? !isAsOurs : name.startsWith(BREAK_GLASS_PREFIX),
+  );
+  const isNew = !roles.some(({ name }) => name === REPLICATION_ROLE);
+  const made = {
+    member: null,
+    subject: `role ${REPLICATION_ROLE}`,
+    before: "not there",
+    after: "replicates, monitors, and reads the server's files",
+    why: "members log in to each other with it",
+  };
+  return {
+    changes: isNew ? [made] : [],
+    obstacles: [
+      ...taken.map(
+        ({ name }) =>
+          `The role ${name} has a name that guacamole needs for itself. Rename it: ALTER ROLE "${name.replaceAll('"', '""')}" RENAME TO …`,
+      ),
+      ...(connectionLimit === 0
+        ? [
+            "The database postgres lets only superusers in, and members need it. Run: ALTER DATABASE postgres CONNECTION LIMIT -1",
+          ]
+        : []),
+    ],
+  };
+}

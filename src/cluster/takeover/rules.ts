@@ -1,0 +1,227 @@
+/** The servers' `pg_hba.conf` and `pg_ident.conf` become the cluster's rules for connections. */
+import { isSameJson } from "../../base/json-hash.ts";
+import { isVouchedFor } from "../access-trust.ts";
+import { mayBeUser } from "../hba-match.ts";
+import { type AccessSpec, type HbaRule, IDENT_MAPS_MAX, type IdentMap, RULES_MAX } from "../hba-rule.ts";
+import { renderIdentLine, renderRuleLine, tokenOf } from "../hba-text.ts";
+import { sameName } from "../list-edit.ts";
+import type { ClusterState } from "../state.ts";
+import type { AccessFacts } from "./access-facts.ts";
+import { standbyHosts, type Takeover } from "./host.ts";
+import type { PlannedChange, PlanPart } from "./part.ts";
+import { type FoundRules, readRules, shownLine, shownRule } from "./read-rules.ts";
+
+interface ReadHost extends FoundRules {
+  readonly name: string;
+  readonly access: AccessFacts;
+}
+
+/** The primary's rules apply on every member, and a standby keeps those that only it has. */
+export function planRules(takeover: Takeover): PlanPart {
+  const { state, primary } = takeover;
+  const hosts: ReadHost[] = [];
+  const obstacles: string[] = [];
+  for (const { member, facts } of [primary, ...standbyHosts(takeover)]) {
+    const { name } = member;
+    const { access } = facts;
+    if (access === null) continue;
+    const read = readRules(access);
+    if (read.ok) hosts.push({ name, access, ...read.value });
+    else
+      obstacles.push(
+        ...read.error.map((fault) => `On ${name}, ${fault}. Correct it, and reload PostgreSQL.`),
+      );
+  }
+  const [first, ...standbys] = hosts;
+  if (first?.name !== primary.member.name)
+    return {
+      obstacles: obstacles.length > 0 ? obstacles : ["Its rules for connections were not read. Try again."],
+    };
+  const { hba, maps, changes } = merged(first, standbys);
+  const wanted = { hba, ...(maps.length === 0 ? {} : { identMaps: maps }) };
+  const access: AccessSpec = { revision: state.generation + 1, ...wanted };
+  const { revision: _, ...present } = state.spec.access ?? { revision: 0 };
+  return {
+    changes: [
+      ...replaced(state.spec.access, access),
+      ...changes,
+      ...hosts.flatMap((host) => [...includedFiles(host), ...localSuperuser(host), ...switchedByTls(host)]),
+    ],
+    warnings: [...hosts.flatMap(notLoaded), ...ofScopes(hba)],
+    obstacles: [...obstacles, ...whyNotStored(state, access)],
+    spec: (spec) => (isSameJson(present, wanted) ? spec : { ...spec, access }),
+  };
+}
+
+const keyOf = (rule: HbaRule) => renderRuleLine(rule);
+const shownEntry = (entry: IdentMap) => shownLine(renderIdentLine(entry));
+
+function merged(primary: ReadHost, standbys: readonly ReadHost[]) {
+  const changes: PlannedChange[] = [];
+  /** A standby's own rules, by the primary's rule before which they stand. */
+  const own = Array.from({ length: primary.hba.length + 1 }, (): HbaRule[] => []);
+  const maps = [...primary.maps];
+  for (const [at, standby] of standbys.entries()) {
+    const member = standby.name;
+    const { extra, lacking } = compared(primary.hba, standby.hba);
+    for (const { rule, before } of extra) {
+      const { name: _, ...nameless } = rule;
+      own[before]?.push({ ...nameless, members: [member] });
+      const after = `${shownRule(rule)}, with members=${member}`;
+      changes.push({
+        member,
+        subject: "rule",
+        before: shownRule(rule),
+        after,
+        why: "it stays this member's own",
+      });
+    }
+    const why = "the primary's rules apply on every member";
+    for (const rule of lacking)
+      changes.push({ member, subject: "rule", before: "not there", after: shownRule(rule), why });
+    // Entries apply on every member, so a map that another server knows must not grow.
+    const others = [primary, ...standbys.filter((_, index) => index !== at)];
+    const isPrivate = (entry: IdentMap) =>
+      others.every((other) => !usesMap(other, entry) || hasEntry(other.maps, entry));
+    maps.push(...standby.maps.filter((entry) => !hasEntry(maps, entry) && isPrivate(entry)));
+  }
+  for (const { name: member, maps: its, hba } of standbys) {
+    const change = { member, subject: "map entry", why: "entries of pg_ident.conf apply on every member" };
+    for (const entry of its.filter((each) => !hasEntry(maps, each)))
+      changes.push({ ...change, before: shownEntry(entry), after: "gone" });
+    const inForce = { hba: [...hba, ...primary.hba] };
+    for (const entry of maps.filter((each) => !hasEntry(its, each) && usesMap(inForce, each)))
+      changes.push({ ...change, before: "not there", after: shownEntry(entry) });
+  }
+  const hba = own.flatMap((rules, at) => [...rules, ...primary.hba.slice(at, at + 1)]);
+  return { hba, maps, changes };
+}
+
+function hasEntry(maps: readonly IdentMap[], entry: IdentMap): boolean {
+  return maps.some((each) => renderIdentLine(each) === renderIdentLine(entry));
+}
+
+function usesMap({ hba }: Pick<FoundRules, "hba">, { map }: IdentMap): boolean {
+  return hba.some(({ options }) => options?.["map"] === tokenOf(map).text);
+}
+
+/**
+ * The first rule that matches decides. So a standby's rules keep their order, and each of its own stands as early as it can: before those
+ * that it gets from the primary.
+ */
+function compared(primary: readonly HbaRule[], standby: readonly HbaRule[]) {
+  const keys = primary.map(keyOf);
+  const shared = new Set<number>();
+  const extra: { readonly rule: HbaRule; readonly before: number }[] = [];
+  let next = 0;
+  for (const rule of standby) {
+    const at = keys.indexOf(keyOf(rule), next);
+    if (at === -1) extra.push({ rule, before: next });
+    else {
+      shared.add(at);
+      next = at + 1;
+    }
+  }
+  return { extra, lacking: primary.filter((_, at) => !shared.has(at)) };
+}
+
+/** What an operator or an earlier attempt has put into the cluster. No server has had it in force. */
+function replaced(present: AccessSpec | undefined, { hba, identMaps = [] }: AccessSpec): PlannedChange[] {
+  const kept = new Set(hba.map(keyOf));
+  const change = {
+    member: null,
+    after: "gone",
+    why: "it was set in the cluster, and the server's rules replace those",
+  };
+  return [
+    ...(present?.hba ?? [])
+      .filter((rule) => !kept.has(keyOf(rule)))
+      .map((rule) => ({ ...change, subject: "rule", before: shownRule(rule) })),
+    ...(present?.identMaps ?? [])
+      .filter((entry) => !hasEntry(identMaps, entry))
+      .map((entry) => ({ ...change, subject: "map entry", before: shownEntry(entry) })),
+  ];
+}
+
+function includedFiles({ name, access: { hba, ident } }: ReadHost): PlannedChange[] {
+  return [...new Set([...hba.included, ...ident.included])].map((file) => ({
+    member: name,
+    subject: file,
+    before: "read with the rules for connections",
+    after: "not read",
+    why: "what it says now is written into the cluster's rules",
+  }));
+}
+
+/** guacamole's own rules come first, and decide every login of `postgres` on the Unix socket. */
+function localSuperuser({ name, hba, access }: ReadHost): PlannedChange[] {
+  const rules = hba.filter((rule) => rule.type === "local" && mayBeUser(rule, "postgres", null));
+  const isForAny = ({ users }: HbaRule) => users.includes("all") || users.includes("postgres");
+  const lastFor = (database: string) => {
+    const at = rules.findIndex((rule) => isForAny(rule) && rule.databases.includes(database));
+    return at === -1 ? rules.length : at;
+  };
+  const reached = rules.filter(({ databases }, at) =>
+    databases.some((each) => at <= lastFor(each === "replication" ? each : "all")),
+  );
+  const users = [...new Set(["root", access.systemUser])].join(" and ");
+  return [
+    {
+      member: name,
+      subject: "login of postgres on the Unix socket",
+      before: reached.map(shownRule).join("; ") || "by guacamole's rules",
+      after: `the system users ${users} without a password, also for replication, and nobody else`,
+      why: "guacamole's own rules come first",
+    },
+  ];
+}
+
+function switchedByTls({ name, hba, access }: ReadHost): PlannedChange[] {
+  if (access.hasTls) return [];
+  return hba
+    .filter(({ type }) => type === "hostssl" || type === "hostnossl")
+    .map((rule) => ({
+      member: name,
+      subject: "rule",
+      before: `${shownRule(rule)}: ${rule.type === "hostssl" ? "matches nobody" : "matches every client"}`,
+      after: `matches the clients that ${rule.type === "hostssl" ? "use" : "do without"} TLS`,
+      why: "the server offers TLS from now on, and most clients prefer it",
+    }));
+}
+
+function notLoaded({ name, access: { hba, ident } }: ReadHost): string[] {
+  const files = [...new Set([...hba.edited, ...ident.edited])];
+  return files.length === 0
+    ? []
+    : [
+        `On ${name}, ${files.join(", ")} changed after PostgreSQL last read its configuration. The cluster gets the rules in the files, which may not be those in force: PostgreSQL does not show these. To try them first: SELECT pg_reload_conf()`,
+      ];
+}
+
+function ofScopes(hba: readonly HbaRule[]): string[] {
+  const methods = [...new Set(hba.filter(isVouchedFor).map(({ method }) => method))];
+  return methods.length === 0
+    ? []
+    : [
+        `The adopted rules count as set with the scope admin, so those with ${methods.join(", ")} go on letting superusers and similar roles in. Once somebody without that scope changes such a rule, it asks these roles for their password`,
+      ];
+}
+
+function whyNotStored({ members }: ClusterState, { hba, identMaps = [] }: AccessSpec): string[] {
+  const named = new Set(hba.flatMap((rule) => rule.members ?? []));
+  const strangers = [...named].filter((name) => !members.some((member) => member.name === name));
+  const twice = sameName(hba) ?? sameName(identMaps);
+  return [
+    ...strangers.map(
+      (name) =>
+        `A comment '# guacamole: members=…' in pg_hba.conf names ${name}, which is no member. Correct it.`,
+    ),
+    ...(twice === null ? [] : [`Two comments say '# guacamole: name=${twice.name}'. Remove one.`]),
+    ...(hba.length > RULES_MAX
+      ? [`There are ${hba.length} rules for connections. Keep ${RULES_MAX} at most.`]
+      : []),
+    ...(identMaps.length > IDENT_MAPS_MAX
+      ? [`pg_ident.conf has ${identMaps.length} entries. Keep ${IDENT_MAPS_MAX} at most.`]
+      : []),
+  ];
+}

@@ -1,0 +1,65 @@
+/** What can be known beforehand of whether a standby will follow the cluster's primary. Its supervisor decides when its turn comes. */
+import { renderBytes } from "../../base/byte-size.ts";
+import type { Lsn } from "../../base/lsn.ts";
+import { type StandbyData, TO_HAVE_IT_CLONED, whyNoStandby } from "../existing-data.ts";
+import { standbyHosts, type Takeover, type TakeoverHost } from "./host.ts";
+import type { PlanPart } from "./part.ts";
+
+/** What the files of a data directory say of its history. */
+export interface HistoryFacts {
+  readonly data: Omit<StandbyData, "continuesAfter">;
+  /** Where its oldest WAL file begins, and its newest page. */
+  readonly fromLsn: Lsn;
+  readonly newestLsn: Lsn;
+}
+
+/** More than a standby that keeps up lacks for a moment. */
+const BEHIND_BYTES_TOLD = 64 * 2 ** 20;
+
+/** A standby that would be kept as it is stands in the way: the operator counts on it. */
+export function planStandbys(takeover: Takeover): PlanPart {
+  const primary = takeover.primary.facts.history;
+  // A second primary is an obstacle already.
+  const hosts = standbyHosts(takeover).filter(({ data }) => data?.serves !== "primary");
+  const judged = hosts.map((host) => ({ host, why: whyKept(host.facts.history, primary) }));
+  return {
+    obstacles: judged.flatMap(({ host, why }) =>
+      why === null
+        ? []
+        : [`The data on ${host.member.name} cannot follow the primary: ${why}. ${TO_HAVE_IT_CLONED}.`],
+    ),
+    warnings: judged.flatMap(({ host, why }) => (why === null ? doubtsOf(host, primary) : [])),
+  };
+}
+
+function whyKept(own: HistoryFacts | null, primary: HistoryFacts | null): string | null {
+  if (own === null) return "its control file or its WAL cannot be read";
+  if (primary === null) return null;
+  const { newestLsn } = own;
+  const { systemIdentifier, checkpoint, ancestors, newestTimeline } = primary.data;
+  // The history is read for the last checkpoint, which is of the timeline before for a moment after a promotion.
+  if (checkpoint.timeline !== newestTimeline && own.data.newestTimeline >= checkpoint.timeline) return null;
+  const why = whyNoStandby(
+    { ...own.data, continuesAfter: (lsn) => newestLsn > lsn },
+    { systemIdentifier, timeline: checkpoint.timeline, ancestors },
+  );
+  if (why !== null) return why;
+  return newestLsn < primary.fromLsn
+    ? "it is so far behind that the primary no longer has its newest WAL"
+    : null;
+}
+
+function doubtsOf({ member: { name }, data, facts }: TakeoverHost, primary: HistoryFacts | null): string[] {
+  const risk = "It is taken over only if the primary still has its newest WAL after the restart";
+  if (!facts.server.ok) {
+    const what = data?.serves === null ? "is stopped" : `was not read (${facts.server.error})`;
+    return [
+      `The standby on ${name} ${what}, so this plan lacks its settings, rules and replication slots. It gets the primary's settings and rules, and its slots stay. ${risk}`,
+    ];
+  }
+  const behind = (primary?.newestLsn ?? 0) - (facts.history?.newestLsn ?? 0);
+  if (facts.slots?.receiver === null) return [`The standby on ${name} does not stream. ${risk}`];
+  return behind > BEHIND_BYTES_TOLD
+    ? [`The standby on ${name} is ${renderBytes(behind)} behind. ${risk}`]
+    : [];
+}
