@@ -2,7 +2,7 @@ import type { OperationDocument } from "../api/event-documents.ts";
 import type { ExistingServerDocument } from "../api/existing-server-documents.ts";
 import { clientCommand, openClient, printResult } from "./client-command.ts";
 import { CliError, EXIT } from "./exit-code.ts";
-import { followOperation } from "./follow-operation.ts";
+import { followTakeover } from "./follow-takeover.ts";
 import type { CliPorts } from "./ports.ts";
 import { renderOperation } from "./render-status.ts";
 import { withoutControls } from "./render-table.ts";
@@ -44,7 +44,7 @@ export function adoptCommand(ports: CliPorts) {
         idempotencyKey: ports.newId(),
         deadlineMs: LOOK_MS,
       });
-      const operation = options.wait ? await followOperation(ports, client, begun) : begun;
+      const operation = options.wait ? await followTakeover(ports, client, begun, existing.toDo) : begun;
       printResult(ports, options.output, operation, (value) =>
         options.wait ? renderAdopted(member, existing) : renderOperation(value),
       );

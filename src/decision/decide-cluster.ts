@@ -52,6 +52,7 @@ import { isLeasedReign } from "./quorum.ts";
 import type { Reason } from "./reasons.ts";
 import { prefersReturn } from "./restart-first.ts";
 import { isShuttingDown, judgePrimary, type Lost, PROMOTION_MS_MAX, type Suspect } from "./suspicion.ts";
+import { decideTakeoverEnd } from "./takeover-end.ts";
 
 const LACK_OF_STANDBYS: readonly Reason[] = ["quorum-lost", "cohort-settling"];
 
@@ -407,7 +408,9 @@ function decideOperations(view: ClusterView, reign: Reign, primary: PrimaryStatu
   const isServing = isWritable(view.state, reign.primaryId, primary) && primary.isProvisioned;
   for (const operation of view.state.operations) {
     if (operation.status !== "running") continue;
-    const decision = decideOperation(view, operation, isServing);
+    const decision = decideOperation(view, operation, isServing, (member) =>
+      isFed(view, reign, primary, member),
+    );
     if (decision !== null) return decision;
   }
   return null;
@@ -417,6 +420,7 @@ function decideOperation(
   view: ClusterView,
   operation: Operation,
   isServing: boolean,
+  streams: (member: Member) => boolean,
 ): ClusterDecision | null {
   const { state } = view;
   if (isHostOperation(operation.kind)) return null;
@@ -426,6 +430,8 @@ function decideOperation(
   switch (operation.kind) {
     case "initialize": {
       if (!isServing) return null;
+      if (state.initialization?.options.isExisting === true)
+        return decideTakeoverEnd(view, operation, streams, isCohortComplete(state));
       const waiting = dataMembers(state).filter(({ data }) => data !== "ready");
       // Only then another member could take over with every acknowledged commit.
       if (waiting.length === 0 && isCohortComplete(state))

@@ -26,7 +26,14 @@ export function decideOverdue(view: ClusterView, otherwise: ClusterDecision): Cl
   for (const operation of view.state.operations) {
     const { id: operationId, status } = operation;
     const passedMs = waitedMs(view, operationId);
-    if (status !== "running" || passedMs < STILL_MS_MAX) continue;
+    if (status !== "running") continue;
+    const refusal = passedMs < REFUSED_MS_TOLD ? null : untoldRefusal(view, operation);
+    if (refusal !== null)
+      return propose(
+        { kind: "progress-operation", operationId, phase: operation.phase, message: refusal },
+        "operation-progress",
+      );
+    if (passedMs < STILL_MS_MAX) continue;
     const why = whyOverdue(view, operation, { passedMs, otherwise });
     if (why === null) continue;
     const message = `no progress for ${Math.round(passedMs / 1_000)} s: ${why}`;
@@ -41,6 +48,17 @@ export function decideOverdue(view: ClusterView, otherwise: ClusterDecision): Cl
     return propose({ kind: "abort-switchover", operationId, reason }, "operation-overdue");
   }
   return null;
+}
+
+const REFUSED_MS_TOLD = 5_000;
+
+/** Why the first primary's member does not get its server taken over, and tries again. Null: it does, or the log says so already. */
+function untoldRefusal(view: ClusterView, { id, memberId, log }: Operation): string | null {
+  const { initialization, systemIdentifier } = view.state;
+  const isAwaited = initialization?.operationId === id && initialization.options.isExisting === true;
+  if (!isAwaited || systemIdentifier !== null || heardStatus(view, memberId)?.detail == null) return null;
+  const said = memberSays(view, memberId);
+  return log.some(({ message }) => message === said) ? null : said;
 }
 
 interface Wait {
@@ -140,7 +158,8 @@ function leaderSays(decision: ClusterDecision): string | null {
   return withDetail(REASONS[decision.reason], decision.detail);
 }
 
-function memberSays(view: ClusterView, id: MemberId): string {
+/** What a member waits for, or why it fails, in its own words. */
+export function memberSays(view: ClusterView, id: MemberId): string {
   const status = heardStatus(view, id);
   const name = memberName(view.state, id);
   if (status === undefined) return `${name} does not answer.`;

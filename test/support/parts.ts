@@ -197,6 +197,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     [
       { path: "test/e2e/failover.test.ts", environment: { GUACAMOLE_TEST_MAJORS: "others" } },
       { path: "test/e2e/upstreams.test.ts" },
+      { path: "test/e2e/existing-replication.test.ts" },
     ],
   ],
   faults: [paths("test/faults/break-glass.test.ts", FAULTS)],
