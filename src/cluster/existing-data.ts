@@ -38,6 +38,14 @@ export interface StandbyData extends FoundData {
   readonly continuesAfter: (lsn: Lsn) => boolean;
 }
 
+/** What the files of a data directory say of its history. */
+export interface HistoryFacts {
+  readonly data: Omit<StandbyData, "continuesAfter">;
+  /** Where its oldest WAL file begins, and its newest page. */
+  readonly fromLsn: Lsn;
+  readonly newestLsn: Lsn;
+}
+
 /**
  * Why this is not a beginning of the primary's history, by its files, as a clause. Null: it is, unless another server wrote a timeline of the
  * same number (which only the WAL itself shows).

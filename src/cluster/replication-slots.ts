@@ -4,8 +4,8 @@
  */
 import type { Generation, MemberId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
+import type { Member } from "./member.ts";
 import type { ClusterSpec } from "./spec.ts";
-import type { ClusterState } from "./state.ts";
 
 /** PostgreSQL's rule for the names of slots. */
 export const SLOT_NAME = /^[a-z0-9_]{1,63}$/;
@@ -31,7 +31,10 @@ export interface FormerSlot {
 }
 
 /** Whether a slot still keeps WAL for a standby that has not streamed from the cluster yet. */
-export function isAwaited({ members }: Pick<ClusterState, "members">, { after = [] }: DroppedSlot): boolean {
+export function isAwaited(
+  { members }: { readonly members: readonly Member[] },
+  { after = [] }: DroppedSlot,
+): boolean {
   return members.some(({ id, data }) => after.includes(id) && data !== "ready");
 }
 

@@ -1,9 +1,9 @@
 /** What a host says of its slots, its rules and its history, for the plan of a takeover. */
 import type { TimelineId } from "../../src/base/ids.ts";
 import type { Lsn } from "../../src/base/lsn.ts";
+import type { HistoryFacts } from "../../src/cluster/existing-data.ts";
 import type { AccessFacts, RuleFile } from "../../src/cluster/takeover/access-facts.ts";
 import type { SlotFacts } from "../../src/cluster/takeover/slot-facts.ts";
-import type { HistoryFacts } from "../../src/cluster/takeover/standbys.ts";
 
 export const SLOTS: SlotFacts = {
   all: [],

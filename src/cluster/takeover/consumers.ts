@@ -1,24 +1,29 @@
 /** What becomes of logical replication: the slots of consumers, the settings that they depend on, and the server's own subscriptions. */
+
+import type { MemberId } from "../../base/ids.ts";
 import { validateDatabaseName } from "../check-database.ts";
 import { validateLogical } from "../check-logical.ts";
+import { isOn } from "../check-parameters.ts";
 import { changedDeclaration } from "../declared.ts";
 import { DEFAULT_PLUGIN } from "../logical-replication.ts";
 import { isMemberSlot, whyNoCopies } from "../logical-slots.ts";
+import { changedLayers, type ParameterChanges, type Parameters } from "../parameters.ts";
 import { dropSlotsSql, failoverSlotCommand } from "../slot-advice.ts";
-import type { ClusterSpec } from "../spec.ts";
-import type { Takeover } from "./host.ts";
+import { type ClusterSpec, postgresWithoutDefaults } from "../spec.ts";
+import { serverOn, type Takeover, type TakeoverHost } from "./host.ts";
 import { type PlannedChange, type PlanPart, sumOf } from "./part.ts";
 import type { FoundSubscription, SlotFacts } from "./slot-facts.ts";
 import { hostsWithData, isPermanent, namesOfHosts, type PlacedSlot, slotsByName } from "./slot-places.ts";
 import { FORMER_SLOTS_LEVEL, ownersOf } from "./slots.ts";
 
+/** It comes after the part that puts the parameters into the spec. */
 export function planConsumers(takeover: Takeover): PlanPart {
   const facts = takeover.primary.facts.slots;
   if (facts === null) return { obstacles: ["Its replication slots were not read. Try again."] };
   const copies = facts.settings.wal_level === "logical" && whyNoCopies(takeover.server.version) === null;
   return sumOf([
     { changes: changedSettings(takeover, copies) },
-    copies ? ofRoom(takeover, facts) : {},
+    ...(copies ? [ofRoom(takeover, facts), { spec: withoutFeedbackOff }] : []),
     ...[...slotsByName(takeover, "logical").values()].map((places) => ofSlot(takeover, places, copies)),
     ofSubscriptions(facts.subscriptions),
   ]);
@@ -29,34 +34,78 @@ function changedSettings(takeover: Takeover, copies: boolean): readonly PlannedC
   const why = copies
     ? "standbys copy the logical slots that have failover = true"
     : "guacamole uses it only with wal_level = logical, on PostgreSQL 17.10, 18.4 and newer";
-  const wanted = {
+  const owned = {
     primary_slot_name: copies ? "a slot of guacamole's, on a standby" : "",
     sync_replication_slots: copies ? "on, on a standby" : "off",
     synchronized_standby_slots: copies
       ? "the slots of the standbys that commits wait for; none with async"
       : "",
-    ...(copies ? { hot_standby_feedback: "on" } : {}),
   };
-  return hostsWithData(takeover).flatMap(({ member, facts }) =>
-    Object.entries(wanted).flatMap(([subject, after]) => {
-      const before = facts.slots?.settings[subject as keyof typeof wanted];
+  const ofPrimary = takeover.primary.facts.slots?.settings[FEEDBACK] ?? "off";
+  return hostsWithData(takeover).flatMap((host) => {
+    const { settings = {} } = host.facts.slots ?? {};
+    const change = (subject: keyof SlotFacts["settings"], after: string, because: string) => {
+      const before = settings[subject];
       if (before === undefined || before === after) return [];
-      return [{ member: member.name, subject, before: before || "''", after: after || "''", why }];
-    }),
+      return [
+        {
+          member: host.member.name,
+          subject,
+          before: before || "(none)",
+          after: after || "(none)",
+          why: because,
+        },
+      ];
+    };
+    return [
+      ...Object.entries(owned).flatMap(([name, after]) => change(name as keyof typeof owned, after, why)),
+      ...(copies ? change(FEEDBACK, "on", why) : []),
+      ...(copies || says(host, FEEDBACK) ? [] : change(FEEDBACK, ofPrimary, "as on the primary")),
+    ];
+  });
+}
+
+const FEEDBACK = "hot_standby_feedback";
+
+/** What a standby's own files say, it keeps. Of all else it gets the primary's value. */
+function says(host: TakeoverHost, parameter: string): boolean {
+  return serverOn(host)?.settings.some(({ name }) => name === parameter) === true;
+}
+
+/** The spec is not to say what guacamole overrides. */
+function withoutFeedbackOff(spec: ClusterSpec): ClusterSpec {
+  const layers = spec.postgres?.parameters ?? {};
+  const off = (layer: Parameters = {}): ParameterChanges =>
+    isOn(layer[FEEDBACK] ?? "on") ? {} : { [FEEDBACK]: null };
+  const members = Object.fromEntries(
+    Object.entries(layers.members ?? {}).map(([id, layer]) => [id, off(layer)]),
   );
+  const change = {
+    cluster: off(layers.cluster),
+    primary: off(layers.primary),
+    standby: off(layers.standby),
+    members,
+  };
+  const parameters = changedLayers(layers, change, Object.keys(members) as MemberId[]);
+  const { postgres: before, ...rest } = spec;
+  const postgres = postgresWithoutDefaults(parameters, before?.drift);
+  return postgres === null ? rest : { ...rest, postgres };
 }
 
 /** Consumers wait for standbys that stream through slots of guacamole's. Without room for these they would wait for ever. */
-function ofRoom(takeover: Takeover, { all, settings }: SlotFacts): PlanPart {
+function ofRoom(takeover: Takeover, { all }: SlotFacts): PlanPart {
   const staying = all.filter(({ name }) => ownersOf(takeover, name).length === 0).length;
   const needed = staying + takeover.others.length;
-  return needed <= Number(settings.max_replication_slots)
-    ? {}
-    : {
-        obstacles: [
-          `Its max_replication_slots is ${settings.max_replication_slots}, and with a slot for each other member it needs ${needed}. Drop slots that nothing needs, or raise it and restart PostgreSQL once.`,
-        ],
-      };
+  const obstacles = hostsWithData(takeover).flatMap((host) => {
+    const most = Number(host.facts.slots?.settings.max_replication_slots);
+    const isOwn = host === takeover.primary || says(host, "max_replication_slots");
+    return isOwn && most < needed
+      ? [
+          `max_replication_slots is ${most} on ${host.member.name}, and with a slot for each other member it needs ${needed}. Drop slots that nothing needs, or raise it and restart PostgreSQL there.`,
+        ]
+      : [];
+  });
+  return { obstacles };
 }
 
 function ofSlot(takeover: Takeover, places: readonly PlacedSlot[], copies: boolean): PlanPart {

@@ -1,6 +1,6 @@
 /** What a takeover is planned from: the cluster as it is, and what each host says of itself. */
 import type { Result } from "../../base/result.ts";
-import type { ExistingData } from "../existing-data.ts";
+import type { ExistingData, HistoryFacts } from "../existing-data.ts";
 import type { ExistingServer } from "../existing-server.ts";
 import type { FormerWays } from "../former-ways.ts";
 import type { Member } from "../member.ts";
@@ -10,7 +10,6 @@ import type { AccessFacts } from "./access-facts.ts";
 import type { PatroniFacts } from "./patroni/facts.ts";
 import type { ReplicationFacts } from "./replication-facts.ts";
 import type { SlotFacts } from "./slot-facts.ts";
-import type { HistoryFacts } from "./standbys.ts";
 
 /** The answer of a host with PostgreSQL, also where its data directory is empty. */
 export interface HostFacts {

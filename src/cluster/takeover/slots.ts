@@ -11,6 +11,7 @@ import { hostsWithData, isPermanent, namesOfHosts, type PlacedSlot, slotsByName 
 /** Members of earlier releases would drop a slot at once. */
 export const FORMER_SLOTS_LEVEL = 6;
 
+/** Slots of the same name share their fate, on whichever hosts they are. */
 export function planSlots(takeover: Takeover): PlanPart {
   const declared = new Set(declaredSlots(takeover.state.spec));
   const parts: PlanPart[] = [];

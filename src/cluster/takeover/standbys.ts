@@ -1,17 +1,8 @@
 /** What can be known beforehand of whether a standby will follow the cluster's primary. Its supervisor decides when its turn comes. */
 import { renderBytes } from "../../base/byte-size.ts";
-import type { Lsn } from "../../base/lsn.ts";
-import { type StandbyData, TO_HAVE_IT_CLONED, whyNoStandby } from "../existing-data.ts";
+import { type HistoryFacts, TO_HAVE_IT_CLONED, whyNoStandby } from "../existing-data.ts";
 import { standbyHosts, type Takeover, type TakeoverHost } from "./host.ts";
 import type { PlanPart } from "./part.ts";
-
-/** What the files of a data directory say of its history. */
-export interface HistoryFacts {
-  readonly data: Omit<StandbyData, "continuesAfter">;
-  /** Where its oldest WAL file begins, and its newest page. */
-  readonly fromLsn: Lsn;
-  readonly newestLsn: Lsn;
-}
 
 /** More than a standby that keeps up lacks for a moment. */
 const BEHIND_BYTES_TOLD = 64 * 2 ** 20;

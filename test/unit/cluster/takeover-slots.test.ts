@@ -142,6 +142,24 @@ describe("logical slots at a takeover", () => {
     });
   });
 
+  test("switch hot_standby_feedback on, which the plan names and the spec does not deny", () => {
+    const off = { ...LOGICAL, hot_standby_feedback: "off" };
+    const takeover = takeoverOf(
+      { version: "18.4" },
+      [{}, null],
+      [host(1, [], null, off), host(2, [], null, off)],
+    );
+    const { changes, spec } = sumOf([planConsumers(takeover)]);
+    const named = changes.filter(
+      ({ subject, after }) => subject === "hot_standby_feedback" && after === "on",
+    );
+    expect(named.map(({ member }) => member)).toEqual(["m1", "m2"]);
+    const parameters = { cluster: off };
+    expect(spec({ ...takeover.state.spec, postgres: { parameters } }).postgres).toEqual({
+      parameters: { cluster: LOGICAL },
+    });
+  });
+
   test("need room for the slots through which standbys stream", () => {
     const full = (max: string) =>
       planned([
