@@ -127,8 +127,11 @@ function openUnit(unit: FormerUnit): readonly OpenWay[] {
     ];
   // A masked unit has no commands any more, and what runs in it runs on.
   const masked = (what: string) => [{ what, remedy: asRoot(maskCommand(unit)) }];
-  if (isActive && unit.restart !== "no")
-    return masked(`${name} would start PostgreSQL again when guacamole stops it (Restart=${unit.restart})`);
+  if (isActive && unit.restart !== "no") {
+    const what = `${name} would start PostgreSQL again when guacamole stops it (Restart=${unit.restart})`;
+    // Debian's unit is needed again after a release.
+    return runs === "debian" ? [{ what, remedy: asRoot(noRestartCommand(name)) }] : masked(what);
+  }
   if (isActive && unit.stopsLater)
     return masked(`${name} would stay active, and later stop guacamole's PostgreSQL (ExecStop=)`);
   if (runs === "debian") return [];
@@ -148,6 +151,12 @@ function maskCommand({ name, file }: FormerUnit): string {
   const mask = `systemctl mask ${pathWord(name)}`;
   if (file !== `/etc/systemd/system/${name}`) return mask;
   return `mv ${pathWord(file)} ${pathWord(`${file}.before-guacamole`)} && ${mask}`;
+}
+
+function noRestartCommand(name: string): string {
+  const directory = `/etc/systemd/system/${name}.d`;
+  const file = pathWord(`${directory}/zz-guacamole.conf`);
+  return `mkdir -p ${pathWord(directory)} && printf '[Service]\\nRestart=no\\n' > ${file} && systemctl daemon-reload`;
 }
 
 function asRoot(command: string): string {

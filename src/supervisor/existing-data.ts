@@ -78,8 +78,8 @@ export class ExistingData {
   }
 
   /**
-   * Makes the data the cluster's and stops the server that runs on it: it starts again as every member's does. The mark is written
-   * last, so that a takeover that was cut short leaves a server that can be started as before.
+   * Makes the data the cluster's and stops the server that runs on it: it starts again as every member's does. A takeover that was cut
+   * short leaves a server that can be started as before, or marked data, whose former ways are closed before the next start.
    *
    * @throws {RequestRefused} where it cannot be taken over as it is; nothing was changed then.
    */

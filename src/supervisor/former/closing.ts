@@ -92,12 +92,13 @@ export async function prepareClosing(paths: StatePaths, configFile?: string): Pr
 export async function closeFormerWays({ paths, log }: ClosingOptions): Promise<FormerWays> {
   if (ownDirectory(paths.dataDirectory) === null)
     throw new RequestRefused("unavailable", `${paths.dataDirectory} does not hold the cluster's data`);
+  writeGuard(paths);
   const before = await findFormerWays(paths);
   // A server that guacamole has run is not kept from starting by what is still open.
   writeRecord(paths, before, readRecord(paths)?.isClosed ?? existsSync(paths.startedFile));
-  writeGuard(paths);
-  for (const configuration of before.configurations) closeConfiguration(paths, configuration);
-  const after = await findFormerWays(paths);
+  const changed = before.configurations.filter((configuration) => closeConfiguration(paths, configuration));
+  // Before the first start, writes wait for this.
+  const after = changed.length === 0 ? before : await findFormerWays(paths);
   refuseOpen(openWays(after, true));
   log.info("supervisor.former-ways.closed", {
     files: after.configurations.map(({ file }) => file).join(", "),

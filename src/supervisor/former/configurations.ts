@@ -3,6 +3,7 @@ import { accessSync, chmodSync, constants, existsSync, readFileSync, realpathSyn
 import { basename, dirname, join, resolve } from "node:path";
 import type { FormerConfiguration, StartConf } from "../../cluster/former-ways.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
+import { ownDirectory } from "../../postgres/data-directory.ts";
 import { guardLineOf } from "../../postgres/start-guard.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { ifSeen, isSamePlace, pathsIn, readSettings, textIn } from "./others-files.ts";
@@ -31,8 +32,7 @@ export function findConfigurations(
     pathsIn(version).map((cluster) => join(cluster, "postgresql.conf")),
   );
   const used = [...known, ...lastStartedWith(dataDirectory)];
-  // guacamole's server reads these, so a guard in one of them would stop it, too.
-  const inUse = readSettings(join(dataDirectory, "postgresql.conf"))?.files ?? [];
+  const inUse = filesInUse(dataDirectory);
   return [...new Set([...ofDebian, ...used])].flatMap((file) => {
     const read = isSamePlace(dirname(file), stateDirectory) ? null : readSettings(file);
     if (read === null) return [];
@@ -50,6 +50,12 @@ export function findConfigurations(
       { file, isGuarded, isWritable: mayReplace(file), start: isDebians ? startConfIn(directory) : null },
     ];
   });
+}
+
+/** guacamole's server reads these, so a guard in one of them would stop it, too. A takeover replaces the directory's file by a plain one. */
+function filesInUse(dataDirectory: string): readonly string[] {
+  const baseFile = join(ifSeen(() => realpathSync(dataDirectory)) ?? dataDirectory, "postgresql.conf");
+  return ownDirectory(dataDirectory) === null ? [baseFile] : (readSettings(baseFile)?.files ?? []);
 }
 
 /** By `postmaster.opts`, where each argument stands in double quotes. */
@@ -90,18 +96,18 @@ function mayReplace(file: string): boolean {
   }
 }
 
-/** Changes what is still open and may be written. `start.conf` comes first, because it counts at a boot. */
-export function closeConfiguration(paths: StatePaths, configuration: FormerConfiguration): void {
+/** Changes what is still open and may be written. `start.conf` comes first, because it counts at a boot. @returns whether there was any. */
+export function closeConfiguration(paths: StatePaths, configuration: FormerConfiguration): boolean {
   const { file, isGuarded, isWritable, start } = configuration;
-  if (start !== null && start.mode !== "disabled" && start.isWritable) {
+  const disables = start !== null && start.mode !== "disabled" && start.isWritable;
+  if (disables) {
     const note = `# guacamole starts this PostgreSQL. 'guacamole release' sets this back to: ${start.mode}\n`;
     replaceFile(start.file, `${note}${withMode(start.file, "disabled")}`);
   }
-  if (!isGuarded && isWritable)
-    replaceFile(
-      file,
-      `${NOTE}${unguardedText(paths, file).replace(/\n$/, "")}\n${bytesOf(guardLineOf(paths))}\n`,
-    );
+  if (isGuarded || !isWritable) return disables;
+  const text = unguardedText(paths, file).replace(/\n$/, "");
+  replaceFile(file, `${NOTE}${text}\n${bytesOf(guardLineOf(paths))}\n`);
+  return true;
 }
 
 /** As it was before it was closed. */

@@ -1,0 +1,285 @@
+/** What else starts the PostgreSQL of a data directory is found, however it is written. */
+import { afterAll, describe, expect, test } from "bun:test";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { type FormerWays, leftToRoot, openWays } from "../../../src/cluster/former-ways.ts";
+import { planFormerWays } from "../../../src/cluster/takeover/former-ways.ts";
+import { markDataDirectory } from "../../../src/postgres/data-directory.ts";
+import { quoteSetting } from "../../../src/postgres/render-config.ts";
+import { completeClosing, prepareClosing } from "../../../src/supervisor/former/closing.ts";
+import {
+  closeConfiguration,
+  findConfigurations,
+  openStartConf,
+  unguardedText,
+} from "../../../src/supervisor/former/configurations.ts";
+import { managerCommandOf, mayManage } from "../../../src/supervisor/former/manager-command.ts";
+import { formerUnitsIn, type UnitSigns } from "../../../src/supervisor/former/units.ts";
+import { findLockHolder } from "../../../src/supervisor/lock-holder.ts";
+import { statePaths } from "../../../src/supervisor/state-directory.ts";
+import { NO_FORMER_WAYS } from "../../support/host-facts.ts";
+import { MountNamespace } from "../../support/mount-namespace.ts";
+import { realClock, stderrLog } from "../../support/postgres-clock.ts";
+import { takeoverOf } from "../../support/takeover.ts";
+import { stateOf } from "../api/fixture.ts";
+
+const ROOT = mkdtempSync(join(tmpdir(), "guacamole-former-"));
+afterAll(() => rmSync(ROOT, { recursive: true }));
+
+function write(path: string, text: string | Uint8Array): string {
+  const file = join(ROOT, path);
+  mkdirSync(dirname(file), { recursive: true });
+  writeFileSync(file, text);
+  return file;
+}
+
+const DATA = dirname(write("data/PG_VERSION", "15\n"));
+const OURS = write("patroni/ours.yml", `postgresql:\n  data_dir: ${DATA}/\n`);
+const OTHER = write("other.yml", `postgresql:\n  data_dir: ${DATA}2\n`);
+
+describe("a manager's process", () => {
+  const manages = (line: string, environment: Readonly<Record<string, string>> | null = {}) => {
+    const command = managerCommandOf(line.split(" "));
+    const known = environment === null ? null : new Map(Object.entries(environment));
+    const around = {
+      environment: known,
+      directory: known === null ? null : ROOT,
+      root: "/",
+      isRunning: true,
+    };
+    return command !== null && mayManage(command, around, DATA);
+  };
+
+  test.each([
+    "patroni",
+    "/usr/bin/python3 -s /usr/bin/patroni",
+    "/opt/venv/bin/python3.12 -u -W ignore -X utf8 -Wdefault /opt/venv/bin/patroni",
+    "python3 -m patroni",
+    "python3 -Esmpatroni",
+    "python -m patroni.__main__",
+    "/usr/libexec/platform-python /src/patroni.py",
+  ])("is found as '%s', by its configuration", (program) => {
+    expect(manages(`${program} ${OURS}`)).toBe(true);
+    expect(manages(`${program} ${OTHER}`)).toBe(false);
+  });
+
+  test("is not taken for a program that only names it", () => {
+    for (const line of ["less patroni", "python3 /usr/bin/patronictl list", "python3 -m pip install patroni"])
+      expect(manages(line)).toBe(false);
+  });
+
+  test("has its configuration in a directory, at a relative path, or in its environment", () => {
+    write("relative.yml", "postgresql: {data_dir: data}\n");
+    for (const path of ["patroni", "patroni/ours.yml", "relative.yml"])
+      expect(manages(`patroni ${path}`)).toBe(true);
+    expect(manages("patroni other.yml")).toBe(false);
+    expect(manages("patroni other.yml", { PATRONI_POSTGRESQL_DATA_DIR: DATA })).toBe(true);
+    expect(manages("patroni", { PATRONI_CONFIGURATION: readFileSync(OURS, "utf8") })).toBe(true);
+    expect(manages("patroni", { PATRONI_CONFIGURATION: readFileSync(OTHER, "utf8") })).toBe(false);
+  });
+
+  test("counts where its data directory is not known", () => {
+    expect(manages("patroni other.yml", null)).toBe(true);
+    expect(manages("patroni /removed.yml")).toBe(true);
+    expect(manages("repmgrd")).toBe(true);
+  });
+
+  test("is repmgrd or pg_autoctl", () => {
+    write("repmgr.conf", `node_id=1\ndata_directory='${DATA}'\n`);
+    write("repmgr2.conf", `data_directory='${DATA}2'\n`);
+    expect(manages("/usr/bin/repmgrd --config-file=repmgr.conf")).toBe(true);
+    expect(manages("/usr/bin/repmgrd -f repmgr2.conf")).toBe(false);
+    expect(manages("pg_autoctl run", { PGDATA: DATA })).toBe(true);
+    expect(manages(`pg_autoctl run --pgdata ${DATA}2`, { PGDATA: DATA })).toBe(false);
+  });
+});
+
+describe("a unit of systemd", () => {
+  /** What root is told to do, for a unit as `systemctl show` has it. */
+  function remedies(
+    start: string,
+    more: Readonly<Record<string, string>> = {},
+    signs: Partial<UnitSigns> = {},
+  ) {
+    const properties = {
+      ExecStart: `{ path=${start.split(" ")[0]} ; argv[]=${start} ; ignore_errors=no ; pid=0 }`,
+      Id: "db.service",
+      LoadState: "loaded",
+      ActiveState: "active",
+      UnitFileState: "enabled",
+      WantedBy: "multi-user.target",
+      FragmentPath: "/usr/lib/systemd/system/db.service",
+      Restart: "no",
+      MainPID: "7",
+      ...more,
+    };
+    const shown = Object.entries(properties).map(([name, value]) => `${name}=${value}\n`);
+    const configFiles = ["/etc/postgresql/15/main/postgresql.conf"];
+    const all = { dataDirectory: DATA, configFiles, known: [], server: null, ...signs };
+    const units = formerUnitsIn(`Id=cron.service\n\n${shown.join("")}`, all);
+    return leftToRoot({ ...NO_FORMER_WAYS, units }).map(({ remedy }) => remedy.replace(/.*As root: /, ""));
+  }
+  const DISABLE = ["systemctl disable db.service"];
+  const MASK = ["systemctl mask db.service"];
+  const DISABLED = { UnitFileState: "disabled", WantedBy: "" };
+  const SERVER = `/usr/pgsql-17/bin/postgres -D ${DATA}`;
+
+  test("is in the way while it is enabled, and starts this directory", () => {
+    const redHat = "/usr/bin/postmaster -D $" + "{PGDATA}";
+    expect(remedies(redHat, { Environment: `PG_OOM_ADJUST_VALUE=0 PGDATA=${DATA}` })).toEqual(DISABLE);
+    expect(remedies(redHat, { Environment: `PGDATA=${DATA}2` })).toEqual([]);
+    const file = write("sysconfig", `PGDATA="${DATA}"\n`);
+    expect(remedies("/bin/pg_ctl start", { EnvironmentFiles: `${file} (ignore_errors=yes)` })).toEqual(
+      DISABLE,
+    );
+    expect(remedies(`/bin/su postgres -c pg_ctl -D ${DATA} start`)).toEqual(DISABLE);
+    expect(remedies("/usr/bin/pg_ctlcluster 15 main start")).toEqual(DISABLE);
+    const script = write("start.sh", `#!/bin/sh\nDATA=${DATA}\nsu - postgres -c "pg_ctl start -D '$DATA'"\n`);
+    expect(remedies(script)).toEqual(DISABLE);
+    expect(remedies(SERVER, DISABLED)).toEqual([]);
+    expect(remedies(SERVER, { LoadState: "masked" })).toEqual([]);
+  });
+
+  test("is not, if it only works with the directory", () => {
+    for (const start of [`/bin/pg_ctl reload -D ${DATA}`, `/bin/sudo -u postgres pg_basebackup -D ${DATA}`])
+      expect(remedies(start)).toEqual([]);
+    expect(remedies("/usr/bin/vip-manager --manager-type patroni")).toEqual([]);
+  });
+
+  test("is known by its server, unless somebody started that by hand from it", () => {
+    expect(remedies("/opt/start", {}, { server: { unit: "db.service", pids: [7, 1] } })).toEqual(DISABLE);
+    expect(remedies("/usr/sbin/sshd", {}, { server: { unit: "db.service", pids: [8, 1] } })).toEqual([]);
+  });
+
+  test("is masked if disabling it is not enough", () => {
+    expect(remedies(SERVER, { ...DISABLED, Restart: "on-failure" })).toEqual(MASK);
+    expect(
+      remedies(SERVER, { ...DISABLED, RemainAfterExit: "yes", ExecStop: "{ path=/bin/pg_ctl }" }),
+    ).toEqual(MASK);
+    expect(remedies(SERVER, { RequiredBy: "shop.service" })).toEqual(MASK);
+    expect(remedies(SERVER, { ...DISABLED, ActiveState: "inactive", Restart: "always" })).toEqual([]);
+  });
+
+  test("of Debian's obeys start.conf, and is never masked", () => {
+    const start = "/usr/bin/pg_ctlcluster --skip-systemctl-redirect 15-main start";
+    const debians = { Id: "postgresql@15-main.service", WantedBy: "postgresql.service" };
+    expect(remedies(start, debians)).toEqual([]);
+    expect(remedies(start, { ...debians, Restart: "on-failure" }).join()).toContain("Restart=no");
+  });
+
+  test("of a stopped Patroni counts while it is enabled and has a configuration", () => {
+    const stopped = { ActiveState: "inactive" };
+    expect(remedies(`/usr/bin/patroni ${OURS}`, stopped)).toEqual(DISABLE);
+    expect(remedies(`/usr/bin/patroni ${OURS}`, DISABLED)).toEqual(["systemctl disable --now db.service"]);
+    expect(remedies(`/usr/bin/patroni ${OTHER}`, stopped)).toEqual([]);
+    expect(remedies(`/usr/bin/patroni ${ROOT}/missing.yml`, stopped)).toEqual([]);
+  });
+});
+
+describe("a former configuration", () => {
+  /** A host of its own, with Debian's cluster 15/main. */
+  function debianHost(name: string, start: string | null = "# How it starts.\nauto\n") {
+    const paths = statePaths(join(ROOT, name, "main"));
+    mkdirSync(paths.stateDirectory, { recursive: true });
+    const text = Buffer.from(`# caf\xe9\ninclude 'postgresql.base.conf'\n`, "latin1");
+    const file = write(`${name}/etc/15/main/postgresql.conf`, text);
+    write(
+      `${name}/etc/15/main/postgresql.base.conf`,
+      `data_directory = ${quoteSetting(paths.dataDirectory)} # here\n`,
+    );
+    write(`${name}/etc/15/other/postgresql.conf`, `data_directory = '${paths.dataDirectory}2'\n`);
+    if (start !== null) write(`${name}/etc/15/main/start.conf`, start);
+    const find = () => findConfigurations(paths, [], join(ROOT, name, "etc"));
+    const ways = (): FormerWays => ({ ...NO_FORMER_WAYS, configurations: find() });
+    return { paths, file, text, find, ways };
+  }
+
+  test.each([
+    ["auto", "# How it starts.\nauto\n"],
+    ["auto", null],
+    ["manual", "manual # Patroni starts it\n"],
+  ] as const)("of Debian's is found without data, closed, and opened as %s again", (mode, start) => {
+    const { paths, file, text, find, ways } = debianHost(`closed-${start?.length}`, start);
+    expect(find()).toMatchObject([{ file, isGuarded: false, start: { mode } }]);
+    const { mode: before } = statSync(file);
+    expect(openWays(ways(), true)).toHaveLength(2);
+    for (const _ of [1, 2]) for (const found of find()) closeConfiguration(paths, found);
+    expect(find()).toMatchObject([{ isGuarded: true, start: { mode: "disabled" } }]);
+    expect(openWays(ways(), true)).toEqual([]);
+    expect(statSync(file).mode).toBe(before);
+    expect(unguardedText(paths, file)).toBe(text.toString("latin1"));
+    for (const found of find()) if (found.start !== null) openStartConf(found.start);
+    expect(find()).toMatchObject([{ start: { mode } }]);
+  });
+
+  test("gets no guard where guacamole's server reads it, too", () => {
+    const { paths, file, text, find } = debianHost("linked");
+    write("linked/main/postgresql.conf", `include = '${file}'\n`);
+    // As after a release: the next takeover replaces that file.
+    expect(find()).toMatchObject([{ isGuarded: false }]);
+    markDataDirectory(paths.dataDirectory, stateOf().clusterId);
+    for (const found of find()) closeConfiguration(paths, found);
+    expect(readFileSync(file)).toEqual(text);
+    expect(find()).toMatchObject([{ start: { mode: "disabled" } }]);
+  });
+
+  test("is closed at the next start, if the takeover was interrupted after it marked the data", async () => {
+    const { paths, file, text } = debianHost("interrupted");
+    const options = write("interrupted/main/postmaster.opts", `postgres "-c" "config_file=${file}"\n`);
+    await prepareClosing(paths);
+    expect(readFileSync(file)).toEqual(text);
+    markDataDirectory(paths.dataDirectory, stateOf().clusterId);
+    rmSync(options);
+    const start = () => completeClosing({ paths, clock: realClock, log: stderrLog });
+    await start();
+    expect(findConfigurations(paths, [file])).toMatchObject([
+      { isGuarded: true, start: { mode: "disabled" } },
+    ]);
+    // What its owner opens later stays open, and is a warning.
+    write("interrupted/etc/15/main/start.conf", "auto\n");
+    await start();
+    expect(findConfigurations(paths, [file])).toMatchObject([{ start: { mode: "auto" } }]);
+  });
+
+  test("that guacamole may not write is an obstacle, whose commands close it", () => {
+    const { ways } = debianHost("it's read-only");
+    const readOnly = (): FormerWays => ({
+      ...ways(),
+      guardLine: `include_if_exists = '${ROOT}/it''s read-only/main.guacamole/guard-former.conf'`,
+      configurations: ways().configurations.map((each) => ({
+        ...each,
+        isWritable: false,
+        start: each.start === null ? null : { ...each.start, isWritable: false },
+      })),
+    });
+    const plan = () => planFormerWays(takeoverOf({}, [null, null], [{}, {}, { former: readOnly() }]));
+    const { obstacles = [], changes = [] } = plan();
+    expect(changes.filter(({ member }) => member !== null)).toEqual([]);
+    expect(obstacles).toHaveLength(2);
+    for (const obstacle of obstacles)
+      expect(Bun.spawnSync(["sh", "-c", obstacle.replace(/^On m3, .*As root: /, "")]).exitCode).toBe(0);
+    expect(plan().obstacles).toEqual([]);
+  });
+});
+
+test.skipIf(MountNamespace.refusal() !== null)(
+  "a supervisor in another container, with the same path, is not taken for this one's (needs mount namespaces)",
+  async () => {
+    const lockFile = write("locked/supervisor.lock", "");
+    await MountNamespace.with(async (namespace) => {
+      const hold = async (enter: readonly string[]) => {
+        const script = 'exec 9>>"$0"; flock 9; echo ready; exec cat';
+        const holder = Bun.spawn([...enter, "sh", "-c", script, lockFile], { stdin: "pipe", stdout: "pipe" });
+        await holder.stdout.getReader().read();
+        return holder;
+      };
+      const found = () => findLockHolder({ lockFile, supervisorLogFile: join(ROOT, "none") })?.pid ?? null;
+      namespace.run(["mount", "-t", "tmpfs", "other", dirname(lockFile)]);
+      await using _other = await hold(namespace.enter);
+      expect(found()).toBeNull();
+      await using own = await hold([]);
+      expect(found()).toBe(own.pid);
+    });
+  },
+);
