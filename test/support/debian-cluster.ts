@@ -19,6 +19,12 @@ const API_PORT = 8008;
 export class DebianCluster extends ClusterStory {
   readonly #all = new DebianHosts(3);
   #haproxy: Haproxy | null = null;
+  readonly dataDirectory: string;
+
+  constructor(dataDirectory = DATA_DIRECTORY) {
+    super();
+    this.dataDirectory = dataDirectory;
+  }
 
   get hosts(): readonly DebianHost[] {
     return this.#all.hosts;
@@ -43,6 +49,19 @@ export class DebianCluster extends ClusterStory {
       .replace(/^members = .*$/m, `members = [${addresses}]`)
       .replace(/^secret = .*$/m, 'secret = "only-for-these-three-hosts"');
     for (const host of this.hosts) host.write(CONFIGURATION, configuration, 0o640);
+  }
+
+  /** For a cluster that is formed by commands. All else is the default. */
+  configureDataDirectory(): void {
+    for (const host of this.hosts)
+      host.write(CONFIGURATION, `[postgres]\ndata-dir = "${this.dataDirectory}"\n`, 0o640);
+  }
+
+  /** From now on an application that knows all hosts writes. Its role and its database exist. */
+  startWritingToHosts(): Promise<void> {
+    return this.writeTo(
+      this.hosts.map(({ name, address }) => ({ name, host: address, port: POSTGRES_PORT })),
+    );
   }
 
   async install(host: DebianHost, { file }: DebianPackage): Promise<void> {
@@ -83,7 +102,7 @@ export class DebianCluster extends ClusterStory {
 
   /** The process id of PostgreSQL's first process, as its host has it. */
   async postmaster(host: DebianHost): Promise<string> {
-    const [pid = ""] = (await host.succeed("cat", `${DATA_DIRECTORY}/postmaster.pid`)).split("\n");
+    const [pid = ""] = (await host.succeed("cat", `${this.dataDirectory}/postmaster.pid`)).split("\n");
     await host.succeed("test", "-e", `/proc/${pid}/cwd`);
     return pid;
   }
@@ -119,7 +138,7 @@ export class DebianCluster extends ClusterStory {
   protected async printLogs(part: string): Promise<void> {
     const logs = [
       `journalctl --no-pager --output=cat --lines=${LOG_LINES_SHOWN}`,
-      `tail --lines=${LOG_LINES_SHOWN} ${DATA_DIRECTORY}.guacamole/*.log`,
+      `tail --lines=${LOG_LINES_SHOWN} ${this.dataDirectory}.guacamole/*.log`,
       "systemctl --no-pager --failed",
     ];
     for (const host of this.hosts) {
