@@ -44,6 +44,7 @@ export interface LocalStatus {
   readonly access?: SupervisorReport["access"];
   /** As in `MemberView`. */
   readonly takesMembers?: boolean;
+  readonly takesPassword?: boolean;
   /** What the test of its data needs besides. Absent: nothing. */
   readonly data?: Pick<MemberStatus, "isRestored" | "foundRestore" | "reach" | "presence">;
   /** As in `SupervisorReport`. */
@@ -122,6 +123,7 @@ export async function readLocalStatus(
     stampMs: first.stampMs ?? null,
     access: supervisor.access,
     takesMembers: supervisor.supervisor !== undefined,
+    takesPassword: supervisor.ownTls !== undefined,
     data: {
       ...(supervisor.isRestored === true ? { isRestored: true } : {}),
       ...(supervisor.foundRestore === undefined ? {} : { foundRestore: supervisor.foundRestore }),

@@ -331,6 +331,7 @@ export class MemberLoop {
       refusal: this.#checks?.refusalOf(status.instance) ?? null,
       takesAccess: status.access !== undefined,
       takesMembers: status.takesMembers !== false,
+      takesPassword: status.takesPassword !== false,
       hashSettings: local.hashSettings,
       local: local.settings,
       observations: consensus.observations,

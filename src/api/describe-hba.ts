@@ -1,10 +1,12 @@
 /** The rules for connections as a document. */
+
 import { letInOtherwise } from "../cluster/access-trust.ts";
 import { lintRules } from "../cluster/hba-lint.ts";
-import { accessInForce, givenAccess, OWN_RULES } from "../cluster/hba-own.ts";
+import { accessInForce, givenAccess, ownRules } from "../cluster/hba-own.ts";
 import { type HbaRule, SECRET_OPTIONS } from "../cluster/hba-rule.ts";
 import { renderHbaText, renderIdentLine, renderRuleLine } from "../cluster/hba-text.ts";
 import type { Member } from "../cluster/member.ts";
+import { isPasswordAsked } from "../cluster/own-tls.ts";
 import { MASK } from "../cluster/secrets.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import { type Caller, mayDo } from "./access.ts";
@@ -21,7 +23,7 @@ export function describeHba(snapshot: ClusterSnapshot, caller: Caller): HbaDocum
   return {
     generation: state.generation,
     isDefault: access === undefined,
-    ownRules: numbered(OWN_RULES),
+    ownRules: numbered(ownRules(isPasswordAsked(state))),
     rules: numbered(rules),
     identMaps: (access?.identMaps ?? []).map((entry, index) => ({
       number: index + 1,

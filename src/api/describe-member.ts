@@ -91,6 +91,7 @@ function describeCertificates(status: MemberStatus | null): MemberDocument["cert
   return {
     memberEndsAt: toInstant(certificates.memberEndsAtMs),
     apiEndsAt: toInstant(certificates.apiEndsAtMs),
+    postgresEndsAt: toInstant(certificates.postgres?.shown?.endsAtMs ?? certificates.memberEndsAtMs),
     authorityEndsAt: toInstant(certificates.authorityEndsAtMs),
     problems: [...certificates.problems],
     issuer: certificates.issuer ?? null,

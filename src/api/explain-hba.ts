@@ -1,6 +1,6 @@
 import { formatIpNetwork, parseClientAddress } from "../base/ip-network.ts";
 import { matchRule, mayBeUser } from "../cluster/hba-match.ts";
-import { accessInForce, OWN_RULES, rulesFor } from "../cluster/hba-own.ts";
+import { accessInForce, ownRules, rulesFor } from "../cluster/hba-own.ts";
 import type { HbaRole, HbaRule } from "../cluster/hba-rule.ts";
 import { renderRuleLine } from "../cluster/hba-text.ts";
 import { memberById, memberName } from "../cluster/state.ts";
@@ -34,13 +34,16 @@ export function explainHba(
     if (!each.isApart) return [each];
     return mayBeUser(each.rule, user, groups) ? [{ ...each, rule: { ...each.rule, users: [user] } }] : [];
   });
+  const own = ownRules(
+    snapshot.state.members.some(({ name, asksPassword }) => name === member && asksPassword === true),
+  );
   const placed: readonly Placed[] = [
-    ...OWN_RULES.map((rule, index) => place(rule, index + 1, "guacamole")),
+    ...own.map((rule, index) => place(rule, index + 1, "guacamole")),
     ...inForce.map(({ rule, index }) => place(rule, index + 1, "cluster")),
   ];
   const network = address === undefined ? null : { address, encryption };
   const match = matchRule(
-    [...OWN_RULES, ...inForce.map(({ rule }) => rule)],
+    [...own, ...inForce.map(({ rule }) => rule)],
     { user, database, isReplication, network },
     { major, memberOf: memberOf ?? null },
   );

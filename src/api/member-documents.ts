@@ -139,9 +139,12 @@ export const MemberSchema = t.Object(
       t.Object(
         {
           memberEndsAt: t.String({
-            description: "Expiry of the certificate for other members and PostgreSQL's clients",
+            description: "Expiry of the certificate for other members",
           }),
           apiEndsAt: t.String({ description: "Expiry of the API's certificate" }),
+          postgresEndsAt: t.Optional(
+            t.String({ description: "Expiry of the certificate that PostgreSQL shows" }),
+          ),
           authorityEndsAt: t.String(),
           problems: t.Array(t.String(), { description: "Problems that need attention" }),
           issuer: orNull(

@@ -119,10 +119,14 @@ export function renderMetrics(snapshot: ClusterSnapshot | null, name: string, ve
     members.flatMap(({ status, labels }): Sample[] => {
       const ends = status?.certificates;
       if (ends === undefined) return [];
+      const shown = ends.postgres?.shown;
       return [
         [{ ...labels, certificate: "member" }, Math.floor(ends.memberEndsAtMs / 1000)],
         [{ ...labels, certificate: "api" }, Math.floor(ends.apiEndsAtMs / 1000)],
         [{ ...labels, certificate: "authority" }, Math.floor(ends.authorityEndsAtMs / 1000)],
+        ...(shown == null
+          ? []
+          : [[{ ...labels, certificate: "postgres" }, Math.floor(shown.endsAtMs / 1000)] satisfies Sample]),
       ];
     }),
   );

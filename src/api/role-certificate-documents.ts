@@ -52,8 +52,14 @@ export const RoleCertificateSchema = t.Object(
     expiresAt: instant,
     certificatePem: t.String(),
     caPem: t.String({
-      description: "For `sslrootcert`: the authorities of PostgreSQL's server certificates",
+      description: "The cluster's authorities: for `sslrootcert`, unless there are `serverIssuers`",
     }),
+    serverIssuers: t.Optional(
+      t.Array(t.String(), {
+        description:
+          "Where PostgreSQL shows certificates of your own: their issuers, whose root `sslrootcert` needs",
+      }),
+    ),
     notices: t.Array(t.String(), { description: "Why the certificate may not work yet" }),
   },
   { title: "RoleCertificate" },

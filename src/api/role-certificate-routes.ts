@@ -11,6 +11,7 @@ import { consistencyQuery, readSnapshotWith } from "./consistency.ts";
 import { invalidSpec } from "./declare.ts";
 import { notDeclared } from "./declared-routes.ts";
 import { askReport, statesIn } from "./declared-state.ts";
+import { ownIssuers } from "./describe-own-tls.ts";
 import { toInstant } from "./instant.ts";
 import type { ApiPorts } from "./ports.ts";
 import { ApiProblem } from "./problem.ts";
@@ -81,7 +82,9 @@ function issuingRoutes(ports: ApiPorts) {
           authority,
           expiresAtMs,
         });
-        const { state } = readSnapshot(ports);
+        const after = readSnapshot(ports);
+        const { state } = after;
+        const serverIssuers = [...ownIssuers(after)];
         set.status = 201;
         return {
           role: name,
@@ -91,6 +94,7 @@ function issuingRoutes(ports: ApiPorts) {
           caPem: trustedAuthorities(state)
             .map((each) => each.certificatePem)
             .join(""),
+          ...(serverIssuers.length === 0 ? {} : { serverIssuers }),
           notices: notices(name, state),
         };
       },

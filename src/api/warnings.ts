@@ -18,6 +18,7 @@ import { describeLostSlots } from "./describe-lost-slots.ts";
 import { describeUntestedMajors } from "./describe-majors.ts";
 import { describeStop } from "./describe-member.ts";
 import { describeObstacles, namesBeforeMajority } from "./describe-obstacles.ts";
+import { describeDifferentTls } from "./describe-own-tls.ts";
 import { describePausedSubscriptions } from "./describe-paused.ts";
 import { adviceOnReadOnly, describeReadOnly } from "./describe-read-only.ts";
 import { describeReleases } from "./describe-releases.ts";
@@ -56,6 +57,7 @@ export function describeWarnings(snapshot: ClusterSnapshot, now: string): Cluste
     ...describeUnreturnedWal(snapshot),
     ...describeKeptData(snapshot),
     ...describeCertificateProblems(snapshot),
+    ...describeDifferentTls(snapshot),
     ...describeSyslogProblems(snapshot),
     ...describeUntestedMajors(snapshot),
     ...describeReleases(snapshot),

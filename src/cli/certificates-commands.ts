@@ -45,7 +45,7 @@ function caCommand(ports: CliPorts) {
   return clientCommand("ca")
     .summary("print the CA certificates (PEM), for --ca, sslrootcert and browsers")
     .description(
-      "Prints the CA certificates that clients should trust: --ca here, sslrootcert in PostgreSQL's clients. While the CA is being replaced there are two; clients with both keep working.",
+      "Prints the CA certificates that clients should trust: --ca here, sslrootcert in PostgreSQL's clients (unless [postgres] certificate-file names a certificate of your own). While the CA is being replaced there are two; clients with both keep working.",
     )
     .addHelpText("after", "\nExample:\n  guacamole certificates ca > ca.crt")
     .action(async (options) => {

@@ -71,8 +71,8 @@ function renderVote({ vote, voting, isLeaving }: MemberDocument): string {
 /** The day on which the first certificate expires. */
 function renderCertificates({ certificates }: MemberDocument): string {
   if (certificates == null) return "-";
-  const { memberEndsAt, apiEndsAt, authorityEndsAt } = certificates;
-  const [first = "-"] = [memberEndsAt, apiEndsAt, authorityEndsAt].toSorted();
+  const { memberEndsAt, apiEndsAt, postgresEndsAt = memberEndsAt, authorityEndsAt } = certificates;
+  const [first = "-"] = [memberEndsAt, apiEndsAt, postgresEndsAt, authorityEndsAt].toSorted();
   return first.slice(0, "2026-01-01".length);
 }
 

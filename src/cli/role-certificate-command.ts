@@ -217,13 +217,18 @@ function renderMade({
   expiresAt,
   files,
   notices,
+  serverIssuers,
 }: RoleCertificateDocument & { readonly files: Named }): string {
   const { key, certificate, ca } = files;
   return [
     `  certificate  ${certificate}, for the role ${role}, valid until ${expiresAt}`,
     `  key          ${key}`,
     `  authority    ${ca}`,
-    `  connect      sslmode=verify-full sslcert=${certificate} sslkey=${key} sslrootcert=${ca}`,
+    `  connect      sslmode=verify-full sslcert=${certificate} sslkey=${key} sslrootcert=${serverIssuers === undefined ? ca : "YOUR-ROOT.crt"}`,
+    ...(serverIssuers ?? []).map(
+      (issuer) =>
+        `  note         PostgreSQL shows a certificate of ${issuer}: sslrootcert is the root of that CA`,
+    ),
     ...notices.map((notice) => `  note         ${notice}`),
   ]
     .map((line) => `${withoutControls(line)}\n`)

@@ -22,6 +22,7 @@ import { beginHostOperation } from "./apply-host-operations.ts";
 import { noteLocalAccess } from "./apply-local-access.ts";
 import {
   addMember,
+  askPassword,
   createJoinToken,
   markDataReady,
   moveMember,
@@ -125,6 +126,7 @@ const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
   "note-token-use": noteTokenUse,
   "add-member": addMember,
   "move-member": moveMember,
+  "ask-password": askPassword,
   "note-log": noteLog,
   "set-member-voting": setMemberVoting,
   "set-member-tags": setMemberTags,

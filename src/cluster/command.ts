@@ -86,6 +86,8 @@ export type Change =
   | { readonly kind: "set-member-tags"; readonly memberId: MemberId; readonly tags: Partial<MemberTags> }
   /** The member's host has new addresses. */
   | { readonly kind: "move-member"; readonly memberId: MemberId; readonly addresses: MemberAddresses }
+  /** Whether the member's PostgreSQL asks the others for their password. */
+  | { readonly kind: "ask-password"; readonly memberId: MemberId; readonly isAsked: boolean }
   /** The log on the member's disk reaches this entry. */
   | {
       readonly kind: "note-log";

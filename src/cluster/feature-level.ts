@@ -63,6 +63,7 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "begin-host-operation", level: 6 },
   { kind: "note-replay-freed", level: 6 },
   { kind: "initialize", field: ["options", "formerSlots"], level: 6 },
+  { kind: "ask-password", level: 6 },
   { kind: "reinitialize-member", field: ["dataId"], level: 6 },
   { kind: "declare", field: ["changes", ...CA_FILE], level: 6 },
   { kind: "change-spec", field: ["declares", ...CA_FILE], level: 6 },

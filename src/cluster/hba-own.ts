@@ -43,6 +43,19 @@ export const OWN_RULES: readonly HbaRule[] = [
   rule("host", "replication", REPLICATION_ROLE, "reject"),
 ];
 
+/**
+ * Those of a server that may trust other CAs, which could sign a member's name. The certificate stays required: a pledge works by taking
+ * its key away.
+ */
+const PASSWORD_RULES: readonly HbaRule[] = OWN_RULES.map((each) =>
+  each.method === "cert" ? { ...each, method: "scram-sha-256", options: { clientcert: "verify-ca" } } : each,
+);
+
+/** The same connections match them on every server. */
+export function ownRules(asksPassword: boolean): readonly HbaRule[] {
+  return asksPassword ? PASSWORD_RULES : OWN_RULES;
+}
+
 /** Applications by password, and nobody else replicates. */
 export const DEFAULT_RULES: readonly HbaRule[] = [
   rule("local", "all", "all", "scram-sha-256"),

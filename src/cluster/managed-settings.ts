@@ -5,6 +5,8 @@ import type { Parameters } from "./parameters.ts";
 export interface Upstream {
   readonly host: string;
   readonly port: number;
+  /** As in `Member`. */
+  readonly asksPassword?: true;
 }
 
 /** Lines of `pg_hba.conf` and `pg_ident.conf` after guacamole's own. */
@@ -50,6 +52,8 @@ export interface ManagedSettings {
   readonly toleratesAlterSystem?: true;
   /** Whose certificates let replication in, sorted. Absent: every certificate of a member, as in release 0.2.0. */
   readonly memberIds?: readonly MemberId[];
+  /** As in `Member`. Then `memberIds` has no effect. */
+  readonly asksPassword?: true;
   /** Who may connect besides members. Absent: applications by password. */
   readonly access?: AccessLines;
   /** Absent: WAL is replayed at once. */

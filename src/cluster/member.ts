@@ -44,6 +44,8 @@ export interface Member extends MemberAddresses {
   readonly noted?: DataNote;
   /** The member is being removed, and belongs to no desired cohort or configuration any more. Absent: it stays. */
   readonly isLeaving?: boolean;
+  /** Its PostgreSQL asks members for their password, because its host has certificates of the owner's (`own-tls.ts`). Absent: it does not. */
+  readonly asksPassword?: true;
   /** An operator stopped its PostgreSQL, which stays stopped until one starts it. Absent: it runs. */
   readonly stopped?: StoppedMember;
 }

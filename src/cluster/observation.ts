@@ -9,6 +9,7 @@ import type { LowDisk } from "./disk-room.ts";
 import type { ExistingData } from "./existing-data.ts";
 import type { LogicalStatus } from "./logical-slots.ts";
 import type { Obstacles } from "./obstacles.ts";
+import type { OwnTlsInUse } from "./own-tls.ts";
 import type { StandbyLimit } from "./parameter-rules.ts";
 import type { SubscriptionPlace } from "./paused-subscriptions.ts";
 import type { ReadOnlyDefaults } from "./read-only.ts";
@@ -223,6 +224,8 @@ export interface CertificatesStatus {
   readonly step?: AuthorityStep;
   /** PostgreSQL refuses all certificates up to this value of `ClusterState.revocationCount`. Absent: none. */
   readonly revocations?: number;
+  /** Absent: no host has certificates of the owner's for PostgreSQL, or it is not known. */
+  readonly postgres?: OwnTlsInUse;
 }
 
 /**

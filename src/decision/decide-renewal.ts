@@ -76,7 +76,7 @@ export interface CertificateEnds {
 /** Half of the time that is left at the renewal: by then it should have happened long ago. */
 const OVERDUE = DUE / 2;
 /** Only its owner can replace it. */
-const OWN_NOTICE_MS = 14 * DAY_MS;
+export const OWN_NOTICE_MS = 14 * DAY_MS;
 const AUTHORITY_NOTICE_MS = 180 * DAY_MS;
 
 /** Times in milliseconds since 1970. */

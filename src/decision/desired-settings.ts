@@ -131,12 +131,15 @@ function settings(
     view.takesAccess === false
       ? null
       : accessLinesFor(givenAccess(view.state), { role, name }, view.state.powerfulRoles ?? null);
+  const takesPassword = view.takesPassword !== false;
+  const asksPassword = takesPassword && memberById(view.state, view.selfId)?.asksPassword === true;
   return {
     memberName: standbyNameOf(view.state, view.selfId),
     clusterId: view.state.clusterId,
     ...view.local,
-    upstream,
+    upstream: takesPassword || upstream === null ? upstream : { host: upstream.host, port: upstream.port },
     synchronousStandbyNames,
+    ...(asksPassword ? { asksPassword } : {}),
     ...(parameters === null ? {} : { parameters }),
     ...(spec.postgres?.drift === "report" ? { toleratesAlterSystem: true } : {}),
     ...(view.takesMembers === false
@@ -152,10 +155,15 @@ function settings(
 
 /** Where a member's PostgreSQL is reached by other members. */
 export function upstreamOf(state: ClusterState, id: MemberId): Upstream {
-  const address = memberById(state, id)?.postgresAddress;
-  assert(address !== undefined, "an upstream is a member");
+  const member = memberById(state, id);
+  assert(member !== undefined, "an upstream is a member");
+  const { postgresAddress: address, asksPassword } = member;
   const at = address.lastIndexOf(":");
-  return { host: address.slice(0, at).replace(/^\[(.*)\]$/, "$1"), port: Number(address.slice(at + 1)) };
+  return {
+    host: address.slice(0, at).replace(/^\[(.*)\]$/, "$1"),
+    port: Number(address.slice(at + 1)),
+    ...(asksPassword === true ? { asksPassword } : {}),
+  };
 }
 
 /** What the supervisor stores about an epoch before it accepts WAL of it. */

@@ -78,6 +78,8 @@ export interface MemberView extends Omit<HeldData, "memberId"> {
   readonly takesAccess?: boolean;
   /** The supervisor lets in only the members that it is told. Absent: it does; one of release 0.2.0 does not. */
   readonly takesMembers?: boolean;
+  /** The supervisor knows the members' password. Absent: it does; one of release 0.3.0 does not. */
+  readonly takesPassword?: boolean;
   /** Computes the hash of settings. It is passed in, because `postgres/` renders them. */
   readonly hashSettings: (settings: ManagedSettings) => string;
   /** Settings of this host: where PostgreSQL listens. */

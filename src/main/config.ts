@@ -12,6 +12,7 @@ import { parseWatchdogMode, WATCHDOG_MODES, type WatchdogMode } from "../supervi
 import { findKeyLine, hintFor, nearest } from "./config-diagnostics.ts";
 import { KEYS, type Kind, SECTIONS } from "./config-keys.ts";
 import { formatHostPort, type HostPort, isHostName, parseHostPort } from "./host-port.ts";
+import { buildCertificateFiles, buildOwnTls, type OwnTlsConfig } from "./own-tls/config.ts";
 import { FACILITIES, parseSyslogTarget, type SyslogConfig } from "./syslog-target.ts";
 
 /** What one member's own file says. What belongs to the cluster stands in the replicated spec, never here. */
@@ -68,6 +69,8 @@ export interface PostgresConfig extends Endpoint {
   readonly socketDir: string;
   /** Names and addresses besides its own under which clients reach it: of a load balancer, in DNS. */
   readonly certificateNames: readonly string[];
+  /** Absent: it has only certificates of the cluster's CA. */
+  readonly ownTls?: OwnTlsConfig;
   /** The system user that PostgreSQL runs as. */
   readonly user: string;
 }
@@ -398,7 +401,7 @@ function build(reader: Reader, facts: HostFacts, warnings: readonly string[]): M
     api,
     certificateListen,
     healthListen,
-    apiCertificate: buildApiCertificate(reader),
+    apiCertificate: buildCertificateFiles(reader, "api"),
     peer,
     postgres,
     supervisorSocket: reader.path("supervisor.socket", supervisorSocketPath(dataDir, postgres)),
@@ -409,15 +412,6 @@ function build(reader: Reader, facts: HostFacts, warnings: readonly string[]): M
     balancing: buildBalancing(reader),
     warnings: kept === null || kept === named ? warnings : [...warnings, notRenamed(kept, named)],
   };
-}
-
-function buildApiCertificate(reader: Reader): CertificateFiles | null {
-  const [certificateKey, keyKey] = ["api.certificate-file", "api.key-file"] as const;
-  const [hasCertificate, hasKey] = [reader.text(certificateKey) !== null, reader.text(keyKey) !== null];
-  if (!hasCertificate && !hasKey) return null;
-  if (!hasCertificate) reader.fail(certificateKey, `is needed where '${keyKey}' is given`);
-  if (!hasKey) reader.fail(keyKey, `is needed where '${certificateKey}' is given`);
-  return { certificateFile: reader.path(certificateKey, ""), keyFile: reader.path(keyKey, "") };
 }
 
 const HOOK_SECONDS = 10;
@@ -583,6 +577,7 @@ function buildPostgres(reader: Reader, facts: HostFacts, memberDataDir: string):
     backupDir: reader.text("postgres.backup-dir") === null ? null : reader.path("postgres.backup-dir", ""),
     socketDir: reader.path("postgres.socket-dir", "/run/postgresql"),
     certificateNames: buildCertificateNames(reader),
+    ...buildOwnTls(reader, dataDir),
     user,
   };
 }

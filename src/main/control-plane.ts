@@ -57,6 +57,7 @@ import { CannotStart, type MemberProcessOptions } from "./member-options.ts";
 import { hostsOf, namedAddressesOf } from "./membership.ts";
 import { noteForRecord, proposeFound } from "./note-for-record.ts";
 import type { OwnCertificateFiles } from "./own-certificate.ts";
+import { OwnTlsKeeper } from "./own-tls/keeper.ts";
 import { REPORT_METHOD, reportAddresses, reportFor } from "./report-addresses.ts";
 import { RoomWatch } from "./room-watch.ts";
 import type { SupervisorLink } from "./supervisor-link.ts";
@@ -66,8 +67,10 @@ import { noteUpgrade } from "./upgraded-at.ts";
 
 /** Certificates can wait: it is asked again at their next look. */
 const UP_TO_DATE_DEADLINE_MS = 2_000;
+const PASSWORD_DEADLINE_MS = 5_000;
 
 export interface ControlPlane extends CalledMember {
+  readonly ownTls: OwnTlsKeeper | null;
   readonly certificates: CertificateKeeper;
   readonly consensus: MemberConsensus;
   readonly memberLoop: MemberLoop;
@@ -135,7 +138,9 @@ async function startLoops(
   const shown = await listener.renewTls(material);
   if (!shown.ok) throw new CannotStart(shown.error);
   if (certificateListener !== null) openClientCertificateListener(certificateListener, consensus, material);
-  const probe = config.postgres === null ? null : new Probe(serverHere(config.postgres, clock));
+  const memberVerifier = () => ownTls?.verifier ?? null;
+  const probe =
+    config.postgres === null ? null : new Probe({ ...serverHere(config.postgres, clock), memberVerifier });
   const tellReplayFreed = (freed: FreedReplay): void => {
     log.warn("member.replay-freed", { how: freed.how, sessions: freed.sessions.join(", ") });
     void noteForRecord(consensus, { kind: "note-replay-freed", memberId, ...freed }, clock.wallMs(), log);
@@ -178,7 +183,7 @@ async function startLoops(
     logical: () => logicalSlotLoop?.status ?? null,
     databases: () => databaseWatch?.status ?? null,
     obstacles: () => obstacleWatch.status,
-    certificates: () => certificates.status,
+    certificates: () => ownTls?.addTo(certificates.status) ?? certificates.status,
     syslog: () => syslogForwarder?.status ?? null,
     room: () => roomWatch.status,
     release: options.release,
@@ -262,6 +267,21 @@ async function startLoops(
     log,
   });
   const propose = (change: Change) => proposeFound(consensus, memberId, clock.wallMs(), change, log);
+  const ownTls: OwnTlsKeeper | null =
+    supervisor === null || probe === null
+      ? null
+      : new OwnTlsKeeper({
+          selfId: memberId,
+          config: config.postgres?.ownTls ?? null,
+          consensus,
+          supervisor,
+          postgres: () => memberLoop.status?.postgres ?? null,
+          keepPassword: (verifier) => probe.keepMemberPassword(verifier, PASSWORD_DEADLINE_MS),
+          propose,
+          clock,
+          log,
+        });
+  await ownTls?.prepare();
   const catalogLoop: CatalogLoop | null =
     config.postgres === null || probe === null
       ? null
@@ -315,6 +335,7 @@ async function startLoops(
     memberName: config.name,
     backupDirectory,
     certificates,
+    ownTls,
     consensus,
     memberLoop,
     breakGlass,
@@ -347,6 +368,7 @@ async function startLoops(
   });
   keepName(config.dataDir, memberById(consensus.state, memberId)?.name ?? config.name, log);
   certificates.start();
+  ownTls?.start();
   reportAddresses({ consensus, memberId, named: namedAddressesOf(config), clock, log, newId });
   syslogForwarder?.attach(consensus, memberId);
   roomWatch.start(consensus);
@@ -382,6 +404,7 @@ export async function stopLoops({
   subscriptionWatch,
   formerMembers,
   databaseWatch,
+  ownTls,
 }: ControlPlane): Promise<void> {
   await leaderLoop.stop();
   await roomWatch.stop();
@@ -397,6 +420,7 @@ export async function stopLoops({
   await subscriptionWatch?.stop();
   await formerMembers?.stop();
   await databaseWatch?.stop();
+  await ownTls?.stop();
 }
 
 async function openConsensus(
@@ -451,6 +475,7 @@ function keepCertificates(
       consensus.raft.leaderId !== null &&
       (await consensus.barrier(UP_TO_DATE_DEADLINE_MS)).kind === "reached",
     own,
+    needsLists: config.postgres?.ownTls?.clients?.crlFile != null,
     takers: [
       {
         name: "the peer transport",

@@ -60,23 +60,27 @@ export class OwnCertificateFiles {
   }
 }
 
-const KEYS = "[api] certificate-file and key-file in guacamole.toml";
+const API_KEYS = "[api] certificate-file and key-file in guacamole.toml";
 
-function readPair({ certificateFile, keyFile }: CertificateFiles): Result<OwnCertificate, string> {
-  const chain = readChain(certificateFile);
+/** @param keys where the configuration names the files, for errors. */
+export function readPair(
+  { certificateFile, keyFile }: CertificateFiles,
+  keys = API_KEYS,
+): Result<OwnCertificate, string> {
+  const chain = readChain(certificateFile, keys);
   if (!chain.ok) return chain;
-  const key = readPem(keyFile);
+  const key = readPem(keyFile, keys);
   if (!key.ok) return key;
   let privateKey: KeyObject;
   try {
     privateKey = createPrivateKey(key.value);
   } catch {
-    return err(`${keyFile} has no private key in PEM, or one with a passphrase (${KEYS})`);
+    return err(`${keyFile} has no private key in PEM, or one with a passphrase (${keys})`);
   }
   // Some CAs put the intermediate certificates first, but clients need them after the server's own.
   const own = chain.value.find(({ certificate }) => certificate.checkPrivateKey(privateKey));
   if (own === undefined)
-    return err(`the key in ${keyFile} does not belong to the certificate in ${certificateFile} (${KEYS})`);
+    return err(`the key in ${keyFile} does not belong to the certificate in ${certificateFile} (${keys})`);
   const cert = [own, ...chain.value.filter((each) => each !== own)].map(({ pem }) => pem).join("");
   return ok({ cert, key: key.value, endsAtMs: Date.parse(own.certificate.validTo) });
 }
@@ -86,24 +90,24 @@ interface Link {
   readonly certificate: X509Certificate;
 }
 
-function readChain(certificateFile: string): Result<readonly Link[], string> {
-  const text = readPem(certificateFile);
+export function readChain(certificateFile: string, keys: string): Result<readonly Link[], string> {
+  const text = readPem(certificateFile, keys);
   if (!text.ok) return text;
   const pems = certificatesIn(text.value);
-  if (!pems.ok) return err(`${certificateFile} ${pems.error} (${KEYS})`);
+  if (!pems.ok) return err(`${certificateFile} ${pems.error} (${keys})`);
   const links: Link[] = [];
   for (const [index, pem] of pems.value.entries())
     try {
       links.push({ pem, certificate: new X509Certificate(pem) });
     } catch {
       return err(
-        `${certificateFile}: certificate ${index + 1} of ${pems.value.length} cannot be read (${KEYS})`,
+        `${certificateFile}: certificate ${index + 1} of ${pems.value.length} cannot be read (${keys})`,
       );
     }
   return ok(links);
 }
 
-function readPem(path: string): Result<string, string> {
+function readPem(path: string, keys: string): Result<string, string> {
   const text = readTextFile(path);
-  return text.ok ? text : err(`${text.error} (${KEYS})`);
+  return text.ok ? text : err(`${text.error} (${keys})`);
 }

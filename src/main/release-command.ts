@@ -9,7 +9,7 @@ import { isRetentionSlot } from "../cluster/retention-slots.ts";
 import { renameDurably, writeDurably } from "../disk/durable-file.ts";
 import { inspectDataDirectory, majorOfData, unmarkDataDirectory } from "../postgres/data-directory.ts";
 import { signalProcess } from "../postgres/own-processes.ts";
-import { renderReleasedConf, usualPlaces } from "../postgres/released-config.ts";
+import { renderReleasedConf, upstreamCopies, usualPlaces } from "../postgres/released-config.ts";
 import { guardPointerOf, withoutGuard } from "../postgres/start-guard.ts";
 import { installationOf } from "../postgres/versions.ts";
 import { storePaths } from "../store/marker.ts";
@@ -17,6 +17,7 @@ import { inspectStore } from "../store/recover.ts";
 import { readJson } from "../supervisor/json-file.ts";
 import { findLockHolder } from "../supervisor/lock-holder.ts";
 import { StateLock, type StatePaths, statePaths } from "../supervisor/state-directory.ts";
+import { memberFilesOf } from "../supervisor/tls-files.ts";
 import type { MemberConfig, PostgresConfig } from "./config.ts";
 import { loadMemberConfig } from "./config-file.ts";
 import { reachSupervisor } from "./reach-supervisor.ts";
@@ -115,12 +116,14 @@ function letGo(paths: StatePaths, binDirectory: string): Result<Released, string
   const { settings } = kept.value as { readonly settings: ManagedSettings };
   const refusesRevoked = existsSync(paths.revocationsFile);
   const former = formerOf(paths);
-  const usual = usualPlaces(dataDirectory, majorOfData(dataDirectory) ?? 0, refusesRevoked);
+  const hasOwnTls = existsSync(paths.ownTlsFile);
+  const usual = usualPlaces(dataDirectory, majorOfData(dataDirectory) ?? 0, refusesRevoked, hasOwnTls);
   const places = former.debian === null ? usual : debiansPlaces(usual, former.debian);
   const copies = (["hbaFile", "identFile", "caFile", "certificateFile", "keyFile"] as const).map(
     (file) => [paths[file], places[file]] as const,
   );
   if (places.revocationsFile !== null) copies.push([paths.revocationsFile, places.revocationsFile]);
+  copies.push(...upstreamCopies(settings, memberFilesOf(paths, hasOwnTls), places));
   for (const [from, to] of copies) {
     keepFormer(to);
     writeDurably(to, readFileSync(from, "utf8").replace(/^# Written by guacamole\..*\n/, ""));

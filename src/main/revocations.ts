@@ -28,6 +28,7 @@ export class Revocations {
    *
    * @param trusted certificates, PEM.
    * @param present existing lists, PEM.
+   * @param isNeeded other CAs have lists, so the cluster's need one even if it is empty.
    * @throws if the key of a CA cannot be read.
    */
   async lists(
@@ -35,6 +36,7 @@ export class Revocations {
     trusted: readonly string[],
     present: string | null,
     wallMs: number,
+    isNeeded = false,
   ): Promise<RevocationLists> {
     // Expired certificates are refused anyway, by the same clock.
     const revoked = (agreed.roleCertificates ?? []).flatMap((each) =>
@@ -42,7 +44,7 @@ export class Revocations {
         ? []
         : [{ serial: each.serial, authority: each.authority, atMs: each.revoked.atMs }],
     );
-    if (revoked.length === 0) return { pem: null, isWhole: true };
+    if (revoked.length === 0 && !isNeeded) return { pem: null, isWhole: true };
     const known = trustedAuthorities(agreed);
     const authorities = [...trusted, ...known.map(({ certificatePem }) => certificatePem)];
     const wanted = [...authorities, ...revoked.map(({ serial }) => serial)].join("\n");

@@ -10,6 +10,7 @@ import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import type { HealthNotice, HealthPlace } from "../cluster/health-notice.ts";
 import type { SupervisorStatus } from "../cluster/observation.ts";
+import type { OwnTls, OwnTlsInUse } from "../cluster/own-tls.ts";
 import { connectSupervisor, type SupervisorClient } from "../supervisor/client.ts";
 import { processStartTicks } from "../supervisor/process-table.ts";
 import type { SupervisorEvent, SupervisorRequest, SupervisorResponse } from "../supervisor/protocol.ts";
@@ -49,6 +50,9 @@ export class SupervisorLink implements SupervisorPort {
   readonly #listeners = new Set<(event: SupervisorEvent) => void>();
   #client: SupervisorClient | null = null;
   #installed: MemberTls | null = null;
+  #own: OwnTls = {};
+  #takenOwn = "{}";
+  #ownInUse: OwnTlsInUse | null | undefined = null;
   /** What the supervisor was last asked to answer for. */
   #shared: { readonly client: SupervisorClient; readonly key: string; isTaken: boolean } | null = null;
   #connecting: Promise<SupervisorClient> | null = null;
@@ -65,7 +69,9 @@ export class SupervisorLink implements SupervisorPort {
   async request(request: SupervisorRequest, deadlineMs: number): Promise<SupervisorResponse> {
     const client = this.#client ?? (await this.#connected());
     const response = await client.request(request, deadlineMs);
-    if (response.ok) this.#release.saw(response.look);
+    if (!response.ok) return response;
+    this.#release.saw(response.look);
+    this.#ownInUse = response.look.ownTls;
     return response;
   }
 
@@ -94,6 +100,17 @@ export class SupervisorLink implements SupervisorPort {
     } catch (error) {
       return err(messageOf(error));
     }
+  }
+
+  /** The same for the owner's certificates and the members' password. What the supervisor has is not sent again. */
+  async offerOwnTls(own: OwnTls): Promise<Result<void, string>> {
+    this.#own = own;
+    return this.#client === null ? ok(undefined) : this.#installOwn(this.#client);
+  }
+
+  /** Null: no supervisor has answered yet. Undefined: it is of an older release. */
+  get ownTls(): OwnTlsInUse | null | undefined {
+    return this.#ownInUse;
   }
 
   /** It answers load balancers there while this member does not, from what it was told last. */
@@ -143,14 +160,34 @@ export class SupervisorLink implements SupervisorPort {
     });
     const installed = await this.#install(client);
     await this.#sayHello(client);
+    // Before anything can start PostgreSQL. On a full disk the member must reach its supervisor without them: they are offered again.
+    this.#takenOwn = "{}";
+    const own = await this.#installOwn(client);
+    if (!own.ok) log.warn("certificate.not-taken", { by: "PostgreSQL", why: own.error });
     this.#client = client;
     log.info("supervisor.connected", { socketPath, postgresVersion: installed.look.postgresVersion });
     return client;
   }
 
-  async #install(client: SupervisorClient): Promise<SupervisorResponse & { readonly ok: true }> {
+  /** Until the supervisor has the latest, also what is offered meanwhile. */
+  async #installOwn(client: SupervisorClient): Promise<Result<void, string>> {
+    try {
+      for (let own = this.#own; JSON.stringify(own) !== this.#takenOwn; own = this.#own) {
+        await this.#install(client, own);
+        this.#takenOwn = JSON.stringify(own);
+      }
+      return ok(undefined);
+    } catch (error) {
+      return err(messageOf(error));
+    }
+  }
+
+  async #install(
+    client: SupervisorClient,
+    own: OwnTls = {},
+  ): Promise<SupervisorResponse & { readonly ok: true }> {
     const tls = this.#options.tls();
-    const request = { kind: "install-certificates", ...tls } as const;
+    const request = { kind: "install-certificates", ...tls, own } as const;
     const installed = await client.request(request, CERTIFICATES_DEADLINE_MS);
     if (!installed.ok) throw new Error(`the supervisor did not take the certificates: ${installed.message}`);
     // A supervisor of an older release stores the lists, but refuses nobody.

@@ -1,14 +1,19 @@
 import { quoteConninfoValue } from "../cluster/conninfo-value.ts";
 import { REPLICATION_ROLE } from "../cluster/hba-own.ts";
+import type { Upstream } from "../cluster/managed-settings.ts";
 
-/** How PostgreSQL's programs connect to another member's server: by certificate, without a password. */
-export interface ReplicationConnection {
-  readonly host: string;
-  readonly port: number;
-  readonly applicationName: string;
+/** What a member connects to others with. */
+export interface MemberFiles {
+  /** Only the cluster's CAs. */
   readonly caFile: string;
   readonly certificateFile: string;
   readonly keyFile: string;
+  readonly passwordFile: string;
+}
+
+/** How PostgreSQL's programs connect to another member's server. */
+export interface ReplicationConnection extends Upstream, MemberFiles {
+  readonly applicationName: string;
   /** For `pg_rewind`, which uses SQL. Null: for the replication protocol. */
   readonly database: string | null;
 }
@@ -21,8 +26,7 @@ export function renderConninfo(connection: ReplicationConnection): string {
     ["user", REPLICATION_ROLE],
     ...(connection.database === null ? [] : [["dbname", connection.database] as const]),
     ["application_name", connection.applicationName],
-    ["sslmode", "verify-ca"],
-    ["sslrootcert", connection.caFile],
+    ...proofOfServer(connection),
     ["sslcert", connection.certificateFile],
     ["sslkey", connection.keyFile],
     ["gssencmode", "disable"],
@@ -34,4 +38,25 @@ export function renderConninfo(connection: ReplicationConnection): string {
     ["tcp_user_timeout", "5000"],
   ];
   return fields.map(([key, value]) => `${key}=${quoteConninfoValue(value)}`).join(" ");
+}
+
+/** With a root file, also the one in the home directory, `require` would verify the server by it. Nobody can create this one. */
+const NO_FILE = "/dev/null/none";
+
+/**
+ * A server that asks for the password may show a certificate of the owner's CA, which others have too. With channel binding it proves that it
+ * knows the password's verifier, and that nobody is in between.
+ */
+function proofOfServer(connection: ReplicationConnection): readonly (readonly [string, string])[] {
+  if (connection.asksPassword !== true)
+    return [
+      ["sslmode", "verify-ca"],
+      ["sslrootcert", connection.caFile],
+    ];
+  return [
+    ["sslmode", "require"],
+    ["sslrootcert", NO_FILE],
+    ["channel_binding", "require"],
+    ["passfile", connection.passwordFile],
+  ];
 }

@@ -19,6 +19,7 @@ import { RETENTION_SLOT_PREFIX } from "../cluster/retention-slots.ts";
 import type { ServerSettings } from "../cluster/server-settings.ts";
 import { DATABASES_QUERY, troublesIn } from "./database-trial.ts";
 import { LOGICAL_SLOTS_QUERY, MARK_STATEMENT } from "./logical-slots-query.ts";
+import { OTHER_PASSWORD_QUERY, passwordStatements } from "./member-password.ts";
 import { mayStand, openSession, type SuperuserHome } from "./own-session.ts";
 import { prepare } from "./prepare.ts";
 import {
@@ -52,6 +53,8 @@ export interface ProbeOptions {
   readonly socketDirectory: string;
   readonly port: number;
   readonly clock: Clock;
+  /** The verifier that the members' role is created with. Absent or null: none. */
+  readonly memberVerifier?: () => string | null;
 }
 
 /**
@@ -139,13 +142,17 @@ export class Probe {
 
   /** Makes the role that members replicate and rewind with. Again is harmless. Rejects if it could not be done in time. */
   async provision(deadlineMs: number): Promise<void> {
-    await this.#work(deadlineMs, true, async (sql) => {
-      await sql.begin(async (transaction) => {
-        for (const statement of PROVISION_STATEMENTS) await transaction.unsafe(statement);
-      });
-    });
+    const verifier = this.#options.memberVerifier?.() ?? null;
+    const statements = [...PROVISION_STATEMENTS, ...(verifier === null ? [] : passwordStatements(verifier))];
+    await this.#work(deadlineMs, true, (sql) => inTransaction(sql, statements));
     // Functions are granted in one database: the next look is to be at that one.
     this.#dropLooking();
+  }
+
+  /** Gives the members' role this verifier, if it exists with another. Rejects if it took too long. */
+  async keepMemberPassword(verifier: string, deadlineMs: number): Promise<void> {
+    if ((await this.#ask(OTHER_PASSWORD_QUERY, [verifier], deadlineMs)).length === 0) return;
+    await this.#alone(deadlineMs, (sql) => inTransaction(sql, passwordStatements(verifier)));
   }
 
   /** Writes a checkpoint: from then on the control file shows the present timeline. Rejects if it took too long. */
@@ -618,4 +625,10 @@ function errorCode(error: unknown): string {
 /** The connection is being thrown away: however it ends, it is gone. */
 function ignoreClosed(): undefined {
   return undefined;
+}
+
+async function inTransaction(sql: postgres.Sql, statements: readonly string[]): Promise<void> {
+  await sql.begin(async (transaction) => {
+    for (const statement of statements) await transaction.unsafe(statement);
+  });
 }

@@ -1,5 +1,6 @@
 import { join } from "node:path";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
+import type { MemberFiles } from "./conninfo.ts";
 import {
   type ConfigPlaces,
   DEFAULTS,
@@ -8,22 +9,52 @@ import {
   sortedParameters,
 } from "./render-config.ts";
 
-/** PostgreSQL's usual files, in its data directory. */
-export function usualPlaces(dataDirectory: string, major: number, refusesRevoked: boolean): ConfigPlaces {
+/**
+ * PostgreSQL's usual files, in its data directory.
+ *
+ * @param hasOwnTls the server's files are the owner's, so the member's certificate has others.
+ */
+export function usualPlaces(
+  dataDirectory: string,
+  major: number,
+  refusesRevoked: boolean,
+  hasOwnTls = false,
+): ConfigPlaces {
   const inside = (name: string): string => join(dataDirectory, name);
+  const ofServer = {
+    caFile: inside("root.crt"),
+    certificateFile: inside("server.crt"),
+    keyFile: inside("server.key"),
+  };
+  const ofMember = {
+    caFile: inside("member-ca.crt"),
+    certificateFile: inside("member.crt"),
+    keyFile: inside("member.key"),
+  };
   return {
     dataDirectory,
     configFile: inside("postgresql.conf"),
     hbaFile: inside("pg_hba.conf"),
     identFile: inside("pg_ident.conf"),
-    caFile: inside("root.crt"),
-    certificateFile: inside("server.crt"),
-    keyFile: inside("server.key"),
-    upstreamKeyFile: inside("server.key"),
+    ...ofServer,
+    upstreamFiles: { ...(hasOwnTls ? ofMember : ofServer), passwordFile: inside("member.pgpass") },
     revocationsFile: refusesRevoked ? inside("root.crl") : null,
     major,
     superuserSystemUsers: [],
   };
+}
+
+/** The files that a standby needs besides the server's, each with its new place. */
+export function upstreamCopies(
+  { asksPassword, upstream }: ManagedSettings,
+  from: MemberFiles,
+  { upstreamFiles: to, keyFile }: ConfigPlaces,
+): readonly (readonly [string, string])[] {
+  const names = [
+    ...(to.keyFile === keyFile ? [] : (["caFile", "certificateFile", "keyFile"] as const)),
+    ...(asksPassword === true || upstream?.asksPassword === true ? (["passwordFile"] as const) : []),
+  ];
+  return names.map((name) => [from[name], to[name]]);
 }
 
 /** What guacamole sets to control a failover. Without it PostgreSQL's defaults are right, or what operators configured. */

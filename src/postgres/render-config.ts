@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import { MEMBER_DATABASES } from "../cluster/hba-own.ts";
 import type { AccessLines, LateReplay, ManagedSettings } from "../cluster/managed-settings.ts";
 import { renderSynchronousStandbyNames } from "../cluster/synchronous-standby-names.ts";
-import { renderConninfo } from "./conninfo.ts";
+import { type MemberFiles, renderConninfo } from "./conninfo.ts";
 
 /**
  * PostgreSQL's configuration, as far as guacamole owns it, from what was agreed: pure text from values.
@@ -23,8 +23,8 @@ export interface ConfigPlaces {
   readonly keyFile: string;
   /** Lists of revoked certificates; null: there are none. Where PostgreSQL cannot read it, it does not start. */
   readonly revocationsFile: string | null;
-  /** Where the walreceiver's key is reached: a name of its own, so that a pledge can take it away. */
-  readonly upstreamKeyFile: string;
+  /** Those of the walreceiver. Its key has a name of its own, so that a pledge can take it away. */
+  readonly upstreamFiles: MemberFiles;
   readonly major: number;
   /** Old WAL files are kept as hard links, so PostgreSQL must not use them again. Absent: none are. */
   readonly keepsOldWal?: boolean;
@@ -53,6 +53,8 @@ export function hashSettings(settings: ManagedSettings): string {
     ...(settings.parameters === undefined ? [] : [["parameters", sortedParameters(settings)]]),
     ...(settings.toleratesAlterSystem === true ? ["alter-system"] : []),
     ...(settings.memberIds === undefined ? [] : [["members", settings.memberIds]]),
+    ...(settings.asksPassword === true ? ["asks-password"] : []),
+    ...(upstream?.asksPassword === true ? ["upstream-asks-password"] : []),
     ...(settings.late === undefined ? [] : [["late", lateText(settings.late)]]),
     ...(settings.logical === undefined
       ? []
@@ -97,9 +99,7 @@ function reloadableSettings(
       : `${renderConninfo({
           ...settings.upstream,
           applicationName: settings.memberName,
-          caFile: places.caFile,
-          certificateFile: places.certificateFile,
-          keyFile: places.upstreamKeyFile,
+          ...places.upstreamFiles,
           // There PostgreSQL reads which logical slots the upstream has.
           database: slotName === "" ? null : MEMBER_DATABASES[0],
         })} options='-c wal_sender_timeout=10s'`;

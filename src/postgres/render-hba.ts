@@ -1,6 +1,6 @@
 /** The texts of `pg_hba.conf` and `pg_ident.conf`. `supervisor/configuration.ts` writes them. */
 import { commonNameOf, MEMBER_NAME_PREFIX } from "../cluster/common-name.ts";
-import { DEFAULT_RULES, OWN_RULES, REPLICATION_ROLE } from "../cluster/hba-own.ts";
+import { DEFAULT_RULES, ownRules, REPLICATION_ROLE } from "../cluster/hba-own.ts";
 import { renderRuleLine } from "../cluster/hba-text.ts";
 import type { AccessLines, ManagedSettings } from "../cluster/managed-settings.ts";
 
@@ -11,10 +11,11 @@ import type { AccessLines, ManagedSettings } from "../cluster/managed-settings.t
 export function renderHba(
   access: Pick<AccessLines, "hba"> | null,
   breakGlassRules: readonly string[] = [],
+  asksPassword = false,
 ): string {
   return [
     "# Written by guacamole. Changes made here are lost.",
-    ...OWN_RULES.map(renderRuleLine),
+    ...ownRules(asksPassword).map(renderRuleLine),
     ...(breakGlassRules.length === 0 ? [] : ["# Break-glass access.", ...breakGlassRules]),
     "",
     ...(access === null ? DEFAULT_RULES.map(renderRuleLine) : access.hba),

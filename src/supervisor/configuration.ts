@@ -1,4 +1,4 @@
-import { existsSync, lstatSync, readdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";
+import { existsSync, lstatSync, readdirSync, readFileSync, readlinkSync, rmSync, symlinkSync } from "node:fs";
 import { rename, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
 import type { Epoch } from "../base/ids.ts";
@@ -34,6 +34,7 @@ import { type PromiseBook, refusePledged, refuseStale, withNewest, withWal } fro
 import type { SupervisorReport, SupervisorRequest } from "./protocol.ts";
 import { RequestRefused, refuseIf } from "./refused.ts";
 import type { StatePaths } from "./state-directory.ts";
+import { TlsFiles } from "./tls-files.ts";
 
 /** The last settings from `configure`, and the epoch in which their primary may be followed. */
 interface KeptSettings {
@@ -67,6 +68,7 @@ export class Configuration {
   #toldTolerated = "";
   readonly #takenOut = new Set<string>();
   readonly #files = new OwnFiles();
+  readonly #tls: TlsFiles;
   readonly #rewritten = new Set<string>();
   #kept: KeptSettings | null;
   /** The files contain all of the latest settings. A full disk may have prevented that. */
@@ -79,6 +81,7 @@ export class Configuration {
     this.#options = options;
     this.#paths = options.paths;
     this.#promises = options.promises;
+    this.#tls = new TlsFiles(options.paths, options.log);
     const kept = readJson(options.paths.settingsFile);
     if (!kept.ok) {
       const taken = "PostgreSQL has to be configured again";
@@ -88,33 +91,17 @@ export class Configuration {
     this.#kept = kept.ok ? (kept.value as KeptSettings | null) : null;
   }
 
-  /**
-   * The revocation list comes first: PostgreSQL may read its files at any moment, and refuses all certificates of a CA without a list.
-   *
-   * @returns whether anything has changed.
-   */
+  /** @returns whether anything has changed. */
   installCertificates(request: Extract<SupervisorRequest, { kind: "install-certificates" }>): boolean {
-    const { revocationsPem = null } = request;
-    const { refusesRevoked } = this;
-    const files = [
-      ...(revocationsPem === null ? [] : ([[this.#paths.revocationsFile, revocationsPem]] as const)),
-      [this.#paths.keyFile, request.privateKeyPem],
-      [this.#paths.certificateFile, request.certificatePem],
-      [this.#paths.caFile, request.caPem],
-    ] as const;
-    const changed = files.filter(
-      ([file, contents]) => !existsSync(file) || readFileSync(file, "utf8") !== contents,
-    );
-    for (const [file, contents] of changed) writeDurably(file, contents);
-    if (revocationsPem === null) rmSync(this.#paths.revocationsFile, { force: true });
-    if (refusesRevoked === this.refusesRevoked) return changed.length > 0;
-    this.apply();
-    return true;
+    const changed = this.#tls.install(request);
+    if (changed === "configuration" && this.effective === null) this.#tls.arrange(false);
+    if (changed === "configuration") this.apply();
+    return changed !== "nothing";
   }
 
-  /** Whether there is a revocation list, which PostgreSQL's configuration then names. */
-  get refusesRevoked(): boolean {
-    return existsSync(this.#paths.revocationsFile);
+  /** As in `SupervisorReport`. */
+  get tls(): Pick<SupervisorReport, "refusesRevoked" | "ownTls"> {
+    return { refusesRevoked: this.#tls.refusesRevoked, ownTls: this.#tls.inUse };
   }
 
   requireCertificates(): void {
@@ -198,12 +185,18 @@ export class Configuration {
     if (settings === null) return;
     this.#isWritten = false;
     // PostgreSQL refuses a key that others may read, and volumes come with such modes.
-    closeToOthers(this.#paths.keyFile, 0o077);
+    for (const file of this.#tls.secrets) closeToOthers(file, 0o077);
     this.#arrangeUpstreamKeys(settings);
-    const places = this.#places();
     const { superuserSystemUsers, access } = this.#options;
+    // The owner's CAs are trusted only while no rule lets a member in by its certificate alone. Without names in the map the old rule
+    // lets nobody in, should PostgreSQL not read the new ones.
+    const asksPassword = settings.asksPassword === true;
+    const memberIds = asksPassword ? [] : settings.memberIds;
+    if (!asksPassword) this.#tls.arrange(false);
     this.#write(this.#paths.hbaFile, this.#hba());
-    this.#write(this.#paths.identFile, renderIdent(superuserSystemUsers, settings.memberIds, access.inForce));
+    this.#write(this.#paths.identFile, renderIdent(superuserSystemUsers, memberIds, access.inForce));
+    if (asksPassword) this.#tls.arrange(true);
+    const places = this.#places();
     this.#write(this.#paths.configFile, renderPostgresqlConf(settings, places));
     this.#isWritten = true;
     // A restore that is still to be recovered has its target there.
@@ -263,7 +256,11 @@ export class Configuration {
   }
 
   #hba(): string {
-    return renderHba(this.#options.access.inForce, this.#options.breakGlassRules());
+    return renderHba(
+      this.#options.access.inForce,
+      this.#options.breakGlassRules(),
+      this.effective?.asksPassword,
+    );
   }
 
   /** What people have changed behind guacamole, as in `SupervisorReport`. */
@@ -291,7 +288,7 @@ export class Configuration {
     const isAsWanted = this.#isWritten && !this.#options.access.isOwed && !this.#files.areEdited;
     if (settings === null || !isAsWanted) return null;
     // Also beside a running server: its WAL receiver reads the key at each connection.
-    if (isOpenToOthers(this.#paths.keyFile, 0o077)) return null;
+    if (this.#tls.secrets.some((file) => isOpenToOthers(file, 0o077))) return null;
     const settled = settledSettings(settings, this.#places());
     const isClean = this.#autoConf.find(this.#paths.dataDirectory, settled).length === 0;
     return isClean ? hashSettings(settings) : null;
@@ -332,15 +329,7 @@ export class Configuration {
   }
 
   connection(source: Upstream, applicationName: string, database: string | null): ReplicationConnection {
-    return {
-      host: source.host,
-      port: source.port,
-      applicationName,
-      caFile: this.#paths.caFile,
-      certificateFile: this.#paths.certificateFile,
-      keyFile: this.#paths.keyFile,
-      database,
-    };
+    return { ...source, ...this.#tls.ofMember, applicationName, database };
   }
 
   /**
@@ -353,7 +342,10 @@ export class Configuration {
       const file = join(this.#paths.stateDirectory, name);
       if (/^upstream-\d+\.key$/.test(name) && file !== wanted) rmSync(file, { force: true });
     }
-    if (wanted !== null && !isLink(wanted)) symlinkSync("server.key", wanted);
+    const key = basename(this.#tls.ofMember.keyFile);
+    if (wanted === null || targetOf(wanted) === key) return;
+    rmSync(wanted, { force: true });
+    symlinkSync(key, wanted);
   }
 
   #upstreamKeyFile(): string {
@@ -363,8 +355,8 @@ export class Configuration {
   #places(): ConfigPlaces {
     return {
       ...this.#paths,
-      revocationsFile: this.refusesRevoked ? this.#paths.revocationsFile : null,
-      upstreamKeyFile: this.#upstreamKeyFile(),
+      revocationsFile: this.#tls.refusesRevoked ? this.#paths.revocationsFile : null,
+      upstreamFiles: { ...this.#tls.ofMember, keyFile: this.#upstreamKeyFile() },
       major: this.#options.major(),
       keepsOldWal: this.#options.keepsOldWal(),
       superuserSystemUsers: this.#options.superuserSystemUsers,
@@ -372,6 +364,7 @@ export class Configuration {
   }
 }
 
-function isLink(path: string): boolean {
-  return lstatSync(path, { throwIfNoEntry: false }) !== undefined;
+/** Null: there is no link. */
+function targetOf(path: string): string | null {
+  return lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true ? readlinkSync(path) : null;
 }

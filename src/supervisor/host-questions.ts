@@ -2,6 +2,7 @@ import { listForks } from "../postgres/forks.ts";
 import { tryUpstream } from "../postgres/try-upstream.ts";
 import type { Installation } from "../postgres/versions.ts";
 import type { AccessRules } from "./access-rules.ts";
+import type { Configuration } from "./configuration.ts";
 import type { ExistingData } from "./existing-data.ts";
 import { moveTold, readTrace } from "./local-trace.ts";
 import { machineFacts } from "./machine.ts";
@@ -29,6 +30,7 @@ export function isHostQuestion(request: SupervisorRequest): request is HostQuest
 export interface HostQuestionsOptions {
   readonly paths: StatePaths;
   readonly installation: Installation;
+  readonly configuration: Configuration;
   readonly access: AccessRules;
   readonly existing: ExistingData;
 }
@@ -51,9 +53,7 @@ export class HostQuestions {
       case "try-access":
         return { trial: await access.try(request.lines) };
       case "try-upstream": {
-        const { caFile, certificateFile, keyFile } = paths;
-        const files = { caFile, certificateFile, keyFile };
-        const source = { ...request.source, ...files, applicationName: "guacamole", database: null };
+        const source = this.#options.configuration.connection(request.source, "guacamole", null);
         const upstreamProblem = await tryUpstream(installation.binDirectory, source);
         return upstreamProblem === null ? {} : { upstreamProblem };
       }

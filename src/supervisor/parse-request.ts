@@ -22,6 +22,7 @@ import type {
   ManagedSettings,
   Upstream,
 } from "../cluster/managed-settings.ts";
+import type { OwnTls } from "../cluster/own-tls.ts";
 import { type Parameters, parseParameterName } from "../cluster/parameters.ts";
 import { SLOT_NAME } from "../cluster/replication-slots.ts";
 import type { RestoreRequest } from "../cluster/restore.ts";
@@ -167,6 +168,7 @@ function parseRequest(fields: Fields): SupervisorRequest {
         privateKeyPem: text(fields["privateKeyPem"], "privateKeyPem"),
         revocationsPem:
           fields["revocationsPem"] == null ? null : text(fields["revocationsPem"], "revocationsPem"),
+        ...(fields["own"] === undefined ? {} : { own: ownTls(record(fields["own"], "own")) }),
       };
     case "initdb": {
       const options = record(fields["options"], "options");
@@ -386,6 +388,7 @@ function settings(fields: Fields): ManagedSettings {
     ...(fields["parameters"] === undefined ? {} : { parameters: parameters(fields["parameters"]) }),
     ...(fields["toleratesAlterSystem"] === true ? { toleratesAlterSystem: true } : {}),
     ...(fields["memberIds"] === undefined ? {} : { memberIds: memberIds(fields["memberIds"]) }),
+    ...(fields["asksPassword"] === true ? { asksPassword: true } : {}),
     ...(fields["access"] === undefined ? {} : { access: accessLines(record(fields["access"], "access")) }),
     ...(fields["late"] === undefined ? {} : { late: lateReplay(record(fields["late"], "late")) }),
     ...(fields["logical"] === undefined
@@ -480,7 +483,29 @@ function texts(value: unknown, name: string): readonly string[] {
 
 function upstream(value: unknown, name: string): Upstream {
   const fields = record(value, name);
-  return { host: text(fields["host"], `${name}.host`), port: whole(fields["port"], `${name}.port`) };
+  return {
+    host: text(fields["host"], `${name}.host`),
+    port: whole(fields["port"], `${name}.port`),
+    ...(fields["asksPassword"] === true ? { asksPassword: true } : {}),
+  };
+}
+
+function ownTls({ shown, clients, memberPassword }: Fields): OwnTls {
+  const pem = (part: unknown, name: string) => text(record(part, "own")[name], name);
+  const hasLists = clients != null && record(clients, "own")["revocationsPem"] !== null;
+  const pair =
+    shown == null
+      ? null
+      : { certificatePem: pem(shown, "certificatePem"), privateKeyPem: pem(shown, "privateKeyPem") };
+  const trusted =
+    clients == null
+      ? null
+      : { caPem: pem(clients, "caPem"), revocationsPem: hasLists ? pem(clients, "revocationsPem") : null };
+  return {
+    ...(shown === undefined ? {} : { shown: pair }),
+    ...(clients === undefined ? {} : { clients: trusted }),
+    ...(memberPassword === undefined ? {} : { memberPassword: text(memberPassword, "own.memberPassword") }),
+  };
 }
 
 function clusterId(value: unknown): ClusterId {

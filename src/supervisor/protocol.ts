@@ -23,6 +23,7 @@ import type {
   WalReceiver,
   WorkProgress,
 } from "../cluster/observation.ts";
+import type { OwnTls, OwnTlsInUse } from "../cluster/own-tls.ts";
 import type { Parameters } from "../cluster/parameters.ts";
 import type { Refusal } from "../cluster/refusal.ts";
 import type { FoundRestore, RestoreQuestion, RestoreReport } from "../cluster/restore.ts";
@@ -72,6 +73,8 @@ export type SupervisorRequest =
       readonly privateKeyPem: string;
       /** Lists of revoked certificates, one of each authority in `caPem`. Null, or of an older member absent: there are none. */
       readonly revocationsPem?: string | null;
+      /** Absent: it stays as it is. */
+      readonly own?: OwnTls;
     }
   /** Whether PostgreSQL would start with these parameters instead of those it has now: `program-failed`, with its words, if not. */
   | { readonly kind: "try-parameters"; readonly parameters: Parameters }
@@ -197,6 +200,8 @@ export interface SupervisorReport {
   readonly needsClone: string | null;
   /** PostgreSQL's files name a list of revoked certificates. Absent: it is of a release that knows no such thing. */
   readonly refusesRevoked?: boolean;
+  /** Absent: it is of a release that knows no such thing. */
+  readonly ownTls?: OwnTlsInUse;
   /** Which rules for connections are in force, and why not those that are wanted. Nulls: guacamole's defaults, and no problem. */
   readonly access?: AccessStatus;
   /** Who is let in for a while, and what has ended. Absent: it is of a release that knows no such thing. */

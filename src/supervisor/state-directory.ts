@@ -26,6 +26,13 @@ export interface StatePaths {
   readonly caFile: string;
   readonly certificateFile: string;
   readonly keyFile: string;
+  /** These four exist only on a host with certificates of the owner's (`tls-files.ts`). */
+  readonly ownTlsFile: string;
+  readonly memberCaFile: string;
+  readonly memberCertificateFile: string;
+  readonly memberKeyFile: string;
+  /** The members' password, for libpq. */
+  readonly passwordFile: string;
   /** Exists only while a certificate is revoked. Then PostgreSQL's configuration names it. */
   readonly revocationsFile: string;
   readonly settingsFile: string;
@@ -108,6 +115,11 @@ export function statePaths(namedDirectory: string): StatePaths {
     caFile: inside("ca.crt"),
     certificateFile: inside("server.crt"),
     keyFile: inside("server.key"),
+    ownTlsFile: inside("own-tls.json"),
+    memberCaFile: inside("member-ca.crt"),
+    memberCertificateFile: inside("member.crt"),
+    memberKeyFile: inside("member.key"),
+    passwordFile: inside("member.pgpass"),
     revocationsFile: inside("revoked.crl"),
     settingsFile: inside("settings.json"),
     startedFile: inside("started.json"),

@@ -601,7 +601,7 @@ export class Supervisor {
       ...this.#configuration.byHand,
       ...(problem === null ? {} : { startProblem: problem }),
       needsClone: this.#data.needsClone,
-      refusesRevoked: this.#configuration.refusesRevoked,
+      ...this.#configuration.tls,
       access: this.#access.status,
       breakGlass: this.#breakGlass.statuses,
       ...history,

@@ -136,7 +136,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
       "declared-roles",
       "identity",
     ],
-    ...["local-access", "role-certificates", "scopes-in-effect", "syslog-daemon"],
+    ...["local-access", "role-certificates", "scopes-in-effect", "syslog-daemon", "own-certificates"],
   ),
   operations: lives(
     ...[

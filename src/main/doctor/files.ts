@@ -3,6 +3,7 @@
 import { existsSync } from "node:fs";
 import { messageOf } from "../../base/message-of.ts";
 import { certificatesIn } from "../../base/pem.ts";
+import type { Result } from "../../base/result.ts";
 import type { HostFinding } from "../../cli/host-finding.ts";
 import { readTextFile } from "../../cli/read-text.ts";
 import { readMarker, storePaths } from "../../store/marker.ts";
@@ -10,7 +11,9 @@ import { readStoreKey, storeKeyPathOf } from "../../store/store-key.ts";
 import { asSystemUser } from "../../supervisor/spawn.ts";
 import type { CertificateFiles, HooksConfig, MemberConfig } from "../config.ts";
 import { readMemberTls } from "../member-files.ts";
-import { OwnCertificateFiles } from "../own-certificate.ts";
+import { readPair } from "../own-certificate.ts";
+import type { OwnTlsConfig } from "../own-tls/config.ts";
+import { listProblems, readClients, readShown } from "../own-tls/files.ts";
 
 const DAY_MS = 86_400_000;
 /** How long before its expiry a certificate is mentioned. */
@@ -22,7 +25,10 @@ export function examineFiles(
 ): readonly HostFinding[] {
   return [
     ...examineOwn(dataDir),
-    ...(apiCertificate === null ? [] : [examineCertificate(apiCertificate, wallMs)]),
+    ...(apiCertificate === null
+      ? []
+      : [examineCertificate("API's certificate", apiCertificate, readPair(apiCertificate), wallMs)]),
+    ...examineOwnTls(postgres?.ownTls ?? null, wallMs),
     ...(syslog?.caFile == null ? [] : [examineAuthority(syslog.caFile)]),
     ...(hooks === null || postgres === null ? [] : examineHooks(hooks, postgres.user)),
   ];
@@ -43,11 +49,34 @@ function examineOwn(dataDir: string): readonly HostFinding[] {
   }
 }
 
-function examineCertificate(files: CertificateFiles, wallMs: number): HostFinding {
-  const subject = "API's certificate";
-  const own = OwnCertificateFiles.read(files);
+function examineOwnTls(config: OwnTlsConfig | null, wallMs: number): readonly HostFinding[] {
+  const { shown = null, clients = null } = config ?? {};
+  const findings: HostFinding[] = [];
+  if (shown !== null) {
+    const found = examineCertificate("PostgreSQL's certificate", shown, readShown(shown), wallMs);
+    const hint =
+      "Clients that verify the server need the root of this certificate in sslrootcert, not the cluster's CA.";
+    findings.push(found.state === "good" ? { ...found, hint } : found);
+  }
+  if (clients === null) return findings;
+  const subject = "clients' CAs";
+  const read = readClients(clients);
+  if (!read.ok) return [...findings, { subject, state: "wrong", detail: read.error, hint: null }];
+  const problems = listProblems(read.value, wallMs);
+  const hint = "They can sign for every role that a rule lets in by its certificate.";
+  return problems.length === 0
+    ? [...findings, { subject, state: "good", detail: clients.caFile, hint }]
+    : [...findings, { subject, state: "doubtful", detail: problems.join("; "), hint: null }];
+}
+
+function examineCertificate(
+  subject: string,
+  files: CertificateFiles,
+  own: Result<{ readonly endsAtMs: number }, string>,
+  wallMs: number,
+): HostFinding {
   if (!own.ok) return { subject, state: "wrong", detail: own.error, hint: null };
-  const { endsAtMs } = own.value.present;
+  const { endsAtMs } = own.value;
   const day = new Date(endsAtMs).toISOString().slice(0, 10);
   const isSoon = endsAtMs < wallMs + ENDS_SOON_MS;
   const detail = `${files.certificateFile}, ${endsAtMs < wallMs ? "ended" : "until"} ${day}`;

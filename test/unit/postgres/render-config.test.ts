@@ -31,7 +31,12 @@ const PLACES: ConfigPlaces = {
   certificateFile: "/state/server.crt",
   keyFile: "/state/server.key",
   revocationsFile: null,
-  upstreamKeyFile: "/state/upstream-7.key",
+  upstreamFiles: {
+    caFile: "/state/ca.crt",
+    certificateFile: "/state/server.crt",
+    keyFile: "/state/upstream-7.key",
+    passwordFile: "/state/member.pgpass",
+  },
   major: 17,
   superuserSystemUsers: ["root", "postgres", "root"],
 };

@@ -1,0 +1,227 @@
+/**
+ * Brings the owner's certificate and CAs to this host's PostgreSQL, and keeps the members' password, which they need from then on.
+ *
+ * The cluster state says which servers ask for the password. Each of them and all who connect to it follow that one fact, and the
+ * supervisor uses the owner's files only together with it.
+ */
+import { Turning } from "../../agent/turning.ts";
+import type { Clock } from "../../base/clock.ts";
+import type { MemberId } from "../../base/ids.ts";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type { Result } from "../../base/result.ts";
+import type { Change } from "../../cluster/command.ts";
+import type { Consensus } from "../../cluster/consensus.ts";
+import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
+import type { CertificatesStatus, PostgresStatus } from "../../cluster/observation.ts";
+import { isPasswordAsked, type OwnTls, type OwnTlsInUse } from "../../cluster/own-tls.ts";
+import { memberById } from "../../cluster/state.ts";
+import { memberPasswordOf, memberVerifierOf } from "../../postgres/member-password.ts";
+import type { OwnTlsConfig } from "./config.ts";
+import { type Clients, listProblems, readClients, readShown, type Shown } from "./files.ts";
+import { ownTlsProblems } from "./problems.ts";
+
+export interface OwnTlsKeeperOptions {
+  readonly selfId: MemberId;
+  /** Null: this host's file names nothing. */
+  readonly config: OwnTlsConfig | null;
+  readonly consensus: Pick<Consensus, "state" | "onChange">;
+  readonly supervisor: {
+    /** If there is no supervisor now, the next one gets it. */
+    offerOwnTls(own: OwnTls): Promise<Result<void, string>>;
+    /** Null: none has answered yet. Undefined: it is of an older release. */
+    readonly ownTls: OwnTlsInUse | null | undefined;
+  };
+  readonly postgres: () => PostgresStatus | null;
+  /** Gives the members' role this verifier, unless it has it. Rejects if it cannot. */
+  readonly keepPassword: (verifier: string) => Promise<void>;
+  /** Never rejects. */
+  readonly propose: (change: Change) => Promise<void>;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+/** How soon a changed file is noticed. */
+const LOOK_EVERY_MS = 5_000;
+/** Standbys may be waiting for the password. */
+const SOON_MS = 100;
+/** While the role has a wrong one, no standby can connect. */
+const PASSWORD_EVERY_MS = 1_000;
+const IDLE_MS = 3_600_000;
+
+export class OwnTlsKeeper {
+  readonly #options: OwnTlsKeeperOptions;
+  readonly #turning: Turning;
+  /** The last usable contents. Null: there were none in this process. */
+  #shown: Shown | null = null;
+  #clients: Clients | null = null;
+  #readAtMs = Number.NEGATIVE_INFINITY;
+  #unusable: readonly string[] = [];
+  #failure: string | null = null;
+  #known: { readonly password: string; readonly verifier: string } | null = null;
+
+  constructor(options: OwnTlsKeeperOptions) {
+    this.#options = options;
+    this.#turning = new Turning(options.clock, () => this.#turn());
+  }
+
+  /** What the members' role must have. Null: nobody asks for a password. */
+  get verifier(): string | null {
+    return this.#isNeeded ? (this.#known?.verifier ?? null) : null;
+  }
+
+  /** The status of the member's other certificates, with that of these. */
+  addTo(status: CertificatesStatus | null): CertificatesStatus | null {
+    if (status === null || (!this.#isNeeded && this.#options.config === null)) return status;
+    const { config, consensus, supervisor, clock } = this.#options;
+    const inUse = supervisor.ownTls;
+    const wallMs = clock.wallMs();
+    const problems = [
+      ...status.problems,
+      ...this.#unusable,
+      ...(this.#failure === null ? [] : [this.#failure]),
+      ...(this.#clients === null ? [] : listProblems(this.#clients, wallMs)),
+      ...ownTlsProblems({ state: consensus.state, isConfigured: config !== null, inUse }, wallMs),
+    ];
+    return { ...status, problems, ...(inUse == null ? {} : { postgres: inUse }) };
+  }
+
+  /** Before the member's loop starts PostgreSQL, so that its first client sees the owner's certificate. */
+  async prepare(): Promise<void> {
+    await this.#attempt(() => this.#offer());
+  }
+
+  start(): void {
+    const { consensus, selfId } = this.#options;
+    this.#turning.startWith(consensus, () => {
+      const { state } = consensus;
+      const { featureLevel, clusterId, removed, authority, reign } = state;
+      const self = memberById(state, selfId);
+      const asking = [self?.id, self?.asksPassword, isPasswordAsked(state)];
+      return [
+        featureLevel,
+        clusterId,
+        removed?.at(-1)?.id,
+        reign?.epoch,
+        ...asking,
+        authority.certificatePem,
+      ].join();
+    });
+  }
+
+  stop(): Promise<void> {
+    return this.#turning.stop();
+  }
+
+  get #change() {
+    const { selfId, config } = this.#options;
+    return { kind: "ask-password", memberId: selfId, isAsked: config !== null } as const;
+  }
+
+  /** Members of older releases know no password. */
+  get #isPossible(): boolean {
+    const { consensus, selfId } = this.#options;
+    return (
+      isUnderstoodByAll(consensus.state, this.#change) && memberById(consensus.state, selfId) !== undefined
+    );
+  }
+
+  get #isNeeded(): boolean {
+    const { config, consensus } = this.#options;
+    return isPasswordAsked(consensus.state) || (config !== null && this.#isPossible);
+  }
+
+  get #isPrimary(): boolean {
+    const { reign } = this.#options.consensus.state;
+    return reign?.primaryId === this.#options.selfId && reign.fence === null;
+  }
+
+  async #turn(): Promise<number> {
+    let isSettled = false;
+    await this.#attempt(async () => {
+      await this.#offer();
+      // First: the standbys connect again as soon as it is agreed.
+      const isKept = await this.#keepPassword();
+      isSettled = (await this.#agree()) && isKept;
+    });
+    if (this.#failure !== null) return PASSWORD_EVERY_MS;
+    if (!isSettled) return SOON_MS;
+    if (this.#isNeeded && this.#isPrimary) return PASSWORD_EVERY_MS;
+    return this.#isNeeded || this.#options.config !== null ? LOOK_EVERY_MS : IDLE_MS;
+  }
+
+  async #attempt(work: () => Promise<void>): Promise<void> {
+    try {
+      await work();
+      this.#failure = null;
+    } catch (error) {
+      const failure = `PostgreSQL's certificates or the members' password are not up to date: ${messageOf(error)}`;
+      if (failure !== this.#failure)
+        this.#options.log.warn("certificate.not-taken", { by: "PostgreSQL", why: failure });
+      this.#failure = failure;
+    }
+  }
+
+  /** Every supervisor has the password at all times, so that it is there when a server begins to ask for it. */
+  async #offer(): Promise<void> {
+    const { config, consensus, supervisor } = this.#options;
+    this.#read();
+    if (!this.#isPossible) return;
+    const password = memberPasswordOf(consensus.state);
+    if (this.#isNeeded && password !== this.#known?.password)
+      this.#known = { password, verifier: await memberVerifierOf(password) };
+    const [shown, clients] = [this.#shown, this.#clients];
+    // Where the files were unusable from the start of this process, the supervisor keeps what it had.
+    const own: OwnTls = {
+      memberPassword: password,
+      ...(shown === null && config?.shown != null ? {} : { shown }),
+      ...(clients === null && config?.clients != null ? {} : { clients }),
+    };
+    const taken = await supervisor.offerOwnTls(own);
+    if (!taken.ok) throw new Error(taken.error);
+  }
+
+  #read(): void {
+    const { config, clock, log } = this.#options;
+    if (config === null || clock.nowMs() < this.#readAtMs + LOOK_EVERY_MS - SOON_MS) return;
+    this.#readAtMs = clock.nowMs();
+    const shown = config.shown === null ? null : readShown(config.shown);
+    const clients = config.clients === null ? null : readClients(config.clients);
+    if (shown?.ok === true) {
+      if (shown.value.certificatePem !== this.#shown?.certificatePem)
+        log.info("certificate.own-changed", {
+          of: "PostgreSQL",
+          until: new Date(shown.value.endsAtMs).toISOString(),
+        });
+      this.#shown = shown.value;
+    }
+    if (clients?.ok === true) this.#clients = clients.value;
+    const unusable = [
+      ...(shown?.ok === false ? [`PostgreSQL keeps the certificate that it has: ${shown.error}`] : []),
+      ...(clients?.ok === false ? [`PostgreSQL keeps the CAs that it has: ${clients.error}`] : []),
+    ];
+    for (const why of unusable)
+      if (!this.#unusable.includes(why)) log.warn("certificate.own-unusable", { why });
+    this.#unusable = unusable;
+  }
+
+  /** At each look: a restore brings an older password back, and so may a person. @returns false while this member is about to be primary. */
+  async #keepPassword(): Promise<boolean> {
+    const { postgres, keepPassword } = this.#options;
+    const { verifier } = this;
+    if (verifier === null || !this.#isPrimary) return true;
+    if (postgres()?.kind !== "primary") return false;
+    await keepPassword(verifier);
+    return true;
+  }
+
+  /** @returns whether the cluster state says what this host needs, or cannot say it. */
+  async #agree(): Promise<boolean> {
+    const { consensus, selfId, supervisor, propose } = this.#options;
+    const change = this.#change;
+    const isAgreed = (memberById(consensus.state, selfId)?.asksPassword === true) === change.isAsked;
+    if (isAgreed || !this.#isPossible) return true;
+    if (supervisor.ownTls != null) await propose(change);
+    return false;
+  }
+}

@@ -1,0 +1,33 @@
+/** The password of the members' role, which servers with the owner's certificate or CAs ask for (`roadmap/0012-certificates.md`). */
+import { createHmac } from "node:crypto";
+import { SCRAM_SALT_BYTES, scramVerifier } from "../base/scram.ts";
+import { REPLICATION_ROLE } from "../cluster/hba-own.ts";
+import type { ClusterState } from "../cluster/state.ts";
+
+/**
+ * Every member computes it from the cluster state. It changes with the CA, so it outlives no stolen key. It also changes when a member is
+ * removed or left behind: a rule that asks for a password cannot ask for the name in a certificate too.
+ */
+export function memberPasswordOf({
+  authority,
+  clusterId,
+  removed,
+}: Pick<ClusterState, "authority" | "clusterId" | "removed">): string {
+  const purpose = `password of ${REPLICATION_ROLE} in ${clusterId} without ${removed?.at(-1)?.id ?? "nobody"}`;
+  return createHmac("sha256", authority.privateKeyPem).update(purpose).digest("hex");
+}
+
+/** The same text on every member, so that a new primary sees that its role has the right one. */
+export function memberVerifierOf(password: string): Promise<string> {
+  const salt = createHmac("sha256", password).update("salt").digest().subarray(0, SCRAM_SALT_BYTES);
+  return scramVerifier(password, salt);
+}
+
+/** A row if the role exists, and has another verifier than $1. */
+export const OTHER_PASSWORD_QUERY = `
+  SELECT FROM pg_authid WHERE rolname = '${REPLICATION_ROLE}' AND rolpassword IS DISTINCT FROM $1`;
+
+/** In a transaction. Local commit: the standbys may need it to log in. */
+export function passwordStatements(verifier: string): readonly string[] {
+  return ["SET LOCAL synchronous_commit = local", `ALTER ROLE ${REPLICATION_ROLE} PASSWORD '${verifier}'`];
+}

@@ -1,0 +1,154 @@
+import { afterAll, describe, expect, test } from "bun:test";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { ClusterId, MemberId } from "../../../src/base/ids.ts";
+import type { Log } from "../../../src/base/log.ts";
+import type { Result } from "../../../src/base/result.ts";
+import type { OwnTls } from "../../../src/cluster/own-tls.ts";
+import { parseMemberConfig } from "../../../src/main/config.ts";
+import { listProblems, readClients, readShown } from "../../../src/main/own-tls/files.ts";
+import { renderConninfo } from "../../../src/postgres/conninfo.ts";
+import { memberPasswordOf } from "../../../src/postgres/member-password.ts";
+import { statePaths } from "../../../src/supervisor/state-directory.ts";
+import { memberFilesOf, TlsFiles } from "../../../src/supervisor/tls-files.ts";
+import { CompanyCa } from "../../support/company-ca.ts";
+
+const directory = mkdtempSync(join(tmpdir(), "own-tls-"));
+afterAll(() => rmSync(directory, { recursive: true }));
+const ca = new CompanyCa(join(directory, "ca"));
+const errorOf = (result: Result<unknown, unknown>) => (result.ok ? "" : String(result.error));
+const read = (file: string) => readFileSync(file, "utf8");
+
+function fileWith(name: string, text: string): string {
+  writeFileSync(join(directory, name), text);
+  return join(directory, name);
+}
+
+describe("the owner's certificate for PostgreSQL", () => {
+  test("is shown with its intermediate CA, whatever its own key is", () => {
+    const issued = ca.issue("db", { key: ["ed25519"] });
+    expect(readShown(issued)).toMatchObject({ value: { certificatePem: read(issued.certificateFile) } });
+  });
+
+  test("is refused if PostgreSQL would not start with it, or members could not connect", () => {
+    expect(errorOf(readShown(ca.issue("db", { key: ["rsa:1024"] })))).toContain("1024 bits");
+    expect(errorOf(readShown(ca.issue("db", { signature: ["-sha1"] })))).toContain("SHA-1");
+    const edwards = new CompanyCa(join(directory, "edwards"), ["ed25519"]);
+    expect(errorOf(readShown(edwards.issue("db")))).toContain("cannot bind the members' password");
+  });
+
+  test("is refused with a key that has a passphrase", () => {
+    const issued = ca.issue("db");
+    const locked = Bun.spawnSync([
+      "openssl",
+      "pkey",
+      "-in",
+      issued.keyFile,
+      "-aes256",
+      "-passout",
+      "pass:word",
+    ]);
+    const keyFile = fileWith("locked.key", locked.stdout.toString());
+    expect(errorOf(readShown({ ...issued, keyFile }))).toContain("passphrase ([postgres] certificate-file");
+  });
+});
+
+describe("the owner's CAs for clients", () => {
+  test("need a root, and whole lists", () => {
+    expect(errorOf(readClients({ caFile: ca.issue("db").certificateFile, crlFile: null }))).toContain(
+      "no root",
+    );
+    const crlFile = fileWith("cut.crl", ca.lists().slice(0, -60));
+    expect(errorOf(readClients({ caFile: ca.rootFile, crlFile }))).toContain("cut off");
+  });
+
+  test("are reported without a list, or with one that has expired", () => {
+    const clients = readClients({
+      caFile: ca.rootFile,
+      crlFile: fileWith("half.crl", ca.lists(["issuing"])),
+    });
+    if (!clients.ok) throw new Error(clients.error);
+    expect(listProblems(clients.value, 0)).toEqual([expect.stringContaining("no list of CN=Company Root")]);
+    expect(listProblems(clients.value, Number.MAX_SAFE_INTEGER)[1]).toContain("expired at");
+  });
+
+  test("may have revoked thousands", () => {
+    const large = new CompanyCa(join(directory, "large"));
+    const rows = Array.from(
+      { length: 10_000 },
+      (_, at) =>
+        `R\t400101000000Z\t250101000000Z\t${(0x100000 + at).toString(16).toUpperCase()}\tunknown\t/CN=${at}\n`,
+    );
+    writeFileSync(join(directory, "large", "issuing.index"), rows.join(""));
+    expect(
+      errorOf(readClients({ caFile: large.rootFile, crlFile: fileWith("large.crl", large.lists()) })),
+    ).toBe("");
+  });
+});
+
+test.each([
+  ['certificate-file = "/etc/db.crt"', "'postgres.key-file'"],
+  ['client-crl-file = "/etc/db.crl"', "'postgres.client-ca-file'"],
+  ['client-ca-file = "/data/root.crt"', "outside PostgreSQL's data directory"],
+])("%s is refused", (line, said) => {
+  const host = { hostName: "db1", firstAddress: "10.0.0.1" };
+  expect(errorOf(parseMemberConfig(`[postgres]\ndata-dir = "/data"\n${line}\n`, {}, host))).toContain(said);
+});
+
+describe("PostgreSQL's files", () => {
+  const log: Log = { debug() {}, info() {}, warn() {}, error() {} };
+  const root = read(ca.rootFile);
+  const shown = { certificatePem: read(ca.issue("db").certificateFile), privateKeyPem: "their key" };
+  const member = { caPem: "our CA\n", certificatePem: "our certificate", privateKeyPem: "our key" };
+
+  function installed(name: string, own: OwnTls, revocationsPem: string | null = null) {
+    const paths = statePaths(join(directory, name));
+    mkdirSync(paths.stateDirectory, { recursive: true });
+    const files = new TlsFiles(paths, log);
+    files.install({ kind: "install-certificates", ...member, revocationsPem, own });
+    const arranged = (asksPassword: boolean) => {
+      files.arrange(asksPassword);
+      const lists = existsSync(paths.revocationsFile) ? read(paths.revocationsFile) : null;
+      return { key: read(paths.keyFile), trusted: read(paths.caFile), lists };
+    };
+    return { files, arranged };
+  }
+
+  test("have the owner's only while members are asked for their password", () => {
+    const { files, arranged } = installed("asked", { shown, clients: { caPem: root, revocationsPem: null } });
+    expect(arranged(false)).toEqual({ key: "our key", trusted: "our CA\n", lists: null });
+    expect(arranged(true)).toEqual({ key: "their key", trusted: `our CA\n${root}`, lists: null });
+    expect([files.ofMember.caFile, files.ofMember.keyFile].map(read)).toEqual(["our CA\n", "our key"]);
+    expect(installed("asked", {}).arranged(true).key).toBe("their key");
+    expect(installed("asked", { shown: null, clients: null }).arranged(true).key).toBe("our key");
+  });
+
+  test("have revocation lists of all CAs, or of none", () => {
+    const clients = (revocationsPem: string | null) => ({ clients: { caPem: root, revocationsPem } });
+    expect(installed("both", clients("theirs"), "ours ").arranged(true).lists).toBe("ours theirs");
+    expect(installed("ours", clients(null), "ours ").arranged(true).lists).toBeNull();
+    expect(installed("theirs", clients("theirs")).arranged(true)).toMatchObject({
+      trusted: "our CA\n",
+      lists: null,
+    });
+  });
+});
+
+test("a server that asks for the password has to prove that it knows it", () => {
+  const files = memberFilesOf(statePaths("/data"), true);
+  const connection = { host: "db", port: 1, applicationName: "m1", database: null, ...files };
+  expect(renderConninfo({ ...connection, asksPassword: true })).toContain("channel_binding='require'");
+  expect(renderConninfo(connection)).toContain(`sslmode='verify-ca' sslrootcert='${files.caFile}'`);
+});
+
+test("the members' password is another one with a new CA, after a removal and after a recovery", () => {
+  const state = { authority: { certificatePem: "", privateKeyPem: "key" }, clusterId: "a" as ClusterId };
+  const states = [
+    state,
+    { ...state, authority: { certificatePem: "", privateKeyPem: "other" } },
+    { ...state, removed: [{ id: "m" as MemberId, name: "m", atMs: 0 }] },
+    { ...state, clusterId: "b" as ClusterId },
+  ];
+  expect(new Set(states.map(memberPasswordOf)).size).toBe(states.length);
+});
