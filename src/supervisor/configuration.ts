@@ -10,6 +10,7 @@ import {
   withoutSources,
 } from "../cluster/managed-settings.ts";
 import type { ConfigDrift } from "../cluster/observation.ts";
+import type { OwnTlsInUse } from "../cluster/own-tls.ts";
 import type { Parameters } from "../cluster/parameters.ts";
 import { writeDurably } from "../disk/durable-file.ts";
 import { AutoConfWatch, cleanAutoConf } from "../postgres/auto-conf.ts";
@@ -102,6 +103,10 @@ export class Configuration {
   /** As in `SupervisorReport`. */
   get tls(): Pick<SupervisorReport, "refusesRevoked" | "ownTls"> {
     return { refusesRevoked: this.#tls.refusesRevoked, ownTls: this.#tls.inUse };
+  }
+
+  get offeredTls(): OwnTlsInUse {
+    return this.#tls.offered;
   }
 
   requireCertificates(): void {

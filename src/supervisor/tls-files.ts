@@ -46,6 +46,11 @@ export class TlsFiles {
     return this.#inUse;
   }
 
+  /** What would be in use if the rules asked members for their password. */
+  get offered(): OwnTlsInUse {
+    return this.#kept === null ? NO_OWN_TLS : describe(this.#kept);
+  }
+
   get ofMember(): MemberFiles {
     return memberFilesOf(this.#paths, this.#kept !== null);
   }
@@ -143,16 +148,28 @@ function write(files: readonly (readonly [file: string, contents: string])[]): b
   return changed.length > 0;
 }
 
+export interface CertificateSummary {
+  readonly sha256: string;
+  readonly issuer: string;
+  readonly endsAtMs: number;
+}
+
+/** @throws if the text has no certificate, or one that cannot be read. */
+export function summariesOf(text: string): readonly CertificateSummary[] {
+  const pems = certificatesIn(text);
+  if (!pems.ok) throw new Error(`a file for TLS ${pems.error}`);
+  return pems.value.map((pem) => {
+    const { raw, issuer = "", validTo } = new X509Certificate(pem);
+    const sha256 = createHash("sha256").update(raw).digest("hex");
+    return { sha256, issuer: issuer.replaceAll("\n", ", "), endsAtMs: Date.parse(validTo) };
+  });
+}
+
 function describe({ shown, clients }: Material): OwnTlsInUse {
-  const own = shown === null ? null : new X509Certificate(shown.certificatePem);
-  const authorities = certificatesIn(clients?.caPem ?? "");
+  const authorities = clients === null ? [] : summariesOf(clients.caPem);
   return {
-    shown:
-      own === null ? null : { issuer: own.issuer.replaceAll("\n", ", "), endsAtMs: Date.parse(own.validTo) },
-    clientAuthorities: (authorities.ok ? authorities.value : []).map((pem) => {
-      const { raw, validTo } = new X509Certificate(pem);
-      return { sha256: createHash("sha256").update(raw).digest("hex"), endsAtMs: Date.parse(validTo) };
-    }),
+    shown: shown === null ? null : (summariesOf(shown.certificatePem)[0] ?? null),
+    clientAuthorities: authorities.map(({ sha256, endsAtMs }) => ({ sha256, endsAtMs })),
     hasClientRevocations: clients?.revocationsPem != null,
   };
 }

@@ -1,6 +1,8 @@
 /** What a host says for the plan of a takeover. */
+
 import type { Result } from "../../src/base/result.ts";
 import type { ExistingServer, ExistingSetting } from "../../src/cluster/existing-server.ts";
+import { NO_OWN_TLS } from "../../src/cluster/own-tls.ts";
 import type { HostFacts } from "../../src/cluster/takeover/host.ts";
 import { accessOf, historyOf, SLOTS } from "./slots-and-rules.ts";
 
@@ -40,6 +42,18 @@ export const NO_FORMER_WAYS: HostFacts["former"] = {
   guardLine: "include_if_exists = '/data.guacamole/guard-former.conf'",
 };
 
+export const NO_TLS: HostFacts["tls"] = {
+  former: null,
+  offered: NO_OWN_TLS,
+  places: {
+    certificate: "/s/server.crt",
+    key: "/s/server.key",
+    authorities: "/s/ca.crt",
+    revocations: "/s/revoked.crl",
+  },
+  dataDirectory: "/data",
+};
+
 export function hostFactsOf(
   server: Result<ExistingServer, string>,
   more: Partial<HostFacts> = {},
@@ -50,6 +64,7 @@ export function hostFactsOf(
     slots: server.ok ? SLOTS : null,
     access: server.ok ? accessOf(server.value.hba, server.value.ident) : null,
     history: server.ok ? historyOf(server.value.isStandby) : null,
+    tls: NO_TLS,
     patroni: null,
     replication: null,
     former: NO_FORMER_WAYS,

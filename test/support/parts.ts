@@ -136,7 +136,14 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
       "declared-roles",
       "identity",
     ],
-    ...["local-access", "role-certificates", "scopes-in-effect", "syslog-daemon", "own-certificates"],
+    ...[
+      "local-access",
+      "role-certificates",
+      "scopes-in-effect",
+      "syslog-daemon",
+      "own-certificates",
+      "existing-certificates",
+    ],
   ),
   operations: lives(
     ...[

@@ -1,4 +1,5 @@
 /** What a takeover is planned from: the cluster as it is, and what each host says of itself. */
+
 import type { Result } from "../../base/result.ts";
 import type { ExistingData, HistoryFacts } from "../existing-data.ts";
 import type { ExistingServer } from "../existing-server.ts";
@@ -10,11 +11,13 @@ import type { AccessFacts } from "./access-facts.ts";
 import type { PatroniFacts } from "./patroni/facts.ts";
 import type { ReplicationFacts } from "./replication-facts.ts";
 import type { SlotFacts } from "./slot-facts.ts";
+import type { TlsFacts } from "./tls-facts.ts";
 
 /** The answer of a host with PostgreSQL, also where its data directory is empty. */
 export interface HostFacts {
   /** The error says why no server was read: none runs, or it lets nobody in. */
   readonly server: Result<ExistingServer, string>;
+  readonly tls: TlsFacts;
   /** Null: nothing shows that Patroni has managed this data. */
   readonly patroni: PatroniFacts | null;
   /** Null: no server was read. */

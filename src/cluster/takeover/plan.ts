@@ -1,5 +1,6 @@
 /** The plan of a takeover. `adopt --dry-run` shows it, and `adopt` carries out the same one. */
 
+import { planCertificates } from "./certificates.ts";
 import { planConsumers } from "./consumers.ts";
 import { planFormerWays } from "./former-ways.ts";
 import type { Takeover } from "./host.ts";
@@ -21,6 +22,7 @@ const PARTS: readonly ((takeover: Takeover) => PlanPart)[] = [
   planStandbys,
   planRoles,
   planRules,
+  planCertificates,
   planSlots,
   planConsumers,
 ];

@@ -7,11 +7,16 @@ import { lostEnvironment } from "./environment.ts";
 import { readPatroni } from "./patroni-files.ts";
 import { readReplicationFacts } from "./replication-facts.ts";
 import { readSlotsAndRules } from "./slots-and-rules.ts";
+import { readTlsFacts } from "./tls-facts.ts";
 
 /** What this host says for the plan of a takeover. Changes nothing. */
 export async function readHostFacts(
   existing: ExistingData,
-  { paths, installation }: Pick<ExistingDataOptions, "paths" | "installation">,
+  {
+    paths,
+    installation,
+    configuration,
+  }: Pick<ExistingDataOptions, "paths" | "installation" | "configuration">,
 ): Promise<HostFacts> {
   const server = await existing.describe().then(ok, (error: unknown) => {
     if (error instanceof RequestRefused) return err(error.message);
@@ -22,6 +27,7 @@ export async function readHostFacts(
     server,
     lostEnvironment: server.ok ? lostEnvironment(paths.dataDirectory) : [],
     ...(await readSlotsAndRules(installation.binDirectory, paths.dataDirectory, server.ok)),
+    tls: readTlsFacts(server.ok ? server.value : null, paths, configuration.offeredTls),
     patroni: readPatroni(paths),
     replication: server.ok
       ? await readReplicationFacts(installation.binDirectory, paths.dataDirectory)

@@ -1,0 +1,209 @@
+/** The part of a takeover's plan about the server's certificate, and the CAs that it trusts for clients. */
+import type { ExistingServer } from "../existing-server.ts";
+import type { HbaRule } from "../hba-rule.ts";
+import { parseHba } from "../hba-text.ts";
+import { FEATURE_LEVEL_OF_OWN_TLS, NO_OWN_TLS, type OwnTlsInUse } from "../own-tls.ts";
+import { serverOn, type Takeover, type TakeoverHost } from "./host.ts";
+import type { PlannedChange, PlanPart } from "./part.ts";
+import type { FormerTls } from "./tls-facts.ts";
+
+const DEFAULTS = {
+  ssl: "off",
+  ssl_cert_file: "server.crt",
+  ssl_key_file: "server.key",
+  ssl_ca_file: "",
+  ssl_crl_file: "",
+  ssl_crl_dir: "",
+} as const;
+
+type TlsParameter = keyof typeof DEFAULTS;
+
+export function tlsSetting({ settings }: ExistingServer, parameter: TlsParameter): string {
+  return settings.find(({ name }) => name === parameter)?.value ?? DEFAULTS[parameter];
+}
+
+/** Debian's package makes it for every host, and no CA has signed it. */
+const PLACEHOLDER = "/ssl-cert-snakeoil.pem";
+
+export function planCertificates(takeover: Takeover): PlanPart {
+  const hosts = [takeover.primary, ...takeover.others];
+  const rules = certificateRules(takeover);
+  const parts = hosts.map((host) => planHost(takeover, host, rules.length > 0));
+  const namesOf = (has: (inUse: OwnTlsInUse) => boolean) =>
+    hosts.flatMap((host) => (has(inUseOn(host)) ? [host.member.name] : [])).join(", ");
+  const showing = namesOf(({ shown }) => shown !== null);
+  const trusting = namesOf(({ clientAuthorities }) => clientAuthorities.length > 0);
+  const placeholders = hosts.filter(
+    (host) => showsPlaceholder(formerOn(takeover, host)) && inUseOn(host).shown === null,
+  );
+  const roles = [...new Set(rules.flatMap(({ users }) => users))].join(", ");
+  return {
+    changes: hosts.flatMap((host) => changesOn(takeover, host)),
+    warnings: [
+      ...parts.flatMap(({ warnings = [] }) => warnings),
+      ...(placeholders.length === 0
+        ? []
+        : [
+            `PostgreSQL on ${placeholders.map(({ member }) => member.name).join(", ")} shows a certificate of the cluster's CA instead of Debian's snakeoil one. Clients that verify the server by that one are locked out: give them 'guacamole certificates ca'.`,
+          ]),
+      ...(showing === ""
+        ? []
+        : [
+            `PostgreSQL on ${showing} shows your certificate: clients that verify it need your CA, and are locked out with that of 'guacamole certificates ca'.`,
+          ]),
+      ...(trusting === "" && (rules.length === 0 || takeover.primary.facts.tls.former?.caFile == null)
+        ? []
+        : [
+            `The CAs in client-ca-file can sign for every role with a 'cert' rule, superusers too${roles === "" ? "" : ` (rules that ask for a certificate: ${roles})`}. They cannot sign for members, which need a password besides.`,
+          ]),
+    ],
+    obstacles: parts.flatMap(({ obstacles = [] }) => obstacles),
+  };
+}
+
+/** Of the rules that will be in force. Those that cannot be read are an obstacle of their own. */
+function certificateRules({ state, server }: Takeover): readonly HbaRule[] {
+  const parsed = parseHba(server.hba);
+  const rules = state.spec.access?.hba ?? (parsed.ok ? parsed.value : []);
+  return rules.filter(({ method, options }) => method === "cert" || options?.["clientcert"] !== undefined);
+}
+
+/** What clients expect of this host: where no server with TLS runs, what they know of the primary. */
+function formerOn({ primary }: Takeover, { facts }: TakeoverHost): FormerTls | null {
+  return facts.tls.former ?? primary.facts.tls.former;
+}
+
+/** The owner's files are used only on a server that asks members for their password. */
+function inUseOn({ member, facts }: TakeoverHost): OwnTlsInUse {
+  return member.asksPassword === true ? facts.tls.offered : NO_OWN_TLS;
+}
+
+function showsPlaceholder(former: FormerTls | null): boolean {
+  return former?.certificateFile.endsWith(PLACEHOLDER) === true;
+}
+
+function planHost(takeover: Takeover, host: TakeoverHost, areCertificatesAsked: boolean): PlanPart {
+  const former = formerOn(takeover, host);
+  if (former === null) return {};
+  const { name } = host.member;
+  const { shown, clientAuthorities, hasClientRevocations } = inUseOn(host);
+  const lacks = {
+    certificate: shown === null && !showsPlaceholder(former),
+    authorities: former.caFile !== null && clientAuthorities.length === 0,
+    revocations:
+      former.caFile !== null && (former.crlFile ?? former.crlDirectory) !== null && !hasClientRevocations,
+  };
+  const effects = [
+    ...(lacks.certificate ? ["clients that verify the server's certificate would be locked out"] : []),
+    ...(lacks.authorities ? ["clients that show a certificate of your CA would be locked out"] : []),
+    ...(lacks.revocations && !lacks.authorities
+      ? ["certificates that your CA has revoked would be accepted"]
+      : []),
+  ];
+  const lacking =
+    effects.length === 0
+      ? []
+      : [`On ${name} ${effects.join(", and ")}. ${wayOut(takeover, host, former, lacks)}`];
+  const untrusted = former.authorities?.filter(
+    (each) => !clientAuthorities.some(({ sha256 }) => sha256 === each),
+  );
+  const isObstacle = lacks.authorities && areCertificatesAsked;
+  return {
+    obstacles: isObstacle ? lacking : [],
+    warnings: [
+      ...(isObstacle ? [] : lacking),
+      ...(shown === null || shown.issuer === former.issuer || showsPlaceholder(former)
+        ? []
+        : [
+            `The certificate-file of ${name} is of ${shown.issuer}, and the former certificate ${former.issuer === null ? "cannot be read" : `of ${former.issuer}`}: clients that do not trust the new issuer are locked out.`,
+          ]),
+      ...(lacks.authorities || untrusted?.length === 0
+        ? []
+        : [
+            `The client-ca-file of ${name} ${untrusted === undefined ? "may lack" : "lacks"} CAs of ${former.caFile}: clients with their certificates are locked out.`,
+          ]),
+    ],
+  };
+}
+
+type Lacks = Readonly<Record<"certificate" | "authorities" | "revocations", boolean>>;
+
+function wayOut(
+  { state, primary, server }: Takeover,
+  host: TakeoverHost,
+  former: FormerTls,
+  lacks: Lacks,
+): string {
+  const isOwn = host.facts.tls.former !== null;
+  const { dataDirectory } = (isOwn ? host : primary).facts.tls;
+  const files = [
+    ...(lacks.certificate
+      ? [
+          ["certificate-file", former.certificateFile],
+          ["key-file", former.keyFile],
+        ]
+      : []),
+    ...(lacks.authorities ? [["client-ca-file", former.caFile ?? ""]] : []),
+    ...(lacks.revocations ? [["client-crl-file", former.crlFile ?? `${former.crlDirectory}.pem`]] : []),
+  ].map(([key = "", file = ""]) => {
+    const isInside = file.startsWith(`${dataDirectory}/`);
+    return { key, file, place: isInside ? `/etc/guacamole/${file.slice(file.lastIndexOf("/") + 1)}` : file };
+  });
+  const moved = files.filter(({ file, place }) => file !== place).map(({ file }) => file);
+  const hasPassphrase = (serverOn(host) ?? server).settings.some(
+    ({ name, value }) => name === "ssl_passphrase_command" && value !== "",
+  );
+  return [
+    ...(state.featureLevel < FEATURE_LEVEL_OF_OWN_TLS ? ["Run 'guacamole upgrade finish' first."] : []),
+    ...(isOwn
+      ? []
+      : [`Put such files as ${primary.member.name} has on that host, with a certificate for its names.`]),
+    ...(isOwn && moved.length > 0
+      ? [`Copy ${moved.join(", ")} out of the data directory, which a clone replaces.`]
+      : []),
+    ...(lacks.revocations && former.crlDirectory !== null
+      ? [`Join the lists in ${former.crlDirectory} into the one file.`]
+      : []),
+    ...(lacks.certificate && hasPassphrase ? ["The key must have no passphrase."] : []),
+    "Add this under [postgres] in its guacamole.toml, and restart guacamole there (if it is there already, 'guacamole status' says why it is not used):",
+    ...files.map(({ key, place }) => `\n    ${key} = ${JSON.stringify(place)}`),
+  ]
+    .join(" ")
+    .replaceAll(" \n", "\n");
+}
+
+function changesOn({ state, server }: Takeover, host: TakeoverHost): readonly PlannedChange[] {
+  const { places } = host.facts.tls;
+  const { shown, clientAuthorities, hasClientRevocations } = inUseOn(host);
+  const trusts = clientAuthorities.length > 0;
+  const hasLists = trusts
+    ? hasClientRevocations
+    : (state.roleCertificates ?? []).some(({ revoked }) => revoked !== undefined);
+  const noLists = "client-crl-file names the lists of your CAs";
+  const after: readonly (readonly [TlsParameter, string, string])[] = [
+    ["ssl", "on", "members replicate over TLS, and clients may use it"],
+    [
+      "ssl_cert_file",
+      places.certificate,
+      shown === null ? "a certificate of the cluster's CA" : "a copy of certificate-file",
+    ],
+    ["ssl_key_file", places.key, shown === null ? "the member's key" : "a copy of key-file"],
+    [
+      "ssl_ca_file",
+      places.authorities,
+      trusts ? "the cluster's CA, and those of client-ca-file" : "only the cluster's CA",
+    ],
+    [
+      "ssl_crl_file",
+      hasLists ? places.revocations : "",
+      hasClientRevocations ? "the cluster's list, and those of client-crl-file" : noLists,
+    ],
+    ["ssl_crl_dir", "", noLists],
+  ];
+  // An empty host has no server that could change.
+  const former = host.data === null ? null : (serverOn(host) ?? server);
+  return after.flatMap(([subject, value, why]) => {
+    const before = former === null ? value : tlsSetting(former, subject);
+    return before === value ? [] : [{ member: host.member.name, subject, before, after: value, why }];
+  });
+}
