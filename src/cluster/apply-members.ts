@@ -128,6 +128,7 @@ export function moveMember(
   );
 }
 
+/** Each host says it of itself, by its own file. */
 export function askPassword(state: ClusterState, _: Command, change: ChangeOf<"ask-password">): Applied {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");

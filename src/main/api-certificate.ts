@@ -1,11 +1,11 @@
 /** The certificates that the API uses. */
 import type { TlsMaterial } from "../api/listen-api.ts";
 import { selfSigned } from "../peer/certificates.ts";
-import type { CertificateFiles } from "./config.ts";
 import { type MemberTls, readMemberTls } from "./member-files.ts";
 import { CannotStart, type MemberProcessOptions } from "./member-options.ts";
 import { hostsOf } from "./membership.ts";
 import { type OwnCertificate, OwnCertificateFiles } from "./own-certificate.ts";
+import type { CertificateFiles } from "./own-tls/config.ts";
 
 /** The owner's certificate, and the member's own for joining hosts, which trust only the cluster's CA. */
 export function apiTls(member: MemberTls, own: OwnCertificate | null): TlsMaterial {

@@ -12,7 +12,12 @@ import { parseWatchdogMode, WATCHDOG_MODES, type WatchdogMode } from "../supervi
 import { findKeyLine, hintFor, nearest } from "./config-diagnostics.ts";
 import { KEYS, type Kind, SECTIONS } from "./config-keys.ts";
 import { formatHostPort, type HostPort, isHostName, parseHostPort } from "./host-port.ts";
-import { buildCertificateFiles, buildOwnTls, type OwnTlsConfig } from "./own-tls/config.ts";
+import {
+  buildCertificateFiles,
+  buildOwnTls,
+  type CertificateFiles,
+  type OwnTlsConfig,
+} from "./own-tls/config.ts";
 import { FACILITIES, parseSyslogTarget, type SyslogConfig } from "./syslog-target.ts";
 
 /** What one member's own file says. What belongs to the cluster stands in the replicated spec, never here. */
@@ -42,13 +47,6 @@ export interface MemberConfig {
   readonly balancing: Balancing;
   /** Not wrong, but worth a line in the log: environment variables that look like ours and are none. */
   readonly warnings: readonly string[];
-}
-
-/** PEM, at absolute paths. */
-export interface CertificateFiles {
-  /** The certificate first, then those that lead to its authority. */
-  readonly certificateFile: string;
-  readonly keyFile: string;
 }
 
 /** Where a member listens, and what it tells others to connect to. */

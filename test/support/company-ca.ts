@@ -74,7 +74,7 @@ export class CompanyCa {
   ): void {
     const files = ["-keyout", `${name}.key`, "-out", `${name}.crt`];
     const what = ["-subj", `/CN=${commonName}`, "-days", String(days)];
-    this.#openssl("req", "-x509", "-nodes", "-newkey", ...key, ...what, ...files, ...signature, ...more);
+    this.#openssl("req", "-x509", "-noenc", "-newkey", ...key, ...what, ...files, ...signature, ...more);
   }
 
   #openssl(...args: readonly string[]): string {

@@ -18,6 +18,7 @@ const DEFAULTS = {
 
 type TlsParameter = keyof typeof DEFAULTS;
 
+/** Its value on the server, or PostgreSQL's default. */
 export function tlsSetting({ settings }: ExistingServer, parameter: TlsParameter): string {
   return settings.find(({ name }) => name === parameter)?.value ?? DEFAULTS[parameter];
 }
@@ -25,6 +26,7 @@ export function tlsSetting({ settings }: ExistingServer, parameter: TlsParameter
 /** Debian's package makes it for every host, and no CA has signed it. */
 const PLACEHOLDER = "/ssl-cert-snakeoil.pem";
 
+/** Every host counts, also an empty one: after a failover the clients come there. */
 export function planCertificates(takeover: Takeover): PlanPart {
   const hosts = [takeover.primary, ...takeover.others];
   const rules = certificateRules(takeover);

@@ -9,10 +9,10 @@ import { readTextFile } from "../../cli/read-text.ts";
 import { readMarker, storePaths } from "../../store/marker.ts";
 import { readStoreKey, storeKeyPathOf } from "../../store/store-key.ts";
 import { asSystemUser } from "../../supervisor/spawn.ts";
-import type { CertificateFiles, HooksConfig, MemberConfig } from "../config.ts";
+import type { HooksConfig, MemberConfig } from "../config.ts";
 import { readMemberTls } from "../member-files.ts";
 import { readPair } from "../own-certificate.ts";
-import type { OwnTlsConfig } from "../own-tls/config.ts";
+import type { CertificateFiles, OwnTlsConfig } from "../own-tls/config.ts";
 import { listProblems, readClients, readShown } from "../own-tls/files.ts";
 
 const DAY_MS = 86_400_000;

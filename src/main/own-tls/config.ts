@@ -1,5 +1,11 @@
 /** The keys of `guacamole.toml` that name the owner's certificates. */
-import type { CertificateFiles } from "../config.ts";
+
+/** PEM, at absolute paths. */
+export interface CertificateFiles {
+  /** The certificate first, then those that lead to its authority. */
+  readonly certificateFile: string;
+  readonly keyFile: string;
+}
 
 /** PEM, at absolute paths. */
 export interface ClientAuthorityFiles {
@@ -22,6 +28,7 @@ interface KeyReader {
   fail(key: string, sentence: string): void;
 }
 
+/** Null: the section has neither key. */
 export function buildCertificateFiles(reader: KeyReader, section: string): CertificateFiles | null {
   const [certificateKey, keyKey] = [`${section}.certificate-file`, `${section}.key-file`] as const;
   const [hasCertificate, hasKey] = [reader.text(certificateKey) !== null, reader.text(keyKey) !== null];

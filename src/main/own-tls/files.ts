@@ -6,9 +6,8 @@ import type { OwnTls } from "../../cluster/own-tls.ts";
 import { certificatesIn } from "../../peer/certificates.ts";
 import { coverOf, hasRoot, type ListsCover, whyNotShown } from "../../peer/owners-certificates.ts";
 import { revocationListsIn } from "../../peer/revocation-list.ts";
-import type { CertificateFiles } from "../config.ts";
 import { readChain, readPair } from "../own-certificate.ts";
-import type { ClientAuthorityFiles } from "./config.ts";
+import type { CertificateFiles, ClientAuthorityFiles } from "./config.ts";
 
 const SHOWN_KEYS = "[postgres] certificate-file and key-file in guacamole.toml";
 const CA_KEY = "[postgres] client-ca-file in guacamole.toml";

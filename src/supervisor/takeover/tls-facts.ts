@@ -7,6 +7,7 @@ import type { FormerTls, TlsFacts } from "../../cluster/takeover/tls-facts.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { type CertificateSummary, summariesOf } from "../tls-files.ts";
 
+/** @param server null: none was read here. */
 export function readTlsFacts(
   server: ExistingServer | null,
   paths: StatePaths,
