@@ -108,6 +108,12 @@ export class SupervisorLink implements SupervisorPort {
     return this.#client === null ? ok(undefined) : this.#installOwn(this.#client);
   }
 
+  /** @returns why PostgreSQL would not start with these. Null: nothing is known against them. @throws if no supervisor answers. */
+  async whyRefused(own: OwnTls): Promise<string | null> {
+    const tried = await this.request({ kind: "try-own-tls", own }, CERTIFICATES_DEADLINE_MS);
+    return !tried.ok && tried.code === "program-failed" ? tried.message : null;
+  }
+
   /** Null: no supervisor has answered yet. Undefined: it is of an older release. */
   get ownTls(): OwnTlsInUse | null | undefined {
     return this.#ownInUse;

@@ -5,9 +5,11 @@
  * The running server is not touched, and none is needed. (`pg_hba_file_rules` reads only the file of a running server. The new rules
  * would have to be in that file, and a reload or a crash at that moment would use them.)
  */
+
 import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { AccessFault, AccessTrial } from "../cluster/access-trial.ts";
+import type { OwnTls } from "../cluster/own-tls.ts";
 import { layOutWithoutWal } from "./dry-start.ts";
 import { runProgram } from "./program.ts";
 
@@ -21,6 +23,8 @@ export interface AccessTrialOptions {
   readonly caFile: string;
   readonly certificateFile: string;
   readonly keyFile: string;
+  /** Absent: there are no revocation lists. */
+  readonly crlFile?: string;
   /** The complete text of the two files. */
   readonly hba: string;
   readonly ident: string;
@@ -62,6 +66,48 @@ export async function tryAccess(options: AccessTrialOptions): Promise<AccessTria
   }
 }
 
+/**
+ * The same for the owner's certificates. What OpenSSL takes depends on the host's policy; with others a reload changes nothing, and the next
+ * start fails.
+ *
+ * @returns PostgreSQL's reason for refusing them. Null: it takes them, or there is no data to try them with.
+ */
+export async function tryOwnTls(
+  options: Omit<AccessTrialOptions, "hba" | "ident">,
+  { shown, clients }: OwnTls,
+): Promise<string | null> {
+  const directory = mkdtempSync(join(options.workDirectory, TRIAL_PREFIX));
+  const fileOf = (name: string, text: string): string => {
+    writeFileSync(join(directory, name), text, { mode: 0o600 });
+    return join(directory, name);
+  };
+  try {
+    const trial = await tryAccess({
+      ...options,
+      ...(shown == null
+        ? {}
+        : {
+            certificateFile: fileOf("certificate-file", shown.certificatePem),
+            keyFile: fileOf("key-file", shown.privateKeyPem),
+          }),
+      ...(clients == null ? {} : { caFile: fileOf("client-ca-file", clients.caPem) }),
+      ...(clients?.revocationsPem == null
+        ? {}
+        : { crlFile: fileOf("client-crl-file", clients.revocationsPem) }),
+      hba: "local all all reject\n",
+      ident: "",
+    });
+    const said = trial.kind === "untried" ? trial.why.replaceAll(`${directory}/`, "") : "";
+    return (
+      /FATAL: +(.*"(?:certificate|key|client-ca|client-crl)-file".*|check of private key.*)/.exec(
+        said,
+      )?.[1] ?? null
+    );
+  } finally {
+    rmSync(directory, { recursive: true, force: true });
+  }
+}
+
 /** Removes directories of checks that were killed. */
 export function removeLeftOverTrials(workDirectory: string): void {
   if (!existsSync(workDirectory)) return;
@@ -82,6 +128,7 @@ function argumentsOf(options: AccessTrialOptions, directory: string): readonly s
     ["ssl_ca_file", options.caFile],
     ["ssl_cert_file", options.certificateFile],
     ["ssl_key_file", options.keyFile],
+    ["ssl_crl_file", options.crlFile ?? ""],
     ["shared_buffers", "16"],
     ["max_connections", "4"],
     ["max_wal_senders", "0"],

@@ -1,3 +1,4 @@
+import { tryOwnTls } from "../postgres/access-trial.ts";
 import { listForks } from "../postgres/forks.ts";
 import { tryUpstream } from "../postgres/try-upstream.ts";
 import type { Installation } from "../postgres/versions.ts";
@@ -7,12 +8,14 @@ import type { ExistingData } from "./existing-data.ts";
 import { moveTold, readTrace } from "./local-trace.ts";
 import { machineFacts } from "./machine.ts";
 import type { SupervisorRequest, SupervisorResponse } from "./protocol.ts";
+import { RequestRefused } from "./refused.ts";
 import type { StatePaths } from "./state-directory.ts";
 import { readHostFacts } from "./takeover/host-facts.ts";
 
 const KINDS = [
   "list-forks",
   "try-access",
+  "try-own-tls",
   "try-upstream",
   "describe-machine",
   "describe-existing",
@@ -52,6 +55,13 @@ export class HostQuestions {
         return { forks: await listForks(paths.forkedDirectory, installation.binDirectory) };
       case "try-access":
         return { trial: await access.try(request.lines) };
+      case "try-own-tls": {
+        const { binDirectory, version } = installation;
+        const place = { ...paths, binDirectory, version, workDirectory: paths.stateDirectory };
+        const refusal = await tryOwnTls(place, request.own);
+        if (refusal !== null) throw new RequestRefused("program-failed", refusal);
+        return {};
+      }
       case "try-upstream": {
         const source = this.#options.configuration.connection(request.source, "guacamole", null);
         const upstreamProblem = await tryUpstream(installation.binDirectory, source);

@@ -154,6 +154,8 @@ function parseRequest(fields: Fields): SupervisorRequest {
       };
     case "try-parameters":
       return { kind, parameters: parameters(fields["parameters"]) };
+    case "try-own-tls":
+      return { kind, own: ownTls(record(fields["own"], "own")) };
     case "try-access":
       return { kind, lines: accessLines(record(fields["lines"], "lines")) };
     case "list-local-access":

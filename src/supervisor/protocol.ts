@@ -78,6 +78,8 @@ export type SupervisorRequest =
     }
   /** Whether PostgreSQL would start with these parameters instead of those it has now: `program-failed`, with its words, if not. */
   | { readonly kind: "try-parameters"; readonly parameters: Parameters }
+  /** Whether PostgreSQL would start with these: `program-failed`, with its words, if not. */
+  | { readonly kind: "try-own-tls"; readonly own: OwnTls }
   /** Has PostgreSQL read rules for connections, beside the running server: the answer has `trial`. Nothing comes into force. */
   | { readonly kind: "try-access"; readonly lines: AccessLines }
   /**

@@ -67,6 +67,8 @@ describeLife(
       const from = ["-h", m1.socketDirectory, "-p", String(m1.postgresPort), "-U", "postgres"];
       runAsPostgres(life, "pg_basebackup", "-NR", "-D", m2.dataDirectory, "-c", "fast", ...from);
       startOldServer(life, m2);
+      // A standby is compared by a whole page of WAL.
+      await life.sql(m1, "CREATE TABLE kept AS SELECT generate_series(1, 1000)");
       expect(await logIn(life, m1, ca, "app", app)).toBe("app");
       await life.form();
 

@@ -132,6 +132,10 @@ describeLife(
       );
       putFiles(primary, ca);
       await untilWarned(life);
+      putFile(primary, "client-crl-file", ca.lists().replace("\n", "\n!\n"));
+      await untilWarned(life, "it would not start with the new files");
+      putFile(primary, "client-crl-file", ca.lists());
+      await untilWarned(life);
     });
 
     part("refuses what either CA has revoked, and says where it cannot", async (life) => {

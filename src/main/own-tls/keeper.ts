@@ -9,7 +9,7 @@ import type { Clock } from "../../base/clock.ts";
 import type { MemberId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
-import type { Result } from "../../base/result.ts";
+import { err, type Result } from "../../base/result.ts";
 import type { Change } from "../../cluster/command.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
@@ -29,6 +29,8 @@ export interface OwnTlsKeeperOptions {
   readonly supervisor: {
     /** If there is no supervisor now, the next one gets it. */
     offerOwnTls(own: OwnTls): Promise<Result<void, string>>;
+    /** Null: PostgreSQL takes them, as far as can be tried. Rejects if no supervisor answers. */
+    whyRefused(own: OwnTls): Promise<string | null>;
     /** Null: none has answered yet. Undefined: it is of an older release. */
     readonly ownTls: OwnTlsInUse | null | undefined;
   };
@@ -57,6 +59,7 @@ export class OwnTlsKeeper {
   #clients: Clients | null = null;
   #readAtMs = Number.NEGATIVE_INFINITY;
   #unusable: readonly string[] = [];
+  readonly #trials = new Map<string, { readonly text: string; readonly refusal: string | null }>();
   #failure: string | null = null;
   #known: { readonly password: string; readonly verifier: string } | null = null;
 
@@ -165,7 +168,7 @@ export class OwnTlsKeeper {
   /** Every supervisor has the password at all times, so that it is there when a server begins to ask for it. */
   async #offer(): Promise<void> {
     const { config, consensus, supervisor } = this.#options;
-    this.#read();
+    await this.#read();
     if (!this.#isPossible) return;
     const password = memberPasswordOf(consensus.state);
     if (this.#isNeeded && password !== this.#known?.password)
@@ -181,12 +184,13 @@ export class OwnTlsKeeper {
     if (!taken.ok) throw new Error(taken.error);
   }
 
-  #read(): void {
+  async #read(): Promise<void> {
     const { config, clock, log } = this.#options;
     if (config === null || clock.nowMs() < this.#readAtMs + LOOK_EVERY_MS - SOON_MS) return;
+    const shown = config.shown === null ? null : await this.#tried("shown", readShown(config.shown));
+    const clients =
+      config.clients === null ? null : await this.#tried("clients", readClients(config.clients));
     this.#readAtMs = clock.nowMs();
-    const shown = config.shown === null ? null : readShown(config.shown);
-    const clients = config.clients === null ? null : readClients(config.clients);
     if (shown?.ok === true) {
       if (shown.value.certificatePem !== this.#shown?.certificatePem)
         log.info("certificate.own-changed", {
@@ -203,6 +207,17 @@ export class OwnTlsKeeper {
     for (const why of unusable)
       if (!this.#unusable.includes(why)) log.warn("certificate.own-unusable", { why });
     this.#unusable = unusable;
+  }
+
+  /** PostgreSQL tries each new content once. */
+  async #tried<T>(part: "shown" | "clients", read: Result<T, string>): Promise<Result<T, string>> {
+    if (!read.ok) return read;
+    const own = { [part]: read.value };
+    const text = JSON.stringify(own);
+    const known = this.#trials.get(part);
+    const refusal = known?.text === text ? known.refusal : await this.#options.supervisor.whyRefused(own);
+    this.#trials.set(part, { text, refusal });
+    return refusal === null ? read : err(`it would not start with the new files: ${refusal}`);
   }
 
   /** At each look: a restore brings an older password back, and so may a person. @returns false while this member is about to be primary. */
