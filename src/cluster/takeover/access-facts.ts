@@ -14,7 +14,7 @@ export interface AccessFacts {
 
 export interface FoundRole {
   readonly name: string;
-  /** It replicates and is in `pg_checkpoint`, without password, limit or the rights of a superuser: as guacamole makes its own. */
+  /** It replicates and is in `pg_checkpoint`, without limit or the rights of a superuser, and has a password only if it reads files: as guacamole makes its own. */
   readonly isAsOurs: boolean;
 }
 

@@ -1,10 +1,11 @@
 /** The part of a takeover's plan about the server's certificate, and the CAs that it trusts for clients. */
 import type { ExistingServer } from "../existing-server.ts";
+import { REPLICATION_ROLE } from "../hba-own.ts";
 import type { HbaRule } from "../hba-rule.ts";
-import { parseHba } from "../hba-text.ts";
 import { FEATURE_LEVEL_OF_OWN_TLS, NO_OWN_TLS, type OwnTlsInUse } from "../own-tls.ts";
 import { serverOn, type Takeover, type TakeoverHost } from "./host.ts";
 import type { PlannedChange, PlanPart } from "./part.ts";
+import { readRules } from "./read-rules.ts";
 import type { FormerTls } from "./tls-facts.ts";
 
 const DEFAULTS = {
@@ -29,7 +30,7 @@ const PLACEHOLDER = "/ssl-cert-snakeoil.pem";
 /** Every host counts, also an empty one: after a failover the clients come there. */
 export function planCertificates(takeover: Takeover): PlanPart {
   const hosts = [takeover.primary, ...takeover.others];
-  const rules = certificateRules(takeover);
+  const rules = certificateRules(hosts);
   const parts = hosts.map((host) => planHost(takeover, host, rules.length > 0));
   const namesOf = (has: (inUse: OwnTlsInUse) => boolean) =>
     hosts.flatMap((host) => (has(inUseOn(host)) ? [host.member.name] : [])).join(", ");
@@ -63,11 +64,15 @@ export function planCertificates(takeover: Takeover): PlanPart {
   };
 }
 
-/** Of the rules that will be in force. Those that cannot be read are an obstacle of their own. */
-function certificateRules({ state, server }: Takeover): readonly HbaRule[] {
-  const parsed = parseHba(server.hba);
-  const rules = state.spec.access?.hba ?? (parsed.ok ? parsed.value : []);
-  return rules.filter(({ method, options }) => method === "cert" || options?.["clientcert"] !== undefined);
+/** Rules that cannot be read are an obstacle of their own. A server that was released has such rules for its former members. */
+function certificateRules(hosts: readonly TakeoverHost[]): readonly HbaRule[] {
+  return hosts
+    .flatMap(({ facts: { access } }) => {
+      const read = access === null ? null : readRules(access);
+      return read?.ok === true ? read.value.hba : [];
+    })
+    .filter(({ method, options }) => method === "cert" || options?.["clientcert"] !== undefined)
+    .filter(({ users }) => users.some((user) => user !== REPLICATION_ROLE));
 }
 
 /** What clients expect of this host: where no server with TLS runs, what they know of the primary. */

@@ -58,7 +58,8 @@ const QUERY = `
       'connectionLimit', (SELECT datconnlimit FROM pg_database WHERE datname = 'postgres'),
       'roles', (
         SELECT coalesce(jsonb_agg(jsonb_build_object('name', rolname, 'isAsOurs',
-          rolreplication AND NOT rolsuper AND rolconnlimit = -1 AND rolpassword IS NULL
+          rolreplication AND NOT rolsuper AND rolconnlimit = -1
+          AND (rolpassword IS NULL OR has_function_privilege(oid, 'pg_read_binary_file(text)', 'execute'))
           AND pg_has_role(oid, 'pg_checkpoint', 'usage')) ORDER BY rolname), '[]')
         FROM pg_authid WHERE starts_with(rolname, 'guacamole_'))),
     'hba', ${ruleFile("hba_file", "pg_hba_file_rules", "type")},

@@ -63,6 +63,11 @@ test("where no rule asks for certificates it is a warning, with the lines", () =
   );
 });
 
+test("the rules for members of a server that was released are not in the way", () => {
+  const takeover = takeoverWith({}, "hostssl replication guacamole_replicator all cert\n");
+  expect(planCertificates(takeover).obstacles).toEqual([]);
+});
+
 test("Debian's snakeoil certificate is one warning", () => {
   const certificateFile = "/etc/ssl/certs/ssl-cert-snakeoil.pem";
   const plan = planCertificates(
