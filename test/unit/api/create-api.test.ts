@@ -609,6 +609,7 @@ describe("read requests", () => {
     expect(members[0]?.certificates).toEqual({
       memberEndsAt: "2023-11-14T22:13:20.000Z",
       apiEndsAt: "2027-01-15T08:00:00.000Z",
+      postgresEndsAt: "2023-11-14T22:13:20.000Z",
       authorityEndsAt: "2030-03-17T17:46:40.000Z",
       problems: ["it ends"],
       issuer: null,
