@@ -58,6 +58,7 @@ import { stopRoutes } from "./stop-routes.ts";
 import { suggestRoutes } from "./suggest-routes.ts";
 import { swaggerRoutes } from "./swagger-routes.ts";
 import { switchoverRoutes } from "./switchover-routes.ts";
+import { takeoverCompletionRoutes } from "./takeover-completion-routes.ts";
 import { tokenRoutes } from "./token-routes.ts";
 import { TokenUse } from "./token-use.ts";
 import { upgradeRoutes } from "./upgrade-routes.ts";
@@ -264,6 +265,7 @@ function routesOf(ports: ApiPorts, { tokenUse, watch, gate, observer }: Shared) 
     .use(failoverRoutes(ports))
     .use(memberRoutes(ports))
     .use(existingServerRoutes(ports))
+    .use(takeoverCompletionRoutes(ports))
     .use(historyRoutes(ports))
     .use(auditRoutes(ports, watch.remembered))
     .use(restartRoutes(ports))

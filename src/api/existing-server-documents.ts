@@ -3,6 +3,20 @@ import { orNull } from "./schema.ts";
 
 const setting = { name: t.String({ examples: ["work_mem"] }), value: t.String({ examples: ["64MB"] }) };
 
+const changes = t.Array(
+  t.Object({
+    member: orNull(t.String({ description: "null: all members, or the cluster" })),
+    subject: t.String({
+      description: "A parameter, a file, a slot, a rule",
+      examples: ["wal_log_hints"],
+    }),
+    before: t.String(),
+    after: t.String(),
+    why: t.String(),
+  }),
+  { description: "Everything that is different after the takeover" },
+);
+
 export const ExistingServerSchema = t.Object(
   {
     version: t.String({ examples: ["17.5"] }),
@@ -41,19 +55,7 @@ export const ExistingServerSchema = t.Object(
       description: "Settings that guacamole sets itself; `by`: what decides them then",
     }),
     others: t.Array(t.String(), { description: "What becomes of the other members" }),
-    changes: t.Array(
-      t.Object({
-        member: orNull(t.String({ description: "null: all members, or the cluster" })),
-        subject: t.String({
-          description: "A parameter, a file, a slot, a rule",
-          examples: ["wal_log_hints"],
-        }),
-        before: t.String(),
-        after: t.String(),
-        why: t.String(),
-      }),
-      { description: "Everything that is different after the takeover" },
-    ),
+    changes,
     warnings: t.Array(t.String(), { description: "What to know beforehand" }),
     toDo: t.Array(t.String(), { description: "What is left to do by hand" }),
     obstacles: t.Array(t.String(), { description: "Why it cannot be taken over as it is; empty: it can" }),
@@ -62,3 +64,14 @@ export const ExistingServerSchema = t.Object(
 );
 
 export type ExistingServerDocument = Static<typeof ExistingServerSchema>;
+
+export const TakeoverCompletionSchema = t.Object(
+  {
+    changes,
+    warnings: t.Array(t.String(), { description: "What guacamole cannot mend by itself" }),
+    obstacles: t.Array(t.String(), { description: "What is in the way, or stays undone; empty: nothing" }),
+  },
+  { title: "TakeoverCompletion" },
+);
+
+export type TakeoverCompletionDocument = Static<typeof TakeoverCompletionSchema>;

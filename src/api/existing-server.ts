@@ -19,11 +19,11 @@ export interface PlannedTakeover {
 }
 
 /** @throws {ApiProblem} 409 if the server on `member` cannot be read, with the reason. */
-export async function lookAndPlan(
+export async function lookAtHosts(
   ports: ApiPorts,
   member: Member,
   choices: TakeoverChoices,
-): Promise<PlannedTakeover> {
+): Promise<{ readonly takeover: Takeover; readonly silent: readonly string[] }> {
   const members = readSnapshot(ports).state.members.filter(({ kind }) => kind === "data");
   const answers = await Promise.all(members.map(({ id }) => ports.hostFacts(id)));
   const snapshot = readSnapshot(ports);
@@ -42,9 +42,22 @@ export async function lookAndPlan(
   const { server } = primary.facts;
   if (!server.ok) throw notTakenOver(member, server.error);
   const others = hosts.filter((host) => host !== primary);
-  const takeover = { state: snapshot.state, primary, server: server.value, others, choices };
+  return { takeover: { state: snapshot.state, primary, server: server.value, others, choices }, silent };
+}
+
+/** @throws {ApiProblem} as `lookAtHosts`. */
+export async function lookAndPlan(
+  ports: ApiPorts,
+  member: Member,
+  choices: TakeoverChoices,
+): Promise<PlannedTakeover> {
+  const { takeover, silent } = await lookAtHosts(ports, member, choices);
   const plan = planTakeover(takeover, { obstacles: silent });
-  const unfit = await tryOnHosts(ports, hosts, plan.spec(snapshot.state.spec));
+  const unfit = await tryOnHosts(
+    ports,
+    [takeover.primary, ...takeover.others],
+    plan.spec(takeover.state.spec),
+  );
   return { takeover, plan: { ...plan, obstacles: [...plan.obstacles, ...unfit] } };
 }
 

@@ -1,6 +1,7 @@
 import type { OperationDocument } from "../api/event-documents.ts";
 import type { ExistingServerDocument } from "../api/existing-server-documents.ts";
 import { clientCommand, openClient, printResult } from "./client-command.ts";
+import { completeTakeover } from "./complete-takeover.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 import { followTakeover } from "./follow-takeover.ts";
 import type { CliPorts } from "./ports.ts";
@@ -15,8 +16,12 @@ export function adoptCommand(ports: CliPorts) {
     .description(
       "Takes over the PostgreSQL that runs in a member's data directory, with its data, settings, rules and roles. It is restarted once. Its standbys on the other members' hosts are taken over as they are; members with an empty data directory clone it. Use it instead of 'guacamole init'.",
     )
-    .argument("<member>", "the member on the host of that PostgreSQL")
+    .argument("[member]", "the member on the host of that PostgreSQL")
     .option("--dry-run", "only show what would be kept and what would change")
+    .option(
+      "--complete",
+      "complete a takeover by release 0.3.0: settings into the spec, former services closed",
+    )
     .option("--yes", "do not ask for confirmation")
     .option("--wait", "wait until it has finished", true)
     .option("--no-wait", "return once it has started")
@@ -25,7 +30,14 @@ export function adoptCommand(ports: CliPorts) {
       "\nExamples:\n  guacamole adopt m1 --dry-run\n  guacamole adopt m1\n\nIn guacamole.toml of that member, postgres.data-dir is the existing data directory.",
     )
     .action(async (member, options) => {
+      if ((member === undefined) !== (options.complete === true))
+        throw new CliError(
+          EXIT.usage,
+          "name a member, or give --complete",
+          "Example: guacamole adopt m1 --dry-run",
+        );
       const client = await openClient(ports, options);
+      if (member === undefined) return completeTakeover(ports, client, options);
       const path = `/v1/members/${encodeURIComponent(member)}/existing-server`;
       const existing = await client.get<ExistingServerDocument>(path, LOOK_MS);
       if (options.dryRun === true) {

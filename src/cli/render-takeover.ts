@@ -47,7 +47,7 @@ export function renderPlan({ changes, warnings, toDo, obstacles }: Plan): string
     ),
     section("Take note:", warnings),
     section("Left for you to do:", toDo),
-    section("It cannot be taken over as it is:", obstacles),
+    section("This is in the way:", obstacles),
   ].join("");
 }
 

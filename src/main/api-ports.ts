@@ -10,6 +10,7 @@ import type { ControlPlane } from "./control-plane.ts";
 import { explain, reasonOf } from "./explain.ts";
 import {
   BACKUPS,
+  CLOSE_FORMER_WAYS,
   callMember,
   DECLARED_REPORT,
   DESCRIBE_HOST,
@@ -97,6 +98,7 @@ export function apiPorts(
     },
     unloggedTables: (of) => call(of, UNLOGGED_TABLES, null),
     machine: (of) => call(of, DESCRIBE_MACHINE, null),
+    closeFormerWays: (on) => call(on, CLOSE_FORMER_WAYS, null),
     hostFacts: (of) => call(of, DESCRIBE_HOST, null),
     reload: async (on) => {
       const answer = await call(on, RELOAD, null);

@@ -142,6 +142,15 @@ export const DESCRIBE_HOST: MemberCall<null, HostFacts> = {
   },
 };
 
+export const CLOSE_FORMER_WAYS: MemberCall<null, object> = {
+  method: "close-former-ways",
+  deadlineMs: 20_000,
+  answer: async (called) => {
+    await askSupervisor(called, { kind: "close-former-ways" }, CLOSE_FORMER_WAYS.deadlineMs);
+    return {};
+  },
+};
+
 /** Members of release 0.3.0 plan a takeover from this alone. */
 const DESCRIBE_EXISTING: MemberCall<null, ExistingServer> = {
   method: "describe-existing",
@@ -294,6 +303,7 @@ const CALLS: readonly MemberCall<never, unknown>[] = [
   DESCRIBE_MACHINE,
   DESCRIBE_EXISTING,
   DESCRIBE_HOST,
+  CLOSE_FORMER_WAYS,
   TRY_ACCESS,
   DECLARED_REPORT,
   REPLICATION_REPORT,

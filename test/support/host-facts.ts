@@ -68,6 +68,7 @@ export function hostFactsOf(
     patroni: null,
     replication: null,
     former: NO_FORMER_WAYS,
+    isGuarded: false,
     lostEnvironment: [],
     ...more,
   };

@@ -191,6 +191,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
       "stale-reads",
       "swagger-browser",
       "tablespace-restore",
+      "takeover-completion",
       "takeover-plan",
     ],
     ...["replication-slots", "stopped-members", "trouble", "virtual-address", "wal-gone"],

@@ -28,6 +28,8 @@ export interface HostFacts {
   /** Null: there is no data, or it cannot be read. */
   readonly history: HistoryFacts | null;
   readonly former: FormerWays;
+  /** Its data starts only under guacamole already. */
+  readonly isGuarded: boolean;
   /** Names of that server's environment variables which ours would not have as they are. */
   readonly lostEnvironment: readonly string[];
   /** The member adds it to its supervisor's answer. */

@@ -11,6 +11,15 @@ export function planServers(takeover: Takeover): PlanPart {
     .filter(({ address }) => !others.some((host) => host.data !== null && addressOf(host) === address))
     .map(({ name }) => name);
   return {
+    changes: [
+      {
+        member: null,
+        subject: "timeline",
+        before: "the primary's",
+        after: "the next one",
+        why: "every primary starts as a standby, and is promoted. Standbys elsewhere need recovery_target_timeline = latest",
+      },
+    ],
     toDo: [
       ...(elsewhere.length === 0
         ? []
@@ -19,6 +28,7 @@ export function planServers(takeover: Takeover): PlanPart {
           ]),
     ],
     obstacles: [
+      ...(takeover.state.systemIdentifier === null ? [] : ["The cluster has its PostgreSQL already."]),
       ...obstaclesOf(server),
       ...others.flatMap((host) => obstacleOn(host, standbys.includes(host))),
     ],

@@ -1,5 +1,6 @@
 import { err, ok } from "../../base/result.ts";
 import type { HostFacts } from "../../cluster/takeover/host.ts";
+import { isGuarded } from "../../postgres/start-guard.ts";
 import type { ExistingData } from "../existing-data.ts";
 import type { ExistingDataOptions } from "../existing-standby.ts";
 import { RequestRefused } from "../refused.ts";
@@ -25,6 +26,7 @@ export async function readHostFacts(
   return {
     // One on each line.
     server,
+    isGuarded: isGuarded(paths),
     lostEnvironment: server.ok ? lostEnvironment(paths.dataDirectory) : [],
     ...(await readSlotsAndRules(installation.binDirectory, paths.dataDirectory, server.ok)),
     tls: readTlsFacts(server.ok ? server.value : null, paths, configuration.offeredTls),

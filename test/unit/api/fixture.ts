@@ -302,6 +302,7 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
       tryAccess: async (memberId, lines) => fake.tryAccess(memberId, lines),
       hostFacts: async (id) => ok(hostFactsOf(id === M1 ? fake.existing : err("no PostgreSQL runs there"))),
       machine: async (memberId) => (memberId === M3 ? err("m3 does not answer") : ok(MACHINE)),
+      closeFormerWays: async () => ok(null),
       reload: async (memberId) => (memberId === M3 ? err("m3 does not answer") : ok(null)),
       forks: async (memberId) => (memberId === M3 ? err("m3 does not answer") : ok(fake.forks)),
       serverSettings: async () => err("no server here"),
