@@ -1,6 +1,6 @@
 /** A takeover of servers with replication slots, consumers and rules of their own, and one that leaves a standby behind. */
 import { expect } from "bun:test";
-import { mkdirSync, renameSync } from "node:fs";
+import { mkdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { ExistingServerDocument } from "../../src/api/existing-server-documents.ts";
 import type { LocalMember } from "../../src/demo/local-cluster.ts";
@@ -287,3 +287,56 @@ describeLife(
     });
   },
 );
+
+for (const installation of postgresMajors().filter(({ major }) => major === 15))
+  describeLife(
+    "a standby with a copied logical slot, and one whose WAL is another server's",
+    () => makeCluster(3, installation),
+    (part) => {
+      part("loses the copy, and is kept as it is", async (life) => {
+        const plain = new PlainServers(life);
+        const [m1, m2, m3] = membersOf(life);
+        plain.initdb(m1);
+        plain.write(m1, "postgresql.conf", "wal_level = logical");
+        plain.write(m1, "pg_hba.conf", "host all all all trust", "host replication all all trust");
+        plain.start(m1);
+        plain.sql(
+          m1,
+          "CREATE TABLE t (a int)",
+          "SELECT pg_create_logical_replication_slot('changes', 'test_decoding')",
+        );
+        plain.copy(m1, m2);
+        // As Patroni does it.
+        plain.shell(`cp -a ${m1.dataDirectory}/pg_replslot/changes ${m2.dataDirectory}/pg_replslot`, "", 0);
+        plain.start(m2);
+        // Opened without a promotion, it writes a timeline of the same number.
+        plain.copy(m1, m3);
+        rmSync(join(m3.dataDirectory, "standby.signal"));
+        plain.start(m3);
+        plain.sql(m3, "INSERT INTO t VALUES (3)");
+        plain.sql(m1, "INSERT INTO t VALUES (1)");
+        plain.stop(m3);
+        plain.write(m3, "standby.signal");
+        plain.write(m3, "postgresql.auto.conf", "primary_conninfo = ''");
+        plain.start(m3);
+        await life.form("orders");
+        const plan = await plain.plan(2);
+        expect(plan.warnings.join()).toMatch(
+          /m3 does not stream.*slot changes goes on .* PostgreSQL 15 cannot copy/,
+        );
+        expect(plan.changes).toContainEqual(
+          expect.objectContaining({ member: "m2", subject: "slot changes", after: "dropped" }),
+        );
+
+        const adopted = await life.ask(m1, "adopt", "m1", "--yes");
+        expect(adopted).toMatchObject({ exitCode: 5 });
+        expect(adopted.stderr).toMatch(/m3 is not taken over\. m3: .*does not have its newest WAL/);
+        expect(plain.sql(m3, "SELECT a FROM t")).toBe("3");
+        expect(await life.sql(m2, OTHERS_SLOTS)).toBe("");
+        expect(
+          await life.sql(m1, "SELECT data FROM pg_logical_slot_get_changes('changes', NULL, NULL)"),
+        ).toContain("a[integer]:1");
+        plain.stop(m3);
+      });
+    },
+  );
