@@ -36,8 +36,6 @@ describeLife(
       expect(await adopt("--yes")).toMatchObject({ exitCode: 0 });
       await life.untilWhole();
       await commandOf(LATEST_RELEASE, life, "config", "set", "work_mem=6MB");
-      await life.sql(primary, "ALTER SYSTEM SET random_page_cost = 1.5");
-      await life.sql(primary, "SELECT pg_reload_conf()");
 
       installed.replace(testedBinary());
       for (const member of life.cluster.members) {
@@ -46,6 +44,8 @@ describeLife(
         await life.untilOfRelease(member, await testedRelease());
         await life.untilWhole();
       }
+      await life.sql(await life.primary(), "ALTER SYSTEM SET random_page_cost = 1.5");
+      await life.sql(await life.primary(), "SELECT pg_reload_conf()");
       expect(await life.command("spec", "export")).not.toContain("max_connections");
     });
 
@@ -76,7 +76,7 @@ describeLife(
       expect(Object.keys(postgres.parameters.cluster)).not.toContain("tcp_keepalives_idle");
       expect(postgres.parameters.members).toEqual({});
       expect(socketsWithoutUs()).toEqual(Array(3).fill("/only guacamole starts this server"));
-      const standby = life.cluster.member("m2");
+      const [standby = await life.primary()] = await life.standbys();
       await life.until(
         "a standby has it",
         async () => (await life.sql(standby, "SHOW random_page_cost")) === "1.5",
