@@ -24,11 +24,14 @@ const IS_HELD_UP = `backend_type = 'startup'
  * A standby takes connections as soon as its data files are consistent, which may be long before it has replayed the WAL that it has;
  * until then no function tells where that ends. It has once it has asked for more: from an upstream (a received position is there), or in
  * vain (it waits to try again). That is asked before the positions are read, so that they are no older than the answer.
+ *
+ * Since PostgreSQL 16 a reload begins the WAL receiver's wait anew, after which it asks a quiet primary for a sign of life. So silence
+ * counts from the reload.
  */
 export const LOOK_QUERY = `
   WITH receiver AS MATERIALIZED (
     SELECT status, sender_host, sender_port, received_tli,
-      extract(epoch FROM clock_timestamp() - last_msg_receipt_time)::float8 * 1000 AS silent_ms
+      extract(epoch FROM clock_timestamp() - greatest(last_msg_receipt_time, pg_conf_load_time()))::float8 * 1000 AS silent_ms
     FROM pg_stat_wal_receiver
   ), control AS MATERIALIZED (
     SELECT timeline_id FROM pg_control_checkpoint()
