@@ -55,7 +55,8 @@ function seenOn(life: ClusterLife, member: LocalMember): readonly string[] {
     ...observe(
       life,
       member,
-      "SELECT 'rule ' || array_to_string(user_name, ','), type, database, address, netmask, auth_method, options FROM pg_hba_file_rules",
+      `SELECT CASE WHEN user_name = '{postgres}' AND type = 'local' THEN 'login of postgres on the Unix socket'
+        ELSE 'rules for ' || array_to_string(user_name, ',') END, type, database, address, netmask, auth_method, options FROM pg_hba_file_rules`,
     ),
     ...LOGINS.map((login) => `login ${Object.values(login).join(" ")}|${mayLogIn(life, member, login)}`),
   ];

@@ -6,7 +6,7 @@ import { validateLogical } from "../check-logical.ts";
 import { isOn } from "../check-parameters.ts";
 import { changedDeclaration } from "../declared.ts";
 import { DEFAULT_PLUGIN } from "../logical-replication.ts";
-import { isMemberSlot, whyNoCopies } from "../logical-slots.ts";
+import { isMemberSlot, memberSlotOf, whyNoCopies } from "../logical-slots.ts";
 import { changedLayers, type ParameterChanges, type Parameters } from "../parameters.ts";
 import { dropSlotsSql, failoverSlotCommand } from "../slot-advice.ts";
 import { type ClusterSpec, postgresWithoutDefaults } from "../spec.ts";
@@ -105,7 +105,14 @@ function ofRoom(takeover: Takeover, { all }: SlotFacts): PlanPart {
         ]
       : [];
   });
-  return { obstacles };
+  const changes = takeover.others.map(({ member }) => ({
+    member: takeover.primary.member.name,
+    subject: `slot ${memberSlotOf(member.id)}`,
+    before: "not there",
+    after: `for ${member.name}`,
+    why: "standbys copy logical slots only through a slot of their own",
+  }));
+  return { changes, obstacles };
 }
 
 function ofSlot(takeover: Takeover, places: readonly PlacedSlot[], copies: boolean): PlanPart {

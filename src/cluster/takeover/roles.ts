@@ -19,7 +19,14 @@ export function planRoles({ primary }: Takeover): PlanPart {
     why: "members log in to each other with it",
   };
   return {
-    changes: isNew ? [made] : [],
+    changes: [
+      ...(isNew ? [made] : []),
+      {
+        ...made,
+        subject: `rules for ${REPLICATION_ROLE}`,
+        after: "before all others: members get in, and nobody else",
+      },
+    ],
     obstacles: [
       ...taken.map(
         ({ name }) =>
