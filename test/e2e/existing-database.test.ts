@@ -137,12 +137,17 @@ describeLife(
 
     part("waits for no restart by what its old file says of guacamole's own settings", async (life) => {
       const member = life.cluster.member("m1");
-      appendFileSync(join(member.dataDirectory, "postgresql.conf"), "port = 1\nmax_connections = 123\n");
-      expect((await life.ask(member, "member", "reload", "m1")).exitCode).toBe(0);
-      const seen = await life.seen("max_connections waits for a restart", ({ members }) =>
-        members.some(({ pendingRestart }) => pendingRestart.includes("max_connections")),
+      appendFileSync(
+        join(member.dataDirectory, "postgresql.conf"),
+        "port = 1\nmax_files_per_process = 1234\n",
       );
-      expect(seen.members.find(({ name }) => name === "m1")?.pendingRestart).toEqual(["max_connections"]);
+      expect((await life.ask(member, "member", "reload", "m1")).exitCode).toBe(0);
+      const seen = await life.seen("max_files_per_process waits for a restart", ({ members }) =>
+        members.some(({ pendingRestart }) => pendingRestart.includes("max_files_per_process")),
+      );
+      expect(seen.members.find(({ name }) => name === "m1")?.pendingRestart).toEqual([
+        "max_files_per_process",
+      ]);
     });
 
     part("fails over like any other", async (life) => {
