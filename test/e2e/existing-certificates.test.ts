@@ -8,7 +8,15 @@ import { commonNameOf } from "../../src/cluster/common-name.ts";
 import type { LocalMember } from "../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../support/cluster-life.ts";
 import { CompanyCa, type Issued } from "../support/company-ca.ts";
-import { ALL_KEYS, fileOf, logIn, putFiles, runAsPostgres, switchTo } from "../support/company-hosts.ts";
+import {
+  ALL_KEYS,
+  fileOf,
+  logIn,
+  putFiles,
+  runAsPostgres,
+  switchTo,
+  whoIs,
+} from "../support/company-hosts.ts";
 
 const RULES = "local all all trust\nlocal replication all trust\nhostssl all app all cert\n";
 
@@ -143,6 +151,24 @@ describeLife(
         );
         expect(said).toContain("no password supplied");
       }
+    });
+
+    part("keeps a removed member out, and lets the others in", async (life) => {
+      const [primary, [gone, staying]] = [await life.primary(), await life.standbys()];
+      if (gone === undefined || staying === undefined) throw new Error("there are two standbys");
+      const conninfoOf = async (member: LocalMember) =>
+        `${await life.sql(member, "SHOW primary_conninfo")} dbname=postgres`;
+      const [old, present] = [await conninfoOf(gone), await conninfoOf(staying)];
+      await life.cluster.killEverything(gone);
+      expect(await whoIs(life, old)).toBe("guacamole_replicator");
+      expect(await life.ask(primary, "member", "remove", gone.name, "--yes")).toMatchObject({ exitCode: 0 });
+      await life.until("it is refused", async () =>
+        (await whoIs(life, old)).includes("password authentication failed"),
+      );
+      await life.until(
+        "the other gets in",
+        async () => (await whoIs(life, present)) === "guacamole_replicator",
+      );
     });
   },
 );

@@ -75,6 +75,11 @@ describeLife(
       await untilWarned(life, "shows the cluster's certificate", "does not trust a CA");
       await reconnect(life);
       for (const member of standbys) {
+        // It lets members in without a password, as a server would that does not know it.
+        const conninfo = await life.sql(member, "SHOW primary_conninfo");
+        expect(await whoIs(life, `${conninfo} port=${member.postgresPort} dbname=postgres`)).toContain(
+          "channel binding required",
+        );
         putFiles(member, ca);
         await switchTo(life, member, ALL_KEYS);
         await untilIn(life, member);
