@@ -109,7 +109,7 @@ function declaring(name: string, places: readonly PlacedSlot[]): PlanPart {
         subject: `slot ${name}`,
         before: `on ${namesOfHosts(places)}`,
         after: "declared, on every member",
-        why: `so ${user?.name || "its user"} can go on after a failover`,
+        why: `so ${user?.name || "its user"} can go on after a failover, once it has caught up: 'guacamole slot list' shows where`,
       },
     ],
     warnings:

@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { ClusterId, MemberId } from "../../../src/base/ids.ts";
 import type { ManagedSettings } from "../../../src/cluster/managed-settings.ts";
 import { isGuarded, ownerOf } from "../../../src/cluster/parameter-rules.ts";
+import { parametersOf } from "../../../src/cluster/parameters.ts";
 import {
   type ConfigPlaces,
   hashSettings,
@@ -191,4 +192,13 @@ test("a delayed standby reads the archive, and ends at a moment only if it start
   expect(line).toContain("recovery_target_action=pause");
   expect(line).toContain("recovery_min_apply_delay=0");
   expect(hashSettings(settings)).not.toBe(hashSettings({ ...SETTINGS, upstream: null }));
+});
+
+test("no base file and no spec of an earlier release has consumers wait for a slot", () => {
+  const owned = ownedSettings(SETTINGS, { ...PLACES, major: 17 });
+  expect([owned.get("synchronized_standby_slots"), owned.get("sync_replication_slots")]).toEqual(["", "off"]);
+  // PostgreSQL 16 does not start with a parameter that it does not know.
+  expect(ownedSettings(SETTINGS, { ...PLACES, major: 16 }).has("sync_replication_slots")).toBe(false);
+  const cluster = { synchronized_standby_slots: "standby2", work_mem: "7MB" };
+  expect(parametersOf({ cluster }, "m1" as MemberId, "primary")).toEqual({ work_mem: "7MB" });
 });
