@@ -159,6 +159,11 @@ export const WAL_SEGMENT_SIZES_MB = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024
  */
 export const DEFAULT_WAL_SEGMENT_MB = 4;
 
+export const DurabilityChoiceSchema = t.Union([t.Literal("quorum"), t.Literal("async")], {
+  description:
+    "For a takeover: what commits wait for afterwards. Left out: as on the server now, if that has standbys; else as the cluster has it",
+});
+
 export const InitializeRequestSchema = t.Object(
   {
     method: t.Optional(
@@ -169,6 +174,7 @@ export const InitializeRequestSchema = t.Object(
       }),
     ),
     primary: t.Optional(memberName),
+    durability: t.Optional(DurabilityChoiceSchema),
     encoding: t.Optional(t.String({ pattern: "^[A-Za-z0-9_-]{1,32}$", default: "UTF8" })),
     locale: t.Optional(t.String({ pattern: "^[A-Za-z0-9_.@-]{1,64}$", default: "C.UTF-8" })),
     walSegmentMb: t.Optional(

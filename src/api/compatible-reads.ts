@@ -135,6 +135,8 @@ function isInCohort({ state }: ClusterSnapshot, memberId: MemberId): boolean {
 function compatibleTags(member: Member | undefined): Record<string, unknown> {
   if (member === undefined) return {};
   return {
+    ...member.tags.custom,
+    ...(member.tags.isNoLoadBalance === true ? { noloadbalance: true } : {}),
     ...(member.tags.isNoFailover ? { nofailover: true } : {}),
     ...(member.tags.isNoSync === true ? { nosync: true } : {}),
     ...(member.tags.isCloneSource === true ? { clonefrom: true } : {}),

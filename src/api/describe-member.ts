@@ -128,6 +128,8 @@ export function describeTags({
   isNoSync,
   isCloneSource,
   zone,
+  isNoLoadBalance,
+  custom = {},
   ...rest
 }: MemberTags) {
   nothingLeft(rest);
@@ -137,6 +139,8 @@ export function describeTags({
     isNoSync: isNoSync ?? false,
     isCloneSource: isCloneSource ?? false,
     zone: zone ?? null,
+    ...(isNoLoadBalance === true ? { isNoLoadBalance } : {}),
+    ...(Object.keys(custom).length === 0 ? {} : { custom: { ...custom } }),
   };
 }
 

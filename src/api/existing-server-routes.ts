@@ -4,6 +4,7 @@ import { ownerOf } from "../cluster/parameter-rules.ts";
 import { shownSetting } from "../cluster/takeover/parameters.ts";
 import { fateOfOthers } from "../cluster/takeover/servers.ts";
 import { keptSettings } from "../cluster/takeover/settings.ts";
+import { DurabilityChoiceSchema } from "./cluster-documents.ts";
 import { namedMember } from "./cluster-routes.ts";
 import { readSnapshot } from "./cluster-snapshot.ts";
 import { lookAndPlan, type PlannedTakeover } from "./existing-server.ts";
@@ -14,12 +15,13 @@ import { describeRoute } from "./route-context.ts";
 export function existingServerRoutes(ports: ApiPorts) {
   return new Elysia({ normalize: false }).get(
     "/v1/members/:name/existing-server",
-    async ({ params }) => {
+    async ({ params, query }) => {
       const member = namedMember(readSnapshot(ports).state, params.name);
-      return describeExisting(await lookAndPlan(ports, member, {}));
+      return describeExisting(await lookAndPlan(ports, member, query));
     },
     {
       params: t.Object({ name: t.String({ description: "Name of a member", examples: ["m1"] }) }),
+      query: t.Object({ durability: t.Optional(DurabilityChoiceSchema) }),
       response: { 200: ExistingServerSchema },
       detail: describeRoute(
         "admin",

@@ -1,8 +1,10 @@
 import type { Lsn } from "../base/lsn.ts";
+import { balancingOf } from "../cluster/balancing.ts";
 import { whyUnfit } from "../cluster/fitness.ts";
 import { type HealthView, healthStateOf } from "../cluster/health.ts";
 import { doubtOf } from "../cluster/known-data.ts";
 import { keepsAllOut } from "../cluster/refusal.ts";
+import { memberById } from "../cluster/state.ts";
 import { seenPrimary, tryReadSnapshot } from "./cluster-snapshot.ts";
 import type { ApiPorts } from "./ports.ts";
 
@@ -29,6 +31,7 @@ export class HealthObserver {
       selfStatus === null
         ? null
         : { memberId: selfId, postgres: selfStatus.postgres, promises: selfStatus.promises };
+    const existing = self?.postgres.kind === "foreign" ? self.postgres.existing : undefined;
     return {
       selfId,
       self,
@@ -39,7 +42,7 @@ export class HealthObserver {
       ...(selfStatus !== null && doubtOf(snapshot, selfStatus) !== null ? { isUnknown: true } : {}),
       ...(keepsAllOut(selfStatus?.checks?.refusal) ? { isRefusing: true } : {}),
       ...(whyUnfit(snapshot, selfStatus) === null ? {} : { isUnfit: true }),
-      balancing: this.#ports.balancing,
+      balancing: balancingOf(this.#ports.balancing, memberById(state, selfId)?.tags, existing?.balancing),
     };
   }
 }

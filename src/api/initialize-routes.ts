@@ -8,6 +8,7 @@ import { acceptedOperation, begunBy, idempotent, namedMember } from "./cluster-r
 import { readSnapshot } from "./cluster-snapshot.ts";
 import { OperationSchema } from "./event-documents.ts";
 import { prepareTakeover } from "./existing-server.ts";
+import { contradiction } from "./policy-checks.ts";
 import type { ApiPorts } from "./ports.ts";
 import { ApiProblem, inSteps } from "./problem.ts";
 import { callerOf, describeRoute } from "./route-context.ts";
@@ -28,9 +29,16 @@ export function initializeRoutes(ports: ApiPorts) {
         body.primary === undefined ? firstPrimary(state, selfId) : namedMember(state, body.primary);
       const isNew = state.initialization === null && begunBy(state, changeRequest) === null;
       const isExisting = body.method === "existing";
+      const choices = body.durability === undefined ? {} : { durability: body.durability };
+      if (!isExisting && body.durability !== undefined)
+        throw contradiction(
+          "durability",
+          "is for method existing; otherwise 'guacamole topology set' sets it",
+        );
       if (isNew && member.kind === "data") await awaitRoom(ports, member.id, isExisting);
       await inSteps(async (onChange) => {
-        const plan = isNew && isExisting ? await prepareTakeover(ports, callerOf(request), member, {}) : null;
+        const plan =
+          isNew && isExisting ? await prepareTakeover(ports, callerOf(request), member, choices) : null;
         const formerSlots = plan?.formerSlots ?? [];
         if (readSnapshot(ports).state.generation !== state.generation) onChange();
         await submit(ports, changeRequest, {

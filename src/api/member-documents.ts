@@ -45,6 +45,19 @@ export const HooksSchema = t.Array(
 
 export type HooksDocument = Static<typeof HooksSchema>;
 
+/** They count beside those of the member's guacamole.toml. */
+export const BALANCING_TAGS = {
+  isNoLoadBalance: t.Optional(t.Boolean({ description: "Health checks send readers to other standbys" })),
+  custom: t.Optional(
+    t.Record(t.String({ pattern: "^[\\w.-]{1,60}$" }), t.String({ pattern: "^[\\w.:-]{1,60}$" }), {
+      ...closed,
+      maxProperties: 100,
+      description: "Tags of your own, for `?tag_NAME=VALUE` of health checks. A change replaces all of them",
+      examples: [{ dc: "ams" }],
+    }),
+  ),
+};
+
 export const MemberSchema = t.Object(
   {
     id: t.String(),
@@ -115,6 +128,7 @@ export const MemberSchema = t.Object(
       isNoSync: t.Boolean(),
       isCloneSource: t.Boolean(),
       zone: orNull(t.String()),
+      ...BALANCING_TAGS,
     }),
     data: t.Union([t.Literal("none"), t.Literal("ready"), t.Literal("replace")]),
     hooks: orNull(
@@ -224,6 +238,7 @@ export const MemberChangeSchema = t.Object(
         }),
       ),
     ),
+    ...BALANCING_TAGS,
     voting: t.Optional(
       t.Union([t.Literal("auto"), t.Literal("voter"), t.Literal("learner")], {
         description: "The configured vote",

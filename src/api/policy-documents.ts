@@ -4,6 +4,7 @@ import type { Static, TSchema } from "@sinclair/typebox";
 import { t } from "elysia";
 import { DELAY_MS_MAX } from "../cluster/delays.ts";
 import type { AsyncDurability, FailoverSpec, QuorumDurability, Timing } from "../cluster/spec.ts";
+import { BALANCING_TAGS } from "./member-documents.ts";
 import { closed, instant, ONE_LINE, orNull } from "./schema.ts";
 
 export const CohortSchema = t.Object(
@@ -187,6 +188,7 @@ export const TopologySchema = t.Object(
         isNoSync: t.Boolean(),
         isCloneSource: t.Boolean(),
         zone: orNull(t.String()),
+        ...BALANCING_TAGS,
       }),
     ),
   },

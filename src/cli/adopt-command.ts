@@ -1,3 +1,4 @@
+import { Option } from "@commander-js/extra-typings";
 import type { OperationDocument } from "../api/event-documents.ts";
 import type { ExistingServerDocument } from "../api/existing-server-documents.ts";
 import { clientCommand, openClient, printResult } from "./client-command.ts";
@@ -22,6 +23,11 @@ export function adoptCommand(ports: CliPorts) {
       "--complete",
       "complete a takeover by release 0.3.0: settings into the spec, former services closed",
     )
+    .addOption(
+      new Option("--durability <mode>", "what commits wait for; default: as on the server now")
+        .choices(["quorum", "async"] as const)
+        .conflicts("complete"),
+    )
     .option("--yes", "do not ask for confirmation")
     .option("--wait", "wait until it has finished", true)
     .option("--no-wait", "return once it has started")
@@ -38,7 +44,9 @@ export function adoptCommand(ports: CliPorts) {
         );
       const client = await openClient(ports, options);
       if (member === undefined) return completeTakeover(ports, client, options);
-      const path = `/v1/members/${encodeURIComponent(member)}/existing-server`;
+      const { durability } = options;
+      const query = durability === undefined ? "" : `?durability=${durability}`;
+      const path = `/v1/members/${encodeURIComponent(member)}/existing-server${query}`;
       const existing = await client.get<ExistingServerDocument>(path, LOOK_MS);
       if (options.dryRun === true) {
         printResult(ports, options.output, existing, renderExisting);
@@ -51,7 +59,11 @@ export function adoptCommand(ports: CliPorts) {
           "Nothing was changed. 'guacamole adopt --dry-run' shows the whole server.",
         );
       if (options.yes !== true) await confirm(ports, member, existing);
-      const body = { method: "existing", primary: member };
+      const body = {
+        method: "existing",
+        primary: member,
+        ...(durability === undefined ? {} : { durability }),
+      };
       const begun = await client.post<OperationDocument>("/v1/cluster/initialize", body, {
         idempotencyKey: ports.newId(),
         deadlineMs: LOOK_MS,

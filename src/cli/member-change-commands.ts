@@ -1,6 +1,7 @@
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import type { ConsensusDocument } from "../api/consensus-documents.ts";
 import type { MemberDocument } from "../api/member-documents.ts";
+import { parseCustomTags } from "../cluster/balancing.ts";
 import type { ApiClient } from "./client.ts";
 import { clientCommand, openClient, printResult } from "./client-command.ts";
 import { CliError, EXIT } from "./exit-code.ts";
@@ -96,6 +97,13 @@ export function changeCommand(ports: CliPorts) {
         "no",
       ] as const),
     )
+    .addOption(
+      new Option("--load-balance <yes|no>", "whether health checks send readers to it").choices([
+        "yes",
+        "no",
+      ] as const),
+    )
+    .option("--custom <tags>", "tags of your own for health checks, 'dc=ams, disk=ssd'; '' removes them")
     .option("--zone <zone>", "a rack or data centre that fails as a whole; '' removes it")
     .addOption(
       new Option("--voting <wish>", "whether it votes in the Raft group").choices([
@@ -109,12 +117,17 @@ export function changeCommand(ports: CliPorts) {
       "\nExamples:\n  guacamole member set m3 --failover-priority 10\n  guacamole member set m3 --failover no --voting learner\n  guacamole member set m3 --zone b --clone-source yes",
     )
     .action(async (name, options) => {
-      const { failoverPriority, failover, sync, cloneSource, zone, voting } = options;
+      const { failoverPriority, failover, sync, cloneSource, loadBalance, zone, voting } = options;
+      const custom = options.custom === undefined ? undefined : parseCustomTags(options.custom);
+      if (custom === null)
+        throw new CliError(EXIT.usage, "--custom must be names with values, for instance 'dc=ams, disk=ssd'");
       const change = {
         ...(failoverPriority === undefined ? {} : { failoverPriority }),
         ...(failover === undefined ? {} : { isNoFailover: failover === "no" }),
         ...(sync === undefined ? {} : { isNoSync: sync === "no" }),
         ...(cloneSource === undefined ? {} : { isCloneSource: cloneSource === "yes" }),
+        ...(loadBalance === undefined ? {} : { isNoLoadBalance: loadBalance === "no" }),
+        ...(custom === undefined ? {} : { custom }),
         ...(zone === undefined ? {} : { zone: zone === "" ? null : zone }),
         ...(voting === undefined ? {} : { voting }),
       };
@@ -122,7 +135,7 @@ export function changeCommand(ports: CliPorts) {
         throw new CliError(
           EXIT.usage,
           "name something to change",
-          "The options are --failover-priority, --failover, --sync, --clone-source, --zone and --voting.",
+          "The options are --failover-priority, --failover, --sync, --clone-source, --load-balance, --custom, --zone and --voting.",
         );
       }
       const client = await openClient(ports, options);

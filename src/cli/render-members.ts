@@ -51,6 +51,8 @@ export function renderTags(tags: Omit<MemberDocument["tags"], "failoverPriority"
     tags.isNoSync ? "no-sync" : "",
     tags.isCloneSource ? "clone-source" : "",
     tags.zone === null ? "" : `zone ${tags.zone}`,
+    tags.isNoLoadBalance === true ? "no-load-balance" : "",
+    ...Object.entries(tags.custom ?? {}).map(([name, value]) => `${name}=${value}`),
   ].filter((tag) => tag !== "");
 }
 

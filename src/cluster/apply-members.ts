@@ -4,7 +4,7 @@ import type { LogIndex, MemberId } from "../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse, withMember } from "./applied.ts";
 import { startRemoval, whyNotRemovable } from "./apply-removal.ts";
 import type { Command } from "./command.ts";
-import type { Member, MemberTags } from "./member.ts";
+import { DEFAULT_TAGS, type Member, type MemberTags } from "./member.ts";
 import { line } from "./operation-lines.ts";
 import { beginOperation, isBusy } from "./operations.ts";
 import { votersMaxOf } from "./spec.ts";
@@ -78,7 +78,8 @@ function replaceMember(
     name: `${replaced.name}-${shortId(replaced.id)}`,
     standbyName: replaced.standbyName ?? replaced.name,
   };
-  const joined = take(withMember(state, renamed), token, member);
+  const tags = state.featureLevel >= 6 ? inheritedTags(replaced, member) : member.tags;
+  const joined = take(withMember(state, renamed), token, { ...member, tags });
   const operationId = `replace-${token.id}`;
   return accept(
     startRemoval(joined, command, renamed, operationId),
@@ -90,6 +91,21 @@ function replaceMember(
       operation: operationId,
     }),
   );
+}
+
+/** What the new host's file says wins. A zone belongs to a place, so it stays only with the address. */
+function inheritedTags(replaced: Member, { tags, apiAddress }: Member): MemberTags {
+  const { zone, ...former } = replaced.tags;
+  return {
+    ...former,
+    ...(zone === undefined || apiAddress !== replaced.apiAddress ? {} : { zone }),
+    ...tags,
+    failoverPriority:
+      tags.failoverPriority === DEFAULT_TAGS.failoverPriority
+        ? former.failoverPriority
+        : tags.failoverPriority,
+    isNoFailover: tags.isNoFailover || former.isNoFailover,
+  };
 }
 
 function take(state: ClusterState, token: JoinToken, member: Member): ClusterState {

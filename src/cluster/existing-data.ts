@@ -1,6 +1,7 @@
 /** PostgreSQL data on a member's host that is not the cluster's yet, and whether it can become a standby as it is. */
 import type { Epoch, TimelineId } from "../base/ids.ts";
 import { formatLsn, type Lsn, type Position } from "../base/lsn.ts";
+import type { Balancing } from "./balancing.ts";
 import type { Upstream } from "./managed-settings.ts";
 import type { FoundData } from "./noted-data.ts";
 import type { Ancestor, TimelineEpoch } from "./timelines.ts";
@@ -11,6 +12,8 @@ export interface ExistingData {
   readonly serves: "primary" | "standby" | null;
   /** Another program that starts, stops and promotes this server: `patroni (process 123)`. Null: none that is known. */
   readonly manager: string | null;
+  /** Patroni's tags for load balancers. Absent: none are known. */
+  readonly balancing?: Balancing;
 }
 
 /** The reign that such data is to follow, with the primary's history. */

@@ -64,6 +64,8 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "note-replay-freed", level: 6 },
   { kind: "initialize", field: ["options", "formerSlots"], level: 6 },
   { kind: "ask-password", level: 6 },
+  { kind: "set-member-tags", field: ["tags", "isNoLoadBalance"], level: 6 },
+  { kind: "set-member-tags", field: ["tags", "custom"], level: 6 },
   { kind: "reinitialize-member", field: ["dataId"], level: 6 },
   { kind: "declare", field: ["changes", ...CA_FILE], level: 6 },
   { kind: "change-spec", field: ["declares", ...CA_FILE], level: 6 },

@@ -1,6 +1,7 @@
 import { parseByteSize } from "../base/byte-size.ts";
 import type { MemberId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
+import type { Balancing } from "./balancing.ts";
 import type { Member } from "./member.ts";
 import { type MemberStatus, type PostgresStatus, servedAs } from "./observation.ts";
 import { type ClusterSpec, refusesStaleReads } from "./spec.ts";
@@ -38,14 +39,6 @@ export interface HealthView {
   /** A database cannot be used here that can on the primary (`fitness.ts`). Absent: not so. */
   readonly isUnfit?: true;
   readonly balancing: Balancing;
-}
-
-/** The host's tags for load balancers, from its configuration file. */
-export interface Balancing {
-  /** `no-load-balance`: health checks send readers to other standbys. */
-  readonly isExcluded: boolean;
-  /** The tags in `custom`, for `?tag_NAME=VALUE`. */
-  readonly tags: Readonly<Record<string, string>>;
 }
 
 export type HealthState = ReigningState & { readonly spec: Pick<ClusterSpec, "durability"> };

@@ -91,6 +91,10 @@ export interface MemberTags {
   readonly isCloneSource?: boolean;
   /** What fails together: a rack, a data centre. An empty text in a change removes it. Absent: unknown. */
   readonly zone?: string;
+  /** Health checks send readers to other standbys, as with the tag in the host's file. Absent: only that file counts. */
+  readonly isNoLoadBalance?: boolean;
+  /** For `?tag_NAME=VALUE`, beside those in the host's file. Absent: none. */
+  readonly custom?: Readonly<Record<string, string>>;
 }
 
 /** Valid names of zones. */

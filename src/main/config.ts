@@ -4,8 +4,8 @@ import { DEPTH_MAX, isTooDeep, TOO_DEEP } from "../base/nesting.ts";
 import { plainValue } from "../base/plain-text.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import { shortened } from "../base/shortened.ts";
-import type { Balancing } from "../cluster/health.ts";
-import { CUSTOM_TAG, DEFAULT_TAGS, type MemberTags, ZONE } from "../cluster/member.ts";
+import { type Balancing, parseCustomTags } from "../cluster/balancing.ts";
+import { DEFAULT_TAGS, type MemberTags, ZONE } from "../cluster/member.ts";
 import type { FoundingConfig } from "../founding/founder.ts";
 import { defaultSocketPath } from "../supervisor/supervise.ts";
 import { parseWatchdogMode, WATCHDOG_MODES, type WatchdogMode } from "../supervisor/watchdog.ts";
@@ -468,13 +468,11 @@ function buildTags(reader: Reader): MemberTags {
 }
 
 function buildBalancing(reader: Reader): Balancing {
-  const texts = (reader.text("tags.custom") ?? "").split(/[\s,]+/).filter((text) => text !== "");
-  const tags = texts.map((text) => CUSTOM_TAG.exec(text)?.slice(1) ?? null);
-  if (tags.includes(null))
-    reader.fail("tags.custom", "must be names with values, for instance 'dc=ams, disk=ssd'");
+  const tags = parseCustomTags(reader.text("tags.custom") ?? "");
+  if (tags === null) reader.fail("tags.custom", "must be names with values, for instance 'dc=ams, disk=ssd'");
   return {
     isExcluded: reader.flag("tags.no-load-balance", false),
-    tags: Object.fromEntries(tags.filter((tag) => tag !== null)),
+    tags: tags ?? {},
   };
 }
 

@@ -65,6 +65,7 @@ export async function readExistingServer(
   return extensions.ok ? ok({ ...server, extensions: [...new Set(extensions.value)].sort() }) : extensions;
 }
 
+/** Runs the commands as `postgres`, read-only. @returns the lines of their output. */
 export async function ask(
   binDirectory: string,
   { directory, port }: ExistingSocket,

@@ -54,6 +54,17 @@ export const NO_TLS: HostFacts["tls"] = {
   dataDirectory: "/data",
 };
 
+/** A server that neither sends nor receives WAL. */
+const ALONE: HostFacts["replication"] = {
+  synchronousStandbyNames: "",
+  synchronousCommit: "on",
+  delayMs: 0,
+  receiver: null,
+  port: 5432,
+  senders: [],
+  addresses: [],
+};
+
 export function hostFactsOf(
   server: Result<ExistingServer, string>,
   more: Partial<HostFacts> = {},
@@ -66,7 +77,7 @@ export function hostFactsOf(
     history: server.ok ? historyOf(server.value.isStandby) : null,
     tls: NO_TLS,
     patroni: null,
-    replication: null,
+    replication: server.ok ? ALONE : null,
     former: NO_FORMER_WAYS,
     isGuarded: false,
     lostEnvironment: [],

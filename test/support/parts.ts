@@ -159,6 +159,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
       "delayed-standby",
       "existing-database",
       "former-start",
+      "existing-standbys",
       "from-patroni",
       "from-repmgr",
       "full-disks",

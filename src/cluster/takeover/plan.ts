@@ -2,10 +2,13 @@
 
 import { planCertificates } from "./certificates.ts";
 import { planConsumers } from "./consumers.ts";
+import { planDurability } from "./durability.ts";
+import { planFollowing } from "./following.ts";
 import { planFormerWays } from "./former-ways.ts";
 import type { Takeover } from "./host.ts";
 import { planParameters } from "./parameters.ts";
 import { type PlanPart, sumOf } from "./part.ts";
+import { planPatroni } from "./patroni/plan.ts";
 import { planRoles } from "./roles.ts";
 import { planRules } from "./rules.ts";
 import { planServers } from "./servers.ts";
@@ -23,6 +26,9 @@ const PARTS: readonly ((takeover: Takeover) => PlanPart)[] = [
   planRoles,
   planRules,
   planCertificates,
+  planDurability,
+  planFollowing,
+  planPatroni,
   planSlots,
   planConsumers,
 ];

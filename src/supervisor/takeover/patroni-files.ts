@@ -2,6 +2,7 @@
 import { existsSync, readdirSync, readFileSync, readlinkSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
+import type { ExistingData } from "../../cluster/existing-data.ts";
 import type { PatroniDynamic, PatroniFacts, PatroniLocal } from "../../cluster/takeover/patroni/facts.ts";
 import {
   isSection,
@@ -66,19 +67,20 @@ export function readPatroni(paths: Paths, places: PatroniPlaces = PLACES): Patro
   };
 }
 
-/** For looks that are repeated all the time: nothing is searched once it is known. Null: it is not known. */
-export function knownPatroni(paths: Paths): PatroniLocal | null {
-  if (!hasPatroniFile(paths.dataDirectory)) return null;
+/** For looks that are repeated all the time: nothing is searched once a running Patroni was seen. */
+export function balancingOfPatroni(paths: Paths): Pick<ExistingData, "balancing"> {
+  if (!hasPatroniFile(paths.dataDirectory)) return {};
   const known = remembered(paths);
-  if (known !== null) return known;
-  const local = readPatroni(paths)?.local;
-  return local?.ok === true ? local.value : null;
+  const local = known === null ? readPatroni(paths)?.local : ok(known);
+  if (local?.ok !== true) return {};
+  return { balancing: { isExcluded: local.value.tags.isNoLoadBalance, tags: local.value.tags.custom } };
 }
 
 const copyFileOf = ({ stateDirectory }: Paths) => join(stateDirectory, "patroni.yml");
 const memoryOf = ({ stateDirectory }: Paths) => join(stateDirectory, "patroni.json");
 
-function remembered(paths: Paths): PatroniLocal | null {
+/** What a running Patroni showed at the last look. Null: none was seen. */
+export function remembered(paths: Paths): PatroniLocal | null {
   const read = readJson(memoryOf(paths));
   // Written by `remember`.
   return read.ok && isSection(sectionOf(read.value)["tags"]) ? (read.value as PatroniLocal) : null;
@@ -86,7 +88,12 @@ function remembered(paths: Paths): PatroniLocal | null {
 
 function remember(paths: Paths, local: PatroniLocal): void {
   const text = JSON.stringify(local);
-  if (text !== JSON.stringify(remembered(paths))) writeDurably(memoryOf(paths), text);
+  if (text === JSON.stringify(remembered(paths))) return;
+  try {
+    writeDurably(memoryOf(paths), text);
+  } catch {
+    // A full disk must not end the looks at PostgreSQL. The next one tries again, and a plan that finds no file asks for it.
+  }
 }
 
 /** By the arguments and the environment of a Patroni whose `data_dir` is this directory. */

@@ -187,6 +187,28 @@ describe("replacing a member", () => {
     expect(joined.operations).toMatchObject([{ kind: "remove", memberId: id("m3"), status: "running" }]);
   });
 
+  test("hands its tags on where the new host says nothing, and its zone only to the same address", () => {
+    const tags = { failoverPriority: 5, isNoFailover: true, isNoSync: true, custom: { dc: "ams" } };
+    const tagged = accepted(
+      { ...bound, featureLevel: 6 },
+      { kind: "set-member-tags", memberId: id("m3"), tags: { ...tags, zone: "a" } },
+    );
+    const fresh = member("m7", { data: "none" });
+    const tagsOf = (state: typeof tagged, own: Partial<typeof fresh>) => {
+      const change: Change = {
+        kind: "add-member",
+        member: { ...fresh, name: "m3", ...own },
+        joinTokenId: "j",
+      };
+      return memberById(accepted(state, change), id("m7"))?.tags;
+    };
+    expect(tagsOf(tagged, {})).toEqual(tags);
+    expect(tagsOf(tagged, { apiAddress: member("m3").apiAddress })).toEqual({ ...tags, zone: "a" });
+    const own = { failoverPriority: 9, zone: "b" };
+    expect(tagsOf(tagged, { tags: { ...fresh.tags, ...own } })).toEqual({ ...tags, ...own });
+    expect(tagsOf({ ...tagged, featureLevel: 5 }, {})).toEqual(fresh.tags);
+  });
+
   // Two walreceivers of one name would both be counted: a commit could be acknowledged by nobody who pledges.
   test("never lets two PostgreSQLs receive WAL under one name", () => {
     const joined = accepted(bound, join("m3", "m7"));

@@ -39,6 +39,8 @@ export interface PatroniLocal {
   /** Its path, or the variable that held it. */
   readonly source: string;
   readonly name: string | null;
+  /** Of `restapi.listen`. Null: the file does not say. */
+  readonly apiPort: number | null;
   readonly tags: PatroniTags;
   readonly features: readonly PatroniFeature[];
 }

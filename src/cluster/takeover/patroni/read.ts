@@ -9,6 +9,7 @@ export function sectionOf(value: unknown): Section {
   return isSection(value) ? value : {};
 }
 
+/** Whether it is a map of names to values. */
 export function isSection(value: unknown): value is Section {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
@@ -48,6 +49,7 @@ export function readLocal(document: Section, source: string): PatroniLocal {
   return {
     source,
     name: textOf(document["name"] ?? sectionOf(document["postgresql"])["name"]),
+    apiPort: integerOf(/:(\d+)$/.exec(textOf(sectionOf(document["restapi"])["listen"]) ?? "")?.[1]),
     tags: tagsOf(tags),
     features: [
       ...featuresOfPostgres(document),

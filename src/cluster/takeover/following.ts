@@ -1,0 +1,88 @@
+/** Standbys that follow another standby, or replay late, go on doing so. */
+import { formatDuration } from "../../base/duration.ts";
+import { delayOf } from "../delays.ts";
+import { restoreCommandOf } from "../parameters.ts";
+import { type ClusterSpec, replicationWithoutDefaults } from "../spec.ts";
+import { upstreamChoice, whyNotUpstreams } from "../upstreams.ts";
+import { serverOn, standbyHosts, type Takeover, type TakeoverHost } from "./host.ts";
+import type { PlanPart } from "./part.ts";
+import { feederOf } from "./streams.ts";
+
+/** What the cluster has for a member already stays. */
+export function planFollowing(takeover: Takeover): PlanPart {
+  const { state, primary } = takeover;
+  const standbys = standbyHosts(takeover);
+  const hosts = [primary, ...standbys];
+  const delays = standbys.flatMap(({ member: { name }, facts }) => {
+    const ms = facts.replication?.delayMs ?? 0;
+    return ms === 0 || delayOf(state.spec, name) !== null ? [] : [[name, { ms }] as const];
+  });
+  const upstreams = hosts.flatMap((host) => {
+    const { name } = host.member;
+    const upstream = namedByPatroni(host, hosts) ?? feederOf(host, standbys);
+    const isNew = upstream !== null && upstreamChoice(state.spec, name) === null;
+    return isNew ? [[name, upstream.member.name] as const] : [];
+  });
+  const adopt = (spec: ClusterSpec): ClusterSpec => {
+    const replication = replicationWithoutDefaults({
+      ...spec.replication,
+      delays: { ...spec.replication?.delays, ...Object.fromEntries(delays) },
+      upstreams: { ...spec.replication?.upstreams, ...Object.fromEntries(upstreams) },
+    });
+    return replication === null ? spec : { ...spec, replication };
+  };
+  const spec = adopt(state.spec);
+  const whyNoCascade = whyNotUpstreams({ ...state, spec }, spec.replication?.upstreams ?? {});
+  return {
+    warnings: [
+      ...delays.map(
+        ([name, { ms }]) =>
+          `${name} goes on replaying ${formatDuration(ms)} late (recovery_min_apply_delay). It reads WAL from the archive then, and is never promoted.`,
+      ),
+      ...upstreams.map(([name, upstream]) => `As a standby, ${name} goes on following ${upstream}.`),
+      ...standbys.flatMap((host) => unknownOf(host, hosts, spec)),
+    ],
+    obstacles: [
+      ...(hasRestoreCommand(takeover)
+        ? []
+        : delays.map(
+            ([name]) =>
+              `${name} replays WAL late, and as a member reads it from the archive. Give the servers an archive_command and a restore_command (docs/backup-and-restore.md), or reset its recovery_min_apply_delay.`,
+          )),
+      ...(whyNoCascade === null
+        ? []
+        : [
+            `The standbys cannot follow each other as now: ${whyNoCascade}. Have them follow the primary first (primary_conninfo, or Patroni's tag replicatefrom).`,
+          ]),
+    ],
+    spec: adopt,
+  };
+}
+
+/** Patroni passes over a tag that names no other member. */
+function namedByPatroni(host: TakeoverHost, hosts: readonly TakeoverHost[]): TakeoverHost | null {
+  const local = host.facts.patroni?.local;
+  const name = local?.ok === true ? local.value.tags.replicateFrom : null;
+  return hosts.find((each) => name !== null && each !== host && each.facts.patroni?.name === name) ?? null;
+}
+
+function unknownOf(host: TakeoverHost, hosts: readonly TakeoverHost[], spec: ClusterSpec): readonly string[] {
+  const { name } = host.member;
+  const { replication } = host.facts;
+  if (replication === null)
+    return [
+      `The server on ${name} was not read, so a recovery_min_apply_delay or a cascade does not come along. If it has one, start it and look again.`,
+    ];
+  const { receiver } = replication;
+  return receiver === null || feederOf(host, hosts) !== null || upstreamChoice(spec, name) !== null
+    ? []
+    : [
+        `${name} streams from ${receiver.host}:${receiver.port}, which was not recognized as a member's server. It will follow the primary.`,
+      ];
+}
+
+function hasRestoreCommand({ state, primary, others }: Takeover): boolean {
+  const has = (host: TakeoverHost) =>
+    serverOn(host)?.settings.some(({ name, value }) => name === "restore_command" && value !== "");
+  return restoreCommandOf(state.spec) !== "" || [primary, ...others].some(has);
+}

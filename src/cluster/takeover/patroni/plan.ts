@@ -1,0 +1,133 @@
+/** Patroni's tags become the members'. What else it was told, and guacamole is not, is named. */
+import { DEFAULT_TAGS, type MemberTags } from "../../member.ts";
+import { standbyHosts, type Takeover, type TakeoverHost } from "../host.ts";
+import type { PlanPart } from "../part.ts";
+import type { PatroniFeature, PatroniLocal, PatroniTags } from "./facts.ts";
+
+/** The ends of sentences that begin with the feature's name. */
+const FEATURES: Readonly<Record<PatroniFeature, string>> = {
+  callbacks:
+    "run no more. Put the program of on_role_change into guacamole.toml ([hooks] on-role-change, with the same arguments), and restart guacamole; the others have no counterpart",
+  pre_promote: "runs no more: a former primary is fenced without a script",
+  before_stop: "runs no more; [hooks] before-switchover in guacamole.toml runs before a switchover",
+  watchdog: "is not used unless guacamole.toml has [watchdog], and only with async",
+  failsafe_mode: "has no counterpart: without a majority a primary goes on with quorum, and stops with async",
+  check_timeline: "has no counterpart: timelines are always compared",
+  create_replica_methods: "are not used: a standby is cloned from a member",
+  maximum_lag_on_syncnode: "has no counterpart: whichever standbys answer first acknowledge a commit",
+  nostream: "has no counterpart: the standby will stream",
+  sync_priority: "has no counterpart: whichever standbys answer first acknowledge a commit",
+  primary_start_timeout: "does not come along: 'guacamole topology set --on-crash restart --restart-max 20s'",
+  ttl: "and its other times do not come along: a failover begins after about a second. Between sites: 'guacamole topology set --timing wan'",
+  "restapi.certfile":
+    "has load balancers ask over TLS, and health-listen answers without. Point their checks at guacamole before Patroni stops (docs/connect.md)",
+  "settings by role": "(parameters_primary, pg_hba_replica, …) do not follow a change of the primary",
+  citus: "is not supported: nobody would tell the coordinator of a failover. Keep this cluster with Patroni",
+  standby_cluster:
+    "has no counterpart. Promote the cluster first: remove that section with 'patronictl edit-config'",
+};
+
+const IN_THE_WAY: readonly PatroniFeature[] = ["citus", "standby_cluster"];
+
+/** Its durability is in `durability.ts`, its cascades are in `following.ts`. */
+export function planPatroni(takeover: Takeover): PlanPart {
+  const { primary } = takeover;
+  const hosts = [primary, ...standbyHosts(takeover)];
+  const read = hosts.flatMap((host) => {
+    const local = host.facts.patroni?.local;
+    return local?.ok === true ? [{ member: host.member, local: local.value }] : [];
+  });
+  const hasPriorities = read.some(({ local }) => local.tags.failoverPriority !== null);
+  const tagged = read.map((each) => ({
+    ...each,
+    tags: tagsToAdd(each.member.tags, each.local.tags, hasPriorities),
+  }));
+  const dynamic = primary.facts.patroni?.dynamic;
+  const features = (isInTheWay: boolean) =>
+    (Object.keys(FEATURES) as PatroniFeature[])
+      .filter((feature) => IN_THE_WAY.includes(feature) === isInTheWay)
+      .flatMap((feature) => {
+        const names = read.flatMap(({ member, local }) =>
+          local.features.includes(feature) ? member.name : [],
+        );
+        const isOfAll = dynamic?.ok === true && dynamic.value.features.includes(feature);
+        const where = isOfAll ? "" : `On ${names.join(", ")}: `;
+        return isOfAll || names.length > 0 ? [`${where}Patroni's ${feature} ${FEATURES[feature]}.`] : [];
+      });
+  const isAnyLeft = takeover.others.some(({ member }) => {
+    const added = tagged.find((each) => each.member === member)?.tags;
+    return !{ ...member.tags, ...added }.isNoFailover;
+  });
+  return {
+    changes: tagged.flatMap(({ member, local, tags }) => {
+      const [before, after] = [describe(member.tags), describe({ ...member.tags, ...tags })];
+      const why = `Patroni's, from ${local.source}`;
+      return before === after ? [] : [{ member: member.name, subject: "tags", before, after, why }];
+    }),
+    warnings: [
+      ...read.flatMap(({ member, local }) => lostTags(member.name, member.tags, local)),
+      ...(read.length === 0 || isAnyLeft || takeover.others.length === 0
+        ? []
+        : ["Every standby has the tag no-failover, so none is ever promoted."]),
+      ...features(false),
+    ],
+    obstacles: [...hosts.flatMap(unread), ...features(true)],
+    tags: tagged.flatMap(({ member, tags }) =>
+      Object.keys(tags).length === 0 ? [] : [{ memberId: member.id, tags }],
+    ),
+  };
+}
+
+/** What an operator has given the member already stays. */
+function tagsToAdd(own: MemberTags, theirs: PatroniTags, hasPriorities: boolean): Partial<MemberTags> {
+  // A member without the tag has 1 in Patroni, and 0 here.
+  const failoverPriority = theirs.failoverPriority ?? 1;
+  const takesPriority =
+    hasPriorities && !theirs.isNoFailover && own.failoverPriority === DEFAULT_TAGS.failoverPriority;
+  const hasNew = Object.keys(theirs.custom).some((name) => !Object.hasOwn(own.custom ?? {}, name));
+  return {
+    ...(takesPriority ? { failoverPriority } : {}),
+    ...(theirs.isNoFailover && !own.isNoFailover ? { isNoFailover: true } : {}),
+    ...(theirs.isNoSync && own.isNoSync !== true ? { isNoSync: true } : {}),
+    ...(theirs.isCloneFrom && own.isCloneSource !== true ? { isCloneSource: true } : {}),
+    ...(theirs.isNoLoadBalance && own.isNoLoadBalance !== true ? { isNoLoadBalance: true } : {}),
+    ...(hasNew ? { custom: { ...theirs.custom, ...own.custom } } : {}),
+  };
+}
+
+function lostTags(name: string, own: MemberTags, { tags }: PatroniLocal): readonly string[] {
+  const { failoverPriority, unusable } = tags;
+  const isOverruled = failoverPriority !== null && ![0, failoverPriority].includes(own.failoverPriority);
+  return [
+    ...(isOverruled
+      ? [`${name} keeps its failover-priority ${own.failoverPriority}; Patroni's is ${failoverPriority}.`]
+      : []),
+    ...(unusable.length === 0
+      ? []
+      : [
+          `On ${name}: Patroni's tags ${unusable.join(", ")} do not come along. Names and values have 1 to 60 letters, digits, dots, dashes or underscores here.`,
+        ]),
+  ];
+}
+
+function unread({ member: { name }, facts: { patroni } }: TakeoverHost): readonly string[] {
+  if (patroni === null || patroni.local.ok) return [];
+  return [
+    `Patroni has managed the data on ${name}, and its tags are not known: ${patroni.local.error}. On that host, copy patroni.yml to ${patroni.copyFile}, readable by PostgreSQL's system user. Its section 'tags' is enough, and an empty file says that there are none.`,
+  ];
+}
+
+function describe(tags: MemberTags): string {
+  const set = [
+    tags.isNoFailover ? "no-failover" : "",
+    tags.failoverPriority === DEFAULT_TAGS.failoverPriority
+      ? ""
+      : `failover-priority ${tags.failoverPriority}`,
+    tags.isNoSync === true ? "no-sync" : "",
+    tags.isCloneSource === true ? "clone-source" : "",
+    tags.isNoLoadBalance === true ? "no-load-balance" : "",
+    tags.zone === undefined ? "" : `zone ${tags.zone}`,
+    ...Object.entries(tags.custom ?? {}).map(([name, value]) => `${name}=${value}`),
+  ].filter((tag) => tag !== "");
+  return set.length === 0 ? "none" : set.join(", ");
+}
