@@ -5,6 +5,7 @@ import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import type { HealthPlace, PortCertificate } from "../cluster/health-notice.ts";
 import type { Origin } from "./access.ts";
+import { AwaitedPort, type PortClaim } from "./awaited-port.ts";
 import type { Api } from "./create-api.ts";
 import { CLUSTER_SERVER_NAME } from "./credential.ts";
 import type { ShownCertificate } from "./shown-certificate.ts";
@@ -22,6 +23,8 @@ export interface ListenOptions {
   readonly tcp: { readonly hostname: string; readonly port: number; readonly tls: TlsMaterial } | null;
   /** Health checks without TLS. Null or absent: no such port. */
   readonly health?: { readonly hostname: string; readonly port: number } | null;
+  /** That port is another program's for now. Absent: it is opened at once. */
+  readonly healthClaim?: PortClaim;
   readonly unixPath: string;
   /** Ports on which the supervisor answers while this member does not run. Absent: none. */
   readonly shared?: SharedPorts;
@@ -79,24 +82,29 @@ const NOT_SHARED: SharedPorts = { ports: [], open: (open) => open(), free: async
 export async function listenApi(api: Api, options: ListenOptions): Promise<Result<ApiListener, string>> {
   const local = await listenUnix(api, options.unixPath);
   if (!local.ok) return local;
-  const { tcp, health = null, shared = NOT_SHARED } = options;
-  const inClear =
-    health === null
-      ? ok(null)
-      : await listenFirst({ ...health, key: "health-listen" }, shared, () =>
-          shared.open(() => listenInClear(api, health.hostname, health.port)),
-        );
+  const { tcp, health = null, healthClaim, shared = NOT_SHARED } = options;
+  const openHealth = ({ hostname, port }: NonNullable<HealthPlace["plain"]>) =>
+    listenFirst({ hostname, port, key: "health-listen" }, shared, () =>
+      shared.open(() => listenInClear(api, hostname, port)),
+    );
+  const awaited =
+    health === null || healthClaim === undefined
+      ? null
+      : new AwaitedPort(healthClaim, () => openHealth(health));
+  const plain = () => (awaited === null || awaited.isOurs ? health : null);
+  const inClear = health === null || awaited !== null ? ok(null) : await openHealth(health);
   if (!inClear.ok) {
     await local.value.stop();
     return inClear;
   }
   const others: Stoppable = {
     async stop() {
+      await awaited?.stop();
       await inClear.value?.stop(true);
       await local.value.stop();
     },
   };
-  if (tcp === null) return ok(listener(api, null, others, null, health, shared));
+  if (tcp === null) return ok(listener(api, null, others, null, plain, shared));
   const server = await listenFirst({ ...tcp, key: "listen" }, shared, () =>
     shared.open(() => listenTcp(api, tcp.hostname, tcp.port, tcp.tls)),
   );
@@ -104,7 +112,7 @@ export async function listenApi(api: Api, options: ListenOptions): Promise<Resul
     await others.stop();
     return server;
   }
-  return ok(listener(api, server.value, others, tcp, health, shared));
+  return ok(listener(api, server.value, others, tcp, plain, shared));
 }
 
 function listener(
@@ -112,7 +120,7 @@ function listener(
   first: SecureServer | null,
   local: Stoppable,
   tcp: ListenOptions["tcp"],
-  plain: HealthPlace["plain"],
+  plain: () => HealthPlace["plain"],
   shared: SharedPorts,
 ): ApiListener {
   const hostname = tcp?.hostname ?? null;
@@ -125,8 +133,8 @@ function listener(
   return {
     port,
     get place() {
-      if (hostname === null || port === null || shown === null) return { secure: null, plain };
-      return { secure: { hostname, port, certificates: certificatesOf(shown) }, plain };
+      if (hostname === null || port === null || shown === null) return { secure: null, plain: plain() };
+      return { secure: { hostname, port, certificates: certificatesOf(shown) }, plain: plain() };
     },
     async renewTls(tls) {
       if (hostname === null || port === null || isStopped) return ok(undefined);
@@ -267,13 +275,17 @@ export function serveBehind(api: Api, path: string, { address, shown }: Behind):
   return () => server.stop(true);
 }
 
+/** Patroni has the same default port. */
+export const BESIDE_PATRONI =
+  'If it is Patroni, let it run: give [api] listen and advertise the port 8018, and set health-listen = "0.0.0.0:8008" (docs/existing-databases.md)';
+
 type ListenKey = "listen" | "health-listen";
 
 function explainListen(error: unknown, hostname: string, port: number, key: ListenKey): string {
   const variable = `GUACAMOLE_API_${key.replace("-", "_").toUpperCase()}`;
   const code = codeOf(error);
   if (code === "EADDRINUSE") {
-    return `port ${port} on ${hostname} is in use by another program: stop it, or give [api] ${key} in guacamole.toml (${variable}) another port`;
+    return `port ${port} on ${hostname} is in use by another program: stop it, or give [api] ${key} in guacamole.toml (${variable}) another port${key === "listen" && port === 8008 ? `. ${BESIDE_PATRONI}` : ""}`;
   }
   if (code === "EACCES") {
     return `port ${port} needs root: give [api] ${key} in guacamole.toml (${variable}) a port above 1023`;

@@ -38,6 +38,7 @@ import { linkSupervisor, stopForGood, supervisorStart } from "./local-postgres.t
 import { CannotStart, type MemberProcessOptions } from "./member-options.ts";
 import { admitMember, formCluster, joinCluster, refusal } from "./membership.ts";
 import type { OwnCertificateFiles } from "./own-certificate.ts";
+import { awaitsHealthPort, claimOfPatroni } from "./patronis-port.ts";
 import { peerPortProblem } from "./peer-port.ts";
 import { type SyslogForwarder, syslogForwarderOf } from "./syslog-forwarder.ts";
 
@@ -204,6 +205,9 @@ export class MemberProcess {
     const listened = await listenApi(api, {
       tcp: { hostname: listen.host, port: listen.port, tls },
       health: healthListen === null ? null : { hostname: healthListen.host, port: healthListen.port },
+      ...(awaitsHealthPort(config)
+        ? { healthClaim: claimOfPatroni(config, () => this.#plane?.memberLoop.status?.postgres ?? null, log) }
+        : {}),
       unixPath: apiSocketPath(config.dataDir),
       ...(config.postgres === null
         ? {}

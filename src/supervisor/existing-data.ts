@@ -11,6 +11,10 @@ import { closeFormerWays, completeClosing, findFormerWays, prepareClosing } from
 import { managerOf, serviceOf } from "./other-manager.ts";
 import { readPidFile } from "./postmaster.ts";
 import { RequestRefused } from "./refused.ts";
+import { hasPatroniFile } from "./takeover/patroni-files.ts";
+
+const UNDER_PATRONI =
+  ". Patroni writes that file: put the line first into postgresql.pg_hba of patroni.yml on each host, and run 'patronictl reload CLUSTER'; or, where patroni.yml has no such list, into that of 'patronictl edit-config'. Where neither has one, edit the file, and reload";
 
 /** Sessions are ended; what takes time is the last checkpoint. */
 const STOP_MS_MAX = 60_000;
@@ -47,7 +51,7 @@ export class ExistingData {
     if (!read.ok)
       throw new RequestRefused(
         "unavailable",
-        `the running PostgreSQL does not let guacamole in as 'postgres' over its Unix socket: ${read.error}. Its pg_hba.conf needs this line first: local all postgres peer`,
+        `the running PostgreSQL does not let guacamole in as 'postgres' over its Unix socket: ${read.error}. Its pg_hba.conf needs this line first: local all postgres peer${hasPatroniFile(paths.dataDirectory) ? UNDER_PATRONI : ""}`,
       );
     const server = read.value;
     if (Number.parseInt(server.version, 10) !== installation.major)

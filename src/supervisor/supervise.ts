@@ -12,6 +12,7 @@ import { LineFraming } from "./line-framing.ts";
 import { MemberGuard, STAND_IN_VARIABLE, type StartedMember } from "./member-guard.ts";
 import { MemberLines } from "./member-lines.ts";
 import { OrphanUndertaker } from "./orphans.ts";
+import { lookAtExisting } from "./other-manager.ts";
 import { ownUser } from "./own-user.ts";
 import { parseEnvelope, parseNotice } from "./parse-request.ts";
 import { Programs } from "./programs.ts";
@@ -123,7 +124,10 @@ export async function runSupervisor(options: RunSupervisorOptions): Promise<void
   const health = new HealthResponder({
     clock,
     log,
-    known: (server) => supervisor.knownAlone(server),
+    known: (server) => ({
+      ...supervisor.knownAlone(server),
+      existingServes: () => lookAtExisting(paths.dataDirectory, "").serves,
+    }),
     server: () => supervisor.server,
   });
   const { isContainer } = options;

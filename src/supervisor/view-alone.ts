@@ -1,4 +1,5 @@
 import type { Epoch } from "../base/ids.ts";
+import type { ExistingData } from "../cluster/existing-data.ts";
 import { type HealthView, reignsUnderLease } from "../cluster/health.ts";
 import { type PostgresStatus, type Promises, servedAs } from "../cluster/observation.ts";
 import { isWritable } from "../cluster/writable.ts";
@@ -15,6 +16,8 @@ export interface KnownAlone {
   readonly silentMs: number;
   /** Whether a process of PostgreSQL sends WAL still, by its id. */
   readonly isSending: (pid: number) => boolean;
+  /** What a server that is not taken over yet is now. Absent: that is not known. */
+  readonly existingServes?: () => ExistingData["serves"];
 }
 
 /**
@@ -42,8 +45,11 @@ export function viewAlone(told: HealthView, known: KnownAlone): HealthView {
 }
 
 function postgresAlone({ state }: HealthView, told: PostgresStatus, known: KnownAlone): PostgresStatus {
-  // Whether it still runs is not known here.
-  if (told.kind === "foreign") return { kind: "foreign", detail: told.detail };
+  if (told.kind === "foreign") {
+    const { existing, detail } = told;
+    if (existing === undefined || known.existingServes === undefined) return { kind: "foreign", detail };
+    return { ...told, existing: { ...existing, serves: known.existingServes() } };
+  }
   if (told.kind !== "primary" && told.kind !== "standby") return told;
   if (!known.isSameServer) return { kind: "unresponsive", detail: "it ended, and its member is silent" };
   if (told.kind === "standby")

@@ -24,17 +24,31 @@ export function whyNoPatroni(): string | null {
 
 /** Patroni's own: where HAProxy asks who the primary is. */
 export const HEALTH_PORT = 8008;
+export const POSTGRES_PORT = 5432;
+export const PASSWORD = "known-to-patroni";
+const FALL = 3;
+const RISE = 2;
 const ETCD_PORT = 2379;
 const ETCD_PEER_PORT = 2380;
 
+export interface PatroniOptions {
+  /** What `patronictl show-config` shows, beside its section `postgresql`. */
+  readonly dynamic: Readonly<Record<string, unknown>>;
+  /** By the member's name. */
+  readonly tags: Readonly<Record<string, unknown>>;
+}
+
 export class PatroniCluster {
   readonly balancerPort = nextPort();
+  readonly #options: PatroniOptions;
+  #firstRules: readonly string[] = [];
   readonly #cluster: LocalCluster;
   readonly #managers = new Map<string, Bun.Subprocess>();
   readonly #others: Bun.Subprocess[] = [];
 
-  constructor(cluster: LocalCluster) {
+  constructor(cluster: LocalCluster, options: PatroniOptions) {
     this.#cluster = cluster;
+    this.#options = options;
     remember(this);
   }
 
@@ -43,8 +57,8 @@ export class PatroniCluster {
     const { members, root } = this.#cluster;
     for (const member of members) this.#others.push(this.#spawn(member, "etcd", this.#etcd(member)));
     for (const member of members) {
-      writeFileSync(configOf(member), JSON.stringify(this.#configuration(member), null, 2));
-      this.#managers.set(member.name, this.#spawn(member, "patroni", [PROGRAMS.patroni, configOf(member)]));
+      this.#configure(member);
+      this.startManager(member);
     }
     await this.#cluster.until("Patroni's standbys run", 0, async () => {
       const seen = await this.#members();
@@ -68,14 +82,42 @@ export class PatroniCluster {
     return this.#cluster.member(leader?.name ?? "");
   }
 
-  /** As `patronictl pause --wait`. */
-  async pause(): Promise<void> {
+  /** `patronictl` with these words, on the first host. */
+  control(...words: readonly string[]): void {
     const [first] = this.#cluster.members;
     if (first === undefined) throw new Error("a cluster has members");
-    const run = Bun.spawnSync([...first.host.enter, "patronictl", "-c", configOf(first), "pause", "--wait"], {
+    const run = Bun.spawnSync([...first.host.enter, "patronictl", "-c", configOf(first), ...words], {
       env: { ...bareEnvironment(), LC_ALL: "C.UTF-8" },
     });
     if (!run.success) throw new Error(`patronictl: ${run.stderr.toString()}${run.stdout.toString()}`);
+  }
+
+  /** Puts a line first into `postgresql.pg_hba` of each patroni.yml. */
+  putRuleFirst(rule: string): void {
+    this.#firstRules = [rule];
+    for (const member of this.#cluster.members) this.#configure(member);
+  }
+
+  /** As `systemctl start patroni`. */
+  startManager(member: LocalMember): void {
+    this.#managers.set(member.name, this.#spawn(member, "patroni", [PROGRAMS.patroni, configOf(member)]));
+  }
+
+  /** How often HAProxy has taken this server out, and ended its sessions. */
+  async timesDown({ name }: LocalMember): Promise<number> {
+    return Number((await this.#statistics("orders", name))["chkdown"]);
+  }
+
+  /** Until a server has passed as many checks in a row as would take it out. They are those of a second backend, which has no sessions. */
+  async untilChecked({ name }: LocalMember): Promise<void> {
+    for (let passed = 0; passed < FALL; passed += RISE) {
+      await this.#tellBalancer(`set server twin/${name} health down`);
+      await this.#cluster.until(
+        `HAProxy takes ${name} for the primary`,
+        0,
+        async () => (await this.#statistics("twin", name))["status"] === "UP",
+      );
+    }
   }
 
   /** As `systemctl stop patroni`. */
@@ -91,6 +133,35 @@ export class PatroniCluster {
       await each.exited;
     }
     removed(this);
+  }
+
+  #configure(member: LocalMember): void {
+    writeFileSync(configOf(member), JSON.stringify(this.#configuration(member), null, 2));
+  }
+
+  async #statistics(backend: string, server: string): Promise<Readonly<Record<string, string | undefined>>> {
+    const [names = [], ...rows] = (await this.#tellBalancer("show stat"))
+      .split("\n")
+      .map((line) => line.split(","));
+    const row = rows.find(([first, second]) => first === backend && second === server) ?? [];
+    return Object.fromEntries(names.map((name, at) => [name, row[at]]));
+  }
+
+  async #tellBalancer(command: string): Promise<string> {
+    const { promise, resolve, reject } = Promise.withResolvers<string>();
+    let answer = "";
+    await Bun.connect({
+      unix: join(this.#cluster.root, "haproxy.sock"),
+      socket: {
+        open: (socket) => void socket.write(`${command}\n`),
+        data(_socket, bytes) {
+          answer += bytes.toString();
+        },
+        close: () => resolve(answer),
+        error: (_socket, error) => reject(error),
+      },
+    });
+    return promise;
   }
 
   async #members(): Promise<readonly { name: string; role: string; state: string; lag?: number | string }[]> {
@@ -147,17 +218,20 @@ export class PatroniCluster {
     socketDirectory,
     postgresPort,
   }: LocalMember): unknown {
-    const login = (username: string) => ({ username, password: "known-to-patroni" });
+    const login = (username: string) => ({ username, password: PASSWORD });
     return {
       scope: "orders",
       name,
+      tags: this.#options.tags[name] ?? {},
       restapi: {
-        listen: `${host.address}:${HEALTH_PORT}`,
+        listen: `0.0.0.0:${HEALTH_PORT}`,
         connect_address: `${host.address}:${HEALTH_PORT}`,
       },
       etcd3: { hosts: this.#cluster.members.map((each) => `${each.host.address}:${ETCD_PORT}`) },
       bootstrap: {
         dcs: {
+          loop_wait: 2,
+          ...this.#options.dynamic,
           postgresql: {
             use_pg_rewind: true,
             use_slots: true,
@@ -167,7 +241,7 @@ export class PatroniCluster {
         initdb: ["data-checksums", { encoding: "UTF8" }, { locale: "C" }],
       },
       postgresql: {
-        listen: `${host.address}:${postgresPort}`,
+        listen: `0.0.0.0:${postgresPort}`,
         connect_address: `${host.address}:${postgresPort}`,
         data_dir: dataDirectory,
         bin_dir: this.#cluster.binDirectory,
@@ -179,7 +253,7 @@ export class PatroniCluster {
         },
         parameters: { unix_socket_directories: socketDirectory },
         pg_hba: [
-          "local all postgres peer",
+          ...this.#firstRules,
           "host all all 0.0.0.0/0 scram-sha-256",
           "host replication replicator 0.0.0.0/0 scram-sha-256",
         ],
@@ -193,7 +267,14 @@ export class PatroniCluster {
       ({ name, host, postgresPort }) =>
         `    server ${name} ${host.address}:${postgresPort} maxconn 100 check port ${HEALTH_PORT}`,
     );
-    return `defaults
+    const checked = `    option httpchk
+    http-check expect status 200
+    default-server inter 3s fall ${FALL} rise ${RISE} on-marked-down shutdown-sessions
+${servers.join("\n")}`;
+    return `global
+    stats socket ${join(this.#cluster.root, "haproxy.sock")} level admin
+
+defaults
     mode tcp
     retries 2
     timeout client 30m
@@ -203,10 +284,10 @@ export class PatroniCluster {
 
 listen orders
     bind 127.0.0.1:${this.balancerPort}
-    option httpchk
-    http-check expect status 200
-    default-server inter 3s fall 3 rise 2 on-marked-down shutdown-sessions
-${servers.join("\n")}
+${checked}
+
+backend twin
+${checked}
 `;
   }
 }

@@ -1,18 +1,21 @@
 import { lookup } from "node:dns/promises";
+import { BESIDE_PATRONI } from "../../api/listen-api.ts";
 import type { HostFinding } from "../../cli/host-finding.ts";
 import { allPostgresIn, directoryId } from "../../postgres/own-processes.ts";
 import { apiSocketPath, type MemberConfig } from "../config.ts";
 import { formatHostPort, type HostPort, parseHostPort } from "../host-port.ts";
+import { awaitsHealthPort, isPatronisHost } from "../patronis-port.ts";
 import { tryPort } from "../try-port.ts";
 
 /** Whether the member and its PostgreSQL could listen where they are told to. */
 export async function examinePorts(config: MemberConfig): Promise<readonly HostFinding[]> {
   const { api, peer, postgres, certificateListen, healthListen, dataDir } = config;
+  const isAwaited = awaitsHealthPort(config);
   const ofMember: readonly (readonly [string, HostPort | null])[] = [
     ["api.listen", api.listen],
     ["peer.listen", peer.listen],
     ["api.certificate-listen", certificateListen],
-    ["api.health-listen", healthListen],
+    ["api.health-listen", isAwaited ? null : healthListen],
   ];
   // Whoever runs here already has them.
   const isMemberUp = await answers(apiSocketPath(dataDir));
@@ -23,15 +26,25 @@ export async function examinePorts(config: MemberConfig): Promise<readonly HostF
   ].flatMap(([key, listen]) => (listen === null ? [] : [{ key, listen }]));
   const tried = wanted.map((each) => ({ ...each, why: whyNotListen(each.listen) }));
   const subject = "ports";
+  const hintFor = (key: string) =>
+    key === "api.listen" && isPatronisHost(config) ? `${BESIDE_PATRONI}.` : null;
   const wrong = tried.flatMap(({ key, listen, why }): HostFinding[] =>
     why === null
       ? []
-      : [{ subject, state: "wrong", detail: `${formatHostPort(listen)} (${key}) ${why}`, hint: null }],
+      : [
+          {
+            subject,
+            state: "wrong",
+            detail: `${formatHostPort(listen)} (${key}) ${why}`,
+            hint: hintFor(key),
+          },
+        ],
   );
   if (wrong.length > 0) return wrong;
   const running = [
     ...(isMemberUp ? [`guacamole uses ${portsOf(ofMember.map(([, listen]) => listen))}`] : []),
     ...(isPostgresUp ? [`PostgreSQL uses ${portsOf([postgres.listen])}`] : []),
+    ...(isAwaited ? [`${portsOf([healthListen])} is opened once Patroni is paused and has ended`] : []),
   ];
   const ports = portsOf(wanted.map(({ listen }) => listen));
   const detail = [...running, ...(ports === "" ? [] : [`free: ${ports}`])].join("; ");
