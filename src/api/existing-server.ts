@@ -1,10 +1,10 @@
 /** The first steps of a takeover of a running PostgreSQL: all hosts are asked, and what the plan adopts is committed. */
 import { isSameJson } from "../base/json-hash.ts";
-import { err } from "../base/result.ts";
 import type { Member } from "../cluster/member.ts";
 import { parametersOf } from "../cluster/parameters.ts";
 import type { ClusterSpec } from "../cluster/spec.ts";
-import type { Takeover, TakeoverChoices, TakeoverHost } from "../cluster/takeover/host.ts";
+import { tablespaceDirectories } from "../cluster/takeover/equipment.ts";
+import type { HostFacts, Takeover, TakeoverChoices, TakeoverHost } from "../cluster/takeover/host.ts";
 import { planTakeover, type TakeoverPlan } from "../cluster/takeover/plan.ts";
 import { changeSpec } from "./change-spec.ts";
 import { readSnapshot, statusOf } from "./cluster-snapshot.ts";
@@ -24,24 +24,28 @@ export async function lookAtHosts(
   member: Member,
   choices: TakeoverChoices,
 ): Promise<{ readonly takeover: Takeover; readonly silent: readonly string[] }> {
-  const members = readSnapshot(ports).state.members.filter(({ kind }) => kind === "data");
-  const answers = await Promise.all(members.map(({ id }) => ports.hostFacts(id)));
-  const snapshot = readSnapshot(ports);
-  const hosts: TakeoverHost[] = [];
-  const silent: string[] = [];
-  members.forEach((each, at) => {
-    const answer = answers[at] ?? err("it was not asked");
-    if (!answer.ok && each.id === member.id) throw notTakenOver(member, answer.error);
-    const postgres = statusOf(snapshot, each.id)?.postgres;
-    const data = postgres?.kind === "foreign" ? postgres.existing : null;
-    if (answer.ok) hosts.push({ member: each, data, facts: answer.value });
-    else silent.push(`${each.name} does not say what is on its host: ${answer.error}. Repair or remove it.`);
-  });
-  const primary = hosts.find((host) => host.member.id === member.id);
-  if (primary === undefined) throw notTakenOver(member, "this member has no PostgreSQL");
-  const { server } = primary.facts;
+  const own = await ports.hostFacts(member.id, []);
+  if (!own.ok) throw notTakenOver(member, own.error);
+  const { server } = own.value;
   if (!server.ok) throw notTakenOver(member, server.error);
-  const others = hosts.filter((host) => host !== primary);
+  const directories = tablespaceDirectories(server.value);
+  const answers = await Promise.all(
+    readSnapshot(ports)
+      .state.members.filter(({ id, kind }) => kind === "data" && id !== member.id)
+      .map(async (other) => ({ other, answer: await ports.hostFacts(other.id, directories) })),
+  );
+  const snapshot = readSnapshot(ports);
+  const hostOf = (each: Member, facts: HostFacts): TakeoverHost => {
+    const postgres = statusOf(snapshot, each.id)?.postgres;
+    return { member: each, data: postgres?.kind === "foreign" ? postgres.existing : null, facts };
+  };
+  const others = answers.flatMap(({ other, answer }) => (answer.ok ? [hostOf(other, answer.value)] : []));
+  const silent = answers.flatMap(({ other, answer }) =>
+    answer.ok
+      ? []
+      : [`${other.name} does not say what is on its host: ${answer.error}. Repair or remove it.`],
+  );
+  const primary = hostOf(member, own.value);
   return { takeover: { state: snapshot.state, primary, server: server.value, others, choices }, silent };
 }
 

@@ -81,8 +81,8 @@ export interface ApiPorts {
   unloggedTables(memberId: MemberId): Promise<Result<UnloggedTables, string>>;
   /** The hardware of a member's host. The error says why it is unknown. */
   machine(memberId: MemberId): Promise<Result<MachineFacts, string>>;
-  /** What a member's host says for the plan of a takeover. The error says why it is unknown. */
-  hostFacts(memberId: MemberId): Promise<Result<HostFacts, string>>;
+  /** What a member's host says for the plan of a takeover, also of these directories. The error says why it is unknown. */
+  hostFacts(memberId: MemberId, directories: readonly string[]): Promise<Result<HostFacts, string>>;
   /** Keeps a member's PostgreSQL from being started as before its takeover. The error says what stays open. */
   closeFormerWays(memberId: MemberId): Promise<Result<unknown, string>>;
   /** Reloads a member's PostgreSQL. The error says why that was not possible. */

@@ -99,7 +99,7 @@ export function apiPorts(
     unloggedTables: (of) => call(of, UNLOGGED_TABLES, null),
     machine: (of) => call(of, DESCRIBE_MACHINE, null),
     closeFormerWays: (on) => call(on, CLOSE_FORMER_WAYS, null),
-    hostFacts: (of) => call(of, DESCRIBE_HOST, null),
+    hostFacts: (of, directories) => call(of, DESCRIBE_HOST, { directories }),
     reload: async (on) => {
       const answer = await call(on, RELOAD, null);
       return answer.ok ? ok(null) : answer;

@@ -132,11 +132,15 @@ export const DESCRIBE_MACHINE: MemberCall<null, MachineFacts> = {
 };
 
 /** For the plan of a takeover. */
-export const DESCRIBE_HOST: MemberCall<null, HostFacts> = {
+export const DESCRIBE_HOST: MemberCall<{ readonly directories: readonly string[] }, HostFacts> = {
   method: "describe-host",
   deadlineMs: 20_000,
-  answer: async (called) => {
-    const { host } = await askSupervisor(called, { kind: "describe-host" }, DESCRIBE_HOST.deadlineMs);
+  answer: async (called, { directories }) => {
+    const { host } = await askSupervisor(
+      called,
+      { kind: "describe-host", directories },
+      DESCRIBE_HOST.deadlineMs,
+    );
     if (host === undefined) throw new Error("its supervisor runs an older release");
     return called.ownSettings === null ? host : { ...host, own: called.ownSettings() };
   },

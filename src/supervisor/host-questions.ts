@@ -72,7 +72,7 @@ export class HostQuestions {
       case "describe-existing":
         return { existing: await existing.describe() };
       case "describe-host":
-        return { host: await readHostFacts(existing, this.#options) };
+        return { host: await readHostFacts(existing, this.#options, request.directories) };
       case "list-local-access":
         if (request.told.length > 0) moveTold(paths.localAccessDirectory, new Set(request.told));
         return { localAccess: readTrace(paths.localAccessDirectory) };

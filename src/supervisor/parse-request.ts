@@ -84,12 +84,13 @@ function parseRequest(fields: Fields): SupervisorRequest {
     case "hand-over":
     case "describe-machine":
     case "describe-existing":
-    case "describe-host":
     case "list-shared-ports":
     case "list-inherited-wal":
     case "list-unarchived-wal":
     case "forget-restore":
       return { kind };
+    case "describe-host":
+      return { kind, directories: texts(fields["directories"], "directories") };
     case "try-upstream":
       return { kind, source: upstream(fields["source"], "source") };
     case "note-archive": {

@@ -96,7 +96,7 @@ export type SupervisorRequest =
   /** What the PostgreSQL that ran here before guacamole says of itself: the answer has `existing`. */
   | { readonly kind: "describe-existing" }
   /** All that the plan of a takeover needs to know of this host: the answer has `host`. */
-  | { readonly kind: "describe-host" }
+  | { readonly kind: "describe-host"; readonly directories: readonly string[] }
   /** Closes the former ways to start data that is the cluster's, also beside a running server. Refused with what stays open. */
   | { readonly kind: "close-former-ways" }
   /** What was kept before rewinds: the answer has `forks`. */

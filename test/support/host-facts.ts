@@ -79,6 +79,7 @@ export function hostFactsOf(
     patroni: null,
     replication: server.ok ? ALONE : null,
     former: NO_FORMER_WAYS,
+    equipment: { extensions: null, closedDirectories: [] },
     isGuarded: false,
     lostEnvironment: [],
     ...more,

@@ -30,10 +30,19 @@ export interface HostFacts {
   readonly former: FormerWays;
   /** Its data starts only under guacamole already. */
   readonly isGuarded: boolean;
+  readonly equipment: Equipment;
   /** Names of that server's environment variables which ours would not have as they are. */
   readonly lostEnvironment: readonly string[];
   /** The member adds it to its supervisor's answer. */
   readonly own?: OwnSettings;
+}
+
+/** What a host has for the primary's data. */
+export interface Equipment {
+  /** Those that are installed. Null: not known. */
+  readonly extensions: readonly string[] | null;
+  /** Of the directories that it was asked about, those in which PostgreSQL's system user can make nothing. */
+  readonly closedDirectories: readonly string[];
 }
 
 /** What guacamole sets on a host, by the names of the parameters. */

@@ -3,6 +3,7 @@
 import { planCertificates } from "./certificates.ts";
 import { planConsumers } from "./consumers.ts";
 import { planDurability } from "./durability.ts";
+import { planEquipment } from "./equipment.ts";
 import { planFollowing } from "./following.ts";
 import { planFormerWays } from "./former-ways.ts";
 import type { Takeover } from "./host.ts";
@@ -23,6 +24,7 @@ const PARTS: readonly ((takeover: Takeover) => PlanPart)[] = [
   planFormerWays,
   planParameters,
   planStandbys,
+  planEquipment,
   planRoles,
   planRules,
   planCertificates,

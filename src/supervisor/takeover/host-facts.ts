@@ -5,6 +5,7 @@ import type { ExistingData } from "../existing-data.ts";
 import type { ExistingDataOptions } from "../existing-standby.ts";
 import { RequestRefused } from "../refused.ts";
 import { lostEnvironment } from "./environment.ts";
+import { readEquipment } from "./equipment.ts";
 import { readPatroni } from "./patroni-files.ts";
 import { readReplicationFacts } from "./replication-facts.ts";
 import { readSlotsAndRules } from "./slots-and-rules.ts";
@@ -18,6 +19,7 @@ export async function readHostFacts(
     installation,
     configuration,
   }: Pick<ExistingDataOptions, "paths" | "installation" | "configuration">,
+  directories: readonly string[],
 ): Promise<HostFacts> {
   const server = await existing.describe().then(ok, (error: unknown) => {
     if (error instanceof RequestRefused) return err(error.message);
@@ -26,6 +28,7 @@ export async function readHostFacts(
   return {
     // One on each line.
     server,
+    equipment: await readEquipment(installation.binDirectory, directories),
     isGuarded: isGuarded(paths),
     lostEnvironment: server.ok ? lostEnvironment(paths.dataDirectory) : [],
     ...(await readSlotsAndRules(installation.binDirectory, paths.dataDirectory, server.ok)),

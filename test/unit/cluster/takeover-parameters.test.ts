@@ -1,8 +1,10 @@
 import { describe, expect, test } from "bun:test";
 import type { ExistingParameter } from "../../../src/cluster/existing-server.ts";
+import { planEquipment, tablespaceDirectories } from "../../../src/cluster/takeover/equipment.ts";
 import type { OwnSettings, Takeover } from "../../../src/cluster/takeover/host.ts";
 import { planParameters } from "../../../src/cluster/takeover/parameters.ts";
 import { differingNames } from "../../../src/supervisor/takeover/environment.ts";
+import { readEquipment } from "../../../src/supervisor/takeover/equipment.ts";
 import { setting } from "../../support/host-facts.ts";
 import { takeoverOf } from "../../support/takeover.ts";
 
@@ -108,4 +110,15 @@ test("of the former server's environment only names are told, and only those tha
   ];
   const ours = { HOME: "/b", PATH: "/usr/bin:/bin", SAME: "1" };
   expect(differingNames(theirs.join("\0"), ours)).toEqual(["AWS_KEY", "HOME", "PGPASSFILE"]);
+});
+
+test("a host that lacks an extension, or a place for a tablespace's copy, is an obstacle", async () => {
+  const server = { extensions: ["postgis", "gone"], tablespaces: ["fast (/dev/null/a (b))"] };
+  const directories = tablespaceDirectories(takeoverOf(server).server);
+  const unknown = await readEquipment("/nowhere", directories);
+  const facts = [["postgis"], [], null].map((extensions) => ({ equipment: { ...unknown, extensions } }));
+  expect(planEquipment(takeoverOf(server, [{}, null], facts)).obstacles).toEqual([
+    expect.stringContaining("m2 lacks the extensions postgis,"),
+    expect.stringContaining("m3 cannot keep its copies of the tablespaces in /dev/null/a (b)."),
+  ]);
 });
