@@ -118,13 +118,11 @@ function openUnit(unit: FormerUnit): readonly OpenWay[] {
   const { name, runs, isEnabled, isActive, startedBy } = unit;
   const isManager = runs !== "postgres" && runs !== "debian";
   const starts = `starts ${isManager ? runs : "PostgreSQL"}`;
-  if (isManager && isActive)
-    return [
-      {
-        what: `${name} runs ${runs}`,
-        remedy: `${BEFORE_STOP[runs]}${asRoot(`systemctl disable --now ${pathWord(name)}`)}`,
-      },
-    ];
+  if (isManager && isActive) {
+    // `--now` does not stop a script in /etc/init.d, such as Debian's for repmgrd.
+    const command = `systemctl disable ${pathWord(name)} && systemctl stop ${pathWord(name)}`;
+    return [{ what: `${name} runs ${runs}`, remedy: `${BEFORE_STOP[runs]}${asRoot(command)}` }];
+  }
   // A masked unit has no commands any more, and what runs in it runs on.
   const masked = (what: string) => [{ what, remedy: asRoot(maskCommand(unit)) }];
   if (isActive && unit.restart !== "no") {

@@ -171,7 +171,9 @@ describe("a unit of systemd", () => {
   test("of a stopped Patroni counts while it is enabled and has a configuration", () => {
     const stopped = { ActiveState: "inactive" };
     expect(remedies(`/usr/bin/patroni ${OURS}`, stopped)).toEqual(DISABLE);
-    expect(remedies(`/usr/bin/patroni ${OURS}`, DISABLED)).toEqual(["systemctl disable --now db.service"]);
+    expect(remedies(`/usr/bin/patroni ${OURS}`, DISABLED)).toEqual([
+      "systemctl disable db.service && systemctl stop db.service",
+    ]);
     expect(remedies(`/usr/bin/patroni ${OTHER}`, stopped)).toEqual([]);
     expect(remedies(`/usr/bin/patroni ${ROOT}/missing.yml`, stopped)).toEqual([]);
   });
