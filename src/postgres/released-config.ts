@@ -1,5 +1,6 @@
 import { join } from "node:path";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
+import { ownedSettingsIn, withoutOwnedSettings } from "./auto-conf.ts";
 import type { MemberFiles } from "./conninfo.ts";
 import {
   type ConfigPlaces,
@@ -79,11 +80,17 @@ const OF_FAILOVER: ReadonlySet<string> = new Set([
 export function renderReleasedConf(settings: ManagedSettings, base: string, places: ConfigPlaces): string {
   const line = ([name, value]: readonly [string, string]): string => `${name} = ${quoteSetting(value)}`;
   const owned = ownedSettings({ ...settings, synchronousStandbyNames: null }, places);
+  // Each stands once: whoever edits a line that a later one overrules sees no effect.
+  const later = new Set([
+    ...Object.keys(settings.parameters ?? {}),
+    ...[...owned.keys()].filter((name) => !OF_FAILOVER.has(name)),
+  ]);
+  const inBase = ownedSettingsIn(base, new Set(DEFAULTS.map(([name]) => name)));
   return [
     "# Defaults of guacamole.",
-    ...DEFAULTS.map(line),
+    ...DEFAULTS.filter(([name]) => !later.has(name) && !inBase.includes(name)).map(line),
     "",
-    base.trimEnd(),
+    withoutOwnedSettings(base, later).trimEnd(),
     "",
     "# Configured for the guacamole cluster, the role and the member.",
     ...sortedParameters(settings).map(line),

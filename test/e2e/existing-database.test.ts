@@ -198,6 +198,9 @@ describeLife(
       ).toBe("7MB");
       expect(readFileSync(join(primary.dataDirectory, "pg_hba.conf"), "utf8")).toContain("10.9.0.0/16");
       expect(await life.sql(primary, slots)).toBe("0");
+      expect(
+        await life.sql(primary, "SELECT name FROM pg_file_settings GROUP BY 1 HAVING count(*) > 1"),
+      ).toBe("");
       expect((await release(primary)).stderr).toContain("it is released already");
       for (const { dataDirectory } of life.cluster.members)
         runAs(life, "pg_ctl", "-D", dataDirectory, "stop");
