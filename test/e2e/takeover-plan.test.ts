@@ -182,6 +182,8 @@ describeLife(
         const isParameter = (subject: string) =>
           /^[\w.]+$/.test(subject) && seen.some((each) => each.startsWith(`${subject}|`));
         const unchanged = planned
+          // These depend on the role and the durability, and say so.
+          .filter((change) => !/on a standby|none with async/.test(change.after))
           .map(({ subject }) => subject)
           .filter((each) => isParameter(each) && !differing.includes(each));
         expect({ name, unchanged }).toEqual({ name, unchanged: [] });
