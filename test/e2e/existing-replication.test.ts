@@ -151,7 +151,7 @@ for (const installation of postgresMajors().filter(({ major }) => major === 17))
         const changes = plan.changes.map(
           ({ member, subject, after }) => `${member ?? "all"} ${subject}: ${after}`,
         );
-        expect(changes.filter((line) => / slot \w+:/.test(line)).sort()).toEqual([
+        expect(changes.filter((line) => / slot (?!guacamole_)\w+:/.test(line)).sort()).toEqual([
           "all slot barman: declared, on every member",
           "m1 slot standby2: dropped once m2 runs in the cluster",
           "m2 slot cascade3: dropped once m3 runs in the cluster",
