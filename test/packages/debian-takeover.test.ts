@@ -214,8 +214,8 @@ describeStory(
           );
           expect(released.startCommand).toBe("pg_ctlcluster 15 main start");
           await host.succeed("sh", "-c", released.startCommand);
-          // A released standby still confirms the commits of guacamole's primary.
-          await story.untilWritesGoOn();
+          // Without a majority of the members, the primary's lease ends.
+          if (host !== standbys.at(-1)) await story.untilWritesGoOn();
         }
         const expectDebians = async () => {
           await untilStreaming(story, primary, 2);
