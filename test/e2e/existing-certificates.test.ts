@@ -8,15 +8,8 @@ import { commonNameOf } from "../../src/cluster/common-name.ts";
 import type { LocalMember } from "../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../support/cluster-life.ts";
 import { CompanyCa, type Issued } from "../support/company-ca.ts";
-import {
-  ALL_KEYS,
-  fileOf,
-  logIn,
-  putFiles,
-  runAsPostgres,
-  switchTo,
-  whoIs,
-} from "../support/company-hosts.ts";
+import { ALL_KEYS, fileOf, logIn, putFiles, switchTo, whoIs } from "../support/company-hosts.ts";
+import { runAs } from "../support/old-servers.ts";
 
 const RULES = "local all all trust\nlocal replication all trust\nhostssl all app all cert\n";
 
@@ -35,16 +28,7 @@ function startOldServer(life: ClusterLife, member: LocalMember): void {
   };
   const lines = Object.entries(settings).map(([name, value]) => `${name} = '${value}'\n`);
   appendFileSync(join(member.dataDirectory, "postgresql.conf"), lines.join(""));
-  runAsPostgres(
-    life,
-    "pg_ctl",
-    "-D",
-    member.dataDirectory,
-    "-w",
-    "-l",
-    `${member.dataDirectory}.log`,
-    "start",
-  );
+  runAs(life, "pg_ctl", "-D", member.dataDirectory, "-w", "-l", `${member.dataDirectory}.log`, "start");
 }
 
 async function planOf(life: ClusterLife): Promise<ExistingServerDocument | null> {
@@ -68,12 +52,12 @@ describeLife(
       ca = new CompanyCa(join(m1.directory, "ca"));
       app = ca.issue("app");
       for (const member of life.cluster.members) putFiles(member, ca);
-      runAsPostgres(life, "initdb", "-N", "-D", m1.dataDirectory, "-U", "postgres", "--auth=trust");
+      runAs(life, "initdb", "-N", "-D", m1.dataDirectory, "-U", "postgres", "--auth=trust");
       writeFileSync(join(m1.dataDirectory, "pg_hba.conf"), RULES);
       startOldServer(life, m1);
       await life.sql(m1, "CREATE ROLE app LOGIN");
       const from = ["-h", m1.socketDirectory, "-p", String(m1.postgresPort), "-U", "postgres"];
-      runAsPostgres(life, "pg_basebackup", "-NR", "-D", m2.dataDirectory, "-c", "fast", ...from);
+      runAs(life, "pg_basebackup", "-NR", "-D", m2.dataDirectory, "-c", "fast", ...from);
       startOldServer(life, m2);
       // A standby is compared by a whole page of WAL.
       await life.sql(m1, "CREATE TABLE kept AS SELECT generate_series(1, 1000)");

@@ -1,73 +1,22 @@
 /** A database that ran before guacamole came, laid out as Debian does: taken over with its data, settings, rules and standby. */
 import { expect } from "bun:test";
-import { appendFileSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { appendFileSync, readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
 import type { ExistingServerDocument } from "../../src/api/existing-server-documents.ts";
 import type { Released } from "../../src/cli/released.ts";
 import type { LocalMember } from "../../src/demo/local-cluster.ts";
-import { postgresUser } from "../../src/demo/postgres-user.ts";
-import { type ClusterLife, describeLife, makeCluster } from "../support/cluster-life.ts";
+import { describeLife, makeCluster } from "../support/cluster-life.ts";
+import { configDirectoryOf, runAs, startOldPrimary, startOldStandby } from "../support/old-servers.ts";
 import { guacamole } from "../support/tested-binary.ts";
 
 const RULES =
-  "local all all trust\nlocal replication all trust\nhost all all 127.0.0.1/32 trust\nhost sales app 10.9.0.0/16 scram-sha-256\n";
+  "local all all trust\nhost replication all 127.0.0.1/32 trust\nhost all all 127.0.0.1/32 trust\nhost sales app 10.9.0.0/16 scram-sha-256\n";
 
-/** As the system user of the members' PostgreSQL. */
-function runAs(life: ClusterLife, program: string, ...args: readonly string[]): string {
-  const { uid, gid } = postgresUser();
-  const identity = process.getuid?.() === 0 ? { uid, gid } : {};
-  const run = Bun.spawnSync([join(life.binDirectory, program), ...args], {
-    ...identity,
-    cwd: "/",
-    env: { ...process.env, LC_ALL: "C" },
-  });
-  if (!run.success) throw new Error(`${program} failed: ${run.stderr.toString()}${run.stdout.toString()}`);
-  return run.stdout.toString().trim();
-}
-
-const configDirectoryOf = (member: LocalMember) => join(dirname(member.dataDirectory), "etc");
-
-/** Its configuration lies outside the data directory, and one setting stands on the command line only. */
-function startOldServer(life: ClusterLife, member: LocalMember): void {
-  const { dataDirectory, postgresPort } = member;
-  const etc = configDirectoryOf(member);
-  const { uid, gid } = postgresUser();
-  mkdirSync(etc, { recursive: true });
-  runAs(life, "initdb", "-D", dataDirectory, "-U", "postgres", "--auth=trust", "--no-instructions");
-  for (const name of ["postgresql.conf", "pg_hba.conf", "pg_ident.conf"])
-    renameSync(join(dataDirectory, name), join(etc, name));
-  writeFileSync(join(etc, "pg_hba.conf"), RULES);
-  const config = readFileSync(join(etc, "postgresql.conf"), "utf8");
-  const own = [
-    `data_directory = '${dataDirectory}'`,
-    `hba_file = '${etc}/pg_hba.conf'`,
-    `ident_file = '${etc}/pg_ident.conf'`,
-    `unix_socket_directories = '${etc}'`,
-    "work_mem = 7MB",
-    "app.motto = 'it''s ours'",
-  ];
-  writeFileSync(join(etc, "postgresql.conf"), `${config}\n${own.join("\n")}\n`);
-  Bun.spawnSync(["chown", "-R", `${uid}:${gid}`, etc]);
-  const options = `-c config_file=${etc}/postgresql.conf -c maintenance_work_mem=77MB -p ${postgresPort}`;
-  runAs(life, "pg_ctl", "-D", dataDirectory, "-w", "-l", join(etc, "log"), "-o", options, "start");
-}
-
-/** Made by hand, as the manual of PostgreSQL says. */
-function startOldStandby(life: ClusterLife, primary: LocalMember, standby: LocalMember): void {
-  const etc = configDirectoryOf(standby);
-  const old = configDirectoryOf(primary);
-  const from = ["-h", old, "-p", String(primary.postgresPort), "-U", "postgres"];
-  runAs(life, "pg_basebackup", "-D", standby.dataDirectory, "-c", "fast", ...from);
-  const conninfo = `host=${old} port=${primary.postgresPort} user=postgres`;
-  writeFileSync(join(standby.dataDirectory, "postgresql.auto.conf"), `primary_conninfo = '${conninfo}'\n`);
-  writeFileSync(join(standby.dataDirectory, "standby.signal"), "");
-  const { uid, gid } = postgresUser();
-  mkdirSync(etc, { recursive: true });
-  Bun.spawnSync(["chown", `${uid}:${gid}`, etc]);
-  const places = `-c data_directory=${standby.dataDirectory} -c unix_socket_directories=${etc}`;
-  const options = `-c config_file=${old}/postgresql.conf ${places} -p ${standby.postgresPort}`;
-  runAs(life, "pg_ctl", "-D", standby.dataDirectory, "-w", "-l", join(etc, "log"), "-o", options, "start");
-}
+/** One setting stands on the command line only. */
+const OLD = {
+  settings: ["work_mem = 7MB", "app.motto = 'it''s ours'"],
+  options: "-c maintenance_work_mem=77MB",
+};
 
 describeLife(
   "a database that ran before guacamole",
@@ -75,11 +24,9 @@ describeLife(
   (part) => {
     part("is shown with what a takeover keeps and changes, and runs on untouched", async (life) => {
       const member = life.cluster.member("m1");
-      startOldServer(life, member);
-      const etc = configDirectoryOf(member);
-      const old = ["-X", "-h", etc, "-p", String(member.postgresPort), "-U", "postgres", "-Atqc"];
+      startOldPrimary(life, member, RULES, OLD);
       startOldStandby(life, member, life.cluster.member("m2"));
-      runAs(life, "psql", ...old, "CREATE TABLE kept AS SELECT generate_series(1, 1000) AS id");
+      await life.sql(member, "CREATE TABLE kept AS SELECT generate_series(1, 1000) AS id");
       const postmaster = life.cluster.postmasterPid(member);
       await life.form("orders");
 

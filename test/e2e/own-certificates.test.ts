@@ -8,15 +8,8 @@ import { commonNameOf } from "../../src/cluster/common-name.ts";
 import type { LocalMember } from "../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster, stateDirectoryOf } from "../support/cluster-life.ts";
 import { CompanyCa, type Issued } from "../support/company-ca.ts";
-import {
-  ALL_KEYS,
-  logIn,
-  putFile,
-  putFiles,
-  runAsPostgres,
-  switchTo,
-  whoIs,
-} from "../support/company-hosts.ts";
+import { ALL_KEYS, logIn, putFile, putFiles, switchTo, whoIs } from "../support/company-hosts.ts";
+import { runAs } from "../support/old-servers.ts";
 import { guacamole } from "../support/tested-binary.ts";
 
 const REPLICATOR = "guacamole_replicator";
@@ -222,12 +215,12 @@ describeLife(
         );
         expect(released).toMatchObject({ exitCode: 0 });
         const [, ...options] = (JSON.parse(released.stdout) as Released).startCommand.split(" ");
-        runAsPostgres(life, "pg_ctl", ...options, "-w");
+        runAs(life, "pg_ctl", ...options, "-w");
       }
       await life.until("its standbys stream", async () => (await life.sql(primary, STREAMS)) === "2");
       expect(await logIn(life, primary, ca, "app", app)).toBe("app");
       for (const { dataDirectory } of life.cluster.members)
-        runAsPostgres(life, "pg_ctl", "-D", dataDirectory, "stop");
+        runAs(life, "pg_ctl", "-D", dataDirectory, "stop");
     });
   },
 );

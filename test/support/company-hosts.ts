@@ -75,14 +75,3 @@ export async function whoIs(life: ClusterLife, conninfo: string): Promise<string
   const [output, errors] = await Promise.all([run.stdout.text(), run.stderr.text()]);
   return `${output}${errors}`.trim();
 }
-
-/** As the system user of the members' PostgreSQL. */
-export function runAsPostgres(life: ClusterLife, program: string, ...args: readonly string[]): void {
-  const identity = process.getuid?.() === 0 ? postgresUser() : {};
-  const run = Bun.spawnSync([join(life.binDirectory, program), ...args], {
-    ...identity,
-    cwd: "/",
-    env: { ...process.env, LC_ALL: "C" },
-  });
-  if (!run.success) throw new Error(`${program} failed: ${run.stderr.toString()}${run.stdout.toString()}`);
-}
