@@ -178,6 +178,7 @@ for (const installation of postgresMajors().filter(({ major }) => major === 17))
         await life.sql(m1, advice(plan.toDo, "slot forgotten", DROP));
         await followAdvice(m1, advice(plan.toDo, "slot weekly", /'guacamole .*/));
         await life.command("slot", "remove", "weekly");
+        await followAdvice(m1, advice(plan.warnings, "no copies of logical slots", /'guacamole .*/));
         await life.sql(m1, advice(plan.toDo, "subscription news", /ALTER SUBSCRIPTION .*/));
         await reader.stop();
         const sockets = await life.sql(m1, "SHOW unix_socket_directories");

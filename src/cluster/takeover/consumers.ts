@@ -10,6 +10,7 @@ import { isMemberSlot, memberSlotOf, whyNoCopies } from "../logical-slots.ts";
 import { changedLayers, type ParameterChanges, type Parameters } from "../parameters.ts";
 import { dropSlotsSql, failoverSlotCommand } from "../slot-advice.ts";
 import { type ClusterSpec, postgresWithoutDefaults } from "../spec.ts";
+import { planFollowing } from "./following.ts";
 import { serverOn, type Takeover, type TakeoverHost } from "./host.ts";
 import { type PlannedChange, type PlanPart, sumOf } from "./part.ts";
 import type { FoundSubscription, SlotFacts } from "./slot-facts.ts";
@@ -25,6 +26,7 @@ export function planConsumers(takeover: Takeover): PlanPart {
     { changes: changedSettings(takeover, copies) },
     ...(copies ? [ofRoom(takeover, facts), { spec: withoutFeedbackOff }] : []),
     ...[...slotsByName(takeover, "logical").values()].map((places) => ofSlot(takeover, places, copies)),
+    copies && facts.all.some(({ database }) => database !== null) ? ofCascades(takeover) : {},
     ofSubscriptions(facts.subscriptions),
   ]);
 }
@@ -115,12 +117,35 @@ function ofRoom(takeover: Takeover, { all }: SlotFacts): PlanPart {
   return { changes, obstacles };
 }
 
+/** The standbys that will follow another standby, or read the archive. PostgreSQL copies slots only from the primary. */
+function notFollowingPrimary(takeover: Takeover, counts: "all" | "promotable" = "all"): readonly string[] {
+  const { state, primary, others } = takeover;
+  const { upstreams = {}, delays = {} } = sumOf([planFollowing(takeover)]).spec(state.spec).replication ?? {};
+  const isCascaded = (name: string) =>
+    Object.hasOwn(upstreams, name) && upstreams[name] !== primary.member.name;
+  return others
+    .map(({ member }) => member.name)
+    .filter((name) => (Object.hasOwn(delays, name) ? counts === "all" : isCascaded(name)));
+}
+
+function ofCascades(takeover: Takeover): PlanPart {
+  return {
+    warnings: notFollowingPrimary(takeover, "promotable").map(
+      (name) =>
+        `${name} gets no copies of logical slots while it follows a standby: if it becomes primary, their consumers have to copy everything anew. To have it follow the primary, afterwards: 'guacamole topology set --upstream ${name}=primary'`,
+    ),
+  };
+}
+
 function ofSlot(takeover: Takeover, places: readonly PlacedSlot[], copies: boolean): PlanPart {
   const original = places.find(({ isOnPrimary }) => isOnPrimary);
   const elsewhere = places.filter(({ isOnPrimary }) => !isOnPrimary);
   const copied = elsewhere.filter((slot) => isCopy(takeover, slot, original));
   // PostgreSQL goes on with its own copies.
-  const stale = copied.filter(({ isSynced }) => !(isSynced && copies));
+  const apart = notFollowingPrimary(takeover);
+  const stale = copied.filter(
+    ({ isSynced, member }) => !(isSynced && copies && !apart.includes(member.name)),
+  );
   return sumOf([
     original === undefined ? {} : ofOriginal(takeover, original, copies, copied.length > 0),
     ofStaleCopies(takeover, stale),

@@ -31,7 +31,9 @@ function host(
 ) {
   const own = { ...SLOTS.settings, primary_slot_name: through ?? "", ...settings };
   const slots = { ...SLOTS, all, receiver: { slot: through }, settings: own };
-  return { slots, replication: { addresses: [`10.0.0.${number}`] } } as unknown as Partial<HostFacts>;
+  const commits = { synchronousStandbyNames: "", synchronousCommit: "on" };
+  const streams = { delayMs: 0, receiver: null, port: 5432, senders: [] };
+  return { slots, replication: { ...commits, ...streams, addresses: [`10.0.0.${number}`] } };
 }
 
 function underPatroni(hosts: readonly Partial<HostFacts>[], ...permanent: readonly string[]) {
