@@ -162,7 +162,8 @@ for (const installation of postgresMajors().filter(({ major }) => major === 17))
 
       part("goes on feeding them after the takeover, with the rules of all its files", async (life) => {
         const [m1, , m3] = membersOf(life);
-        const adopted = await life.ask(m1, "adopt", "m1", "--yes");
+        // The servers replicate asynchronously, and then a failover may lose rows.
+        const adopted = await life.ask(m1, "adopt", "m1", "--yes", "--durability", "quorum");
         expect(adopted).toMatchObject({ exitCode: 0 });
         expect(adopted.stderr).toContain("m1 accepts writes, and streams to m2, m3");
         await untilConsumed(life, (text) => life.sql(m1, text));
