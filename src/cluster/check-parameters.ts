@@ -1,6 +1,12 @@
 /** Checks of parameters: by their names, and with the answers of the servers that they are for. Pure. */
 import type { MemberId } from "../base/ids.ts";
-import { isStandbyLimit, ownerOf, USED_BY_GUACAMOLE, WAL_SENDERS_MIN } from "./parameter-rules.ts";
+import {
+  isStandbyLimit,
+  ONCE_SETTABLE,
+  ownerOf,
+  USED_BY_GUACAMOLE,
+  WAL_SENDERS_MIN,
+} from "./parameter-rules.ts";
 import { normalizeValue, validateText } from "./parameter-value.ts";
 import {
   type DesiredParameter,
@@ -41,7 +47,7 @@ interface ParameterChange {
 export function checkNames(change: ParameterLayersChange): readonly ParameterIssue[] {
   return changesOf(change).flatMap(({ name, value, layer }): readonly ParameterIssue[] => {
     const owner = ownerOf(name);
-    if (owner !== null)
+    if (owner !== null && !ONCE_SETTABLE.has(name))
       return [{ name, code: "parameter-owned", message: `${name} is guacamole's: ${owner}.` }];
     const flaw = validateText(value);
     if (flaw !== null) return [invalid(name, flaw)];
@@ -203,6 +209,9 @@ export function noticesOf(
           "default_transaction_read_only: the primary accepts writes only from sessions that run 'SET default_transaction_read_only = off'. Health checks still report it as writable.",
         ]
       : []),
+    ...[...new Set(changesOf(change).map(({ name }) => name))]
+      .filter((name) => ONCE_SETTABLE.has(name))
+      .map((name) => `${name} has no effect, because guacamole sets it: ${ownerOf(name)}.`),
     ...(loaded.length === 0
       ? []
       : [`${loaded.join(", ")}: could not be checked, because no loaded library defines it.`]),

@@ -43,6 +43,12 @@ const OWNED: Readonly<Record<string, string>> = {
   recovery_target_timeline: "standbys always follow the newest timeline",
 };
 
+/** Releases have accepted these, so scripts and spec files may set them. They are stored, and have no effect. */
+export const ONCE_SETTABLE: ReadonlySet<string> = new Set([
+  "sync_replication_slots",
+  "synchronized_standby_slots",
+]);
+
 /** A standby with one of these would stop somewhere of its own. */
 const RECOVERY_TARGET = /^recovery_target(_|$)/;
 

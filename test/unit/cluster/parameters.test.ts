@@ -319,6 +319,12 @@ describe("a change of parameters", () => {
     expect(said("off").join(" ")).not.toContain("takes writes only");
   });
 
+  test("that a release has accepted, and that is guacamole's now, passes with a notice", () => {
+    const change = { cluster: { sync_replication_slots: "on" } };
+    expect(checkNames(change)).toEqual([]);
+    expect(noticesOf(change, [server()]).join(" ")).toContain("has no effect, because guacamole sets it");
+  });
+
   test("can contain an extension's parameter together with its library", () => {
     const both = {
       cluster: { shared_preload_libraries: "pg_stat_statements", "pg_stat_statements.max": "500" },
