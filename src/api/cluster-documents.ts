@@ -159,6 +159,10 @@ export const WAL_SEGMENT_SIZES_MB = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024
  */
 export const DEFAULT_WAL_SEGMENT_MB = 4;
 
+export const EmptyUnloggedSchema = t.Boolean({
+  description: "For a takeover: the contents of unlogged tables may be lost",
+});
+
 export const DurabilityChoiceSchema = t.Union([t.Literal("quorum"), t.Literal("async")], {
   description:
     "For a takeover: what commits wait for afterwards. Left out: as on the server now, if that has standbys; else as the cluster has it",
@@ -175,6 +179,7 @@ export const InitializeRequestSchema = t.Object(
     ),
     primary: t.Optional(memberName),
     durability: t.Optional(DurabilityChoiceSchema),
+    emptyUnlogged: t.Optional(EmptyUnloggedSchema),
     encoding: t.Optional(t.String({ pattern: "^[A-Za-z0-9_-]{1,32}$", default: "UTF8" })),
     locale: t.Optional(t.String({ pattern: "^[A-Za-z0-9_.@-]{1,64}$", default: "C.UTF-8" })),
     walSegmentMb: t.Optional(

@@ -4,7 +4,7 @@ import { ownerOf } from "../cluster/parameter-rules.ts";
 import { shownSetting } from "../cluster/takeover/parameters.ts";
 import { fateOfOthers } from "../cluster/takeover/servers.ts";
 import { keptSettings } from "../cluster/takeover/settings.ts";
-import { DurabilityChoiceSchema } from "./cluster-documents.ts";
+import { DurabilityChoiceSchema, EmptyUnloggedSchema } from "./cluster-documents.ts";
 import { namedMember } from "./cluster-routes.ts";
 import { readSnapshot } from "./cluster-snapshot.ts";
 import { lookAndPlan, type PlannedTakeover } from "./existing-server.ts";
@@ -21,7 +21,10 @@ export function existingServerRoutes(ports: ApiPorts) {
     },
     {
       params: t.Object({ name: t.String({ description: "Name of a member", examples: ["m1"] }) }),
-      query: t.Object({ durability: t.Optional(DurabilityChoiceSchema) }),
+      query: t.Object({
+        durability: t.Optional(DurabilityChoiceSchema),
+        emptyUnlogged: t.Optional(EmptyUnloggedSchema),
+      }),
       response: { 200: ExistingServerSchema },
       detail: describeRoute(
         "admin",

@@ -3,7 +3,7 @@ import { isSameJson } from "../base/json-hash.ts";
 import type { Member } from "../cluster/member.ts";
 import { parametersOf } from "../cluster/parameters.ts";
 import type { ClusterSpec } from "../cluster/spec.ts";
-import { tablespaceDirectories } from "../cluster/takeover/equipment.ts";
+import { needsOf } from "../cluster/takeover/equipment.ts";
 import type { HostFacts, Takeover, TakeoverChoices, TakeoverHost } from "../cluster/takeover/host.ts";
 import { planTakeover, type TakeoverPlan } from "../cluster/takeover/plan.ts";
 import { changeSpec } from "./change-spec.ts";
@@ -24,15 +24,15 @@ export async function lookAtHosts(
   member: Member,
   choices: TakeoverChoices,
 ): Promise<{ readonly takeover: Takeover; readonly silent: readonly string[] }> {
-  const own = await ports.hostFacts(member.id, []);
+  const own = await ports.hostFacts(member.id, { major: null, directories: [] });
   if (!own.ok) throw notTakenOver(member, own.error);
   const { server } = own.value;
   if (!server.ok) throw notTakenOver(member, server.error);
-  const directories = tablespaceDirectories(server.value);
+  const needs = needsOf(server.value);
   const answers = await Promise.all(
     readSnapshot(ports)
       .state.members.filter(({ id, kind }) => kind === "data" && id !== member.id)
-      .map(async (other) => ({ other, answer: await ports.hostFacts(other.id, directories) })),
+      .map(async (other) => ({ other, answer: await ports.hostFacts(other.id, needs) })),
   );
   const snapshot = readSnapshot(ports);
   const hostOf = (each: Member, facts: HostFacts): TakeoverHost => {
@@ -57,22 +57,24 @@ export async function lookAndPlan(
 ): Promise<PlannedTakeover> {
   const { takeover, silent } = await lookAtHosts(ports, member, choices);
   const plan = planTakeover(takeover, { obstacles: silent });
-  const unfit = await tryOnHosts(
-    ports,
-    [takeover.primary, ...takeover.others],
-    plan.spec(takeover.state.spec),
-  );
+  const unfit = await tryOnHosts(ports, takeover, plan.spec(takeover.state.spec));
   return { takeover, plan: { ...plan, obstacles: [...plan.obstacles, ...unfit] } };
 }
 
 /** Each host may become the primary's, so each needs the libraries, locales, directories and memory that the parameters name. */
 async function tryOnHosts(
   ports: ApiPorts,
-  hosts: readonly TakeoverHost[],
+  { primary, others, server }: Takeover,
   { postgres }: ClusterSpec,
 ): Promise<readonly string[]> {
+  const major = Number.parseInt(server.version, 10);
+  const hosts = [primary, ...others].filter(({ facts }) => facts.equipment.whyNoPrograms === null);
   const tried = hosts.map(async ({ member: { id, name } }) => {
-    const result = await ports.tryParameters(id, parametersOf(postgres?.parameters, id, "primary") ?? {});
+    const result = await ports.tryParameters(
+      id,
+      parametersOf(postgres?.parameters, id, "primary") ?? {},
+      major,
+    );
     if (result.kind === "fits") return [];
     return result.kind === "refused"
       ? [

@@ -29,7 +29,6 @@ export function initializeRoutes(ports: ApiPorts) {
         body.primary === undefined ? firstPrimary(state, selfId) : namedMember(state, body.primary);
       const isNew = state.initialization === null && begunBy(state, changeRequest) === null;
       const isExisting = body.method === "existing";
-      const choices = body.durability === undefined ? {} : { durability: body.durability };
       if (!isExisting && body.durability !== undefined)
         throw contradiction(
           "durability",
@@ -38,7 +37,7 @@ export function initializeRoutes(ports: ApiPorts) {
       if (isNew && member.kind === "data") await awaitRoom(ports, member.id, isExisting);
       await inSteps(async (onChange) => {
         const plan =
-          isNew && isExisting ? await prepareTakeover(ports, callerOf(request), member, choices) : null;
+          isNew && isExisting ? await prepareTakeover(ports, callerOf(request), member, body) : null;
         const formerSlots = plan?.formerSlots ?? [];
         if (readSnapshot(ports).state.generation !== state.generation) onChange();
         await submit(ports, changeRequest, {

@@ -20,7 +20,7 @@ import type { Parameters } from "../cluster/parameters.ts";
 import type { RestoreQuestion, RestoreReport } from "../cluster/restore.ts";
 import type { ServerSettings, TriedParameters } from "../cluster/server-settings.ts";
 import type { ClusterState } from "../cluster/state.ts";
-import type { HostFacts } from "../cluster/takeover/host.ts";
+import type { HostFacts, Needs } from "../cluster/takeover/host.ts";
 import type { UnloggedTables } from "../cluster/unlogged-tables.ts";
 import type { AuditRecordDocument } from "./event-documents.ts";
 
@@ -81,8 +81,8 @@ export interface ApiPorts {
   unloggedTables(memberId: MemberId): Promise<Result<UnloggedTables, string>>;
   /** The hardware of a member's host. The error says why it is unknown. */
   machine(memberId: MemberId): Promise<Result<MachineFacts, string>>;
-  /** What a member's host says for the plan of a takeover, also of these directories. The error says why it is unknown. */
-  hostFacts(memberId: MemberId, directories: readonly string[]): Promise<Result<HostFacts, string>>;
+  /** What a member's host says for the plan of a takeover. The error says why it is unknown. */
+  hostFacts(memberId: MemberId, needs: Needs): Promise<Result<HostFacts, string>>;
   /** Keeps a member's PostgreSQL from being started as before its takeover. The error says what stays open. */
   closeFormerWays(memberId: MemberId): Promise<Result<unknown, string>>;
   /** Reloads a member's PostgreSQL. The error says why that was not possible. */
@@ -100,7 +100,7 @@ export interface ApiPorts {
     names: readonly string[] | null,
   ): Promise<Result<ServerSettings, string>>;
   /** Whether a member's PostgreSQL would start with these parameters. */
-  tryParameters(memberId: MemberId, parameters: Parameters): Promise<TriedParameters>;
+  tryParameters(memberId: MemberId, parameters: Parameters, major?: number): Promise<TriedParameters>;
   /** The backups that a member sees; with `isNew` it begins another. Null: its host has no place for any. */
   backups(
     memberId: MemberId,

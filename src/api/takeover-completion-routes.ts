@@ -73,7 +73,7 @@ async function complete(ports: ApiPorts, caller: RequestCaller): Promise<Takeove
     left.changes.some((each) => each.member === member && each.subject === subject);
   return documentOf({
     changes: (made?.changes ?? []).filter((change) => !isLeft(change)),
-    warnings: left.warnings,
+    warnings: made?.warnings ?? left.warnings,
     obstacles: [
       ...closed.flat(),
       ...left.obstacles,

@@ -28,6 +28,7 @@ export function adoptCommand(ports: CliPorts) {
         .choices(["quorum", "async"] as const)
         .conflicts("complete"),
     )
+    .option("--empty-unlogged", "give up the contents of unlogged tables, which no takeover can keep")
     .option("--yes", "do not ask for confirmation")
     .option("--wait", "wait until it has finished", true)
     .option("--no-wait", "return once it has started")
@@ -44,8 +45,10 @@ export function adoptCommand(ports: CliPorts) {
         );
       const client = await openClient(ports, options);
       if (member === undefined) return completeTakeover(ports, client, options);
-      const { durability } = options;
-      const query = durability === undefined ? "" : `?durability=${durability}`;
+      const { durability, emptyUnlogged } = options;
+      const choices = { ...(durability && { durability }), ...(emptyUnlogged && { emptyUnlogged }) };
+      const said = Object.entries(choices).map(([name, value]) => `${name}=${value}`);
+      const query = said.length === 0 ? "" : `?${said.join("&")}`;
       const path = `/v1/members/${encodeURIComponent(member)}/existing-server${query}`;
       const existing = await client.get<ExistingServerDocument>(path, LOOK_MS);
       if (options.dryRun === true) {
@@ -59,11 +62,7 @@ export function adoptCommand(ports: CliPorts) {
           "Nothing was changed. 'guacamole adopt --dry-run' shows the whole server.",
         );
       if (options.yes !== true) await confirm(ports, member, existing);
-      const body = {
-        method: "existing",
-        primary: member,
-        ...(durability === undefined ? {} : { durability }),
-      };
+      const body = { method: "existing", primary: member, ...choices };
       const begun = await client.post<OperationDocument>("/v1/cluster/initialize", body, {
         idempotencyKey: ports.newId(),
         deadlineMs: LOOK_MS,

@@ -16,7 +16,7 @@ export function renderExisting(server: ExistingServerDocument): string {
     ...list("tablespaces", tablespaces),
     ...list("extensions, whose packages all hosts need", extensions),
     ...list(
-      "standbys",
+      "streams to",
       standbys.map(({ name, address, state }) => `${name} (${address ?? "this host"}, ${state})`),
     ),
     ...list(

@@ -25,6 +25,8 @@ export interface ExistingServer {
   readonly standbys: readonly ExistingStandby[];
   /** Of all databases, without those of PostgreSQL itself. */
   readonly extensions: readonly string[];
+  /** Tables and sequences, as `database.schema.name`. Absent: not known. */
+  readonly unlogged?: readonly { readonly name: string; readonly isFilled: boolean }[];
   /** The archive refuses this WAL file. Null: it takes all, or there is none. */
   readonly refusedWal: string | null;
   /** The systemd service that started it. Null: none, or that is not known. */

@@ -19,8 +19,14 @@ export type MachineRequest =
    * Makes the data of a PostgreSQL that ran here before the cluster's, and stops that server. Refused where it cannot be one.
    *
    * @property asStandby it follows the primary of a reign as it is. Absent: it becomes the first primary.
+   * @property inSpec the parameters that the spec has for the whole cluster. Absent: none.
    */
-  | { readonly kind: "take-over"; readonly clusterId: ClusterId; readonly asStandby?: StandbyToBe }
+  | {
+      readonly kind: "take-over";
+      readonly clusterId: ClusterId;
+      readonly asStandby?: StandbyToBe;
+      readonly inSpec?: readonly string[];
+    }
   /**
    * `pg_basebackup` from `source`. Refused (`not-empty`) where data stands, unless `replace` says why it may go (F7): then
    * the copy is made beside it, the old directory is moved aside and kept until the new one streams (`discard-aside`). A standby that

@@ -19,9 +19,10 @@ export function isTakingOver({ state, selfId }: MemberView): boolean {
 /** Its data was marked as the cluster's, or is about to be. */
 export function decideTakeover({ state, postgres }: MemberView): Plan {
   if (postgres.kind === "absent") return wait("data-directory-missing");
+  const inSpec = Object.keys(state.spec.postgres?.parameters?.cluster ?? {});
   return postgres.kind === "stopped"
     ? wait("initdb-done")
-    : act("taking-over", { kind: "take-over", clusterId: state.clusterId });
+    : act("taking-over", { kind: "take-over", clusterId: state.clusterId, inSpec });
 }
 
 /**

@@ -1,4 +1,5 @@
 /** How a takeover ends once its primary serves: with every member streaming, or with the reasons of those that do not. */
+import { delayOf } from "../cluster/delays.ts";
 import { KEPT_AS_IT_IS, TO_HAVE_IT_CLONED } from "../cluster/existing-data.ts";
 import type { Member } from "../cluster/member.ts";
 import { memberName, type Operation } from "../cluster/state.ts";
@@ -26,7 +27,13 @@ export function decideTakeoverEnd(
   const waiting = others.filter((member) => member.data !== "ready" || !streams(member));
   const following = others.filter((member) => !waiting.includes(member));
   const serves = `${memberName(view.state, primaryId)} accepts writes`;
-  const done = following.length === 0 ? serves : `${serves}, and streams to ${namesOf(following)}`;
+  const late = following.filter(({ name }) => delayOf(view.state.spec, name) !== null);
+  const streaming = following.filter((member) => !late.includes(member));
+  const done = [
+    serves,
+    streaming.length === 0 ? "" : `, and streams to ${namesOf(streaming)}`,
+    late.length === 0 ? "" : `; replaying late, from the archive: ${namesOf(late)}`,
+  ].join("");
   const finish = (status: "succeeded" | "failed", message: string) =>
     propose({ kind: "finish-operation", operationId, status, message }, "operation-done");
   if (waiting.length === 0) return isProtected ? finish("succeeded", done) : null;

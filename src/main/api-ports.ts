@@ -99,7 +99,7 @@ export function apiPorts(
     unloggedTables: (of) => call(of, UNLOGGED_TABLES, null),
     machine: (of) => call(of, DESCRIBE_MACHINE, null),
     closeFormerWays: (on) => call(on, CLOSE_FORMER_WAYS, null),
-    hostFacts: (of, directories) => call(of, DESCRIBE_HOST, { directories }),
+    hostFacts: (of, needs) => call(of, DESCRIBE_HOST, needs),
     reload: async (on) => {
       const answer = await call(on, RELOAD, null);
       return answer.ok ? ok(null) : answer;
@@ -113,8 +113,11 @@ export function apiPorts(
       return self === null ? err(STARTING) : mayHandOver(self.consensus, self, primaryId, to);
     },
     serverSettings: (of, names) => call(of, READ_SETTINGS, { names }),
-    tryParameters: async (on, parameters) => {
-      const answer = await call(on, TRY_PARAMETERS, { parameters });
+    tryParameters: async (on, parameters, major) => {
+      const answer = await call(on, TRY_PARAMETERS, {
+        parameters,
+        ...(major === undefined ? {} : { major }),
+      });
       return answer.ok ? answer.value : { kind: "unknown", why: answer.error };
     },
     backups: async (on, isNew, operation) => {

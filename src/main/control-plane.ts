@@ -352,7 +352,7 @@ async function startLoops(
       local === null || probe === null
         ? null
         : (deadlineMs) => readUnloggedTables({ ...local.settings, clock }, probe.home, deadlineMs),
-    ownSettings: ownSettingsHere(config.postgres, config.name),
+    ownSettings: ownSettingsHere(config.postgres),
     hooks,
     catalogLoop,
     powerfulRoles,

@@ -93,15 +93,12 @@ function localSettings({ listen, socketDir }: PostgresConfig): LocalPostgres["se
 }
 
 /** Says what guacamole would set on this host. Null: it has no PostgreSQL. */
-export function ownSettingsHere(
-  postgres: PostgresConfig | null,
-  memberName: string,
-): (() => OwnSettings) | null {
+export function ownSettingsHere(postgres: PostgresConfig | null): (() => OwnSettings) | null {
   if (postgres === null) return null;
   return () => {
     const paths = statePaths(postgres.dataDir);
     const places = { ...usualPlaces(postgres.dataDir, majorOfData(postgres.dataDir) ?? 0, false), ...paths };
-    const own = ownSettingsOf({ memberName, ...localSettings(postgres) }, places);
+    const own = ownSettingsOf(localSettings(postgres), places);
     return {
       ...own,
       whyNoPort: tryPort(postgres.listen)?.code ?? null,

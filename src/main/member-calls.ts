@@ -19,7 +19,7 @@ import type { AccessLines } from "../cluster/managed-settings.ts";
 import type { Parameters } from "../cluster/parameters.ts";
 import type { RestoreQuestion, RestoreReport } from "../cluster/restore.ts";
 import type { ServerSettings, TriedParameters } from "../cluster/server-settings.ts";
-import type { HostFacts, OwnSettings } from "../cluster/takeover/host.ts";
+import type { HostFacts, Needs, OwnSettings } from "../cluster/takeover/host.ts";
 import type { UnloggedTables } from "../cluster/unlogged-tables.ts";
 import type { Probe } from "../postgres/probe.ts";
 import type { SupervisorRequest } from "../supervisor/protocol.ts";
@@ -132,13 +132,13 @@ export const DESCRIBE_MACHINE: MemberCall<null, MachineFacts> = {
 };
 
 /** For the plan of a takeover. */
-export const DESCRIBE_HOST: MemberCall<{ readonly directories: readonly string[] }, HostFacts> = {
+export const DESCRIBE_HOST: MemberCall<Needs, HostFacts> = {
   method: "describe-host",
   deadlineMs: 20_000,
-  answer: async (called, { directories }) => {
+  answer: async (called, needs) => {
     const { host } = await askSupervisor(
       called,
-      { kind: "describe-host", directories },
+      { ...needs, kind: "describe-host" },
       DESCRIBE_HOST.deadlineMs,
     );
     if (host === undefined) throw new Error("its supervisor runs an older release");
@@ -288,13 +288,16 @@ export const READ_SETTINGS: MemberCall<{ readonly names: readonly string[] | nul
 };
 
 /** Whether PostgreSQL would start with these parameters. */
-export const TRY_PARAMETERS: MemberCall<{ readonly parameters: Parameters }, TriedParameters> = {
+export const TRY_PARAMETERS: MemberCall<
+  { readonly parameters: Parameters; readonly major?: number },
+  TriedParameters
+> = {
   method: "try-parameters",
   deadlineMs: TRY_MS,
-  answer: async ({ supervisor }, { parameters }) => {
+  answer: async ({ supervisor }, request) => {
     if (supervisor === null) throw new Error("this member has no PostgreSQL");
     // The supervisor reads every name and value of it.
-    const answer = await supervisor.request({ kind: "try-parameters", parameters }, TRY_MS);
+    const answer = await supervisor.request({ ...request, kind: "try-parameters" }, TRY_MS);
     if (answer.ok) return { kind: "fits" };
     return { kind: answer.code === "program-failed" ? "refused" : "unknown", why: answer.message };
   },

@@ -27,7 +27,7 @@ const EXISTING_QUERY = `
     pg_read_file(current_setting('ident_file')) AS ident,
     (${PARAMETERS_QUERY}) AS parameters,
     (SELECT coalesce(json_agg(json_build_object('name', datname, 'bytes', pg_database_size(oid)) ORDER BY datname), '[]')
-      FROM pg_database WHERE NOT datistemplate AND datallowconn) AS databases,
+      FROM pg_database WHERE NOT datistemplate AND datallowconn AND datconnlimit <> -2) AS databases,
     (SELECT coalesce(json_agg(spcname || ' (' || pg_tablespace_location(oid) || ')' ORDER BY spcname), '[]')
       FROM pg_tablespace WHERE pg_tablespace_location(oid) <> '') AS tablespaces,
     (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'isLogical', slot_type = 'logical', 'usedBy', application_name)
@@ -39,8 +39,18 @@ const EXISTING_QUERY = `
     (SELECT last_failed_wal FROM pg_stat_archiver
       WHERE last_failed_time > coalesce(last_archived_time, '-infinity')) AS "refusedWal"`;
 
-/** Each database knows only its own. */
-const EXTENSIONS_QUERY = "SELECT extname FROM pg_extension WHERE extname <> 'plpgsql'";
+/** What each database knows only of itself. A standby cannot read unlogged tables. */
+const DATABASE_QUERY = `
+  SELECT jsonb_build_object(
+    'extensions', (SELECT coalesce(jsonb_agg(extname), '[]') FROM pg_extension WHERE extname <> 'plpgsql'),
+    'unlogged', (SELECT coalesce(jsonb_agg(jsonb_build_object(
+        'name', format('%I.%I.%I', current_database(), nspname, relname),
+        'isFilled', CASE relkind WHEN 'S' THEN pg_sequence_last_value(pg_class.oid) IS NOT NULL ELSE pg_relation_size(pg_class.oid) > 0 END)
+        ORDER BY nspname, relname), '[]')
+      FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
+      WHERE relpersistence = 'u' AND relkind IN ('r', 'S') AND NOT pg_is_in_recovery()))`;
+
+type OfDatabase = Required<Pick<ExistingServer, "extensions" | "unlogged">>;
 
 /** What its host says of it. */
 type OfHost = "service" | "manager";
@@ -59,10 +69,13 @@ export async function readExistingServer(
   const server = { ...row, ...settingsInForce(row.parameters) };
   const inEach = server.databases.flatMap(({ name }) => [
     `\\connect -reuse-previous=on "dbname=${quoteConninfoValue(name).replaceAll('"', '""')}"`,
-    EXTENSIONS_QUERY,
+    DATABASE_QUERY,
   ]);
-  const extensions = await ask(binDirectory, socket, inEach);
-  return extensions.ok ? ok({ ...server, extensions: [...new Set(extensions.value)].sort() }) : extensions;
+  const asked = await ask(binDirectory, socket, ["\\set ON_ERROR_STOP on", ...inEach]);
+  if (!asked.ok) return asked;
+  const databases = asked.value.map((line) => parseJson(line) as OfDatabase);
+  const extensions = [...new Set(databases.flatMap((each) => each.extensions))].sort();
+  return ok({ ...server, extensions, unlogged: databases.flatMap((each) => each.unlogged) });
 }
 
 /** Runs the commands as `postgres`, read-only. @returns the lines of their output. */

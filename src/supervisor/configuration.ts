@@ -28,6 +28,7 @@ import { isGuarded, writeGuard } from "../postgres/start-guard.ts";
 import { UNCONFIGURED } from "../postgres/takeover/own-settings.ts";
 import { tryBeforeTakeover } from "../postgres/takeover/trial.ts";
 import { tryConfiguration } from "../postgres/try-config.ts";
+import type { Installation } from "../postgres/versions.ts";
 import type { AccessRules } from "./access-rules.ts";
 import { readJson } from "./json-file.ts";
 import { OwnFiles } from "./own-files.ts";
@@ -308,19 +309,19 @@ export class Configuration {
   }
 
   /** Whether PostgreSQL would start with these parameters. One check at a time. @throws {RequestRefused} with PostgreSQL's message. */
-  try(binDirectory: string, parameters: Parameters): Promise<void> {
-    const tried = this.#trying.then(() => this.#try(binDirectory, parameters));
+  try(programs: Installation, parameters: Parameters): Promise<void> {
+    const tried = this.#trying.then(() => this.#try(programs, parameters));
     this.#trying = tried.catch(() => undefined);
     return tried;
   }
 
-  async #try(binDirectory: string, parameters: Parameters): Promise<void> {
+  async #try({ binDirectory, major }: Installation, parameters: Parameters): Promise<void> {
     const settings = this.effective;
     if (settings !== null && !existsSync(this.#paths.dataDirectory))
       throw new RequestRefused("unavailable", "there is no configured PostgreSQL here to try it with");
     this.requireCertificates();
     const { trialDirectory } = this.#paths;
-    const places = this.#places();
+    const places = { ...this.#places(), major };
     const started = this.#readStarted();
     const trial = {
       binDirectory,

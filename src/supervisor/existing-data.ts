@@ -87,7 +87,11 @@ export class ExistingData {
    *
    * @throws {RequestRefused} where it cannot be taken over as it is; nothing was changed then.
    */
-  async takeOver({ clusterId, asStandby }: Extract<MachineRequest, { kind: "take-over" }>): Promise<void> {
+  async takeOver({
+    clusterId,
+    asStandby,
+    inSpec = [],
+  }: Extract<MachineRequest, { kind: "take-over" }>): Promise<void> {
     const { paths, installation, data, postmaster, log } = this.#options;
     const contents = data.contents();
     if (contents.kind === "absent")
@@ -106,7 +110,7 @@ export class ExistingData {
       // The last checkpoint is part of the shutdown, while nobody can write: it is to have little left to do.
       const socket = readPidFile(paths.dataDirectory)?.socket ?? null;
       if (socket !== null) await writeCheckpoint(installation.binDirectory, socket);
-      writeBaseFile(paths.dataDirectory, server.settings);
+      writeBaseFile(paths.dataDirectory, server.settings, inSpec);
       markDataDirectory(paths.dataDirectory, clusterId);
       log.info("supervisor.data.taken-over", { version: server.version, service: server.service });
     }

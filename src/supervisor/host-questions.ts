@@ -1,12 +1,12 @@
 import { tryOwnTls } from "../postgres/access-trial.ts";
 import { listForks } from "../postgres/forks.ts";
 import { tryUpstream } from "../postgres/try-upstream.ts";
-import type { Installation } from "../postgres/versions.ts";
 import type { AccessRules } from "./access-rules.ts";
 import type { Configuration } from "./configuration.ts";
 import type { ExistingData } from "./existing-data.ts";
 import { moveTold, readTrace } from "./local-trace.ts";
 import { machineFacts } from "./machine.ts";
+import type { Programs } from "./programs.ts";
 import type { SupervisorRequest, SupervisorResponse } from "./protocol.ts";
 import { RequestRefused } from "./refused.ts";
 import type { StatePaths } from "./state-directory.ts";
@@ -32,7 +32,7 @@ export function isHostQuestion(request: SupervisorRequest): request is HostQuest
 
 export interface HostQuestionsOptions {
   readonly paths: StatePaths;
-  readonly installation: Installation;
+  readonly installation: Programs;
   readonly configuration: Configuration;
   readonly access: AccessRules;
   readonly existing: ExistingData;
@@ -72,7 +72,7 @@ export class HostQuestions {
       case "describe-existing":
         return { existing: await existing.describe() };
       case "describe-host":
-        return { host: await readHostFacts(existing, this.#options, request.directories) };
+        return { host: await readHostFacts(existing, this.#options, request) };
       case "list-local-access":
         if (request.told.length > 0) moveTold(paths.localAccessDirectory, new Set(request.told));
         return { localAccess: readTrace(paths.localAccessDirectory) };

@@ -90,7 +90,7 @@ function parseRequest(fields: Fields): SupervisorRequest {
     case "forget-restore":
       return { kind };
     case "describe-host":
-      return { kind, directories: texts(fields["directories"], "directories") };
+      return { kind, ...majorIn(fields), directories: texts(fields["directories"], "directories") };
     case "try-upstream":
       return { kind, source: upstream(fields["source"], "source") };
     case "note-archive": {
@@ -144,6 +144,7 @@ function parseRequest(fields: Fields): SupervisorRequest {
       return {
         kind,
         clusterId: clusterId(fields["clusterId"]),
+        inSpec: texts(fields["inSpec"] ?? [], "inSpec"),
         ...(fields["asStandby"] === undefined
           ? {}
           : { asStandby: standbyToBe(record(fields["asStandby"], "asStandby")) }),
@@ -154,7 +155,7 @@ function parseRequest(fields: Fields): SupervisorRequest {
         place: fields["place"] === null ? null : healthPlace(record(fields["place"], "place")),
       };
     case "try-parameters":
-      return { kind, parameters: parameters(fields["parameters"]) };
+      return { kind, ...majorIn(fields), parameters: parameters(fields["parameters"]) };
     case "try-own-tls":
       return { kind, own: ownTls(record(fields["own"], "own")) };
     case "try-access":
@@ -477,6 +478,10 @@ function synchronousRule(fields: Fields): { readonly k: number; readonly names: 
     k: whole(fields["k"], "synchronousStandbyNames.k"),
     names: texts(fields["names"], "synchronousStandbyNames.names"),
   };
+}
+
+function majorIn({ major }: Fields): { readonly major: number | null } {
+  return { major: major == null ? null : whole(major, "major") };
 }
 
 function texts(value: unknown, name: string): readonly string[] {

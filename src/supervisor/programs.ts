@@ -32,6 +32,12 @@ export class Programs implements Installation {
     );
   }
 
+  /** A host without data may have chosen another major than that of a server which is to be taken over. */
+  toTry(major: number | null = null): Installation {
+    const found = major === null ? null : this.ofMajor(major);
+    return found?.ok === true ? found.value : this;
+  }
+
   /** Other data stands there than when they were chosen. */
   follow(dataDirectory: string): void {
     const major = majorOfData(dataDirectory);

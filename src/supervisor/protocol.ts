@@ -27,7 +27,7 @@ import type { OwnTls, OwnTlsInUse } from "../cluster/own-tls.ts";
 import type { Parameters } from "../cluster/parameters.ts";
 import type { Refusal } from "../cluster/refusal.ts";
 import type { FoundRestore, RestoreQuestion, RestoreReport } from "../cluster/restore.ts";
-import type { HostFacts } from "../cluster/takeover/host.ts";
+import type { HostFacts, Needs } from "../cluster/takeover/host.ts";
 import type { Ancestor } from "../cluster/timelines.ts";
 
 /**
@@ -77,7 +77,7 @@ export type SupervisorRequest =
       readonly own?: OwnTls;
     }
   /** Whether PostgreSQL would start with these parameters instead of those it has now: `program-failed`, with its words, if not. */
-  | { readonly kind: "try-parameters"; readonly parameters: Parameters }
+  | { readonly kind: "try-parameters"; readonly parameters: Parameters; readonly major?: number | null }
   /** Whether PostgreSQL would start with these: `program-failed`, with its words, if not. */
   | { readonly kind: "try-own-tls"; readonly own: OwnTls }
   /** Has PostgreSQL read rules for connections, beside the running server: the answer has `trial`. Nothing comes into force. */
@@ -96,7 +96,7 @@ export type SupervisorRequest =
   /** What the PostgreSQL that ran here before guacamole says of itself: the answer has `existing`. */
   | { readonly kind: "describe-existing" }
   /** All that the plan of a takeover needs to know of this host: the answer has `host`. */
-  | { readonly kind: "describe-host"; readonly directories: readonly string[] }
+  | ({ readonly kind: "describe-host" } & Needs)
   /** Closes the former ways to start data that is the cluster's, also beside a running server. Refused with what stays open. */
   | { readonly kind: "close-former-ways" }
   /** What was kept before rewinds: the answer has `forks`. */

@@ -348,7 +348,7 @@ export class Supervisor {
       case "stop":
         return this.#stop(request.mode, request.deadlineMs);
       case "try-parameters":
-        return this.#configuration.try(this.#installation.binDirectory, request.parameters);
+        return this.#configuration.try(this.#installation.toTry(request.major), request.parameters);
       case "install-certificates":
         if (this.#configuration.installCertificates(request)) this.#postmaster.reload();
         return;

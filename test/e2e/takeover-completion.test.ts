@@ -27,6 +27,7 @@ describeLife(
           "app.motto = 'ours'",
           "restore_command = 'test -f /nowhere/%f'",
           "work_mem = 5MB",
+          "geqo_effort = 7",
         ],
       });
       await life.form("orders");
@@ -36,6 +37,7 @@ describeLife(
       expect(await adopt("--yes")).toMatchObject({ exitCode: 0 });
       await life.untilWhole();
       await commandOf(LATEST_RELEASE, life, "config", "set", "work_mem=6MB");
+      await commandOf(LATEST_RELEASE, life, "config", "set", "geqo_effort=9", "--member", "m3");
 
       installed.replace(testedBinary());
       for (const member of life.cluster.members) {
@@ -46,6 +48,8 @@ describeLife(
       }
       await life.sql(await life.primary(), "ALTER SYSTEM SET random_page_cost = 1.5");
       await life.sql(await life.primary(), "SELECT pg_reload_conf()");
+      await life.sql(await life.primary(), "ALTER SYSTEM SET shared_buffers = '200MB'");
+      await life.sql(await life.primary(), "SELECT pg_create_physical_replication_slot('barman')");
       expect(await life.command("spec", "export")).not.toContain("max_connections");
     });
 
@@ -58,6 +62,8 @@ describeLife(
       const plan = await life.command("adopt", "--complete", "--dry-run");
       expect(plan).toContain("max_connections: in the data directory -> in the spec: 150");
       expect(plan).toContain("random_page_cost: 4 -> 1.5");
+      expect(plan).toContain("not in force: shared_buffers = 200MB");
+      expect(plan).toContain("max_slot_wal_keep_size=-1");
       expect(plan).toContain("starts none without guacamole");
       expect(plan).toMatch(/may have lost the values of.*tcp_keepalives_idle/);
       expect(socketsWithoutUs().join()).not.toContain("only guacamole");
@@ -68,13 +74,14 @@ describeLife(
       };
       expect(postgres.parameters.cluster).toMatchObject({
         "app.motto": "ours",
+        geqo_effort: "7",
         max_connections: "150",
         random_page_cost: "1.5",
         restore_command: "test -f /nowhere/%f",
         work_mem: "6MB",
       });
       expect(Object.keys(postgres.parameters.cluster)).not.toContain("tcp_keepalives_idle");
-      expect(postgres.parameters.members).toEqual({});
+      expect(postgres.parameters.members).toEqual({ m3: { geqo_effort: "9" } });
       expect(socketsWithoutUs()).toEqual(Array(3).fill("/only guacamole starts this server"));
       const [standby = await life.primary()] = await life.standbys();
       await life.until(

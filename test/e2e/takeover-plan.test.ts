@@ -1,6 +1,6 @@
 /** What clients see of a primary and its standby before and after a takeover: each difference is one that the plan has named. */
 import { expect } from "bun:test";
-import { appendFileSync, mkdirSync, writeFileSync } from "node:fs";
+import { appendFileSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ExistingServerDocument } from "../../src/api/existing-server-documents.ts";
 import type { LocalMember } from "../../src/demo/local-cluster.ts";
@@ -27,7 +27,9 @@ const LOGINS = ["visitor", "barred", "ann", "old", "plain", "postgres"].flatMap(
 /** Over TCP, as a superuser without settings of its own. */
 function observe(life: ClusterLife, { postgresPort }: LocalMember, query: string): readonly string[] {
   const place = `host=127.0.0.1 port=${postgresPort} user=observer dbname=sales`;
-  return runAs(life, "psql", "-XAtqc", query, place).split("\n");
+  return runAs(life, "psql", "-XAtqc", query, place)
+    .split("\n")
+    .filter((line) => line !== "");
 }
 
 function mayLogIn(life: ClusterLife, member: LocalMember, login: (typeof LOGINS)[number]): boolean {
@@ -149,6 +151,31 @@ describeLife(
       });
     });
 
+    part(
+      "refuses to empty an unlogged table, and to begin with a file that no clone could read",
+      async (life) => {
+        const primary = life.cluster.member("m1");
+        await life.sql(
+          primary,
+          "CREATE UNLOGGED TABLE carts AS SELECT 1 AS id; CREATE UNLOGGED TABLE idle (id int)",
+          "sales",
+        );
+        const closed = join(primary.dataDirectory, "postgresql.conf.bak");
+        writeFileSync(closed, "", { mode: 0 });
+        const refused = await life.ask(primary, "adopt", "m1", "--yes");
+        expect(refused.exitCode).toBe(3);
+        expect(refused.stderr).toContain(
+          "would empty these unlogged tables and sequences: sales.public.carts. ",
+        );
+        expect(refused.stderr).toContain(`cannot read ${closed},`);
+        const given = await life.ask(primary, "adopt", "m1", "--dry-run", "--empty-unlogged");
+        expect(given.stdout).toContain("(sales.public.carts, sales.public.idle)");
+        expect(given.stdout).not.toContain("would empty");
+        rmSync(closed);
+        await life.sql(primary, "ALTER TABLE carts SET LOGGED", "sales");
+      },
+    );
+
     part("names values of the files that are not in force, and has no obstacle", async (life) => {
       const primary = life.cluster.member("m1");
       await life.sql(primary, "ALTER SYSTEM RESET ssl_dh_params_file");
@@ -213,6 +240,16 @@ describeLife(
       expect(await life.command("config", "diff")).toBe("All parameters are active as configured.\n");
       const clone = life.cluster.member("m3");
       expect(observe(life, clone, "SHOW tcp_keepalives_idle")).toEqual(["60"]);
+      expect(observe(life, clone, "TABLE carts")).toEqual(["1"]);
+    });
+
+    part("lets no adopted value go on that is taken out of the spec", async (life) => {
+      await life.command("config", "reset", "work_mem");
+      for (const member of life.cluster.members)
+        await life.until(
+          `${member.name} has the default`,
+          async () => observe(life, member, "SHOW work_mem")[0] === "4MB",
+        );
     });
   },
 );

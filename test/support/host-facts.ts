@@ -79,7 +79,7 @@ export function hostFactsOf(
     patroni: null,
     replication: server.ok ? ALONE : null,
     former: NO_FORMER_WAYS,
-    equipment: { extensions: null, closedDirectories: [] },
+    equipment: { extensions: null, closedDirectories: [], whyNoPrograms: null, unreadable: [] },
     isGuarded: false,
     lostEnvironment: [],
     ...more,

@@ -1,10 +1,13 @@
 /** What a takeover by release 0.3.0 left undone: settings that only the data directories have, and former ways to start the servers. */
+
+import type { MemberId } from "../../base/ids.ts";
 import type { ExistingSetting } from "../existing-server.ts";
+import { isMemberSlot } from "../logical-slots.ts";
 import { USED_BY_GUACAMOLE } from "../parameter-rules.ts";
-import { namesOf, type ParameterLayers, type Parameters } from "../parameters.ts";
+import { namesOf, type ParameterLayers, type Parameters, parametersOf } from "../parameters.ts";
 import { planFormerWays } from "./former-ways.ts";
 import { serverOn, type Takeover } from "./host.ts";
-import { shownSetting } from "./parameters.ts";
+import { pendingWarning, shownSetting } from "./parameters.ts";
 import type { PlannedChange, PlanPart } from "./part.ts";
 import { adoptedLayers, type ReadServer, runsWith, textOf } from "./settings.ts";
 
@@ -21,8 +24,8 @@ function isMisread({ name, value }: ExistingSetting): boolean {
 /** Nothing that the spec says already is changed. */
 export function planCompletion(takeover: Takeover): Completion {
   const { state, primary, others } = takeover;
-  const inSpec = new Set(namesOf(state.spec.postgres?.parameters ?? {}));
-  const isLeft = (setting: ExistingSetting) => !inSpec.has(setting.name);
+  const layers = state.spec.postgres?.parameters ?? {};
+  const isLeft = ({ name }: ExistingSetting) => layers.cluster?.[name] === undefined;
   const left = (member: ReadServer["member"], server: ReadServer["server"]): ReadServer => ({
     member,
     server: {
@@ -35,7 +38,8 @@ export function planCompletion(takeover: Takeover): Completion {
     const server = serverOn(host);
     return server === null ? [] : [left(host.member, server)];
   });
-  const parameters = adoptedLayers(left(primary.member, takeover.server), standbys);
+  const adopted = adoptedLayers(left(primary.member, takeover.server), standbys);
+  const parameters = belowPresent(adopted, layers);
   const misread = takeover.server.settings.filter((each) => isLeft(each) && isMisread(each));
   const former = planFormerWays(takeover);
   const isGuarded = [primary, ...others].every(({ facts }) => facts.isGuarded);
@@ -44,7 +48,7 @@ export function planCompletion(takeover: Takeover): Completion {
     changes: [
       ...intoSpec(null, parameters.cluster),
       ...[primary, ...others].flatMap(({ member }) => intoSpec(member.name, parameters.members?.[member.id])),
-      ...standbys.flatMap((standby) => asOnPrimary(standby, parameters)),
+      ...standbys.flatMap((standby) => asOnPrimary(standby, parameters, layers)),
       ...(former.changes ?? []).filter(({ member }) => member !== null || !isGuarded),
     ],
     warnings: [
@@ -53,6 +57,13 @@ export function planCompletion(takeover: Takeover): Completion {
         : [
             `The takeover may have lost the values of ${misread.map(({ name }) => name).join(", ")}. Look them up in the former configuration, and set them with 'guacamole config set'.`,
           ]),
+      ...limitedSlots(takeover),
+      ...[primary, ...others].flatMap((host) =>
+        pendingWarning(
+          host.member.name,
+          serverOn(host)?.pending?.filter(({ name }) => layers.cluster?.[name] === undefined),
+        ),
+      ),
       ...(former.warnings ?? []),
       ...(isGuarded || [primary, ...others].some(({ facts }) => facts.former.configurations.length > 0)
         ? []
@@ -67,6 +78,32 @@ export function planCompletion(takeover: Takeover): Completion {
       ...(former.obstacles ?? []),
     ],
   };
+}
+
+/** A member's new value must not win over one that the spec has for it, or for a role. */
+function belowPresent(
+  { cluster = {}, members = {} }: ParameterLayers,
+  present: ParameterLayers,
+): ParameterLayers {
+  const own = Object.entries(members).flatMap(([id, layer]) => {
+    const said = { ...present.primary, ...present.standby, ...present.members?.[id as MemberId] };
+    const left = Object.entries(layer).filter(([name]) => said[name] === undefined);
+    return left.length === 0 ? [] : [[id, Object.fromEntries(left)] as const];
+  });
+  return { cluster, members: Object.fromEntries(own) };
+}
+
+/** That release put its own limit on slots that had none, without a word. */
+function limitedSlots({ server, state }: Takeover): readonly string[] {
+  const name = "max_slot_wal_keep_size";
+  const isSaid =
+    namesOf(state.spec.postgres?.parameters ?? {}).includes(name) ||
+    server.settings.some((each) => each.name === name);
+  return isSaid || server.slots.every((slot) => isMemberSlot(slot.name))
+    ? []
+    : [
+        `Since the takeover PostgreSQL gives up a replication slot that is 4 GB behind. To have no limit, as before: 'guacamole config set ${name}=-1'.`,
+      ];
 }
 
 function intoSpec(member: string | null, parameters: Parameters = {}): readonly PlannedChange[] {
@@ -86,9 +123,11 @@ function intoSpec(member: string | null, parameters: Parameters = {}): readonly 
 function asOnPrimary(
   { member, server }: ReadServer,
   { cluster, members }: ParameterLayers,
+  present: ParameterLayers,
 ): readonly PlannedChange[] {
   return Object.entries(cluster ?? {}).flatMap(([name, value]) => {
-    const isOwn = members?.[member.id]?.[name] !== undefined;
+    const isOwn =
+      (members?.[member.id]?.[name] ?? parametersOf(present, member.id, "standby")?.[name]) !== undefined;
     if (isOwn || name === USED_BY_GUACAMOLE || runsWith(server, name, value)) return [];
     const running = server.parameters?.find((each) => each.name === name);
     const before = shownSetting(name, running === undefined ? "" : textOf(running)) || "(none)";

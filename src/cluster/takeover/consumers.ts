@@ -107,11 +107,11 @@ function ofRoom(takeover: Takeover, { all }: SlotFacts): PlanPart {
         ]
       : [];
   });
-  const changes = takeover.others.map(({ member }) => ({
-    member: takeover.primary.member.name,
+  const changes = [takeover.primary, ...takeover.others].map(({ member }) => ({
+    member: null,
     subject: `slot ${memberSlotOf(member.id)}`,
     before: "not there",
-    after: `for ${member.name}`,
+    after: `for ${member.name}, on the other members`,
     why: "standbys copy logical slots only through a slot of their own",
   }));
   return { changes, obstacles };

@@ -5,6 +5,7 @@ import { delayOf } from "../delays.ts";
 import { DEFAULT_ASYNC, DEFAULT_QUORUM, type Durability, type QuorumDurability } from "../spec.ts";
 import { standbyNameOf } from "../state.ts";
 import { renderSynchronousStandbyNames } from "../synchronous-standby-names.ts";
+import { isToCascade } from "./following.ts";
 import { standbyHosts, type Takeover, type TakeoverHost } from "./host.ts";
 import type { PlannedChange, PlanPart } from "./part.ts";
 import { isStreamOf } from "./streams.ts";
@@ -157,15 +158,18 @@ function levelOf(synchronousCommit: string): string {
 }
 
 function namesChange(
-  { state, primary, others }: Takeover,
+  takeover: Takeover,
   durability: Durability,
   able: readonly TakeoverHost[],
   why: string,
 ): readonly PlannedChange[] {
+  const { state, primary, others } = takeover;
   const k = durability.mode === "quorum" ? Math.min(durability.synchronousStandbys, able.length) : 0;
+  // A standby in a cascade counts only where too few others do.
+  const direct = able.filter((host) => !isToCascade(takeover, host));
   const after = renderSynchronousStandbyNames(
     k,
-    able.map(({ member }) => standbyNameOf(state, member.id)),
+    (direct.length >= k ? direct : able).map(({ member }) => standbyNameOf(state, member.id)),
   );
   const namesOn = ({ facts }: TakeoverHost) => facts.replication?.synchronousStandbyNames ?? "";
   const change = (member: string | null, before: string): PlannedChange => ({

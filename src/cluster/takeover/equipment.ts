@@ -1,11 +1,12 @@
 /** What the other hosts need for the primary's data: packages of extensions, and places for tablespaces. */
 import type { ExistingServer } from "../existing-server.ts";
-import type { Takeover } from "./host.ts";
+import type { Needs, Takeover } from "./host.ts";
 import type { PlanPart } from "./part.ts";
 
-/** Where the server's tablespaces lie. */
-export function tablespaceDirectories({ tablespaces }: ExistingServer): readonly string[] {
-  return tablespaces.flatMap((each) => / \((\/.*)\)$/.exec(each)?.[1] ?? []);
+/** Its major, and where its tablespaces lie. */
+export function needsOf({ version, tablespaces }: ExistingServer): Needs {
+  const directories = tablespaces.flatMap((each) => / \((\/.*)\)$/.exec(each)?.[1] ?? []);
+  return { major: Number.parseInt(version, 10), directories };
 }
 
 /** An extension that the primary's own host lacks works nowhere, and is no obstacle. */
@@ -17,6 +18,7 @@ export function planEquipment({ server, primary, others }: Takeover): PlanPart {
     const missing = needed.filter((name) => equipment.extensions?.includes(name) === false);
     const closed = data === null ? equipment.closedDirectories : [];
     return [
+      ...(equipment.whyNoPrograms === null ? [] : [`On ${member.name}, ${equipment.whyNoPrograms}.`]),
       ...(missing.length === 0
         ? []
         : [
@@ -29,5 +31,12 @@ export function planEquipment({ server, primary, others }: Takeover): PlanPart {
           ]),
     ];
   });
-  return { obstacles };
+  const unreadable = [primary, ...others].flatMap(({ member, facts: { equipment } }) =>
+    equipment.unreadable.length === 0
+      ? []
+      : [
+          `On ${member.name}, PostgreSQL's system user cannot read ${equipment.unreadable.slice(0, 10).join(", ")}, so clones, rewinds and backups would fail. Move that out of the data directory, or give it to that user.`,
+        ],
+  );
+  return { obstacles: [...obstacles, ...unreadable] };
 }

@@ -1,6 +1,7 @@
 /** Standbys that follow another standby, or replay late, go on doing so. */
 import { formatDuration } from "../../base/duration.ts";
 import { delayOf } from "../delays.ts";
+import { isCascaded } from "../outside-cohort.ts";
 import { restoreCommandOf } from "../parameters.ts";
 import { type ClusterSpec, replicationWithoutDefaults } from "../spec.ts";
 import { upstreamChoice, whyNotUpstreams } from "../upstreams.ts";
@@ -39,7 +40,9 @@ export function planFollowing(takeover: Takeover): PlanPart {
         ([name, { ms }]) =>
           `${name} goes on replaying ${formatDuration(ms)} late (recovery_min_apply_delay). It reads WAL from the archive then, and is never promoted.`,
       ),
-      ...upstreams.map(([name, upstream]) => `As a standby, ${name} goes on following ${upstream}.`),
+      ...upstreams
+        .filter(([name]) => delayOf(spec, name) === null)
+        .map(([name, upstream]) => `As a standby, ${name} goes on following ${upstream}.`),
       ...standbys.flatMap((host) => unknownOf(host, hosts, spec)),
     ],
     obstacles: [
@@ -57,6 +60,12 @@ export function planFollowing(takeover: Takeover): PlanPart {
     ],
     spec: adopt,
   };
+}
+
+/** Whether it will follow another standby: only the primary hears acknowledgements. */
+export function isToCascade(takeover: Takeover, { member }: TakeoverHost): boolean {
+  const spec = planFollowing(takeover).spec?.(takeover.state.spec) ?? takeover.state.spec;
+  return isCascaded({ ...takeover.state, spec }, takeover.primary.member.id, member);
 }
 
 /** Patroni passes over a tag that names no other member. */

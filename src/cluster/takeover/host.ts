@@ -43,6 +43,17 @@ export interface Equipment {
   readonly extensions: readonly string[] | null;
   /** Of the directories that it was asked about, those in which PostgreSQL's system user can make nothing. */
   readonly closedDirectories: readonly string[];
+  /** Why it has no programs of the primary's major. Null: it has. */
+  readonly whyNoPrograms: string | null;
+  /** What that user cannot read in its own data directory. */
+  readonly unreadable: readonly string[];
+}
+
+/** What the primary's data needs of another host. */
+export interface Needs {
+  /** Null: that of the host's own data. */
+  readonly major: number | null;
+  readonly directories: readonly string[];
 }
 
 /** What guacamole sets on a host, by the names of the parameters. */
@@ -68,6 +79,8 @@ export interface TakeoverHost {
 /** What the operator has said in the request. */
 export interface TakeoverChoices {
   readonly durability?: "quorum" | "async";
+  /** The contents of unlogged tables are given up. */
+  readonly emptyUnlogged?: boolean;
 }
 
 export interface Takeover {

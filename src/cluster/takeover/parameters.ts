@@ -4,6 +4,7 @@ import { ownerOf, USED_BY_GUACAMOLE } from "../parameter-rules.ts";
 import { changedLayers, type ParameterLayers, type Parameters, parametersOf } from "../parameters.ts";
 import { isOwnSecret, MASK, maskedText } from "../secrets.ts";
 import { type ClusterSpec, postgresWithoutDefaults } from "../spec.ts";
+import { standbyNameOf } from "../state.ts";
 import { serverOn, standbyHosts, type Takeover, type TakeoverHost } from "./host.ts";
 import type { PlannedChange, PlanPart } from "./part.ts";
 import {
@@ -41,7 +42,9 @@ export function planParameters(takeover: Takeover): PlanPart {
   const layers = layersIn(takeover.state.spec);
   return {
     changes: merged(
-      hosts.flatMap((host) => changesOn(host, primary, layers)),
+      hosts.flatMap((host) =>
+        changesOn(host, primary, layers, standbyNameOf(takeover.state, host.member.id)),
+      ),
       hosts.length,
     ),
     warnings: [
@@ -73,14 +76,24 @@ export function shownSetting(name: string, value: string): string {
   return value !== "" && isOwnSecret(name) ? MASK : maskedText(value);
 }
 
-function changesOn(host: ReadHost, primary: ReadHost, layers: ParameterLayers): readonly PlannedChange[] {
+function changesOn(
+  host: ReadHost,
+  primary: ReadHost,
+  layers: ParameterLayers,
+  clusterName: string,
+): readonly PlannedChange[] {
   const { member, server, facts } = host;
   const role = host === primary ? "primary" : "standby";
   const shared = Object.fromEntries(
     sharedSettings(primary.server.settings).map((each) => [each.name, each.value]),
   );
   const configured = { ...shared, ...parametersOf(layers, member.id, role) };
-  const after: Record<string, string> = { ...facts.own?.defaults, ...configured, ...facts.own?.[role] };
+  const after: Record<string, string> = {
+    ...facts.own?.defaults,
+    ...configured,
+    ...facts.own?.[role],
+    cluster_name: clusterName,
+  };
   const names = new Set([...Object.keys(after), ...server.settings.map(({ name }) => name)]);
   const changes = [...names].sort().flatMap((name) => {
     // What is set nowhere any more has PostgreSQL's default, like the primary's.
@@ -133,12 +146,21 @@ function merged(changes: readonly PlannedChange[], servers: number): readonly Pl
   );
 }
 
+/** Names the values that a server's files have, and that are not taken over. */
+export function pendingWarning(member: string, pending: ExistingServer["pending"] = []): readonly string[] {
+  const list = pending
+    .filter(({ name }) => ownerOf(name) === null)
+    .map(({ name, value }) => `${name} = ${shownSetting(name, value)}`);
+  return list.length === 0
+    ? []
+    : [
+        `The files on ${member} have values that are not in force: ${list.join(", ")}. The running values are taken over; 'guacamole config set' changes them afterwards.`,
+      ];
+}
+
 function warningsOf(host: ReadHost, adopted: ParameterLayers): readonly string[] {
   const { member, server, facts } = host;
   const kept = keptSettings(server.settings);
-  const pending = (server.pending ?? [])
-    .filter(({ name }) => ownerOf(name) === null)
-    .map(({ name, value }) => `${name} = ${shownSetting(name, value)}`);
   const said = (names: readonly string[], sentence: (list: string) => string) =>
     names.length === 0 ? [] : [sentence(names.join(", "))];
   return [
@@ -146,11 +168,7 @@ function warningsOf(host: ReadHost, adopted: ParameterLayers): readonly string[]
       Object.keys(adopted.members?.[member.id] ?? {}),
       (list) => `${member.name} keeps values of its own, in every role: ${list}.`,
     ),
-    ...said(
-      pending,
-      (list) =>
-        `The files on ${member.name} have values that are not in force: ${list}. The running values are taken over; 'guacamole config set' changes them afterwards.`,
-    ),
+    ...pendingWarning(member.name, server.pending),
     ...said(
       kept.filter((each) => !fitsSpec(each)).map(({ name }) => name),
       (list) =>

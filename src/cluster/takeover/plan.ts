@@ -15,6 +15,7 @@ import { planRules } from "./rules.ts";
 import { planServers } from "./servers.ts";
 import { planSlots } from "./slots.ts";
 import { planStandbys } from "./standbys.ts";
+import { planUnlogged } from "./unlogged.ts";
 
 export type TakeoverPlan = Required<PlanPart>;
 
@@ -25,6 +26,7 @@ const PARTS: readonly ((takeover: Takeover) => PlanPart)[] = [
   planParameters,
   planStandbys,
   planEquipment,
+  planUnlogged,
   planRoles,
   planRules,
   planCertificates,

@@ -17,7 +17,7 @@ export const UNCONFIGURED: ManagedSettings = {
 
 /** From the code that writes the files, so that the plan of a takeover cannot miss one. */
 export function ownSettingsOf(
-  host: Pick<ManagedSettings, "memberName" | "listenAddresses" | "port" | "socketDirectory">,
+  host: Pick<ManagedSettings, "listenAddresses" | "port" | "socketDirectory">,
   places: ConfigPlaces & { readonly postgresLogFile: string },
 ): Omit<OwnSettings, "whyNoPort" | "canMakeSocket"> {
   const following = (upstream: ManagedSettings["upstream"]) =>

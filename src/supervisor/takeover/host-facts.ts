@@ -1,8 +1,9 @@
 import { err, ok } from "../../base/result.ts";
-import type { HostFacts } from "../../cluster/takeover/host.ts";
+import type { HostFacts, Needs } from "../../cluster/takeover/host.ts";
 import { isGuarded } from "../../postgres/start-guard.ts";
 import type { ExistingData } from "../existing-data.ts";
 import type { ExistingDataOptions } from "../existing-standby.ts";
+import type { Programs } from "../programs.ts";
 import { RequestRefused } from "../refused.ts";
 import { lostEnvironment } from "./environment.ts";
 import { readEquipment } from "./equipment.ts";
@@ -18,8 +19,8 @@ export async function readHostFacts(
     paths,
     installation,
     configuration,
-  }: Pick<ExistingDataOptions, "paths" | "installation" | "configuration">,
-  directories: readonly string[],
+  }: Pick<ExistingDataOptions, "paths" | "configuration"> & { readonly installation: Programs },
+  { major, directories }: Needs,
 ): Promise<HostFacts> {
   const server = await existing.describe().then(ok, (error: unknown) => {
     if (error instanceof RequestRefused) return err(error.message);
@@ -28,7 +29,11 @@ export async function readHostFacts(
   return {
     // One on each line.
     server,
-    equipment: await readEquipment(installation.binDirectory, directories),
+    equipment: await readEquipment(
+      major === null ? ok(installation) : installation.ofMajor(major),
+      paths.dataDirectory,
+      directories,
+    ),
     isGuarded: isGuarded(paths),
     lostEnvironment: server.ok ? lostEnvironment(paths.dataDirectory) : [],
     ...(await readSlotsAndRules(installation.binDirectory, paths.dataDirectory, server.ok)),

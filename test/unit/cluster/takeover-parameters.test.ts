@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
+import { ok } from "../../../src/base/result.ts";
 import type { ExistingParameter } from "../../../src/cluster/existing-server.ts";
-import { planEquipment, tablespaceDirectories } from "../../../src/cluster/takeover/equipment.ts";
+import { needsOf, planEquipment } from "../../../src/cluster/takeover/equipment.ts";
 import type { OwnSettings, Takeover } from "../../../src/cluster/takeover/host.ts";
 import { planParameters } from "../../../src/cluster/takeover/parameters.ts";
 import { differingNames } from "../../../src/supervisor/takeover/environment.ts";
@@ -114,8 +115,8 @@ test("of the former server's environment only names are told, and only those tha
 
 test("a host that lacks an extension, or a place for a tablespace's copy, is an obstacle", async () => {
   const server = { extensions: ["postgis", "gone"], tablespaces: ["fast (/dev/null/a (b))"] };
-  const directories = tablespaceDirectories(takeoverOf(server).server);
-  const unknown = await readEquipment("/nowhere", directories);
+  const { directories } = needsOf(takeoverOf(server).server);
+  const unknown = await readEquipment(ok({ binDirectory: "/nowhere" }), "/nowhere", directories);
   const facts = [["postgis"], [], null].map((extensions) => ({ equipment: { ...unknown, extensions } }));
   expect(planEquipment(takeoverOf(server, [{}, null], facts)).obstacles).toEqual([
     expect.stringContaining("m2 lacks the extensions postgis,"),

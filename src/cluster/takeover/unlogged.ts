@@ -1,0 +1,28 @@
+import type { Takeover } from "./host.ts";
+import type { PlanPart } from "./part.ts";
+
+const NAMED_MAX = 10;
+
+/** The first primary starts as a standby, and PostgreSQL empties unlogged tables then. An ordinary restart has always kept them. */
+export function planUnlogged({ server: { unlogged = [] }, choices }: Takeover): PlanPart {
+  if (unlogged.length === 0) return {};
+  const filled = unlogged.filter(({ isFilled }) => isFilled);
+  const change = {
+    member: null,
+    subject: `unlogged tables and sequences (${namesOf(unlogged)})`,
+    before: "keep their contents through a restart",
+    after: "are emptied, now and at each change of the primary",
+    why: "they are in no WAL, and the primary starts as a standby",
+  };
+  const obstacle = `The takeover would empty these unlogged tables and sequences: ${namesOf(filled)}. Keep each with ALTER TABLE … SET LOGGED or ALTER SEQUENCE … SET LOGGED, or give them up with 'guacamole adopt --empty-unlogged'.`;
+  return {
+    changes: [change],
+    obstacles: filled.length === 0 || choices.emptyUnlogged === true ? [] : [obstacle],
+  };
+}
+
+function namesOf(relations: readonly { readonly name: string }[]): string {
+  const named = relations.slice(0, NAMED_MAX).map(({ name }) => name);
+  const more = relations.length - named.length;
+  return `${named.join(", ")}${more === 0 ? "" : ` and ${more} more`}`;
+}
