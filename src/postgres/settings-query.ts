@@ -36,6 +36,12 @@ const IS_PENDING = `(CASE
 /** Of a row of `pg_settings`. */
 const IN_USE = `CASE name WHEN '${PREPARED_LIMIT}' THEN (SELECT count(*) FROM pg_prepared_xacts) END`;
 
+/** Of a row of `pg_settings`. Below what this session has set may lie a value of its role or database, and not the server's. */
+const SOURCE = `CASE WHEN source = 'session' AND EXISTS (
+  SELECT FROM own WHERE own.name = lower(pg_settings.name)
+    AND coalesce(role, session_user) = session_user AND coalesce(database, current_database()) = current_database()
+  ) THEN 'user' ELSE source END`;
+
 /**
  * What a server says of its parameters: those in `$1` (names in lower case, as a JSON list; null: all), and whatever is not as
  * PostgreSQL has it by itself. What this session has set for itself is read as it was before, and so are keepalives, which a Unix
@@ -64,7 +70,7 @@ export const SETTINGS_QUERY = `
     (SELECT coalesce(json_agg(json_build_object(
         'name', name, 'setting', coalesce(CASE WHEN source = 'session' OR name LIKE 'tcp\\_%' THEN reset_val ELSE setting END, ''),
         'unit', unit, 'type', vartype, 'context', context,
-        'min', min_val, 'max', max_val, 'choices', enumvals, 'source', source, 'sourceFile', sourcefile,
+        'min', min_val, 'max', max_val, 'choices', enumvals, 'source', ${SOURCE}, 'sourceFile', sourcefile,
         'pendingRestart', ${IS_PENDING}, 'inUse', ${IN_USE}, 'description', coalesce(short_desc, '')) ORDER BY lower(name)), '[]')
       FROM pg_settings, asked
       WHERE is_all OR lower(name) = ANY (names) OR pending_restart
