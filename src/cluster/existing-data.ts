@@ -12,6 +12,8 @@ export interface ExistingData {
   readonly serves: "primary" | "standby" | null;
   /** Another program that starts, stops and promotes this server: `patroni (process 123)`. Null: none that is known. */
   readonly manager: string | null;
+  /** Its Patroni has ended without a pause, so the others may have replaced this server. Absent: not so. */
+  readonly mayBeReplaced?: true;
   /** Patroni's tags for load balancers. Absent: none are known. */
   readonly balancing?: Balancing;
 }

@@ -115,10 +115,12 @@ function leader(view: HealthView | null): Verdict {
   const { self, state } = view;
   if (self === null) return no("this member has not checked its PostgreSQL yet");
   const { reign } = state;
-  if (reign === null)
-    return existingServes(view) === "primary"
-      ? yes("the PostgreSQL that is not guacamole's yet is a primary")
-      : no("no primary has been appointed");
+  if (reign === null) {
+    if (existingServes(view) !== "primary") return no("no primary has been appointed");
+    return self.postgres.kind === "foreign" && self.postgres.existing?.mayBeReplaced === true
+      ? no("Patroni has ended here without a pause, and may have another primary")
+      : yes("the PostgreSQL that is not guacamole's yet is a primary");
+  }
   if (reign.primaryId !== view.selfId) return no("another member is the primary");
   if (!isReigning(reign, self)) return no("fenced: this primary is being replaced");
   if (view.mayBeOver === true)
@@ -239,6 +241,7 @@ function ready(view: HealthView | null, query: URLSearchParams): Verdict {
   const asPrimary = primary(view);
   if (asPrimary.isOk || view === null) return asPrimary;
   if (memberOf(view)?.kind === "witness") return yes("a witness, which has no PostgreSQL");
+  if (existingServes(view) === "standby") return yes("a standby that is not guacamole's yet");
   const standby = postgresOf(view);
   if (standby?.kind !== "standby") return no("no running standby");
   if (view.isPrimarySeen && standby.walReceiver?.status !== "streaming")

@@ -26,7 +26,7 @@ import type { Postmaster } from "./postmaster.ts";
 import type { DataDirectory, SupervisorReport } from "./protocol.ts";
 import { RequestRefused } from "./refused.ts";
 import type { StatePaths } from "./state-directory.ts";
-import { balancingOfPatroni } from "./takeover/patroni-files.ts";
+import { withPatroni } from "./takeover/patroni-files.ts";
 
 /** The contents of the file that marks a damaged data directory. */
 interface DistrustMark {
@@ -239,7 +239,7 @@ export class LocalData {
       const { detail, systemIdentifier } = contents;
       if (systemIdentifier === undefined) return { kind: "foreign", detail };
       const existing = lookAtExisting(this.#paths.dataDirectory, systemIdentifier);
-      return { kind: "foreign", detail, existing: { ...existing, ...balancingOfPatroni(this.#paths) } };
+      return { kind: "foreign", detail, existing: withPatroni(existing, this.#paths) };
     }
     if (control === null) {
       return {

@@ -50,7 +50,9 @@ function obstacleOn({ member: { name }, data }: TakeoverHost, isSame: boolean): 
   if (data === undefined || !isSame)
     return [`The data directory of ${name} holds something else, which is never replaced: rename it.`];
   if (data.serves === "primary")
-    return [`The PostgreSQL on ${name} is a primary, too: stop it, and rename its data directory.`];
+    return [
+      `The PostgreSQL on ${name} is a primary, too, and may have replaced this one. Find out which has the commits that count, and take that one over. Stop the other, and rename its data directory.`,
+    ];
   return data.manager === null ? [] : [stillManaged(name, data.manager)];
 }
 

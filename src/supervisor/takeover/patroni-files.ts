@@ -1,5 +1,5 @@
 /** Finds Patroni's configuration for a data directory, also after Patroni has stopped. */
-import { existsSync, readdirSync, readFileSync, readlinkSync, statSync } from "node:fs";
+import { existsSync, readdirSync, readlinkSync } from "node:fs";
 import { basename, join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { ExistingData } from "../../cluster/existing-data.ts";
@@ -14,6 +14,7 @@ import {
 } from "../../cluster/takeover/patroni/read.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
 import { directoryId, readProcess } from "../../postgres/own-processes.ts";
+import { textIn } from "../former/others-files.ts";
 import { readJson } from "../json-file.ts";
 import type { StatePaths } from "../state-directory.ts";
 
@@ -31,7 +32,6 @@ const PLACES: PatroniPlaces = {
   usual: ["/etc/patroni", "/etc/patroni.yml", "/etc/patroni.yaml", "/home/postgres/postgres.yml"],
 };
 const DYNAMIC_FILE = "patroni.dynamic.json";
-const FILE_BYTES_MAX = 1024 * 1024;
 const VARIABLE = "PATRONI_CONFIGURATION";
 
 /** Patroni writes this file into each data directory that it manages. */
@@ -67,8 +67,16 @@ export function readPatroni(paths: Paths, places: PatroniPlaces = PLACES): Patro
   };
 }
 
+/** What Patroni's files add to a look at its server. */
+export function withPatroni(existing: ExistingData, paths: Paths): ExistingData {
+  const dynamic =
+    existing.manager === null && hasPatroniFile(paths.dataDirectory) ? dynamicOf(paths.dataDirectory) : null;
+  const isLeft = dynamic?.ok === true && !dynamic.value.isPaused;
+  return { ...existing, ...balancingOfPatroni(paths), ...(isLeft ? { mayBeReplaced: true } : {}) };
+}
+
 /** For looks that are repeated all the time: nothing is searched once a running Patroni was seen. */
-export function balancingOfPatroni(paths: Paths): Pick<ExistingData, "balancing"> {
+function balancingOfPatroni(paths: Paths): Pick<ExistingData, "balancing"> {
   if (!hasPatroniFile(paths.dataDirectory)) return {};
   const known = remembered(paths);
   const local = known === null ? readPatroni(paths)?.local : ok(known);
@@ -102,7 +110,7 @@ function ofProcess(dataDirectory: string): PatroniLocal | null {
     const argv = readProcess(Number(pid), "cmdline")?.split("\0") ?? [];
     const at = argv.findLastIndex((arg, index) => index < argv.length - 2 && isPatroni(arg));
     if (at < 0 && !argv.some(isPatroni)) continue;
-    const environment = textOf(`/proc/${pid}/environ`)?.split("\0") ?? [];
+    const environment = textIn(`/proc/${pid}/environ`)?.split("\0") ?? [];
     const variable = (name: string) =>
       environment.find((entry) => entry.startsWith(`${name}=`))?.slice(name.length + 1);
     const directory = workingDirectory(pid);
@@ -178,14 +186,14 @@ function namedByUnits(directories: readonly string[]): readonly string[] {
     .flatMap((directory) => namesIn(directory)?.filter((path) => basename(path).includes("patroni")) ?? [])
     .flatMap((path) => namesIn(path) ?? [path])
     .flatMap((file) => [
-      ...(textOf(file) ?? "").matchAll(/^\s*ExecStart\s*=.*?patroni(?:\.py)?\s+"?(\/[^\s"]+)/gm),
+      ...(textIn(file) ?? "").matchAll(/^\s*ExecStart\s*=.*?patroni(?:\.py)?\s+"?(\/[^\s"]+)/gm),
     ])
     .flatMap(([, path]) => path ?? []);
 }
 
 /** A file, or as in Patroni a directory, whose files are merged in the order of their names. Null: it cannot be read. */
 function load(path: string): Section | null {
-  const documents = (yamlFilesIn(path) ?? [path]).map((file) => parse(textOf(file)));
+  const documents = (yamlFilesIn(path) ?? [path]).map((file) => parse(textIn(file)));
   return documents.every((document) => document !== null) ? documents.reduce(merge, {}) : null;
 }
 
@@ -237,17 +245,6 @@ function namesIn(directory: string): readonly string[] | null {
       .map((name) => `${directory}/${name}`);
   } catch {
     // Callers read it as a file then, and say if that fails.
-    return null;
-  }
-}
-
-/** Null: it is no plain file of a sensible size, or is closed to this user. */
-function textOf(file: string): string | null {
-  try {
-    const stat = statSync(file);
-    return stat.isFile() && stat.size < FILE_BYTES_MAX ? readFileSync(file, "utf8") : null;
-  } catch {
-    // Callers say which file they could not read.
     return null;
   }
 }

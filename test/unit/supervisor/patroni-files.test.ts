@@ -3,7 +3,9 @@ import { afterEach, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { readPatroni } from "../../../src/supervisor/takeover/patroni-files.ts";
+import { HEALTH_CHECKS } from "../../../src/cluster/health.ts";
+import { readPatroni, withPatroni } from "../../../src/supervisor/takeover/patroni-files.ts";
+import { M1, stateOf, statusOf } from "../api/fixture.ts";
 
 const roots: string[] = [];
 afterEach(() => {
@@ -67,4 +69,26 @@ test("a damaged file is named, and not quoted", () => {
   expect(said()).toContain("deep.yml");
   expect(read()?.dynamic.ok).toBe(false);
   expect(JSON.stringify(read())).not.toContain("secret");
+});
+
+test("a primary whose Patroni has ended without a pause answers no load balancer", () => {
+  const { root, write } = makeHost();
+  const paths = { dataDirectory: join(root, "data"), stateDirectory: join(root, "state") };
+  const answers = (path: string, serves: "primary" | "standby", manager: string | null) => {
+    const existing = withPatroni({ systemIdentifier: "1", serves, manager }, paths);
+    const view = {
+      selfId: M1,
+      self: statusOf(M1, { kind: "foreign", detail: "", existing }),
+      state: stateOf({ reign: null }),
+      primaryLsn: null,
+      isPrimarySeen: false,
+      balancing: { isExcluded: false, tags: {} },
+    };
+    return HEALTH_CHECKS[path]?.(view, new URLSearchParams(), null).isOk;
+  };
+  expect(answers("/primary", "primary", "patroni (process 7)")).toBe(true);
+  expect(answers("/primary", "primary", null)).toBe(false);
+  write("data/patroni.dynamic.json", '{"pause": true}');
+  expect(answers("/primary", "primary", null)).toBe(true);
+  expect(answers("/readiness", "standby", null)).toBe(true);
 });

@@ -29,6 +29,9 @@ const FEATURES: Readonly<Record<PatroniFeature, string>> = {
 
 const IN_THE_WAY: readonly PatroniFeature[] = ["citus", "standby_cluster"];
 
+const SYNCHRONOUS_POOLS =
+  "Load balancers that ask /sync, /read-only-sync or /quorum lose their standbys when Patroni stops: point them at /replica first. Afterwards commits wait for whichever standbys answer first, and these answer /quorum, and neither /sync nor /async.";
+
 /** Its durability is in `durability.ts`, its cascades are in `following.ts`. */
 export function planPatroni(takeover: Takeover): PlanPart {
   const { primary } = takeover;
@@ -69,6 +72,7 @@ export function planPatroni(takeover: Takeover): PlanPart {
       ...(read.length === 0 || isAnyLeft || takeover.others.length === 0
         ? []
         : ["Every standby has the tag no-failover, so none is ever promoted."]),
+      ...(dynamic?.ok === true && dynamic.value.synchronous !== null ? [SYNCHRONOUS_POOLS] : []),
       ...features(false),
     ],
     obstacles: [...hosts.flatMap(unread), ...features(true)],
