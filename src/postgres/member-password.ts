@@ -23,11 +23,15 @@ export function memberVerifierOf(password: string): Promise<string> {
   return scramVerifier(password, salt);
 }
 
-/** A row if the role exists, and has another verifier than $1. */
+/** A row if the role exists, and has another verifier than $1, or one that expires. */
 export const OTHER_PASSWORD_QUERY = `
-  SELECT FROM pg_authid WHERE rolname = '${REPLICATION_ROLE}' AND rolpassword IS DISTINCT FROM $1`;
+  SELECT FROM pg_authid WHERE rolname = '${REPLICATION_ROLE}'
+    AND (rolpassword IS DISTINCT FROM $1 OR rolvaliduntil <> 'infinity')`;
 
 /** In a transaction. Local commit: the standbys may need it to log in. */
 export function passwordStatements(verifier: string): readonly string[] {
-  return ["SET LOCAL synchronous_commit = local", `ALTER ROLE ${REPLICATION_ROLE} PASSWORD '${verifier}'`];
+  return [
+    "SET LOCAL synchronous_commit = local",
+    `ALTER ROLE ${REPLICATION_ROLE} PASSWORD '${verifier}' VALID UNTIL 'infinity'`,
+  ];
 }

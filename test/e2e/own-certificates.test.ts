@@ -181,6 +181,9 @@ describeLife(
       const right = await verifier();
       await life.sql(primary, `ALTER ROLE ${REPLICATOR} PASSWORD 'of an earlier time'`);
       await life.until("the role has its password again", async () => (await verifier()) === right);
+      await life.sql(primary, `ALTER ROLE ${REPLICATOR} VALID UNTIL '2020-01-01'`);
+      const end = `SELECT rolvaliduntil FROM pg_authid WHERE rolname = '${REPLICATOR}'`;
+      await life.until("it does not expire", async () => (await life.sql(primary, end)) === "infinity");
       await reconnect(life);
       expect(await logIn(life, primary, ca, "app", app)).toBe("app");
     });
