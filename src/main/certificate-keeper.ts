@@ -54,7 +54,7 @@ export interface CertificateKeeperOptions {
   /** Null: the API uses the member's certificate. */
   readonly own: OwnCertificateFiles | null;
   /** PostgreSQL has revocation lists of the owner's CAs. Absent: it has none. */
-  readonly needsLists?: boolean;
+  readonly needsLists?: () => boolean;
   readonly takers: readonly CertificateTaker[];
   /** The certificates that PostgreSQL has. Null: unknown. A member without PostgreSQL has no such function. */
   readonly installed: (() => MemberTls | null) | null;
@@ -171,7 +171,7 @@ export class CertificateKeeper {
       trusted,
       before.revocationsPem,
       clock.wallMs(),
-      this.#options.needsLists,
+      this.#options.needsLists?.(),
     );
     if (caPem !== before.caPem) {
       this.#replace({ ...before, caPem, revocationsPem });

@@ -475,7 +475,9 @@ function keepCertificates(
       consensus.raft.leaderId !== null &&
       (await consensus.barrier(UP_TO_DATE_DEADLINE_MS)).kind === "reached",
     own,
-    needsLists: config.postgres?.ownTls?.clients?.crlFile != null,
+    // PostgreSQL keeps lists that the configuration no longer names while the file of the CAs is unusable.
+    needsLists: () =>
+      config.postgres?.ownTls?.clients?.crlFile != null || supervisor?.ownTls?.hasClientRevocations === true,
     takers: [
       {
         name: "the peer transport",

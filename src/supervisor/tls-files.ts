@@ -29,6 +29,8 @@ export class TlsFiles {
   /** Null: the host has nothing of the owner's. */
   #kept: Material | null;
   #inUse = NO_OWN_TLS;
+  /** The owner's CAs in the server's files. */
+  #trusted: Material["clients"] = null;
 
   constructor(paths: StatePaths, log: Log) {
     this.#paths = paths;
@@ -69,9 +71,13 @@ export class TlsFiles {
   /** @returns what has changed. After `configuration` PostgreSQL's configuration has to be written again, with `arrange`. */
   install(request: InstallRequest): "nothing" | "contents" | "configuration" {
     const paths = this.#paths;
-    const { caPem, certificatePem, privateKeyPem, revocationsPem = null, own = {} } = request;
+    const { caPem, certificatePem, privateKeyPem, own = {} } = request;
     const before = this.#kept;
     const { shown = before?.shown ?? null, clients = before?.clients ?? null, memberPassword } = own;
+    // The owner's lists cannot be used without the cluster's, and a member that has just started does not know yet that they are here.
+    const stillNeeded =
+      clients?.revocationsPem != null && before?.caPem === caPem ? before.revocationsPem : null;
+    const revocationsPem = request.revocationsPem ?? stillNeeded;
     const material = { caPem, certificatePem, privateKeyPem, revocationsPem, shown, clients };
     // libpq reads it at each connection.
     if (memberPassword !== undefined)
@@ -100,15 +106,17 @@ export class TlsFiles {
   arrange(asksPassword: boolean): void {
     const kept = this.#kept;
     if (kept === null) return;
-    const { revocationsPem, clients } = kept;
-    // With one list OpenSSL refuses every certificate whose CA has none: the clients of the owner's CA, or the members.
-    const ours = clients?.revocationsPem === null ? null : revocationsPem;
-    const isTrusted = asksPassword && (clients?.revocationsPem === null || revocationsPem !== null);
+    // With one list OpenSSL refuses every certificate whose CA has none: the clients of the owner's CA, or the members. So the owner's
+    // first lists wait for the cluster's.
+    const isWaiting = kept.clients?.revocationsPem != null && kept.revocationsPem === null;
+    const meanwhile = this.#trusted?.revocationsPem === null ? this.#trusted : null;
+    const clients = isWaiting ? meanwhile : kept.clients;
+    const ours = clients?.revocationsPem === null ? null : kept.revocationsPem;
     this.#writeServerFiles({
       ...kept,
       revocationsPem: ours,
       shown: asksPassword ? kept.shown : null,
-      clients: isTrusted ? clients : null,
+      clients: asksPassword ? clients : null,
     });
   }
 
@@ -125,6 +133,7 @@ export class TlsFiles {
     ]);
     if (revocationsPem === null) rmSync(paths.revocationsFile, { force: true });
     this.#inUse = describe(material);
+    this.#trusted = clients;
     return isChanged;
   }
 }

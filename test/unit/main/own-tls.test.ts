@@ -133,6 +133,22 @@ describe("PostgreSQL's files", () => {
       lists: null,
     });
   });
+
+  test("keep the owner's CAs while lists come and go", () => {
+    const clients = (revocationsPem: string | null) => ({ clients: { caPem: root, revocationsPem } });
+    const { files, arranged } = installed("changing", clients(null));
+    const after = (own: OwnTls, revocationsPem: string | null) => {
+      files.install({ kind: "install-certificates", ...member, revocationsPem, own });
+      const { trusted, lists } = arranged(true);
+      expect(trusted).toContain(root);
+      return lists;
+    };
+    expect(after({}, null)).toBeNull();
+    expect(after(clients("theirs"), null)).toBeNull();
+    expect(after({}, "ours ")).toBe("ours theirs");
+    expect(after({}, null)).toBe("ours theirs");
+    expect(after(clients(null), null)).toBeNull();
+  });
 });
 
 test("a server that asks for the password has to prove that it knows it", () => {
