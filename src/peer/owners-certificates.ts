@@ -1,18 +1,33 @@
 /** Reads certificates and revocation lists of the owner's CAs: whether PostgreSQL and its members can work with them. */
 import "reflect-metadata";
-import { X509Certificate as NodeCertificate } from "node:crypto";
+import { type KeyObject, X509Certificate as NodeCertificate } from "node:crypto";
 import { X509Certificate, X509Crl } from "@peculiar/x509";
+import { elementsIn, subjectBytesOf } from "../base/der.ts";
 
 const RSA_BITS_MIN = 2048;
+/** OpenSSL verifies no signature of a larger key. */
+const RSA_BITS_MAX = 16_384;
+/** The curves of TLS 1.3 (RFC 8446, 4.2.3). */
+const CURVES = ["prime256v1", "secp384r1", "secp521r1"];
+/** OpenSSL's clients take 100 KiB. */
+const CHAIN_BYTES_MAX = 64 * 1024;
+/** The server names all CAs to each client, in a field of 64 KiB that the cluster's CAs are in too. */
+const NAMES_BYTES_MAX = 60 * 1024;
 
 /**
- * Why PostgreSQL cannot show this certificate, as the end of a sentence. Null: it can. With one that OpenSSL finds too weak it would not start.
+ * Why PostgreSQL cannot show this certificate, as the end of a sentence. Null: it can. With one that OpenSSL finds too weak it would not start;
+ * others it loads, and then no handshake succeeds.
  *
  * @param chain the server's certificate first.
  */
 export function whyNotShown(chain: readonly string[]): string | null {
+  const bytes = chain.reduce((sum, pem) => sum + new NodeCertificate(pem).raw.length, 0);
+  if (bytes > CHAIN_BYTES_MAX)
+    return `has ${chain.length} certificates of more than 64 KiB together, which is too much for a handshake: leave only the server's and its intermediate CAs`;
   for (const [at, pem] of chain.entries()) {
     const { publicKey, subject, issuer } = new NodeCertificate(pem);
+    if (at === 0 && !signsHandshakes(publicKey))
+      return "has a kind of key with which clients cannot connect: use RSA of up to 16,384 bits, ECDSA with P-256, P-384 or P-521, or Ed25519";
     const bits = publicKey.asymmetricKeyDetails?.modulusLength;
     if (bits !== undefined && bits < RSA_BITS_MIN)
       return `has a key of ${bits} bits, and needs ${RSA_BITS_MIN}`;
@@ -25,6 +40,17 @@ export function whyNotShown(chain: readonly string[]): string | null {
       return `is signed with ${name}, with which PostgreSQL cannot bind the members' password to the connection: have it signed with RSA or ECDSA, and SHA-256 or more`;
   }
   return null;
+}
+
+function signsHandshakes({ asymmetricKeyType: type, asymmetricKeyDetails: details }: KeyObject): boolean {
+  if (type === "rsa") return (details?.modulusLength ?? 0) <= RSA_BITS_MAX;
+  return type === "ed25519" || (type === "ec" && CURVES.includes(details?.namedCurve ?? ""));
+}
+
+export function namesFitHandshake(authorities: readonly string[]): boolean {
+  const lengthBytes = 2;
+  const sizes = authorities.map((pem) => lengthBytes + subjectBytesOf(new NodeCertificate(pem).raw));
+  return sizes.reduce((sum, size) => sum + size, 0) <= NAMES_BYTES_MAX;
 }
 
 /** OpenSSL trusts a chain only if it ends at a root. */
@@ -68,27 +94,6 @@ function withoutEntries(pem: string): X509Crl {
   return new X509Crl(
     sequenceOf([sequenceOf(head.map(({ whole }) => whole)), ...signature.map(({ whole }) => whole)]),
   );
-}
-
-/** One level of DER. @throws if it is cut off. */
-function elementsIn(
-  der: Buffer,
-): readonly { readonly tag: number; readonly whole: Buffer; readonly contents: Buffer }[] {
-  const elements = [];
-  for (let at = 0; at < der.length; ) {
-    const first = der.readUInt8(at + 1);
-    const lengthBytes = first < 0x80 ? 0 : first - 0x80;
-    const from = at + 2 + lengthBytes;
-    const end = from + (lengthBytes === 0 ? first : der.readUIntBE(at + 2, lengthBytes));
-    if (end > der.length) throw new Error("a revocation list is cut off");
-    elements.push({
-      tag: der.readUInt8(at),
-      whole: der.subarray(at, end),
-      contents: der.subarray(from, end),
-    });
-    at = end;
-  }
-  return elements;
 }
 
 function sequenceOf(elements: readonly Buffer[]): Buffer<ArrayBuffer> {

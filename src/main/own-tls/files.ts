@@ -4,7 +4,13 @@ import { err, ok, type Result } from "../../base/result.ts";
 import { readTextFile } from "../../cli/read-text.ts";
 import type { OwnTls } from "../../cluster/own-tls.ts";
 import { certificatesIn } from "../../peer/certificates.ts";
-import { coverOf, hasRoot, type ListsCover, whyNotShown } from "../../peer/owners-certificates.ts";
+import {
+  coverOf,
+  hasRoot,
+  type ListsCover,
+  namesFitHandshake,
+  whyNotShown,
+} from "../../peer/owners-certificates.ts";
 import { revocationListsIn } from "../../peer/revocation-list.ts";
 import { readChain, readPair } from "../own-certificate.ts";
 import type { CertificateFiles, ClientAuthorityFiles } from "./config.ts";
@@ -36,6 +42,10 @@ export function readClients({ caFile, crlFile }: ClientAuthorityFiles): Result<C
   const authorities = chain.value.map(({ pem }) => pem);
   if (!hasRoot(authorities))
     return err(`${caFile} has no root certificate, and PostgreSQL trusts no chain without one (${CA_KEY})`);
+  if (!namesFitHandshake(authorities))
+    return err(
+      `${caFile} has more CAs than a handshake can name: leave only those that sign for clients (${CA_KEY})`,
+    );
   const lists = crlFile === null ? ok(null) : readLists(crlFile);
   if (!lists.ok) return lists;
   const [caPem, revocationsPem] = [authorities.join(""), lists.value?.join("") ?? null];

@@ -38,6 +38,21 @@ describe("the owner's certificate for PostgreSQL", () => {
     expect(errorOf(readShown(edwards.issue("db")))).toContain("cannot bind the members' password");
   });
 
+  test("is refused if PostgreSQL would load it, and no handshake would succeed", () => {
+    const onCurve = (curve: string) =>
+      ca.issue("db", { key: ["ec", "-pkeyopt", `ec_paramgen_curve:${curve}`] });
+    expect(errorOf(readShown(onCurve("P-224")))).toContain("kind of key");
+    for (const curve of ["P-384", "P-521"]) expect(errorOf(readShown(onCurve(curve)))).toBe("");
+    const parameters = fileWith("dsa", Bun.spawnSync(["openssl", "dsaparam", "2048"]).stdout.toString());
+    expect(errorOf(readShown(ca.issue("db", { key: [`dsa:${parameters}`] })))).toContain("kind of key");
+    const issued = ca.issue("db");
+    const certificateFile = fileWith(
+      "bundle.crt",
+      read(issued.certificateFile) + read(ca.rootFile).repeat(200),
+    );
+    expect(errorOf(readShown({ ...issued, certificateFile }))).toContain("too much for a handshake");
+  });
+
   test("is refused with a key that has a passphrase", () => {
     const issued = ca.issue("db");
     const locked = Bun.spawnSync([
@@ -61,6 +76,14 @@ describe("the owner's CAs for clients", () => {
     );
     const crlFile = fileWith("cut.crl", ca.lists().slice(0, -60));
     expect(errorOf(readClients({ caFile: ca.rootFile, crlFile }))).toContain("cut off");
+  });
+
+  test("are refused if a handshake cannot name them all", () => {
+    const caFile = fileWith(
+      "many.crt",
+      read(ca.rootFile) + read(ca.issue(`a${`/OU=${"b".repeat(60)}`.repeat(20)}`).certificateFile).repeat(50),
+    );
+    expect(errorOf(readClients({ caFile, crlFile: null }))).toContain("more CAs than a handshake can name");
   });
 
   test("are reported without a list, or with one that has expired", () => {
@@ -137,17 +160,17 @@ describe("PostgreSQL's files", () => {
   test("keep the owner's CAs while lists come and go", () => {
     const clients = (revocationsPem: string | null) => ({ clients: { caPem: root, revocationsPem } });
     const { files, arranged } = installed("changing", clients(null));
-    const after = (own: OwnTls, revocationsPem: string | null) => {
+    const listsAfter = (own: OwnTls, revocationsPem: string | null) => {
       files.install({ kind: "install-certificates", ...member, revocationsPem, own });
       const { trusted, lists } = arranged(true);
       expect(trusted).toContain(root);
       return lists;
     };
-    expect(after({}, null)).toBeNull();
-    expect(after(clients("theirs"), null)).toBeNull();
-    expect(after({}, "ours ")).toBe("ours theirs");
-    expect(after({}, null)).toBe("ours theirs");
-    expect(after(clients(null), null)).toBeNull();
+    expect(listsAfter({}, null)).toBeNull();
+    expect(listsAfter(clients("theirs"), null)).toBeNull();
+    expect(listsAfter({}, "ours ")).toBe("ours theirs");
+    expect(listsAfter({}, null)).toBe("ours theirs");
+    expect(listsAfter(clients(null), null)).toBeNull();
   });
 });
 
