@@ -1,3 +1,4 @@
+import { err, ok, type Result } from "../base/result.ts";
 import type { ExistingServer } from "../cluster/existing-server.ts";
 import type { FormerWays } from "../cluster/former-ways.ts";
 import type { MachineRequest } from "../cluster/machine-request.ts";
@@ -62,6 +63,14 @@ export class ExistingData {
     return { ...server, service: serviceOf(file.pid), manager: managerOf(paths.dataDirectory) };
   }
 
+  /** As `describe`, with the refusal as a result: a standby need not run, or let guacamole in. */
+  tryDescribe(): Promise<Result<ExistingServer, string>> {
+    return this.describe().then(ok, (error: unknown) => {
+      if (error instanceof RequestRefused) return err(error.message);
+      throw error;
+    });
+  }
+
   /** @param configFile that of the running server. */
   formerWays(configFile?: string): Promise<FormerWays> {
     return findFormerWays(this.#options.paths, configFile);
@@ -99,7 +108,14 @@ export class ExistingData {
     if (contents.kind === "ours" && contents.clusterId !== clusterId)
       throw new RequestRefused("foreign", `it is the data of another cluster, ${contents.clusterId}`);
     if (asStandby !== undefined) {
-      if (contents.kind === "foreign") await takeOverStandby(this.#options, clusterId, asStandby);
+      if (contents.kind !== "foreign") return;
+      const server = await this.tryDescribe();
+      await takeOverStandby(
+        this.#options,
+        clusterId,
+        asStandby,
+        server.ok ? server.value.configFile : undefined,
+      );
       return;
     }
     if (contents.kind !== "ours") {

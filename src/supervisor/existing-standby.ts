@@ -49,12 +49,14 @@ const STOP_MS_MAX = 60_000;
  *
  * Interrupted, it leaves data that is either unmarked, and looked at again, or the cluster's.
  *
+ * @param configFile that of the running server, if it says.
  * @throws {RequestRefused} with the reason. The data stays as it is.
  */
 export async function takeOverStandby(
   options: ExistingDataOptions,
   clusterId: ClusterId,
   standby: StandbyToBe,
+  configFile: string | undefined,
 ): Promise<void> {
   const { paths, data, postmaster, promises, configuration, bench, log } = options;
   const { dataDirectory } = paths;
@@ -69,7 +71,7 @@ export async function takeOverStandby(
   const { signal } = bench.beginCancellable(standby.epoch);
   try {
     const { files } = await requireSameHistory(options, standby, signal);
-    await prepareClosing(paths);
+    await prepareClosing(paths, configFile);
     if (signal.aborted) throw new RequestRefused("pledged", "it was cancelled");
     if (!(await postmaster.endStranger(STOP_MS_MAX)))
       throw new RequestRefused("running", "the standby that runs there does not end");

@@ -4,6 +4,7 @@ import { basename, dirname, join, resolve } from "node:path";
 import type { FormerConfiguration, StartConf } from "../../cluster/former-ways.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
 import { ownDirectory } from "../../postgres/data-directory.ts";
+import { directoryId, postgresIn, readProcess } from "../../postgres/own-processes.ts";
 import { guardLineOf } from "../../postgres/start-guard.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { ifSeen, isSamePlace, pathsIn, readSettings, textIn } from "./others-files.ts";
@@ -58,15 +59,22 @@ function filesInUse(dataDirectory: string): readonly string[] {
   return ownDirectory(dataDirectory) === null ? [baseFile] : (readSettings(baseFile)?.files ?? []);
 }
 
-/** By `postmaster.opts`, where each argument stands in double quotes. */
+/** By `postmaster.opts`, where each argument stands in double quotes, or by the `PGDATA` of a server that runs. */
 function lastStartedWith(dataDirectory: string): readonly string[] {
   const options = textIn(join(dataDirectory, "postmaster.opts")) ?? "";
   const file = [...options.matchAll(/"(?:--|-c)?config[-_]file=(\/[^"]*)"/g)].at(-1)?.[1];
-  const directory = /"-D(?:" ")?(\/[^"]*)"/.exec(options)?.[1];
+  const directory = /"-D(?:" ")?(\/[^"]*)"/.exec(options)?.[1] ?? runningPgData(dataDirectory);
   if (file !== undefined) return [resolve(file)];
   // A copy's file names the directory that it was copied from.
   if (directory === undefined || existsSync(join(directory, "PG_VERSION"))) return [];
   return [join(directory, "postgresql.conf")];
+}
+
+function runningPgData(dataDirectory: string): string | undefined {
+  const directory = directoryId(dataDirectory);
+  const pid = Number.parseInt(textIn(join(dataDirectory, "postmaster.pid")) ?? "", 10);
+  if (directory === null || !(pid > 0) || postgresIn(directory, pid) === null) return undefined;
+  return /(?:^|\0)PGDATA=(\/[^\0]*)/.exec(readProcess(pid, "environ") ?? "")?.[1];
 }
 
 function hasLine(file: string, line: string): boolean {

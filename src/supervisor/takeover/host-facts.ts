@@ -1,10 +1,9 @@
-import { err, ok } from "../../base/result.ts";
+import { ok } from "../../base/result.ts";
 import type { HostFacts, Needs } from "../../cluster/takeover/host.ts";
 import { isGuarded } from "../../postgres/start-guard.ts";
 import type { ExistingData } from "../existing-data.ts";
 import type { ExistingDataOptions } from "../existing-standby.ts";
 import type { Programs } from "../programs.ts";
-import { RequestRefused } from "../refused.ts";
 import { lostEnvironment } from "./environment.ts";
 import { readEquipment } from "./equipment.ts";
 import { readPatroni } from "./patroni-files.ts";
@@ -22,10 +21,7 @@ export async function readHostFacts(
   }: Pick<ExistingDataOptions, "paths" | "configuration"> & { readonly installation: Programs },
   { major, directories }: Needs,
 ): Promise<HostFacts> {
-  const server = await existing.describe().then(ok, (error: unknown) => {
-    if (error instanceof RequestRefused) return err(error.message);
-    throw error;
-  });
+  const server = await existing.tryDescribe();
   return {
     // One on each line.
     server,
