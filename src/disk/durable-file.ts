@@ -2,6 +2,7 @@
 import {
   closeSync,
   existsSync,
+  fchmodSync,
   fchownSync,
   fsyncSync,
   ftruncateSync,
@@ -33,6 +34,8 @@ export function writeDurably(path: string, contents: Contents, mode = 0o600): vo
     const file = openSync(aside, "wx", mode);
     try {
       giveToOwnerOf(dirname(path), file);
+      // Whatever the umask is.
+      if ((mode & 0o077) !== 0) fchmodSync(file, mode);
       let size = 0;
       const write = (bytes: Uint8Array | string) => {
         size += writeAll(file, bytes, size);

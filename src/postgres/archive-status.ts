@@ -6,11 +6,12 @@
  *
  * @see https://www.postgresql.org/docs/current/continuous-archiving.html
  */
-import { closeSync, existsSync, openSync, readdirSync, renameSync, rmSync } from "node:fs";
+import { existsSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../base/ids.ts";
 import type { Ancestor } from "../cluster/timelines.ts";
 import { syncDirectory } from "../disk/durable-file.ts";
+import { touchDataFile } from "./data-files.ts";
 import { parseWalSegment } from "./wal-segments.ts";
 
 export type ArchiveMark = "done" | "ready" | null;
@@ -89,7 +90,7 @@ export function setArchiveMark(walDirectory: string, name: string, mark: Archive
     return;
   }
   if (existsSync(pathOf(other))) renameSync(pathOf(other), pathOf(mark));
-  else closeSync(openSync(pathOf(mark), "a", 0o600));
+  else touchDataFile(pathOf(mark));
 }
 
 /** What was marked survives a power failure. */

@@ -1,6 +1,7 @@
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { writeDurably } from "../disk/durable-file.ts";
+import { mayCarrySecret } from "../cluster/secrets.ts";
+import { writeDataFile } from "./data-files.ts";
 
 /**
  * PostgreSQL reads `postgresql.auto.conf` (ALTER SYSTEM) after every other file, and nothing can change that. So parameters that
@@ -22,6 +23,12 @@ export function ownedSettingsIn(text: string, owned: ReadonlySet<string>): reado
   return [...new Set(names.filter((name) => owned.has(name)))];
 }
 
+/** The parameters whose values may hold a secret, each with its last line. An empty value holds none. */
+export function secretsIn(text: string): ReadonlyMap<string, string> {
+  const last = new Map(text.split("\n").map((line) => [settingOf(line) ?? "", line]));
+  return new Map([...last].filter(([name, line]) => mayCarrySecret(name) && !/^[^']*''(?!')/.test(line)));
+}
+
 function settingOf(line: string): string | null {
   return /^\s*([A-Za-z_][A-Za-z0-9_.$]*)/.exec(line)?.[1]?.toLowerCase() ?? null;
 }
@@ -36,7 +43,7 @@ export function cleanAutoConf(dataDirectory: string, owned: ReadonlySet<string>)
   if (!existsSync(file)) return [];
   const text = readFileSync(file, "utf8");
   const found = ownedSettingsIn(text, owned);
-  if (found.length > 0) writeDurably(file, withoutOwnedSettings(text, owned), statSync(file).mode & 0o777);
+  if (found.length > 0) writeDataFile(file, withoutOwnedSettings(text, owned), file);
   return found;
 }
 
@@ -62,6 +69,6 @@ export class AutoConfWatch {
   }
 }
 
-function autoConfOf(dataDirectory: string): string {
+export function autoConfOf(dataDirectory: string): string {
   return join(dataDirectory, "postgresql.auto.conf");
 }

@@ -8,6 +8,7 @@ import { join } from "node:path";
 import type { TimelineId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
 import { syncDirectory } from "../disk/durable-file.ts";
+import { makeDataDirectory } from "./data-files.ts";
 import { parseWalSegment } from "./wal-segments.ts";
 
 export interface CommonWal {
@@ -57,7 +58,7 @@ export function putCommonWalBack({
   );
   for (const name of missing) linkSync(join(keptDirectory, name), join(walDirectory, name));
   const statusDirectory = join(walDirectory, STATUS_DIRECTORY);
-  mkdirSync(statusDirectory, { recursive: true, mode: 0o700 });
+  if (!existsSync(statusDirectory)) makeDataDirectory(statusDirectory, walDirectory);
   for (const name of missing)
     for (const status of [`${name}.done`, `${name}.ready`]) {
       const kept = join(keptDirectory, STATUS_DIRECTORY, status);

@@ -1,7 +1,8 @@
 import { readdirSync, realpathSync, renameSync, rmSync, statSync } from "node:fs";
-import { copyFile, mkdir, rm } from "node:fs/promises";
-import { join } from "node:path";
+import { copyFile, rm } from "node:fs/promises";
+import { dirname, join } from "node:path";
 import { WAL_FILE } from "../cluster/archive.ts";
+import { makeDataDirectory } from "./data-files.ts";
 import { isWithin, tablespacesOf } from "./tablespaces.ts";
 
 /** PostgreSQL writes in these during a recovery. */
@@ -28,7 +29,7 @@ export async function cutLinks(copy: string, memberData: string): Promise<void> 
   // The link stays until the copy is whole, so this can be repeated.
   const made = `${wal}.copy`;
   await rm(made, { recursive: true, force: true });
-  await mkdir(made, { mode: 0o700 });
+  makeDataDirectory(made, dirname(wal));
   if (target !== null && target !== placeOf(join(memberData, "pg_wal")))
     for (const name of readdirSync(target).filter((each) => WAL_FILE.test(each)))
       await copyFile(join(target, name), join(made, name));

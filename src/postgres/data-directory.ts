@@ -3,8 +3,9 @@ import { join } from "node:path";
 import { type ClusterId, parseClusterId } from "../base/ids.ts";
 import { parseJson } from "../base/nesting.ts";
 import type { Marker } from "../cluster/noted-data.ts";
-import { removeDurably, writeDurably } from "../disk/durable-file.ts";
+import { removeDurably } from "../disk/durable-file.ts";
 import { isMountPoint } from "../disk/mount-point.ts";
+import { writeDataFile } from "./data-files.ts";
 import { type DirectoryId, directoryId } from "./own-processes.ts";
 
 /**
@@ -148,7 +149,7 @@ export function markDataDirectory(
   clusterId: ClusterId,
   more: Omit<Marker, "clusterId"> = {},
 ): void {
-  writeDurably(join(dataDirectory, MARKER), `${JSON.stringify({ clusterId, ...more })}\n`);
+  writeDataFile(join(dataDirectory, MARKER), `${JSON.stringify({ clusterId, ...more })}\n`);
 }
 
 /** From here on the data is no cluster's, and guacamole does not touch it. */
@@ -159,7 +160,7 @@ export function unmarkDataDirectory(dataDirectory: string): void {
 /** PostgreSQL starts as a standby, whatever it was before: only an appointment makes a primary. */
 export function ensureStandbySignal(dataDirectory: string): void {
   const file = join(dataDirectory, "standby.signal");
-  if (!existsSync(file)) writeDurably(file, "");
+  if (!existsSync(file)) writeDataFile(file, "");
 }
 
 /** For the only start that is not one of a standby: a primary that has just shut down cleanly, in the same epoch. */

@@ -7,7 +7,7 @@
  */
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { writeDurably } from "../disk/durable-file.ts";
+import { writeDataFile } from "./data-files.ts";
 import { quoteSetting } from "./render-config.ts";
 
 export interface GuardPlaces {
@@ -33,7 +33,7 @@ export function guardLineOf(places: Pick<GuardPlaces, "stateDirectory">): string
 
 /** Whether this host has the guard, or its data is a copy from a host that has it. */
 export function isGuarded(places: GuardPlaces): boolean {
-  return existsSync(guardFileOf(places)) || textOf(baseFileOf(places)).includes(OWN_LINE);
+  return existsSync(guardFileOf(places)) || hasOwnLine(places);
 }
 
 /** Writes what is missing of the guard. */
@@ -52,19 +52,33 @@ export function writeGuard(places: GuardPlaces): void {
     `ident_file = ${quoteSetting(identFile)}`,
     "synchronous_standby_names = 'only_guacamole_starts_this_server'",
   ];
-  // Its group may read the data directory, for a backup.
-  const mode = 0o600 | (statSync(dataDirectory).mode & 0o040);
   const write = (file: string, ...lines: readonly string[]) => {
     const text = [WRITTEN, ...lines, ""].join("\n");
-    if (textOf(file) !== text) writeDurably(file, text, mode);
+    if (textOf(file) !== text) writeDataFile(file, text);
   };
   write(hbaFile, "local all postgres peer map=guacamole");
   write(ownFile, ...own);
   // No PostgreSQL knows this parameter. Debian's psql, which finds the socket in the same file, passes over it.
   write(guardFileOf(places), "only_guacamole_starts_this_server = on");
   write(join(dataDirectory, POINTER), `include_if_exists = ${quoteSetting(ownFile)}`);
-  const base = textOf(baseFileOf(places));
-  if (!base.includes(OWN_LINE)) writeDurably(baseFileOf(places), `${base.trimEnd()}\n\n${OWN_LINE}\n`, mode);
+  const baseFile = baseFileOf(places);
+  if (hasOwnLine(places)) return;
+  // It may have any encoding.
+  const base = existsSync(baseFile) ? readFileSync(baseFile, "latin1").replace(/\n+$/, "") : "";
+  writeDataFile(baseFile, (put) => put(Buffer.from(`${base}\n\n${OWN_LINE}\n`, "latin1")), baseFile);
+}
+
+/** Whether the data directory has its part of the guard. */
+export function isDataGuarded(places: GuardPlaces): boolean {
+  return hasOwnLine(places) && existsSync(guardPointerOf(places.dataDirectory));
+}
+
+/** Changes when somebody writes or removes a file of that part. It reads none. */
+export function guardStampOf(places: GuardPlaces): string {
+  return [baseFileOf(places), guardPointerOf(places.dataDirectory)]
+    .map((file) => statSync(file, { throwIfNoEntry: false }))
+    .map((stat) => `${stat?.ino} ${stat?.ctimeMs} ${stat?.size}`)
+    .join();
 }
 
 /** The text of the data directory's `postgresql.conf` without the guard's line. */
@@ -75,6 +89,10 @@ export function withoutGuard(base: string): string {
 /** The file in the data directory that this line names. */
 export function guardPointerOf(dataDirectory: string): string {
   return join(dataDirectory, POINTER);
+}
+
+function hasOwnLine(places: GuardPlaces): boolean {
+  return textOf(baseFileOf(places)).split(/\r?\n/).includes(OWN_LINE);
 }
 
 function baseFileOf({ dataDirectory }: GuardPlaces): string {

@@ -1,6 +1,6 @@
 /** Full backups in a directory that the host's owner names: each with a file beside it that says what it is. */
 
-import { accessSync, constants, existsSync, mkdirSync, rmdirSync, statSync } from "node:fs";
+import { accessSync, constants, existsSync, rmdirSync } from "node:fs";
 import { exists, readdir, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "../base/clock.ts";
@@ -13,6 +13,7 @@ import { renameDurably, writeDurably } from "../disk/durable-file.ts";
 import { readHead } from "../disk/read-part.ts";
 import { readBackupEnd } from "../postgres/backup-manifest.ts";
 import { type Locations, locationsOf, whyNotMappable } from "../postgres/backup-tablespaces.ts";
+import { makeDataDirectory } from "../postgres/data-files.ts";
 import { makeBackup } from "../postgres/make-backup.ts";
 import { bytesIn } from "./clone-room.ts";
 import { readJson } from "./json-file.ts";
@@ -104,7 +105,7 @@ export class Backups {
     requireWritable(directory);
     const startedAtMs = clock.wallMs();
     const wanted = `${new Date(startedAtMs).toISOString().slice(0, 19).replaceAll(":", "")}Z-${member}`;
-    const name = reserveName(directory, wanted, statSync(paths.dataDirectory).mode & 0o750);
+    const name = reserveName(directory, wanted, paths.dataDirectory);
     this.#running = { name, doneBytes: null, totalBytes: null };
     this.#problem = null;
     this.#begun = operationId === undefined ? {} : { begun: { name, operationId } };
@@ -159,12 +160,12 @@ export class Backups {
 }
 
 /** Makes the directory of a new backup. @returns its name, which has a number at its end if another backup has the one that is wanted. */
-function reserveName(directory: string, wanted: string, mode: number): string {
+function reserveName(directory: string, wanted: string, dataDirectory: string): string {
   for (let number = 1; ; number += 1) {
     const name = number === 1 ? wanted : `${wanted}-${number}`;
     const path = join(directory, name);
     try {
-      mkdirSync(`${path}${INCOMPLETE}`, { mode });
+      makeDataDirectory(`${path}${INCOMPLETE}`, dataDirectory);
     } catch (error) {
       if (error instanceof Error && "code" in error && error.code === "EEXIST") continue;
       throw error;

@@ -15,7 +15,7 @@ import type { Parameters } from "../cluster/parameters.ts";
 import { writeDurably } from "../disk/durable-file.ts";
 import { AutoConfWatch, cleanAutoConf } from "../postgres/auto-conf.ts";
 import type { ReplicationConnection } from "../postgres/conninfo.ts";
-import { closeToOthers, isOpenToOthers, isToRecover, ownDirectory } from "../postgres/data-directory.ts";
+import { closeToOthers, isOpenToOthers, isToRecover } from "../postgres/data-directory.ts";
 import {
   type ConfigPlaces,
   hashSettings,
@@ -24,12 +24,12 @@ import {
   settledSettings,
 } from "../postgres/render-config.ts";
 import { renderHba, renderIdent } from "../postgres/render-hba.ts";
-import { isGuarded, writeGuard } from "../postgres/start-guard.ts";
 import { UNCONFIGURED } from "../postgres/takeover/own-settings.ts";
 import { tryBeforeTakeover } from "../postgres/takeover/trial.ts";
 import { tryConfiguration } from "../postgres/try-config.ts";
 import type { Installation } from "../postgres/versions.ts";
 import type { AccessRules } from "./access-rules.ts";
+import { GuardKeeper } from "./former/guard-keeper.ts";
 import { readJson } from "./json-file.ts";
 import { OwnFiles } from "./own-files.ts";
 import { type PromiseBook, refusePledged, refuseStale, withNewest, withWal } from "./promises.ts";
@@ -62,6 +62,7 @@ export interface ConfigurationOptions {
 
 /** PostgreSQL's configuration files and TLS files, made from the member's settings and the pledges. */
 export class Configuration {
+  readonly guard: GuardKeeper;
   readonly #options: ConfigurationOptions;
   readonly #paths: StatePaths;
   readonly #promises: PromiseBook;
@@ -83,6 +84,7 @@ export class Configuration {
     this.#options = options;
     this.#paths = options.paths;
     this.#promises = options.promises;
+    this.guard = new GuardKeeper(options.paths, options.log);
     this.#tls = new TlsFiles(options.paths, options.log);
     const kept = readJson(options.paths.settingsFile);
     if (!kept.ok) {
@@ -207,21 +209,12 @@ export class Configuration {
     this.#isWritten = true;
     // A restore that is still to be recovered has its target there.
     if (!existsSync(this.#paths.dataDirectory) || isToRecover(this.#paths.dataDirectory)) return;
-    this.#keepGuard();
+    this.guard.keep();
     const found = cleanAutoConf(this.#paths.dataDirectory, settledSettings(settings, places));
     for (const name of found) this.#takenOut.add(name);
     if (found.length === 0) return;
     this.#options.log.warn("supervisor.alter-system.undone", { names: found.join(", ") });
     this.#options.onDrift({ place: "alter-system", names: found, isLeft: false });
-  }
-
-  /** A clone, a rewind and a restore replace the guard's files in the data directory. A full disk holds up no promotion for it. */
-  #keepGuard(): void {
-    try {
-      if (ownDirectory(this.#paths.dataDirectory) !== null && isGuarded(this.#paths)) writeGuard(this.#paths);
-    } catch (error) {
-      this.#options.log.warn("supervisor.guard.not-written", { error: String(error) });
-    }
   }
 
   #write(file: string, text: string): void {

@@ -1,7 +1,8 @@
-import { access, type FileHandle, open, statfs } from "node:fs/promises";
-import { join } from "node:path";
+import { access, type FileHandle, open, stat, statfs } from "node:fs/promises";
+import { dirname, join } from "node:path";
 import type { Clock } from "../base/clock.ts";
 import type { DiskStatus } from "../cluster/observation.ts";
+import { fileModeIn } from "../postgres/data-files.ts";
 
 /** A directory whose disk is tested. */
 export interface ProbedPlace {
@@ -108,6 +109,8 @@ async function writeAndSync(path: string): Promise<void> {
   let file: FileHandle | null = null;
   try {
     file = await open(path, "w", 0o600);
+    const mode = fileModeIn(await stat(dirname(path)));
+    if (mode !== 0o600) await file.chmod(mode);
     await file.writeFile(PROBE_BYTES);
     await file.datasync();
     await file.truncate(0);

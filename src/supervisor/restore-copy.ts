@@ -1,5 +1,5 @@
 /** Brings a base backup to the place where it is recovered, beside the member's data. */
-import { mkdirSync, readdirSync, statSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import { rm, stat, statfs } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Log } from "../base/log.ts";
@@ -8,6 +8,7 @@ import type { RestoreRequest } from "../cluster/restore.ts";
 import { TABLESPACES } from "../postgres/backup-tablespaces.ts";
 import { readControlData } from "../postgres/control-data.ts";
 import { majorOfData } from "../postgres/data-directory.ts";
+import { makeDataDirectory } from "../postgres/data-files.ts";
 import { runProgram, serverEnvironment } from "../postgres/program.ts";
 import { withPath } from "../postgres/shell-path.ts";
 import { isWithin } from "../postgres/tablespaces.ts";
@@ -126,7 +127,7 @@ export async function copyBackup(options: CopyOptions, source: Source, signal: A
   if (kind === "directory") {
     const tablespaces = tablespacesIn(paths, value, installation.major, null);
     const rest = readdirSync(value).filter((name) => name !== TABLESPACES);
-    mkdirSync(restoreDirectory, { mode: (statSync(value).mode & 0o750) | 0o700 });
+    makeDataDirectory(restoreDirectory, value);
     await bring(
       ["cp", "-a"],
       rest.map((name) => join(value, name)),

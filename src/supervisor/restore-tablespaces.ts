@@ -4,21 +4,13 @@
  * Such a directory is the copy's only if a file here records it *and* the copy links to it. The links alone may still be the backup's, and
  * the record alone is also there when the copy has become the member's data.
  */
-import {
-  existsSync,
-  lstatSync,
-  mkdirSync,
-  readdirSync,
-  realpathSync,
-  rmdirSync,
-  rmSync,
-  symlinkSync,
-} from "node:fs";
+import { existsSync, lstatSync, readdirSync, realpathSync, rmdirSync, rmSync, symlinkSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { isAbsolute, join } from "node:path";
 import type { Log } from "../base/log.ts";
 import { syncDirectory, writeDurably } from "../disk/durable-file.ts";
 import { locationsOf, recordedHomes, TABLESPACE_MAP } from "../postgres/backup-tablespaces.ts";
+import { makeDataDirectory } from "../postgres/data-files.ts";
 import {
   homeOf,
   isWithin,
@@ -134,7 +126,7 @@ export function makePlaces(
     symlinkSync(place, join(links, oid));
   }
   syncDirectory(links);
-  for (const place of places) mkdirSync(place, { mode: 0o700 });
+  for (const place of places) makeDataDirectory(place, restoreDirectory);
   return placed;
 }
 

@@ -1,4 +1,3 @@
-import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { unreachable } from "../base/assert.ts";
 import type { Clock } from "../base/clock.ts";
@@ -11,6 +10,7 @@ import type { WalReceiver } from "../cluster/observation.ts";
 import { USED_BY_GUACAMOLE } from "../cluster/parameter-rules.ts";
 import type { RestoreQuestion } from "../cluster/restore.ts";
 import { isStandby, ownDirectory } from "../postgres/data-directory.ts";
+import { touchDataFile } from "../postgres/data-files.ts";
 import { neededLimits } from "../postgres/standby-limits.ts";
 import { AccessRules } from "./access-rules.ts";
 import { Backups, isOfBackups } from "./backups.ts";
@@ -491,7 +491,7 @@ export class Supervisor {
     if (!isStandby(this.#paths.dataDirectory)) return;
     // It died during its first promotion in this epoch, and was noted as a standby since: nobody would know it again as a primary.
     if (this.#data.noted?.walEpoch === epoch) this.#data.forgetNoted();
-    writeFileSync(join(this.#paths.dataDirectory, "promote"), "", { mode: 0o600 });
+    touchDataFile(join(this.#paths.dataDirectory, "promote"));
     this.#postmaster.tellToPromote();
     this.#options.log.info("supervisor.promote.signalled", { epoch });
   }
@@ -571,6 +571,7 @@ export class Supervisor {
     const stampMs = this.#options.hostTime.nowMs();
     const dataDirectory = await this.#data.inspect();
     this.#configuration.tellTolerated();
+    if (this.#bench.work === null) this.#configuration.guard.look();
     const { problem } = this.#starting;
     const { found } = this.#restoring;
     const presence = this.#watch.presence.current;

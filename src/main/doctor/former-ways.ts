@@ -3,7 +3,7 @@ import { messageOf } from "../../base/message-of.ts";
 import type { HostFinding } from "../../cli/host-finding.ts";
 import { openWays, unknownUnits } from "../../cluster/former-ways.ts";
 import { ownDirectory } from "../../postgres/data-directory.ts";
-import { guardFileOf } from "../../postgres/start-guard.ts";
+import { guardFileOf, isDataGuarded } from "../../postgres/start-guard.ts";
 import { findFormerWays } from "../../supervisor/former/closing.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
 import type { PostgresConfig } from "../config.ts";
@@ -21,7 +21,12 @@ export async function examineFormerWays({ dataDir }: PostgresConfig): Promise<re
     if (ownDirectory(paths.dataDirectory) === null) return [];
     const ways = await findFormerWays(paths);
     const hasGuard = existsSync(guardFileOf(paths));
+    const unguarded = doubt(
+      `${paths.dataDirectory}/postgresql.conf can start PostgreSQL without guacamole: guacamole's line in it is gone, or the file that it includes`,
+      "A running member writes both again, or logs why not. Keep your configuration tool from replacing that file.",
+    );
     return [
+      ...(hasGuard && !isDataGuarded(paths) ? [unguarded] : []),
       ...openWays(ways, hasGuard).map(({ what, remedy }) => doubt(what, remedy)),
       ...(ways.whyNoUnits === null || !hasGuard ? [] : [doubt(unknownUnits(ways.whyNoUnits), null)]),
     ];

@@ -5,6 +5,9 @@ import type { ExistingSetting } from "../../cluster/existing-server.ts";
 import { isStandbyLimit } from "../../cluster/parameter-rules.ts";
 import { sharedSettings } from "../../cluster/takeover/settings.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
+import { ownedSettingsIn, secretsIn } from "../auto-conf.ts";
+import { writeDataFile } from "../data-files.ts";
+
 import { quoteSetting } from "../render-config.ts";
 
 const TAKEN_OVER = "# Settings of the PostgreSQL that ran here before the takeover.";
@@ -38,6 +41,9 @@ export function replaceKeeping(file: string, text: string): void {
   const former = existsSync(file) ? readFileSync(file, "utf8") : null;
   if (text === former) return;
   const kept = `${file}.before-guacamole`;
-  if (former !== null && !existsSync(kept)) writeDurably(kept, former);
-  writeDurably(file, text);
+  if (former !== null && !existsSync(kept)) writeDataFile(kept, former, file);
+  // A secret that comes from another file may have been closed to the group there.
+  const secrets = new Set(secretsIn(text).keys());
+  if (ownedSettingsIn(former ?? "", secrets).length < secrets.size) writeDurably(file, text);
+  else writeDataFile(file, text, file);
 }
