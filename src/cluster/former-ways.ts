@@ -99,7 +99,15 @@ export function openWays(ways: FormerWays, hasGuard: boolean): readonly OpenWay[
 
 function openStart({ file, mode }: StartConf): OpenWay {
   const how = mode === "auto" ? "Debian start PostgreSQL at each boot" : "pg_ctlcluster start PostgreSQL";
-  return { what: `${file} lets ${how}`, remedy: asRoot(`echo disabled > ${pathWord(file)}`) };
+  return {
+    what: `${file} lets ${how}`,
+    remedy: asRoot(`printf '%s\\n' "${startNote(mode)}" disabled > ${pathWord(file)}`),
+  };
+}
+
+/** A line for `start.conf`, by which `release` knows its former mode. */
+export function startNote(mode: StartConf["mode"]): string {
+  return `# guacamole starts this PostgreSQL. Before: ${mode}`;
 }
 
 function openFile(file: string, guardLine: string): OpenWay {

@@ -8,6 +8,7 @@ import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import { isRetentionSlot } from "../cluster/retention-slots.ts";
 import { renameDurably, writeDurably } from "../disk/durable-file.ts";
 import { inspectDataDirectory, majorOfData, unmarkDataDirectory } from "../postgres/data-directory.ts";
+import { writeDataFile } from "../postgres/data-files.ts";
 import { signalProcess } from "../postgres/own-processes.ts";
 import { renderReleasedConf, upstreamCopies, usualPlaces } from "../postgres/released-config.ts";
 import { guardPointerOf, withoutGuard } from "../postgres/start-guard.ts";
@@ -126,11 +127,14 @@ function letGo(paths: StatePaths, binDirectory: string): Result<Released, string
   copies.push(...upstreamCopies(settings, memberFilesOf(paths, hasOwnTls), places));
   for (const [from, to] of copies) {
     keepFormer(to);
-    writeDurably(to, readFileSync(from, "utf8").replace(/^# Written by guacamole\..*\n/, ""));
+    const contents = readFileSync(from, "utf8").replace(/^# Written by guacamole\..*\n/, "");
+    // PostgreSQL refuses a key or a password file that the group may read.
+    if (/\.(key|pgpass)$/.test(to)) writeDurably(to, contents);
+    else writeDataFile(to, contents, to);
   }
   const text = renderReleasedConf(settings, baseOf(paths, usual.configFile), places);
   keepFormer(usual.configFile);
-  if (former.debian === null) writeDurably(usual.configFile, text);
+  if (former.debian === null) writeDataFile(usual.configFile, text, usual.configFile);
   const debian = former.debian === null ? null : giveToDebian(paths, former.debian, text);
   const notes = [...(debian?.notes ?? []), ...liftGuards(paths, former.others)];
   rmSync(guardPointerOf(dataDirectory), { force: true });

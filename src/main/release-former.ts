@@ -3,8 +3,9 @@ import { chmodSync, chownSync, existsSync, mkdirSync, readFileSync, statSync } f
 import { dirname, join } from "node:path";
 import type { FormerConfiguration, StartConf } from "../cluster/former-ways.ts";
 import { pathWord } from "../cluster/former-ways.ts";
-import { mayCarrySecret } from "../cluster/secrets.ts";
 import { renameDurably, writeDurably } from "../disk/durable-file.ts";
+import { autoConfOf, ownedSettingsIn, secretsIn, withoutOwnedSettings } from "../postgres/auto-conf.ts";
+import { writeDataFile } from "../postgres/data-files.ts";
 import { type ConfigPlaces, quoteSetting } from "../postgres/render-config.ts";
 import { recordedConfigFiles } from "../supervisor/former/closing.ts";
 import {
@@ -45,7 +46,8 @@ export function debiansPlaces(usual: ConfigPlaces, { file }: DebianCluster): Con
   return { ...usual, configFile: file, hbaFile: beside("pg_hba.conf"), identFile: beside("pg_ident.conf") };
 }
 
-const SECRETS_FILE = "commands-and-keys.conf";
+const FOR_COPIES =
+  "# For a copy of this data directory, and for pg_ctl. Debian's tools start the server with another file:";
 
 /** @param text of the released `postgresql.conf`. `start.conf` comes last: nothing starts with half of the files. */
 export function giveToDebian(
@@ -62,23 +64,26 @@ export function giveToDebian(
   );
   emptyConfD(directory);
   // Every user may read postgresql.conf: Debian's psql finds the port there.
-  const lines = text.trimEnd().split("\n");
-  const isSecret = (line: string) => mayCarrySecret(/^\s*([\w.]*)/.exec(line)?.[1] ?? "");
-  writeDurably(join(directory, SECRETS_FILE), `${lines.filter(isSecret).join("\n")}\n`);
+  const secrets = secretsIn(text);
+  addToAutoConf(paths.dataDirectory, secrets);
+  const open = withoutOwnedSettings(text, new Set(secrets.keys())).trimEnd();
   const own = [
-    ...lines.filter((line) => !isSecret(line)),
+    open,
     "",
+    ...(isSamePlace(directory, paths.dataDirectory)
+      ? []
+      : [`data_directory = ${quoteSetting(paths.dataDirectory)}`]),
     // systemd's unit waits for this file.
     ...(root === DEBIAN_ROOT
       ? [`external_pid_file = ${quoteSetting(`/var/run/postgresql/${version}-${name}.pid`)}`]
       : []),
-    "# primary_conninfo, archive_command and whatever else may hold a password.",
-    `include = '${SECRETS_FILE}'`,
+    "# primary_conninfo, archive_command and whatever else may hold a password are in postgresql.auto.conf: use ALTER SYSTEM.",
     "include_dir = 'conf.d'",
     "",
   ];
-  // pg_ctl with the data directory alone starts the same server.
-  if (!isSamePlace(baseFile, file)) writeDurably(baseFile, `include = ${quoteSetting(file)}\n`);
+  // It must not include Debian's file, which names the data directory: a server on a copy would work in the original.
+  if (!isSamePlace(baseFile, file))
+    writeDataFile(baseFile, `${FOR_COPIES}\n# ${file}\n\n${open}\n`, baseFile);
   replaceFile(file, Buffer.from(own.join("\n")).toString("latin1"));
   const mode = openStartConf(start);
   const command = ["pg_ctlcluster", version, name, "start"].map(pathWord).join(" ");
@@ -88,9 +93,18 @@ export function giveToDebian(
     notes: [
       mode === "auto"
         ? `Its configuration is in ${directory}, and it starts at boot. Run 'systemctl daemon-reload', so that postgresql.service knows it.`
-        : `Its configuration is in ${directory}. It does not start at boot, because ${start.file} says manual, as before the takeover.`,
+        : `Its configuration is in ${directory}. It does not start at boot, as before the takeover: ${start.file} says manual.`,
     ],
   };
+}
+
+/** Of the files that not every user reads, `pg_upgradecluster` takes only this one along. What it sets already was in force, and stays. */
+function addToAutoConf(dataDirectory: string, lines: ReadonlyMap<string, string>): void {
+  const file = autoConfOf(dataDirectory);
+  const former = existsSync(file) ? readFileSync(file, "utf8") : "";
+  const set = ownedSettingsIn(former, new Set(lines.keys()));
+  const added = [...lines].flatMap(([name, line]) => (set.includes(name) ? [] : [line]));
+  if (added.length > 0) writeDataFile(file, `${[former.trimEnd(), ...added].join("\n").trimStart()}\n`, file);
 }
 
 /** Its files have had no effect since the takeover, and would now overrule the present settings. */
@@ -114,7 +128,8 @@ export function liftGuards(paths: StatePaths, others: Former["others"]): readonl
 /** Keeps the first version of a file that is about to be replaced. */
 export function keepFormer(file: string): void {
   const former = `${file}.before-release`;
-  if (existsSync(file) && !existsSync(former)) writeDurably(former, (write) => write(readFileSync(file)));
+  if (existsSync(file) && !existsSync(former))
+    writeDataFile(former, (write) => write(readFileSync(file)), file);
 }
 
 /** The path, with a number if it exists. */

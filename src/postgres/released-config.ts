@@ -1,4 +1,4 @@
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import { ownedSettingsIn, withoutOwnedSettings } from "./auto-conf.ts";
 import type { MemberFiles } from "./conninfo.ts";
@@ -85,6 +85,10 @@ export function renderReleasedConf(settings: ManagedSettings, base: string, plac
     ...Object.keys(settings.parameters ?? {}),
     ...[...owned.keys()].filter((name) => !OF_FAILOVER.has(name)),
   ]);
+  // The file is in each backup. With these paths, a server that is started on a copy would work in the original.
+  const isImplied = (name: string) =>
+    name === "data_directory" ||
+    (["hba_file", "ident_file"].includes(name) && dirname(places.hbaFile) === places.dataDirectory);
   const inBase = ownedSettingsIn(base, new Set(DEFAULTS.map(([name]) => name)));
   return [
     "# Defaults of guacamole.",
@@ -96,7 +100,7 @@ export function renderReleasedConf(settings: ManagedSettings, base: string, plac
     ...sortedParameters(settings).map(line),
     "",
     "# Of this member of the guacamole cluster.",
-    ...[...owned].filter(([name]) => !OF_FAILOVER.has(name)).map(line),
+    ...[...owned].filter(([name]) => !OF_FAILOVER.has(name) && !isImplied(name)).map(line),
     "",
   ].join("\n");
 }

@@ -179,13 +179,14 @@ describeStory(
       expect(await runsPostgres(m1)).toBe(false);
 
       await m1.succeed("sh", "-c", `echo auto > ${ETC}/start.conf`);
-      expect((await m1.run("guacamole", "doctor")).stdout).toContain("start PostgreSQL at each boot");
+      const advice = (await m1.run("guacamole", "doctor", "--output", "json")).stdout;
+      expect(advice).toContain("start PostgreSQL at each boot");
       await m1.reboot();
       expect(await runsPostgres(m1)).toBe(false);
       expect(await m1.succeed("journalctl", "--boot", "--unit=postgresql@15-main")).toContain(
         "only_guacamole_starts_this_server",
       );
-      await m1.succeed("sh", "-c", `echo disabled > ${ETC}/start.conf`);
+      await m1.succeed("sh", "-c", JSON.parse(`"${/As root: (printf .*?start\.conf)"/.exec(advice)?.[1]}"`));
 
       await m1.succeed("systemctl", "enable", "guacamole");
       await m1.reboot();

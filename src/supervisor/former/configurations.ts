@@ -1,7 +1,7 @@
 /** Configurations of a data directory that lie outside it, above all Debian's: found, closed, and opened again. */
-import { accessSync, chmodSync, constants, existsSync, readFileSync, realpathSync, statSync } from "node:fs";
+import { accessSync, constants, existsSync, readFileSync, realpathSync, statSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
-import type { FormerConfiguration, StartConf } from "../../cluster/former-ways.ts";
+import { type FormerConfiguration, type StartConf, startNote } from "../../cluster/former-ways.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
 import { ownDirectory } from "../../postgres/data-directory.ts";
 import { directoryId, postgresIn, readProcess } from "../../postgres/own-processes.ts";
@@ -108,10 +108,7 @@ function mayReplace(file: string): boolean {
 export function closeConfiguration(paths: StatePaths, configuration: FormerConfiguration): boolean {
   const { file, isGuarded, isWritable, start } = configuration;
   const disables = start !== null && start.mode !== "disabled" && start.isWritable;
-  if (disables) {
-    const note = `# guacamole starts this PostgreSQL. 'guacamole release' sets this back to: ${start.mode}\n`;
-    replaceFile(start.file, `${note}${withMode(start.file, "disabled")}`);
-  }
+  if (disables) replaceFile(start.file, `${startNote(start.mode)}\n${withMode(start.file, "disabled")}`);
   if (isGuarded || !isWritable) return disables;
   const text = unguardedText(paths, file).replace(/\n$/, "");
   replaceFile(file, `${NOTE}${text}\n${bytesOf(guardLineOf(paths))}\n`);
@@ -125,10 +122,10 @@ export function unguardedText(paths: StatePaths, file: string): string {
     .replace(`${bytesOf(guardLineOf(paths))}\n`, "");
 }
 
-/** Lets Debian start the cluster as it did before the takeover, or else at boot. @returns the mode. */
+/** Lets `pg_ctlcluster` start the cluster, and Debian at boot if it did so before the takeover. @returns the mode. */
 export function openStartConf({ file, mode }: StartConf): "auto" | "manual" {
   if (mode !== "disabled") return mode;
-  const former = START_NOTE.exec(textIn(file) ?? "")?.[1] === "manual" ? "manual" : "auto";
+  const former = START_NOTE.exec(textIn(file) ?? "")?.[1] === "auto" ? "auto" : "manual";
   replaceFile(file, withMode(file, former));
   return former;
 }
@@ -151,8 +148,6 @@ export function replaceFile(file: string, bytes: string): void {
   const target = ifSeen(() => realpathSync(file)) ?? file;
   const mode = (statSync(target, { throwIfNoEntry: false })?.mode ?? 0o644) & 0o777;
   writeDurably(target, (write) => write(Buffer.from(bytes, "latin1")), mode);
-  // Whatever the umask is: every user's psql reads these files on Debian.
-  chmodSync(target, mode);
 }
 
 /** As Debian's tools name the cluster of this file. */

@@ -21,7 +21,8 @@ function inForce(text: string): ReadonlyMap<string, string> {
 }
 
 test("a released server keeps what was in force, and waits for no standby", () => {
-  const base = "port = 1\nwork_mem = '1MB'\nwal_keep_size = '2GB'\nsynchronous_standby_names = '*'\n";
+  const base =
+    "data_directory = '/data'\nport = 1\nwork_mem = '1MB'\nwal_keep_size = '2GB'\nsynchronous_standby_names = '*'\n";
   const settings = inForce(renderReleasedConf(SETTINGS, base, usualPlaces("/data", 17, false)));
   expect(Object.fromEntries(settings)).toMatchObject({
     port: "'5433'",
@@ -29,10 +30,11 @@ test("a released server keeps what was in force, and waits for no standby", () =
     wal_keep_size: "'2GB'",
     synchronous_standby_names: "''",
     restore_command: "'cp /wal/%f %p'",
-    hba_file: "'/data/pg_hba.conf'",
     ssl_crl_file: "''",
   });
   expect(settings.get("primary_conninfo")).toContain("sslkey=''/data/server.key''");
   expect(settings.has("restart_after_crash")).toBe(false);
-  expect(settings.has("config_file")).toBe(false);
+  // A server on a copy would work in the original.
+  for (const name of ["config_file", "data_directory", "hba_file", "ident_file"])
+    expect(settings.has(name)).toBe(false);
 });

@@ -1,10 +1,11 @@
 /** What else starts the PostgreSQL of a data directory is found, however it is written. */
 import { afterAll, describe, expect, test } from "bun:test";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { type FormerWays, leftToRoot, openWays } from "../../../src/cluster/former-ways.ts";
 import { planFormerWays } from "../../../src/cluster/takeover/former-ways.ts";
+import { giveToDebian } from "../../../src/main/release-former.ts";
 import { markDataDirectory } from "../../../src/postgres/data-directory.ts";
 import { quoteSetting } from "../../../src/postgres/render-config.ts";
 import { completeClosing, prepareClosing } from "../../../src/supervisor/former/closing.ts";
@@ -15,6 +16,7 @@ import {
   unguardedText,
 } from "../../../src/supervisor/former/configurations.ts";
 import { managerCommandOf, mayManage } from "../../../src/supervisor/former/manager-command.ts";
+import { readSettings } from "../../../src/supervisor/former/others-files.ts";
 import { formerUnitsIn, type UnitSigns } from "../../../src/supervisor/former/units.ts";
 import { findLockHolder } from "../../../src/supervisor/lock-holder.ts";
 import { statePaths } from "../../../src/supervisor/state-directory.ts";
@@ -215,6 +217,37 @@ describe("a former configuration", () => {
     expect(find()).toMatchObject([{ start: { mode } }]);
   });
 
+  test("that was disabled does not start at boot after a release", () => {
+    const { paths, find } = debianHost("disabled", "disabled\n");
+    for (const found of find()) closeConfiguration(paths, found);
+    expect(find().map(({ start }) => start && openStartConf(start))).toEqual(["manual"]);
+  });
+
+  test("is given back with its secrets in postgresql.auto.conf, and no path from a copy to the original", () => {
+    const { paths, file, find } = debianHost("released");
+    const auto = write("released/main/postgresql.auto.conf", "restore_command = 'by hand'\n");
+    const text =
+      "port = '1'\narchive_command = 'secret'\nrestore_command = 'overruled'\nprimary_conninfo = ''\n";
+    for (const _ of [1, 2])
+      for (const { start, ...found } of find())
+        if (start !== null) giveToDebian(paths, { ...found, start }, text);
+    expect(readFileSync(auto, "utf8")).toBe("restore_command = 'by hand'\narchive_command = 'secret'\n");
+    const namesIn = (each: string) => [...(readSettings(each)?.settings.keys() ?? [])];
+    expect(namesIn(file)).toEqual(["port", "primary_conninfo", "data_directory"]);
+    expect(namesIn(join(paths.dataDirectory, "postgresql.conf"))).toEqual(["port", "primary_conninfo"]);
+  });
+
+  test("is found by the PGDATA of a server that runs", async () => {
+    const { paths, file } = debianHost("by-environment");
+    const program = join(ROOT, "by-environment/postgres");
+    copyFileSync("/bin/cat", program);
+    mkdirSync(paths.dataDirectory);
+    const env = { PGDATA: dirname(file) };
+    await using server = Bun.spawn([program], { cwd: paths.dataDirectory, env, stdin: "pipe" });
+    write("by-environment/main/postmaster.pid", `${server.pid}\n`);
+    expect(findConfigurations(paths, [])).toMatchObject([{ file }]);
+  });
+
   test("gets no guard where guacamole's server reads it, too", () => {
     const { paths, file, text, find } = debianHost("linked");
     write("linked/main/postgresql.conf", `include = '${file}'\n`);
@@ -262,6 +295,7 @@ describe("a former configuration", () => {
     for (const obstacle of obstacles)
       expect(Bun.spawnSync(["sh", "-c", obstacle.replace(/^On m3, .*As root: /, "")]).exitCode).toBe(0);
     expect(plan().obstacles).toEqual([]);
+    expect(ways().configurations.map(({ start }) => start && openStartConf(start))).toEqual(["auto"]);
   });
 });
 
