@@ -45,6 +45,7 @@ export function describeDifferentTls(snapshot: ClusterSnapshot): ClusterDocument
       "PostgreSQL shows the cluster's certificate, and on other hosts your own. A failover would lock out clients that verify the server",
       "certificate-file and key-file",
     ),
+    ...describeDifferentRoots(hosts),
     // Each may lack what another has.
     ...warn(
       lacking,
@@ -58,6 +59,28 @@ export function describeDifferentTls(snapshot: ClusterSnapshot): ClusterDocument
       "PostgreSQL has no revocation lists of your CAs, and other hosts have. It accepts certificates that they refuse",
       "client-crl-file",
     ),
+  ];
+}
+
+/** Different intermediate CAs below one root are the same to a client. */
+export function describeDifferentRoots(
+  hosts: readonly Pick<Host, "name" | "shown">[],
+): ClusterDocument["warnings"] {
+  const roots = hosts.flatMap(({ name, shown }) =>
+    shown?.path === undefined ? [] : [{ host: name, ...shown.path.root }],
+  );
+  const hasOneName = new Set(roots.map(({ name }) => name)).size <= 1;
+  if (hasOneName && new Set(roots.flatMap(({ keyId }) => keyId ?? [])).size <= 1) return [];
+  const each = roots.map(
+    ({ host, name, keyId }) =>
+      `${host}: ${name}${hasOneName && keyId !== null ? ` with key ${keyId.slice(0, 8)}` : ""}`,
+  );
+  return [
+    {
+      code: "certificate",
+      text: `PostgreSQL's certificates lead to different CAs (${each.join("; ")}). A failover would lock out clients that trust only one of them`,
+      hint: "Give all hosts certificates below one root, each with its intermediate CAs in [postgres] certificate-file.",
+    },
   ];
 }
 

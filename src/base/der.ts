@@ -37,3 +37,21 @@ export function subjectBytesOf(certificate: Buffer): number {
   const [_serial, _algorithm, _issuer, _validity, subject] = fieldsOf(certificate);
   return subject?.whole.length ?? 0;
 }
+
+const EXTENSIONS = 0xa3;
+const AUTHORITY_KEY_IDENTIFIER = "551d23";
+const KEY_IDENTIFIER = 0x80;
+
+/** Which key of its issuer has signed it (RFC 5280, 4.2.1.1), hexadecimal. Null: it does not say. */
+export function authorityKeyOf(certificate: Buffer): string | null {
+  const [extensions] = inside(fieldsOf(certificate).find(({ tag }) => tag === EXTENSIONS));
+  const extension = inside(extensions)
+    .map(inside)
+    .find(([id]) => id?.contents.toString("hex") === AUTHORITY_KEY_IDENTIFIER);
+  const [value] = inside(extension?.at(-1));
+  return (
+    inside(value)
+      .find(({ tag }) => tag === KEY_IDENTIFIER)
+      ?.contents.toString("hex") ?? null
+  );
+}

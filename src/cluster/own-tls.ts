@@ -1,4 +1,5 @@
 /** The owner's certificate and CAs on PostgreSQL's port (`roadmap/0012-certificates.md`). */
+import type { CertificatePath } from "../base/certificate-path.ts";
 import type { ClusterState } from "./state.ts";
 
 /** Below it members may run a release that knows no password. */
@@ -8,7 +9,12 @@ export const FEATURE_LEVEL_OF_OWN_TLS = 6;
 export interface OwnTls {
   /** The certificate comes first, then those that lead to its CA. */
   readonly shown?: { readonly certificatePem: string; readonly privateKeyPem: string } | null;
-  readonly clients?: { readonly caPem: string; readonly revocationsPem: string | null } | null;
+  readonly clients?: {
+    readonly caPem: string;
+    readonly revocationsPem: string | null;
+    /** As in `OwnTlsInUse`. */
+    readonly listsEndAtMs?: number;
+  } | null;
   /** What members prove themselves with, besides their certificates, where a server asks for it. */
   readonly memberPassword?: string;
 }
@@ -16,11 +22,17 @@ export interface OwnTls {
 /** What PostgreSQL's files have of the owner's. */
 export interface OwnTlsInUse {
   /** Null: PostgreSQL shows the member's certificate. */
-  readonly shown: { readonly issuer: string; readonly endsAtMs: number } | null;
+  readonly shown: {
+    readonly issuer: string;
+    readonly endsAtMs: number;
+    readonly path?: CertificatePath;
+  } | null;
   /** The CAs that it trusts for clients besides the cluster's. */
   readonly clientAuthorities: readonly { readonly sha256: string; readonly endsAtMs: number }[];
   /** It refuses what those have revoked. */
   readonly hasClientRevocations: boolean;
+  /** When the first CA's last list expires. Absent: none does. */
+  readonly listsEndAtMs?: number;
 }
 
 export const NO_OWN_TLS: OwnTlsInUse = { shown: null, clientAuthorities: [], hasClientRevocations: false };

@@ -1,6 +1,6 @@
 /** Reads certificates and revocation lists of the owner's CAs: whether PostgreSQL and its members can work with them. */
 import "reflect-metadata";
-import { type KeyObject, X509Certificate as NodeCertificate } from "node:crypto";
+import { constants, type KeyObject, X509Certificate as NodeCertificate, verify } from "node:crypto";
 import { X509Certificate, X509Crl } from "@peculiar/x509";
 import { elementsIn, subjectBytesOf } from "../base/der.ts";
 
@@ -62,38 +62,82 @@ export function hasRoot(authorities: readonly string[]): boolean {
 export interface ListsCover {
   /** The names of the CAs without a list. */
   readonly unlisted: readonly string[];
+  /** For each CA that has lists, when each of them is valid. */
+  readonly spans: readonly (readonly { readonly startsAtMs: number; readonly endsAtMs: number }[])[];
   /** When the first CA's last list expires. Null: none does. */
   readonly endsAtMs: number | null;
 }
 
 /** @throws if one of them cannot be read. */
 export function coverOf(lists: readonly string[], authorities: readonly string[]): ListsCover {
-  const ends = new Map<string, number>();
-  for (const { issuer, nextUpdate } of lists.map(withoutEntries))
-    ends.set(issuer, Math.max(ends.get(issuer) ?? 0, nextUpdate?.getTime() ?? Number.POSITIVE_INFINITY));
-  const first = Math.min(...ends.values());
+  const read = lists.map(readList);
+  const known = authorities.map((pem) => {
+    const { subject } = new X509Certificate(pem);
+    const named = read.filter(({ head }) => head.issuer === subject);
+    return { subject, named, own: named.filter((list) => mayBeSignedBy(list, pem)) };
+  });
+  // Clients bring their intermediate CAs along, and those need lists too.
+  const ofOthers = read.filter(({ head }) => !known.some(({ subject }) => subject === head.issuer));
+  const spans = [...known.map(({ own }) => own), ...Map.groupBy(ofOthers, ({ head }) => head.issuer).values()]
+    .filter((group) => group.length > 0)
+    .map((group) =>
+      group.map(({ head }) => ({
+        startsAtMs: head.thisUpdate.getTime(),
+        endsAtMs: head.nextUpdate?.getTime() ?? Number.POSITIVE_INFINITY,
+      })),
+    );
+  const first = Math.min(...spans.map((group) => Math.max(...group.map(({ endsAtMs }) => endsAtMs))));
   return {
-    unlisted: authorities.map((pem) => new X509Certificate(pem).subject).filter((name) => !ends.has(name)),
+    unlisted: known
+      .filter(({ own }) => own.length === 0)
+      .map(({ subject, named }) =>
+        named.length === 0 ? subject : `${subject} (only one that another key has signed under that name)`,
+      ),
+    spans,
     endsAtMs: Number.isFinite(first) ? first : null,
   };
+}
+
+interface List {
+  /** Without the entries. */
+  readonly head: X509Crl;
+  readonly signed: Buffer;
+}
+
+/** A renewed CA has the old name and a new key. True also for kinds of signatures that are not checked here. */
+function mayBeSignedBy({ head, signed }: List, authorityPem: string): boolean {
+  const { name, hash }: { name?: string; hash?: { name: string } } = head.signatureAlgorithm;
+  const isRsa = name === "RSASSA-PKCS1-v1_5" || name === "RSA-PSS";
+  if (hash === undefined || !(isRsa || name === "ECDSA")) return true;
+  try {
+    const key = new NodeCertificate(authorityPem).publicKey;
+    if (key.asymmetricKeyType !== (isRsa ? "rsa" : "ec")) return false;
+    const padding = name === "RSA-PSS" ? { padding: constants.RSA_PKCS1_PSS_PADDING } : {};
+    return verify(hash.name.replace("-", ""), signed, { key, ...padding }, Buffer.from(head.signature));
+  } catch {
+    // PostgreSQL's OpenSSL knows more kinds of keys than this runtime.
+    return true;
+  }
 }
 
 const SEQUENCE = 0x30;
 const TIMES = [0x17, 0x18];
 
 /**
- * Only the head of a list. The package needs a second for ten thousand entries, in which the member would renew no lease.
+ * Parses only the head of a list. The package needs a second for ten thousand entries, in which the member would renew no lease.
  *
  * @see RFC 5280, 5.1: the entries are the sequence after the times.
  */
-function withoutEntries(pem: string): X509Crl {
+function readList(pem: string): List {
   const [list] = elementsIn(Buffer.from(pem.replace(/-----[A-Z0-9 ]+-----/g, ""), "base64"));
   const [signed, ...signature] = elementsIn(list?.contents ?? Buffer.of());
   const fields = elementsIn(signed?.contents ?? Buffer.of());
   const head = fields.slice(0, fields.findLastIndex(({ tag }) => TIMES.includes(tag)) + 1);
-  return new X509Crl(
-    sequenceOf([sequenceOf(head.map(({ whole }) => whole)), ...signature.map(({ whole }) => whole)]),
-  );
+  const short = sequenceOf([
+    sequenceOf(head.map(({ whole }) => whole)),
+    ...signature.map(({ whole }) => whole),
+  ]);
+  return { head: new X509Crl(short), signed: signed?.whole ?? Buffer.of() };
 }
 
 function sequenceOf(elements: readonly Buffer[]): Buffer<ArrayBuffer> {

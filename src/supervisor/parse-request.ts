@@ -501,6 +501,7 @@ function upstream(value: unknown, name: string): Upstream {
 function ownTls({ shown, clients, memberPassword }: Fields): OwnTls {
   const pem = (part: unknown, name: string) => text(record(part, "own")[name], name);
   const hasLists = clients != null && record(clients, "own")["revocationsPem"] !== null;
+  const listsEndAtMs = clients == null ? undefined : record(clients, "own")["listsEndAtMs"];
   const pair =
     shown == null
       ? null
@@ -508,7 +509,11 @@ function ownTls({ shown, clients, memberPassword }: Fields): OwnTls {
   const trusted =
     clients == null
       ? null
-      : { caPem: pem(clients, "caPem"), revocationsPem: hasLists ? pem(clients, "revocationsPem") : null };
+      : {
+          caPem: pem(clients, "caPem"),
+          revocationsPem: hasLists ? pem(clients, "revocationsPem") : null,
+          ...(typeof listsEndAtMs === "number" ? { listsEndAtMs } : {}),
+        };
   return {
     ...(shown === undefined ? {} : { shown: pair }),
     ...(clients === undefined ? {} : { clients: trusted }),

@@ -1,5 +1,6 @@
 import { createHash, X509Certificate } from "node:crypto";
 import { existsSync, readFileSync, rmSync } from "node:fs";
+import { pathOf } from "../base/certificate-path.ts";
 import type { Log } from "../base/log.ts";
 import { certificatesIn } from "../base/pem.ts";
 import { REPLICATION_ROLE } from "../cluster/hba-own.ts";
@@ -165,20 +166,30 @@ export interface CertificateSummary {
 
 /** @throws if the text has no certificate, or one that cannot be read. */
 export function summariesOf(text: string): readonly CertificateSummary[] {
-  const pems = certificatesIn(text);
-  if (!pems.ok) throw new Error(`a file for TLS ${pems.error}`);
-  return pems.value.map((pem) => {
+  return pemsOf(text).map((pem) => {
     const { raw, issuer = "", validTo } = new X509Certificate(pem);
     const sha256 = createHash("sha256").update(raw).digest("hex");
     return { sha256, issuer: issuer.replaceAll("\n", ", "), endsAtMs: Date.parse(validTo) };
   });
 }
 
+function pemsOf(text: string): readonly string[] {
+  const pems = certificatesIn(text);
+  if (!pems.ok) throw new Error(`a file for TLS ${pems.error}`);
+  return pems.value;
+}
+
+function describeShown(chain: string): OwnTlsInUse["shown"] {
+  const [own] = summariesOf(chain);
+  return own === undefined ? null : { ...own, path: pathOf(pemsOf(chain)) };
+}
+
 function describe({ shown, clients }: Material): OwnTlsInUse {
   const authorities = clients === null ? [] : summariesOf(clients.caPem);
   return {
-    shown: shown === null ? null : (summariesOf(shown.certificatePem)[0] ?? null),
+    shown: shown === null ? null : describeShown(shown.certificatePem),
     clientAuthorities: authorities.map(({ sha256, endsAtMs }) => ({ sha256, endsAtMs })),
     hasClientRevocations: clients?.revocationsPem != null,
+    ...(clients?.listsEndAtMs === undefined ? {} : { listsEndAtMs: clients.listsEndAtMs }),
   };
 }

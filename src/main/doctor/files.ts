@@ -6,6 +6,7 @@ import { certificatesIn } from "../../base/pem.ts";
 import type { Result } from "../../base/result.ts";
 import type { HostFinding } from "../../cli/host-finding.ts";
 import { readTextFile } from "../../cli/read-text.ts";
+import { NO_OWN_TLS } from "../../cluster/own-tls.ts";
 import { readMarker, storePaths } from "../../store/marker.ts";
 import { readStoreKey, storeKeyPathOf } from "../../store/store-key.ts";
 import { asSystemUser } from "../../supervisor/spawn.ts";
@@ -14,6 +15,7 @@ import { readMemberTls } from "../member-files.ts";
 import { readPair } from "../own-certificate.ts";
 import type { CertificateFiles, OwnTlsConfig } from "../own-tls/config.ts";
 import { listProblems, readClients, readShown } from "../own-tls/files.ts";
+import { whyClientsWait, whyShownWaits } from "../own-tls/validity.ts";
 
 const DAY_MS = 86_400_000;
 /** How long before its expiry a certificate is mentioned. */
@@ -53,7 +55,10 @@ function examineOwnTls(config: OwnTlsConfig | null, wallMs: number): readonly Ho
   const { shown = null, clients = null } = config ?? {};
   const findings: HostFinding[] = [];
   if (shown !== null) {
-    const found = examineCertificate("PostgreSQL's certificate", shown, readShown(shown), wallMs);
+    const own = readShown(shown);
+    const early = own.ok ? whyShownWaits(own.value, NO_OWN_TLS, wallMs) : null;
+    const examined = examineCertificate("PostgreSQL's certificate", shown, own, wallMs);
+    const found: HostFinding = early === null ? examined : { ...examined, state: "doubtful", detail: early };
     const hint =
       "Clients that verify the server need the root of this certificate in sslrootcert, not the cluster's CA.";
     findings.push(found.state === "good" ? { ...found, hint } : found);
@@ -62,7 +67,8 @@ function examineOwnTls(config: OwnTlsConfig | null, wallMs: number): readonly Ho
   const subject = "clients' CAs";
   const read = readClients(clients);
   if (!read.ok) return [...findings, { subject, state: "wrong", detail: read.error, hint: null }];
-  const problems = listProblems(read.value, wallMs);
+  const early = whyClientsWait(read.value, NO_OWN_TLS, wallMs);
+  const problems = [...(early === null ? [] : [early]), ...listProblems(read.value, wallMs)];
   const hint = "They can sign for every role that a rule lets in by its certificate.";
   return problems.length === 0
     ? [...findings, { subject, state: "good", detail: clients.caFile, hint }]

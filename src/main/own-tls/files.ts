@@ -1,4 +1,5 @@
 /** Reads the owner's files for PostgreSQL's port. Errors are sentences for people, with the keys of the configuration. */
+import { type CertificatePath, pathOf } from "../../base/certificate-path.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { readTextFile } from "../../cli/read-text.ts";
@@ -22,7 +23,10 @@ const LISTS_KEY = "[postgres] client-crl-file in guacamole.toml";
 /** With the certificates they fit into one request to the supervisor. */
 const CLIENTS_CHARACTERS_MAX = 900 * 1024;
 
-export type Shown = NonNullable<OwnTls["shown"]> & { readonly endsAtMs: number };
+export type Shown = NonNullable<OwnTls["shown"]> & {
+  readonly endsAtMs: number;
+  readonly path: CertificatePath;
+};
 
 export function readShown(files: CertificateFiles): Result<Shown, string> {
   const pair = readPair(files, SHOWN_KEYS);
@@ -31,7 +35,9 @@ export function readShown(files: CertificateFiles): Result<Shown, string> {
   const why = attempt(() => whyNotShown(certificatesIn(cert)));
   const flaw = why.ok ? why.value : why.error;
   if (flaw !== null) return err(`${files.certificateFile} ${flaw} (${SHOWN_KEYS})`);
-  return ok({ certificatePem: cert, privateKeyPem: key, endsAtMs });
+  const path = attempt(() => pathOf(certificatesIn(cert)));
+  if (!path.ok) return err(`${files.certificateFile} ${path.error} (${SHOWN_KEYS})`);
+  return ok({ certificatePem: cert, privateKeyPem: key, endsAtMs, path: path.value });
 }
 
 export type Clients = NonNullable<OwnTls["clients"]> & { readonly cover: ListsCover | null };
@@ -52,9 +58,9 @@ export function readClients({ caFile, crlFile }: ClientAuthorityFiles): Result<C
   if (caPem.length + (revocationsPem?.length ?? 0) > CLIENTS_CHARACTERS_MAX)
     return err(`${caFile} and its revocation lists are larger than 900 KiB, which is the limit (${CA_KEY})`);
   const cover = attempt(() => (lists.value === null ? null : coverOf(lists.value, authorities)));
-  return cover.ok
-    ? ok({ caPem, revocationsPem, cover: cover.value })
-    : err(`${crlFile} ${cover.error} (${LISTS_KEY})`);
+  if (!cover.ok) return err(`${crlFile} ${cover.error} (${LISTS_KEY})`);
+  const listsEndAtMs = cover.value?.endsAtMs;
+  return ok({ caPem, revocationsPem, cover: cover.value, ...(listsEndAtMs == null ? {} : { listsEndAtMs }) });
 }
 
 function readLists(file: string): Result<readonly string[], string> {

@@ -14,12 +14,13 @@ import type { Change } from "../../cluster/command.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import type { CertificatesStatus, PostgresStatus } from "../../cluster/observation.ts";
-import { isPasswordAsked, type OwnTls, type OwnTlsInUse } from "../../cluster/own-tls.ts";
+import { isPasswordAsked, NO_OWN_TLS, type OwnTls, type OwnTlsInUse } from "../../cluster/own-tls.ts";
 import { memberById } from "../../cluster/state.ts";
 import { memberPasswordOf, memberVerifierOf } from "../../postgres/member-password.ts";
 import type { OwnTlsConfig } from "./config.ts";
 import { type Clients, listProblems, readClients, readShown, type Shown } from "./files.ts";
 import { ownTlsProblems } from "./problems.ts";
+import { whyClientsWait, whyShownWaits } from "./validity.ts";
 
 export interface OwnTlsKeeperOptions {
   readonly selfId: MemberId;
@@ -187,9 +188,12 @@ export class OwnTlsKeeper {
   async #read(): Promise<void> {
     const { config, clock, log } = this.#options;
     if (config === null || clock.nowMs() < this.#readAtMs + LOOK_EVERY_MS - SOON_MS) return;
-    const shown = config.shown === null ? null : await this.#tried("shown", readShown(config.shown));
+    const shown =
+      config.shown === null ? null : await this.#tried("shown", readShown(config.shown), whyShownWaits);
     const clients =
-      config.clients === null ? null : await this.#tried("clients", readClients(config.clients));
+      config.clients === null
+        ? null
+        : await this.#tried("clients", readClients(config.clients), whyClientsWait);
     this.#readAtMs = clock.nowMs();
     if (shown?.ok === true) {
       if (shown.value.certificatePem !== this.#shown?.certificatePem)
@@ -209,15 +213,23 @@ export class OwnTlsKeeper {
     this.#unusable = unusable;
   }
 
-  /** PostgreSQL tries each new content once. */
-  async #tried<T>(part: "shown" | "clients", read: Result<T, string>): Promise<Result<T, string>> {
+  /** PostgreSQL tries each new content once. Its dates are judged at each look. */
+  async #tried<T>(
+    part: "shown" | "clients",
+    read: Result<T, string>,
+    whyWaits: (next: T, inUse: OwnTlsInUse, wallMs: number) => string | null,
+  ): Promise<Result<T, string>> {
     if (!read.ok) return read;
     const own = { [part]: read.value };
     const text = JSON.stringify(own);
     const known = this.#trials.get(part);
     const refusal = known?.text === text ? known.refusal : await this.#options.supervisor.whyRefused(own);
     this.#trials.set(part, { text, refusal });
-    return refusal === null ? read : err(`it would not start with the new files: ${refusal}`);
+    if (refusal !== null) return err(`it would not start with the new files: ${refusal}`);
+    // After the trial: with its answer the supervisor has said what is in use.
+    const { supervisor, clock } = this.#options;
+    const why = whyWaits(read.value, supervisor.ownTls ?? NO_OWN_TLS, clock.wallMs());
+    return why === null ? read : err(why);
   }
 
   /** At each look: a restore brings an older password back, and so may a person. @returns false while this member is about to be primary. */

@@ -29,12 +29,16 @@ export function ownTlsProblems(
   const endsSoon = ({ endsAtMs }: { readonly endsAtMs: number }) => wallMs >= endsAtMs - OWN_NOTICE_MS;
   const until = (endsAtMs: number) => `is valid until ${new Date(endsAtMs).toISOString()} only`;
   const ending = clientAuthorities.filter(endsSoon).map(({ endsAtMs }) => endsAtMs);
+  const intermediatesEndAtMs = shown?.path?.intermediatesEndAtMs ?? null;
   const hasRevoked = (state.roleCertificates ?? []).some(
     ({ revoked, expiresAtMs }) => revoked !== undefined && expiresAtMs > wallMs,
   );
   return [
     ...(shown !== null && endsSoon(shown)
       ? [`PostgreSQL's own certificate ${until(shown.endsAtMs)}: replace its files`]
+      : []),
+    ...(intermediatesEndAtMs !== null && endsSoon({ endsAtMs: intermediatesEndAtMs })
+      ? [`an intermediate CA in certificate-file ${until(intermediatesEndAtMs)}: replace it`]
       : []),
     ...(ending.length > 0
       ? [`a CA in client-ca-file ${until(Math.min(...ending))}: replace or remove it`]

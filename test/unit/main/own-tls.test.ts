@@ -2,12 +2,15 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { describeDifferentRoots } from "../../../src/api/describe-own-tls.ts";
 import type { ClusterId, MemberId } from "../../../src/base/ids.ts";
 import type { Log } from "../../../src/base/log.ts";
 import type { Result } from "../../../src/base/result.ts";
-import type { OwnTls } from "../../../src/cluster/own-tls.ts";
+import { NO_OWN_TLS, type OwnTls } from "../../../src/cluster/own-tls.ts";
 import { parseMemberConfig } from "../../../src/main/config.ts";
 import { listProblems, readClients, readShown } from "../../../src/main/own-tls/files.ts";
+import { ownTlsProblems } from "../../../src/main/own-tls/problems.ts";
+import { whyClientsWait, whyShownWaits } from "../../../src/main/own-tls/validity.ts";
 import { renderConninfo } from "../../../src/postgres/conninfo.ts";
 import { memberPasswordOf } from "../../../src/postgres/member-password.ts";
 import { statePaths } from "../../../src/supervisor/state-directory.ts";
@@ -107,6 +110,71 @@ describe("the owner's CAs for clients", () => {
     expect(
       errorOf(readClients({ caFile: large.rootFile, crlFile: fileWith("large.crl", large.lists()) })),
     ).toBe("");
+  });
+});
+
+function valueIn<T>(result: Result<T, string>): T {
+  if (!result.ok) throw new Error(result.error);
+  return result.value;
+}
+
+describe("dates", () => {
+  const DAY_MS = 86_400_000;
+  const shownFor = (days: number) => valueIn(readShown(ca.issue("db", { days })));
+  const using = (days: number) => ({ ...NO_OWN_TLS, shown: { issuer: "", ...shownFor(days) } });
+
+  test("keep a certificate waiting until it is valid, and an expired one while the old one is valid", () => {
+    const next = shownFor(1);
+    const { startsAtMs } = next.path;
+    expect(whyShownWaits(next, using(9), startsAtMs - 1)).toContain("valid only from");
+    expect(whyShownWaits(next, using(9), startsAtMs)).toBeNull();
+    expect(whyShownWaits(next, using(9), startsAtMs + 5 * DAY_MS)).toContain("expired at");
+    expect(whyShownWaits(next, using(2), startsAtMs + 5 * DAY_MS)).toBeNull();
+  });
+
+  test("do the same with revocation lists", () => {
+    const next = valueIn(readClients({ caFile: ca.rootFile, crlFile: fileWith("dated.crl", ca.lists()) }));
+    const endsAtMs = next.listsEndAtMs ?? 0;
+    const until = (listsEndAtMs: number) => ({ ...NO_OWN_TLS, hasClientRevocations: true, listsEndAtMs });
+    expect(whyClientsWait(next, until(endsAtMs), endsAtMs - 31 * DAY_MS)).toContain("valid only from");
+    expect(whyClientsWait(next, until(endsAtMs), endsAtMs - 1)).toBeNull();
+    expect(whyClientsWait(next, until(endsAtMs + 1), endsAtMs)).toContain("expired at");
+    expect(whyClientsWait(next, until(endsAtMs), endsAtMs)).toBeNull();
+  });
+
+  test("of an intermediate CA are warned of", () => {
+    const inUse = using(300);
+    const situation = { state: { featureLevel: 6 }, isConfigured: true, inUse };
+    const { startsAtMs } = inUse.shown.path;
+    expect(ownTlsProblems(situation, startsAtMs)).toEqual([]);
+    expect(ownTlsProblems(situation, startsAtMs + 80 * DAY_MS)).toEqual([
+      expect.stringContaining("an intermediate CA"),
+    ]);
+  });
+});
+
+describe.each([
+  ["P-256", undefined],
+  ["RSA", ["rsa:2048"]],
+])("a CA that is renewed under its name with a new key of %s", (name, key) => {
+  const old = new CompanyCa(join(directory, `old-${name}`), key);
+  const renewed = new CompanyCa(join(directory, `renewed-${name}`), key);
+
+  test("needs a list of its own", () => {
+    const caFile = fileWith("both.crt", read(old.rootFile) + read(renewed.rootFile));
+    const problemsWith = (lists: string) =>
+      listProblems(valueIn(readClients({ caFile, crlFile: fileWith("both.crl", lists) })), 0);
+    expect(problemsWith(old.lists())).toEqual([expect.stringContaining("another key")]);
+    expect(problemsWith(old.lists() + renewed.lists())).toEqual([]);
+  });
+
+  test("is another root to clients", () => {
+    const host = (by: CompanyCa) => ({
+      name: "m",
+      shown: { issuer: "", ...valueIn(readShown(by.issue("db"))) },
+    });
+    expect(describeDifferentRoots([host(old), host(old)])).toEqual([]);
+    expect(describeDifferentRoots([host(old), host(renewed)])[0]?.text).toContain("CN=Company Root with key");
   });
 });
 

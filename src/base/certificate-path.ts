@@ -1,0 +1,40 @@
+/** What a client needs of the certificates that a server shows. */
+import { X509Certificate } from "node:crypto";
+import { authorityKeyOf } from "./der.ts";
+
+export interface CertificatePath {
+  /** The CA that a client has to trust. A null key: the certificates do not name it. */
+  readonly root: { readonly name: string; readonly keyId: string | null };
+  /** From when on the server's certificate and its intermediate CAs are all valid. */
+  readonly startsAtMs: number;
+  /** When the first intermediate CA expires. Null: there is none. */
+  readonly intermediatesEndAtMs: number | null;
+}
+
+/**
+ * Clients use their own copy of a root, and ignore certificates that do not lead to it.
+ *
+ * @param chain PEM, the server's certificate first.
+ * @throws if one cannot be read.
+ */
+export function pathOf([first = "", ...others]: readonly string[]): CertificatePath {
+  const endOf = ({ validToDate }: X509Certificate) => validToDate.getTime();
+  const candidates = others
+    .map((pem) => new X509Certificate(pem))
+    .filter(({ subject, issuer }) => subject !== issuer)
+    .sort((a, b) => endOf(b) - endOf(a));
+  let top = new X509Certificate(first);
+  const path = [top];
+  for (;;) {
+    const next = candidates.find((each) => !path.includes(each) && top.checkIssued(each));
+    if (next === undefined) break;
+    path.push(next);
+    top = next;
+  }
+  const { issuer = "", raw } = top;
+  return {
+    root: { name: issuer.replaceAll("\n", ", "), keyId: authorityKeyOf(raw) },
+    startsAtMs: Math.max(...path.map(({ validFromDate }) => validFromDate.getTime())),
+    intermediatesEndAtMs: path.length === 1 ? null : Math.min(...path.slice(1).map(endOf)),
+  };
+}
