@@ -1,5 +1,4 @@
 /** The owner's certificate and CAs on PostgreSQL's port (`roadmap/0012-certificates.md`). */
-import type { CertificatePath } from "../base/certificate-path.ts";
 import type { ClusterState } from "./state.ts";
 
 /** Below it members may run a release that knows no password. */
@@ -40,4 +39,14 @@ export const NO_OWN_TLS: OwnTlsInUse = { shown: null, clientAuthorities: [], has
 /** Whether any member's PostgreSQL asks the others for their password. */
 export function isPasswordAsked({ members }: Pick<ClusterState, "members">): boolean {
   return members.some(({ asksPassword }) => asksPassword === true);
+}
+
+/** What a client needs of the certificates that a server shows. */
+export interface CertificatePath {
+  /** The CA that a client has to trust. A null key: the certificates do not name it. */
+  readonly root: { readonly name: string; readonly keyId: string | null };
+  /** From when on the server's certificate and its intermediate CAs are all valid. */
+  readonly startsAtMs: number;
+  /** When the first intermediate CA expires. Null: there is none. */
+  readonly intermediatesEndAtMs: number | null;
 }

@@ -69,6 +69,7 @@ export class AutoConfWatch {
   }
 }
 
+/** The file of ALTER SYSTEM. */
 export function autoConfOf(dataDirectory: string): string {
   return join(dataDirectory, "postgresql.auto.conf");
 }

@@ -1,11 +1,11 @@
 import { createHash, X509Certificate } from "node:crypto";
 import { existsSync, readFileSync, rmSync } from "node:fs";
-import { pathOf } from "../base/certificate-path.ts";
 import type { Log } from "../base/log.ts";
 import { certificatesIn } from "../base/pem.ts";
 import { REPLICATION_ROLE } from "../cluster/hba-own.ts";
 import { NO_OWN_TLS, type OwnTls, type OwnTlsInUse } from "../cluster/own-tls.ts";
 import { writeDurably } from "../disk/durable-file.ts";
+import { pathOf } from "../postgres/certificate-path.ts";
 import type { MemberFiles } from "../postgres/conninfo.ts";
 import { readJson } from "./json-file.ts";
 import type { SupervisorRequest } from "./protocol.ts";

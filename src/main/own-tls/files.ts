@@ -1,9 +1,9 @@
 /** Reads the owner's files for PostgreSQL's port. Errors are sentences for people, with the keys of the configuration. */
-import { type CertificatePath, pathOf } from "../../base/certificate-path.ts";
+
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { readTextFile } from "../../cli/read-text.ts";
-import type { OwnTls } from "../../cluster/own-tls.ts";
+import type { CertificatePath, OwnTls } from "../../cluster/own-tls.ts";
 import { certificatesIn } from "../../peer/certificates.ts";
 import {
   coverOf,
@@ -13,6 +13,7 @@ import {
   whyNotShown,
 } from "../../peer/owners-certificates.ts";
 import { revocationListsIn } from "../../peer/revocation-list.ts";
+import { pathOf } from "../../postgres/certificate-path.ts";
 import { readChain, readPair } from "../own-certificate.ts";
 import type { CertificateFiles, ClientAuthorityFiles } from "./config.ts";
 

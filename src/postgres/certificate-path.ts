@@ -1,15 +1,7 @@
 /** What a client needs of the certificates that a server shows. */
 import { X509Certificate } from "node:crypto";
-import { authorityKeyOf } from "./der.ts";
-
-export interface CertificatePath {
-  /** The CA that a client has to trust. A null key: the certificates do not name it. */
-  readonly root: { readonly name: string; readonly keyId: string | null };
-  /** From when on the server's certificate and its intermediate CAs are all valid. */
-  readonly startsAtMs: number;
-  /** When the first intermediate CA expires. Null: there is none. */
-  readonly intermediatesEndAtMs: number | null;
-}
+import { authorityKeyOf } from "../base/der.ts";
+import type { CertificatePath } from "../cluster/own-tls.ts";
 
 /**
  * Clients use their own copy of a root, and ignore certificates that do not lead to it.
