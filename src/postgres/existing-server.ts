@@ -16,6 +16,9 @@ export interface ExistingSocket {
 
 const CONNECT_SECONDS = 5;
 
+/** Of a row of `pg_database`. -2: its DROP DATABASE was interrupted. */
+const IS_OPEN = "datallowconn AND datconnlimit <> -2";
+
 /** In one row. */
 const EXISTING_QUERY = `
   SELECT
@@ -27,7 +30,7 @@ const EXISTING_QUERY = `
     pg_read_file(current_setting('ident_file')) AS ident,
     (${PARAMETERS_QUERY}) AS parameters,
     (SELECT coalesce(json_agg(json_build_object('name', datname, 'bytes', pg_database_size(oid)) ORDER BY datname), '[]')
-      FROM pg_database WHERE NOT datistemplate AND datallowconn AND datconnlimit <> -2) AS databases,
+      FROM pg_database WHERE NOT datistemplate AND ${IS_OPEN}) AS databases,
     (SELECT coalesce(json_agg(spcname || ' (' || pg_tablespace_location(oid) || ')' ORDER BY spcname), '[]')
       FROM pg_tablespace WHERE pg_tablespace_location(oid) <> '') AS tablespaces,
     (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'isLogical', slot_type = 'logical', 'usedBy', application_name)
@@ -36,16 +39,24 @@ const EXISTING_QUERY = `
     (SELECT coalesce(json_agg(json_build_object('name', application_name, 'address', host(client_addr), 'state', state)
           ORDER BY application_name), '[]')
       FROM pg_stat_replication) AS standbys,
+    (SELECT coalesce(json_agg(datname ORDER BY datname), '[]') FROM pg_database WHERE ${IS_OPEN}) AS "openDatabases",
+    -- An unlogged relation has a file with this ending.
+    (SELECT coalesce(json_agg(datname ORDER BY datname), '[]') FROM pg_database AS db WHERE NOT datallowconn AND EXISTS (
+      SELECT FROM (
+        SELECT 'base' UNION ALL
+        SELECT format('pg_tblspc/%s/%s', space, version)
+          FROM pg_ls_dir('pg_tblspc') AS space, pg_ls_dir('pg_tblspc/' || space, true, false) AS version WHERE version ~ '^PG_'
+      ) AS places (place), pg_ls_dir(place || '/' || db.oid, true, false) AS file WHERE file ~ '_init$')) AS "closedWithUnlogged",
     (SELECT last_failed_wal FROM pg_stat_archiver
       WHERE last_failed_time > coalesce(last_archived_time, '-infinity')) AS "refusedWal"`;
 
-/** What each database knows only of itself. A standby cannot read unlogged tables. */
+/** What each database knows only of itself. A standby cannot read unlogged tables. A sequence always has a page, and so counts as filled. */
 const DATABASE_QUERY = `
   SELECT jsonb_build_object(
     'extensions', (SELECT coalesce(jsonb_agg(extname), '[]') FROM pg_extension WHERE extname <> 'plpgsql'),
     'unlogged', (SELECT coalesce(jsonb_agg(jsonb_build_object(
         'name', format('%I.%I.%I', current_database(), nspname, relname),
-        'isFilled', CASE relkind WHEN 'S' THEN pg_sequence_last_value(pg_class.oid) IS NOT NULL ELSE pg_relation_size(pg_class.oid) > 0 END)
+        'isFilled', pg_relation_size(pg_class.oid) > 0)
         ORDER BY nspname, relname), '[]')
       FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
       WHERE relpersistence = 'u' AND relkind IN ('r', 'S') AND NOT pg_is_in_recovery()))`;
@@ -63,11 +74,16 @@ export async function readExistingServer(
   const read = await ask(binDirectory, socket, [`SELECT row_to_json(r) FROM (${EXISTING_QUERY}) AS r`]);
   if (!read.ok) return read;
   // The server's own answer to our own query: its form is known.
-  const row = parseJson(read.value[0] ?? "") as Omit<ExistingServer, OfHost | "extensions" | "parameters"> & {
+  const { openDatabases, closedWithUnlogged, ...row } = parseJson(read.value[0] ?? "") as Omit<
+    ExistingServer,
+    OfHost | "extensions" | "parameters"
+  > & {
     readonly parameters: readonly ParameterRow[];
+    readonly openDatabases: readonly string[];
+    readonly closedWithUnlogged: readonly string[];
   };
   const server = { ...row, ...settingsInForce(row.parameters) };
-  const inEach = server.databases.flatMap(({ name }) => [
+  const inEach = openDatabases.flatMap((name) => [
     `\\connect -reuse-previous=on "dbname=${quoteConninfoValue(name).replaceAll('"', '""')}"`,
     DATABASE_QUERY,
   ]);
@@ -75,7 +91,11 @@ export async function readExistingServer(
   if (!asked.ok) return asked;
   const databases = asked.value.map((line) => parseJson(line) as OfDatabase);
   const extensions = [...new Set(databases.flatMap((each) => each.extensions))].sort();
-  return ok({ ...server, extensions, unlogged: databases.flatMap((each) => each.unlogged) });
+  const unread = closedWithUnlogged.map((name) => ({
+    name: `those in ${name}, which takes no connections`,
+    isFilled: true,
+  }));
+  return ok({ ...server, extensions, unlogged: [...databases.flatMap((each) => each.unlogged), ...unread] });
 }
 
 /** Runs the commands as `postgres`, read-only. @returns the lines of their output. */

@@ -3,10 +3,10 @@ import type { ExistingServer } from "../cluster/existing-server.ts";
 import type { FormerWays } from "../cluster/former-ways.ts";
 import type { MachineRequest } from "../cluster/machine-request.ts";
 import { obstaclesOf } from "../cluster/takeover/servers.ts";
-import { markDataDirectory } from "../postgres/data-directory.ts";
+import { markDataDirectory, ownDirectory } from "../postgres/data-directory.ts";
 import { readExistingServer, writeCheckpoint } from "../postgres/existing-server.ts";
 import { directoryId, postgresIn } from "../postgres/own-processes.ts";
-import { writeBaseFile } from "../postgres/takeover/base-file.ts";
+import { baseFilesOf, installBaseFiles, stageBaseFiles } from "../postgres/takeover/base-file.ts";
 import { type ExistingDataOptions, takeOverStandby } from "./existing-standby.ts";
 import { closeFormerWays, completeClosing, findFormerWays, prepareClosing } from "./former/closing.ts";
 import { managerOf, serviceOf } from "./other-manager.ts";
@@ -87,12 +87,14 @@ export class ExistingData {
 
   /** @throws {RequestRefused} while a takeover has left a former way open. */
   beforeStart(): Promise<void> {
+    const { paths } = this.#options;
+    if (ownDirectory(paths.dataDirectory) !== null) installBaseFiles(paths);
     return completeClosing(this.#options);
   }
 
   /**
    * Makes the data the cluster's and stops the server that runs on it: it starts again as every member's does. A takeover that was cut
-   * short leaves a server that can be started as before, or marked data, whose former ways are closed before the next start.
+   * short leaves a server that can be started as before, or marked data, which gets its files and has its former ways closed before the next start.
    *
    * @throws {RequestRefused} where it cannot be taken over as it is; nothing was changed then.
    */
@@ -126,10 +128,11 @@ export class ExistingData {
       // The last checkpoint is part of the shutdown, while nobody can write: it is to have little left to do.
       const socket = readPidFile(paths.dataDirectory)?.socket ?? null;
       if (socket !== null) await writeCheckpoint(installation.binDirectory, socket);
-      writeBaseFile(paths.dataDirectory, server.settings, inSpec);
+      stageBaseFiles(paths, baseFilesOf(server.settings, inSpec));
       markDataDirectory(paths.dataDirectory, clusterId);
       log.info("supervisor.data.taken-over", { version: server.version, service: server.service });
     }
+    installBaseFiles(paths);
     await closeFormerWays(this.#options);
     if (!(await postmaster.stop("fast", STOP_MS_MAX)))
       throw new RequestRefused("unavailable", "the server that ran there does not end");

@@ -13,8 +13,8 @@ import {
 import { MEMBER_DATABASES } from "../cluster/hba-own.ts";
 import { renameDurably } from "../disk/durable-file.ts";
 import { markDataDirectory } from "../postgres/data-directory.ts";
-import { askPrimary, COPIED_FILES, type PrimaryAnswer, readStandby } from "../postgres/existing-standby.ts";
-import { replaceKeeping } from "../postgres/takeover/base-file.ts";
+import { askPrimary, type PrimaryAnswer, readStandby } from "../postgres/existing-standby.ts";
+import { installBaseFiles, stageBaseFiles } from "../postgres/takeover/base-file.ts";
 import type { Installation } from "../postgres/versions.ts";
 import type { Configuration } from "./configuration.ts";
 import type { CurrentTask } from "./current-task.ts";
@@ -80,12 +80,12 @@ export async function takeOverStandby(
     // From here on nothing comes in between.
     refuseIf(refusePledged(promises.current, standby.epoch));
     assert(postmaster.strangerPid === null, "only data on which no server works changes hands");
-    for (const [index, name] of COPIED_FILES.entries())
-      replaceKeeping(join(dataDirectory, name), files[index] ?? "");
+    stageBaseFiles(paths, files);
     dropSlots(dataDirectory, standby.staleSlots ?? []);
     // First: marked data of no epoch would be cloned.
     promises.keep(withWal(promises.current, standby));
     markDataDirectory(dataDirectory, clusterId);
+    installBaseFiles(paths);
     data.forgetControl();
     data.forgetNoted();
     log.info("supervisor.standby.taken-over", { epoch: standby.epoch });

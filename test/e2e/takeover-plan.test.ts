@@ -160,18 +160,28 @@ describeLife(
           "CREATE UNLOGGED TABLE carts AS SELECT 1 AS id; CREATE UNLOGGED TABLE idle (id int)",
           "sales",
         );
+        for (const [name, kind] of [
+          ["model", "IS_TEMPLATE true"],
+          ["shut", "ALLOW_CONNECTIONS false"],
+        ]) {
+          await life.sql(primary, `CREATE DATABASE ${name}`);
+          await life.sql(primary, "CREATE UNLOGGED SEQUENCE s; SELECT setval('s', 5000, false)", name);
+          await life.sql(primary, `ALTER DATABASE ${name} ${kind}`);
+        }
         const closed = join(primary.dataDirectory, "postgresql.conf.bak");
         writeFileSync(closed, "", { mode: 0 });
         const refused = await life.ask(primary, "adopt", "m1", "--yes");
         expect(refused.exitCode).toBe(3);
         expect(refused.stderr).toContain(
-          "would empty these unlogged tables and sequences: sales.public.carts. ",
+          "would empty these unlogged tables and sequences: model.public.s, sales.public.carts, those in shut, which takes no connections. ",
         );
         expect(refused.stderr).toContain(`cannot read ${closed},`);
         const given = await life.ask(primary, "adopt", "m1", "--dry-run", "--empty-unlogged");
-        expect(given.stdout).toContain("(sales.public.carts, sales.public.idle)");
+        expect(given.stdout).toContain("sales.public.carts, sales.public.idle");
         expect(given.stdout).not.toContain("would empty");
         rmSync(closed);
+        await life.sql(primary, "DROP DATABASE shut");
+        await life.sql(primary, "ALTER SEQUENCE s SET LOGGED", "model");
         await life.sql(primary, "ALTER TABLE carts SET LOGGED", "sales");
       },
     );

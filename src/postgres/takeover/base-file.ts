@@ -4,10 +4,10 @@ import { join } from "node:path";
 import type { ExistingSetting } from "../../cluster/existing-server.ts";
 import { isStandbyLimit } from "../../cluster/parameter-rules.ts";
 import { sharedSettings } from "../../cluster/takeover/settings.ts";
-import { writeDurably } from "../../disk/durable-file.ts";
+import { removeDurably, writeDurably } from "../../disk/durable-file.ts";
 import { ownedSettingsIn, secretsIn } from "../auto-conf.ts";
 import { writeDataFile } from "../data-files.ts";
-
+import { COPIED_FILES } from "../existing-standby.ts";
 import { quoteSetting } from "../render-config.ts";
 
 const TAKEN_OVER = "# Settings of the PostgreSQL that ran here before the takeover.";
@@ -17,23 +17,47 @@ const OF_INITDB =
   /^(?:datestyle|default_text_search_config|dynamic_shared_memory_type|lc_\w+|(?:log_)?timezone|m(?:ax|in)_wal_size|shared_buffers)$/;
 
 /**
- * Writes `postgresql.conf` anew and empties `postgresql.auto.conf`: a value that was never in force does not come in with the restart, and
+ * The texts of a new `postgresql.conf`, and of an empty `postgresql.auto.conf`: a value that was never in force does not come in with the restart, and
  * one that is taken out of the spec does not go on from here. What stays is what the spec lacks, what any cluster's base file has, and the
  * limits without which a backup that is restored by hand does not start.
  *
  * @param inSpec the names of the cluster's parameters.
  */
-export function writeBaseFile(
-  dataDirectory: string,
+export function baseFilesOf(
   settings: readonly ExistingSetting[],
   inSpec: readonly string[],
-): void {
+): readonly string[] {
   const lines = sharedSettings(settings)
     .filter(({ name }) => !inSpec.includes(name) || OF_INITDB.test(name) || isStandbyLimit(name))
     .map(({ name, value }) => `${name} = ${quoteSetting(value).replaceAll("\n", "\\n")}\n`);
   const head = `${TAKEN_OVER}\n# Those of the cluster count more: 'guacamole config show'.\n`;
-  replaceKeeping(join(dataDirectory, "postgresql.conf"), `${head}${lines.join("")}`);
-  replaceKeeping(join(dataDirectory, "postgresql.auto.conf"), "");
+  return [`${head}${lines.join("")}`, ""];
+}
+
+interface Places {
+  readonly dataDirectory: string;
+  readonly stateDirectory: string;
+}
+
+const stagedFileOf = ({ stateDirectory }: Places, name: string) => join(stateDirectory, `next-${name}`);
+
+/**
+ * Call it before the data is marked: until then the server must start as before, with all of its settings.
+ *
+ * @param texts in the order of `COPIED_FILES`. Null: an empty file.
+ */
+export function stageBaseFiles(places: Places, texts: readonly (string | null)[]): void {
+  for (const [at, name] of COPIED_FILES.entries()) writeDurably(stagedFileOf(places, name), texts[at] ?? "");
+}
+
+/** Puts the staged files in place, once the data is the cluster's. It can be repeated. */
+export function installBaseFiles(places: Places): void {
+  for (const name of COPIED_FILES) {
+    const staged = stagedFileOf(places, name);
+    if (!existsSync(staged)) continue;
+    replaceKeeping(join(places.dataDirectory, name), readFileSync(staged, "utf8"));
+    removeDurably(staged);
+  }
 }
 
 /** The first version stays beside it. */

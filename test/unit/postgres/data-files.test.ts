@@ -17,7 +17,12 @@ import { examineFormerWays } from "../../../src/main/doctor/former-ways.ts";
 import { ensureStandbySignal, markDataDirectory } from "../../../src/postgres/data-directory.ts";
 import { makeDataDirectory, touchDataFile } from "../../../src/postgres/data-files.ts";
 import { guardPointerOf, isDataGuarded, writeGuard } from "../../../src/postgres/start-guard.ts";
-import { replaceKeeping, writeBaseFile } from "../../../src/postgres/takeover/base-file.ts";
+import {
+  baseFilesOf,
+  installBaseFiles,
+  replaceKeeping,
+  stageBaseFiles,
+} from "../../../src/postgres/takeover/base-file.ts";
 import { GuardKeeper } from "../../../src/supervisor/former/guard-keeper.ts";
 import { statePaths } from "../../../src/supervisor/state-directory.ts";
 import { stderrLog } from "../../support/postgres-clock.ts";
@@ -45,7 +50,12 @@ function takenOver(name: string, mode: number, fileMode = mode & 0o640) {
     writeFileSync(file, "primary_conninfo = 'password=secret'\n");
     chmodSync(file, fileMode);
   }
-  writeBaseFile(paths.dataDirectory, [{ name: "password_encryption", value: "md5", source: "file" }], []);
+  const baseFile = () => readFileSync(join(paths.dataDirectory, "postgresql.conf"), "utf8");
+  const former = baseFile();
+  stageBaseFiles(paths, baseFilesOf([{ name: "password_encryption", value: "md5", source: "file" }], []));
+  expect(baseFile()).toBe(former);
+  installBaseFiles(paths);
+  expect(baseFile()).toContain("md5");
   markDataDirectory(paths.dataDirectory, stateOf().clusterId);
   writeGuard(paths);
   return { paths, inside };
