@@ -75,7 +75,9 @@ export function readPair(
   try {
     privateKey = createPrivateKey(key.value);
   } catch {
-    return err(`${keyFile} has no private key in PEM, or one with a passphrase (${keys})`);
+    return err(
+      `${keyFile} has no private key in PEM, or one with a passphrase, or of a kind that cannot be used (${keys})`,
+    );
   }
   // Some CAs put the intermediate certificates first, but clients need them after the server's own.
   const own = chain.value.find(({ certificate }) => certificate.checkPrivateKey(privateKey));

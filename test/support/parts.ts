@@ -212,7 +212,10 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     ],
   ],
   faults: [paths("test/faults/break-glass.test.ts", FAULTS)],
-  packages: [paths(PACKAGES)],
+  // Each file makes the hosts' network, and so needs an enclosure of its own.
+  packages: [
+    paths(...["containers", "debian-hosts", "debian-takeover"].map((name) => `${PACKAGES}/${name}.test.ts`)),
+  ],
 };
 
 /** What each name on the command line stands for; null: it is none of these, but a path. */
