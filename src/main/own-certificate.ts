@@ -76,7 +76,7 @@ export function readPair(
     privateKey = createPrivateKey(key.value);
   } catch {
     return err(
-      `${keyFile} has no private key in PEM, or one with a passphrase, or of a kind that cannot be used (${keys})`,
+      `${keyFile} has no private key in PEM, one of an unusable kind, or one with a passphrase (${keys})`,
     );
   }
   // Some CAs put the intermediate certificates first, but clients need them after the server's own.
