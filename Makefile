@@ -92,11 +92,11 @@ static: setup
 format: setup ## Format and sort imports, and mend what the linter can mend safely
 	@$(BIOME) check --write $(BIOME_FLAGS) .
 
-test: static build ## Each promise once, on real PostgreSQL too (ten minutes)
+test: static build ## Each promise once, on real PostgreSQL too (fifteen minutes at most)
 	@$(BUN) test/support/find-postgres.ts --all >/dev/null
 	@$(RUN_TESTS) $(if $(COMMIT_OF_REST),--then-part-of $(COMMIT_OF_REST)) test
 
-test-long: build ## All the rest, or a part: PART=histories, bugs, access, operations, majors, faults or packages (two hours)
+test-long: build ## All the rest (two hours), or a part of ten minutes: PART=faults (PART=--help lists them)
 	@$(BUN) test/support/find-postgres.ts --all >/dev/null
 	@$(RUN_TESTS) $(or $(PART),long)
 

@@ -21,13 +21,17 @@ const allBut = (title: string): string => `^(?!.*${title})`;
 
 const RAFT_HISTORIES = "test/simulation/raft/raft-simulation.test.ts";
 const HISTORIES = "test/simulation/control-plane/control-plane.test.ts";
-/** Without themes and sabotages, which take many histories to show anything. */
+/** Without themes, which take many histories to show anything. */
 const GENERAL = "F1 to F10: |same seed";
-const SABOTAGES = "finds the sabotage";
-const NO_SABOTAGES = allBut(SABOTAGES);
+/** About half of the work. */
+const HALF_OF_HISTORIES = "F1 to F10: |with a theme";
+const RAFT_BUGS = "test/simulation/raft/known-bugs.test.ts";
 const FAULTS = "test/faults/faults.test.ts";
 /** On hosts that are made before, because tests have no network. */
 const PACKAGES = "test/packages";
+const MANUAL = "test/manual";
+/** Their tests start a real PostgreSQL, as its own system user where root runs them. */
+const REAL_FOLDERS: readonly string[] = ["test/postgres", "test/e2e", "test/faults", "test/soak", MANUAL];
 const ONE_OF_EACH_KIND = "by itself: (one of each kind|power cuts)";
 const UPGRADE = "test/e2e/upgrade.test.ts";
 /** Each waits for a lease to end. `make test` has that of the first release, whose supervisor cannot hand over. */
@@ -53,7 +57,7 @@ const LIGHT_UNITS = units(
   "faults",
   "packaging",
 );
-/** Without their exhaustive tests; the part `bugs` runs them whole. */
+/** Without their exhaustive tests; the part `releases` runs them whole. */
 const HEAVY_UNITS: readonly TestRun[] = [
   { path: "test/unit/consensus", only: allBut("agree in every mixture") },
   {
@@ -98,8 +102,9 @@ export const TEST: Lanes = [
     { path: RAFT_HISTORIES, environment: { SEEDS: "100" } },
     ...paths("test/simulation/raft/disk.test.ts", "test/simulation/raft/config-rules.test.ts"),
     ...paths("test/simulation/founding"),
-    { path: "test/simulation/raft/known-bugs.test.ts", environment: { SEEDS: "20" } },
-    { path: HISTORIES, only: NO_SABOTAGES, environment: { CLUSTER_SEEDS: "16" } },
+    { path: RAFT_BUGS, environment: { SEEDS: "20" } },
+    { path: HISTORIES, environment: { CLUSTER_SEEDS: "16" } },
+    ...paths("test/simulation/control-plane/sabotages.test.ts"),
     { path: FAULTS, only: ONE_OF_EACH_KIND },
     ...HEAVY_UNITS,
     ...units("api", "main", "peer"),
@@ -107,115 +112,85 @@ export const TEST: Lanes = [
   ],
 ];
 
-/** Whole clusters, in two lanes. */
+const e2e = (...names: readonly string[]): readonly TestRun[] =>
+  paths(...names.map((name) => `test/e2e/${name}.test.ts`));
+
+/** Whole clusters in two lanes, the longest first. */
 function lives(...names: readonly string[]): Lanes {
-  const runs = paths(...names.map((name) => `test/e2e/${name}.test.ts`));
-  return [0, 1].map((lane) => runs.filter((_, at) => at % 2 === lane));
+  return [0, 1].map((lane) => e2e(...names).filter((_, at) => at % 2 === lane));
 }
 
-/** The rest, by the names that `make test-long PART=…` takes. */
+/** Files on Debian hosts, in one lane. Each makes the hosts' network, and so needs an enclosure of its own. */
+function onHosts(folder: string, ...names: readonly string[]): Lanes {
+  return [paths(...names.map((name) => `${folder}/${name}.test.ts`))];
+}
+
+/** The rest, by the names that `make test-long PART=…` takes. Each ends in about ten minutes on two quiet cores: cut one that grows. */
 export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
-  histories: [
-    [{ path: HISTORIES, only: NO_SABOTAGES, environment: { CLUSTER_SEEDS: "672" } }],
-    [{ path: HISTORIES, only: SABOTAGES }],
+  histories: [HALF_OF_HISTORIES, allBut(`(${HALF_OF_HISTORIES})`)].map((only) => [
+    { path: HISTORIES, only, environment: { CLUSTER_SEEDS: "672" } },
+  ]),
+  raft: [
+    [{ path: RAFT_BUGS, environment: { SEEDS: "500" } }],
+    [{ path: RAFT_HISTORIES, environment: { SEEDS: "500" } }, ...e2e("consensus-crashes", "consensus-disks")],
   ],
-  bugs: [
-    [{ path: "test/simulation/raft/known-bugs.test.ts", environment: { SEEDS: "500" } }],
-    [
-      { path: RAFT_HISTORIES, environment: { SEEDS: "500" } },
-      ...paths("test/e2e/consensus-crashes.test.ts", ...HEAVY_UNITS.map(({ path }) => path)),
-    ],
+  releases: [
+    paths(...HEAVY_UNITS.map(({ path }) => path)),
+    [...e2e("upgrade-with-replication"), { path: UPGRADE, only: LATER_LEASES }],
   ],
   access: lives(
-    ...[
-      "break-glass",
-      "access",
-      "authority",
-      "certificates",
-      "client-certificates",
-      "declared-roles",
-      "identity",
-    ],
-    ...[
-      "local-access",
-      "role-certificates",
-      "scopes-in-effect",
-      "syslog-daemon",
-      "own-certificates",
-      "existing-certificates",
-    ],
+    ...["break-glass", "declared-roles", "own-certificates", "authority", "certificates"],
+    ...["role-certificates", "access", "existing-certificates", "swagger-browser", "fuzzed-api"],
+    ...["scopes-in-effect", "bad-input", "local-access", "client-certificates", "identity"],
+    ...["syslog-daemon", "crowded-api"],
   ),
   operations: lives(
-    ...[
-      "upgrade-with-replication",
-      "upgrade",
-      "accepted-loss",
-      "archive",
-      "automatic-initialization",
-      "bad-input",
-      "crowded-api",
-      "consensus-disks",
-      "cut-off",
-      "delayed-standby",
-      "existing-database",
-      "former-start",
-      "existing-standbys",
-      "from-patroni",
-      "from-repmgr",
-      "full-disks",
-      "fuzzed-api",
-      "hooks",
-      "host-changes",
-      "late-data",
-      "load-balancer",
-      "membership",
-      "new-addresses",
-      "other-disks",
-      "parameters",
-    ],
-    ...[
-      "patroni-scenarios",
-      "paused-subscriptions",
-      "pgbackrest",
-      "planned-restarts",
-      "recover-group",
-      "random-declarations",
-      "remedies",
-      "restore-ledger",
-      "restores",
-      "restored-by-hand",
-      "said-and-done",
-      "set-back-data",
-      "sick-servers",
-      "side-by-side",
-      "spec",
-      "stale-reads",
-      "swagger-browser",
-      "tablespace-restore",
-      "takeover-completion",
-      "takeover-plan",
-    ],
-    ...["replication-slots", "stopped-members", "trouble", "virtual-address", "wal-gone"],
+    ...["load-balancer", "spec", "said-and-done", "planned-restarts", "parameters", "new-addresses"],
+    ...["membership", "automatic-initialization", "side-by-side", "stale-reads", "hooks"],
+    ...["patroni-scenarios", "virtual-address", "stopped-members"],
   ),
-  majors: [
+  recovery: lives(
+    ...["archive", "restore-ledger", "restores", "tablespace-restore", "restored-by-hand", "pgbackrest"],
+    ...["set-back-data", "recover-group", "wal-gone", "other-disks", "accepted-loss", "late-data"],
+  ),
+  replication: [
     [
-      { path: "test/postgres", environment: { GUACAMOLE_TEST_MAJORS: "others" } },
       {
         path: "test/e2e/logical-replication.test.ts",
         environment: { GUACAMOLE_TEST_MAJORS: "17,18", CHANGES_OF_PRIMARY: "10" },
       },
+      ...e2e("replication-slots", "paused-subscriptions"),
     ],
+    e2e("upstreams", "random-declarations", "delayed-standby"),
+  ],
+  takeovers: lives(
+    ...["former-start", "existing-replication", "from-patroni", "from-repmgr", "takeover-plan"],
+    ...["existing-database", "existing-standbys", "takeover-completion"],
+  ),
+  majors: [
+    [{ path: "test/postgres", environment: { GUACAMOLE_TEST_MAJORS: "between" } }],
     [
+      { path: "test/postgres", environment: { GUACAMOLE_TEST_MAJORS: "oldest" } },
       { path: "test/e2e/failover.test.ts", environment: { GUACAMOLE_TEST_MAJORS: "others" } },
-      { path: "test/e2e/upstreams.test.ts" },
-      { path: "test/e2e/existing-replication.test.ts" },
     ],
   ],
-  faults: [paths("test/faults/break-glass.test.ts", FAULTS)],
-  // Each file makes the hosts' network, and so needs an enclosure of its own.
-  packages: [
-    paths(...["containers", "debian-hosts", "debian-takeover"].map((name) => `${PACKAGES}/${name}.test.ts`)),
+  faults: [
+    [{ path: FAULTS, only: allBut(ONE_OF_EACH_KIND) }, ...paths("test/faults/break-glass.test.ts")],
+    e2e("remedies", "sick-servers", "host-changes", "cut-off", "full-disks", "trouble"),
   ],
+  packages: onHosts(PACKAGES, "containers", "debian-hosts", "debian-takeover"),
+
+  // The manual: from the installation to daily work.
+  "manual-basics": onHosts(MANUAL),
+
+  // The manual: backups, replication and security.
+  "manual-recipes": onHosts(MANUAL),
+
+  // The manual: takeovers, upgrades and maintenance.
+  "manual-moves": onHosts(MANUAL),
+
+  // The random operator.
+  soak: [paths()],
 };
 
 /** What each name on the command line stands for; null: it is none of these, but a path. */
@@ -236,7 +211,11 @@ export function shareOut(lanes: Lanes): readonly IterableIterator<TestRun>[] {
 
 /** Whether a run needs Debian hosts. */
 export function needsDebian({ path }: TestRun): boolean {
-  return path.includes(PACKAGES);
+  return path.includes(PACKAGES) || path.includes(MANUAL);
+}
+
+export function startsServers({ path }: TestRun): boolean {
+  return REAL_FOLDERS.some((real) => path.includes(real));
 }
 
 /**
@@ -246,6 +225,7 @@ export function needsDebian({ path }: TestRun): boolean {
  */
 export function partOfCommit(hash: string, hasDebian: boolean): string {
   const names = Object.entries(LONG_PARTS)
+    .filter(([, lanes]) => lanes.flat().length > 0)
     .filter(([, lanes]) => hasDebian || !lanes.flat().some(needsDebian))
     .map(([name]) => name);
   const name = names[Number.parseInt(hash.slice(0, 8), 16) % names.length];

@@ -18,6 +18,7 @@ import {
   needsDebian,
   partOfCommit,
   shareOut,
+  startsServers,
   type TestRun,
 } from "./parts.ts";
 import { add, type Counts, closingLine, isSuccess, NOTHING } from "./test-report.ts";
@@ -28,9 +29,6 @@ const USAGE = `usage: bun test/support/run-tests.ts [--then-part-of COMMIT] NAME
 NAME is check, test, long (all that test leaves out), or a part of it: ${Object.keys(LONG_PARTS).join(", ")}.
 --then-part-of runs one of these parts afterwards, chosen by the commit's hash, for ${PART_MINUTES_MAX} minutes at most.
 `;
-
-/** Their tests start a real PostgreSQL, as its own system user where root runs them. */
-const REAL_FOLDERS: readonly string[] = ["test/postgres", "test/e2e", "test/faults"];
 
 const say = (text: string): void => void process.stdout.write(`${text}\n`);
 
@@ -53,7 +51,7 @@ class Tests {
       shareOut(lanes).map(async (lane) => {
         for (const run of lane) {
           if (stop.aborted) return say(`tests: ${run.path}: not begun`);
-          const clone = isReal(run) ? this.#openClone : ownClone;
+          const clone = startsServers(run) ? this.#openClone : ownClone;
           this.#book(run, await runBunTest(run, { ...this.#surroundings, clone, isShown, stop }));
         }
       }),
@@ -86,10 +84,6 @@ function prepareDebian(): void {
   }
 }
 
-function isReal({ path }: TestRun): boolean {
-  return REAL_FOLDERS.some((real) => path.includes(real));
-}
-
 /** Names with lanes of their own come one after the other; paths make one lane. */
 function chosen(names: readonly string[]): readonly Lanes[] {
   return names.flatMap((name) => {
@@ -102,7 +96,7 @@ async function main(args: string[]): Promise<number> {
   const { values, positionals } = parseArgs({
     args,
     allowPositionals: true,
-    options: { "then-part-of": { type: "string" } },
+    options: { "then-part-of": { type: "string" }, help: { type: "boolean" } },
   });
   if (positionals.length === 0) {
     process.stderr.write(USAGE);
@@ -118,7 +112,7 @@ async function main(args: string[]): Promise<number> {
     say(`tests: what they start is not enclosed, and outlives a runner that is killed: ${found.refusal}`);
   const commit = values["then-part-of"];
   const all = chosen(positionals);
-  const clone = commit !== undefined || all.flat(2).some(isReal) ? openClone() : ownClone;
+  const clone = commit !== undefined || all.flat(2).some(startsServers) ? openClone() : ownClone;
   const tests = new Tests("refusal" in found ? null : found.enclose, clone);
   try {
     for (const lanes of all) await tests.run(lanes, interrupted.signal);

@@ -31,8 +31,9 @@ describe("the parts of the tests", () => {
   test("are chosen by a commit's hash, and each can be chosen", () => {
     const hashes = Array.from({ length: 64 }, (_, at) => at.toString(16).padStart(8, "0"));
     const chosen = (hasDebian: boolean) => new Set(hashes.map((hash) => partOfCommit(hash, hasDebian)));
-    expect(chosen(true)).toEqual(new Set(Object.keys(LONG_PARTS)));
-    expect(chosen(false)).toEqual(new Set(Object.keys(LONG_PARTS).filter((name) => name !== "packages")));
+    const filled = Object.keys(LONG_PARTS).filter((name) => pathsOf(LONG_PARTS[name] ?? []).length > 0);
+    expect(chosen(true)).toEqual(new Set(filled));
+    expect(chosen(false)).toEqual(new Set(filled.filter((name) => !/^(packages|manual-)/.test(name))));
     expect(() => partOfCommit("unknown", true)).toThrow("no hash");
   });
 
