@@ -9,10 +9,12 @@ export async function readLine(question: string): Promise<string | null> {
 /** The same without showing the typed text. */
 export async function readSecret(question: string): Promise<string | null> {
   if (process.stdin.isTTY !== true) return readLine(question);
-  process.stderr.write(question);
   // On a terminal readline itself prints the typed text. Here it goes nowhere.
   const nowhere = new Writable({ write: (_chunk, _encoding, done) => done() });
-  const typed = await ask("", nowhere);
+  const typing = ask("", nowhere);
+  // Only now does the terminal echo nothing: who answers at once, or pastes, would see the secret otherwise.
+  process.stderr.write(question);
+  const typed = await typing;
   process.stderr.write("\n");
   return typed;
 }
