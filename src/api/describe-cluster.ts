@@ -121,5 +121,5 @@ export function presentWayOut(
 }
 
 export function describeCohort(snapshot: ClusterSnapshot, cohort: Cohort): { standbys: string[]; k: number } {
-  return { standbys: cohort.standbyIds.map((id) => memberName(snapshot.state, id)), k: cohort.k };
+  return { standbys: cohort.standbyIds.map((id) => memberName(snapshot.state, id)).sort(), k: cohort.k };
 }
