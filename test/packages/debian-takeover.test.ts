@@ -74,8 +74,7 @@ describeStory(
         story.hosts.map((host) => host.succeed("apt-get", "install", "--yes", "postgresql-15")),
       );
       m1.write(`${ETC}/conf.d/own.conf`, "listen_addresses = '*'\nwork_mem = 7MB\n");
-      const rules =
-        "host all all 198.18.0.0/24 scram-sha-256\\nhost replication postgres 198.18.0.0/24 trust\\n";
+      const rules = "host all all 10.0.0.0/24 scram-sha-256\\nhost replication postgres 10.0.0.0/24 trust\\n";
       await m1.succeed("sh", "-c", `printf '${rules}' >> ${ETC}/pg_hba.conf`);
       await m1.succeed("pg_ctlcluster", "15", "main", "restart");
       expect(await sql(m1, `CREATE ROLE ${LOGIN.username} LOGIN PASSWORD '${LOGIN.password}'`)).toBe("");

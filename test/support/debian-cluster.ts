@@ -4,34 +4,34 @@ import type { ClusterDocument } from "../../src/api/cluster-documents.ts";
 import { ApiClient } from "../../src/cli/client.ts";
 import { createLedgerDatabase } from "../../src/postgres/ledger-writer.ts";
 import { ClusterStory, LOGIN } from "./cluster-story.ts";
+import type { DebianImage } from "./debian-base.ts";
 import { type DebianHost, DebianHosts } from "./debian-hosts.ts";
 import type { DebianPackage } from "./debian-packages.ts";
 import { blocksIn, documentAt } from "./documents.ts";
 import { Haproxy } from "./haproxy.ts";
 
 const LOG_LINES_SHOWN = 40;
-const CONFIGURATION = "/etc/guacamole/guacamole.toml";
+export const CONFIGURATION = "/etc/guacamole/guacamole.toml";
 /** As the manual has it. */
 const DATA_DIRECTORY = "/var/lib/postgresql/15/orders";
 const POSTGRES_PORT = 5432;
 const API_PORT = 8008;
 
 export class DebianCluster extends ClusterStory {
-  readonly #all = new DebianHosts(3);
+  protected readonly all = new DebianHosts();
+  /** Those of the members. */
+  readonly hosts: DebianHost[];
   #haproxy: Haproxy | null = null;
   readonly dataDirectory: string;
 
-  constructor(dataDirectory = DATA_DIRECTORY) {
+  constructor(dataDirectory = DATA_DIRECTORY, size = 3, image: DebianImage = "bare") {
     super();
+    this.hosts = Array.from({ length: size }, (_, at) => this.all.addMember(at + 1, image));
     this.dataDirectory = dataDirectory;
   }
 
-  get hosts(): readonly DebianHost[] {
-    return this.#all.hosts;
-  }
-
   get directory(): string {
-    return this.#all.directory;
+    return this.all.directory;
   }
 
   get haproxy(): Haproxy {
@@ -141,7 +141,7 @@ export class DebianCluster extends ClusterStory {
       `tail --lines=${LOG_LINES_SHOWN} ${this.dataDirectory}.guacamole/*.log`,
       "systemctl --no-pager --failed",
     ];
-    for (const host of this.hosts) {
+    for (const host of this.all.hosts) {
       const { stdout, stderr } = await host.run("sh", "-c", logs.join("; "));
       process.stdout.write(`\n'${part}' failed; what ${host.name} says:\n${stdout}${stderr}\n`);
     }
@@ -149,6 +149,6 @@ export class DebianCluster extends ClusterStory {
 
   protected async removeCluster(): Promise<void> {
     this.#haproxy?.remove();
-    await this.#all.remove();
+    await this.all.remove();
   }
 }

@@ -13,17 +13,19 @@ import {
   openSync,
   readdirSync,
   readFileSync,
+  realpathSync,
   rmdirSync,
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
-import { DEBIAN_BASE, whyNoDebian } from "./debian-base.ts";
+import { DEBIAN_BASE, type DebianImage, whyNoDebian } from "./debian-base.ts";
 import { isEnclosed } from "./enclosure.ts";
 import { WAIT_MS_MAX } from "./limits.ts";
+import { ROOT } from "./source-tree.ts";
 import type { Run } from "./tested-binary.ts";
 
-/** Set aside for tests of networks (RFC 2544). */
-const NETWORK = "198.18.0";
+/** The manual's. It exists only in the enclosure, and all of 10.0.0.0/8 is on the one bridge. */
+const NETWORK = "10.0.0";
 const BRIDGE = "hosts";
 /** Its own, because all containers of a machine would share one otherwise. */
 const CGROUPS = ["/sys/fs/cgroup/unified", "/sys/fs/cgroup"].find((each) =>
@@ -40,6 +42,14 @@ const ENVIRONMENT = {
   DEBIAN_FRONTEND: "noninteractive",
 };
 
+/** Of conda-forge, where the machine has them. They look for time zones under the path that they were installed at. */
+const FURTHER_POSTGRES = new Map(
+  [16, 17, 18]
+    .map((major) => [major, join(ROOT, `.tools/postgresql-${major}`)] as const)
+    .filter(([, path]) => existsSync(path))
+    .map(([major, path]) => [major, realpathSync(path)]),
+);
+
 export class DebianHost {
   readonly name: string;
   readonly address: string;
@@ -47,11 +57,13 @@ export class DebianHost {
   readonly root: string;
   readonly #consoleLog: string;
   readonly #cgroup: string;
+  readonly #mounts = [...FURTHER_POSTGRES.values()].map((path) => `--bind-ro=${path}`);
   #machine: Bun.Subprocess | null = null;
+  #boots = 0;
 
-  constructor(directory: string, base: string, number: number) {
-    this.name = `m${number}`;
-    this.address = `${NETWORK}.${number}`;
+  constructor(directory: string, base: string, name: string, address: string) {
+    this.name = name;
+    this.address = address;
     const place = join(directory, this.name);
     this.root = join(place, "root");
     this.#consoleLog = join(place, "console.log");
@@ -63,8 +75,13 @@ export class DebianHost {
     this.write("/etc/hostname", `${this.name}\n`);
     this.write(
       "/etc/systemd/network/10-host.network",
-      `[Match]\nName=host0\n[Network]\nAddress=${this.address}/24\n`,
+      `[Match]\nName=eth0\n[Network]\nAddress=${this.address}/8\n`,
     );
+  }
+
+  /** The end of its eth0 that is here. Each boot has another: the kernel takes its time to remove the one before. */
+  get #cable(): string {
+    return `${this.name.slice(0, 11)}-${this.#boots}`;
   }
 
   /** Its first process, seen from here. */
@@ -92,17 +109,41 @@ export class DebianHost {
     return path;
   }
 
+  /** From its next boot on, it has this directory of the machine at `path`. */
+  mount(directory: string, path: string): void {
+    this.#mounts.push(`--bind=${directory}:${path}`);
+  }
+
+  /** Packages that `debian-base.ts` has downloaded, and files that it has received. They start their services, as on any Debian. */
+  async install(...packages: readonly string[]): Promise<void> {
+    await this.succeed("apt-get", "install", "--yes", "--no-install-recommends", ...packages);
+  }
+
+  /** As if the package of a major that Debian lacks were installed. */
+  async installPostgres(major: number): Promise<void> {
+    const found = FURTHER_POSTGRES.get(major);
+    if (found === undefined) throw new Error(`there is no PostgreSQL ${major} in .tools: install micromamba`);
+    const path = `/usr/lib/postgresql/${major}`;
+    appendFileSync(join(this.root, "etc/fstab"), `${found.replaceAll(" ", "\\040")} ${path} none bind 0 0\n`);
+    await this.succeed("mount", "--mkdir", "--bind", found, path);
+  }
+
   /** Resolves once systemd has started everything. */
   async boot(): Promise<void> {
+    this.#boots += 1;
     const console = openSync(this.#consoleLog, "a");
     this.#machine = Bun.spawn(
-      [...inCgroup(this.#cgroup), ...container(this.root, this.name), "--boot", "--console=pipe"],
+      [
+        ...[...inCgroup(this.#cgroup), ...container(this.root, this.name), ...this.#mounts],
+        ...[`--network-veth-extra=${this.#cable}:eth0`, "--boot", "--console=pipe"],
+      ],
       { env: { ...process.env, ...FOR_NSPAWN }, stdin: "ignore", stdout: console, stderr: console },
     );
     await this.#until("has booted", async () => {
       if (this.#machine?.exitCode !== null)
         throw new Error(`${this.name} does not boot: ${this.consoleText}`);
       if (this.#init === null) return false;
+      run(["ip", "link", "set", this.#cable, "master", BRIDGE, "up"]);
       const { stdout } = await this.run("systemctl", "is-system-running", "--wait");
       return ["running", "degraded"].includes(stdout.trim());
     });
@@ -119,10 +160,17 @@ export class DebianHost {
     await this.#goDown("poweroff", 0);
   }
 
-  /** Runs a command on the host as root. */
-  async run(...command: readonly string[]): Promise<Run> {
+  get isRunning(): boolean {
+    return this.#init !== null;
+  }
+
+  /** Starts a command on the host as root. */
+  spawn<Input extends "ignore" | "pipe">(
+    command: readonly string[],
+    stdin: Input,
+  ): Bun.Subprocess<Input, "pipe", "pipe"> {
     const init = this.#init;
-    if (init === null) return { exitCode: -1, stdout: "", stderr: `${this.name} does not run` };
+    if (init === null) throw new Error(`${this.name} does not run`);
     const entry = [
       "nsenter",
       `--target=${init}`,
@@ -134,12 +182,13 @@ export class DebianHost {
       "--cgroup",
       "--",
     ];
-    const child = Bun.spawn([...entry, ...command], {
-      env: ENVIRONMENT,
-      stdin: "ignore",
-      stdout: "pipe",
-      stderr: "pipe",
-    });
+    return Bun.spawn([...entry, ...command], { env: ENVIRONMENT, stdin, stdout: "pipe", stderr: "pipe" });
+  }
+
+  /** Runs a command on the host as root. */
+  async run(...command: readonly string[]): Promise<Run> {
+    if (!this.isRunning) return { exitCode: -1, stdout: "", stderr: `${this.name} does not run` };
+    const child = this.spawn(command, "ignore");
     const [stdout, stderr] = await Promise.all([child.stdout.text(), child.stderr.text()]);
     return { exitCode: await child.exited, stdout, stderr };
   }
@@ -192,8 +241,8 @@ export class DebianHost {
 }
 
 export class DebianHosts {
-  readonly hosts: readonly DebianHost[];
-  readonly directory: string;
+  readonly directory = mkdtempSync("/tmp/guacamole-hosts-");
+  readonly #hosts: DebianHost[] = [];
 
   /** Why there can be none here, in a few words; null if there can. */
   static refusal(): string | null {
@@ -205,7 +254,12 @@ export class DebianHosts {
     try {
       prepareMachine();
       const name = `${CGROUP_NAME}trial`;
-      const command = [...inCgroup(name), ...container(base(), "trial"), "--volatile=overlay", "/bin/true"];
+      const command = [
+        ...inCgroup(name),
+        ...container(base("bare"), "trial"),
+        "--volatile=overlay",
+        "/bin/true",
+      ];
       run(command, { ...process.env, ...FOR_NSPAWN });
       removeCgroup(name);
       return null;
@@ -214,9 +268,22 @@ export class DebianHosts {
     }
   }
 
-  constructor(size: number) {
-    this.directory = mkdtempSync("/tmp/guacamole-hosts-");
-    this.hosts = Array.from({ length: size }, (_, at) => new DebianHost(this.directory, base(), at + 1));
+  get hosts(): readonly DebianHost[] {
+    return this.#hosts;
+  }
+
+  /** One that is still off. All know each other's names. */
+  add(name: string, address: string, image: DebianImage): DebianHost {
+    const added = new DebianHost(this.directory, base(image), name, address);
+    this.#hosts.push(added);
+    const names = this.hosts.map((host) => `${host.address} ${host.name}\n`).join("");
+    for (const host of this.hosts) host.write("/etc/hosts", `127.0.0.1 localhost\n::1 localhost\n${names}`);
+    return added;
+  }
+
+  /** m1 at 10.0.0.1, and so on. */
+  addMember(number: number, image: DebianImage): DebianHost {
+    return this.add(`m${number}`, `${NETWORK}.${number}`, image);
   }
 
   async remove(): Promise<void> {
@@ -241,25 +308,20 @@ const container = (root: string, name: string): readonly string[] => [
     `--directory=${root}`,
     `--machine=${name}`,
   ],
-  ...["--link-journal=no", "--resolv-conf=off", "--timezone=off", `--network-bridge=${BRIDGE}`],
+  ...["--link-journal=no", "--resolv-conf=off", "--timezone=off", "--private-network"],
 ];
 
-let extracted: string | null = null;
-function base(): string {
-  if (extracted !== null) return extracted;
-  const directory = "/tmp/debian";
-  mkdirSync(directory);
-  run(["tar", "-x", "--numeric-owner", "-f", DEBIAN_BASE, "-C", directory]);
-  extracted = directory;
-  return directory;
-}
+/** A path without the commas and colons that options of mounts cannot have. */
+const IMAGES = "/tmp/debian";
+const base = (image: DebianImage): string => join(IMAGES, image);
 
 /** Only in this enclosure. */
 function prepareMachine(): void {
   // systemd-nspawn keeps notes in there.
   run(["mount", "-n", "-t", "tmpfs", "guacamole-tests", "/run/systemd"]);
+  run(["mount", "-n", "--mkdir", "--bind", DEBIAN_BASE, IMAGES]);
   run(["ip", "link", "add", BRIDGE, "type", "bridge"]);
-  run(["ip", "address", "add", `${NETWORK}.254/24`, "dev", BRIDGE]);
+  run(["ip", "address", "add", `${NETWORK}.254/8`, "dev", BRIDGE]);
   run(["ip", "link", "set", BRIDGE, "up"]);
   for (const name of readdirSync(CGROUPS ?? "")) if (name.startsWith(CGROUP_NAME)) removeCgroup(name);
 }

@@ -12,21 +12,23 @@ export interface DebianPackage {
 
 const ARCHITECTURES: Readonly<Record<string, string>> = { x64: "amd64", arm64: "arm64" };
 
+function make(output: string, version: string, executable: string, release: string): DebianPackage {
+  const architecture = ARCHITECTURES[process.arch] ?? process.arch;
+  // The program takes a while to say all that manual pages and completion need.
+  makeDebian({ version, architecture, executable, shared: sharedFiles(() => ""), output });
+  return { file: join(output, `guacamole_${version}_${architecture}.deb`), release };
+}
+
+/** @param output a directory for it. */
+export async function makeTestedPackage(output: string): Promise<DebianPackage> {
+  return make(output, "0~2", testedBinary(), await testedRelease());
+}
+
 /** @param output a directory for them. */
 export async function makePackages(
   output: string,
 ): Promise<{ readonly before: DebianPackage; readonly present: DebianPackage }> {
-  const architecture = ARCHITECTURES[process.arch] ?? process.arch;
-  // The program takes a while to say all that manual pages and completion need.
-  const shared = sharedFiles(() => "");
-  const make = (version: string, executable: string, release: string): DebianPackage => {
-    makeDebian({ version, architecture, executable, shared, output });
-    return { file: join(output, `guacamole_${version}_${architecture}.deb`), release };
-  };
   const another = join(output, "another-build");
   const release = await writeAnotherBuild(another);
-  return {
-    before: make("0~1", another, release),
-    present: make("0~2", testedBinary(), await testedRelease()),
-  };
+  return { before: make(output, "0~1", another, release), present: await makeTestedPackage(output) };
 }

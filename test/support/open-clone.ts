@@ -7,6 +7,7 @@ import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync } from "node:fs
 import { join, relative } from "node:path";
 import { type PostgresUser, postgresUser, succeedsAs } from "../../src/demo/postgres-user.ts";
 import { makeReachablePlace } from "../../src/demo/reachable.ts";
+import { DEBIAN_BASE } from "./debian-base.ts";
 import { fetchPostgres } from "./fetch-postgres.ts";
 import { removeAfterExit } from "./janitor.ts";
 import { ROOT } from "./source-tree.ts";
@@ -48,6 +49,8 @@ export function openClone(): Clone {
     for (const path of [...sources, BUN]) run(["cp", "-R", join(ROOT, path), join(directory, path)]);
     // Out of the same cache, since an installation cannot be copied.
     symlinkSync(join(ROOT, ".tools/micromamba"), join(directory, ".tools/micromamba"));
+    // Only root reads it.
+    symlinkSync(DEBIAN_BASE, locateIn(directory, DEBIAN_BASE));
     for (const major of fetchedMajors()) fetchPostgres(major, join(directory, ".tools"));
     run(["chmod", "-R", "go=rX", directory]);
   } catch (error) {
