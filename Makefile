@@ -114,8 +114,8 @@ faults: build ## Faults on real hosts (network namespaces, root): none may lose 
 	@$(BUN) test/support/find-postgres.ts >/dev/null
 	@$(RUN_ENCLOSED) test/faults/run-faults.ts $(ARGS)
 
-record: setup ## Write the outcome of transcripts and scenarios anew (read the diff before you commit it)
-	@RECORD=1 $(RUN_TESTS) test/transcripts test/scenarios
+record: build ## Write the outcome of transcripts and scenarios anew, or the samples of a page: TESTS=test/manual/first-day.test.ts (read the diff)
+	@RECORD=1 $(RUN_TESTS) $(or $(TESTS),test/transcripts test/scenarios)
 
 bench: build ## Consensus beside etcd, and what an idle cluster costs: ratios of one run (ARGS=--help)
 	@TESTED_POSTGRES_BIN_DIR="$$($(BUN) test/support/find-postgres.ts)" $(RUN_ENCLOSED) test/bench/bench.ts $(ARGS)

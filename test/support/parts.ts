@@ -181,7 +181,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   packages: onHosts(PACKAGES, "containers", "debian-hosts", "debian-takeover"),
 
   // The manual: from the installation to daily work.
-  "manual-basics": onHosts(MANUAL),
+  "manual-basics": onHosts(MANUAL, "first-day"),
 
   // The manual: backups, replication and security.
   "manual-recipes": onHosts(MANUAL),
