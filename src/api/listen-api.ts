@@ -62,15 +62,17 @@ interface SecureServer {
   stop(isAbrupt: boolean): Promise<void>;
 }
 
-/** Seconds without a byte before a connection is closed. No answer may take longer. */
-const IDLE_SECONDS = 60;
+/**
+ * Seconds without a byte before a connection is closed. No answer may take longer. Bun's types know the option only for TCP. But on a Unix socket
+ * nothing else has an effect, `server.timeout()` neither, and the default is ten.
+ */
+const IDLE: object = { idleTimeout: 60 };
 /** How long an old listener still answers after its replacement. */
 const FAREWELL_MS = 100;
 /** Higher than the limit of `readJsonBody`, so that the client gets that function's explanation. */
 const TRANSPORT_BODY_BYTES_MAX = 2 * SPEC_BYTES_MAX;
 /** For all listeners. `development` would show source code in error pages. */
-const COMMON = { maxRequestBodySize: TRANSPORT_BODY_BYTES_MAX, development: false } as const;
-const COMMON_TCP = { ...COMMON, idleTimeout: IDLE_SECONDS } as const;
+const COMMON = { maxRequestBodySize: TRANSPORT_BODY_BYTES_MAX, development: false, ...IDLE } as const;
 
 const NOT_SHARED: SharedPorts = { ports: [], open: (open) => open(), free: async () => undefined };
 
@@ -203,7 +205,7 @@ function listenTcp(api: Api, hostname: string, port: number, tls: TlsMaterial): 
       hostname,
       port,
       tls: [...certificatesOf(tls)],
-      ...COMMON_TCP,
+      ...COMMON,
       reusePort: true,
       async fetch(request, self) {
         const response = await serve(api, request, self, "network");
@@ -229,7 +231,7 @@ function listenInClear(api: Api, hostname: string, port: number): Result<Server,
       Bun.serve({
         hostname,
         port,
-        ...COMMON_TCP,
+        ...COMMON,
         reusePort: true,
         fetch: (request, server) => serve(api, request, server, "in-clear"),
       }),
@@ -266,11 +268,7 @@ export function serveBehind(api: Api, path: string, { address, shown }: Behind):
   const server = Bun.serve({
     unix: path,
     ...COMMON,
-    fetch(request, self) {
-      self.timeout(request, IDLE_SECONDS);
-      keepStreams(request, self);
-      return api.handle(request, "network", () => address, shown);
-    },
+    fetch: (request) => api.handle(request, "network", () => address, shown),
   });
   return () => server.stop(true);
 }
@@ -331,10 +329,7 @@ async function listenUnix(api: Api, path: string): Promise<Result<Stoppable, str
     const server = Bun.serve({
       unix: temporary,
       ...COMMON,
-      fetch(request, self) {
-        self.timeout(request, IDLE_SECONDS);
-        return serve(api, request, self, "local");
-      },
+      fetch: (request, self) => serve(api, request, self, "local"),
     });
     await chmod(temporary, 0o600);
     await rename(temporary, path);

@@ -5,7 +5,13 @@ import { join, resolve } from "node:path";
 import { connect } from "node:tls";
 import { createApi } from "../../../src/api/create-api.ts";
 import type { AuditRecordDocument } from "../../../src/api/event-documents.ts";
-import { type ApiListener, type ListenOptions, listenApi } from "../../../src/api/listen-api.ts";
+import {
+  type ApiListener,
+  type Behind,
+  type ListenOptions,
+  listenApi,
+  serveBehind,
+} from "../../../src/api/listen-api.ts";
 import { nextPort } from "../../support/ports-in-turn.ts";
 import { selfSigned } from "./certificates.ts";
 import { ADMIN, createFake, type Fake, living } from "./fixture.ts";
@@ -65,6 +71,21 @@ describe("a request", () => {
   ])("is answered with any Host header, or without: %j", async (text) => {
     const { port } = await listenTls();
     expect(await raw(port, text)).toStartWith("HTTP/1.1 200 ");
+  });
+
+  // As the plan of a takeover does on busy hosts. By itself the runtime ends such a connection after twelve seconds at most.
+  test("that takes long is answered on a Unix socket, too", async () => {
+    const api = {
+      ...createApi(createFake().ports),
+      handle: () => Bun.sleep(13_000).then(() => new Response("late")),
+    };
+    const listener = await listenApi(api, { tcp: null, unixPath });
+    if (!listener.ok) throw new Error(listener.error);
+    open.push(listener.value);
+    const behind = join(directory, "behind.sock");
+    open.push({ ...listener.value, stop: serveBehind(api, behind, {} as Behind) });
+    const ask = async (unix: string) => (await fetch("http://localhost/", { unix })).text();
+    expect(await Promise.all([unixPath, behind].map(ask))).toEqual(["late", "late"]);
   });
 
   // In a process of its own: this one's runner takes what nobody caught for a failed test.
