@@ -1,7 +1,20 @@
-import { expect, test } from "bun:test";
+/**
+ * The simulation notices each rule that is left out on purpose. The history that showed it last is tried first, so that all of them
+ * fit into `make test`. A change of the simulation or of a decision gives other histories; then the search takes minutes, until
+ * `make record` has written down what it finds.
+ */
+
+import { afterAll, expect, test } from "bun:test";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { live } from "./history.ts";
 import { SABOTAGES, type Sabotage } from "./sabotage.ts";
 import { InvariantBroken, type Theme } from "./world.ts";
+
+const SEEDS = Array.from({ length: 300 }, (_, index) => index + 1);
+const FILE = join(import.meta.dir, "sabotage-seeds.json");
+const isRecording = process.env["RECORD"] === "1";
+const known: Partial<Record<Sabotage, number>> = JSON.parse(readFileSync(FILE, "utf8"));
 
 /** What only happens in histories about something. */
 const THEMES: Partial<Readonly<Record<Sabotage, Theme>>> = {
@@ -27,15 +40,29 @@ const THEMES: Partial<Readonly<Record<Sabotage, Theme>>> = {
   "recover-in-the-old-epoch": "recoveries",
 };
 
-test.each([...SABOTAGES])("finds the sabotage '%s' within 300 histories", (sabotage) => {
-  const found = Array.from({ length: 300 }, (_, index) => index + 1).find((seed) => {
-    try {
-      live(seed, sabotage, THEMES[sabotage]);
-      return false;
-    } catch (error) {
-      if (error instanceof InvariantBroken) return true;
-      throw error;
-    }
-  });
-  expect(found).toBeDefined();
+function shows(seed: number, sabotage: Sabotage): boolean {
+  try {
+    live(seed, sabotage, THEMES[sabotage]);
+    return false;
+  } catch (error) {
+    if (error instanceof InvariantBroken) return true;
+    throw error;
+  }
+}
+
+test.each([...SABOTAGES])(`finds the sabotage '%s' within ${SEEDS.length} histories`, (sabotage) => {
+  const found = [...new Set([known[sabotage] ?? 1, ...SEEDS])].find((seed) => shows(seed, sabotage));
+  if (found === undefined) throw new Error("no history breaks a promise");
+  // A history that breaks a promise anyway says nothing about the sabotage.
+  expect(() => live(found, "none", THEMES[sabotage])).not.toThrow();
+  if (isRecording) known[sabotage] = found;
+});
+
+test("a history is recorded for each sabotage (make record)", () => {
+  expect(SABOTAGES.filter((sabotage) => known[sabotage] === undefined)).toEqual([]);
+});
+
+afterAll(() => {
+  // With the list of names, in their order, and without those that are gone.
+  if (isRecording) writeFileSync(FILE, `${JSON.stringify(known, [...SABOTAGES], 2)}\n`);
 });
