@@ -94,7 +94,8 @@ format: setup ## Format and sort imports, and mend what the linter can mend safe
 
 test: static build ## Each promise once, on real PostgreSQL too (fifteen minutes at most)
 	@$(BUN) test/support/find-postgres.ts --all >/dev/null
-	@$(RUN_TESTS) $(if $(COMMIT_OF_REST),--then-part-of $(COMMIT_OF_REST)) test
+	@# No shell in between: make waits until the runner has counted what a signal cut short.
+	@exec $(RUN_TESTS) $(RUNNER_ARGS) test
 
 test-long: build ## All the rest (two hours), or a part of ten minutes: PART=faults (PART=--help lists them)
 	@$(BUN) test/support/find-postgres.ts --all >/dev/null
@@ -114,8 +115,8 @@ faults: build ## Faults on real hosts (network namespaces, root): none may lose 
 	@$(BUN) test/support/find-postgres.ts >/dev/null
 	@$(RUN_ENCLOSED) test/faults/run-faults.ts $(ARGS)
 
-record: build ## Write the outcome of transcripts and scenarios anew, or the samples of a page: TESTS=test/manual/first-day.test.ts (read the diff)
-	@RECORD=1 $(RUN_TESTS) $(or $(TESTS),test/transcripts test/scenarios)
+record: build ## Write transcripts, scenarios and the sabotages' seeds anew, or the samples of a page: TESTS=test/manual/first-day.test.ts (read the diff)
+	@RECORD=1 $(RUN_TESTS) $(or $(TESTS),test/transcripts test/scenarios test/simulation/control-plane/sabotages.test.ts)
 
 bench: build ## Consensus beside etcd, and what an idle cluster costs: ratios of one run (ARGS=--help)
 	@TESTED_POSTGRES_BIN_DIR="$$($(BUN) test/support/find-postgres.ts)" $(RUN_ENCLOSED) test/bench/bench.ts $(ARGS)

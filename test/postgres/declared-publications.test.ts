@@ -263,15 +263,16 @@ describePrimary(
       expect(listed("parts")).toBe("parts|");
     });
 
-    test.if(primary.installation.major >= 18)("a filter may name a virtual column", async () => {
-      sql("shop", "CREATE TABLE computed (id int, twice int GENERATED ALWAYS AS (id * 2) VIRTUAL)");
-      const where = "twice > 2";
-      sql("shop", `CREATE PUBLICATION computed FOR TABLE computed WHERE (${where})`);
-      expect(await settle(primary, filtered("computed", "computed", where))).toEqual(NOTHING);
-      expect((await settle(primary, filtered("again", "computed", where))).done).toEqual([
-        "create-publication",
-      ]);
-    });
+    if (primary.installation.major >= 18)
+      test("a filter may name a virtual column", async () => {
+        sql("shop", "CREATE TABLE computed (id int, twice int GENERATED ALWAYS AS (id * 2) VIRTUAL)");
+        const where = "twice > 2";
+        sql("shop", `CREATE PUBLICATION computed FOR TABLE computed WHERE (${where})`);
+        expect(await settle(primary, filtered("computed", "computed", where))).toEqual(NOTHING);
+        expect((await settle(primary, filtered("again", "computed", where))).done).toEqual([
+          "create-publication",
+        ]);
+      });
   },
   () => ({ parameters: { wal_level: "logical" } }),
 );

@@ -101,14 +101,15 @@ describePrimary((primary) => {
     expect(primary.server.sql(members)).toBe("pg_monitor|f");
   });
 
-  test.if(major >= 16)("revokes also what others have granted", async () => {
-    primary.server.sql("CREATE ROLE lead LOGIN; GRANT sales TO lead WITH ADMIN OPTION; CREATE ROLE guest");
-    primary.server.sql("GRANT sales TO guest; SET ROLE lead; GRANT sales TO guest GRANTED BY lead");
-    expect(primary.server.sql("SELECT count(*) FROM pg_auth_members WHERE member = 'guest'::regrole")).toBe(
-      "2",
-    );
-    await converge({ guest: { memberOf: { sales: "none" } } });
-  });
+  if (major >= 16)
+    test("revokes also what others have granted", async () => {
+      primary.server.sql("CREATE ROLE lead LOGIN; GRANT sales TO lead WITH ADMIN OPTION; CREATE ROLE guest");
+      primary.server.sql("GRANT sales TO guest; SET ROLE lead; GRANT sales TO guest GRANTED BY lead");
+      expect(primary.server.sql("SELECT count(*) FROM pg_auth_members WHERE member = 'guest'::regrole")).toBe(
+        "2",
+      );
+      await converge({ guest: { memberOf: { sales: "none" } } });
+    });
 
   test("reports impossible changes in PostgreSQL's words, and does the rest", async () => {
     primary.server.sql(

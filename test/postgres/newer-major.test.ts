@@ -4,11 +4,11 @@ import { expect, test } from "bun:test";
 import { delimiter } from "node:path";
 import { WAIT_MS_MAX } from "../support/limits.ts";
 import { epoch, PostgresFarm } from "../support/postgres-farm.ts";
-import { postgresMajors } from "../support/postgres-majors.ts";
+import { allMajors } from "../support/postgres-majors.ts";
 
-const [older, newer] = postgresMajors();
+const [older, newer] = allMajors();
 
-test.if(newer !== undefined)(
+test.skipIf(newer === undefined)(
   "a server starts with the programs of its data, not with newer ones",
   async () => {
     if (older === undefined || newer === undefined) throw new Error("there are not two majors");

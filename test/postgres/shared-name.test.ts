@@ -10,7 +10,7 @@ import { until } from "../support/until.ts";
 const installation = postgresMajors().at(-1);
 const LOOK_EVERY_MS = 200;
 
-test.if(installation !== undefined)(
+test.skipIf(installation === undefined)(
   "two servers that stream with one name are distinguished from one that has reconnected",
   async () => {
     if (installation === undefined) throw new Error("there is no PostgreSQL");

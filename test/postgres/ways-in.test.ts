@@ -115,7 +115,8 @@ describePrimary((primary) => {
   });
 
   for (const { what, since = 0, until = 99, done, undone, why } of CHANGES) {
-    test.if(major >= since && major <= until)(`a member gets in with ${what}`, async () => {
+    if (major < since || major > until) continue;
+    test(`a member gets in with ${what}`, async () => {
       const isTrigger = done.some((statement) => statement.includes("EVENT TRIGGER"));
       const place = isTrigger ? "postgres" : "rescue";
       const standing = primary.server.probe;

@@ -93,8 +93,8 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       },
     );
 
-    test.if(hasIpv6)(
-      "a standby that follows an IPv6 address is seen to receive from that address",
+    test.skipIf(!hasIpv6)(
+      `a standby that follows an IPv6 address is seen to receive from that address${hasIpv6 ? "" : " (this kernel has no IPv6)"}`,
       async () => {
         await configure(m2, { upstream: { host: "::1", port: m1.port } });
         await m2.ask({ kind: "reload" });

@@ -3,50 +3,44 @@
 import { mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Enclose } from "./enclosure.ts";
-import { TEST_MS_MAX, WAIT_MS_MAX } from "./limits.ts";
+import { HANG_MS, TEST_MS_MAX } from "./limits.ts";
 import type { Clone } from "./open-clone.ts";
 import type { TestRun } from "./parts.ts";
 import { ROOT } from "./source-tree.ts";
-import {
-  type Counts,
-  commandToRepeat,
-  countOutput,
-  judgeRun,
-  storiesOf,
-  storyOutsideTests,
-} from "./test-report.ts";
+import { type Ending, isResult, judgeRun, type Verdict } from "./test-report.ts";
 
-/** For as long a run may say nothing: longer than its longest test, whose end it says. What is silent then has hung. */
-const SILENCE_MS_MAX = TEST_MS_MAX + WAIT_MS_MAX;
+/** For a run that was told to end, and for the rest of the output of one that has. */
+const GRACE_MS = 20_000;
 const REPORTS = join(ROOT, ".tools/reports");
+/** Either changes or hides the lines by which Bun says that a test has ended. */
+const PLAIN_RESULTS = { AGENT: "0", FORCE_COLOR: undefined };
 
 export interface Surroundings {
   /** Null: the machine allows none. */
   readonly enclose: Enclose | null;
   /** Where the sources lie that it runs. */
   readonly clone: Clone;
-  /** Whether what it says is shown as it comes. */
-  readonly isShown: boolean;
+  /** Gets what it says, as it comes. */
+  readonly hear: (text: string) => void;
   /** Ends it before it is through. */
   readonly stop: AbortSignal;
+  /** False: the machine has all that tests need, and one that is skipped has failed. */
+  readonly maySkip: boolean;
 }
 
-export interface Outcome {
-  readonly counts: Counts;
-  /** What failed, why, and how to run it again. At least one, if anything failed. */
-  readonly stories: readonly string[];
-  /** What was not shown as it came. */
+export interface Outcome extends Verdict {
   readonly output: string;
-  /** It was told to end before it was through: the counts are of what was seen until then. */
-  readonly isCut: boolean;
   /** What it and all that it started took of the processors. */
   readonly cpuSeconds: number;
 }
 
+type Child = Bun.Subprocess<"ignore", "pipe", "pipe">;
+
 export async function runBunTest(run: TestRun, surroundings: Surroundings): Promise<Outcome> {
-  const { clone, enclose, isShown, stop } = surroundings;
+  const { clone, enclose, maySkip } = surroundings;
   mkdirSync(REPORTS, { recursive: true });
-  const reportFile = join(REPORTS, `${process.pid}-${Bun.hash(JSON.stringify(run)).toString(36)}.xml`);
+  // No report that an earlier run has left can be taken for this one's.
+  const reportFile = join(REPORTS, `${crypto.randomUUID()}.xml`);
   const command = [
     clone.locate(process.execPath),
     "test",
@@ -59,43 +53,15 @@ export async function runBunTest(run: TestRun, surroundings: Surroundings): Prom
   ];
   const child = Bun.spawn([...(enclose?.(command, [ROOT, clone.directory]) ?? command)], {
     cwd: clone.directory,
-    env: { ...process.env, ...binaryIn(clone), ...run.environment },
+    env: { ...process.env, ...PLAIN_RESULTS, ...binaryIn(clone), ...run.environment },
     stdio: ["ignore", "pipe", "pipe"],
   });
-  // Nothing in an enclosure has to be told: it is gone. Without one, the tests remove what they made.
-  const end = (): void => child.kill(enclose === null ? "SIGTERM" : "SIGKILL");
-  stop.addEventListener("abort", end);
-  if (stop.aborted) end();
-  const output = await listen(child, isShown);
-  await child.exited;
-  stop.removeEventListener("abort", end);
-  const report = readReport(reportFile);
-  const cpuSeconds = Math.round(Number(child.resourceUsage()?.cpuTime.total ?? 0) / 1_000_000);
-  if (stop.aborted && report === null)
-    return {
-      counts: countOutput(output),
-      stories: [],
-      output: isShown ? "" : output,
-      isCut: true,
-      cpuSeconds,
-    };
-  const counts = judgeRun(report, child.exitCode === 0);
-  const ending = counts.failed === 0 ? "" : describeEnd(run, child);
-  const told = storiesOf(report ?? "");
-  const stories = told.length === 0 && counts.failed > 0 ? [storyOutsideTests(ending, output)] : told;
+  const { output, ending } = await watch(child, surroundings);
   return {
-    // The report calls skipped what the pattern left out, too.
-    counts: run.only === undefined ? counts : { ...counts, skipped: countOutput(output).skipped },
-    stories: stories.map((story) => `${story}\nagain: ${commandToRepeat(run, story, output)}`),
-    output: `${isShown ? "" : output}${ending}`,
-    isCut: false,
-    cpuSeconds,
+    ...judgeRun(run, { report: readReport(reportFile), output, ending }, maySkip),
+    output,
+    cpuSeconds: Math.round(Number(child.resourceUsage()?.cpuTime.total ?? 0) / 1_000_000),
   };
-}
-
-function describeEnd({ path }: TestRun, { exitCode, signalCode }: Bun.Subprocess): string {
-  const how = signalCode === null ? `exit code ${exitCode}` : `${signalCode} (crashed, or hung)`;
-  return `${path}: bun test ended with ${how}\n`;
 }
 
 function binaryIn(clone: Clone): Readonly<Record<string, string>> {
@@ -103,22 +69,53 @@ function binaryIn(clone: Clone): Readonly<Record<string, string>> {
   return binary === undefined ? {} : { TESTED_BINARY: clone.locate(binary) };
 }
 
-/** Reads what a run says until it ends, and ends it once it has hung. */
-async function listen(run: Bun.Subprocess<"ignore", "pipe", "pipe">, isShown: boolean): Promise<string> {
-  const said: string[] = [];
-  const hang = setTimeout(() => run.kill("SIGKILL"), SILENCE_MS_MAX);
-  const read = async (stream: ReadableStream<Uint8Array<ArrayBuffer>>): Promise<void> => {
-    const decoder = new TextDecoder();
-    for await (const chunk of stream) {
-      hang.refresh();
-      const text = decoder.decode(chunk, { stream: true });
-      said.push(text);
-      if (isShown) process.stdout.write(text);
-    }
+/** Reads what a run says until it ends. It is ended once none of its tests has for too long, however much it says. */
+async function watch(
+  child: Child,
+  { enclose, hear, stop }: Surroundings,
+): Promise<{ readonly output: string; readonly ending: Ending }> {
+  let cut: Ending | null = null;
+  let timer: Timer | undefined;
+  const after = (ms: number, act: () => void): void => {
+    clearTimeout(timer);
+    timer = setTimeout(act, ms);
   };
-  await Promise.all([read(run.stdout), read(run.stderr)]);
-  clearTimeout(hang);
-  return said.join("");
+  const end = (why: Ending): void => {
+    cut ??= why;
+    // Nothing in an enclosure has to be told: it is gone. Without one, the tests remove what they made.
+    child.kill(enclose === null ? "SIGTERM" : "SIGKILL");
+    after(GRACE_MS, () => child.kill("SIGKILL"));
+  };
+  const awaitResult = (): void => after(HANG_MS, () => end({ kind: "hung", ms: HANG_MS }));
+  const interrupt = (): void => end({ kind: "interrupted" });
+  awaitResult();
+  stop.addEventListener("abort", interrupt);
+  if (stop.aborted) interrupt();
+
+  const said: string[] = [];
+  const readers = [child.stdout.getReader(), child.stderr.getReader()];
+  const reading = Promise.all(
+    readers.map(async (reader) => {
+      const decoder = new TextDecoder();
+      for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+        const text = decoder.decode(chunk.value, { stream: true });
+        const isRunning = cut === null && child.exitCode === null && child.signalCode === null;
+        if (isRunning && text.split("\n").some(isResult)) awaitResult();
+        said.push(text);
+        hear(text);
+      }
+    }),
+  );
+  await child.exited;
+  stop.removeEventListener("abort", interrupt);
+  // Without an enclosure, something that a test has left running may hold the pipes open for ever.
+  after(GRACE_MS, () => void Promise.all(readers.map((reader) => reader.cancel())));
+  await reading;
+  clearTimeout(timer);
+  return {
+    output: said.join(""),
+    ending: cut ?? { kind: "exited", with: child.signalCode ?? child.exitCode },
+  };
 }
 
 /** Null: none was written. */

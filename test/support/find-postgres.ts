@@ -48,6 +48,15 @@ export function choosePostgres(
   return [...found.values()].sort((a, b) => b.major - a.major);
 }
 
+/** Null: every major that guacamole is tested with is among them. */
+export function whyNotAllMajors(found: readonly { readonly major: number }[]): string | null {
+  const missing = [LEAST_MAJOR, ...FETCHED_MAJORS.map(Number)].filter(
+    (wanted) => !found.some(({ major }) => major === wanted),
+  );
+  if (missing.length === 0) return null;
+  return `there is no PostgreSQL ${missing.join(", ")}: install micromamba, and run 'bun test/support/fetch-postgres.ts ${missing.join(" ")}'`;
+}
+
 /** Every complete PostgreSQL that the machine brings itself: the distribution's directories, then PATH. */
 export function findPostgres(): readonly FoundPostgres[] {
   return choosePostgres([...packagedDirectories(), ...pathDirectories()], hasAllPrograms, askVersion);

@@ -11,3 +11,6 @@ export const TRIAL_MINUTES = Number(process.env["MINUTES"] ?? 0);
 
 /** One test, and what is done before and after it: several such events. `run-tests.ts` hands it to `bun test`. */
 export const TEST_MS_MAX = 1_800_000 + TRIAL_MINUTES * 60_000;
+
+/** A run in which no test has ended for so long hangs, in a way that `bun test` cannot end: in a loop, or outside its tests. */
+export const HANG_MS = TEST_MS_MAX + WAIT_MS_MAX;

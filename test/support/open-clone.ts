@@ -25,6 +25,8 @@ export const ownClone: Clone = { directory: ROOT, locate: (path) => path, remove
 const SPOTS = ["test/support/postgres-supervise.ts", "node_modules/postgres/package.json", "dist/guacamole"];
 /** History, caches, reports: nothing of them is run. */
 const NOT_COPIED: readonly string[] = [".git", ".tools", "coverage"];
+/** Only root reads them. Without the history and Debian, the tests of upgrades and of the manual would be skipped. */
+const LINKED: readonly string[] = [".git", ".tools/micromamba", relative(ROOT, DEBIAN_BASE)];
 const BUN = ".tools/node_modules";
 const FETCHED = "postgresql-";
 
@@ -47,10 +49,8 @@ export function openClone(): Clone {
     const sources = readdirSync(ROOT).filter((name) => !NOT_COPIED.includes(name));
     mkdirSync(join(directory, ".tools"));
     for (const path of [...sources, BUN]) run(["cp", "-R", join(ROOT, path), join(directory, path)]);
+    for (const path of LINKED) symlinkSync(join(ROOT, path), join(directory, path));
     // Out of the same cache, since an installation cannot be copied.
-    symlinkSync(join(ROOT, ".tools/micromamba"), join(directory, ".tools/micromamba"));
-    // Only root reads it.
-    symlinkSync(DEBIAN_BASE, locateIn(directory, DEBIAN_BASE));
     for (const major of fetchedMajors()) fetchPostgres(major, join(directory, ".tools"));
     run(["chmod", "-R", "go=rX", directory]);
   } catch (error) {

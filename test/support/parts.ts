@@ -3,6 +3,8 @@
  * hold; test/tidy/parts.test.ts, that none is forgotten.
  */
 
+import { listFiles } from "./source-tree.ts";
+
 /** One run of `bun test`. */
 export interface TestRun {
   /** A folder or a file. */
@@ -17,7 +19,7 @@ export type Lanes = readonly (readonly TestRun[])[];
 
 const paths = (...all: readonly string[]): readonly TestRun[] => all.map((path) => ({ path }));
 
-const allBut = (title: string): string => `^(?!.*${title})`;
+export const allBut = (title: string): string => `^(?!.*(?:${title}))`;
 
 const RAFT_HISTORIES = "test/simulation/raft/raft-simulation.test.ts";
 const HISTORIES = "test/simulation/control-plane/control-plane.test.ts";
@@ -127,7 +129,7 @@ function onHosts(folder: string, ...names: readonly string[]): Lanes {
 
 /** The rest, by the names that `make test-long PART=…` takes. Each ends in about ten minutes on two quiet cores: cut one that grows. */
 export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
-  histories: [HALF_OF_HISTORIES, allBut(`(${HALF_OF_HISTORIES})`)].map((only) => [
+  histories: [HALF_OF_HISTORIES, allBut(HALF_OF_HISTORIES)].map((only) => [
     { path: HISTORIES, only, environment: { CLUSTER_SEEDS: "672" } },
   ]),
   raft: [
@@ -197,7 +199,14 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
 export function lanesOf(name: string): Lanes | null {
   if (name === "check") return CHECK;
   if (name === "test") return TEST;
-  return LONG_PARTS[name] ?? null;
+  return Object.hasOwn(LONG_PARTS, name) ? (LONG_PARTS[name] ?? null) : null;
+}
+
+/** What a path on the command line stands for: one run, but one for each file on Debian hosts. */
+export function runsOf(path: string): readonly TestRun[] {
+  const folder = `${path.replace(/^\.\/|\/$/g, "")}/`;
+  const inside = listFiles().filter((file) => file.path.startsWith(folder) && file.path.endsWith(".test.ts"));
+  return needsDebian({ path }) && inside.length > 0 ? paths(...inside.map((file) => file.path)) : [{ path }];
 }
 
 /** The runs of each lane, and after them the last ones that another lane has not begun: on every machine all end together. */

@@ -8,7 +8,7 @@ const TOOLS = resolve(import.meta.dir, "../../.tools");
 
 /** Sorted by major. `GUACAMOLE_TEST_MAJORS=15,18` takes only these, `newest` the last, `others` all but that, `oldest` the first, `between` all but both. */
 export function postgresMajors(): readonly Installation[] {
-  const majors = findMajors();
+  const majors = allMajors();
   const wanted = process.env["GUACAMOLE_TEST_MAJORS"];
   if (wanted === undefined) return majors;
   if (wanted === "newest") return majors.slice(-1);
@@ -18,7 +18,8 @@ export function postgresMajors(): readonly Installation[] {
   return majors.filter(({ major }) => wanted.split(",").includes(String(major)));
 }
 
-function findMajors(): readonly Installation[] {
+/** Whatever `GUACAMOLE_TEST_MAJORS` says. */
+export function allMajors(): readonly Installation[] {
   const byMajor = new Map<number, Installation>();
   for (const directory of candidates()) {
     if (!existsSync(join(directory, "postgres"))) continue;

@@ -156,7 +156,7 @@ export function freezeRefusal(): string | null {
     }
     return null;
   } catch (error) {
-    return `no disk can be frozen here: ${error instanceof Error ? error.message : String(error)}`;
+    return `this kernel freezes no disk: ${error instanceof Error ? error.message : String(error)}`;
   } finally {
     rmSync(place, { recursive: true, force: true });
   }

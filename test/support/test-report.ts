@@ -12,6 +12,8 @@ export const NOTHING: Counts = { passed: 0, failed: 0, skipped: 0 };
 const REASON_LINES = 3;
 const END_LINES = 2;
 const LINE_LENGTH = 200;
+/** In the title of a test that is skipped for something that no package brings. */
+const BEYOND_INSTALLING = /\(this kernel /;
 
 /**
  * The totals of a JUnit report as Bun writes it.
@@ -40,18 +42,100 @@ function unescapeXml(text: string): string {
   );
 }
 
-/** What a run counts for, given its report (null: none was written) and how it ended. */
-export function judgeRun(report: string | null, hasEndedWell: boolean): Counts {
-  const counts = (report === null ? null : countJunit(report)) ?? NOTHING;
-  const hasSeenAny = counts.passed + counts.failed + counts.skipped > 0;
-  if (counts.failed === 0 && (!hasEndedWell || !hasSeenAny)) return { ...counts, failed: 1 };
-  return counts;
+export type Ending =
+  | { readonly kind: "exited"; readonly with: number | string | null }
+  | { readonly kind: "hung"; readonly ms: number }
+  | { readonly kind: "interrupted" };
+
+export interface Seen {
+  /** Null: none was written. */
+  readonly report: string | null;
+  readonly output: string;
+  readonly ending: Ending;
 }
 
-/** What was seen of a run that was ended before it had written its report. */
-export function countOutput(output: string): Counts {
+export interface Verdict {
+  readonly counts: Counts;
+  /** What failed, why, and how to run it again. At least one, if anything failed. */
+  readonly stories: readonly string[];
+}
+
+/** What a run counts for. */
+export function judgeRun(run: TestRun, seen: Seen, maySkip: boolean): Verdict {
+  const { output } = seen;
+  const report = seen.report ?? "";
+  const reported = countJunit(report);
+  const skipped = skippedOf(report, run.only);
+  const missed = maySkip ? [] : skipped.filter(({ title }) => !BEYOND_INSTALLING.test(title));
+  const counts =
+    reported === null ? countOutput(output) : { ...reported, skipped: skipped.length - missed.length };
+  const flaw = flawOf(seen, reported === null ? null : { ...reported, skipped: skipped.length }, run.only);
+  const more = [
+    ...(flaw === null ? [] : [storyOutsideTests(`${run.path}: ${flaw}`, output)]),
+    ...missed.map(
+      ({ place, title }) => `FAILED ${place}: skipped, on a machine that should run it\n  ${title}`,
+    ),
+  ];
+  return {
+    counts: { ...counts, failed: counts.failed + more.length },
+    stories: [...storiesOf(report), ...more].map(
+      (story) => `${story}\nagain: ${commandToRepeat(run, story, output)}`,
+    ),
+  };
+}
+
+/** What is wrong with a run as a whole, and is not said by a test that failed. */
+function flawOf({ ending, output }: Seen, reported: Counts | null, only: string | undefined): string | null {
+  if (ending.kind === "interrupted") return `was interrupted${howFar(output)}`;
+  if (ending.kind === "hung") return `hung: no test ended for ${ending.ms / 60_000} minutes${howFar(output)}`;
+  if (reported === null) return `bun test ended with ${ending.with} and no report${howFar(output)}`;
+  if (reported.failed > 0) return null;
+  if (only !== undefined && reported.passed + reported.skipped === 0) return `no test matches /${only}/`;
+  if (ending.with !== 0) return `bun test ended with ${ending.with}`;
+  return reported.passed + reported.skipped === 0 ? "holds no test" : null;
+}
+
+/** Bun names a file when it begins, and a test only when it has ended. */
+function howFar(output: string): string {
+  const lines = output.split("\n");
+  const start = lines.findLastIndex((line) => /^\S+\.test\.ts:$/.test(line));
+  if (start < 0) return "";
+  const last = lines.slice(start).findLast(isResult);
+  const when = last === undefined ? "before its first test had ended" : `after ${last}`;
+  return `\n  in ${lines[start]?.slice(0, -1)}, ${when}`;
+}
+
+/** Whether Bun says by this line that a test has ended. */
+export function isResult(line: string): boolean {
+  return /^\((?:pass|fail|skip)\) /.test(line);
+}
+
+/** What was seen of a run that wrote no report. */
+function countOutput(output: string): Counts {
   const count = (what: string): number => output.split("\n").filter((line) => line.startsWith(what)).length;
   return { passed: count("(pass) "), failed: count("(fail) "), skipped: count("(skip) ") };
+}
+
+interface Testcase {
+  readonly place: string;
+  readonly title: string;
+  /** What Bun matches a pattern with. */
+  readonly words: string;
+}
+
+function readTestcase(tag: string): Testcase {
+  // Bun names the innermost group first.
+  const groups = (attribute(tag, "classname") ?? "").split(" > ").reverse();
+  const names = [...groups, attribute(tag, "name")].filter(Boolean);
+  const place = `${attribute(tag, "file")}:${attribute(tag, "line")}`;
+  return { place, title: names.join(" > "), words: names.join(" ") };
+}
+
+/** Without those that the pattern left out, which the report calls skipped, too. */
+function skippedOf(report: string, only = ""): readonly Testcase[] {
+  return [...report.matchAll(/(<testcase\b[^>]*[^/]>)\s*<skipped\b/g)]
+    .map(([, tag = ""]) => readTestcase(tag))
+    .filter(({ words }) => new RegExp(only).test(words));
 }
 
 export function add(one: Counts, other: Counts): Counts {
@@ -66,16 +150,13 @@ export function add(one: Counts, other: Counts): Counts {
 export function storiesOf(report: string): readonly string[] {
   const failures = report.matchAll(/(<testcase\b[^>]*[^/]>)\s*(<failure\b[^>]*>)/g);
   return [...failures].map(([, testcase = "", failure = ""]) => {
-    // Bun names the innermost group first.
-    const groups = (attribute(testcase, "classname") ?? "").split(" > ").reverse();
-    const title = [...groups, attribute(testcase, "name")].filter(Boolean).join(" > ");
-    const place = `${attribute(testcase, "file")}:${attribute(testcase, "line")}`;
+    const { place, title } = readTestcase(testcase);
     const reason = telling(attribute(failure, "message") ?? "").map((line) => `  ${line}`);
     return [`FAILED ${place}: ${title}`, ...reason].map((line) => line.slice(0, LINE_LENGTH)).join("\n");
   });
 }
 
-/** The story of a run that failed although none of its tests did: a file would not load, or an error came between two tests. */
+/** The story of a run that failed as a whole, with the first errors that it printed. */
 export function storyOutsideTests(ending: string, output: string): string {
   const errors = output.match(/^\w*error: .*/gim)?.slice(0, REASON_LINES) ?? [];
   return [`FAILED ${ending.trimEnd()}`, ...errors.map((line) => `  ${line}`.slice(0, LINE_LENGTH))].join(

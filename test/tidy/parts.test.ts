@@ -3,7 +3,17 @@
 import { describe, expect, test } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { CHECK, type Lanes, LONG_PARTS, partOfCommit, shareOut, TEST } from "../support/parts.ts";
+import {
+  allBut,
+  CHECK,
+  type Lanes,
+  LONG_PARTS,
+  partOfCommit,
+  runsOf,
+  shareOut,
+  TEST,
+  type TestRun,
+} from "../support/parts.ts";
 import { ROOT, readTypeScript } from "../support/source-tree.ts";
 
 const files = readTypeScript("test")
@@ -17,11 +27,28 @@ function isIn(file: string, paths: readonly string[]): boolean {
   return paths.some((path) => file === path || file.startsWith(`${path}/`));
 }
 
+/** Whether these runs leave out no test of the file: one has no pattern, or one has all that another leaves. */
+function isWhole(file: string, runs: readonly TestRun[]): boolean {
+  const patterns = runs.filter(({ path }) => isIn(file, [path])).map(({ only }) => only);
+  return patterns.some((only) => only === undefined || patterns.includes(allBut(only)));
+}
+
 describe("the parts of the tests", () => {
   test("contain each file", () => {
     expect(files.length).toBeGreaterThan(100);
     expect(files.filter((file) => !isIn(file, everything))).toEqual([]);
     expect(isIn("test/unit/rafts/x.test.ts", everything)).toBe(false);
+  });
+
+  test("leave out no test by a pattern", () => {
+    const runs = [TEST, ...Object.values(LONG_PARTS)].flat(2);
+    expect(files.filter((file) => !isWhole(file, runs))).toEqual([]);
+    const some = (...patterns: readonly string[]) => patterns.map((only) => ({ path: "a", only }));
+    expect(isWhole("a/b.test.ts", some("one|two", allBut("one|two")))).toBe(true);
+    expect(isWhole("a/b.test.ts", some("one", allBut("one|two")))).toBe(false);
+    expect(["x one", "x two", "x three"].filter((name) => RegExp(allBut("one|two")).test(name))).toEqual([
+      "x three",
+    ]);
   });
 
   test("name only existing files", () => {
@@ -41,6 +68,13 @@ describe("the parts of the tests", () => {
     const [quick, slow] = shareOut([[{ path: "a" }], [{ path: "b" }, { path: "c" }, { path: "d" }]]);
     const taken = [quick, slow, quick, slow, quick, slow].map((lane) => lane?.next().value?.path);
     expect(taken).toEqual(["a", "b", "d", "c", undefined, undefined]);
+  });
+
+  test("give each file on Debian hosts a run of its own, also where a folder is asked for", () => {
+    const onHosts = files.filter((file) => /^test\/(?:packages|manual)\//.test(file));
+    expect(onHosts.filter((file) => !everything.includes(file))).toEqual([]);
+    expect(pathsOf([runsOf("./test/manual/"), runsOf("test/packages")])).toEqual(onHosts);
+    expect(pathsOf([runsOf("test/e2e")])).toEqual(["test/e2e"]);
   });
 
   test("are in the manual", () => {

@@ -1,12 +1,11 @@
 /** The closing line is what others read: it may not say more than was seen. */
 
 import { describe, expect, test } from "bun:test";
-import { choosePostgres } from "../support/find-postgres.ts";
+import { choosePostgres, whyNotAllMajors } from "../support/find-postgres.ts";
 import {
   closingLine,
   commandToRepeat,
   countJunit,
-  countOutput,
   isSuccess,
   judgeRun,
   storiesOf,
@@ -24,15 +23,15 @@ describe("run-tests", () => {
   });
 
   test.each([
-    ["a clean run", report(3, 0, 0), true, "3 passed, 0 failed"],
-    ["failures", report(3, 1, 0), false, "2 passed, 1 failed"],
-    ["a crash without a report", null, false, "0 passed, 1 failed"],
-    ["a file that would not load", report(3, 0, 0), false, "3 passed, 1 failed"],
-    ["a folder without tests", report(0, 0, 0), true, "0 passed, 1 failed"],
-    ["no report, and yet exit code 0", null, true, "0 passed, 1 failed"],
-    ["skipped ones", report(3, 0, 2), true, "1 passed, 0 failed, 2 skipped"],
-  ])("judgeRun() of %s", (_what, text, hasEndedWell, line) => {
-    expect(closingLine(judgeRun(text, hasEndedWell))).toBe(line);
+    ["a clean run", report(3, 0, 0), 0, "3 passed, 0 failed"],
+    ["failures", report(3, 1, 0), 1, "2 passed, 1 failed"],
+    ["a crash without a report", null, "SIGSEGV", "0 passed, 1 failed"],
+    ["a file that would not load", report(3, 0, 0), 1, "3 passed, 1 failed"],
+    ["a folder without tests", report(0, 0, 0), 0, "0 passed, 1 failed"],
+    ["no report, and yet exit code 0", null, 0, "0 passed, 1 failed"],
+  ])("judgeRun() of %s", (_what, text, code, line) => {
+    const seen = { report: text, output: "", ending: { kind: "exited", with: code } } as const;
+    expect(closingLine(judgeRun({ path: "x" }, seen, true).counts)).toBe(line);
   });
 
   test("storiesOf() returns where, what and why, in a few lines", () => {
@@ -76,10 +75,15 @@ describe("run-tests", () => {
     );
   });
 
-  test("countOutput() counts the results of a run that was interrupted", () => {
-    const said =
+  test("judgeRun() counts the results of a run that was interrupted, and the run as a failure", () => {
+    const output =
       "x.test.ts:\n(pass) one [1.00ms]\nnoise (fail) noise\n(fail) two\n(skip) three\n(pass) four\n";
-    expect(countOutput(said)).toEqual({ passed: 2, failed: 1, skipped: 1 });
+    const { counts } = judgeRun(
+      { path: "x" },
+      { report: null, output, ending: { kind: "interrupted" } },
+      true,
+    );
+    expect(counts).toEqual({ passed: 2, failed: 2, skipped: 1 });
   });
 
   test("isSuccess() needs at least one passed test", () => {
@@ -90,6 +94,12 @@ describe("run-tests", () => {
 });
 
 describe("find-postgres", () => {
+  test("whyNotAllMajors() names those that are missing", () => {
+    const majors = (...all: readonly number[]) => all.map((major) => ({ major }));
+    expect(whyNotAllMajors(majors(15, 16, 17, 18, 19))).toBeNull();
+    expect(whyNotAllMajors(majors(15, 17))).toStartWith("there is no PostgreSQL 16, 18: ");
+  });
+
   test("choosePostgres() returns complete installations of 15 and newer, newest first, each once", () => {
     const versions: Record<string, string> = {
       "/a/14/bin": "postgres (PostgreSQL) 14.9",

@@ -67,6 +67,12 @@ const BANS: readonly Ban[] = [
     sample: "test.skip(",
   },
   {
+    word: /\b(?:test|it|describe)\.if\(/,
+    instead: "skipIf where the machine lacks something, and a plain `if` where a test does not apply",
+    within: CODE,
+    sample: "test.if(",
+  },
+  {
     word: /\bMath\.random\b/,
     instead: "Random",
     within: SOURCE,

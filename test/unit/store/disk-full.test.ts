@@ -279,31 +279,33 @@ describe("after an error of the disk", () => {
     }),
   );
 
-  test.skipIf(cannotMountImages)("SQLITE_FULL during a sync stops the store", () =>
-    onLyingDisk(10 * MEGABYTE, (directory, mend) => {
-      const path = formIn(directory);
-      const store = openStore(path);
-      let acknowledged = 0;
-      const failure = errorOf(() => {
-        for (let turn = 0; turn < 200; turn += 1) {
-          append(store, 200);
-          acknowledged = store.load().last.index;
-        }
-      });
-      expect(failure).not.toBeInstanceOf(DiskFullError);
-      expect(failure).toMatchObject({ code: "SQLITE_IOERR_FSYNC" });
-      expect(() => append(store, 1)).toThrow("after a failed commit");
-      expect(() => store.compact(store.appliedIndex)).toThrow("after a failed commit");
-      store.close();
-      mend();
-      const again = openStore(path);
-      expect(again.load().last.index as number).toBeGreaterThanOrEqual(acknowledged);
-      expect(again.load().applied).toBe(again.load().last.index);
-      // One of each command, that which forms the cluster included.
-      expect(again.readEvents(0, 1e6).at(-1)?.id).toBe(again.appliedIndex - 1);
-      expect(acknowledged).toBeGreaterThan(200);
-      again.close();
-    }),
+  test.skipIf(cannotMountImages)(
+    `SQLITE_FULL during a sync stops the store${cannotMountImages ? " (this kernel mounts no image)" : ""}`,
+    () =>
+      onLyingDisk(10 * MEGABYTE, (directory, mend) => {
+        const path = formIn(directory);
+        const store = openStore(path);
+        let acknowledged = 0;
+        const failure = errorOf(() => {
+          for (let turn = 0; turn < 200; turn += 1) {
+            append(store, 200);
+            acknowledged = store.load().last.index;
+          }
+        });
+        expect(failure).not.toBeInstanceOf(DiskFullError);
+        expect(failure).toMatchObject({ code: "SQLITE_IOERR_FSYNC" });
+        expect(() => append(store, 1)).toThrow("after a failed commit");
+        expect(() => store.compact(store.appliedIndex)).toThrow("after a failed commit");
+        store.close();
+        mend();
+        const again = openStore(path);
+        expect(again.load().last.index as number).toBeGreaterThanOrEqual(acknowledged);
+        expect(again.load().applied).toBe(again.load().last.index);
+        // One of each command, that which forms the cluster included.
+        expect(again.readEvents(0, 1e6).at(-1)?.id).toBe(again.appliedIndex - 1);
+        expect(acknowledged).toBeGreaterThan(200);
+        again.close();
+      }),
   );
 
   test("any other error stops the store, and does not count as a full disk", () =>

@@ -1,0 +1,88 @@
+/** `.ci/run` with stand-ins for make and for Debian's tools: however they end, its last line and its exit code say the same. */
+
+import { afterEach, beforeEach, expect, test } from "bun:test";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { ROOT } from "../../support/source-tree.ts";
+import { untilTrue } from "../../support/until.ts";
+
+/** `count LINE` leaves it where the runner would. */
+const MAKE = `
+echo "$2 RECORD=$RECORD" >"$TMPDIR/asked"
+eval "set -- \${2#RUNNER_ARGS=}"
+for file; do :; done
+count() { echo "$1" >"$file"; }
+`;
+/** As the runner does at a signal. */
+const COUNTS_WHEN_ENDED = `trap 'count "4 passed, 2 failed"; exit 2' TERM`;
+const HANG = "while :; do sleep 1; done";
+/** The parent of make is `timeout`, for which the time is over when this signal comes. */
+const TIME_IS_OVER = "kill -ALRM $PPID";
+
+let directory = "";
+beforeEach(() => {
+  directory = mkdtempSync(join(tmpdir(), "guacamole-ci "));
+});
+afterEach(() => rmSync(directory, { recursive: true }));
+
+function start(make: string, standIns: Readonly<Record<string, string>> = {}) {
+  const all = {
+    ...{ id: "echo 1000", git: "echo 0123abcd", node: "", npm: "" },
+    ...{ "apt-get": "exit 100", "dpkg-query": "echo installed", make: `${MAKE}${make}` },
+    ...standIns,
+  };
+  for (const [name, script] of Object.entries(all))
+    writeFileSync(join(directory, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+  return Bun.spawn(["bash", join(ROOT, ".ci/run")], {
+    env: { PATH: `${directory}:${process.env["PATH"]}`, TMPDIR: directory, RECORD: "1" },
+    stdio: ["ignore", "pipe", "ignore"],
+  });
+}
+
+async function endOf(run: ReturnType<typeof start>) {
+  const lines = (await new Response(run.stdout).text()).trimEnd().split("\n");
+  return { code: await run.exited, last: lines.at(-1), before: lines.at(-2) };
+}
+
+const asked = (): string => readFileSync(join(directory, "asked"), "utf8");
+
+test.each([
+  ["all is well", 'count "7 passed, 0 failed, 1 skipped"', "7 passed, 0 failed, 1 skipped", 0],
+  ["tests fail", 'count "5 passed, 2 failed"; echo "make: Error 1"; exit 2', "5 passed, 2 failed", 1],
+  ["the build fails", "exit 2", "0 passed, 1 failed", 1],
+  ["make runs no test", "exit 0", "0 passed, 1 failed", 1],
+  ["all tests are skipped", 'count "0 passed, 0 failed, 3 skipped"', "0 passed, 1 failed, 3 skipped", 1],
+  ["make fails after the count", 'count "7 passed, 0 failed"; exit 2', "7 passed, 1 failed", 1],
+])("ends with a count when %s", async (_what, make, last, code) => {
+  expect(await endOf(start(make))).toMatchObject({ last, code });
+});
+
+test("fails with the runner's count when the time is over", async () => {
+  expect(await endOf(start(`${COUNTS_WHEN_ENDED}; ${TIME_IS_OVER}; ${HANG}`))).toEqual({
+    before: "ci: FAILED: not through after 85 minutes",
+    last: "4 passed, 2 failed",
+    code: 1,
+  });
+});
+
+test("fails when the time is over before any test has begun", async () => {
+  expect(await endOf(start(`${TIME_IS_OVER}; ${HANG}`))).toMatchObject({
+    last: "0 passed, 1 failed",
+    code: 1,
+  });
+});
+
+test("hands an interruption on, and waits for the count", async () => {
+  const run = start(`${COUNTS_WHEN_ENDED}; touch "$TMPDIR/begun"; ${HANG}`);
+  await untilTrue("make runs", () => existsSync(join(directory, "begun")));
+  run.kill("SIGTERM");
+  expect(await endOf(run)).toMatchObject({ last: "4 passed, 2 failed", code: 1 });
+});
+
+test("lets no test be skipped where it can install, and none record", async () => {
+  await endOf(start("", { id: "echo 0" }));
+  expect(asked()).toMatch(/--then-part-of 0123abcd --complete .* RECORD=$/m);
+  await endOf(start(""));
+  expect(asked()).not.toContain("--complete");
+});
