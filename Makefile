@@ -48,7 +48,7 @@ POSTGRES_IMAGE ?= postgres:18
 IMAGE ?= guacamole:$(VERSION)
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo check static format test test-long test-some simulate simulate-long faults record bench bench-failover bench-api build prepare package image clean distclean
+.PHONY: help setup demo check static format test test-long test-some simulate simulate-long faults soak record bench bench-failover bench-api build prepare package image clean distclean
 
 help: ## Show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1@\2/p' Makefile | awk -F@ '{ printf "%-20s %s\n", $$1, $$2 }'
@@ -114,6 +114,10 @@ simulate-long: setup ## Simulated groups of Raft (ARGS=cluster: whole clusters) 
 faults: build ## Faults on real hosts (network namespaces, root): none may lose anything (ARGS="--repeat 10", --help)
 	@$(BUN) test/support/find-postgres.ts >/dev/null
 	@$(RUN_ENCLOSED) test/faults/run-faults.ts $(ARGS)
+
+soak: build ## A random operator and random troubles on real servers, judged after each round (root; ARGS="--minutes 60", --help)
+	@$(BUN) test/support/find-postgres.ts --all >/dev/null
+	@$(RUN_ENCLOSED) --in-memory test/soak/run-soak.ts $(ARGS)
 
 record: build ## Write transcripts, scenarios and the sabotages' seeds anew, or the samples of a page: TESTS=test/manual/first-day.test.ts (read the diff)
 	@RECORD=1 $(RUN_TESTS) $(or $(TESTS),test/transcripts test/scenarios test/simulation/control-plane/sabotages.test.ts)

@@ -80,6 +80,13 @@ export class NamespaceNetwork {
     this.cut(other, one);
   }
 
+  /** Undoes the cuts between two hosts. One that is unplugged stays so. */
+  mendBothWays(one: NamespaceHost, other: NamespaceHost): void {
+    if (this.#unplugged.has(one) || this.#unplugged.has(other)) return;
+    this.#setNeighbour(one, other, hardwareAddress(this.hosts.indexOf(other)));
+    this.#setNeighbour(other, one, hardwareAddress(this.hosts.indexOf(one)));
+  }
+
   /** Nothing arrives at this host or leaves it any more, to and from this process neither: as if its cable were drawn. */
   unplug(host: NamespaceHost): void {
     const others = this.hosts.filter((each) => each !== host);

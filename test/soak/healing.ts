@@ -1,0 +1,120 @@
+/** After a round every host is back. The cluster heals by itself, or `status` says what helps: then that is done, and must help. */
+import type { ClusterDocument } from "../../src/api/cluster-documents.ts";
+import type { Host } from "./host.ts";
+import { guacamole } from "./operator.ts";
+import { Finding } from "./subject.ts";
+import { PATIENCE_MS, type World } from "./world.ts";
+
+/** Nobody acts on a line of `status` at once. */
+const ADVICE_AFTER_MS = 25_000;
+/** Commands that only show something, that need a word filled in, or that give up commits: no disk with the only copy is ever lost. */
+const NOT_FOLLOWED =
+  /\b(list|show|status|explain|events|diff|doctor|consensus|forks|recover|adopt|accept-loss|[A-Z]{2,})\b|…|^(upgrade|certificates)$/;
+
+/** The first command of each text that can be typed as it stands. */
+export function adviceIn(texts: readonly (string | null | undefined)[]): readonly string[] {
+  return texts.flatMap((text) => {
+    const quoted = [...(text ?? "").matchAll(/'guacamole ([^']+)'/g)].map(([, words = ""]) => words);
+    return quoted.find((words) => !NOT_FOLLOWED.test(words)) ?? [];
+  });
+}
+
+export class Healing {
+  readonly #world: World;
+  /** By code: since when every look at a healed cluster has shown it. */
+  readonly #warnedSinceMs = new Map<string, number>();
+  #followed = new Set<string>();
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  /** @throws {Finding} if the cluster stays broken. */
+  async untilWhole(): Promise<void> {
+    const world = this.#world;
+    let adviceMs = performance.now() + ADVICE_AFTER_MS;
+    this.#followed = new Set();
+    await world.comesTrue("the cluster heals, by itself or as status advises", async () => {
+      const flaw = (await this.#findFlaw()) ?? findDoubt(await world.status());
+      if (flaw === null) return null;
+      const status = await world.status();
+      if (performance.now() > adviceMs && status.runningOperations.length === 0) {
+        const texts = [
+          status.decision?.wayOut,
+          status.decision?.text,
+          ...status.members.map(({ detail }) => detail),
+        ];
+        if (await this.#follow([...texts, ...this.#warningsOf(status).map(({ hint }) => hint)]))
+          adviceMs = performance.now() + ADVICE_AFTER_MS;
+      }
+      const warnings = status.warnings.map(({ text }) => text).join(" ");
+      const advice = [...this.#followed].join(", ") || "none";
+      return `${flaw}. Status: ${status.writableReason}; ${status.decision?.text} ${warnings} Advice followed: ${advice}`;
+    });
+  }
+
+  /**
+   * Of a healed cluster. Warnings may take a while to go, so rounds do not wait for that; the end does.
+   *
+   * @throws {Finding} for one that stays.
+   */
+  async heedWarnings(isEnd: boolean): Promise<void> {
+    for (;;) {
+      const warnings = this.#warningsOf(await this.#world.status());
+      for (const code of this.#warnedSinceMs.keys())
+        if (!warnings.some((each) => each.code === code)) this.#warnedSinceMs.delete(code);
+      let hasOld = false;
+      for (const { code, text, hint } of warnings) {
+        if (!this.#warnedSinceMs.has(code)) this.#world.say(`status warns (${code}): ${text} ${hint}`);
+        const sinceMs = this.#warnedSinceMs.get(code) ?? performance.now();
+        this.#warnedSinceMs.set(code, sinceMs);
+        const ageMs = performance.now() - sinceMs;
+        if (ageMs > PATIENCE_MS)
+          throw new Finding(`the warning ${code} ends when all is well`, `${text} ${hint}`);
+        hasOld ||= ageMs > ADVICE_AFTER_MS;
+        if (ageMs > ADVICE_AFTER_MS) await this.#follow([hint]);
+      }
+      if (warnings.length === 0 || !(hasOld || isEnd)) return;
+      await Bun.sleep(2_000);
+    }
+  }
+
+  #warningsOf({ warnings }: ClusterDocument): ClusterDocument["warnings"] {
+    return warnings.filter(({ code }) => !this.#world.expectedWarnings.has(code));
+  }
+
+  async #follow(texts: readonly (string | null | undefined)[]): Promise<boolean> {
+    const words = adviceIn(texts).find((each) => !this.#followed.has(each));
+    if (words === undefined) return false;
+    this.#followed.add(words);
+    this.#world.say("as status advises:");
+    await guacamole(this.#world, words.split(" "));
+    return true;
+  }
+
+  /** By PostgreSQL's word and the application's alone. */
+  async #findFlaw(): Promise<string | null> {
+    const { servers, delayed, writers } = this.#world;
+    const sinceMs = Date.now();
+    const question =
+      "select case when pg_is_in_recovery() then coalesce((select status from pg_stat_wal_receiver), 'no WAL') else 'primary' end";
+    const states = await Promise.all(servers.map((host) => host.ask(question, "postgres")));
+    const shown = servers.map(({ name }, at) => `${name}: ${states[at] ?? "no answer"}`).join(", ");
+    const isWell = (host: Host, at: number): boolean =>
+      states[at] === "primary" || states[at] === "streaming" || (states[at] !== null && delayed.has(host));
+    if (!servers.every(isWell) || states.filter((state) => state === "primary").length !== 1) return shown;
+    await Bun.sleep(300);
+    return writers.hasWrittenSince(sinceMs) ? null : `no commit is acknowledged (${shown})`;
+  }
+}
+
+/** The servers are well: `status` has to say so, too. */
+function findDoubt({ isWritable, members, runningOperations, raft }: ClusterDocument): string | null {
+  const unwell = members.filter(
+    ({ kind, state }) => kind === "data" && !["running", "streaming", "delayed"].includes(state),
+  );
+  if (raft.leader === null) return "Raft has no leader";
+  if (!isWritable) return "commits are acknowledged, and status says that they are not";
+  if (unwell.length > 0) return unwell.map(({ name, state }) => `status calls ${name} ${state}`).join(", ");
+  return runningOperations.length > 0 ? "an operation does not end" : null;
+}

@@ -1,0 +1,234 @@
+/**
+ * A host with default ports and paths: a network, processes and mounts of its own, and two real file systems. A power cut loses
+ * what was not synced. Only in an enclosure, which takes all of it away.
+ */
+import { appendFileSync, mkdirSync, openSync, readFileSync, readlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { defined } from "../../src/base/assert.ts";
+import { postgresUser } from "../../src/demo/postgres-user.ts";
+import { type Part, processesOf, signalPart } from "../faults/host-processes.ts";
+import { WAIT_MS_MAX } from "../support/limits.ts";
+import type { NamespaceHost } from "../support/network-namespaces.ts";
+import { FreezableDisk } from "../support/small-disk.ts";
+import type { Run } from "../support/tested-binary.ts";
+import { UNIT_PRIORITY } from "../support/unit-priority.ts";
+import { untilTrue } from "../support/until.ts";
+
+/** Where each disk is mounted. */
+export const DISKS = { data: "/var/lib/postgresql", own: "/var/lib/guacamole" } as const;
+export type Disk = keyof typeof DISKS;
+export const DATA_DIRECTORY = `${DISKS.data}/data`;
+/** Every host has the same storage there. */
+export const SHARED = "/var/lib/backups";
+
+const SIZES: Readonly<Record<Disk, string>> = { data: "3G", own: "128M" };
+const AS_POSTGRES = ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups", "--"];
+/** As in the systemd unit. */
+const NOT_RESTARTED: readonly (number | null)[] = [65, 77];
+const RESTART_MS = 1_000;
+
+/** The first process of a host. `$0`: its directory; `$1`: the shared storage. */
+const INIT = `
+mount -n -t overlay -o "lowerdir=/etc,upperdir=$0/etc,workdir=$0/etc-work" overlay /etc
+mount -n --bind "$0/bin" /usr/local/bin
+mount -n --bind "$0/var-lib" /var/lib
+mount -n --bind "$1" ${SHARED}
+mount -n -t tmpfs -o mode=1777 shm /dev/shm
+mount -n -t tmpfs -o mode=755 run /run
+install -d -o postgres -g postgres /run/postgresql
+echo up
+while :; do sleep 3600 & wait $! || true; done
+`;
+
+export interface Site {
+  readonly directory: string;
+  readonly shared: string;
+  readonly binDirectory: string;
+}
+
+export class Host {
+  readonly name: string;
+  readonly link: NamespaceHost;
+  readonly directory: string;
+  /** Rises when it loses power: a command that ran there meanwhile has no result. */
+  cuts = 0;
+  readonly #site: Site;
+  readonly #mounted = new Set<Disk>();
+  #init: number | null = null;
+  #service: object | null = null;
+
+  constructor(name: string, link: NamespaceHost, site: Site) {
+    this.name = name;
+    this.link = link;
+    this.#site = site;
+    this.directory = join(site.directory, name);
+    const places = [DISKS.data, DISKS.own, SHARED].map((path) => path.replace("/var/lib", "var-lib"));
+    for (const each of ["etc/guacamole", "etc-work", "bin", ...places])
+      mkdirSync(join(this.directory, each), { recursive: true });
+    // As Debian leaves them: a disk that is late leaves a directory in which PostgreSQL's user can write.
+    runHere("chown", "postgres:", ...places.map((each) => join(this.directory, each)));
+    this.newDisk("data");
+    this.newDisk("own");
+  }
+
+  get isOn(): boolean {
+    return this.#init !== null;
+  }
+
+  /** A path of the running host, seen from here. */
+  path(path: string): string {
+    return `/proc/${this.#init}/root${path}`;
+  }
+
+  configure(text: string): void {
+    writeFileSync(join(this.directory, "etc/guacamole/guacamole.toml"), text);
+  }
+
+  /** As a package manager does it: processes that run keep the file that they were started from. */
+  install(binary: string): void {
+    runHere("ln", "-f", binary, join(this.directory, "bin/guacamole"));
+  }
+
+  /** While the host is off. */
+  newDisk(disk: Disk): void {
+    const { uid, gid } = postgresUser();
+    const image = this.#image(disk);
+    runHere("truncate", "--size=0", image);
+    runHere("truncate", `--size=${SIZES[disk]}`, image);
+    runHere("mkfs.ext4", "-qF", "-m0", `-Eroot_owner=${uid}:${gid},lazy_journal_init=1`, image);
+  }
+
+  async boot(late: readonly Disk[] = []): Promise<void> {
+    const own = ["--mount", "--pid", "--ipc", "--fork", "--kill-child", "--mount-proc"];
+    const { pid, stdout } = Bun.spawn(
+      [...this.link.enter, "unshare", ...own, "sh", "-euc", INIT, this.directory, this.#site.shared],
+      { stdin: "ignore", stdout: "pipe", stderr: "inherit" },
+    );
+    if ((await stdout.getReader().read()).done) throw new Error(`${this.name} does not boot`);
+    this.#init = Number(readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8"));
+    for (const disk of ["data", "own"] as const) if (!late.includes(disk)) this.mount(disk);
+  }
+
+  has(disk: Disk): boolean {
+    return this.#mounted.has(disk);
+  }
+
+  mount(disk: Disk): void {
+    if (this.#mounted.has(disk)) return;
+    runHere(...this.#enter, "mount", "-n", "-o", "loop,discard", this.#image(disk), DISKS[disk]);
+    this.#mounted.add(disk);
+  }
+
+  /** Until a power cut it is started again whenever it ends, as systemd does it. */
+  startGuacamole(): void {
+    if (this.#service !== null) return;
+    const service = {};
+    this.#service = service;
+    const path = join(this.directory, "guacamole.log");
+    const log = openSync(path, "a");
+    const start = (): void => {
+      if (this.#service !== service) return;
+      Bun.spawn([...this.#enter, ...UNIT_PRIORITY, ...AS_POSTGRES, "guacamole", "run"], {
+        env: this.#environment,
+        stdio: ["ignore", log, log],
+        onExit: (_, code) => {
+          if (this.#service !== service) return;
+          appendFileSync(path, `guacamole ended with ${code ?? "a signal"}\n`);
+          if (NOT_RESTARTED.includes(code)) this.#service = null;
+          else setTimeout(start, RESTART_MS);
+        },
+      });
+    };
+    start();
+  }
+
+  /** @returns how many processes got it. */
+  signal(part: Part, signal: NodeJS.Signals): number {
+    return signalPart(this.link, part, signal);
+  }
+
+  /** Until `signal("everything", "SIGCONT")`. */
+  freeze(): void {
+    // Those that lead into the host stop by themselves when their child does, and would do so once more afterwards.
+    const outside = readlinkSync("/proc/self/ns/pid");
+    for (const pid of processesOf(this.link, "everything")) {
+      try {
+        if (readlinkSync(`/proc/${pid}/ns/pid`) !== outside) process.kill(pid, "SIGSTOP");
+      } catch (error) {
+        const code = error instanceof Error && "code" in error ? error.code : null;
+        if (code !== "ENOENT" && code !== "ESRCH") throw error;
+      }
+    }
+  }
+
+  /** The part before the first `await` is the cut; the rest waits until the disks can be mounted again. */
+  async cutPower(): Promise<void> {
+    if (this.#init === null) return;
+    this.cuts += 1;
+    this.#service = null;
+    this.freeze();
+    for (const disk of this.#mounted) FreezableDisk.die(this.path(DISKS[disk]));
+    this.#mounted.clear();
+    process.kill(this.#init, "SIGKILL");
+    this.#init = null;
+    await untilTrue(`nothing runs on ${this.name}`, () => this.signal("everything", "SIGKILL") === 0);
+    for (const disk of ["data", "own"] as const)
+      await untilTrue(
+        `a disk of ${this.name} is free`,
+        () => runHere("losetup", "-j", this.#image(disk)) === "",
+      );
+  }
+
+  /** As PostgreSQL's user. One that does not end is killed. */
+  async run(command: readonly string[], input = "", limitMs = WAIT_MS_MAX): Promise<Run> {
+    if (this.#init === null) return { exitCode: -1, stdout: "", stderr: `${this.name} is off` };
+    const limit = ["timeout", "--signal=KILL", String(limitMs / 1000)];
+    const child = Bun.spawn([...this.#enter, ...AS_POSTGRES, ...limit, ...command], {
+      env: this.#environment,
+      stdio: [Buffer.from(input), "pipe", "pipe"],
+    });
+    const [stdout, stderr] = await Promise.all([child.stdout.text(), child.stderr.text()]);
+    return { exitCode: await child.exited, stdout, stderr };
+  }
+
+  /** @throws {Error} if it fails. */
+  async succeed(...command: readonly string[]): Promise<string> {
+    const { exitCode, stdout, stderr } = await this.run(command);
+    if (exitCode !== 0)
+      throw new Error(`${this.name}: ${command.join(" ")}: ${exitCode}: ${stdout}${stderr}`);
+    return stdout;
+  }
+
+  /** Each statement by itself, as the superuser. */
+  psql(statements: readonly string[], database = "ledger", limitMs = 30_000): Promise<Run> {
+    const options = ["-XAtq", "-vON_ERROR_STOP=1", "-h/run/postgresql", "-d", database];
+    return this.run(["psql", ...options, ...statements.flatMap((each) => ["-c", each])], "", limitMs);
+  }
+
+  /** Null: PostgreSQL does not answer it. */
+  async ask(query: string, database = "ledger"): Promise<string | null> {
+    const { exitCode, stdout } = await this.psql([query], database, 10_000);
+    return exitCode === 0 ? stdout.trim() : null;
+  }
+
+  get #enter(): readonly string[] {
+    const init = defined(this.#init, `${this.name} is on`);
+    return ["nsenter", `--target=${init}`, "--mount", "--net", "--ipc", "--pid", "--"];
+  }
+
+  get #environment(): Record<string, string> {
+    const PATH = `/usr/local/bin:${this.#site.binDirectory}:/usr/sbin:/usr/bin:/sbin:/bin`;
+    return { PATH, HOME: DISKS.data, LC_ALL: "C.UTF-8" };
+  }
+
+  #image(disk: Disk): string {
+    return join(this.directory, `${disk}.image`);
+  }
+}
+
+/** On the machine itself, to its end. @throws {Error} if it fails. */
+export function runHere(...command: readonly string[]): string {
+  const done = Bun.spawnSync([...command], { stdin: "ignore" });
+  if (!done.success) throw new Error(`${command.join(" ")}: ${done.stderr.toString().trim()}`);
+  return done.stdout.toString();
+}

@@ -1,0 +1,148 @@
+/**
+ * What happens to one cluster, drawn in advance and written as text:
+ *
+ *     cluster major=18 durability=quorum …
+ *     round
+ *       0.0 switchover to=standby
+ *       0.4 power-cut hosts=primary seconds=4
+ *
+ * The steps of a round begin so many seconds after it, in the middle of each other. Hosts are named by their roles at its beginning.
+ */
+import { defined } from "../../src/base/assert.ts";
+import { SeededRandom } from "../support/seeded-random.ts";
+import { SHAPES, type Shape } from "./shape.ts";
+import type { Action, Choices, Chosen } from "./subject.ts";
+
+export interface Step {
+  readonly afterSeconds: number;
+  readonly action: Action;
+  readonly chosen: Chosen<Choices>;
+}
+
+export type Round = readonly Step[];
+
+export interface Script {
+  readonly shape: Shape;
+  readonly rounds: readonly Round[];
+}
+
+/** What this machine and this binary can do of the shapes. */
+export type Possible = { readonly [Name in keyof Shape]?: readonly Shape[Name][] };
+
+/** Operators and troubles in one round. */
+const MIXTURES = [
+  [1, 0],
+  [1, 0],
+  [1, 1],
+  [1, 1],
+  [1, 1],
+  [1, 2],
+  [2, 0],
+  [2, 1],
+  [0, 1],
+  [0, 2],
+] as const;
+/** Most operations take a few seconds, and their beginnings are the most crowded. */
+const LATER_SECONDS = [0, 0.2, 0.4, 0.6, 0.8, 1, 1.3, 1.6, 2, 2.5, 3, 4, 6];
+
+/** The same seed gives the same script, as long as the actions are the same. */
+export function drawScript(
+  seed: number,
+  rounds: number,
+  actions: readonly Action[],
+  possible: Possible,
+): Script {
+  const random = new SeededRandom(seed);
+  const shape = choose(random, { ...SHAPES, ...possible });
+  // Each cluster does without some actions, so that the others meet each other more often.
+  const fitting = actions.filter((each) => each.fits?.(shape) !== false);
+  const used = fitting.filter(() => random.chance(65));
+  const upgrade = shape.origin === "upgraded" ? actions.find(({ name }) => name === "upgrade") : undefined;
+  return {
+    shape,
+    rounds: Array.from({ length: rounds }, (_, at) =>
+      drawRound(random, used, at === 0 ? upgrade : undefined),
+    ),
+  };
+}
+
+function drawRound(random: SeededRandom, actions: readonly Action[], given: Action | undefined): Round {
+  const [operators, troubles] = defined(random.pick(MIXTURES), "there are mixtures");
+  const draw = (...kinds: readonly Action["kind"][]): readonly Action[] => {
+    const lots = actions.flatMap((each) =>
+      kinds.includes(each.kind) ? Array(each.weight ?? 1).fill(each) : [],
+    );
+    return lots.length === 0 ? [] : [random.pick(lots)];
+  };
+  const first = given === undefined ? (operators > 0 ? draw("operator", "alone") : []) : [given];
+  // Two of one action would write into the same books.
+  const second = operators > 1 && first[0]?.kind === "operator" ? draw("operator") : [];
+  const drawn = [...first, ...second.filter((each) => each !== first[0])];
+  for (let count = 0; count < troubles; count += 1) drawn.push(...draw("trouble"));
+  return random.shuffle(drawn).map((action, at) => ({
+    afterSeconds: at === 0 ? 0 : (random.pick(LATER_SECONDS) ?? 0),
+    action,
+    chosen: choose(random, action.choices),
+  }));
+}
+
+function choose<C extends Choices>(random: SeededRandom, choices: C): Chosen<C> {
+  return Object.fromEntries(
+    Object.entries(choices).map(([name, words]) => [name, random.pick(words)]),
+  ) as Chosen<C>;
+}
+
+/** One line. */
+export function writeStep({ afterSeconds, action, chosen }: Step): string {
+  return [afterSeconds.toFixed(1), action.name, ...wordsOf(chosen)].join(" ");
+}
+
+/** As `readScript` reads it. */
+export function writeScript({ shape, rounds }: Script): string {
+  const lines = rounds.flatMap((round) => ["round", ...round.map((step) => `  ${writeStep(step)}`)]);
+  return `${[["cluster", ...wordsOf(shape)].join(" "), ...lines].join("\n")}\n`;
+}
+
+const wordsOf = (chosen: Chosen<Choices>): readonly string[] =>
+  Object.entries(chosen).map(([name, word]) => `${name}=${word}`);
+
+/** A choice that is left out is the first of its words. @throws {Error} with the line that cannot be read. */
+export function readScript(text: string, actions: readonly Action[]): Script {
+  let shape = readChoices([], SHAPES);
+  const rounds: Step[][] = [];
+  for (const line of text.split("\n")) {
+    const [first = "", ...rest] = line.replace(/#.*/, "").trim().split(/\s+/);
+    try {
+      if (first === "cluster") shape = readChoices(rest, SHAPES);
+      else if (first === "round") rounds.push([]);
+      else if (first !== "") {
+        const round = rounds.at(-1);
+        if (round === undefined) throw new Error("a line 'round' comes before the first step");
+        round.push(readStep(first, rest, actions));
+      }
+    } catch (error) {
+      throw new Error(`'${line.trim()}': ${error instanceof Error ? error.message : String(error)}`);
+    }
+  }
+  return { shape, rounds };
+}
+
+function readStep(seconds: string, [name, ...words]: readonly string[], actions: readonly Action[]): Step {
+  if (!/^\d+(\.\d+)?$/.test(seconds)) throw new Error("a step begins with its seconds");
+  const action = actions.find((each) => each.name === name);
+  if (action === undefined) throw new Error(`the actions are ${actions.map((each) => each.name).join(", ")}`);
+  return { afterSeconds: Number(seconds), action, chosen: readChoices(words, action.choices) };
+}
+
+function readChoices<C extends Choices>(words: readonly string[], choices: C): Chosen<C> {
+  const chosen = Object.fromEntries(Object.entries(choices).map(([name, [first]]) => [name, first]));
+  for (const word of words) {
+    const [name = "", value = ""] = word.split("=");
+    const possible = Object.hasOwn(choices, name) ? choices[name] : undefined;
+    if (possible === undefined)
+      throw new Error(`the choices are ${Object.keys(choices).join(", ") || "none"}`);
+    if (!possible.includes(value)) throw new Error(`${name} is one of ${[...new Set(possible)].join(", ")}`);
+    chosen[name] = value;
+  }
+  return chosen as Chosen<C>;
+}

@@ -1,0 +1,135 @@
+/** Members that stop, are rebuilt, come, go, and are replaced by a new machine. */
+import { joinAsPrinted, prepareHost } from "../founding.ts";
+import { DATA_DIRECTORY, type Host } from "../host.ts";
+import { insist } from "../operator.ts";
+import type { Scene } from "../scene.ts";
+import { action, type Subject } from "../subject.ts";
+
+const stop = action({
+  name: "stop-member",
+  kind: "operator",
+  weight: 2,
+  choices: { host: ["primary", "standby", "other"], by: ["member", "maintenance"], seconds: ["0", "5"] },
+  async run(scene, { host: role, by, seconds }) {
+    const host = scene.cast[role];
+    const [off, on] = by === "member" ? ["stop", "start"] : ["on", "off"];
+    const answer = await scene.operate([by, off, host.name]);
+    if (answer.outcome === "refused") return;
+    await Bun.sleep(Number(seconds) * 1000);
+    await scene.ifDone(answer, "a member that is stopped runs no PostgreSQL", async () =>
+      host.signal("postgres", "SIGCONT") === 0 ? null : "it runs",
+    );
+    await scene.troubles;
+    await insist(scene.world, [by, on, host.name], {
+      isNeedless: /is not (stopped|in maintenance|out of service)/,
+    });
+  },
+});
+
+const rebuild = action({
+  name: "reinit",
+  kind: "operator",
+  weight: 2,
+  choices: { host: ["standby", "other"] },
+  async run(scene, { host: role }) {
+    const host = scene.cast[role];
+    const mark = `${DATA_DIRECTORY}/former`;
+    if (scene.isCalm) await host.run(["touch", mark]);
+    const answer = await scene.operate(["member", "reinit", host.name]);
+    await scene.ifDone(answer, "a member that is rebuilt has new files, and answers", async () => {
+      if ((await host.run(["test", "-e", mark])).exitCode === 0) return "the old ones are there";
+      return (await host.ask("select 1")) === null ? "it does not answer" : null;
+    });
+    if (scene.isCalm) await host.run(["rm", "-f", mark]);
+  },
+});
+
+/** With the same command again after a failure, and a new one if that does not help: as the manual says. */
+async function letIn(scene: Scene, host: Host, invite: readonly string[]): Promise<void> {
+  const { world } = scene;
+  await prepareHost(world, host);
+  host.startGuacamole();
+  const { stdout } = await insist(world, invite);
+  let isIn = await joinAsPrinted(world, host, stdout);
+  await scene.troubles;
+  isIn ||= await joinAsPrinted(world, host, stdout);
+  await world.comesTrue("a new host joins", async () => {
+    if (isIn || (await world.said(host))?.raft.leader != null) return null;
+    const isListed = (await world.status()).members.some(({ name }) => name === host.name);
+    const again = await insist(world, isListed ? ["member", "replace", host.name] : ["member", "add"]);
+    return (await joinAsPrinted(world, host, again.stdout)) ? null : `${host.name} is not in`;
+  });
+  world.members.add(host);
+}
+
+async function scrap({ world }: Scene, host: Host): Promise<void> {
+  world.members.delete(host);
+  await host.cutPower();
+  host.newDisk("data");
+  host.newDisk("own");
+}
+
+const add = action({
+  name: "add-member",
+  kind: "alone",
+  choices: {},
+  async run(scene) {
+    const { world } = scene;
+    const spare = world.hosts.find((host) => host.name !== "outside" && !world.members.has(host));
+    if (spare !== undefined) await letIn(scene, spare, ["member", "add"]);
+  },
+});
+
+const remove = action({
+  name: "remove-member",
+  kind: "alone",
+  choices: { host: ["standby", "other", "leader"] },
+  async run(scene, { host: role }) {
+    const { world, cast } = scene;
+    const host = cast[role];
+    const isSpared =
+      world.members.size > 3 && world.promptServers.filter((each) => each !== host).length >= 2;
+    if (!isSpared || world.witnesses.has(host)) return;
+    const words = ["member", "remove", host.name];
+    const others = [...world.members].filter((each) => each !== host);
+    const { outcome } = await scene.operate(words, { on: others[0] as Host });
+    if (outcome === "refused") return;
+    await scene.troubles;
+    world.members.delete(host);
+    if (outcome === "open") {
+      const isNeedless = /no member|is primary|is the primary/;
+      if (
+        /primary/.test((await insist(world, words, { isNeedless })).told) &&
+        (await host.ask("select pg_is_in_recovery()")) === "f"
+      )
+        return void world.members.add(host);
+    }
+    world.delayed.delete(host);
+    await world.comesTrue("a removed member runs no PostgreSQL", async () =>
+      !scene.isCalm || host.signal("postgres", "SIGCONT") === 0 ? null : `${host.name} does`,
+    );
+    await scrap(scene, host);
+  },
+});
+
+const replace = action({
+  name: "replace-host",
+  kind: "alone",
+  choices: { host: ["standby", "other"] },
+  async run(scene, { host: role }) {
+    const { world, cast } = scene;
+    const host = cast[role];
+    // After the troubles, and once the others have healed: a second failure may leave its disk with the only copy.
+    await scene.troubles;
+    const sinceMs = Date.now();
+    await world.comesTrue("writes go on", async () =>
+      world.writers.hasWrittenSince(sinceMs) ? null : "none is acknowledged",
+    );
+    if (host === (await world.primary()) || world.delayed.has(host)) return;
+    await scrap(scene, host);
+    await letIn(scene, host, ["member", "replace", host.name]);
+  },
+});
+
+/** With empty books. */
+export const subject = (): Subject => ({ actions: [stop, rebuild, add, remove, replace] });

@@ -1,0 +1,183 @@
+/** The hosts of one cluster, its application, and the books of what is true of it. Nothing here is taken from guacamole's word. */
+import { chmodSync, copyFileSync, existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { basename, join } from "node:path";
+import type { ClusterDocument } from "../../src/api/cluster-documents.ts";
+import { defined } from "../../src/base/assert.ts";
+import { ApiClient } from "../../src/cli/client.ts";
+import { postgresUser } from "../../src/demo/postgres-user.ts";
+import { reachableBinDirectory } from "../../src/demo/reachable.ts";
+import { isEnclosed } from "../support/enclosure.ts";
+import { NamespaceNetwork } from "../support/network-namespaces.ts";
+import { postgresMajors } from "../support/postgres-majors.ts";
+import { releasedBinary } from "../support/released-binary.ts";
+import { LATEST_RELEASE } from "../support/releases.ts";
+import { freezeRefusal } from "../support/small-disk.ts";
+import { testedBinary } from "../support/tested-binary.ts";
+import { DISKS, Host, runHere } from "./host.ts";
+import type { Answer } from "./operator.ts";
+import type { Shape } from "./shape.ts";
+import { Finding } from "./subject.ts";
+import { Writers } from "./writers.ts";
+
+/** How long anything may take once nothing is in its way. Only what is stuck reaches it. */
+export const PATIENCE_MS = 180_000;
+const LOOK_MS = 300;
+const NAMES = ["m1", "m2", "m3", "m4", "m5", "outside"];
+
+/** A restore that may have replaced the data. */
+export interface SetBack {
+  readonly toMs: number;
+  readonly beganMs: number;
+  /** Null: the command did not say that it was done. */
+  readonly doneMs: number | null;
+}
+
+export class World {
+  readonly shape: Shape;
+  readonly directory: string;
+  readonly shared: string;
+  readonly binDirectory: string;
+  readonly network = new NamespaceNetwork(NAMES.length);
+  readonly hosts: readonly Host[];
+  readonly writers: Writers;
+  readonly say: (text: string) => void;
+  /** Hosts that belong to the cluster. */
+  readonly members = new Set<Host>();
+  readonly witnesses = new Set<Host>();
+  /** Standbys that were told to replay late, or may have been. */
+  readonly delayed = new Set<Host>();
+  /** Warnings of `status` that the operator has asked for. */
+  readonly expectedWarnings = new Set<string>();
+  /** Of the present round. The ledger's judge takes it back if the restore has not happened. */
+  setBack: SetBack | null = null;
+  /** Of the present round: the cluster is `async`, and its history says that a failover may have lost commits. */
+  isLossTold = false;
+  /** The program that members have, and new hosts get. */
+  binary: string;
+  /** Of every command in the present round. */
+  answers: Answer[] = [];
+  /** Once it is, nobody waits for anything any more. */
+  isOver = false;
+
+  constructor(shape: Shape, say: (text: string) => void) {
+    const installed = postgresMajors().find(({ major }) => String(major) === shape.major);
+    if (installed === undefined) throw new Error(`PostgreSQL ${shape.major} is not installed`);
+    this.shape = shape;
+    this.say = say;
+    this.directory = mkdtempSync(join(tmpdir(), "guacamole-soak-"));
+    chmodSync(this.directory, 0o755);
+    this.shared = join(this.directory, "shared");
+    for (const each of ["base", "wal"]) mkdirSync(join(this.shared, each), { recursive: true });
+    runHere("chown", "-R", "postgres:", this.shared);
+    this.binDirectory = reachableBinDirectory(postgresUser(), installed.binDirectory, this.directory);
+    this.hosts = this.network.hosts.map((link, at) => new Host(NAMES[at] ?? "", link, this));
+    const isFormer = shape.origin === "upgraded";
+    this.binary = this.stock(isFormer ? releasedBinary(LATEST_RELEASE) : testedBinary());
+    this.writers = new Writers(shape["two-phase"] === "yes");
+  }
+
+  /** A copy of a program that hosts can link to. */
+  stock(binary: string): string {
+    const copy = join(this.directory, basename(binary));
+    if (!existsSync(copy)) copyFileSync(binary, copy);
+    return copy;
+  }
+
+  host(name: string): Host {
+    return defined(
+      this.hosts.find((each) => each.name === name),
+      `there is a host ${name}`,
+    );
+  }
+
+  /** Members with PostgreSQL, by name. */
+  get servers(): readonly Host[] {
+    return this.hosts.filter((host) => this.members.has(host) && !this.witnesses.has(host));
+  }
+
+  /** Members with PostgreSQL that replay at once. */
+  get promptServers(): readonly Host[] {
+    return this.servers.filter((host) => !this.delayed.has(host));
+  }
+
+  /** The one member whose PostgreSQL says that it is not in recovery. */
+  primary(): Promise<Host> {
+    return this.until("one member is primary", async () => {
+      const answers = await Promise.all(
+        this.servers.map((host) => host.ask("select pg_is_in_recovery()", "postgres")),
+      );
+      const [only, second] = this.servers.filter((_, at) => answers[at] === "f");
+      return only !== undefined && second === undefined
+        ? { found: only }
+        : `in recovery: ${answers.join(", ")}`;
+    });
+  }
+
+  /** @returns what the primary prints, whoever that is by now. */
+  onPrimary(statements: readonly string[], database = "ledger"): Promise<string> {
+    return this.until("the primary answers", async () => {
+      const { exitCode, stdout, stderr } = await (await this.primary()).psql(statements, database);
+      return exitCode === 0 ? { found: stdout.trim() } : `${statements.join("; ")}: ${stderr}`;
+    });
+  }
+
+  /** What guacamole says on a host. Null: it does not answer. */
+  async said<T = ClusterDocument>(host: Host, path = "/v1/cluster"): Promise<T | null> {
+    if (!host.isOn) return null;
+    const api = new ApiClient({
+      token: null,
+      targets: [{ kind: "unix", path: host.path(`${DISKS.own}/api.sock`) }],
+    });
+    try {
+      return await api.get<T>(path, 3_000);
+    } catch (error) {
+      if (error instanceof Error && error.name === "CliError") return null;
+      throw error;
+    }
+  }
+
+  /** What the Raft leader says, or else any member. */
+  status(): Promise<ClusterDocument> {
+    return this.until("a member answers", async () => {
+      const all = (await Promise.all([...this.members].map((host) => this.said(host)))).filter(
+        (each) => each !== null,
+      );
+      const found = all.find(({ raft, freshness }) => raft.leader === freshness.answeredBy) ?? all[0];
+      return found === undefined ? "none does" : { found };
+    });
+  }
+
+  /**
+   * @param look gives what was waited for, or says what is there instead.
+   * @throws {Finding} if it never comes.
+   */
+  async until<T>(promise: string, look: () => Promise<{ readonly found: T } | string>): Promise<T> {
+    const endMs = performance.now() + PATIENCE_MS;
+    for (;;) {
+      const seen = await look();
+      if (typeof seen !== "string") return seen.found;
+      if (this.isOver || performance.now() > endMs) throw new Finding(promise, seen);
+      await Bun.sleep(LOOK_MS);
+    }
+  }
+
+  /** @param findFlaw says what is not so yet; null: all is. */
+  async comesTrue(promise: string, findFlaw: () => Promise<string | null>): Promise<void> {
+    await this.until(promise, async () => (await findFlaw()) ?? { found: null });
+  }
+
+  async remove(): Promise<void> {
+    this.isOver = true;
+    await Promise.all([this.writers.stop(), ...this.hosts.map((host) => host.cutPower())]);
+    this.network.remove();
+    rmSync(this.directory, { recursive: true });
+  }
+}
+
+/** Why there can be no such hosts here, in a few words; null if there can. */
+export function whyNoSoak(): string | null {
+  if (process.getuid?.() !== 0) return "only root makes networks and mounts disks";
+  if (!isEnclosed()) return "not run by make, or this machine allows no namespaces";
+  return NamespaceNetwork.refusal() ?? freezeRefusal();
+}
