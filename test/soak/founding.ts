@@ -104,7 +104,8 @@ export async function found(world: World): Promise<void> {
     await startApplication(world);
   }
   await insist(world, ["topology", "set", ...DURABILITIES[shape.durability]]);
-  if (shape.archive === "yes") await insist(world, ["backup", "create"]);
+  // Release 0.3.0 refuses it for a cluster with tablespaces.
+  if (shape.archive === "yes") await insist(world, ["backup", "create"], { isNeedless: /has tablespaces/ });
 }
 
 function settingsOf(shape: Shape): readonly (readonly [string, string])[] {

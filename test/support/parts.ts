@@ -58,6 +58,7 @@ const LIGHT_UNITS = units(
   "disk",
   "faults",
   "packaging",
+  "soak",
 );
 /** Without their exhaustive tests; the part `releases` runs them whole. */
 const HEAVY_UNITS: readonly TestRun[] = [
@@ -192,7 +193,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   "manual-moves": onHosts(MANUAL),
 
   // The random operator.
-  soak: [paths()],
+  soak: [paths("test/soak")],
 };
 
 /** What each name on the command line stands for; null: it is none of these, but a path. */

@@ -1,0 +1,52 @@
+/** What the soak draws, prints and reads, and which advice it follows. */
+import { describe, expect, test } from "bun:test";
+import { adviceIn } from "../../soak/healing.ts";
+import { drawScript, readScript, writeScript } from "../../soak/script.ts";
+import { loadSubjects } from "../../soak/subject.ts";
+
+const actions = (await loadSubjects()).flatMap((subject) => subject.actions);
+const scripts = Array.from({ length: 200 }, (_, seed) => drawScript(seed, 12, actions, {}));
+
+describe("a script", () => {
+  test("is the same for the same seed", () => {
+    expect(drawScript(7, 12, actions, {})).toEqual(scripts[7] as never);
+    expect(new Set(scripts.map(writeScript)).size).toBe(scripts.length);
+  });
+
+  test("is read as it was printed", () => {
+    for (const script of scripts) expect(readScript(writeScript(script), actions)).toEqual(script);
+  });
+
+  test("can have every action, but none that does not fit its cluster", () => {
+    const drawn = scripts.flatMap(({ shape, rounds }) =>
+      rounds.flat().map(({ action }) => ({ action, shape })),
+    );
+    expect(new Set(drawn.map(({ action }) => action.name)).size).toBe(actions.length);
+    expect(drawn.filter(({ action, shape }) => action.fits?.(shape) === false)).toEqual([]);
+  });
+
+  test("has no empty round", () => {
+    expect(scripts.flatMap(({ rounds }) => rounds).filter(({ length }) => length === 0)).toEqual([]);
+  });
+
+  test.each([
+    ["0 switchover", "a line 'round' comes before"],
+    ["round\nswitchover", "begins with its seconds"],
+    ["round\n0 switch", "the actions are"],
+    ["round\n0 switchover from=other", "the choices are to"],
+    ["cluster major=14", "major is one of 15, 16, 17, 18"],
+  ])("is refused with its line and the way out: %j", (text, words) => {
+    expect(() => readScript(text, actions)).toThrow(words);
+  });
+});
+
+test("advice is followed if it changes something, can be typed as it stands, and gives up no commit", () => {
+  expect(
+    adviceIn([
+      "'guacamole status' shows why. Then 'guacamole member reinit m2' clones it.",
+      "'guacamole member start NAME' starts it.",
+      "'guacamole restore adopt m1' makes it the cluster's, or 'guacamole failover --accept-loss'.",
+      null,
+    ]),
+  ).toEqual(["member reinit m2"]);
+});
