@@ -11,7 +11,7 @@ export const TABLESPACES = ["first", "second", "third"] as const;
 const DURABILITIES: Readonly<Record<Shape["durability"], readonly string[]>> = {
   quorum: ["--durability", "quorum"],
   degrade: ["--durability", "quorum", "--on-quorum-loss", "degrade"],
-  async: ["--durability", "async"],
+  async: ["--durability", "async", "--yes"],
 };
 
 /** The statement that makes one. */

@@ -11,6 +11,8 @@ const ADVICE_AFTER_MS = 25_000;
 const NOT_FOLLOWED =
   /\b(list|show|status|explain|events|diff|doctor|consensus|forks|recover|adopt|accept-loss|[A-Z]{2,})\b|…|^(upgrade|certificates)$/;
 
+const SQL_ADVICE = /(SELECT \w+\([^)]*\)) on (m\d)/g;
+
 /** The first command of each text that can be typed as it stands. */
 export function adviceIn(texts: readonly (string | null | undefined)[]): readonly string[] {
   return texts.flatMap((text) => {
@@ -84,6 +86,13 @@ export class Healing {
   }
 
   async #follow(texts: readonly (string | null | undefined)[]): Promise<boolean> {
+    for (const [advice, statement = "", name = ""] of texts.join("\n").matchAll(SQL_ADVICE)) {
+      if (this.#followed.has(advice)) continue;
+      this.#followed.add(advice);
+      const { stderr } = await this.#world.host(name).psql([statement]);
+      this.#world.say(`as status advises: ${advice} ${stderr}`);
+      return true;
+    }
     const words = adviceIn(texts).find((each) => !this.#followed.has(each));
     if (words === undefined) return false;
     this.#followed.add(words);

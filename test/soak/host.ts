@@ -2,7 +2,15 @@
  * A host with default ports and paths: a network, processes and mounts of its own, and two real file systems. A power cut loses
  * what was not synced. Only in an enclosure, which takes all of it away.
  */
-import { appendFileSync, mkdirSync, openSync, readFileSync, readlinkSync, writeFileSync } from "node:fs";
+import {
+  appendFileSync,
+  closeSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  readlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { defined } from "../../src/base/assert.ts";
 import { postgresUser } from "../../src/demo/postgres-user.ts";
@@ -100,11 +108,12 @@ export class Host {
 
   async boot(late: readonly Disk[] = []): Promise<void> {
     const own = ["--mount", "--pid", "--ipc", "--fork", "--kill-child", "--mount-proc"];
-    const { pid, stdout } = Bun.spawn(
+    const { pid, stdout, stderr } = Bun.spawn(
       [...this.link.enter, "unshare", ...own, "sh", "-euc", INIT, this.directory, this.#site.shared],
-      { stdin: "ignore", stdout: "pipe", stderr: "inherit" },
+      { stdin: "ignore", stdout: "pipe", stderr: "pipe" },
     );
-    if ((await stdout.getReader().read()).done) throw new Error(`${this.name} does not boot`);
+    if ((await stdout.getReader().read()).done)
+      throw new Error(`${this.name} does not boot: ${await stderr.text()}`);
     this.#init = Number(readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8"));
     for (const disk of ["data", "own"] as const) if (!late.includes(disk)) this.mount(disk);
   }
@@ -125,9 +134,9 @@ export class Host {
     const service = {};
     this.#service = service;
     const path = join(this.directory, "guacamole.log");
-    const log = openSync(path, "a");
     const start = (): void => {
       if (this.#service !== service) return;
+      const log = openSync(path, "a");
       Bun.spawn([...this.#enter, ...UNIT_PRIORITY, ...AS_POSTGRES, "guacamole", "run"], {
         env: this.#environment,
         stdio: ["ignore", log, log],
@@ -138,6 +147,7 @@ export class Host {
           else setTimeout(start, RESTART_MS);
         },
       });
+      closeSync(log);
     };
     start();
   }

@@ -9,6 +9,7 @@ export type Outcome = "done" | "refused" | "open";
 
 export interface Answer {
   readonly outcome: Outcome;
+  readonly exitCode: number;
   readonly stdout: string;
   /** The command and all that it printed. */
   readonly told: string;
@@ -27,6 +28,7 @@ const OUTCOMES: Readonly<Record<number, Outcome>> = {
   5: "open",
   6: "open",
 };
+const WRONG_LINE = 2;
 const SHOWN_MAX = 400;
 
 let commandsRun = 0;
@@ -51,8 +53,8 @@ export async function guacamole(
     const hasHung = performance.now() - beganMs >= WAIT_MS_MAX;
     throw new Finding(hasHung ? "a command ends" : "exit codes are those of the manual", told);
   }
-  world.answers.push({ outcome, stdout, told });
-  return { outcome, stdout, told };
+  world.answers.push({ outcome, exitCode, stdout, told });
+  return { outcome, exitCode, stdout, told };
 }
 
 /** Again and again, until it is done or refused with words that `isNeedless` matches. */
@@ -64,6 +66,7 @@ export function insist(
   return world.until(`'${words.slice(0, 2).join(" ")}' succeeds once nothing is in its way`, async () => {
     const answer = await guacamole(world, words, where);
     if (answer.outcome === "done" || where.isNeedless?.test(answer.told) === true) return { found: answer };
+    if (answer.exitCode === WRONG_LINE) throw new Error(answer.told);
     await Bun.sleep(2_000);
     return answer.told;
   });

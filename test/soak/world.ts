@@ -22,7 +22,8 @@ import { Writers } from "./writers.ts";
 
 /** How long anything may take once nothing is in its way. Only what is stuck reaches it. */
 export const PATIENCE_MS = 180_000;
-const LOOK_MS = 300;
+const LOOK_MS = 700;
+const TELL_MS = 20_000;
 const NAMES = ["m1", "m2", "m3", "m4", "m5", "outside"];
 
 /** A restore that may have replaced the data. */
@@ -154,10 +155,15 @@ export class World {
    */
   async until<T>(promise: string, look: () => Promise<{ readonly found: T } | string>): Promise<T> {
     const endMs = performance.now() + PATIENCE_MS;
+    let tellMs = performance.now() + TELL_MS;
     for (;;) {
       const seen = await look();
       if (typeof seen !== "string") return seen.found;
       if (this.isOver || performance.now() > endMs) throw new Finding(promise, seen);
+      if (performance.now() > tellMs) {
+        this.say(`waiting until ${promise}: ${seen}`);
+        tellMs = performance.now() + TELL_MS;
+      }
       await Bun.sleep(LOOK_MS);
     }
   }

@@ -20,7 +20,7 @@ export interface Entry {
   readonly answeredMs: number;
 }
 
-const WRITE_PAUSE_MS = 40;
+const WRITE_PAUSE_MS = 60;
 const LOOK_PAUSE_MS = 200;
 const ANSWER_MS_MAX = 8_000;
 /** The second table is updated in place, so that pages change that a standby already has. */

@@ -59,7 +59,7 @@ export const subject = (): Subject => {
           findDisobedient(world, wanted),
         );
       const guest = await world.until("a declared role comes into force", async () => {
-        const said = await world.said<RolesDocument>(await world.primary(), "/v1/roles");
+        const said = await world.said<RolesDocument>(await world.primary(), "/v1/access/roles");
         if (said === null) return "no answer";
         const found = said.roles.find(({ name }) => name === "guest");
         return found === undefined || found.state === "in-force"

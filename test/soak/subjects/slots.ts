@@ -75,7 +75,7 @@ export const subject = (): Subject => {
     fits: ({ logical }) => logical === "yes",
     choices: {},
     async run({ world, cast, isCalm }) {
-      if (declared.logical || !isCalm) return;
+      if (declared.logical || !isCalm || (await world.onPrimary([exists(NAMES.logical)])) !== "0") return;
       await world.onPrimary([CREATE_OWN]);
       await Bun.sleep(8_000);
       const { stderr } = await cast.primary.psql([`select pg_drop_replication_slot('${NAMES.logical}')`]);
@@ -89,13 +89,12 @@ export const subject = (): Subject => {
     async judge(world) {
       const wanted = declared.physical ? "1" : "0";
       await world.comesTrue("every member has the declared physical slots, and no removed one", async () => {
+        // Its user keeps up: a standby makes the slot only when it has all the WAL that the user needs.
+        const advance = `select pg_replication_slot_advance('${NAMES.physical}', pg_current_wal_lsn())`;
+        if (declared.physical) await (await world.primary()).ask(advance);
         const counts = await Promise.all(world.promptServers.map((host) => host.ask(exists(NAMES.physical))));
         return counts.every((count) => count === wanted) ? null : `${counts.join(", ")} instead of ${wanted}`;
       });
-      if (declared.physical)
-        await (await world.primary()).ask(
-          `select pg_replication_slot_advance('${NAMES.physical}', pg_current_wal_lsn())`,
-        );
       if (!declared.logical) return;
       consumer ??= new Consumer((world.writers.entries.at(-1)?.id ?? 0) + 1);
       if (await consumer.read(world)) return;
