@@ -55,7 +55,7 @@ const restore = action({
     const beganMs = Date.now();
     const begin = ["restore", "begin", "--to", new Date(toMs).toISOString()];
     let answer = await scene.operate(how === "at-once" ? begin : [...begin, "--only-recover"]);
-    const member = /restore adopt (m\d)/.exec(answer.told)?.[1];
+    const member = /(m\d) has recovered/.exec(answer.told)?.[1];
     const isAdopted = how === "in-two-steps" && answer.outcome === "done" && member !== undefined;
     if (isAdopted) answer = await scene.operate(["restore", "adopt", member]);
     if ((how === "at-once" || isAdopted) && answer.outcome !== "refused")

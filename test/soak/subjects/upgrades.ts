@@ -36,6 +36,8 @@ export const subject = (): Subject => {
       if (!isFromRelease && !existsSync(another)) await writeAnotherBuild(another);
       const tested = world.stock(testedBinary());
       world.binary = isFromRelease || world.binary === another ? tested : another;
+      // The other build is this one with a patched name, and tells that name from the same one that it is sent.
+      if (world.binary === another) world.expectedWarnings.add("releases-differ");
       const others = [...world.members].filter((host) => host !== cast.primary);
       const before = await startTimes(world);
       for (const host of first === "primary" ? [cast.primary, ...others] : [...others, cast.primary])
