@@ -1,5 +1,6 @@
 import { Elysia } from "elysia";
 import type { BackupReport } from "../cluster/backup.ts";
+import { delayOf } from "../cluster/delays.ts";
 import type { Member } from "../cluster/member.ts";
 import {
   BackupRequestSchema,
@@ -8,7 +9,7 @@ import {
   BegunBackupSchema,
 } from "./backup-documents.ts";
 import { namedMember } from "./cluster-routes.ts";
-import { type ClusterSnapshot, readSnapshot, statusOf } from "./cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, readSnapshot, statusOf } from "./cluster-snapshot.ts";
 import { describeRestorable } from "./describe-restorable.ts";
 import { HostOperation } from "./host-operations.ts";
 import { toInstant } from "./instant.ts";
@@ -107,12 +108,21 @@ async function checkpointTablespaces(ports: ApiPorts, member: Member): Promise<v
   }
 }
 
-/** A standby, so that the primary has nothing to do with it; where none runs, the primary. */
-function sourceOf(snapshot: ClusterSnapshot): Member {
-  const { state } = snapshot;
-  const running = (kind: string) =>
-    state.members.findLast(({ id }) => statusOf(snapshot, id)?.postgres.kind === kind);
-  const source = running("standby") ?? running("primary");
+/** A standby that keeps up, so that the primary has nothing to do with it. The copy of any other is as old as its replay. */
+export function sourceOf(snapshot: ClusterSnapshot): Member {
+  const { spec, members, reign } = snapshot.state;
+  const heard = members.flatMap((member) => {
+    const postgres = isUnreachable(snapshot, member.id) ? undefined : statusOf(snapshot, member.id)?.postgres;
+    return postgres === undefined ? [] : [{ member, postgres }];
+  });
+  const standbys = heard.flatMap(({ member, postgres }) =>
+    postgres.kind === "standby" && delayOf(spec, member.name) === null ? [{ member, postgres }] : [],
+  );
+  const source = (
+    standbys.findLast(({ postgres }) => postgres.walReceiver?.status === "streaming") ??
+    heard.find(({ member, postgres }) => member.id === reign?.primaryId && postgres.kind === "primary") ??
+    standbys.at(-1)
+  )?.member;
   if (source !== undefined) return source;
   throw new ApiProblem({
     status: 409,

@@ -88,12 +88,12 @@ function whyUnchecked(snapshot: ClusterSnapshot, listed: readonly string[] | und
   const seeing = checks.filter(({ newestBackupAtMs }) => newestBackupAtMs !== null);
   if (seeing.length > 0 && seeing.every(({ isUnable }) => isUnable))
     return `the archive cannot be checked on ${seeing.map(({ name }) => name).join(", ")}; the member's log says why`;
-  if (seeing.length === 0 && checks.some(({ lacksTablespace }) => lacksTablespace))
-    return "a tablespace was created after the last backup, and a restore stops there. Make a new backup";
-  const counts = checks.map(({ backupCount }) => backupCount ?? 0);
-  if (seeing.length === 0 && Math.max(0, ...counts) >= (listed?.length ?? 1))
-    return "no backup is of the cluster's present history";
-  return "the backups and their WAL are not checked yet";
+  // A member that has not seen the newest backup yet knows nothing against it.
+  const current = checks.filter(({ backupCount }) => (backupCount ?? 0) >= (listed?.length ?? 1));
+  if (seeing.length > 0 || current.length === 0) return "the backups and their WAL are not checked yet";
+  return current.some(({ lacksTablespace }) => lacksTablespace)
+    ? "a tablespace was created after the last backup, and a restore stops there. Make a new backup"
+    : "no backup is of the cluster's present history";
 }
 
 /** Null: all that the archive has taken was returned. */

@@ -200,6 +200,13 @@ test("a backup that is gone counts no more", async () => {
   expect((await world.after(20)).restorable).toEqual(range(5, 7));
 });
 
+test("a new backup is not asked for once more while members have not seen it", async () => {
+  const world = await checkedWorld();
+  world.backups = [{ ...backupIn(2), lacksTablespace: true }];
+  expect((await world.after(20)).restorableNote).toContain("Make a new backup");
+  expect(describeRestorable(world.snapshot, ["b2", "b5"]).restorableNote).toContain("not checked yet");
+});
+
 test("another member, and one that has restarted, go on from the record", async () => {
   const world = await checkedWorld();
   world.fetched.length = 0;
