@@ -80,6 +80,11 @@ class Episode {
 
   async playRound(round: Round): Promise<void> {
     const world = this.#world;
+    for (const { action } of round) {
+      if (action.prepare === undefined) continue;
+      await action.prepare(world);
+      await this.healing.untilWhole();
+    }
     const [primary, { raft, generation }] = await Promise.all([world.primary(), world.status()]);
     const scene = new Scene(world, round, primary, raft.leader === null ? primary : world.host(raft.leader));
     world.say(

@@ -1,12 +1,10 @@
 /** From empty hosts to a cluster of the drawn shape that is written to. */
 import { DATA_DIRECTORY, DISKS, type Host, SHARED } from "./host.ts";
-import { guacamole, insist } from "./operator.ts";
+import { addMember, prepareHost, TABLESPACES } from "./joining.ts";
+import { insist } from "./operator.ts";
 import type { Shape } from "./shape.ts";
 import type { World } from "./world.ts";
 import { LOGIN, tables } from "./writers.ts";
-
-/** Every host has these directories, for tablespaces of the same names. */
-export const TABLESPACES = ["first", "second", "third"] as const;
 
 const DURABILITIES: Readonly<Record<Shape["durability"], readonly string[]>> = {
   quorum: ["--durability", "quorum"],
@@ -17,37 +15,6 @@ const DURABILITIES: Readonly<Record<Shape["durability"], readonly string[]>> = {
 /** The statement that makes one. */
 export const createTablespace = (name: string): string =>
   `create tablespace ${name} location '${DISKS.data}/${name}'`;
-
-/** A host that is off gets its file and the program, and boots. guacamole does not run yet. */
-export async function prepareHost(world: World, host: Host): Promise<void> {
-  const { address } = host.link;
-  host.configure(`name = "${host.name}"
-[api]
-advertise = "${address}:8008"
-[peer]
-advertise = "${address}:8009"
-[postgres]
-bin-dir = ${JSON.stringify(world.binDirectory)}
-data-dir = "${DATA_DIRECTORY}"
-backup-dir = "${SHARED}/base"
-advertise = "${address}:5432"
-[tags]
-witness = ${world.witnesses.has(host)}
-`);
-  host.install(world.binary);
-  await host.boot();
-  await host.succeed("mkdir", "-p", ...TABLESPACES.map((name) => `${DISKS.data}/${name}`));
-}
-
-/** Runs the command that `member add` or `member replace` has printed. @returns whether it succeeded. */
-export async function joinAsPrinted(world: World, host: Host, printed: string): Promise<boolean> {
-  const [, token, address] = /GUACAMOLE_JOIN_TOKEN=(\S+) guacamole join (\S+)/.exec(printed) ?? [];
-  if (token === undefined || address === undefined) throw new Error(`no command to join is in: ${printed}`);
-  await world.comesTrue("guacamole starts on an empty host", async () =>
-    (await world.said(host, "/liveness")) === null && host.isOn ? `${host.name} does not answer` : null,
-  );
-  return (await guacamole(world, ["join", address, "--token", token], { on: host })).outcome === "done";
-}
 
 /** A PostgreSQL without guacamole, which every host may reach. */
 export async function startPlainServer(host: Host, settings: readonly string[]): Promise<void> {
@@ -74,9 +41,8 @@ export async function startPlainServer(host: Host, settings: readonly string[]):
 export async function found(world: World): Promise<void> {
   const { shape } = world;
   const first = world.host("m1");
-  const hosts = world.hosts.slice(0, shape.members === "four" ? 4 : 3);
   if (shape.members === "two-and-witness") world.witnesses.add(world.host("m3"));
-  for (const host of hosts) await prepareHost(world, host);
+  await prepareHost(world, first);
   const settings = settingsOf(shape);
   if (shape.origin === "adopted") {
     world.members.add(first);
@@ -86,21 +52,17 @@ export async function found(world: World): Promise<void> {
     );
     await startApplication(world);
   }
-  for (const host of hosts) host.startGuacamole();
+  first.startGuacamole();
   world.members.add(first);
   await insist(world, ["form", "--name", "soak"], { on: first });
-  for (const host of hosts.slice(1)) {
-    const { stdout } = await insist(world, ["member", "add"], { on: first });
-    await world.comesTrue("a host joins", async () =>
-      (await joinAsPrinted(world, host, stdout)) ? null : host.name,
-    );
-    world.members.add(host);
-  }
+  while (world.members.size < (shape.members === "four" ? 4 : 3)) await addMember(world);
   if (shape.origin === "adopted") await insist(world, ["adopt", first.name, "--yes"]);
   else {
     await insist(world, ["init"]);
-    if (settings.length > 0)
-      await insist(world, ["config", "set", ...settings.map((each) => each.join("=")), "--restart"]);
+    if (settings.length > 0) {
+      await insist(world, ["config", "set", ...settings.map((each) => each.join("="))]);
+      await insist(world, ["restart", "--allow-stall"]);
+    }
     await startApplication(world);
   }
   await insist(world, ["topology", "set", ...DURABILITIES[shape.durability]]);

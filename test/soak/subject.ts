@@ -17,6 +17,8 @@ export interface Action<C extends Choices = Choices> {
   /** How often it is drawn, beside the others of its kind; 1 unless it says. */
   readonly weight?: number;
   fits?(shape: Shape): boolean;
+  /** Before its round begins: what takes long, and is not the point. */
+  prepare?(world: World): Promise<void>;
   run(scene: Scene, chosen: Chosen<C>): Promise<void>;
 }
 

@@ -1,5 +1,6 @@
 /** What applications and their owners do in SQL. Any of it may fail in a round with troubles; all members must agree afterwards. */
-import { createTablespace, TABLESPACES } from "../founding.ts";
+import { createTablespace } from "../founding.ts";
+import { TABLESPACES } from "../joining.ts";
 import { action, type Subject } from "../subject.ts";
 
 const load = action({

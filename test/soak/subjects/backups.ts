@@ -33,12 +33,14 @@ const backup = action({
   },
 });
 
-/** A moment that `status` calls restorable. Null: it names none. */
-async function offered(world: World, place: number): Promise<number | null> {
-  const restorable = (await world.status()).archive?.restorable;
-  if (restorable == null) return null;
-  const [fromMs, untilMs] = [Date.parse(restorable.from), Date.parse(restorable.until)];
-  return untilMs - fromMs < 3_000 ? null : Math.round(fromMs + 1_000 + (untilMs - fromMs - 2_000) * place);
+/** The range that `status` calls restorable, without its edges; or why there is none. */
+async function offered(world: World): Promise<{ readonly found: readonly [number, number] } | string> {
+  const { archive } = await world.status();
+  const [fromMs, untilMs] = [archive?.restorable?.from, archive?.restorable?.until].map((each) =>
+    Date.parse(each ?? ""),
+  );
+  const isThere = fromMs !== undefined && untilMs !== undefined && untilMs - fromMs > 3_000;
+  return isThere ? { found: [fromMs + 1_000, untilMs - 1_000] } : `${archive?.restorableNote}`;
 }
 
 const restore = action({
@@ -47,11 +49,21 @@ const restore = action({
   weight: 5,
   fits: ({ archive }) => archive === "yes",
   choices: { to: ["early", "middle", "late"], how: ["at-once", "at-once", "in-two-steps", "rehearsal"] },
+  async prepare(world) {
+    const offer = await offered(world);
+    if (typeof offer !== "string") return;
+    if (!offer.includes("not checked yet")) {
+      const { outcome } = await insist(world, ["backup", "create"], { isNeedless: /has tablespaces/ });
+      if (outcome !== "done") return;
+    }
+    await world.until("status offers a range after a backup", () => offered(world));
+  },
   async run(scene, { to, how }) {
     const { world } = scene;
-    const toMs = await offered(world, PLACES[to]);
-    if (toMs === null)
-      return world.say(`status offers no moment: ${(await world.status()).archive?.restorableNote}`);
+    const offer = await offered(world);
+    if (typeof offer === "string") return world.say(offer);
+    const [fromMs, untilMs] = offer.found;
+    const toMs = Math.round(fromMs + (untilMs - fromMs) * PLACES[to]);
     const beganMs = Date.now();
     const begin = ["restore", "begin", "--to", new Date(toMs).toISOString()];
     let answer = await scene.operate(how === "at-once" ? begin : [...begin, "--only-recover"]);

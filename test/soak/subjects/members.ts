@@ -1,6 +1,7 @@
 /** Members that stop, are rebuilt, come, go, and are replaced by a new machine. */
-import { joinAsPrinted, prepareHost } from "../founding.ts";
+
 import { DATA_DIRECTORY, type Host } from "../host.ts";
+import { addMember, letIn } from "../joining.ts";
 import { insist } from "../operator.ts";
 import type { Scene } from "../scene.ts";
 import { action, type Subject } from "../subject.ts";
@@ -44,24 +45,6 @@ const rebuild = action({
   },
 });
 
-/** With the same command again after a failure, and a new one if that does not help: as the manual says. */
-async function letIn(scene: Scene, host: Host, invite: readonly string[]): Promise<void> {
-  const { world } = scene;
-  await prepareHost(world, host);
-  host.startGuacamole();
-  const { stdout } = await insist(world, invite);
-  let isIn = await joinAsPrinted(world, host, stdout);
-  await scene.troubles;
-  isIn ||= await joinAsPrinted(world, host, stdout);
-  await world.comesTrue("a new host joins", async () => {
-    if (isIn || (await world.said(host))?.raft.leader != null) return null;
-    const isListed = (await world.status()).members.some(({ name }) => name === host.name);
-    const again = await insist(world, isListed ? ["member", "replace", host.name] : ["member", "add"]);
-    return (await joinAsPrinted(world, host, again.stdout)) ? null : `${host.name} is not in`;
-  });
-  world.members.add(host);
-}
-
 async function scrap({ world }: Scene, host: Host): Promise<void> {
   world.members.delete(host);
   await host.cutPower();
@@ -73,17 +56,16 @@ const add = action({
   name: "add-member",
   kind: "alone",
   choices: {},
-  async run(scene) {
-    const { world } = scene;
-    const spare = world.hosts.find((host) => host.name !== "outside" && !world.members.has(host));
-    if (spare !== undefined) await letIn(scene, spare, ["member", "add"]);
-  },
+  run: ({ world, troubles }) => addMember(world, troubles),
 });
 
 const remove = action({
   name: "remove-member",
   kind: "alone",
   choices: { host: ["standby", "other", "leader"] },
+  async prepare(world) {
+    if (world.members.size < 4) await addMember(world);
+  },
   async run(scene, { host: role }) {
     const { world, cast } = scene;
     const host = cast[role];
@@ -127,7 +109,7 @@ const replace = action({
     );
     if (host === (await world.primary()) || world.delayed.has(host)) return;
     await scrap(scene, host);
-    await letIn(scene, host, ["member", "replace", host.name]);
+    await letIn(world, host, ["member", "replace", host.name]);
   },
 });
 

@@ -15,7 +15,7 @@ const cut = action({
   async run({ world, cast }, { host, from, packets, seconds }) {
     const { network } = world;
     const one = cast[host].link;
-    const others = (from === "all" ? [...world.members] : [cast[from]])
+    const others = (from === "all" || cast[from] === cast[host] ? [...world.members] : [cast[from]])
       .map(({ link }) => link)
       .filter((link) => link !== one);
     for (const other of others) {

@@ -35,12 +35,14 @@ const restart = action({
   name: "restart",
   kind: "operator",
   weight: 2,
-  choices: { which: ["all", "primary", "standby"] },
-  async run(scene, { which }) {
+  choices: { which: ["all", "primary", "standby"], stall: ["refused", "allowed"] },
+  async run(scene, { which, stall }) {
     const hosts = which === "all" ? scene.world.promptServers : [scene.cast[which]];
     const before = await Promise.all(hosts.map(startedAt));
     const answer = await scene.operate(
-      which === "all" ? ["restart"] : ["member", "restart", scene.cast[which].name],
+      which === "all"
+        ? ["restart", ...(stall === "allowed" ? ["--allow-stall"] : [])]
+        : ["member", "restart", scene.cast[which].name],
     );
     await scene.ifDone(answer, "a restart that is done has restarted PostgreSQL", async () => {
       const after = await Promise.all(hosts.map(startedAt));

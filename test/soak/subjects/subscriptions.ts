@@ -1,6 +1,7 @@
 /** The cluster subscribes to a server outside, which is written to all the time. Every row arrives, also after a new copy. */
-import { prepareHost, startPlainServer } from "../founding.ts";
+import { startPlainServer } from "../founding.ts";
 import type { Host } from "../host.ts";
+import { prepareHost } from "../joining.ts";
 import { insist } from "../operator.ts";
 import { action, type Subject } from "../subject.ts";
 import type { World } from "../world.ts";
@@ -37,22 +38,17 @@ async function drop(world: World): Promise<void> {
   });
 }
 
-async function prepare(world: World): Promise<readonly string[]> {
-  const { link } = await publisher(world);
+async function emptyInbox(world: World): Promise<void> {
+  await publisher(world);
   if ((await world.onPrimary(["select count(*) from pg_database where datname = 'inbox'"])) === "0")
     await insist(world, ["database", "set", "inbox"]);
   await world.onPrimary([TABLE, "truncate news"], "inbox");
-  const source = [
-    "--from",
-    `${link.address}:5432/postgres`,
-    "--user",
-    "reader",
-    "--tls",
-    "disable",
-    "--stdin",
-  ];
-  return ["subscription", "set", ...NAMES, ...source, "--publication", "news"];
 }
+
+const setWords = (world: World): readonly string[] => [
+  ...["subscription", "set", ...NAMES, "--from", `${world.host("outside").link.address}:5432/postgres`],
+  ...["--user", "reader", "--tls", "disable", "--stdin", "--publication", "news"],
+];
 
 /** With empty books. */
 export const subject = (): Subject => {
@@ -63,10 +59,13 @@ export const subject = (): Subject => {
     kind: "alone",
     weight: 3,
     choices: { "if-there": ["keep", "keep", "drop"] },
+    async prepare(world) {
+      if (!isSet) await emptyInbox(world);
+    },
     async run(scene, chosen) {
       const { world } = scene;
       if (isSet && chosen["if-there"] === "keep") return;
-      const words = isSet ? ["subscription", "drop", ...NAMES] : await prepare(world);
+      const words = isSet ? ["subscription", "drop", ...NAMES] : setWords(world);
       const { outcome } = await scene.operate(words, { input: PASSWORD });
       if (outcome === "refused") return;
       await scene.troubles;
@@ -81,7 +80,8 @@ export const subject = (): Subject => {
       const isAnew = world.host("outside").isOn && (world.setBack !== null || (isSet && world.isLossTold));
       if (isAnew) {
         await drop(world);
-        if (isSet) await insist(world, await prepare(world), { input: PASSWORD });
+        await emptyInbox(world);
+        if (isSet) await insist(world, setWords(world), { input: PASSWORD });
       }
       if (!isSet) return;
       const outside = world.host("outside");

@@ -1,4 +1,5 @@
 /** Who follows whom, and how late. */
+import { addMember } from "../joining.ts";
 import { insist } from "../operator.ts";
 import { action, Finding, type Subject } from "../subject.ts";
 
@@ -40,6 +41,9 @@ export const subject = (): Subject => {
     weight: 2,
     fits: ({ archive }) => archive === "yes",
     choices: {},
+    async prepare(world) {
+      if (world.delayed.size === 0 && world.servers.length < 3) await addMember(world);
+    },
     /** Makes a standby late, or ends that. */
     async run(scene) {
       const { world, cast } = scene;

@@ -1,0 +1,66 @@
+/** An empty host becomes a member. */
+import { DATA_DIRECTORY, DISKS, type Host, SHARED } from "./host.ts";
+import { guacamole, insist } from "./operator.ts";
+import type { World } from "./world.ts";
+
+/** Every host has these directories, for tablespaces of the same names. */
+export const TABLESPACES = ["first", "second", "third"] as const;
+
+/** A host that is off gets its file and the program, and boots. guacamole does not run yet. */
+export async function prepareHost(world: World, host: Host): Promise<void> {
+  const { address } = host.link;
+  host.configure(`name = "${host.name}"
+[api]
+advertise = "${address}:8008"
+[peer]
+advertise = "${address}:8009"
+[postgres]
+bin-dir = ${JSON.stringify(world.binDirectory)}
+data-dir = "${DATA_DIRECTORY}"
+backup-dir = "${SHARED}/base"
+advertise = "${address}:5432"
+[tags]
+witness = ${world.witnesses.has(host)}
+`);
+  host.install(world.binary);
+  await host.boot();
+  await host.succeed("mkdir", "-p", ...TABLESPACES.map((name) => `${DISKS.data}/${name}`));
+}
+
+/** Runs the command that `member add` or `member replace` has printed. @returns whether it succeeded. */
+async function joinAsPrinted(world: World, host: Host, printed: string): Promise<boolean> {
+  const [, token, address] = /GUACAMOLE_JOIN_TOKEN=(\S+) guacamole join (\S+)/.exec(printed) ?? [];
+  if (token === undefined || address === undefined) throw new Error(`no command to join is in: ${printed}`);
+  await world.comesTrue("guacamole starts on an empty host", async () =>
+    (await world.said(host, "/liveness")) === null && host.isOn ? `${host.name} does not answer` : null,
+  );
+  return (await guacamole(world, ["join", address, "--token", token], { on: host })).outcome === "done";
+}
+
+/** With the same command again after a failure, and a new one if that does not help: as the manual says. */
+export async function letIn(
+  world: World,
+  host: Host,
+  invite: readonly string[],
+  troubles?: Promise<unknown>,
+): Promise<void> {
+  await prepareHost(world, host);
+  host.startGuacamole();
+  const { stdout } = await insist(world, invite);
+  let isIn = await joinAsPrinted(world, host, stdout);
+  await troubles;
+  isIn ||= await joinAsPrinted(world, host, stdout);
+  await world.comesTrue("a new host joins", async () => {
+    if (isIn || (await world.said(host))?.raft.leader != null) return null;
+    const isListed = (await world.status()).members.some(({ name }) => name === host.name);
+    const again = await insist(world, isListed ? ["member", "replace", host.name] : ["member", "add"]);
+    return (await joinAsPrinted(world, host, again.stdout)) ? null : `${host.name} is not in`;
+  });
+  world.members.add(host);
+}
+
+/** If a host is left. */
+export async function addMember(world: World, troubles?: Promise<unknown>): Promise<void> {
+  const spare = world.hosts.find((host) => host.name !== "outside" && !world.members.has(host));
+  if (spare !== undefined) await letIn(world, spare, ["member", "add"], troubles);
+}
