@@ -14,6 +14,8 @@ export interface LogicalView {
   readonly held: readonly SubscriptionPlace[];
   /** The logical slots that are declared in any database. */
   readonly declaredSlots: ReadonlySet<string>;
+  /** Those of them that a restore has lost. */
+  readonly restoredSlots: readonly string[];
 }
 
 /** @param inside the database. */
@@ -21,7 +23,7 @@ export function planLogical(
   inside: string,
   { publications = {}, subscriptions = {}, logicalSlots = {} }: DatabaseSpec,
   observed: ObservedLogical,
-  { major, held, declaredSlots }: LogicalView,
+  { major, held, declaredSlots, restoredSlots }: LogicalView,
 ): LogicalPlan {
   const view = { inside, observed, major, declaredSlots };
   const plans = [
@@ -32,7 +34,9 @@ export function planLogical(
         spec,
       ),
     ),
-    ...Object.entries(logicalSlots).map(([slot, spec]) => planDeclaredSlot({ ...view, slot }, spec)),
+    ...Object.entries(logicalSlots).map(([slot, spec]) =>
+      planDeclaredSlot({ ...view, slot, isRestored: restoredSlots.includes(slot) }, spec),
+    ),
   ];
   return { steps: plans.flatMap(({ steps }) => steps), unmet: plans.flatMap(({ unmet }) => unmet) };
 }
