@@ -7,7 +7,7 @@ import { whyOutside } from "../cluster/outside-cohort.ts";
 import { keepsAllOut } from "../cluster/refusal.ts";
 import type { ClusterState, Reign } from "../cluster/state.ts";
 import { memberName } from "../cluster/state.ts";
-import { isReigning, isWritable, streamingOf } from "../cluster/writable.ts";
+import { cohortInForce, isReigning, isWritable, streamingOf } from "../cluster/writable.ts";
 import { firstStep } from "./first-step.ts";
 import type { ApiPorts } from "./ports.ts";
 import { ApiProblem, notReadyProblem } from "./problem.ts";
@@ -142,8 +142,9 @@ export function writability(snapshot: ClusterSnapshot): {
   if (!isReigning(reign, status)) return no(`${name} has given up its role as primary`);
   if (stopsWrites(status.obstacles?.wraparound))
     return no(`PostgreSQL on ${name} assigns no more transaction IDs, to prevent a wraparound`);
-  const streaming = streamingOf(state, reign.cohort, postgres).length;
-  const { k } = reign.cohort;
+  const cohort = cohortInForce(state, reign, postgres);
+  const streaming = streamingOf(state, cohort, postgres).length;
+  const { k } = cohort;
   if (!isWritable(state, reign.primaryId, postgres)) {
     return no(
       streaming < k

@@ -11,7 +11,7 @@ export function desiredSynchronousStandbyNames(state: ClusterState): string {
 }
 
 /** The setting's text for a cohort. */
-export function cohortNames(state: ClusterState, cohort: Cohort): string {
+export function cohortNames(state: NamedMembers, cohort: Cohort): string {
   return renderSynchronousStandbyNames(
     cohort.k,
     cohort.standbyIds.map((id) => standbyNameOf(state, id)),
@@ -53,10 +53,24 @@ export function isWritable(state: ReigningState, memberId: MemberId, postgres: P
 function hasQuorum(state: ReigningState, primary: PrimaryStatus): boolean {
   const { reign } = state;
   if (reign === null) return false;
-  const rules = reign.pendingCohort === null ? [reign.cohort] : [reign.cohort, reign.pendingCohort];
   const beganAt = beginningOf(reign, primary);
   const standbys = primary.standbys.filter(({ flushedLsn }) => flushedLsn !== null && flushedLsn > beganAt);
-  return rules.some((rule) => streamingOf(state, rule, { standbys }).length >= rule.k);
+  const isMet = (rule: Cohort) => streamingOf(state, rule, { standbys }).length >= rule.k;
+  return (
+    isMet(cohortInForce(state, reign, primary)) ||
+    (reign.pendingCohort !== null && isMet(reign.pendingCohort))
+  );
+}
+
+/** The cohort that commits wait for: a pending one from the moment in which the primary has its setting, and not only once it is settled. */
+export function cohortInForce(
+  state: NamedMembers,
+  { cohort, pendingCohort }: Reign,
+  { synchronous }: PrimaryStatus,
+): Cohort {
+  return pendingCohort !== null && synchronous.names === cohortNames(state, pendingCohort)
+    ? pendingCohort
+    : cohort;
 }
 
 /** Where the WAL of a reign begins: where its primary's history left the timeline before. */

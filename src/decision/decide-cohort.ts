@@ -263,7 +263,10 @@ function retreat(
   const { spec } = view.state;
   const change = (cohort: Cohort, reason: Reason) =>
     propose({ kind: "change-cohort", epoch: reign.epoch, cohort }, reason);
-  const streams = (id: MemberId) => connectionOf(view, primary, id)?.state === "streaming";
+  // As with a settled cohort, stalled commits wait for nobody if k may be reduced. After a failover standbys get their time to connect.
+  const isUrgent = reign.pendingCohort !== null && isStalled(view, primary);
+  const streams = (id: MemberId) =>
+    connectionOf(view, primary, id)?.state === "streaming" && !(isUrgent && isStuck(view, primary, id));
   if (standbyIds.filter(streams).length >= k) return null;
   const others = stayingOthers(view, reign);
   const isPossible = standbyIds.filter((id) => others.includes(id)).length >= k;
@@ -275,7 +278,7 @@ function retreat(
   if (added.length > 0) return change({ standbyIds: [...standbyIds, ...added].sort(), k }, "cohort-growing");
   if (others.length < k) return change({ standbyIds, k: k - 1 }, "cohort-releasing");
   // A standby that runs and is heard is only reconnecting.
-  const mayStream = standbyIds.filter((id) => streams(id) || heardStandby(view, id) !== null);
+  const mayStream = standbyIds.filter((id) => streams(id) || (!isUrgent && heardStandby(view, id) !== null));
   if (mayStream.length >= k) return null;
   if (isLeased(spec)) return change(LEASED_COHORT, "cohort-leasing");
   return mayDegrade(spec) || k > synchronousStandbysOf(spec)
