@@ -1,9 +1,9 @@
 /** `guacamole database grant`: privileges on present and future objects. */
 import { Option } from "@commander-js/extra-typings";
 import type { DatabaseDocument, DatabaseRequest } from "../api/database-documents.ts";
+import type { SchemaPrivilege } from "../cluster/declared.ts";
 import {
   EVERY_OBJECT,
-  type Grants,
   MADE_KINDS,
   type MadeKind,
   OBJECT_KINDS,
@@ -22,9 +22,9 @@ export function grantCommand(
   render: (database: DatabaseDocument) => string,
 ) {
   return clientCommand("grant")
-    .summary("set a role's privileges on tables, columns, sequences, functions and types")
+    .summary("set a role's privileges on a schema, or its tables, columns, sequences, functions and types")
     .description(
-      "Gives a role exactly these privileges, and revokes its others on the same objects. Without --named, the objects are all of the schema, also those that are created later (within a minute; with --made-by at once).",
+      "Gives a role exactly these privileges, and revokes its others on the same objects. Without --named, the objects are all of the schema, also those that are created later (within a minute; with --made-by at once). To reach them, the role needs usage of the schema, too.",
     )
     .argument("<database>", "name of the database")
     .argument("<privileges>", "privileges: select,insert, or 'none'")
@@ -33,7 +33,7 @@ export function grantCommand(
         "--on <kind>",
         "kind of object (views count as tables, procedures as functions, domains as types)",
       )
-        .choices(OBJECT_KINDS)
+        .choices([...OBJECT_KINDS, "schema"] as const)
         .makeOptionMandatory(),
     )
     .requiredOption("--to <role>", "the role; public means everybody")
@@ -47,7 +47,7 @@ export function grantCommand(
     .option("--no-wait", "return once the change is committed")
     .addHelpText(
       "after",
-      "\nExamples:\n  guacamole database grant sales select,insert --on tables --in shop --to app\n  guacamole database grant sales select --on tables --in shop --named orders lines --to reports\n  guacamole database grant sales select --on tables --in shop --made-by owner --to reports\n  guacamole database grant sales none --on functions --made-by owner --to public\n  guacamole database grant sales select --on columns --in shop --named 'people(name)' --to support\n\ntables: select insert update delete truncate references trigger maintain (from PostgreSQL 17 on)\ncolumns: select insert update references (in addition to the privileges on the table)\nsequences: usage select update    functions: execute    types: usage",
+      "\nExamples:\n  guacamole database grant sales usage --on schema --in shop --to app\n  guacamole database grant sales select,insert --on tables --in shop --to app\n  guacamole database grant sales select --on tables --in shop --named orders lines --to reports\n  guacamole database grant sales select --on tables --in shop --made-by owner --to reports\n  guacamole database grant sales none --on functions --made-by owner --to public\n  guacamole database grant sales select --on columns --in shop --named 'people(name)' --to support\n\ntables: select insert update delete truncate references trigger maintain (from PostgreSQL 17 on)\ncolumns: select insert update references (in addition to the privileges on the table)\nsequences: usage select update    functions: execute    types: usage    schema: usage create",
     )
     .action(async (name, privileges, options) => {
       const body = requestOf(privileges, options);
@@ -63,7 +63,7 @@ export function grantCommand(
 }
 
 interface GrantOptions {
-  readonly on: ObjectKind;
+  readonly on: ObjectKind | "schema";
   readonly to: string;
   readonly in?: string | undefined;
   readonly named?: readonly string[] | undefined;
@@ -85,17 +85,22 @@ function requestOf(privileges: string, { on, to, in: schema, named, madeBy }: Gr
     return schema === undefined ? { defaultPrivileges } : { schemas: { [schema]: { defaultPrivileges } } };
   }
   if (schema === undefined) throw new CliError(EXIT.usage, "--in is needed: the schema");
+  if (on === "schema") {
+    if (named !== undefined) throw new CliError(EXIT.usage, "--named is for objects: --in names the schema");
+    return { schemas: { [schema]: { privileges: { [to]: names as SchemaPrivilege[] } } } };
+  }
   const objects = Object.fromEntries((named ?? [EVERY_OBJECT]).map((each) => [each, grants]));
   return { schemas: { [schema]: { [on]: objects } } };
 }
 
-function isMade(kind: ObjectKind): kind is MadeKind {
+function isMade(kind: string): kind is MadeKind {
   return (MADE_KINDS as readonly string[]).includes(kind);
 }
 
 /** The privileges, one phrase for each kind of object. */
 export function grantPhrases({ schemas = {}, defaultPrivileges = {} }: DatabaseRequest): readonly string[] {
   const inSchemas = Object.entries(schemas).flatMap(([schema, wish]) => [
+    ...phrases(`schema ${schema}`, wish?.privileges ?? {}),
     ...OBJECT_KINDS.flatMap((kind) =>
       Object.entries(wish?.[kind] ?? {}).flatMap(([name, grants]) =>
         phrases(`${kind} ${schema}.${name}`, grants),
@@ -115,7 +120,7 @@ function defaultPhrases(
   );
 }
 
-function phrases(what: string, grants: Grants): readonly string[] {
+function phrases(what: string, grants: Readonly<Record<string, readonly string[]>>): readonly string[] {
   return Object.entries(grants).map(
     ([role, each]) => `${what}: ${role} ${each.length === 0 ? "nothing" : each.join(" ")}`,
   );

@@ -79,10 +79,13 @@ test("guacamole database grant: privileges on existing objects by name, and on f
   await grant("none", ...tables, "--to", "app", "--named", "secrets", "keys");
   await grant("execute", "--on", "functions", "--in", "s", "--named", "total(integer)", "--to", "app");
   await grant("select", ...tables, "--made-by", "owner", "--to", "app");
+  const schema = ["--on", "schema", "--in", "s", "--to", "app"];
+  await grant("usage", ...schema);
   const last = await grant("none", "--on", "functions", "--made-by", "owner", "--to", "public");
   expect(wishOf("shop")).toMatchObject({
     schemas: {
       s: {
+        privileges: { app: ["usage"] },
         tables: { "*": { app: ["select", "insert"] }, secrets: { app: [] }, keys: { app: [] } },
         functions: { "total(integer)": { app: ["execute"] } },
         defaultPrivileges: { owner: { tables: { app: ["select"] } } },
@@ -92,6 +95,10 @@ test("guacamole database grant: privileges on existing objects by name, and on f
   });
   expect(last.out).toContain("tables s.*: app select insert, tables s.secrets: app nothing");
   expect(last.out).toContain("functions that owner makes: public nothing");
+  expect(last.out).toContain("schema s: app usage");
+  expect((await grant("usage", ...schema, "--named", "a")).code).toBe(2);
+  expect((await grant("usage", ...schema, "--made-by", "b")).code).toBe(2);
+  expect((await grant("select", ...schema)).code).toBe(3);
   expect((await grant("select", "--on", "tables", "--to", "app")).code).toBe(2);
   expect((await grant("select", ...tables, "--to", "app", "--named", "a", "--made-by", "b")).code).toBe(2);
   expect((await grant("execute", ...tables, "--to", "app")).code).toBe(3);
