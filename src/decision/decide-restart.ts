@@ -494,13 +494,23 @@ function isComplete(view: ClusterView, reign: Reign, restart: PlannedRestart): b
   });
 }
 
+/** Those whose server is another one than at the request. */
+function whoWasRestarted(view: ClusterView, { targets }: PlannedRestart): string {
+  const names = targets
+    .filter(
+      ({ memberId, instance }) => (view.observations.get(memberId)?.status.instance ?? instance) !== instance,
+    )
+    .map(({ memberId }) => memberName(view.state, memberId));
+  return `PostgreSQL has been restarted on ${names.join(", ") || "no member"}`;
+}
+
 /** Nobody is left to restart. That is a success only if no value waits any more. */
 function conclude(view: ClusterView, reign: Reign, restart: PlannedRestart): ClusterDecision {
   const waiting = restart.targets.flatMap(({ memberId }) => {
     const names = view.observations.get(memberId)?.status.pendingRestart ?? [];
     return names.length === 0 ? [] : [`${memberName(view.state, memberId)} (${names.join(", ")})`];
   });
-  if (waiting.length === 0) return end(restart, "succeeded", "every member has been restarted");
+  if (waiting.length === 0) return end(restart, "succeeded", whoWasRestarted(view, restart));
   const why =
     whyNotAtNextStart(view.observations.get(reign.primaryId)?.status) ??
     "A server keeps a higher value while the primary has one, or while slots, subscriptions or prepared transactions need it";

@@ -130,7 +130,9 @@ describe("a planned restart", () => {
     expect(say({})).toBe("m2 standby");
     expect(say({ servers: { m2: NEW } })).toBe("m3 standby");
     expect(say({ servers: { m2: NEW, m3: NEW } })).toMatch(/^switchover m[23]$/);
-    expect(say({ servers: { m1: NEW, m2: NEW, m3: NEW } })).toStartWith("succeeded: every member");
+    expect(say({ servers: { m1: NEW, m2: NEW, m3: NEW } })).toBe(
+      "succeeded: PostgreSQL has been restarted on m1, m2, m3",
+    );
   });
 
   test("takes the most likely successor last", () => {
@@ -145,8 +147,8 @@ describe("a planned restart", () => {
   test("includes only the named members, and with pending-only only those with a pending restart", () => {
     const targets = [{ memberId: id("m3"), instance: "old-m3", restarts: 0 }];
     expect(say({ restart: { targets } })).toBe("m3 standby");
-    expect(say({ restart: { targets }, servers: { m3: NEW } })).toStartWith("succeeded");
-    expect(say({ restart: { isPendingOnly: true } })).toStartWith("succeeded");
+    expect(say({ restart: { targets }, servers: { m3: NEW } })).toMatch(/^succeeded: .* on m3$/);
+    expect(say({ restart: { isPendingOnly: true } })).toMatch(/^succeeded: .* on no member$/);
     const waits: Server = { pending: ["shared_buffers"] };
     expect(say({ restart: { isPendingOnly: true }, servers: { m3: waits } })).toBe("m3 standby");
   });
