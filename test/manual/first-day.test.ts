@@ -21,7 +21,11 @@ describeManual(import.meta.path, {}, (part) => {
   });
 
   part("the application logs in to its database on the primary, with TLS", async (story) => {
-    await page.session("init", story.hosts, { answers: { "Password:": PASSWORD, "Again:": PASSWORD } });
+    await page.session("init", story.hosts, {
+      answers: { "Password:": PASSWORD, "Again:": PASSWORD },
+      // A member may be applying a change just then.
+      varying: [/ {2}(?:serving|streaming|configuring)$/],
+    });
     await page.session("connect", story.hosts, {
       answers: {
         "Password for user app:": PASSWORD,
@@ -42,7 +46,9 @@ describeManual(import.meta.path, {}, (part) => {
   });
 
   part("m1 is primary again", async (story) => {
-    await page.session("switchover", story.hosts, { varying: [/m[23] takes over/] });
+    await page.session("switchover", story.hosts, { only: "switchover" });
+    await story.untilWhole();
+    await page.session("switchover", story.hosts, { only: "explain", varying: [/m[23] takes over/] });
     expect(await story.sql(story.host("m1"), "DELETE FROM seen RETURNING ssl", "orders")).toBe("t");
   });
 });

@@ -7,7 +7,6 @@ import { ClusterStory, LOGIN } from "./cluster-story.ts";
 import type { DebianImage } from "./debian-base.ts";
 import { type DebianHost, DebianHosts } from "./debian-hosts.ts";
 import type { DebianPackage } from "./debian-packages.ts";
-import { blocksIn, documentAt } from "./documents.ts";
 import { Haproxy } from "./haproxy.ts";
 
 const LOG_LINES_SHOWN = 40;
@@ -37,18 +36,6 @@ export class DebianCluster extends ClusterStory {
   get haproxy(): Haproxy {
     if (this.#haproxy === null) throw new Error("HAProxy does not run yet");
     return this.#haproxy;
-  }
-
-  /** The file that the manual has for all hosts, on each. */
-  configure(): void {
-    const [text = ""] = blocksIn(documentAt("docs/install.md"), "toml").filter((block) =>
-      block.includes('init = "auto"'),
-    );
-    const addresses = this.hosts.map(({ address }) => `"${address}"`).join(", ");
-    const configuration = text
-      .replace(/^members = .*$/m, `members = [${addresses}]`)
-      .replace(/^secret = .*$/m, 'secret = "only-for-these-three-hosts"');
-    for (const host of this.hosts) host.write(CONFIGURATION, configuration, 0o640);
   }
 
   /** For a cluster that is formed by commands. All else is the default. */

@@ -150,7 +150,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   operations: lives(
     ...["load-balancer", "spec", "said-and-done", "planned-restarts", "parameters", "new-addresses"],
     ...["membership", "automatic-initialization", "side-by-side", "stale-reads", "hooks"],
-    ...["patroni-scenarios", "virtual-address", "stopped-members"],
+    ...["patroni-scenarios", "stopped-members"],
   ),
   recovery: lives(
     ...["archive", "restore-ledger", "restores", "tablespace-restore", "restored-by-hand", "pgbackrest"],
@@ -181,10 +181,10 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     [{ path: FAULTS, only: allBut(ONE_OF_EACH_KIND) }, ...paths("test/faults/break-glass.test.ts")],
     e2e("remedies", "sick-servers", "host-changes", "cut-off", "full-disks", "trouble"),
   ],
-  packages: onHosts(PACKAGES, "containers", "debian-hosts", "debian-takeover"),
+  packages: [[...onHosts(PACKAGES, "containers", "debian-takeover"), ...onHosts(MANUAL, "install")].flat()],
 
   // The manual: from the installation to daily work.
-  "manual-basics": onHosts(MANUAL, "first-day"),
+  "manual-basics": onHosts(MANUAL, "daily-work", "readme", "connect", "first-day"),
 
   // The manual: backups, replication and security.
   "manual-recipes": onHosts(MANUAL),

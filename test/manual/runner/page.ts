@@ -126,12 +126,17 @@ export class Page {
     return filled([block.text], fill).join("");
   }
 
-  /** A command between backquotes in the prose or a table: this one, or else the only one that begins so. @returns what it prints. */
-  inline(beginning: string, host: DebianHost, how: Running = {}): Promise<string> {
+  /** What stands between backquotes in the prose or a table: this, or else the only text that begins so. */
+  code(beginning: string, { fill }: Filling = {}): string {
     const all = inlineCodeOf(documentAt(this.#path));
     const found = new Set(all.includes(beginning) ? [beginning] : all.filter((x) => x.startsWith(beginning)));
     if (found.size !== 1) throw new Error(`${this.#path}: ${found.size} commands begin with: ${beginning}`);
-    return succeed(host, filled([...found], how.fill).join(""), how);
+    return filled([...found], fill).join("");
+  }
+
+  /** Runs a command that `code` finds. @returns what it prints. */
+  inline(beginning: string, host: DebianHost, how: Running = {}): Promise<string> {
+    return succeed(host, this.code(beginning, how), how);
   }
 
   #block(name: string, text = documentAt(this.#path).text): Block {

@@ -1,15 +1,17 @@
 /**
- * Three Debian hosts with systemd, an application on a fourth, and HAProxy before them as docs/connect.md has it: the package is installed,
- * upgraded and removed, and hosts reboot. Nothing else is done there than the manual says.
+ * docs/install.md with the package, on three bare hosts, with an application that writes through HAProxy: the package is installed,
+ * upgraded and removed, and hosts reboot. `readme.test.ts` has the program alone.
  */
 import { expect } from "bun:test";
-import { describeStory } from "../support/cluster-story.ts";
-import { DebianCluster } from "../support/debian-cluster.ts";
-import { type DebianHost, DebianHosts } from "../support/debian-hosts.ts";
+import { basename } from "node:path";
+import type { DebianCluster } from "../support/debian-cluster.ts";
+import type { DebianHost } from "../support/debian-hosts.ts";
 import { type DebianPackage, makePackages } from "../support/debian-packages.ts";
-import { whyNoHaproxy } from "../support/haproxy.ts";
 import { HeldSession, HeldSessions, holdReader, WRITING } from "../support/held-session.ts";
+import { describeManual, tokenIn } from "./runner/manual-hosts.ts";
+import { Page, succeed } from "./runner/page.ts";
 
+const page = new Page("docs/install.md");
 let packages: { readonly before: DebianPackage; readonly present: DebianPackage };
 
 function held(story: DebianCluster, sessions: readonly HeldSession[]): HeldSessions {
@@ -81,41 +83,59 @@ async function goDown(story: DebianCluster, how: (host: DebianHost) => Promise<v
   }
 }
 
-describeStory(
-  "three Debian hosts",
-  () => new DebianCluster(),
-  (part) => {
-    part(
-      "run a cluster after 'apt install' and with one file on each, and no other command",
-      async (story) => {
-        packages = await makePackages(story.directory);
-        story.configure();
-        await Promise.all(story.hosts.map((host) => host.boot()));
-        await Promise.all(story.hosts.map((host) => story.install(host, packages.before)));
-        await story.seen("three members", ({ members }) => members.length === 3);
-        const { name } = await story.untilWhole();
-        expect(name).toBe("orders");
-        await story.startWriting();
-      },
-    );
-
-    part("keep PostgreSQL and every session while the package is upgraded on each", async (story) => {
-      const before = await story.now();
-      const postmasters = await Promise.all(story.hosts.map((host) => story.postmaster(host)));
-      await keepSessions(story, async (sessions) => {
-        for (const host of story.hosts) {
-          await story.install(host, packages.present);
-          await story.untilOfRelease(host, packages.present);
-          await sessions.goOn(`the upgrade of ${host.name}`);
-          await story.untilWhole();
-        }
+describeManual(import.meta.path, { image: "bare" }, (part) => {
+  part(
+    "hosts run a cluster after 'apt install' and with one file on each, and no other command",
+    async (story) => {
+      packages = await makePackages(story.directory);
+      await story.boot();
+      const secret = await succeed(story.host("m1"), "openssl rand -hex 32");
+      await page.write("forms-by-itself", story.hosts, {
+        fill: { "the output of: openssl rand -hex 32": secret.trim() },
       });
-      expect(await Promise.all(story.hosts.map((host) => story.postmaster(host)))).toEqual(postmasters);
-      expect((await story.now()).reign?.epoch).toBe(before.reign?.epoch ?? 0);
-      await story.expectNothingLost();
-    });
+      const install = (host: DebianHost) =>
+        page.inline("apt install ./", host, {
+          fill: { "guacamole_VERSION_amd64.deb": basename(host.receive(packages.before.file)) },
+          answers: { "[Y/n]": "" },
+        });
+      await Promise.all(story.hosts.map(install));
+      await story.seen("three members", ({ members }) => members.length === 3);
+      const { name } = await story.untilWhole();
+      expect(name).toBe("orders");
+      await story.startWriting();
+    },
+  );
 
-    part("keep every session while systemd restarts guacamole, killed or frozen, on each", async (story) => {
+  part("a token that is made on one host opens the API of another", async (story) => {
+    const token = tokenIn(await page.run("token", story.host("m2")));
+    const ask = (header: string) =>
+      succeed(
+        story.host("m2"),
+        `curl -so /dev/null -w '%{http_code}' --cacert ca.crt ${header} https://10.0.0.3:8008/v1/tokens`,
+      );
+    await succeed(story.host("m2"), "guacamole certificates ca > ca.crt");
+    expect([await ask(""), await ask(`-H 'Authorization: Bearer ${token}'`)]).toEqual(["401", "200"]);
+  });
+
+  part("they keep PostgreSQL and every session while the package is upgraded on each", async (story) => {
+    const before = await story.now();
+    const postmasters = await Promise.all(story.hosts.map((host) => story.postmaster(host)));
+    await keepSessions(story, async (sessions) => {
+      for (const host of story.hosts) {
+        await story.install(host, packages.present);
+        await story.untilOfRelease(host, packages.present);
+        await sessions.goOn(`the upgrade of ${host.name}`);
+        await story.untilWhole();
+      }
+    });
+    expect(await Promise.all(story.hosts.map((host) => story.postmaster(host)))).toEqual(postmasters);
+    expect((await story.now()).reign?.epoch).toBe(before.reign?.epoch ?? 0);
+    await story.expectNothingLost();
+  });
+
+  part(
+    "they keep every session while systemd restarts guacamole, killed or frozen, on each",
+    async (story) => {
       const before = await story.now();
       await keepSessions(story, async (sessions) => {
         for (const host of story.hosts) {
@@ -133,21 +153,24 @@ describeStory(
       });
       expect((await story.now()).reign?.epoch).toBe(before.reign?.epoch ?? 0);
       await story.expectNothingLost();
-    });
+    },
+  );
 
-    part("hand over before the primary's host reboots", async (story) => {
-      await goDown(story, (host) => host.reboot());
-    });
+  part("they hand over before the primary's host reboots", async (story) => {
+    await goDown(story, (host) => host.reboot());
+  });
 
-    part("hand over before the primary's host is switched off", async (story) => {
-      await goDown(story, async (host) => {
-        await host.powerOff();
-        await story.untilWritesGoOn();
-        await host.boot();
-      });
+  part("they hand over before the primary's host is switched off", async (story) => {
+    await goDown(story, async (host) => {
+      await host.powerOff();
+      await story.untilWritesGoOn();
+      await host.boot();
     });
+  });
 
-    part("keep PostgreSQL when the package is removed, and look after it when it is back", async (story) => {
+  part(
+    "they keep PostgreSQL when the package is removed, and look after it when it is back",
+    async (story) => {
       const [host] = await story.standbys();
       if (host === undefined) throw new Error("there are standbys");
       const postmaster = await story.postmaster(host);
@@ -159,7 +182,6 @@ describeStory(
       await story.untilWhole();
       expect(await story.postmaster(host)).toBe(postmaster);
       await story.expectNothingLost();
-    });
-  },
-  DebianHosts.refusal() ?? whyNoHaproxy,
-);
+    },
+  );
+});
