@@ -2,8 +2,10 @@ import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typin
 import type { PausesDocument, TopologyChange, TopologyDocument } from "../api/policy-documents.ts";
 import { renderBytes } from "../base/byte-size.ts";
 import { formatDuration, parseDuration } from "../base/duration.ts";
+import type { ApiClient } from "./client.ts";
 import { clientCommand, openClient, printResult } from "./client-command.ts";
 import { CliError, EXIT } from "./exit-code.ts";
+import { pause } from "./follow-operation.ts";
 import type { CliPorts } from "./ports.ts";
 import { renderTags } from "./render-members.ts";
 import { renderTable, withoutControls } from "./render-table.ts";
@@ -141,8 +143,43 @@ function setCommand(ports: CliPorts) {
       const changed = await client.patch<TopologyDocument>("/v1/topology", change, {
         idempotencyKey: ports.newId(),
       });
-      printResult(ports, options.output, changed, renderTopology);
+      const isSafer = copiesOf(changed) > copiesOf(present);
+      const shown = isSafer ? await untilCommitsWait(ports, client, changed) : changed;
+      printResult(ports, options.output, shown, renderTopology);
     });
+}
+
+const IN_FORCE_MS_MAX = 20_000;
+const POLL_MS = 250;
+
+function copiesOf({ durability }: TopologyDocument): number {
+  return durability.mode === "async" ? 0 : durability.synchronousStandbys;
+}
+
+/**
+ * Until commits wait for as many standbys as are wanted and stream. Before that a failover may lose them, and the primary may still hold a lease.
+ *
+ * @throws {CliError} `unknown` if they do not in time.
+ */
+async function untilCommitsWait(
+  ports: CliPorts,
+  client: ApiClient,
+  changed: TopologyDocument,
+): Promise<TopologyDocument> {
+  const untilMs = ports.clock.nowMs() + IN_FORCE_MS_MAX;
+  for (let seen = changed; ; seen = await client.get<TopologyDocument>("/v1/topology")) {
+    const { primary, cohort, members } = seen;
+    const able = members.filter(
+      ({ follows, isNoSync, delay }) => follows === primary && !isNoSync && delay === null,
+    );
+    if (cohort === null || cohort.k >= Math.min(copiesOf(seen), able.length)) return seen;
+    if (ports.clock.nowMs() >= untilMs || !(await pause(ports, POLL_MS)))
+      throw new CliError(
+        EXIT.unknown,
+        `The change is committed, but commits still wait for ${cohort.k} of the standbys, not for ${copiesOf(seen)}.`,
+        "It comes into force by itself. 'guacamole status' shows what the cluster waits for.",
+      );
+  }
 }
 
 type DurabilityChange = NonNullable<TopologyChange["durability"]>;

@@ -175,6 +175,32 @@ describe("guacamole topology set", () => {
     expect(shown.out).toContain("none if 3 primaries in a row crash within 1500 ms");
   });
 
+  describe("with more synchronous standbys", () => {
+    const raise = () => member.guacamole(["topology", "set", "--synchronous-standbys", "2", "-o", "json"]);
+
+    test("ends once commits wait for them", async () => {
+      const { fake } = member;
+      member.onSleep = () => {
+        const reign = reignOf({ cohort: { standbyIds: [M2, M3], k: 2 } });
+        if (fake.state !== null) fake.state = { ...fake.state, reign };
+      };
+      const { code, out } = await raise();
+      expect({ code, k: (JSON.parse(out) as TopologyDocument).cohort?.k }).toEqual({ code: 0, k: 2 });
+    });
+
+    test("says so if they do not", async () => {
+      expect(await raise()).toMatchObject({
+        code: 6,
+        err: expect.stringContaining("still wait for 1 of the standbys"),
+      });
+    });
+
+    test("does not wait for a standby that does not stream", async () => {
+      member.fake.observations.delete(M3);
+      expect(await raise()).toMatchObject({ code: 0 });
+    });
+  });
+
   test("changes one setting and keeps the others", async () => {
     const { out } = await member.guacamole(["topology", "set", "--calm", "0", "--output", "json"]);
     const { failover } = JSON.parse(out) as TopologyDocument;
