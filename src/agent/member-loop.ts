@@ -320,6 +320,7 @@ export class MemberLoop {
       lease: status.lease ?? null,
       unansweredMs: this.#unansweredSinceMs === null ? null : nowMs - this.#unansweredSinceMs,
       startingMs: this.#startingSinceMs === null ? null : nowMs - this.#startingSinceMs,
+      isBeingStarted: this.#running?.plan.actions.some(({ kind }) => kind === "start") === true,
       isDiskFull: status.disks.some(({ isFull }) => isFull),
       lacksWalRoom: status.lacksWalRoom === true,
       reignKnownMs: nowMs - this.#reign.sinceMs,

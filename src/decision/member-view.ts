@@ -38,6 +38,8 @@ export interface MemberView extends Omit<HeldData, "memberId"> {
   readonly refusal?: LastingRefusal | null;
   /** How long PostgreSQL has been starting. Null: it is not. */
   readonly startingMs: number | null;
+  /** A plan that starts PostgreSQL is being carried out: it may look stopped, and run a moment later. */
+  readonly isBeingStarted?: boolean;
   /** The primary accepts this standby's connection again and again, but sends it nothing. Absent: no. */
   readonly isRefusedWal?: boolean;
   /** For how long commits have been waiting for this standby to connect. Absent: they do not. */

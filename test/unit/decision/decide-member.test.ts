@@ -279,6 +279,11 @@ const table: readonly (readonly [string, MemberView, string])[] = [
   ["goes on while a commit may rest on it", view(standby(), stopped(1, "m2", "m3")), "streaming"],
   ["stays stopped", view(STOPPED, stopped(1, "m3")), "stopped-by-operator"],
   [
+    "is not stopped while an earlier start is under way",
+    { ...view(STOPPED, stopped(1, "m3")), isBeingStarted: true },
+    "stopping",
+  ],
+  [
     "comes back while its stop is under way and the epoch is not settled",
     view(STOPPED, {
       ...stopped(1, "m3"),
