@@ -1,13 +1,11 @@
-/** Members come, go, are replaced, and vote, while clients write; and the day a majority is gone for good. */
+/** Members come, go, are replaced, and vote, while clients write. */
 
 import { expect } from "bun:test";
-import { join } from "node:path";
 import type { ClusterDocument } from "../../src/api/cluster-documents.ts";
 import type { ConsensusDocument } from "../../src/api/consensus-documents.ts";
 import type { LocalMember } from "../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster, movePeerPort } from "../support/cluster-life.ts";
-import { replaceMachine, wipe } from "../support/new-machine.ts";
-import { guacamole } from "../support/tested-binary.ts";
+import { replaceMachine } from "../support/new-machine.ts";
 
 const EXIT_REMOVED = 77;
 
@@ -186,56 +184,9 @@ describeLife(
       await life.untilWhole();
       await life.expectNothingLost();
     });
-
-    part(
-      "a majority is lost: nobody is promoted automatically, and one survivor continues after 'recover'",
-      async (life) => {
-        const primary = await life.primary();
-        const [survivor] = (await membersOf(life)).filter((each) => each !== primary);
-        if (survivor === undefined) throw new Error("a survivor");
-        // It was rebuilt or followed others a moment ago: what it needs to start must be on its own disk, since nobody is left to ask.
-        await life.untilWhole();
-        for (const each of [primary, survivor]) await life.sql(each, "checkpoint");
-        for (const each of await membersOf(life)) await life.cluster.killEverything(each);
-        const dataDir = join(survivor.directory, "member");
-        const inspected = await guacamole(
-          "recover",
-          "inspect",
-          "--config",
-          survivor.configPath,
-          "--output",
-          "json",
-        );
-        expect(JSON.parse(inspected.stdout)).toMatchObject({ memberName: survivor.name, flaws: [] });
-        const yes = ["--data-dir", dataDir, "--yes-i-lose-the-others", "members"];
-        const forced = await guacamole("recover", "force-new-group", ...yes);
-        expect([forced.exitCode, forced.stderr]).toEqual([0, ""]);
-        await life.cluster.start(survivor);
-        const alone = await life.seen("the survivor leads", ({ raft }) => raft.leader === survivor.name);
-        expect(names(alone)).toEqual([survivor.name]);
-        const held = await life.seen("it holds", ({ decision }) => decision?.reason === "reign-abandoned");
-        expect(held.isWritable).toBe(false);
-
-        await life.cluster.killMemberProcess(survivor);
-        const told = await guacamole("recover", "force-new-group", "--make-primary", ...yes);
-        expect([told.exitCode, told.stderr]).toEqual([0, ""]);
-        await life.cluster.start(survivor);
-        const reigning = await life.seen("the survivor takes writes", ({ isWritable }) => isWritable);
-        expect(reigning.reign?.primary).toBe(survivor.name);
-        expect(reigning.reign?.epoch).toBeGreaterThan(1_000);
-
-        // The others come back as newcomers.
-        wipe(primary);
-        await life.cluster.start(primary);
-        await life.cluster.join(primary, survivor);
-        await life.seen("two members", (seen) => names(seen).length === 2);
-        await life.untilWhole();
-      },
-    );
   },
 );
 
-/** As after a new disk. */
 /** The machines of those who are members now. */
 async function membersOf(life: ClusterLife): Promise<readonly LocalMember[]> {
   const present = names(await life.now());

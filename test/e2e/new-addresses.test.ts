@@ -1,4 +1,4 @@
-/** All hosts get new addresses at once: no member finds another, each says what helps, and that helps. */
+/** All hosts get new addresses at once, and one of them has not heard that a member was replaced. The usual move is in test/manual. */
 import { expect } from "bun:test";
 import { join } from "node:path";
 import { type ClusterLife, describeLife, makeCluster, movePeerPort } from "../support/cluster-life.ts";
@@ -12,24 +12,6 @@ describeLife(
     part("is formed, and writes", async (life) => {
       await life.bringUp();
       await life.startWriting();
-    });
-
-    part("finds itself again by the command that it names", async (life) => {
-      const { members } = life.cluster;
-      await Promise.all(members.map((member) => life.cluster.killMemberProcess(member)));
-      const moved = members.map((member) => `${member.name}=127.0.0.1:${movePeerPort(member)}`);
-      await Promise.all(members.map((member) => life.cluster.start(member)));
-      for (const member of members) {
-        await life.until(`${member.name} names the command`, async () => {
-          const { stdout } = await life.ask(member, "status");
-          const all = members.map(({ name }) => `${name}=ADDRESS`).join(" ");
-          return stdout.includes(`guacamole recover set-address ${all}`);
-        });
-      }
-      await tellAll(life, moved);
-      await life.untilWhole();
-      await life.untilWritesGoOn();
-      await life.expectNothingLost();
     });
 
     part("takes back a host that was away when another machine was replaced", async (life) => {

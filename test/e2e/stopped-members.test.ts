@@ -36,20 +36,5 @@ describeLife(
       await life.untilWhole();
       await life.expectNothingLost();
     });
-
-    part("a primary's host goes out of service: another member takes over first", async (life) => {
-      const former = await life.primary();
-      const { failoverCount } = await life.now();
-      await asked(life, former, "maintenance", "on", former.name);
-      expect(life.cluster.postmasterPid(former)).toBeNull();
-      expect((await life.primary()).name).not.toBe(former.name);
-      await life.untilWritesGoOn();
-      const seen = await life.now();
-      expect(seen.failoverCount).toBe(failoverCount);
-      expect(seen.raft.leader).not.toBe(former.name);
-      await asked(life, former, "maintenance", "off", former.name);
-      await life.untilWhole();
-      await life.expectNothingLost();
-    });
   },
 );

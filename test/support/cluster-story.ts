@@ -54,7 +54,7 @@ export abstract class ClusterStory {
   }
 
   /** From now on rows are written, through everything that happens. The role and its database exist. */
-  protected async writeTo(servers: readonly LedgerServer[]): Promise<void> {
+  async writeTo(servers: readonly LedgerServer[]): Promise<void> {
     this.#ledger = new LedgerWriter({ ...LOGIN, servers, writers: 2, pauseMs: 4, clock: realClock });
     await this.#ledger.prepare();
     this.#ledger.start();

@@ -24,7 +24,7 @@ export async function replaceMachine(
 }
 
 /** What is left is a host on which nothing of guacamole or PostgreSQL was ever stored. */
-export function wipe(member: LocalMember): void {
+function wipe(member: LocalMember): void {
   const store = join(member.directory, "member");
   for (const path of [member.dataDirectory, stateDirectoryOf(member), store])
     rmSync(path, { recursive: true });

@@ -167,7 +167,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     e2e("upstreams", "random-declarations", "delayed-standby"),
   ],
   takeovers: lives(
-    ...["former-start", "existing-replication", "from-patroni", "from-repmgr", "takeover-plan"],
+    ...["former-start", "existing-replication", "takeover-plan"],
     ...["existing-database", "existing-standbys", "takeover-completion"],
   ),
   majors: [
@@ -181,7 +181,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     [{ path: FAULTS, only: allBut(ONE_OF_EACH_KIND) }, ...paths("test/faults/break-glass.test.ts")],
     e2e("remedies", "sick-servers", "host-changes", "cut-off", "full-disks", "trouble"),
   ],
-  packages: [[...onHosts(PACKAGES, "containers", "debian-takeover"), ...onHosts(MANUAL, "install")].flat()],
+  packages: [[...onHosts(PACKAGES, "containers"), ...onHosts(MANUAL, "install")].flat()],
 
   // The manual: from the installation to daily work.
   "manual-basics": onHosts(MANUAL, "daily-work", "readme", "connect", "first-day"),
@@ -189,8 +189,21 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   // The manual: backups, replication and security.
   "manual-recipes": onHosts(MANUAL),
 
-  // The manual: takeovers, upgrades and maintenance.
-  "manual-moves": onHosts(MANUAL),
+  // The manual: existing databases.
+  "manual-moves": onHosts(
+    MANUAL,
+    ...["existing-databases", "from-patroni", "from-patroni-to-8008", "from-repmgr", "from-pg-auto-failover"],
+  ),
+
+  // The manual: upgrades and maintenance.
+  "manual-upgrades": onHosts(
+    MANUAL,
+    "upgrades-and-maintenance",
+    "major-version",
+    "upgrade-guacamole",
+    "copy-data",
+    "patroni-counterparts",
+  ),
 
   // The random operator.
   soak: [paths("test/soak")],

@@ -17,6 +17,8 @@ export interface Shape {
   readonly image?: DebianImage;
   /** Of the data; 15 if it does not say. */
   readonly major?: number;
+  /** The last part of the data directory's path; `orders` if it does not say. */
+  readonly data?: string;
   /** Directories that all hosts share, such as /backup. They belong to PostgreSQL's user. */
   readonly shared?: readonly string[];
 }
@@ -25,9 +27,9 @@ export class ManualHosts extends DebianCluster {
   readonly #shape: Required<Shape>;
   #package: Promise<DebianPackage> | null = null;
 
-  constructor({ members = 3, image = "postgres", major = 15, shared = [] }: Shape) {
-    super(`/var/lib/postgresql/${major}/orders`, members, image);
-    this.#shape = { members, image, major, shared };
+  constructor({ members = 3, image = "postgres", major = 15, data = "orders", shared = [] }: Shape) {
+    super(`/var/lib/postgresql/${major}/${data}`, members, image);
+    this.#shape = { members, image, major, data, shared };
   }
 
   /** A member's, or another. */

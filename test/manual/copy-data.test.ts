@@ -1,0 +1,95 @@
+/** "Copy the data into a new cluster" of docs/existing-databases.md, both ways, from Debian's cluster on `old-host`. */
+import { expect } from "bun:test";
+import { join } from "node:path";
+import type { DebianHost } from "../support/debian-hosts.ts";
+import { createDebiansCluster, ETC } from "./runner/former-servers.ts";
+import { untilAllStream, untilEachSays } from "./runner/looks.ts";
+import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
+import { Page, succeed } from "./runner/page.ts";
+import { Terminal } from "./runner/terminal.ts";
+
+const page = new Page("docs/existing-databases.md");
+const AS_OWNER = { user: "postgres" };
+const PASSWORD = "of-the-old-host";
+const CONTENTS = "SELECT count(*), md5(string_agg(id || item, ',' ORDER BY id)) FROM sales";
+const SELL = "INSERT INTO sales (item) VALUES (random())";
+
+const asApplication = (hosts: readonly DebianHost[]) =>
+  `host=${hosts.map(({ address }) => address)} dbname=orders user=app password=of-the-application target_session_attrs=read-write`;
+
+/** Each member has the old server's rows, and the application adds one with its old password, and the next number. */
+async function expectCopied(story: ManualHosts): Promise<void> {
+  const old = story.host("old-host");
+  await untilEachSays(story, CONTENTS, await story.sql(old, CONTENTS, "orders"), { database: "orders" });
+  const sold = await old.succeed("psql", asApplication(story.hosts), "-XAtqc", `${SELL} RETURNING id`);
+  expect(Number(sold)).toBeGreaterThan(Number(await story.sql(old, "SELECT max(id) FROM sales", "orders")));
+}
+
+describeManual(import.meta.path, {}, (part) => {
+  part("a dump is restored", async (story) => {
+    const m1 = story.host("m1");
+    const [old] = await Promise.all([story.addHost("old-host"), story.startCluster()]);
+    await createDebiansCluster(old, ["wal_level = logical"]);
+    await old.succeed("pg_ctlcluster", "15", "main", "start");
+    await story.sql(
+      old,
+      `ALTER ROLE postgres PASSWORD '${PASSWORD}'; CREATE ROLE app LOGIN PASSWORD 'of-the-application'`,
+    );
+    await story.sql(old, "CREATE DATABASE orders OWNER app");
+    const sales =
+      "CREATE TABLE sales (id serial PRIMARY KEY, item text); INSERT INTO sales (item) SELECT generate_series(1, 20000)";
+    await old.succeed("psql", asApplication([old]), "-Xc", sales);
+
+    const line = page.text("password", { fill: { PASSWORD } });
+    for (const host of story.hosts)
+      await succeed(host, `printf '${line}' > .pgpass && chmod 0600 .pgpass`, AS_OWNER);
+    const said = await page.run("dump", m1, AS_OWNER);
+    expect(said.match(/error.*/gi)).toEqual(['ERROR:  role "postgres" already exists']);
+    await expectCopied(story);
+    await story.sql(m1, "DROP DATABASE orders WITH (FORCE)");
+    await story.sql(m1, "DROP ROLE app");
+  });
+
+  part(
+    "logical replication copies all that the application writes, through a failover of the new cluster",
+    async (story) => {
+      const [m1, old] = [story.host("m1"), story.host("old-host")];
+      const application = new Terminal(
+        old,
+        `printf '${SELL} \\\\watch 0.01\\n' | psql -X '${asApplication([old])}'`,
+      );
+      const said = await page.run("schema", m1, AS_OWNER);
+      expect(said.match(/error.*/gi)).toEqual(['ERROR:  role "postgres" already exists']);
+      await page.run("subscribe", m1, AS_OWNER);
+      await m1.cutPower();
+      await untilAllStream(story, story.hosts.slice(1));
+      await m1.boot();
+      const primary = await untilAllStream(story);
+
+      // The new cluster is behind when the application stops.
+      await story.sql(primary, "ALTER SUBSCRIPTION move DISABLE", "orders");
+      await old.succeed(
+        "psql",
+        asApplication([old]),
+        "-Xc",
+        "INSERT INTO sales (item) SELECT generate_series(1, 50000)",
+      );
+      expect((await application.interrupt()).output).toContain("INSERT 0 1");
+      await story.sql(primary, "ALTER SUBSCRIPTION move ENABLE", "orders");
+      await page.run("catch-up", primary, AS_OWNER);
+      await page.run("finish", primary, AS_OWNER);
+      await expectCopied(story);
+      expect(await story.sql(old, "SELECT count(*) FROM pg_replication_slots")).toBe("0");
+    },
+  );
+
+  part("the old rules for connections apply on every member", async (story) => {
+    const [m1, old] = [story.host("m1"), story.host("old-host")];
+    m1.receive(join(old.root, ETC, "pg_hba.conf"));
+    await page.inline("guacamole hba set", m1);
+    const rule =
+      "SELECT auth_method FROM pg_hba_file_rules WHERE address = '10.0.0.0' AND user_name = '{all}'";
+    await untilEachSays(story, rule, "scram-sha-256");
+    await old.succeed("psql", asApplication(story.hosts), "-Xc", SELL);
+  });
+});

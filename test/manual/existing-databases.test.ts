@@ -1,0 +1,206 @@
+/**
+ * docs/existing-databases.md with Debian's cluster `main`: taken over, failed over, rebooted, and given back.
+ * m1 is the primary under Debian's service, m2 a standby under a unit of its own, and m3's data directory was emptied.
+ */
+import { expect } from "bun:test";
+import type { DebianHost } from "../support/debian-hosts.ts";
+import {
+  BIN,
+  createDebiansCluster,
+  DATA,
+  ETC,
+  formCluster,
+  planOf,
+  startApplication,
+  TAKE_IT_OVER,
+} from "./runner/former-servers.ts";
+import {
+  AS_POSTGRES,
+  dataInodes,
+  expectSound,
+  runsPostgres,
+  startTimes,
+  threeOf,
+  untilAllStream,
+  untilEachSays,
+} from "./runner/looks.ts";
+import { describeManual } from "./runner/manual-hosts.ts";
+import { Page, succeed } from "./runner/page.ts";
+
+const page = new Page("docs/existing-databases.md");
+
+/** As Red Hat's, but it restarts its server. */
+const OWN_UNIT = `[Service]
+Type=notify
+User=postgres
+Environment=PGDATA=${DATA}
+ExecStart=${BIN}/postgres -D \${PGDATA} -c config_file=${ETC}/postgresql.conf
+KillMode=mixed
+Restart=always
+[Install]
+WantedBy=multi-user.target
+`;
+const PATRONI_UNIT = `[Service]
+User=postgres
+WorkingDirectory=/etc/patroni
+ExecStart=/opt/venv/bin/python3 -s -m patroni config.yml
+[Install]
+WantedBy=multi-user.target
+`;
+
+/** By Debian's `psql`, which finds the server by the files in /etc/postgresql. */
+async function debiansSql(host: DebianHost, text: string): Promise<string> {
+  return (await host.succeed(...AS_POSTGRES, "psql", "-XAtqc", text)).trim();
+}
+
+describeManual(import.meta.path, { data: "main" }, (part) => {
+  part("Debian's cluster runs on untouched while guacamole's is formed", async (story) => {
+    const { m1, m2, m3 } = threeOf(story);
+    await story.boot();
+    const rules = ["host replication postgres 10.0.0.0/24 trust"];
+    await Promise.all(story.hosts.map((host) => createDebiansCluster(host, ["work_mem = 7MB"], rules)));
+    await m1.succeed("pg_ctlcluster", "15", "main", "start");
+    for (const host of [m2, m3]) await host.succeed("find", DATA, "-mindepth", "1", "-delete");
+    await m2.succeed(
+      ...AS_POSTGRES,
+      `${BIN}/pg_basebackup`,
+      "-h",
+      m1.address,
+      "-D",
+      DATA,
+      "-R",
+      "-c",
+      "fast",
+    );
+    m2.write("/etc/systemd/system/database.service", OWN_UNIT);
+    await m2.succeed("systemctl", "enable", "--now", "database");
+    m3.write("/etc/patroni/config.yml", `postgresql:\n  data_dir: ${DATA}\n`);
+    m3.write("/etc/systemd/system/ha.service", PATRONI_UNIT);
+    await m3.succeed("systemctl", "enable", "ha");
+    await untilAllStream(story, [m1, m2]);
+    await startApplication(story, m1);
+
+    const started = await startTimes(story, [m1, m2]);
+    await story.startGuacamole(story.hosts, page.text("data-dir"));
+    await formCluster(story);
+    expect(await startTimes(story, [m1, m2])).toEqual(started);
+  });
+
+  part(
+    "it is not taken over while a unit would start it, and the plan's commands stop no server",
+    async (story) => {
+      const { m1, m2 } = threeOf(story);
+      const started = await startTimes(story, [m1, m2]);
+      expect(await page.run("plan", m1)).toContain("database.service would start PostgreSQL again");
+      const { obstacles, changes } = await planOf(story);
+      expect(obstacles).toEqual([
+        expect.stringMatching(/^On m2, database\.service would start PostgreSQL again.*systemctl mask/),
+        expect.stringMatching(
+          /^On m3, ha\.service starts patroni at each boot.*systemctl disable ha\.service$/,
+        ),
+      ]);
+      for (const { name: member } of story.hosts) {
+        const start = { member, subject: `${ETC}/start.conf`, before: "auto", after: "disabled" };
+        expect(changes).toContainEqual(expect.objectContaining(start));
+        expect(changes).toContainEqual(
+          expect.objectContaining({ member, subject: `${ETC}/postgresql.conf` }),
+        );
+      }
+      await page.run("adopt", m1, { exitCode: 3 });
+      expect(await m1.succeed("cat", `${ETC}/start.conf`)).toMatch(/^auto$/m);
+      for (const obstacle of obstacles) {
+        const [, name = "", command = ""] = /^On (\w+), .*As root: (.*)$/.exec(obstacle) ?? [];
+        await succeed(story.host(name), command);
+      }
+      expect((await planOf(story)).obstacles).toEqual([]);
+      expect(await startTimes(story, [m1, m2])).toEqual(started);
+    },
+  );
+
+  part("it is taken over with its standby as it is, and Debian's service leaves it alone", async (story) => {
+    const { m1, m2 } = threeOf(story);
+    const inodes = await dataInodes(story, [m1, m2]);
+    await page.run("adopt", m1, TAKE_IT_OVER);
+    expect(await expectSound(story)).toBe(m1);
+    expect(await dataInodes(story, [m1, m2])).toEqual(inodes);
+    const started = await startTimes(story);
+    for (const host of story.hosts) {
+      expect(await host.succeed("cat", `${ETC}/start.conf`)).toMatch(/^disabled$/m);
+      expect(await host.succeed("cat", `${ETC}/postgresql.conf`)).toStartWith("# NOT IN USE");
+      expect((await host.run("pg_ctlcluster", "15", "main", "reload")).stderr).toContain("disabled");
+      // As an upgrade of Debian's packages may do it.
+      await host.run("systemctl", "restart", "postgresql");
+      await host.run("systemctl", "stop", "postgresql");
+      expect(await debiansSql(host, "SHOW work_mem")).toBe("7MB");
+      expect(await page.inline("pg_lsclusters", host)).toContain("down");
+      expect((await host.run("guacamole", "doctor")).stdout).not.toContain("former service");
+    }
+    expect(await startTimes(story)).toEqual(started);
+  });
+
+  part("there is one primary when the former one's host boots after a failover", async (story) => {
+    const { m1, m2, m3 } = threeOf(story);
+    // So that guacamole cannot stop a second primary before it is seen.
+    await m1.succeed("systemctl", "disable", "guacamole");
+    // Commits wait for no standby, as before the takeover: the last ones would be lost.
+    await succeed(m1, "guacamole topology set --durability quorum");
+    await story.seen("commits wait for a standby", ({ reign }) => reign?.cohort.k === 1);
+    await story.untilWritesGoOn();
+    await m1.cutPower();
+    await expectSound(story, [m2, m3]);
+    await m1.boot();
+    expect(await runsPostgres(m1)).toBe(false);
+
+    await m1.succeed("sh", "-c", `echo auto > ${ETC}/start.conf`);
+    const advice = (await m1.run("guacamole", "doctor", "--output", "json")).stdout;
+    expect(advice).toContain("start PostgreSQL at each boot");
+    await m1.reboot();
+    expect(await runsPostgres(m1)).toBe(false);
+    expect(await m1.succeed("journalctl", "--boot", "--unit=postgresql@15-main")).toContain(
+      "only_guacamole_starts_this_server",
+    );
+    await m1.succeed("sh", "-c", JSON.parse(`"${/As root: (printf .*?start\.conf)"/.exec(advice)?.[1]}"`));
+
+    await m1.succeed("systemctl", "enable", "guacamole");
+    await m1.reboot();
+    expect(await expectSound(story)).not.toBe(m1);
+  });
+
+  part(
+    "it is Debian's again after a release, with the present settings, rules and replication",
+    async (story) => {
+      const primary = await untilAllStream(story);
+      await succeed(
+        primary,
+        "guacamole config set work_mem=9MB && guacamole topology set --durability async --yes",
+      );
+      await untilEachSays(story, "SHOW work_mem", "9MB");
+      await untilEachSays(story, "SHOW synchronous_standby_names", "", { hosts: [primary] });
+      await page.run("hold", primary);
+      for (const host of [...story.hosts.filter((each) => each !== primary), primary]) {
+        const said = await page.run("release", host, { answers: { "Release it? [y/N]": "y" } });
+        await succeed(host, /As root:\n(.*)/.exec(said)?.[1] ?? "false");
+        await page.inline("systemctl daemon-reload", host);
+        await story.untilWritesGoOn();
+      }
+      const expectDebians = async () => {
+        expect(await expectSound(story)).toBe(primary);
+        for (const host of story.hosts) {
+          expect(await host.succeed("pg_lsclusters")).toMatch(
+            host === primary ? /15 +main +5432 +online +postgres/ : /15 +main +5432 +online,recovery/,
+          );
+          expect(await host.succeed("systemctl", "is-active", "postgresql@15-main")).toBe("active\n");
+          expect(await debiansSql(host, "SHOW work_mem")).toBe("9MB");
+          expect(await debiansSql(host, "SHOW hba_file")).toBe(`${ETC}/pg_hba.conf`);
+          expect(await debiansSql(host, "SHOW synchronous_standby_names")).toBe("");
+        }
+      };
+      await expectDebians();
+      for (const host of story.hosts) await host.reboot();
+      await expectDebians();
+      primary.write(`${ETC}/conf.d/later.conf`, "work_mem = 11MB\n");
+      await primary.succeed("pg_ctlcluster", "15", "main", "reload");
+      await untilEachSays(story, "SHOW work_mem", "11MB", { hosts: [primary] });
+    },
+  );
+});

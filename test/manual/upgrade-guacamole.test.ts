@@ -1,0 +1,100 @@
+/**
+ * "guacamole" of docs/upgrades-and-maintenance.md: up from the latest release, back, and up again, with the program alone under the unit of
+ * docs/install.md. That release has taken Debian's cluster over, so `adopt --complete` of docs/existing-databases.md follows.
+ */
+import { expect } from "bun:test";
+import { blocksIn, documentAt } from "../support/documents.ts";
+import { testedRelease } from "../support/installed-binary.ts";
+import { releasedBinary } from "../support/released-binary.ts";
+import { LATEST_RELEASE } from "../support/releases.ts";
+import { testedBinary } from "../support/tested-binary.ts";
+import { createDebiansCluster, ETC, formCluster, startApplication } from "./runner/former-servers.ts";
+import { expectSound, runsPostgres, startTimes, threeOf } from "./runner/looks.ts";
+import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
+import { Page, succeed } from "./runner/page.ts";
+
+const page = new Page("docs/upgrades-and-maintenance.md");
+const takeovers = new Page("docs/existing-databases.md");
+
+/** Step 2. No PostgreSQL restarts, and the running program is the new file. */
+async function replaceBinary(story: ManualHosts, binary: string): Promise<void> {
+  const started = await startTimes(story);
+  for (const host of story.hosts) {
+    await host.succeed("mv", host.receive(binary), "/root/guacamole.new");
+    await host.succeed("mv", "/root/guacamole.new", "/root/guacamole");
+    await page.run("replace-binary", host);
+    await story.until(`${host.name} is back`, async () =>
+      new RegExp(`^${host.name} +\\w+ +(streaming|running) `, "m").test(
+        (await host.run("guacamole", "status")).stdout,
+      ),
+    );
+    await succeed(host, "cmp guacamole /proc/$(systemctl show --property=MainPID --value guacamole)/exe");
+  }
+  expect(await expectSound(story)).toBe(story.host("m1"));
+  expect(await startTimes(story)).toEqual(started);
+}
+
+describeManual(import.meta.path, { data: "main" }, (part) => {
+  let spec = "";
+
+  part(`release ${LATEST_RELEASE.version} has taken Debian's cluster over`, async (story) => {
+    const { m1 } = threeOf(story);
+    await story.boot();
+    await createDebiansCluster(m1, ["work_mem = 7MB"]);
+    await m1.succeed("pg_ctlcluster", "15", "main", "start");
+    await startApplication(story, m1);
+    const [unit = ""] = blocksIn(documentAt("docs/install.md"), "ini");
+    for (const host of story.hosts) {
+      const fill = { m1: host.name, "10.0.0.1": host.address };
+      new Page("README.md").configure("five-keys", host, { fill });
+      takeovers.configure("data-dir", host);
+      await host.succeed("install", host.receive(releasedBinary(LATEST_RELEASE)), "/usr/local/bin/guacamole");
+      host.write("/etc/systemd/system/guacamole.service", unit);
+      await host.succeed("systemctl", "enable", "--now", "guacamole");
+    }
+    await formCluster(story);
+    await succeed(m1, "guacamole adopt m1 --yes");
+    await story.untilWhole();
+    await expectSound(story);
+    spec = await m1.succeed("guacamole", "spec", "export");
+    expect(spec).not.toContain("work_mem");
+  });
+
+  part("it is upgraded, and goes back", async (story) => {
+    const { m1 } = threeOf(story);
+    await replaceBinary(story, testedBinary());
+    expect(
+      (await page.inline("guacamole upgrade show", m1)).split(await testedRelease()).length,
+    ).toBeGreaterThan(3);
+    expect(await m1.succeed("guacamole", "spec", "export")).toBe(spec);
+    await replaceBinary(story, releasedBinary(LATEST_RELEASE));
+    expect(await m1.succeed("guacamole", "spec", "export")).toBe(spec);
+  });
+
+  part("it is upgraded again, and the takeover is completed without a restart", async (story) => {
+    const { m1 } = threeOf(story);
+    await replaceBinary(story, testedBinary());
+    const started = await startTimes(story);
+    await takeovers.run("complete", m1);
+    expect(await m1.succeed("guacamole", "spec", "export")).toContain("work_mem: 7MB");
+    expect(await m1.succeed("cat", `${ETC}/start.conf`)).toMatch(/^disabled$/m);
+    expect(await startTimes(story)).toEqual(started);
+  });
+
+  part(
+    "after 'upgrade finish' the old release does not start, and neither does the former service",
+    async (story) => {
+      const { m1 } = threeOf(story);
+      await page.inline("guacamole upgrade finish", m1, { answers: { "[y/N]": "y" } });
+      await succeed(m1, "guacamole switchover m2 && systemctl disable guacamole");
+      await m1.reboot();
+      expect(await runsPostgres(m1)).toBe(false);
+      await m1.succeed("install", m1.receive(releasedBinary(LATEST_RELEASE)), "/usr/local/bin/old");
+      expect(await m1.run("runuser", "-u", "postgres", "--", "old", "run")).toMatchObject({
+        stderr: expect.stringContaining("newer"),
+      });
+      await m1.succeed("systemctl", "start", "guacamole");
+      expect(await expectSound(story)).toBe(story.host("m2"));
+    },
+  );
+});
