@@ -100,7 +100,7 @@ describeManual(import.meta.path, {}, (part) => {
     });
     // Either standby may win, and how far the old primary has come by then is chance.
     const chance = [/\bm[23]\b/, /(?<=^ {2}m1 ).*/, /(?<=yes +)(?:appointed|as good|behind by .*)$/];
-    how.compare("history", shown, [...chance, / [#.]+ /]);
+    how.compare("history", shown, [...chance, /(?<= )[#.]+(?= )/]);
     await story.startLedger();
   });
 
@@ -303,7 +303,7 @@ describeManual(import.meta.path, {}, (part) => {
       "stale-reads": "a primary that is cut off stops",
       "durability async": "more than 16.0 MB behind",
       timing: "suspicion 6000 ms",
-      calm: "for  after one",
+      calm: "for 60 s after one",
     };
     for (const [option, words] of Object.entries(shown)) {
       expect(await type(story, "topology show")).not.toContain(words);
