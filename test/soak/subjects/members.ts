@@ -22,7 +22,7 @@ const stop = action({
     );
     await scene.troubles;
     await insist(scene.world, [by, on, host.name], {
-      isNeedless: /is not (stopped|in maintenance|out of service)/,
+      isNeedless: /No operator stopped/,
     });
   },
 });
@@ -79,12 +79,9 @@ const remove = action({
     await scene.troubles;
     world.members.delete(host);
     if (outcome === "open") {
-      const isNeedless = /no member|is primary|is the primary/;
-      if (
-        /primary/.test((await insist(world, words, { isNeedless })).told) &&
-        (await host.ask("select pg_is_in_recovery()")) === "f"
-      )
-        return void world.members.add(host);
+      // It may not have begun; and by now the member may be primary.
+      const { told } = await insist(world, words, { isNeedless: /No member has this name|→ 3: .*primary/ });
+      if (/→ 3: .*primary/.test(told)) return void world.members.add(host);
     }
     world.delayed.delete(host);
     await world.comesTrue("a removed member runs no PostgreSQL", async () =>
