@@ -31,7 +31,8 @@ export class Scene {
   /** A command that is right for a healthy cluster, or is refused. @throws {Finding} if it fails with nothing in its way. */
   async operate(words: readonly string[], where: Where = {}): Promise<Answer> {
     const answer = await guacamole(this.world, words, where);
-    if (this.isCalm && answer.outcome === "open")
+    // The manual has that exit code also for a step that is refused after an earlier one.
+    if (this.isCalm && answer.outcome === "open" && !answer.told.includes("An earlier step was carried out"))
       throw new Finding(
         `'${words.slice(0, 2).join(" ").replace(/ m\d$/, "")}' succeeds with nothing in its way`,
         answer.told,
