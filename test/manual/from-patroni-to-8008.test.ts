@@ -3,8 +3,6 @@
  * script: PostgreSQL's configuration is in /etc/postgresql, the service is `patroni@15-main`, and replication is asynchronous.
  */
 import { expect } from "bun:test";
-import { documentAt } from "../support/documents.ts";
-import { inlineCodeOf } from "./runner/blocks.ts";
 import { formCluster, planOf, startApplication, TAKE_IT_OVER } from "./runner/former-servers.ts";
 import { dataInodes, expectSound, startTimes, threeOf, untilAllStream } from "./runner/looks.ts";
 import { describeManual, tokenIn } from "./runner/manual-hosts.ts";
@@ -20,8 +18,7 @@ import {
   untilChecked,
 } from "./runner/patroni.ts";
 
-const PAGE = "docs/existing-databases.md";
-const page = new Page(PAGE);
+const page = new Page("docs/existing-databases.md");
 const FILE = "/etc/patroni/15-main.yml";
 
 describeManual(import.meta.path, { data: "main" }, (part) => {
@@ -42,8 +39,7 @@ describeManual(import.meta.path, { data: "main" }, (part) => {
     await startApplication(story, m1, BALANCER);
 
     configureBesidePatroni(story);
-    const key = inlineCodeOf(documentAt(PAGE)).find((code) => code.startsWith("health-listen = "));
-    for (const host of story.hosts) addKeys(host, `[api]\n${key}`);
+    for (const host of story.hosts) addKeys(host, `[api]\n${page.code("health-listen = ")}`);
     await story.installGuacamole();
     await formCluster(story);
     expect(await page.run("plan-beside-patroni", m1)).toContain("patroni@15-main.service");
@@ -75,6 +71,7 @@ describeManual(import.meta.path, { data: "main" }, (part) => {
   part("the API moves to 8008, and no session ends", async (story) => {
     const { m1 } = threeOf(story);
     const started = await startTimes(story);
+    await page.inline("guacamole topology set --lease", m1);
     await untilChecked(story, m1);
     const session = await holdSession(story);
     for (const host of story.hosts) {
@@ -89,7 +86,7 @@ describeManual(import.meta.path, { data: "main" }, (part) => {
     await story.until("the session goes on", async () => session.output !== before);
     expect(session.output).not.toContain("connection");
 
-    const token = tokenIn(await succeed(m1, "guacamole token create ann --scope read"));
+    const token = tokenIn(await succeed(m1, "guacamole token create ann --scope viewer"));
     const app = story.host("app");
     app.write("/root/ca.crt", await m1.succeed("guacamole", "certificates", "ca"));
     for (const host of story.hosts) {

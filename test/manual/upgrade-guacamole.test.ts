@@ -3,7 +3,6 @@
  * docs/install.md. That release has taken Debian's cluster over, so `adopt --complete` of docs/existing-databases.md follows.
  */
 import { expect } from "bun:test";
-import { blocksIn, documentAt } from "../support/documents.ts";
 import { testedRelease } from "../support/installed-binary.ts";
 import { releasedBinary } from "../support/released-binary.ts";
 import { LATEST_RELEASE } from "../support/releases.ts";
@@ -43,7 +42,7 @@ describeManual(import.meta.path, { data: "main" }, (part) => {
     await createDebiansCluster(m1, ["work_mem = 7MB"]);
     await m1.succeed("pg_ctlcluster", "15", "main", "start");
     await startApplication(story, m1);
-    const [unit = ""] = blocksIn(documentAt("docs/install.md"), "ini");
+    const unit = new Page("docs/install.md").text("unit");
     for (const host of story.hosts) {
       const fill = { m1: host.name, "10.0.0.1": host.address };
       new Page("README.md").configure("five-keys", host, { fill });
