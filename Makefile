@@ -32,8 +32,9 @@ RUN_ENCLOSED := $(BUN) test/support/run-enclosed.ts
 SIMULATIONS := test/simulation/raft test/simulation/control-plane
 SEEDS ?= 100
 
+# --use-system-ca: otherwise a host whose CAs are one file, without links named by their hashes, trusts only those that Bun brings.
 COMPILE = $(BUN) build --compile --minify-syntax --minify-whitespace --bytecode --format=esm --splitting --sourcemap \
-  --no-compile-autoload-dotenv --no-compile-autoload-bunfig \
+  --no-compile-autoload-dotenv --no-compile-autoload-bunfig --compile-exec-argv=--use-system-ca \
   --define GUACAMOLE_VERSION='"$(VERSION)"' --define GUACAMOLE_COMMIT='"$(COMMIT)"' \
   src/main/main.ts src/main/raft-worker.ts
 # What executables for arm64 are made of.
