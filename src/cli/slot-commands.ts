@@ -40,8 +40,10 @@ function listCommand(ports: CliPorts) {
       const slots = await client.get<SlotsDocument>(PATH);
       // Programs get what they got before there were others.
       const consumers = options.output === "table" ? await client.get<ConsumerDocument[]>(CONSUMERS) : [];
-      const more = consumers.length === 0 ? "" : `\n${renderConsumers(consumers)}`;
-      printResult(ports, options.output, slots, (all) => `${renderSlots(all)}${more}`);
+      printResult(ports, options.output, slots, (all) => {
+        if (consumers.length === 0) return renderSlots(all);
+        return `${all.length === 0 ? "" : `${renderSlots(all)}\n`}${renderConsumers(consumers)}`;
+      });
     });
 }
 
