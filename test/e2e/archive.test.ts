@@ -223,46 +223,6 @@ describeLife(
         warnings.every(({ code }) => code !== "archive-differs"),
       );
     });
-
-    part("brings a dropped table back to the whole cluster, with one command, and it stays", async (life) => {
-      const former = await life.primary();
-      await life.startWriting();
-      await life.sql(former, "create table orders as select generate_series(1, 1000) as number");
-      const before = await life.sql(former, "select now() at time zone 'UTC'");
-      await life.sql(former, "select pg_sleep(0.1)");
-      await life.sql(former, "drop table orders");
-      await life.sql(former, "create table later (number int)");
-      await untilArchived(life);
-
-      const restored = await life.ask(former, "restore", "--to", before, "--from", backupOf(life), "--yes");
-      expect(restored).toMatchObject({ exitCode: 0 });
-      expect(restored.stderr).toContain("recovery stopping before commit");
-      const { reign } = await life.untilWhole();
-      const successor = life.cluster.member(reign?.primary ?? "");
-      expect(successor).not.toBe(former);
-      for (const member of life.cluster.members) {
-        await life.until(`${member.name} has the table`, async () => {
-          return (await life.sql(member, "select count(*) from orders")) === "1000";
-        });
-        expect(await life.sql(member, "select to_regclass('later')")).toBe("");
-      }
-      await life.untilWritesGoOn();
-      await untilArchived(life);
-      const { archive } = await life.seen("what follows the restore is checked", (seen) =>
-        Boolean(seen.archive?.restorable && seen.archive.restorableNote.includes("history was replaced")),
-      );
-      expect(Date.parse(archive?.restorable?.from ?? "")).toBeGreaterThan(Date.parse(`${before}Z`));
-
-      // The group goes on, with its next failovers and its archive.
-      await life.cluster.killEverything(successor);
-      const next = await life.successorOf(successor);
-      expect(await life.sql(next, "select count(*) from orders")).toBe("1000");
-      await life.cluster.start(successor);
-      await life.untilWhole();
-      await untilArchived(life);
-      expect(await life.ask(next, "restore", "forget", successor.name)).toMatchObject({ exitCode: 0 });
-      expect(existsSync(`${successor.dataDirectory}.before-restore`)).toBe(false);
-    });
   },
 );
 

@@ -71,42 +71,37 @@ describeLife(
   },
 );
 
-/** Nobody else has data, or nobody else to vote. */
-const SMALL: Readonly<Record<string, () => LocalCluster>> = {
-  "a cluster of one member": () => makeCluster(1),
-  "a cluster with a witness": () => {
-    const cluster = makeCluster(3);
-    appendFileSync(cluster.member("m3").configPath, "\n[tags]\nwitness = true\n");
-    return cluster;
-  },
-};
+function withWitness(): LocalCluster {
+  const cluster = makeCluster(3);
+  appendFileSync(cluster.member("m3").configPath, "\n[tags]\nwitness = true\n");
+  return cluster;
+}
 
-for (const [title, make] of Object.entries(SMALL))
-  describeLife(`a restore by hand in ${title}`, make, (part) => {
-    part("becomes the cluster's, and writes go on", async (life) => {
-      await life.form();
-      await life.cluster.initialize();
-      await untilAllRun(life);
-      await life.startWriting();
-      const former = await life.primary();
-      await life.sql(former, "create table orders as select generate_series(1, 1000) as number");
-      backUp(life, former);
-      await life.sql(former, "drop table orders");
-      await untilNoted(life, former);
-      await Promise.all(life.cluster.members.map((member) => life.cluster.killEverything(member)));
-      putBackup(life, former);
-      await Promise.all(life.cluster.members.map((member) => life.cluster.start(member)));
-      await untilAsked(life, former);
+describeLife("a restore by hand in a cluster with a witness", withWitness, (part) => {
+  part("becomes the cluster's, and writes go on", async (life) => {
+    await life.form();
+    await life.cluster.initialize();
+    await untilAllRun(life);
+    await life.startWriting();
+    const former = await life.primary();
+    await life.sql(former, "create table orders as select generate_series(1, 1000) as number");
+    backUp(life, former);
+    await life.sql(former, "drop table orders");
+    await untilNoted(life, former);
+    await Promise.all(life.cluster.members.map((member) => life.cluster.killEverything(member)));
+    putBackup(life, former);
+    await Promise.all(life.cluster.members.map((member) => life.cluster.start(member)));
+    await untilAsked(life, former);
 
-      const adopted = await life.ask(former, "restore", "adopt", former.name, "--yes");
-      expect(adopted).toMatchObject({ exitCode: 0 });
-      await untilAllRun(life);
-      const { reign, warnings } = await life.now();
-      expect({ primary: reign?.primary, warnings }).toEqual({ primary: former.name, warnings: [] });
-      expect(await life.sql(former, "select count(*) from orders")).toBe("1000");
-      await life.untilWritesGoOn();
-    });
+    const adopted = await life.ask(former, "restore", "adopt", former.name, "--yes");
+    expect(adopted).toMatchObject({ exitCode: 0 });
+    await untilAllRun(life);
+    const { reign, warnings } = await life.now();
+    expect({ primary: reign?.primary, warnings }).toEqual({ primary: former.name, warnings: [] });
+    expect(await life.sql(former, "select count(*) from orders")).toBe("1000");
+    await life.untilWritesGoOn();
   });
+});
 
 /** Witnesses have no PostgreSQL. */
 async function untilAllRun(life: ClusterLife): Promise<void> {

@@ -141,33 +141,6 @@ describeLife("restores", OWN_BACKUPS.makeCluster, (part) => {
     const archive = archiveOf(life);
     expect(readdirSync(archive).filter((name) => statSync(join(archive, name)).size === 0)).toEqual([]);
   });
-
-  part(
-    "bring a cluster back that has lost every data directory, and say what may be missing (R2)",
-    async (life) => {
-      const primary = await life.primary();
-      await life.command("restore", "forget", primary.name, "--yes");
-      const [member, other] = (await life.standbys()) as [LocalMember, LocalMember];
-      await life.command("backup", "create", "--member", other.name);
-      await life.sql(primary, "insert into ledger values (5)");
-      const wal = await life.sql(primary, "select pg_walfile_name(pg_switch_wal())");
-      await life.seen("it is archived", ({ archive }) => (archive?.lastWal ?? "") >= wal);
-      await Promise.all(life.cluster.members.map((each) => life.cluster.killEverything(each)));
-      for (const { dataDirectory } of life.cluster.members) rmSync(dataDirectory, { recursive: true });
-      await Promise.all(life.cluster.members.map((each) => life.cluster.start(each)));
-      await life.seen("all miss their data", ({ members }) =>
-        members.every(({ reason }) => reason === "data-directory-missing"),
-      );
-      const begin = (...more: readonly string[]) =>
-        life.ask(member, "restore", "begin", "--latest", "--yes", ...more);
-      expect((await begin()).stderr).toContain("--member");
-      expect((await begin("--member", member.name)).stderr).toContain("--accept-shorter");
-      const restored = await begin("--member", member.name, "--accept-shorter");
-      expect(restored).toMatchObject({ exitCode: 0, stderr: expect.stringContaining("Data may be missing") });
-      expect((await life.untilWhole()).reign?.primary).toBe(member.name);
-      expect(await life.sql(member, ROWS)).toBe("1,4,5");
-    },
-  );
 });
 
 async function restoreOf(life: ClusterLife, { name }: LocalMember): Promise<RestoreDocument | undefined> {

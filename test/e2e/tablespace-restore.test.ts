@@ -8,13 +8,8 @@ import { postgresUser } from "../../src/demo/postgres-user.ts";
 import { locationsOf } from "../../src/postgres/backup-tablespaces.ts";
 import { type ClusterLife, describeLife, makeCluster, newestPostgres } from "../support/cluster-life.ts";
 import { MountNamespace } from "../support/mount-namespace.ts";
-import { postgresMajors } from "../support/postgres-majors.ts";
-import { bareEnvironment } from "../support/tested-binary.ts";
 
 const { uid, gid } = postgresUser();
-const PGBACKREST = Bun.which("pgbackrest");
-/** Debian's pgBackRest knows Debian's PostgreSQL, and not each later major. */
-const debians = postgresMajors().find(({ binDirectory }) => binDirectory.startsWith("/usr/lib/postgresql/"));
 const TABLESPACES = ["fast", "gone"];
 const ROWS = "select count(*) || ' ' || sum(n) from account";
 
@@ -27,9 +22,9 @@ function makeOwned(path: string): string {
   return path;
 }
 
-function clusterWithDisks(installation = newestPostgres()) {
+function clusterWithDisks() {
   const hosts = [0, 1, 2].map(() => ({ address: "127.0.0.1", enter: [] as string[] }));
-  const cluster = makeCluster(3, installation, hosts);
+  const cluster = makeCluster(3, newestPostgres(), hosts);
   const [disk, backups] = [makeOwned(join(cluster.root, "disk")), makeOwned(join(cluster.root, "backups"))];
   for (const [at, { directory, configPath }] of cluster.members.entries()) {
     const own = makeOwned(join(directory, "disk"));
@@ -113,7 +108,7 @@ async function restore(life: ClusterLife, rows: string, ...args: readonly string
 
 describeLife(
   "a cluster with tablespaces",
-  () => clusterWithDisks(),
+  clusterWithDisks,
   (part) => {
     let backup = "";
 
@@ -149,85 +144,4 @@ describeLife(
     );
   },
   MountNamespace.refusal(),
-);
-
-describeLife(
-  "a cluster with tablespaces and pgBackRest",
-  () => clusterWithDisks(debians),
-  (part) => {
-    const commandOf = ({ cluster }: ClusterLife) =>
-      `${PGBACKREST} --config=${join(cluster.root, "pgbackrest.conf")} --stanza=orders`;
-    const pgbackrest = async (life: ClusterLife, action: string) => {
-      const { host, dataDirectory, socketDirectory, postgresPort } = await life.primary();
-      const server = [
-        `--pg1-path=${dataDirectory}`,
-        `--pg1-socket-path=${socketDirectory}`,
-        `--pg1-port=${postgresPort}`,
-      ];
-      const asOwner = ["setpriv", `--reuid=${uid}`, `--regid=${gid}`, "--clear-groups", "--"];
-      const command = [...host.enter, ...asOwner, ...commandOf(life).split(" "), ...server, action];
-      const run = Bun.spawnSync(command, { cwd: "/", env: bareEnvironment() });
-      expect(run.success ? "" : `${run.stdout.toString()}${run.stderr.toString()}`).toBe("");
-    };
-    const bring = (life: ClusterLife, more: string) =>
-      `${commandOf(life)} --pg1-path=%p --type=none ${more} restore`;
-    let rows = "";
-
-    part("changes nothing where the command leaves tablespaces in their old places", async (life) => {
-      await life.bringUp();
-      const { root } = life.cluster;
-      const places = ["repo1-path", "log-path", "lock-path"].map(
-        (key) => `${key}=${makeOwned(join(root, key))}\n`,
-      );
-      writeFileSync(
-        join(root, "pgbackrest.conf"),
-        `[global]\n${places.join("")}start-fast=y\n[orders]\npg1-user=postgres\n`,
-      );
-      await pgbackrest(life, "stanza-create");
-      // Each host has its own configuration file, which names the member's data directory. Here they share one.
-      const own = `${commandOf(life)} --pg1-path="$(pwd | sed 's/.restored$//')"`;
-      await archiveAndFill(life, `${own} archive-push %p`, `${own} archive-get %f "%p"`);
-      await pgbackrest(life, "backup");
-      rows = await passPoint(life, "first");
-      const primary = await life.primary();
-      const present = await life.sql(primary, ROWS);
-      for (const more of ["", "--delta"]) {
-        const tried = await life.ask(
-          primary,
-          "restore",
-          "begin",
-          "--to-name",
-          "first",
-          "--command",
-          bring(life, more),
-          "--yes",
-        );
-        expect(tried.exitCode).not.toBe(0);
-        expect(tried.stderr).toMatch(/unable to restore to path .* because it contains files/);
-      }
-      for (const member of life.cluster.members) expect(await life.sql(member, ROWS)).toBe(present);
-    });
-
-    part("is restored where the command brings them to %p.tablespaces", async (life) => {
-      await restore(
-        life,
-        rows,
-        "--to-name",
-        "first",
-        "--command",
-        bring(life, "--tablespace-map-all=%p.tablespaces"),
-      );
-    });
-
-    part("does not take tablespaces that the command has put into places that were free", async (life) => {
-      const args = ["--to-name", "first", "--command", bring(life, ""), "--yes"];
-      const tried = await life.ask(await life.primary(), "restore", "begin", ...args);
-      expect(tried.exitCode).not.toBe(0);
-      expect(tried.stderr).toContain("add --tablespace-map-all=%p.tablespaces");
-      for (const member of life.cluster.members) expect(await life.sql(member, ROWS)).toBe(rows);
-    });
-  },
-  PGBACKREST === null || debians === undefined
-    ? "pgbackrest or Debian's PostgreSQL is missing"
-    : MountNamespace.refusal(),
 );

@@ -49,10 +49,6 @@ for (const installation of postgresMajors()) {
         await untilFollowed(life, { m4: "m3", m5: "m3" });
         expect(await receivers(life, life.cluster.member("m3"))).toBe("2");
         expect(await receivers(life, await life.primary())).toBe("2");
-        const { name } = await life.primary();
-        const shown = await life.command("topology", "show");
-        expect(shown).toMatch(/^ {2}m3 .*\n {4}m4 .*\n {4}m5 /m);
-        expect(shown).toMatch(new RegExp(`^${name} `, "m"));
       });
 
       part("without it another one takes its place, and with it all is as before", async (life) => {

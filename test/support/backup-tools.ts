@@ -1,4 +1,4 @@
-/** The two ways to back a cluster up, in the words of docs/backup-and-restore.md. */
+/** The two ways to back up a cluster whose members share one host. */
 import { expect } from "bun:test";
 import { chownSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -92,7 +92,7 @@ function makeOwned(directory: string): string {
   return directory;
 }
 
-export const commandOf = ({ cluster }: ClusterLife) =>
+const commandOf = ({ cluster }: ClusterLife) =>
   `${PROGRAM} --config=${join(cluster.root, "pgbackrest.conf")} --stanza=orders`;
 
 /** As its system user, for this member. It must succeed. */

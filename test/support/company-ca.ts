@@ -16,6 +16,8 @@ export interface Kind {
   /** More arguments for the signature. */
   readonly signature?: readonly string[];
   readonly days?: number;
+  /** Its `subjectAltName`. */
+  readonly names?: string;
 }
 
 export class CompanyCa {
@@ -47,7 +49,10 @@ export class CompanyCa {
   issue(commonName: string, kind: Kind = {}): Issued {
     this.#count += 1;
     const name = `issued-${this.#count}`;
-    const extensions = ["basicConstraints=CA:FALSE", "subjectAltName=DNS:db.company.example"];
+    const extensions = [
+      "basicConstraints=CA:FALSE",
+      `subjectAltName=${kind.names ?? "DNS:db.company.example"}`,
+    ];
     const by = ["-CA", "issuing.crt", "-CAkey", "issuing.key"];
     this.#request(name, commonName, kind, [...extensions.flatMap((each) => ["-addext", each]), ...by]);
     const certificateFile = this.#path(`${name}.crt`);

@@ -15,6 +15,11 @@ export interface SignOptions {
   readonly keyId?: string;
 }
 
+interface Host {
+  readonly name: string;
+  readonly address: string;
+}
+
 interface Key {
   readonly id: string;
   readonly algorithm: string;
@@ -32,21 +37,22 @@ export class LocalIssuer {
   /** Instead of what it would say at a path. */
   readonly answers = new Map<string, () => Response | Promise<Response>>();
 
-  private constructor(tls: { readonly cert: string; readonly key: string } | null, port: number) {
+  private constructor(tls: { readonly cert: string; readonly key: string } | null, port: number, host: Host) {
     this.#server = Bun.serve({
-      hostname: "127.0.0.1",
+      hostname: host.address,
       port,
       ...(tls === null ? {} : { tls }),
       fetch: (request) => this.#answer(new URL(request.url).pathname),
     });
-    this.url = `${tls === null ? "http" : "https"}://127.0.0.1:${this.#server.port}`;
+    this.url = new URL(`${tls === null ? "http" : "https"}://${host.name}:${this.#server.port}`).origin;
   }
 
   static async start(
     tls: { readonly cert: string; readonly key: string } | null = null,
     port = 0,
+    host: Host = { name: "127.0.0.1", address: "127.0.0.1" },
   ): Promise<LocalIssuer> {
-    const issuer = new LocalIssuer(tls, port);
+    const issuer = new LocalIssuer(tls, port, host);
     await issuer.addKey("first");
     return issuer;
   }

@@ -150,10 +150,10 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   operations: lives(
     ...["load-balancer", "spec", "said-and-done", "planned-restarts", "parameters", "new-addresses"],
     ...["membership", "automatic-initialization", "side-by-side", "stale-reads", "hooks"],
-    ...["patroni-scenarios", "stopped-members"],
+    "patroni-scenarios",
   ),
   recovery: lives(
-    ...["archive", "restore-ledger", "restores", "tablespace-restore", "restored-by-hand", "pgbackrest"],
+    ...["archive", "restore-ledger", "restores", "tablespace-restore", "restored-by-hand"],
     ...["set-back-data", "recover-group", "wal-gone", "other-disks", "accepted-loss", "late-data"],
   ),
   replication: [
@@ -187,7 +187,10 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   "manual-basics": onHosts(MANUAL, "daily-work", "readme", "connect", "first-day"),
 
   // The manual: backups, replication and security.
-  "manual-recipes": onHosts(MANUAL),
+  "manual-recipes": onHosts(
+    MANUAL,
+    ...["backup-and-restore", "pgbackrest", "lone-member", "replication", "logical-replication", "security"],
+  ),
 
   // The manual: existing databases.
   "manual-moves": onHosts(

@@ -1,0 +1,41 @@
+/** The steps of docs/backup-and-restore.md that several tests need. */
+import type { DebianHost } from "../../support/debian-hosts.ts";
+import type { ManualHosts } from "./manual-hosts.ts";
+import { Page } from "./page.ts";
+
+export const page = new Page("docs/backup-and-restore.md");
+
+/** The placeholders of the examples. */
+export const MOMENT = "2027-01-31 14:03";
+export const BACKUP = "2027-01-31T020000Z-m2";
+
+/** All of "Set it up". */
+export async function setUpBackups(story: ManualHosts): Promise<void> {
+  await page.run("directories", story.host("m1"));
+  for (const host of story.hosts) {
+    page.configure("backup-dir", host);
+    await page.inline("systemctl restart guacamole", host);
+  }
+  await page.run("archive", story.host("m1"));
+  await page.run("backup", story.host("m1"));
+}
+
+export async function newestBackup(story: ManualHosts): Promise<string> {
+  const names = (await story.host("m1").succeed("ls", "/backup/base")).trim().split("\n");
+  return names.findLast((name) => !name.endsWith(".json")) ?? "";
+}
+
+/** "Restore by hand" up to the question, with `putInPlace` as its second step. @returns what `status` says of the data. */
+export async function restoreByHand(
+  story: ManualHosts,
+  host: DebianHost,
+  putInPlace: () => Promise<unknown>,
+): Promise<string> {
+  await page.run("stop", host);
+  await putInPlace();
+  await page.inline("systemctl start guacamole", host);
+  const { warnings } = await story.seen("status asks what to do", (seen) =>
+    seen.warnings.some(({ code, hint }) => code === "restored-by-hand" && hint.includes("restore adopt")),
+  );
+  return warnings.map(({ text, hint }) => `${text} ${hint}`).join("\n");
+}
