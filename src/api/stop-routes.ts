@@ -1,16 +1,24 @@
 import { Elysia, t } from "elysia";
+import type { MemberId } from "../base/ids.ts";
 import type { Member } from "../cluster/member.ts";
+import { whyOutside } from "../cluster/outside-cohort.ts";
 import { mayDegrade } from "../cluster/spec.ts";
 import { EmptyRequestSchema } from "./cluster-documents.ts";
 import { acceptedOperation, idempotent, namedMember } from "./cluster-routes.ts";
-import { ableToAcknowledge, readSnapshot, requireReign, seenPrimary } from "./cluster-snapshot.ts";
+import {
+  ableToAcknowledge,
+  type ClusterSnapshot,
+  readSnapshot,
+  requireReign,
+  seenPrimary,
+} from "./cluster-snapshot.ts";
 import { OperationSchema } from "./event-documents.ts";
 import { StopRequestSchema } from "./member-documents.ts";
 import type { ApiPorts } from "./ports.ts";
 import { ApiProblem } from "./problem.ts";
 import { callerOf, describeRoute } from "./route-context.ts";
 import { changeRequestOf, submit, wasAgreedBefore } from "./submit.ts";
-import { awaitTarget } from "./switchover-target.ts";
+import { awaitTarget, PATIENCE_MS, POLL_MS } from "./switchover-target.ts";
 
 const nameParam = t.Object({ name: t.String({ description: "Name of a member", examples: ["m2"] }) });
 
@@ -93,19 +101,44 @@ async function requireOthers(ports: ApiPorts, member: Member): Promise<void> {
       detail: `${name} has no PostgreSQL. Its host can be switched off while most members run.`,
     });
   const reign = requireReign(readSnapshot(ports), "to stop");
-  const isPrimary = reign.primaryId === id;
-  if (isPrimary && stopped === undefined) await awaitTarget(ports, undefined);
-  const snapshot = readSnapshot(ports);
-  const primary = seenPrimary(snapshot);
-  const isCounted = isPrimary || reign.cohort.standbyIds.includes(id);
-  if (primary === null || !isCounted || mayDegrade(snapshot.state.spec)) return;
-  const left = ableToAcknowledge(snapshot, reign, primary).filter((each) => each !== id).length;
-  // One of them becomes primary.
-  if (left - (isPrimary ? 1 : 0) >= reign.cohort.k) return;
+  if (reign.primaryId === id && stopped === undefined) await awaitTarget(ports, undefined);
+  const untilMs = ports.clock.nowMs() + PATIENCE_MS;
+  let lack = lackWithout(readSnapshot(ports), id);
+  while (lack?.mayPass === true && ports.clock.nowMs() < untilMs) {
+    await ports.clock.sleep(POLL_MS);
+    lack = lackWithout(readSnapshot(ports), id);
+  }
+  if (lack === null) return;
   throw new ApiProblem({
     status: 409,
     code: "stop-would-block",
-    detail: `Commits need ${reign.cohort.k} synchronous ${reign.cohort.k === 1 ? "standby" : "standbys"}, and without ${name} too few would be left: commits would wait. Nothing was stopped.`,
+    detail: `Commits need ${lack.k} synchronous ${lack.k === 1 ? "standby" : "standbys"}, and without ${name} too few would be left: commits would wait. Nothing was stopped.`,
     hint: "Add or start another member first, or let commits continue with fewer copies: 'guacamole topology set --on-quorum-loss degrade'.",
   });
+}
+
+/**
+ * Null: commits go on without this member.
+ *
+ * `mayPass`: another one may be about to become synchronous, as the former primary is just after a switchover.
+ */
+function lackWithout(
+  snapshot: ClusterSnapshot,
+  id: MemberId,
+): { readonly k: number; readonly mayPass: boolean } | null {
+  const { state } = snapshot;
+  const [reign, primary] = [state.reign, seenPrimary(snapshot)];
+  if (reign === null || primary === null || mayDegrade(state.spec)) return null;
+  const { primaryId, cohort } = reign;
+  if (primaryId !== id && !cohort.standbyIds.includes(id)) return null;
+  const left = ableToAcknowledge(snapshot, reign, primary).filter((each) => each !== id);
+  // One of them becomes primary.
+  if (left.length - (primaryId === id ? 1 : 0) >= cohort.k) return null;
+  const mayPass = state.members.some(
+    (other) =>
+      other.kind === "data" &&
+      ![id, primaryId, ...left].includes(other.id) &&
+      whyOutside(state, primaryId, other) === null,
+  );
+  return { k: cohort.k, mayPass };
 }

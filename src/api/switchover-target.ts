@@ -19,8 +19,8 @@ import type { ApiPorts } from "./ports.ts";
 import { ApiProblem } from "./problem.ts";
 
 /** How long to wait for obstacles that end by themselves, for example a standby that is just coming back. */
-const PATIENCE_MS = 2_000;
-const POLL_MS = 20;
+export const PATIENCE_MS = 2_000;
+export const POLL_MS = 20;
 
 export interface Target {
   /** The snapshot of the decision, and the epoch that will end. */

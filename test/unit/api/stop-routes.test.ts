@@ -13,6 +13,7 @@ import {
   OPERATOR,
   observed,
   PRIMARY,
+  pollingClock,
   read,
   reignOf,
   request,
@@ -87,8 +88,18 @@ describe("POST /v1/members/{name}/stop and start", () => {
     expect((await post(ready({ reign: reignOf({ cohort }), spec }), "m2/stop")).status).toBe(202);
   });
 
+  test("wait for a standby that is about to become synchronous, as after a switchover", async () => {
+    const fake = ready({ reign: reignOf({ cohort: { standbyIds: [M2], k: 1 } }) });
+    const admit = () => {
+      fake.state = ready().state;
+    };
+    Object.assign(fake.ports, { clock: pollingClock(admit) });
+    expect((await post(fake, "m2/stop")).status).toBe(202);
+  });
+
   test("refuse a stop while the other standby does not stream", async () => {
     const fake = ready();
+    Object.assign(fake.ports, { clock: pollingClock() });
     fake.local = statusOf(M1, { ...PRIMARY, standbys: standbysOf("m2") });
     fake.observations.set(M3, observed(statusOf(M3, { ...STANDBY, walReceiver: null })));
     expect(await problem(fake, "m2/stop")).toEqual([409, "stop-would-block"]);
