@@ -7,7 +7,7 @@ import { releasedBinary } from "../support/released-binary.ts";
 import { LATEST_RELEASE, RELEASES, whyNoHistory } from "../support/releases.ts";
 import { ROOT } from "../support/source-tree.ts";
 import { play } from "./episode.ts";
-import { drawScript, type Possible, readScript, writeScript } from "./script.ts";
+import { actionNamed, drawScript, type Possible, readScript, writeScript } from "./script.ts";
 import { SHAPES } from "./shape.ts";
 import { Finding, loadSubjects } from "./subject.ts";
 import { whyNoSoak } from "./world.ts";
@@ -17,6 +17,7 @@ const USAGE = `usage: make soak ARGS="OPTION…"
   --minutes N      one cluster after another, for so long (default: one cluster)
   --seed N         of the first cluster; each next one has the next (default: by the time)
   --rounds N       for each cluster (default: 12)
+  --focus A,B      one of these actions is in each round
   --script FILE    play this script instead; '-' is standard input
   --release 0.3.0  test that release instead of this build
   --keep-going     go on with the next cluster after a failure
@@ -48,6 +49,7 @@ async function main(args: string[]): Promise<number> {
       minutes: text,
       seed: text,
       rounds: text,
+      focus: text,
       script: text,
       release: text,
       "keep-going": flag,
@@ -79,7 +81,9 @@ async function main(args: string[]): Promise<number> {
   do {
     const subjects = await loadSubjects();
     const actions = subjects.flatMap((subject) => subject.actions);
-    const script = given === null ? drawScript(seed, rounds, actions, possible) : readScript(given, actions);
+    const focus = values.focus?.split(",").map((name) => actionNamed(name, actions));
+    const script =
+      given === null ? drawScript(seed, rounds, actions, possible, focus) : readScript(given, actions);
     const name = given === null ? `seed ${seed}` : `script ${seed}`;
     if (values.print === true) {
       process.stdout.write(writeScript(script));

@@ -45,15 +45,22 @@ const MIXTURES = [
 /** Most operations take a few seconds, and their beginnings are the most crowded. */
 const LATER_SECONDS = [0, 0.2, 0.4, 0.6, 0.8, 1, 1.3, 1.6, 2, 2.5, 3, 4, 6];
 
-/** The same seed gives the same script, as long as the actions are the same. */
+/**
+ * The same seed gives the same script, as long as the actions are the same.
+ *
+ * @param focus one of them is in each round, beside what is drawn.
+ */
 export function drawScript(
   seed: number,
   rounds: number,
   actions: readonly Action[],
   possible: Possible,
+  focus: readonly Action[] = [],
 ): Script {
   const random = new SeededRandom(seed);
-  const shape = choose(random, { ...SHAPES, ...possible });
+  let shape = choose(random, { ...SHAPES, ...possible });
+  while (focus.some((each) => each.fits?.(shape) === false))
+    shape = choose(random, { ...SHAPES, ...possible });
   // Each cluster does without some actions, so that the others meet each other more often.
   const fitting = actions.filter((each) => each.fits?.(shape) !== false);
   const used = fitting.filter(() => random.chance(65));
@@ -61,7 +68,11 @@ export function drawScript(
   return {
     shape,
     rounds: Array.from({ length: rounds }, (_, at) =>
-      drawRound(random, used, at === 0 ? upgrade : undefined),
+      drawRound(
+        random,
+        used,
+        (at === 0 ? upgrade : undefined) ?? (focus.length > 0 ? random.pick(focus) : undefined),
+      ),
     ),
   };
 }
@@ -129,9 +140,15 @@ export function readScript(text: string, actions: readonly Action[]): Script {
 
 function readStep(seconds: string, [name, ...words]: readonly string[], actions: readonly Action[]): Step {
   if (!/^\d+(\.\d+)?$/.test(seconds)) throw new Error("a step begins with its seconds");
+  const action = actionNamed(name, actions);
+  return { afterSeconds: Number(seconds), action, chosen: readChoices(words, action.choices) };
+}
+
+/** @throws {Error} with the names that there are. */
+export function actionNamed(name: string | undefined, actions: readonly Action[]): Action {
   const action = actions.find((each) => each.name === name);
   if (action === undefined) throw new Error(`the actions are ${actions.map((each) => each.name).join(", ")}`);
-  return { afterSeconds: Number(seconds), action, chosen: readChoices(words, action.choices) };
+  return action;
 }
 
 function readChoices<C extends Choices>(words: readonly string[], choices: C): Chosen<C> {

@@ -1,7 +1,7 @@
 /** What the soak draws, prints and reads, and which advice it follows. */
 import { describe, expect, test } from "bun:test";
 import { adviceIn } from "../../soak/healing.ts";
-import { drawScript, readScript, writeScript } from "../../soak/script.ts";
+import { actionNamed, drawScript, readScript, writeScript } from "../../soak/script.ts";
 import { loadSubjects } from "../../soak/subject.ts";
 
 const actions = (await loadSubjects()).flatMap((subject) => subject.actions);
@@ -23,6 +23,15 @@ describe("a script", () => {
     );
     expect(new Set(drawn.map(({ action }) => action.name)).size).toBe(actions.length);
     expect(drawn.filter(({ action, shape }) => action.fits?.(shape) === false)).toEqual([]);
+  });
+
+  test("with a focus has that action in each round, on a cluster that it fits", () => {
+    const restore = actionNamed("restore", actions);
+    for (let seed = 0; seed < 20; seed += 1) {
+      const { shape, rounds } = drawScript(seed, 6, actions, { origin: ["init"] }, [restore]);
+      expect(shape.archive).toBe("yes");
+      expect(rounds.filter((round) => round.some(({ action }) => action === restore))).toHaveLength(6);
+    }
   });
 
   test("has no empty round", () => {
