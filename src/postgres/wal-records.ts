@@ -94,7 +94,8 @@ function lastRecordStart(file: number, startLsn: number, form: WalForm): number 
   }
   for (let page = written - 1; page >= 0; page -= 1) {
     const at = firstRecordStart(file, page * pageBytes, form);
-    if (at < (page + 1) * pageBytes) return at;
+    // The last page may hold nothing but the end of a record, such as that of a switch.
+    if (at < (page + 1) * pageBytes && hasRecordAt(file, at, startLsn, form)) return at;
   }
   return null;
 }

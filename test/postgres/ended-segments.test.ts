@@ -30,10 +30,32 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       return lsn.value;
     };
 
+    const formOf = () => ({
+      pageBytes: Number(m1.sql("SHOW wal_block_size")),
+      segmentBytes: Number(m1.sql("SELECT setting FROM pg_settings WHERE name = 'wal_segment_size'")),
+    });
+
+    test.each([8, 16, 24])(
+      "a segment is whole whose last record begins %d bytes before the end of a page",
+      (left) => {
+        const form = formOf();
+        m1.sql("SELECT pg_switch_wal()");
+        const from = lsnOf("SELECT pg_current_wal_insert_lsn()");
+        m1.sql(`DO $$ BEGIN
+        WHILE (pg_current_wal_insert_lsn() - '0/0') % ${form.pageBytes} <> ${form.pageBytes - left} LOOP
+          PERFORM pg_logical_emit_message(false, 'filler', repeat('x', (random() * 40)::int));
+        END LOOP;
+        PERFORM pg_switch_wal();
+      END $$`);
+        const now = lsnOf("SELECT pg_current_wal_insert_lsn()");
+        const walDirectory = join(m1.paths.dataDirectory, "pg_wal");
+        expect(completeWalUntil(walDirectory, from, form)).toBe((now - (now % form.segmentBytes)) as Lsn);
+      },
+    );
+
     test("a segment that was ended early is whole from its last record on, and not before", async () => {
-      const pageBytes = Number(m1.sql("SHOW wal_block_size"));
-      const segmentBytes = Number(m1.sql("SELECT setting FROM pg_settings WHERE name = 'wal_segment_size'"));
-      const form = { segmentBytes, pageBytes };
+      const form = formOf();
+      const { segmentBytes } = form;
       const walDirectory = join(m1.paths.dataDirectory, "pg_wal");
       const timeline = Number.parseInt(m1.sql("SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)"), 16);
       const copies = mkdtempSync(join(tmpdir(), "gcm-segments-"));
