@@ -110,6 +110,11 @@ export class SlotLoop {
         redoLsn: seen.redoLsn,
         positions,
         heldElsewhere: this.#heldElsewhere(),
+        areOthersKnown: state.members.every(({ id, kind }) => {
+          const seen = consensus.observations.get(id);
+          const hasTold = seen?.isConnected === true && seen.status.slots?.generation === state.generation;
+          return id === selfId || kind !== "data" || (hasTold && seen.status.postgres.kind === "standby");
+        }),
       },
       retentionView(state, selfId, consensus.observations, seen),
     ];

@@ -20,12 +20,14 @@ export interface SlotsView {
   readonly positions: ReadonlyMap<string, Lsn> | null;
   /** Slots for which another member keeps WAL. */
   readonly heldElsewhere: ReadonlySet<string>;
+  /** Every other member has just told its slots, so `heldElsewhere` is complete. Absent: not. */
+  readonly areOthersKnown?: boolean;
   /** As in `SeenSlots`. */
   readonly redoLsn: Lsn;
 }
 
 export function planSlots(view: SlotsView): readonly SlotStep[] {
-  const { declared, dropped, awaited = [], seen, positions, heldElsewhere, redoLsn } = view;
+  const { declared, dropped, awaited = [], seen, positions, heldElsewhere, areOthersKnown, redoLsn } = view;
   const slotOf = (name: string) => seen.find((slot) => slot.name === name);
   const mayDrop = (slot: SeenSlot | undefined) => slot?.isPhysical === true && !slot.isActive;
   const gone = dropped.filter((name) => !awaited.includes(name) && mayDrop(slotOf(name)));
@@ -43,6 +45,9 @@ export function planSlots(view: SlotsView): readonly SlotStep[] {
       if (!mayDrop(slot)) return [];
       // Its user has to begin anew in any case, and a lost slot never works again.
       if (slot.isLost) return [{ kind: "drop", name }];
+      // It keeps no WAL for the sake of a member that has been cloned since, as after a restore. The next one does.
+      const isIdle = positions === null && slot.restartLsn === null;
+      if (isIdle && areOthersKnown === true && !heldElsewhere.has(name)) return [{ kind: "drop", name }];
       const isBehind = wantedLsn !== undefined && slot.restartLsn !== null && slot.restartLsn < wantedLsn;
       return isBehind ? [{ kind: "advance", name, toLsn: wantedLsn }] : [];
     }),
