@@ -174,6 +174,12 @@ export const TopologySchema = t.Object(
     notice: orNull(t.String({ description: "The disadvantages of these settings. Null: none" })),
     primary: orNull(t.String()),
     cohort: orNull(CohortSchema),
+    isChanging: t.Optional(
+      t.Boolean({
+        description:
+          "Commits may still be acknowledged by a former rule: another cohort, or a lease that is to end",
+      }),
+    ),
     members: t.Array(
       t.Object({
         name: t.String(),

@@ -224,6 +224,10 @@ function describeTopology(snapshot: ClusterSnapshot): TopologyDocument {
     notice: noticeOf(spec, members),
     primary: reign === null ? null : memberName(snapshot.state, reign.primaryId),
     cohort: reign === null ? null : describeCohort(snapshot, reign.cohort),
+    isChanging:
+      reign !== null &&
+      (reign.pendingCohort !== null ||
+        (reign.cohort.isLeased === true && snapshot.state.spec.durability.mode !== "async")),
     members: members.map((member) => {
       const { upstream, follows, isInCohort } = describeMember(snapshot, member);
       return {

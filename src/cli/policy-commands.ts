@@ -168,11 +168,15 @@ async function untilCommitsWait(
 ): Promise<TopologyDocument> {
   const untilMs = ports.clock.nowMs() + IN_FORCE_MS_MAX;
   for (let seen = changed; ; seen = await client.get<TopologyDocument>("/v1/topology")) {
-    const { primary, cohort, members } = seen;
+    const { primary, cohort, members, durability, isChanging } = seen;
     const able = members.filter(
       ({ follows, isNoSync, delay }) => follows === primary && !isNoSync && delay === null,
     );
-    if (cohort === null || cohort.k >= Math.min(copiesOf(seen), able.length)) return seen;
+    const mayDegrade = durability.mode === "quorum" && durability.onQuorumLoss === "degrade";
+    if (cohort === null) return seen;
+    const isMet = isChanging !== true && cohort.k >= Math.min(copiesOf(seen), able.length);
+    // A slow standby is rightly not waited for then, and the answer shows that.
+    if (isMet || (mayDegrade && isChanging !== true && ports.clock.nowMs() >= untilMs)) return seen;
     if (ports.clock.nowMs() >= untilMs || !(await pause(ports, POLL_MS)))
       throw new CliError(
         EXIT.unknown,

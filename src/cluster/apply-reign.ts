@@ -10,7 +10,7 @@ import type { Command } from "./command.ts";
 import type { CohortFields } from "./event-fields.ts";
 import { beginFailover, recordOf, tellAppointment, tellPhase } from "./failover-history.ts";
 import { withReplaced } from "./histories.ts";
-import { pauseOfRestore } from "./paused-subscriptions.ts";
+import { declaredSubscriptions } from "./paused-subscriptions.ts";
 import { followingEpoch } from "./recover-group.ts";
 import type { ClusterState, Cohort, Reign } from "./state.ts";
 import { memberById, memberName, newestCohort, rulesOf } from "./state.ts";
@@ -80,7 +80,7 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
       ? { replacedHistories: withReplaced(state, previous, command.atMs) }
       : {}),
     ...(state.acceptedLoss?.memberId === member.id && state.acceptedLoss.isRestored === true
-      ? { restorePause: pauseOfRestore(epoch, state.spec.declared) }
+      ? { restorePause: { epoch, declared: declaredSubscriptions(state.spec.declared) } }
       : {}),
   };
   return accept(

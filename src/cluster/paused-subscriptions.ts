@@ -3,7 +3,7 @@
  * subscriptions are paused until an operator decides (`roadmap/0019-logical-replication.md`).
  */
 import type { Epoch } from "../base/ids.ts";
-import { type DeclaredSpec, declaredLogicalSlots } from "./declared.ts";
+import type { DeclaredSpec } from "./declared.ts";
 
 /** Names a subscription. */
 export interface SubscriptionPlace {
@@ -17,14 +17,6 @@ export interface RestorePause {
   readonly epoch: Epoch;
   /** Those that were declared then, and that nobody has resumed or dropped. All others are known by a mark in the data. */
   readonly declared: readonly SubscriptionPlace[];
-  /** The logical slots that were declared then, and still are. They are lost, also if the data is older than their marks. Absent: none. */
-  readonly slots?: readonly string[];
-}
-
-/** @param epoch it begins with the restored data. */
-export function pauseOfRestore(epoch: Epoch, declared: DeclaredSpec | undefined): RestorePause {
-  const slots = declaredLogicalSlots(declared).map(({ name }) => name);
-  return { epoch, declared: declaredSubscriptions(declared), slots };
 }
 
 /** The subscriptions that are to exist. */
@@ -48,10 +40,7 @@ export function pauseAfter(
   if (pause === undefined) return {};
   const [wanted, ended] = [declaredSubscriptions(declared), resumed === undefined ? [] : [resumed]];
   const left = pause.declared.filter((place) => isAmong(wanted, place) && !isAmong(ended, place));
-  const slots = declaredLogicalSlots(declared).flatMap(({ name }) =>
-    pause.slots?.includes(name) ? [name] : [],
-  );
-  return { restorePause: { ...pause, declared: left, slots } };
+  return { restorePause: { ...pause, declared: left } };
 }
 
 /**

@@ -195,6 +195,19 @@ describe("guacamole topology set", () => {
       });
     });
 
+    test("takes fewer with 'degrade'", async () => {
+      const words = ["topology", "set", "--synchronous-standbys", "2", "--on-quorum-loss", "degrade"];
+      expect(await member.guacamole(words)).toMatchObject({ code: 0 });
+    });
+
+    test("does not end well while the primary holds a lease, although no standby streams", async () => {
+      const { fake } = member;
+      const reign = reignOf({ cohort: { standbyIds: [], k: 0, isLeased: true } });
+      if (fake.state !== null) fake.state = { ...fake.state, reign };
+      for (const id of [M2, M3]) fake.observations.delete(id);
+      expect(await raise()).toMatchObject({ code: 6 });
+    });
+
     test("does not wait for a standby that does not stream", async () => {
       member.fake.observations.delete(M3);
       expect(await raise()).toMatchObject({ code: 0 });

@@ -25,12 +25,8 @@ function declared(state: ClusterState, changes: DeclaredChanges): ClusterState {
 const reports = (b: typeof SPEC | null) => ({ databases: { reports: { subscriptions: { a: SPEC, b } } } });
 
 /** After an operator has accepted the data of m2, and it is appointed. */
-function adopted(
-  featureLevel: number,
-  restored: { readonly isRestored?: true },
-  changes: DeclaredChanges = reports(SPEC),
-): ClusterState {
-  const state = declared(clusterState({ featureLevel }), changes);
+function adopted(featureLevel: number, restored: { readonly isRestored?: true }): ClusterState {
+  const state = declared(clusterState({ featureLevel }), reports(SPEC));
   const { reign } = state;
   if (reign?.appointedAt == null) throw new Error("the fixture has a primary");
   const { epoch, cohort, timelines, appointedAt: position } = reign;
@@ -70,12 +66,4 @@ test("below feature level 6 the state says nothing of it, and the marks in the d
   expect(state).not.toHaveProperty("restorePause");
   expect(heldSubscriptions(state.restorePause, [B])).toEqual([B]);
   expect(() => declared(state, { resumes: A })).toThrow("feature-level-low");
-});
-
-test("a restore loses the declared logical slots, until each is removed", () => {
-  const slots = (cdc: object | null) => ({ databases: { sales: { logicalSlots: { cdc } } } });
-  const state = adopted(6, { isRestored: true }, slots({}));
-  expect(state.restorePause?.slots).toEqual(["cdc"]);
-  expect(declared(state, reports(SPEC)).restorePause?.slots).toEqual(["cdc"]);
-  expect(declared(declared(state, slots(null)), slots({})).restorePause?.slots).toEqual([]);
 });
