@@ -2,6 +2,7 @@ import { Elysia } from "elysia";
 import type { BackupReport } from "../cluster/backup.ts";
 import { delayOf } from "../cluster/delays.ts";
 import type { Member } from "../cluster/member.ts";
+import type { StandbyStatus } from "../cluster/observation.ts";
 import {
   BackupRequestSchema,
   type BackupsDocument,
@@ -119,7 +120,7 @@ export function sourceOf(snapshot: ClusterSnapshot): Member {
     postgres.kind === "standby" && delayOf(spec, member.name) === null ? [{ member, postgres }] : [],
   );
   const source = (
-    standbys.findLast(({ postgres }) => postgres.walReceiver?.status === "streaming") ??
+    standbys.findLast(({ postgres }) => keepsUp(postgres)) ??
     heard.find(({ member, postgres }) => member.id === reign?.primaryId && postgres.kind === "primary") ??
     standbys.at(-1)
   )?.member;
@@ -130,6 +131,15 @@ export function sourceOf(snapshot: ClusterSnapshot): Member {
     detail: "No PostgreSQL runs that could be copied.",
     hint: "'guacamole status' shows why.",
   });
+}
+
+function keepsUp({ walReceiver, isPaused, isHeldUp }: StandbyStatus): boolean {
+  return (
+    walReceiver?.status === "streaming" &&
+    walReceiver.silentMs === undefined &&
+    isPaused !== true &&
+    isHeldUp !== true
+  );
 }
 
 interface Told {

@@ -31,6 +31,7 @@ test("a standby that streams is copied, and never a delayed one", () => {
   expect(chosen(standby(), standby())).toBe("m3");
   expect(chosen(standby(), standby(), ["m3"])).toBe("m2");
   expect(chosen(standby(), apart)).toBe("m2");
+  expect(chosen(standby(), standby({ isPaused: true }))).toBe("m2");
 });
 
 test("the primary comes before a standby that gets no WAL, which is better than nothing", () => {
