@@ -8,7 +8,8 @@ import type { Log } from "../base/log.ts";
 import type { Lsn } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { Consensus } from "../cluster/consensus.ts";
-import type { MemberStatus } from "../cluster/observation.ts";
+import { delayOf } from "../cluster/delays.ts";
+import type { MemberStatus, Observation } from "../cluster/observation.ts";
 import {
   declaredSlots,
   isAwaited,
@@ -110,11 +111,12 @@ export class SlotLoop {
         redoLsn: seen.redoLsn,
         positions,
         heldElsewhere: this.#heldElsewhere(),
-        areOthersKnown: state.members.every(({ id, kind }) => {
-          const seen = consensus.observations.get(id);
-          const hasTold = seen?.isConnected === true && seen.status.slots?.generation === state.generation;
-          return id === selfId || kind !== "data" || (hasTold && seen.status.postgres.kind === "standby");
-        }),
+        areOthersKnown: this.#others().every(
+          (seen) =>
+            seen?.isConnected === true &&
+            seen.status.postgres.kind === "standby" &&
+            seen.status.slots?.generation === state.generation,
+        ),
       },
       retentionView(state, selfId, consensus.observations, seen),
     ];
@@ -137,10 +139,17 @@ export class SlotLoop {
     );
   }
 
-  #heldElsewhere(): ReadonlySet<string> {
+  /** Of the members that may serve a slot's user one day: a delayed standby is never primary, and may be of a former history. */
+  #others(): readonly (Observation | undefined)[] {
     const { selfId, consensus } = this.#options;
-    const others = [...consensus.observations].filter(([id]) => id !== selfId);
-    const slots = others.flatMap(([, { status }]) => status.slots?.slots ?? []);
+    const { members, spec } = consensus.state;
+    return members
+      .filter(({ id, name, kind }) => id !== selfId && kind === "data" && delayOf(spec, name) === null)
+      .map(({ id }) => consensus.observations.get(id));
+  }
+
+  #heldElsewhere(): ReadonlySet<string> {
+    const slots = this.#others().flatMap((seen) => seen?.status.slots?.slots ?? []);
     return new Set(slots.flatMap(({ name, restartLsn }) => (restartLsn === null ? [] : [name])));
   }
 
