@@ -1,9 +1,11 @@
 /** Changes of declared roles and databases. */
+
 import type { Generation } from "../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "./applied.ts";
 import type { Command } from "./command.ts";
 import { changedDeclaration, countDeclared, DECLARED_MAX } from "./declared.ts";
 import { pauseAfter } from "./paused-subscriptions.ts";
+import { slotsAfterDeclaration } from "./slots-before-loss.ts";
 import type { ClusterState } from "./state.ts";
 
 const NAMES_TOLD = 10;
@@ -19,7 +21,13 @@ export function declare(state: ClusterState, command: Command, change: ChangeOf<
   const { roles = {}, databases = {}, resumes } = change.changes;
   const names = [...Object.keys(roles), ...Object.keys(databases)];
   return accept(
-    { ...state, generation, spec, ...pauseAfter(state.restorePause, declared ?? undefined, resumes) },
+    {
+      ...state,
+      generation,
+      spec,
+      ...pauseAfter(state.restorePause, declared ?? undefined, resumes),
+      ...slotsAfterDeclaration(state, declared ?? undefined),
+    },
     event(command, "spec.declared", {
       generation,
       count: names.length,

@@ -1,4 +1,5 @@
 /** Operators' settings for failovers, pauses, and accepted losses. */
+
 import type { Generation } from "../base/ids.ts";
 import { comparePositions, formatPosition } from "../base/lsn.ts";
 import { type Applied, accept, type ChangeOf, event, refuse, withMember } from "./applied.ts";
@@ -9,6 +10,7 @@ import type { EventFields } from "./event-fields.ts";
 import { beginFailover } from "./failover-history.ts";
 import { withoutNote } from "./member.ts";
 import { pauseAfter } from "./paused-subscriptions.ts";
+import { slotsAfterDeclaration } from "./slots-before-loss.ts";
 import type { ClusterSpec } from "./spec.ts";
 import { changesBetween } from "./spec-history.ts";
 import {
@@ -36,6 +38,7 @@ export function changeSpec(state: ClusterState, command: Command, change: Change
       reign: reignUnder(state, spec),
       ...droppedSlotsAfter(state, spec, generation),
       ...pauseAfter(state.restorePause, spec.declared),
+      ...slotsAfterDeclaration(state, spec.declared),
     },
     event(command, "spec.changed", {
       generation,

@@ -12,6 +12,7 @@ import { beginFailover, recordOf, tellAppointment, tellPhase } from "./failover-
 import { withReplaced } from "./histories.ts";
 import { declaredSubscriptions } from "./paused-subscriptions.ts";
 import { followingEpoch } from "./recover-group.ts";
+import { slotsAtAppointment } from "./slots-before-loss.ts";
 import type { ClusterState, Cohort, Reign } from "./state.ts";
 import { memberById, memberName, newestCohort, rulesOf } from "./state.ts";
 
@@ -82,6 +83,7 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
     ...(state.acceptedLoss?.memberId === member.id && state.acceptedLoss.isRestored === true
       ? { restorePause: { epoch, declared: declaredSubscriptions(state.spec.declared) } }
       : {}),
+    ...slotsAtAppointment(state, member.id, wasPlanned),
   };
   return accept(
     tellAppointment(appointed, command, change),

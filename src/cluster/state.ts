@@ -75,6 +75,8 @@ export interface ClusterState {
   readonly replacedHistories?: readonly ReplacedHistory[];
   /** Subscriptions that wait for an operator after a restore. Absent: there was no restore since feature level 6. */
   readonly restorePause?: RestorePause;
+  /** Logical slots that were declared when commits were last lost: none is made again. Absent: none since feature level 6. */
+  readonly slotsBeforeLoss?: readonly string[];
   /** Reasons why automatic failover is paused. Absent: it is not. */
   readonly pauses?: readonly Pause[];
   /**

@@ -10,16 +10,16 @@ import { planRoles } from "./plan-roles.ts";
  * last. Pure: the same input gives the same plan, and after a plan was carried out nothing is left to do.
  *
  * @param held subscriptions that a restore has paused.
- * @param restoredSlots logical slots that a restore has lost.
+ * @param slotsBeforeLoss as in the cluster state.
  */
 export function planCatalog(
   declared: DeclaredSpec,
   observed: ObservedCatalog,
   held: readonly SubscriptionPlace[] = [],
-  restoredSlots: readonly string[] = [],
+  slotsBeforeLoss: readonly string[] = [],
 ): CatalogPlan {
   const roles = planRoles(declared, observed);
-  const databases = planDatabases(declared, observed, held, restoredSlots);
+  const databases = planDatabases(declared, observed, held, slotsBeforeLoss);
   return {
     steps: [
       ...roles.attributes,

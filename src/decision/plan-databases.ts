@@ -42,7 +42,7 @@ export function planDatabases(
   declared: DeclaredSpec,
   observed: ObservedCatalog,
   held: readonly SubscriptionPlace[],
-  restoredSlots: readonly string[],
+  slotsBeforeLoss: readonly string[],
 ): DatabasePlan {
   const creations: CatalogStep[] = [];
   const changes: CatalogStep[] = [];
@@ -50,7 +50,7 @@ export function planDatabases(
   const drops: CatalogStep[] = [];
   const impossible: DeclaredProblem[] = [];
   const declaredSlots = new Set(declaredLogicalSlots(declared).map(({ name }) => name));
-  const shared = { major: observed.major, held, declaredSlots, restoredSlots };
+  const shared = { major: observed.major, held, declaredSlots, slotsBeforeLoss };
   let found: ReadonlySet<string> | null = null;
   const powerful = () => {
     found ??= powerfulRoles(observed, declared.roles);

@@ -14,8 +14,8 @@ export interface SlotView {
   readonly observed: ObservedLogical;
   /** The logical slots that are declared in any database. */
   readonly declaredSlots: ReadonlySet<string>;
-  /** It was declared when the data was restored, which may be older than its mark. */
-  readonly isRestored: boolean;
+  /** It was declared when commits were last lost, and its mark may have been among them. */
+  readonly isBeforeLoss: boolean;
 }
 
 /** @param spec null: it is to be dropped. */
@@ -40,7 +40,7 @@ function removalOf({ inside, slot, observed, declaredSlots }: SlotView): SlotSta
 
 /** A string is the reason why it is not as declared. */
 function nextOf(
-  { inside, slot, observed, isRestored }: SlotView,
+  { inside, slot, observed, isBeforeLoss }: SlotView,
   { plugin = DEFAULT_PLUGIN }: LogicalSlotSpec,
 ): SlotStatement | string | null {
   const present = observed.slots.find(({ name }) => name === slot);
@@ -50,7 +50,7 @@ function nextOf(
     return `has the name of ${present.database === null ? "a physical slot" : `a slot of the database ${present.database}`}: choose another`;
   if (!isMarked && observed.subscribedSlots.some((each) => each.slot === slot && each.isOwn))
     return "has the name of a subscription's slot: choose another";
-  if (present === undefined && (isMarked || isRestored))
+  if (present === undefined && (isMarked || isBeforeLoss))
     return `was lost, by a change of the primary, a restore or SQL. Its consumer misses changes: ${anew}`;
   if (present === undefined || (present.confirmedLsn === null && !present.isLost))
     return { kind: "create-logical-slot", inside, slot, plugin };

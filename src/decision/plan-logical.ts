@@ -14,8 +14,8 @@ export interface LogicalView {
   readonly held: readonly SubscriptionPlace[];
   /** The logical slots that are declared in any database. */
   readonly declaredSlots: ReadonlySet<string>;
-  /** Those of them that a restore has lost. */
-  readonly restoredSlots: readonly string[];
+  /** Those of them that were declared when commits were last lost. */
+  readonly slotsBeforeLoss: readonly string[];
 }
 
 /** @param inside the database. */
@@ -23,7 +23,7 @@ export function planLogical(
   inside: string,
   { publications = {}, subscriptions = {}, logicalSlots = {} }: DatabaseSpec,
   observed: ObservedLogical,
-  { major, held, declaredSlots, restoredSlots }: LogicalView,
+  { major, held, declaredSlots, slotsBeforeLoss }: LogicalView,
 ): LogicalPlan {
   const view = { inside, observed, major, declaredSlots };
   const plans = [
@@ -35,7 +35,7 @@ export function planLogical(
       ),
     ),
     ...Object.entries(logicalSlots).map(([slot, spec]) =>
-      planDeclaredSlot({ ...view, slot, isRestored: restoredSlots.includes(slot) }, spec),
+      planDeclaredSlot({ ...view, slot, isBeforeLoss: slotsBeforeLoss.includes(slot) }, spec),
     ),
   ];
   return { steps: plans.flatMap(({ steps }) => steps), unmet: plans.flatMap(({ unmet }) => unmet) };
