@@ -270,9 +270,7 @@ export class Probe {
   /** Creates, drops or moves on a replication slot. Rejects with PostgreSQL's message. */
   async changeSlot(step: SlotStep, deadlineMs: number): Promise<void> {
     const [text, ...parameters] = slotStatement(step);
-    await this.#work(deadlineMs, true, async (sql) => {
-      await sql.unsafe(text, parameters);
-    });
+    await this.#alone(deadlineMs, (sql) => sql.unsafe(text, parameters));
   }
 
   /** Logical replication slots, and the physical ones of members. Rejects if it took too long. */
@@ -288,9 +286,7 @@ export class Probe {
 
   /** Writes the running transactions into WAL. Rejects with PostgreSQL's message. */
   async markTransactions(deadlineMs: number): Promise<void> {
-    await this.#work(deadlineMs, true, async (sql) => {
-      await sql.unsafe(MARK_STATEMENT);
-    });
+    await this.#alone(deadlineMs, (sql) => sql.unsafe(MARK_STATEMENT));
   }
 
   /** One query as superuser, on the connection that looks if it can be. */
@@ -496,6 +492,7 @@ export class Probe {
     return parseProbeRow(row);
   }
 
+  /** For the member's own loop, which does one thing at a time: it ends the work before it. */
   async #work(
     deadlineMs: number,
     needsSuperuser: boolean,
