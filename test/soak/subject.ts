@@ -11,7 +11,7 @@ export type Chosen<C extends Choices> = { readonly [Name in keyof C]: C[Name][nu
 
 export interface Action<C extends Choices = Choices> {
   readonly name: string;
-  /** `alone`: an operator's, who lets no second one work meanwhile. `trouble` happens to hosts, and is over when `run` ends. */
+  /** `alone`: a command beside which no second one is drawn. `trouble` happens to hosts, and is over when `run` ends. */
   readonly kind: "operator" | "alone" | "trouble";
   readonly choices: C;
   /** How often it is drawn, beside the others of its kind; 1 unless it says. */

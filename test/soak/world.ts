@@ -115,7 +115,7 @@ export class World {
     });
   }
 
-  /** @returns what the primary prints, whoever that is by now. */
+  /** Tried until it succeeds, on the member that is primary by then. @returns the output. */
   onPrimary(statements: readonly string[], database = "ledger"): Promise<string> {
     return this.until("the primary answers", async () => {
       const { exitCode, stdout, stderr } = await (await this.primary()).psql(statements, database);

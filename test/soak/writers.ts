@@ -98,7 +98,7 @@ export class Writers {
       if (this.isPaused) continue;
       this.#busy += 1;
       try {
-        // Whoever prepared these is gone, and they hold locks.
+        // The sessions that prepared these are gone, and their locks stay.
         if (isNew)
           for (const { gid } of await ask("select gid from pg_prepared_xacts"))
             await ask(`rollback prepared '${gid}'`);
