@@ -40,7 +40,9 @@ export function slotRemoval(slot: string): string {
 
 function ofSlot(statement: SlotStatement, major: number): readonly string[] {
   const mark = literal(slotMark(statement.slot));
-  const marking = [REPLICATED, `SELECT pg_replication_origin_create(${mark})`];
+  // A look may come between the end of a creation and its mark, and then two sessions set it.
+  const once = `BEGIN PERFORM pg_replication_origin_create(${mark}); EXCEPTION WHEN unique_violation THEN NULL; END`;
+  const marking = [REPLICATED, `DO ${literal(once)}`];
   switch (statement.kind) {
     case "create-logical-slot":
       return [...slotCreation(statement.slot, statement.plugin, major), ...marking];
