@@ -27,8 +27,8 @@ RUN_TOOL := $(BUN) --bun node_modules/.bin
 # Biome colours a pipe, too.
 BIOME := $(RUN_TOOL)/biome
 BIOME_FLAGS := --error-on-warnings $(if $(MAKE_TERMOUT),,--colors=off)
-RUN_TESTS := $(BUN) test/support/run-tests.ts
-RUN_ENCLOSED := $(BUN) test/support/run-enclosed.ts
+RUN_TESTS := $(BUN) test/support/runner/run-tests.ts
+RUN_ENCLOSED := $(BUN) test/support/runner/run-enclosed.ts
 SIMULATIONS := test/simulation/raft test/simulation/control-plane
 SEEDS ?= 100
 
@@ -77,7 +77,7 @@ $(PACKAGES_STAMP): $(BUN_STAMP) package.json bun.lock
 	@touch $@
 
 demo: build ## Three members here, two failures, every acknowledged row checked (ARGS=--keep leaves it running)
-	@bin_dir="$$($(BUN) test/support/find-postgres.ts)" && dist/guacamole demo --bin-dir "$$bin_dir" $(ARGS)
+	@bin_dir="$$($(BUN) test/support/postgres/find-postgres.ts)" && dist/guacamole demo --bin-dir "$$bin_dir" $(ARGS)
 
 check: static ## Before each commit: form, types, dead code, quick unit tests, stories, a short simulation (under a minute)
 	@$(RUN_TESTS) check
@@ -94,16 +94,16 @@ format: setup ## Format and sort imports, and mend what the linter can mend safe
 	@$(BIOME) check --write $(BIOME_FLAGS) .
 
 test: static build ## Each promise once, on real PostgreSQL too (fifteen minutes at most)
-	@$(BUN) test/support/find-postgres.ts --all >/dev/null
+	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
 	@# No shell in between: make waits until the runner has counted what a signal cut short.
 	@exec $(RUN_TESTS) $(RUNNER_ARGS) test
 
 test-long: build ## All the rest (two hours), or a part of ten minutes: PART=faults (PART=--help lists them)
-	@$(BUN) test/support/find-postgres.ts --all >/dev/null
+	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
 	@$(RUN_TESTS) $(or $(PART),long)
 
-test-some: build ## Some files or folders: TESTS="test/e2e/failover.test.ts test/unit/raft"
-	@$(BUN) test/support/find-postgres.ts --all >/dev/null
+test-some: build ## Some files or folders: TESTS="test/e2e/failover/failover.test.ts test/unit/raft"
+	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
 	@$(RUN_TESTS) $(TESTS)
 
 simulate: setup ## Many simulated clusters: SEEDS=1000, or one again: SEED=42
@@ -113,24 +113,24 @@ simulate-long: setup ## Simulated groups of Raft (ARGS=cluster: whole clusters) 
 	@$(BUN) test/simulation/$(if $(filter cluster,$(ARGS)),control-plane,raft)/run-simulation.ts $(filter-out cluster,$(ARGS))
 
 faults: build ## Faults on real hosts (network namespaces, root): none may lose anything (ARGS="--repeat 10", --help)
-	@$(BUN) test/support/find-postgres.ts >/dev/null
+	@$(BUN) test/support/postgres/find-postgres.ts >/dev/null
 	@$(RUN_ENCLOSED) test/faults/run-faults.ts $(ARGS)
 
 soak: build ## A random operator and random troubles on real servers, judged after each round (root; ARGS="--minutes 60", --help)
-	@$(BUN) test/support/find-postgres.ts --all >/dev/null
+	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
 	@$(RUN_ENCLOSED) --in-memory test/soak/run-soak.ts $(ARGS)
 
 record: build ## Write transcripts, scenarios and the sabotages' seeds anew, or the samples of a page: TESTS=test/manual/first-day.test.ts (read the diff)
 	@RECORD=1 $(RUN_TESTS) $(or $(TESTS),test/transcripts test/scenarios test/simulation/control-plane/sabotages.test.ts)
 
 bench: build ## Consensus beside etcd, and what an idle cluster costs: ratios of one run (ARGS=--help)
-	@TESTED_POSTGRES_BIN_DIR="$$($(BUN) test/support/find-postgres.ts)" $(RUN_ENCLOSED) test/bench/bench.ts $(ARGS)
+	@TESTED_POSTGRES_BIN_DIR="$$($(BUN) test/support/postgres/find-postgres.ts)" $(RUN_ENCLOSED) test/bench/bench.ts $(ARGS)
 
 bench-failover: build ## Gaps after each failure: us, Patroni with etcd, pg_auto_failover, bare PostgreSQL (as root; ARGS=--help)
-	@TESTED_POSTGRES_BIN_DIR="$$($(BUN) test/support/find-postgres.ts)" $(RUN_ENCLOSED) test/bench/bench-failover.ts $(ARGS)
+	@TESTED_POSTGRES_BIN_DIR="$$($(BUN) test/support/postgres/find-postgres.ts)" $(RUN_ENCLOSED) test/bench/bench-failover.ts $(ARGS)
 
 bench-api: build ## How fast the API answers, beside Patroni's, in one run (as root; ARGS=--help)
-	@TESTED_POSTGRES_BIN_DIR="$$($(BUN) test/support/find-postgres.ts)" $(RUN_ENCLOSED) test/bench/bench-api.ts $(ARGS)
+	@TESTED_POSTGRES_BIN_DIR="$$($(BUN) test/support/postgres/find-postgres.ts)" $(RUN_ENCLOSED) test/bench/bench-api.ts $(ARGS)
 
 build: setup ## Compile the one executable, dist/guacamole
 	@echo "build: dist/guacamole $(VERSION) ($(COMMIT))"

@@ -3,7 +3,7 @@ import { unreachable } from "../base/assert.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { Action } from "../decision/plan.ts";
-import type { SupervisorErrorCode, SupervisorRequest } from "../supervisor/protocol.ts";
+import type { SupervisorErrorCode, SupervisorRequest } from "../supervisor/socket/protocol.ts";
 import type { LocalPostgres } from "./ports.ts";
 
 /** An action that did not work. What is then true is seen by the next look. */

@@ -1,5 +1,5 @@
 import type { MemberView } from "../decision/member-view.ts";
-import type { SupervisorEvent } from "../supervisor/protocol.ts";
+import type { SupervisorEvent } from "../supervisor/socket/protocol.ts";
 
 /** What is known of the starts of PostgreSQL that have failed since it last accepted connections. */
 export class FailedStarts {

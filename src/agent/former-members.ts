@@ -4,9 +4,9 @@
  */
 import type { Clock } from "../base/clock.ts";
 import type { Log } from "../base/log.ts";
-import { commonNameOf } from "../cluster/common-name.ts";
 import type { Consensus } from "../cluster/consensus.ts";
-import { Turning } from "./turning.ts";
+import { commonNameOf } from "../cluster/identity/common-name.ts";
+import { Turning } from "./wakeable-loop.ts";
 
 export interface FormerMembersOptions {
   readonly consensus: Pick<Consensus, "state" | "onChange">;

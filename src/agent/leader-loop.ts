@@ -23,17 +23,17 @@ import {
   type WritableSeen,
 } from "../decision/cluster-view.ts";
 import { decideCluster } from "../decision/decide-cluster.ts";
-import { type ConfigDecision, decideConfig, type GroupView } from "../decision/decide-config.ts";
-import { decideMembership, isStopping } from "../decision/decide-membership.ts";
-import { seeWritable } from "../decision/paused-before.ts";
+import { seeWritable } from "../decision/failover/paused-before.ts";
+import { NO_REIGN_SEEN, type ReignSeen, seeReign } from "../decision/failover/reign-seen.ts";
+import { type ReplaySeen, seeReplay } from "../decision/failover/replay-seen.ts";
+import { outlivesMember } from "../decision/failover/suspicion.ts";
+import { type ConfigDecision, decideConfig, type GroupView } from "../decision/members/decide-config.ts";
+import { decideMembership, isStopping } from "../decision/members/decide-membership.ts";
+import { NO_RESTART_SEEN, type RestartSeen, seeRestart } from "../decision/members/restart-seen.ts";
+import { NO_WAITS_SEEN, seeWaits, type WaitsSeen } from "../decision/members/waits-seen.ts";
 import { REASONS, type Reason } from "../decision/reasons.ts";
-import { NO_REIGN_SEEN, type ReignSeen, seeReign } from "../decision/reign-seen.ts";
-import { type ReplaySeen, seeReplay } from "../decision/replay-seen.ts";
-import { NO_RESTART_SEEN, type RestartSeen, seeRestart } from "../decision/restart-seen.ts";
-import { outlivesMember } from "../decision/suspicion.ts";
-import { NO_WAITS_SEEN, seeWaits, type WaitsSeen } from "../decision/waits-seen.ts";
-import { type LeaseGrant, LeaseGrants } from "./lease-grants.ts";
-import { Turning } from "./turning.ts";
+import { type LeaseGrant, LeaseGrants } from "./failover/lease-grants.ts";
+import { Turning } from "./wakeable-loop.ts";
 
 export interface LeaderLoopOptions {
   readonly selfId: MemberId;

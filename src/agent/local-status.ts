@@ -4,8 +4,7 @@ import { unreachable } from "../base/assert.ts";
 import { EPOCH_ZERO, type TimelineId } from "../base/ids.ts";
 import { type Lsn, mayBeInsideRecord } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
-import { givenAccess } from "../cluster/hba-own.ts";
-import { whyNoCopies } from "../cluster/logical-slots.ts";
+import { givenAccess } from "../cluster/hba/hba-own.ts";
 import type {
   AccessStatus,
   DiskStatus,
@@ -20,11 +19,12 @@ import type {
   WorkProgress,
 } from "../cluster/observation.ts";
 import type { ProbedStatus, ServerStatus } from "../cluster/probed-server.ts";
-import type { Refusal } from "../cluster/refusal.ts";
+import { whyNoCopies } from "../cluster/replication/logical-slots.ts";
 import type { ClusterState } from "../cluster/state.ts";
-import type { DataDirectory, SupervisorReport, SupervisorRequest } from "../supervisor/protocol.ts";
-import type { OutsideView } from "./outside-view.ts";
+import type { Refusal } from "../cluster/status/refusal.ts";
+import type { DataDirectory, SupervisorReport, SupervisorRequest } from "../supervisor/socket/protocol.ts";
 import type { LocalPostgres } from "./ports.ts";
+import type { OutsideView } from "./status/outside-view.ts";
 
 export interface LocalStatus {
   readonly postgres: PostgresStatus;

@@ -9,11 +9,9 @@ import type { Clock } from "../base/clock.ts";
 import type { MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
-import type { ArchiveStatus } from "../cluster/archive.ts";
-import type { BreakGlassStatus } from "../cluster/break-glass.ts";
+import type { ArchiveStatus } from "../cluster/backup/archive.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
-import type { LogicalStatus } from "../cluster/logical-slots.ts";
 import type {
   CertificatesStatus,
   DeclaredStatus,
@@ -26,23 +24,26 @@ import type {
   SyslogStatus,
 } from "../cluster/observation.ts";
 import type { ProbedStatus } from "../cluster/probed-server.ts";
-import type { SlotsStatus } from "../cluster/replication-slots.ts";
-import { mayDegrade } from "../cluster/spec.ts";
+import type { LogicalStatus } from "../cluster/replication/logical-slots.ts";
+import type { SlotsStatus } from "../cluster/replication/replication-slots.ts";
+import type { BreakGlassStatus } from "../cluster/roles/break-glass.ts";
+import { mayDegrade } from "../cluster/spec/spec.ts";
 import { type ClusterState, type CohortName, leaseMsOf, newestCohort } from "../cluster/state.ts";
 import { decideMember } from "../decision/decide-member.ts";
+import { primaryChanges } from "../decision/failover/primary-changes.ts";
+import { needsLease } from "../decision/failover/quorum.ts";
+import { NO_REIGN_SEEN, type ReignSeen, seeReign } from "../decision/failover/reign-seen.ts";
 import type { MemberView, WalReach } from "../decision/member-view.ts";
 import type { Action, Pace, Plan } from "../decision/plan.ts";
-import { primaryChanges } from "../decision/primary-changes.ts";
-import { needsLease } from "../decision/quorum.ts";
 import { REASONS } from "../decision/reasons.ts";
-import { NO_REIGN_SEEN, type ReignSeen, seeReign } from "../decision/reign-seen.ts";
 import { servedRole } from "../decision/served-role.ts";
-import { CutOffWatch } from "./cut-off-watch.ts";
-import { DownWatch } from "./down-watch.ts";
 import { perform, performStep, saysOfArchive } from "./execute.ts";
 import { FailedStarts } from "./failed-starts.ts";
-import { HealthChecks } from "./health-checks.ts";
-import type { LeaseGrant } from "./lease-grants.ts";
+import { CutOffWatch } from "./failover/cut-off-watch.ts";
+import { DownWatch } from "./failover/down-watch.ts";
+import type { LeaseGrant } from "./failover/lease-grants.ts";
+import { PrimaryWatch } from "./failover/primary-watch.ts";
+import { SynchronousWatch } from "./failover/synchronous-watch.ts";
 import {
   accessStatus,
   type LocalStatus,
@@ -52,17 +53,16 @@ import {
   type WatchPrimary,
 } from "./local-status.ts";
 import { newsOf } from "./news.ts";
-import { OutsideView, witnessesOf } from "./outside-view.ts";
 import type { HooksPort, LocalPostgres } from "./ports.ts";
-import { PrimaryWatch } from "./primary-watch.ts";
-import { ReplayWatch } from "./replay-watch.ts";
+import { ReplayWatch } from "./replication/replay-watch.ts";
+import { SlotWatch } from "./replication/slot-watch.ts";
+import { StreamingMonitor } from "./replication/streaming-monitor.ts";
+import { UpstreamWatch } from "./replication/upstream-watch.ts";
 import { RetryLater } from "./retry-later.ts";
 import { endsServer, keyOf, mayOvertake } from "./running-plans.ts";
-import { SlotWatch } from "./slot-watch.ts";
-import { StreamingMonitor } from "./streaming-monitor.ts";
-import { SynchronousWatch } from "./synchronous-watch.ts";
-import { Turning } from "./turning.ts";
-import { UpstreamWatch } from "./upstream-watch.ts";
+import { HealthChecks } from "./status/health-checks.ts";
+import { OutsideView, witnessesOf } from "./status/outside-view.ts";
+import { Turning } from "./wakeable-loop.ts";
 
 export interface MemberLoopOptions {
   readonly selfId: MemberId;

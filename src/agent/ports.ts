@@ -1,18 +1,27 @@
 /** What the loops ask of the world. `main` hands in the real thing, the simulator its model. */
 import type { Epoch } from "../base/ids.ts";
-import type { CatalogFailure, CatalogGlance, CatalogStatement, ObservedCatalog } from "../cluster/catalog.ts";
-import type { DatabaseSpec, InsideQuestion } from "../cluster/declared.ts";
-import type { FreedReplay } from "../cluster/freed-replay.ts";
-import type { ReplicationReport } from "../cluster/logical-replication.ts";
-import type { SeenLogicalSlots } from "../cluster/logical-slots.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import type { HooksStatus } from "../cluster/observation.ts";
-import type { SubscriptionPlace } from "../cluster/paused-subscriptions.ts";
 import type { CheckQuestion, CheckResult, ProbedStatus } from "../cluster/probed-server.ts";
-import type { SeenSlots, SlotStep } from "../cluster/replication-slots.ts";
-import type { PrimaryChange } from "../decision/primary-changes.ts";
+import type { FreedReplay } from "../cluster/replication/freed-replay.ts";
+import type { ReplicationReport } from "../cluster/replication/logical-replication.ts";
+import type { SeenLogicalSlots } from "../cluster/replication/logical-slots.ts";
+import type { SubscriptionPlace } from "../cluster/replication/paused-subscriptions.ts";
+import type { SeenSlots, SlotStep } from "../cluster/replication/replication-slots.ts";
+import type {
+  CatalogFailure,
+  CatalogGlance,
+  CatalogStatement,
+  ObservedCatalog,
+} from "../cluster/roles/catalog.ts";
+import type { DatabaseSpec, InsideQuestion } from "../cluster/roles/declared.ts";
+import type { PrimaryChange } from "../decision/failover/primary-changes.ts";
 import type { ServedRole } from "../decision/served-role.ts";
-import type { SupervisorEvent, SupervisorRequest, SupervisorResponse } from "../supervisor/protocol.ts";
+import type {
+  SupervisorEvent,
+  SupervisorRequest,
+  SupervisorResponse,
+} from "../supervisor/socket/protocol.ts";
 
 /** The small process beside PostgreSQL. */
 export interface SupervisorPort {

@@ -1,6 +1,6 @@
 /** The result of applying a command: accepted with its events, or refused with a code. */
 import type { Change, ClusterEvent, Command, Outcome, RefusalCode } from "./command.ts";
-import type { EventFields, EventName } from "./event-fields.ts";
+import type { EventFields, EventName } from "./history/event-fields.ts";
 import type { Member } from "./member.ts";
 import type { ClusterState } from "./state.ts";
 

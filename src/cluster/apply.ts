@@ -10,16 +10,28 @@
 
 import { unreachable } from "../base/assert.ts";
 import { type Applied, type ChangeOf, refuse } from "./applied.ts";
-import { advanceAuthority, replaceAuthority, steerAuthority } from "./apply-authority.ts";
+import { beginHostOperation } from "./backup/apply-host-operations.ts";
+import type { Change, Command } from "./command.ts";
+import { acceptLoss, changeSpec, pause, resume } from "./failover/apply-policy.ts";
 import {
-  approveBreakGlass,
-  endBreakGlass,
-  extendBreakGlass,
-  requestBreakGlass,
-} from "./apply-break-glass.ts";
-import { declare, noteDeclared } from "./apply-declared.ts";
-import { beginHostOperation } from "./apply-host-operations.ts";
-import { noteLocalAccess } from "./apply-local-access.ts";
+  appoint,
+  changeCohort,
+  fence,
+  recordLineage,
+  recordPhase,
+  settleCohort,
+} from "./failover/apply-reign.ts";
+import {
+  abortSwitchover,
+  beginSwitchover,
+  cancelSwitchover,
+  scheduleSwitchover,
+} from "./failover/apply-switchover.ts";
+import { FEATURE_LEVEL, isUnderstoodByAll } from "./feature-level.ts";
+import { finishOperation, progressOperation } from "./history/apply-operations.ts";
+import { audited } from "./history/audit.ts";
+import { advanceAuthority, replaceAuthority, steerAuthority } from "./identity/apply-authority.ts";
+import { createToken, noteTokenUse, revokeToken } from "./identity/apply-tokens.ts";
 import {
   addMember,
   askPassword,
@@ -30,36 +42,35 @@ import {
   reinitializeMember,
   setMemberTags,
   setMemberVoting,
-} from "./apply-members.ts";
+} from "./members/apply-members.ts";
 import {
   noteDrift,
   noteHook,
   notePowerfulRoles,
   noteReplayFreed,
   recordPowerfulRoles,
-} from "./apply-notes.ts";
-import { finishOperation, progressOperation } from "./apply-operations.ts";
-import { acceptLoss, changeSpec, pause, resume } from "./apply-policy.ts";
-import { appoint, changeCohort, fence, recordLineage, recordPhase, settleCohort } from "./apply-reign.ts";
-import { forgetMember, removeMember } from "./apply-removal.ts";
-import { beginRestartStep, endRestartStep, planRestart, steerRestart } from "./apply-restart.ts";
-import { noteRoleCertificate, revokedWithRoles, revokeRoleCertificates } from "./apply-role-certificates.ts";
-import { form, initialize, raiseFeatureLevel, recordSystem } from "./apply-setup.ts";
-import { forgetSlots } from "./apply-slots.ts";
-import { startMember, stopMember } from "./apply-stop.ts";
-import {
-  abortSwitchover,
-  beginSwitchover,
-  cancelSwitchover,
-  scheduleSwitchover,
-} from "./apply-switchover.ts";
-import { createToken, noteTokenUse, revokeToken } from "./apply-tokens.ts";
-import { audited } from "./audit.ts";
-import type { Change, Command } from "./command.ts";
-import { FEATURE_LEVEL, isUnderstoodByAll } from "./feature-level.ts";
-import { recoverGroup } from "./recover-group.ts";
+} from "./members/apply-notes.ts";
+import { forgetMember, removeMember } from "./members/apply-removal.ts";
+import { beginRestartStep, endRestartStep, planRestart, steerRestart } from "./members/apply-restart.ts";
+import { form, initialize, raiseFeatureLevel, recordSystem } from "./members/apply-setup.ts";
+import { startMember, stopMember } from "./members/apply-stop.ts";
+import { recoverGroup } from "./members/recover-group.ts";
 import { asRelease020 } from "./release-0-2-0/answers.ts";
-import { versioned } from "./spec-history.ts";
+import { forgetSlots } from "./replication/apply-slots.ts";
+import {
+  approveBreakGlass,
+  endBreakGlass,
+  extendBreakGlass,
+  requestBreakGlass,
+} from "./roles/apply-break-glass.ts";
+import { declare, noteDeclared } from "./roles/apply-declared.ts";
+import { noteLocalAccess } from "./roles/apply-local-access.ts";
+import {
+  noteRoleCertificate,
+  revokedWithRoles,
+  revokeRoleCertificates,
+} from "./roles/apply-role-certificates.ts";
+import { versioned } from "./spec/spec-history.ts";
 import type { ClusterState } from "./state.ts";
 
 export type { Applied } from "./applied.ts";

@@ -1,19 +1,19 @@
 import type { ClusterId, Epoch, Generation, LogIndex, MemberId } from "../base/ids.ts";
 import type { Position } from "../base/lsn.ts";
-import type { AuthorityAdvance, CertificateAuthority } from "./authority-change.ts";
-import type { BreakGlassEnd } from "./break-glass.ts";
-import type { DeclaredChanges, PowerfulRoles } from "./declared.ts";
-import type { FreedReplay } from "./freed-replay.ts";
-import type { Scope } from "./identity.ts";
-import type { NotedLocalAccess } from "./local-access.ts";
+import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
+import type { HostOperationKind } from "./history/operation-kind.ts";
+import type { AuthorityAdvance, CertificateAuthority } from "./identity/authority-change.ts";
+import type { Scope } from "./identity/identity.ts";
 import type { DataNote, Member, MemberAddresses, MemberTags, VotingChoice } from "./member.ts";
+import type { RestartStep, RestartStrategy } from "./members/restart.ts";
 import type { ConfigDrift, HookResult } from "./observation.ts";
-import type { HostOperationKind } from "./operation-kind.ts";
-import type { DroppedSlot } from "./replication-slots.ts";
-import type { RestartStep, RestartStrategy } from "./restart.ts";
-import type { ClusterSpec } from "./spec.ts";
+import type { FreedReplay } from "./replication/freed-replay.ts";
+import type { DroppedSlot } from "./replication/replication-slots.ts";
+import type { BreakGlassEnd } from "./roles/break-glass.ts";
+import type { DeclaredChanges, PowerfulRoles } from "./roles/declared.ts";
+import type { NotedLocalAccess } from "./roles/local-access.ts";
+import type { ClusterSpec } from "./spec/spec.ts";
 import type { ApiToken, Cohort, FailoverPhase, FailoverPosition, InitdbOptions, Lineage } from "./state.ts";
-import type { Ancestor, TimelineEpoch } from "./timelines.ts";
 
 /**
  * One entry of the log: a change of the cluster state. `apply()` makes it or refuses it with a reason. Both are
@@ -102,7 +102,7 @@ export type Change =
   /** Every member supports this feature level. */
   | { readonly kind: "raise-feature-level"; readonly level: number }
   /**
-   * The majority is lost, and this member continues alone (`cluster/recover-group.ts`). This command is never
+   * The majority is lost, and this member continues alone (`cluster/members/recover-group.ts`). This command is never
    * proposed: the recovery writes it to the log of a stopped member.
    */
   | {
@@ -367,7 +367,7 @@ export type Outcome =
   | {
       readonly ok: false;
       readonly code: RefusalCode;
-      /** Only below feature level 5, like the hint. Otherwise `api/refusal-sentences.ts` has the sentence. */
+      /** Only below feature level 5, like the hint. Otherwise `api/http/refusal-sentences.ts` has the sentence. */
       readonly message?: string;
       readonly hint?: string | null;
     };
@@ -430,7 +430,7 @@ export interface ClusterEvent {
   /** A constant name with dots, for instance `primary.appointed`. */
   readonly name: string;
   readonly atMs: number;
-  /** Only below feature level 5. Otherwise `api/event-sentences.ts` has the sentence. */
+  /** Only below feature level 5. Otherwise `api/history/event-sentences.ts` has the sentence. */
   readonly message?: string;
   readonly fields: Readonly<Record<string, string | number | boolean | null>>;
   /** This event is an entry of the audit trail, and only shown there. */

@@ -1,16 +1,16 @@
 import type { ClusterId, Epoch, TimelineId } from "../base/ids.ts";
 import type { Lsn, Position } from "../base/lsn.ts";
-import type { StandbyToBe } from "./existing-data.ts";
+import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
 import type { ManagedSettings, Upstream } from "./managed-settings.ts";
 import type { InitdbOptions } from "./state.ts";
-import type { Ancestor, TimelineEpoch } from "./timelines.ts";
+import type { StandbyToBe } from "./takeover/existing-data.ts";
 
 /**
  * What can be done to one member's PostgreSQL: decided in `decision/`, carried out by the supervisor.
  *
  * Each is idempotent; each that could give PostgreSQL a role carries the epoch, and one older than the newest seen (kept on
  * disk) is refused with `stale-epoch`. Each that lets WAL of a reign in carries the reign's `timelines` too, which are kept
- * with the promises (`cluster/timelines.ts`).
+ * with the promises (`cluster/failover/timelines.ts`).
  */
 export type MachineRequest =
   /** Refused (`not-empty`) unless the data directory is absent or empty. Data checksums are on. */

@@ -1,5 +1,5 @@
 import type { ClusterId, MemberId } from "../base/ids.ts";
-import type { Parameters } from "./parameters.ts";
+import type { Parameters } from "./parameters/parameters.ts";
 
 /** The PostgreSQL to stream from. */
 export interface Upstream {
@@ -34,7 +34,7 @@ export interface LogicalSettings {
   readonly awaitedSlots: readonly string[];
 }
 
-/** All settings of PostgreSQL that guacamole owns. `postgres/render-config.ts` writes them into files. */
+/** All settings of PostgreSQL that guacamole owns. `postgres/parameters/render-config.ts` writes them into files. */
 export interface ManagedSettings {
   /** `application_name` of the WAL receiver, and `cluster_name`. */
   readonly memberName: string;

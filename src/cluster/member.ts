@@ -1,5 +1,5 @@
 import type { LogIndex, MemberId } from "../base/ids.ts";
-import type { EpochPosition } from "./timelines.ts";
+import type { EpochPosition } from "./failover/timelines.ts";
 
 /** Each as host:port. */
 export interface MemberAddresses {

@@ -1,25 +1,25 @@
 import type { Epoch, LogIndex, MemberId, TimelineId } from "../base/ids.ts";
 import { type Lsn, mayBeInsideRecord, type Position } from "../base/lsn.ts";
 import { isSameAddress } from "../base/same-address.ts";
-import type { ArchiveStatus } from "./archive.ts";
-import type { AuthorityStep } from "./authority-change.ts";
-import type { BreakGlassStatus } from "./break-glass.ts";
-import type { DatabasesStatus } from "./database-troubles.ts";
-import type { LowDisk } from "./disk-room.ts";
-import type { ExistingData } from "./existing-data.ts";
-import type { LogicalStatus } from "./logical-slots.ts";
-import type { Obstacles } from "./obstacles.ts";
-import type { OwnTlsInUse } from "./own-tls.ts";
-import type { StandbyLimit } from "./parameter-rules.ts";
-import type { SubscriptionPlace } from "./paused-subscriptions.ts";
-import type { ReadOnlyDefaults } from "./read-only.ts";
-import type { LastingRefusal } from "./refusal.ts";
-import type { SlotsStatus } from "./replication-slots.ts";
-import type { FoundRestore } from "./restore.ts";
-import type { NamedSlot } from "./slot-advice.ts";
+import type { ArchiveStatus } from "./backup/archive.ts";
+import type { FoundRestore } from "./backup/restore.ts";
+import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
+import type { AuthorityStep } from "./identity/authority-change.ts";
+import type { OwnTlsInUse } from "./identity/own-tls.ts";
+import type { StandbyLimit } from "./parameters/parameter-rules.ts";
+import type { LogicalStatus } from "./replication/logical-slots.ts";
+import type { SubscriptionPlace } from "./replication/paused-subscriptions.ts";
+import type { SlotsStatus } from "./replication/replication-slots.ts";
+import type { NamedSlot } from "./replication/slot-advice.ts";
+import type { SubscriptionTrouble } from "./replication/subscriptions.ts";
+import type { BreakGlassStatus } from "./roles/break-glass.ts";
 import type { CohortName } from "./state.ts";
-import type { SubscriptionTrouble } from "./subscriptions.ts";
-import type { Ancestor, TimelineEpoch } from "./timelines.ts";
+import type { DatabasesStatus } from "./status/database-troubles.ts";
+import type { LowDisk } from "./status/disk-room.ts";
+import type { Obstacles } from "./status/obstacles.ts";
+import type { ReadOnlyDefaults } from "./status/read-only.ts";
+import type { LastingRefusal } from "./status/refusal.ts";
+import type { ExistingData } from "./takeover/existing-data.ts";
 
 /**
  * The status that a member reports. It is sent to other members as JSON and kept in memory. It is never written to
@@ -351,7 +351,7 @@ export interface Promises {
   readonly pledgedEpoch: Epoch;
   /** The newest epoch in which this data directory received or wrote WAL. */
   readonly walEpoch: Epoch;
-  /** The epochs that wrote the timelines in this data directory's history (`cluster/timelines.ts`). */
+  /** The epochs that wrote the timelines in this data directory's history (`cluster/failover/timelines.ts`). */
   readonly timelines: readonly TimelineEpoch[];
   /** The data directory that all this is about: its marker has the same id. Absent: it has no WAL yet, or an older release. */
   readonly dataId?: string;

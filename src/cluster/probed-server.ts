@@ -10,9 +10,9 @@ import type {
   StandbyStatus,
   WalSender,
 } from "./observation.ts";
-import type { ReadOnlyDefaults } from "./read-only.ts";
-import type { Refusal } from "./refusal.ts";
-import type { NamedSlot } from "./slot-advice.ts";
+import type { NamedSlot } from "./replication/slot-advice.ts";
+import type { ReadOnlyDefaults } from "./status/read-only.ts";
+import type { Refusal } from "./status/refusal.ts";
 
 export interface CheckQuestion {
   readonly isPrimary: boolean;

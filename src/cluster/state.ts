@@ -1,20 +1,20 @@
 import type { ClusterId, Epoch, Generation, MemberId, TimelineId } from "../base/ids.ts";
 import type { Position } from "../base/lsn.ts";
-import type { AuthorityChange, CertificateAuthority } from "./authority-change.ts";
-import type { BreakGlassGrant } from "./break-glass.ts";
-import type { PowerfulRoles } from "./declared.ts";
-import type { Scope } from "./identity.ts";
-import type { NotedLocalAccess } from "./local-access.ts";
+import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
+import type { OperationKind } from "./history/operation-kind.ts";
+import type { OperationLine } from "./history/operation-lines.ts";
+import type { AuthorityChange, CertificateAuthority } from "./identity/authority-change.ts";
+import type { Scope } from "./identity/identity.ts";
 import type { Member } from "./member.ts";
-import type { OperationKind } from "./operation-kind.ts";
-import type { OperationLine } from "./operation-lines.ts";
-import type { RestorePause } from "./paused-subscriptions.ts";
-import type { DroppedSlot, FormerSlot } from "./replication-slots.ts";
-import type { PlannedRestart, RestartStep } from "./restart.ts";
-import type { RoleCertificate } from "./role-certificate.ts";
-import type { ClusterSpec } from "./spec.ts";
-import type { SpecVersion } from "./spec-version.ts";
-import type { Ancestor, TimelineEpoch } from "./timelines.ts";
+import type { PlannedRestart, RestartStep } from "./members/restart.ts";
+import type { RestorePause } from "./replication/paused-subscriptions.ts";
+import type { DroppedSlot, FormerSlot } from "./replication/replication-slots.ts";
+import type { BreakGlassGrant } from "./roles/break-glass.ts";
+import type { PowerfulRoles } from "./roles/declared.ts";
+import type { NotedLocalAccess } from "./roles/local-access.ts";
+import type { RoleCertificate } from "./roles/role-certificate.ts";
+import type { ClusterSpec } from "./spec/spec.ts";
+import type { SpecVersion } from "./spec/spec-version.ts";
 
 /**
  * The cluster state. It is equal on all members at the same log index, and only `apply()` changes it. It is plain
@@ -201,7 +201,7 @@ export interface ApiToken {
   readonly expiresAtMs?: number;
   /** The author. Absent: unknown. */
   readonly by?: string;
-  /** To the hour (`api/token-use.ts`). Absent: never used. */
+  /** To the hour (`api/identity/token-use.ts`). Absent: never used. */
   readonly lastUsedAtMs?: number;
 }
 

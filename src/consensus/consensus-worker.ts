@@ -10,7 +10,7 @@ import { dirname } from "node:path";
 import type { LogIndex, MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
-import { DEFAULT_SPEC, type Timing } from "../cluster/spec.ts";
+import { DEFAULT_SPEC, type Timing } from "../cluster/spec/spec.ts";
 import { PeerTransport } from "../peer/transport.ts";
 import type { Message } from "../raft/engine/message.ts";
 import { type NodeStatus, RaftNode } from "../raft/node.ts";

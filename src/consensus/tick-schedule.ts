@@ -3,7 +3,7 @@
  * allows. Time during which the process did not run does not count for the election timeout. Otherwise a paused follower could depose a
  * leader whose heartbeats wait in its sockets.
  */
-import type { Timing as SpecTiming } from "../cluster/spec.ts";
+import type { Timing as SpecTiming } from "../cluster/spec/spec.ts";
 
 /** Small enough for every heartbeat interval. Larger ticks would also make election timeouts equal. */
 export const TICK_MS = 5;

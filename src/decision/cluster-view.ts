@@ -1,15 +1,15 @@
 import type { MemberId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
 import type { Result } from "../base/result.ts";
-import type { Hosts } from "../cluster/fitness.ts";
-import { doubtOfMember } from "../cluster/known-data.ts";
+import { doubtOfMember } from "../cluster/failover/known-data.ts";
 import { isToBeReplaced, type Member, shouldRun } from "../cluster/member.ts";
 import type { Observation, StandbyStatus } from "../cluster/observation.ts";
-import { failoverOf } from "../cluster/spec.ts";
+import { failoverOf } from "../cluster/spec/spec.ts";
 import { type ClusterState, memberById, type Reign } from "../cluster/state.ts";
-import type { ReplaySeen } from "./replay-seen.ts";
-import type { RestartSeen } from "./restart-seen.ts";
-import type { WaitsSeen } from "./waits-seen.ts";
+import type { Hosts } from "../cluster/status/fitness.ts";
+import type { ReplaySeen } from "./failover/replay-seen.ts";
+import type { RestartSeen } from "./members/restart-seen.ts";
+import type { WaitsSeen } from "./members/waits-seen.ts";
 
 /** Everything that the leader's decisions may depend on. */
 export interface ClusterView extends Pick<Hosts, "lastReports"> {

@@ -6,13 +6,13 @@
 
 import { unreachable } from "../base/assert.ts";
 import { EPOCH_ZERO } from "../base/ids.ts";
-import { hasPhase, recordOf } from "../cluster/failover-history.ts";
-import { MAKE_ROOM } from "../cluster/make-room.ts";
+import { hasPhase, recordOf } from "../cluster/failover/failover-history.ts";
+import { whyOutside } from "../cluster/failover/outside-cohort.ts";
+import { downForMs } from "../cluster/failover/write-pause.ts";
+import { isHostOperation } from "../cluster/history/operation-kind.ts";
 import { type Member, shouldRun } from "../cluster/member.ts";
 import { type PrimaryStatus, positionOf, replayObjection } from "../cluster/observation.ts";
-import { isHostOperation } from "../cluster/operation-kind.ts";
-import { whyOutside } from "../cluster/outside-cohort.ts";
-import { isLeased, synchronousStandbysOf } from "../cluster/spec.ts";
+import { isLeased, synchronousStandbysOf } from "../cluster/spec/spec.ts";
 import {
   type ClusterState,
   type FailoverPhase,
@@ -22,9 +22,8 @@ import {
   type Reign,
   type Switchover,
 } from "../cluster/state.ts";
-import { isWritable } from "../cluster/writable.ts";
-import { downForMs } from "../cluster/write-pause.ts";
-import { chooseSuccessor } from "./choose-successor.ts";
+import { isWritable } from "../cluster/status/writable.ts";
+import { MAKE_ROOM } from "../cluster/takeover/make-room.ts";
 import { type ClusterDecision, hold, propose } from "./cluster-decision.ts";
 import {
   type ClusterView,
@@ -35,24 +34,31 @@ import {
   isHostAway,
   runningDataMembers,
 } from "./cluster-view.ts";
-import { crashLoop } from "./crash-loop.ts";
-import { decideAuthority } from "./decide-authority.ts";
-import { decideEnd } from "./decide-break-glass.ts";
-import { decideCohort } from "./decide-cohort.ts";
-import { decideOverdue } from "./decide-overdue.ts";
-import { awaitInPlace, awaitStreams, decideRestart, giveUpInPlace } from "./decide-restart.ts";
-import { decideSchedule } from "./decide-schedule.ts";
-import { decideSlots } from "./decide-slots.ts";
-import { decideStop } from "./decide-stop.ts";
-import { decideAfterRecovery } from "./going-on.ts";
-import { awaitReplay } from "./held-replay.ts";
-import { isFed } from "./is-fed.ts";
-import { pausedBeforeMs } from "./paused-before.ts";
-import { isLeasedReign } from "./quorum.ts";
+import { chooseSuccessor } from "./failover/choose-successor.ts";
+import { crashLoop } from "./failover/crash-loop.ts";
+import { decideCohort } from "./failover/decide-cohort.ts";
+import { decideSchedule } from "./failover/decide-schedule.ts";
+import { pausedBeforeMs } from "./failover/paused-before.ts";
+import { isLeasedReign } from "./failover/quorum.ts";
+import { prefersReturn } from "./failover/restart-first.ts";
+import {
+  isShuttingDown,
+  judgePrimary,
+  type Lost,
+  PROMOTION_MS_MAX,
+  type Suspect,
+} from "./failover/suspicion.ts";
+import { decideAuthority } from "./identity/decide-authority.ts";
+import { decideOverdue } from "./members/decide-overdue.ts";
+import { awaitInPlace, awaitStreams, decideRestart, giveUpInPlace } from "./members/decide-restart.ts";
+import { decideStop } from "./members/decide-stop.ts";
+import { decideAfterRecovery } from "./members/going-on.ts";
 import type { Reason } from "./reasons.ts";
-import { prefersReturn } from "./restart-first.ts";
-import { isShuttingDown, judgePrimary, type Lost, PROMOTION_MS_MAX, type Suspect } from "./suspicion.ts";
-import { decideTakeoverEnd } from "./takeover-end.ts";
+import { decideSlots } from "./replication/decide-slots.ts";
+import { awaitReplay } from "./replication/held-replay.ts";
+import { isFed } from "./replication/receives-wal.ts";
+import { decideEnd } from "./roles/decide-break-glass.ts";
+import { decideTakeoverEnd } from "./takeover/takeover-end.ts";
 
 const LACK_OF_STANDBYS: readonly Reason[] = ["quorum-lost", "cohort-settling"];
 

@@ -12,16 +12,7 @@ import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import { isToBeReplaced } from "../cluster/member.ts";
 import type { PostgresStatus, PrimaryStatus, StandbyStatus } from "../cluster/observation.ts";
 import { isNamedByReign, memberById, type Reign } from "../cluster/state.ts";
-import { desiredSynchronousStandbyNames, isWritable } from "../cluster/writable.ts";
-import { chooseUpstream } from "./choose-upstream.ts";
-import { CLONE_REASONS } from "./clone-reasons.ts";
-import { cloneSource } from "./clone-source.ts";
-import { letClientsGo, settingsIfCutOff } from "./cut-off.ts";
-import { awaitOperator, forkToKeep, keepData, ownDoubt } from "./data-gate.ts";
-import { decideDelayed } from "./decide-delayed.ts";
-import { decideForeign, decideTakeover, isTakingOver } from "./decide-existing.ts";
-import { decideSickStandby } from "./decide-sick.ts";
-import { decideStoppedMember, isSettled } from "./decide-stopped-member.ts";
+import { desiredSynchronousStandbyNames, isWritable } from "../cluster/status/writable.ts";
 import {
   delayInForce,
   followingSettings,
@@ -30,22 +21,37 @@ import {
   standbySettings,
   upstreamOf,
 } from "./desired-settings.ts";
-import { decideGoingOn } from "./going-on.ts";
-import { decideHeldReplay, isReplayHeld } from "./held-replay.ts";
-import { hasReignedBefore, mayHaveFollowedAlone, type Relation, relate, relateRecovery } from "./lineage.ts";
+import { letClientsGo, settingsIfCutOff } from "./failover/cut-off.ts";
+import { awaitOperator, forkToKeep, keepData, ownDoubt } from "./failover/data-gate.ts";
+import { decideSickStandby } from "./failover/decide-sick.ts";
+import {
+  hasReignedBefore,
+  mayHaveFollowedAlone,
+  type Relation,
+  relate,
+  relateRecovery,
+} from "./failover/lineage.ts";
+import { isLeasedReign, needsLease } from "./failover/quorum.ts";
+import { isRestartFirst } from "./failover/restart-first.ts";
 import type { MemberView } from "./member-view.ts";
-import { fetchOf, type Lack, whatIsGone } from "./missing-wal.ts";
-import { type Action, act, type Plan, wait } from "./plan.ts";
+import { decideStoppedMember, isSettled } from "./members/decide-stopped-member.ts";
+import { decideGoingOn } from "./members/going-on.ts";
 import {
   decideHandOver,
   decideRestartInPlace,
   isToRestart,
   restartStandby,
   stopSickStandby,
-} from "./planned-stops.ts";
-import { isLeasedReign, needsLease } from "./quorum.ts";
+} from "./members/planned-stops.ts";
+import { type Action, act, type Plan, wait } from "./plan.ts";
 import { REASONS, type Reason } from "./reasons.ts";
-import { isRestartFirst } from "./restart-first.ts";
+import { chooseUpstream } from "./replication/choose-upstream.ts";
+import { CLONE_REASONS } from "./replication/clone-reasons.ts";
+import { cloneSource } from "./replication/clone-source.ts";
+import { decideDelayed } from "./replication/decide-delayed.ts";
+import { decideHeldReplay, isReplayHeld } from "./replication/held-replay.ts";
+import { fetchOf, type Lack, whatIsGone } from "./replication/missing-wal.ts";
+import { decideForeign, decideTakeover, isTakingOver } from "./takeover/decide-existing.ts";
 
 type StartingStatus = Extract<PostgresStatus, { kind: "starting" }>;
 

@@ -1,12 +1,12 @@
 import { assert } from "../base/assert.ts";
 import type { MemberId } from "../base/ids.ts";
-import { delayOf } from "../cluster/delays.ts";
-import { accessLinesFor, givenAccess } from "../cluster/hba-own.ts";
-import type { HbaRole } from "../cluster/hba-rule.ts";
-import { memberSlotOf, wantsLogicalSlots } from "../cluster/logical-slots.ts";
+import { accessLinesFor, givenAccess } from "../cluster/hba/hba-own.ts";
+import type { HbaRole } from "../cluster/hba/hba-rule.ts";
 import type { ManagedSettings, Upstream } from "../cluster/managed-settings.ts";
 import type { PostgresStatus } from "../cluster/observation.ts";
-import { parametersOf, restoreCommandOf } from "../cluster/parameters.ts";
+import { parametersOf, restoreCommandOf } from "../cluster/parameters/parameters.ts";
+import { delayOf } from "../cluster/replication/delays.ts";
+import { memberSlotOf, wantsLogicalSlots } from "../cluster/replication/logical-slots.ts";
 import {
   type ClusterState,
   isNamedByReign,
@@ -16,9 +16,9 @@ import {
   standbyNameOf,
 } from "../cluster/state.ts";
 import { dataMembers } from "./cluster-view.ts";
-import { type DelayInForce, forkStep, lateReplay } from "./decide-delayed.ts";
 import type { MemberView } from "./member-view.ts";
-import { slotsToAwait } from "./slots-to-await.ts";
+import { type DelayInForce, forkStep, lateReplay } from "./replication/decide-delayed.ts";
+import { slotsToAwait } from "./replication/slots-to-await.ts";
 
 /** A member's PostgreSQL as a standby of `upstream` (null: it receives nothing). */
 export function standbySettings(

@@ -1,10 +1,10 @@
 import type { Epoch, MemberId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
-import type { HeldData } from "../cluster/known-data.ts";
+import type { HeldData } from "../cluster/failover/known-data.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import type { MemberStatus, Observation } from "../cluster/observation.ts";
-import type { LastingRefusal } from "../cluster/refusal.ts";
 import type { ClusterState } from "../cluster/state.ts";
+import type { LastingRefusal } from "../cluster/status/refusal.ts";
 
 export interface WalReach {
   /** The start of the first WAL segment that this standby lacks for its replay. */

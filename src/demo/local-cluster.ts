@@ -17,10 +17,10 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
-import type { ClusterDocument } from "../api/cluster-documents.ts";
-import type { OperationDocument } from "../api/event-documents.ts";
+import type { OperationDocument } from "../api/history/event-documents.ts";
+import type { ClusterDocument } from "../api/status/cluster-documents.ts";
 import type { Clock } from "../base/clock.ts";
-import { ApiClient } from "../cli/client.ts";
+import { ApiClient } from "../cli/client/client.ts";
 import { freePorts } from "./free-ports.ts";
 import { type PostgresUser, postgresUser } from "./postgres-user.ts";
 import { makeReachablePlace, reachableBinDirectory, reachableCommand } from "./reachable.ts";

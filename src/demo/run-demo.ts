@@ -2,12 +2,12 @@
 
 import { randomBytes, randomInt } from "node:crypto";
 import { join } from "node:path";
-import type { ClusterDocument } from "../api/cluster-documents.ts";
+import type { ClusterDocument } from "../api/status/cluster-documents.ts";
 import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/message-of.ts";
-import type { DemoOptions } from "../cli/ports.ts";
-import { renderStatus } from "../cli/render-status.ts";
-import type { Terminal } from "../cli/terminal.ts";
+import type { DemoOptions } from "../cli/client/ports.ts";
+import type { Terminal } from "../cli/program/terminal.ts";
+import { renderStatus } from "../cli/status/render-status.ts";
 import { createLedgerDatabase, LedgerWriter } from "../postgres/ledger-writer.ts";
 import { installationOf } from "../postgres/versions.ts";
 import { describeLogs, keepLogs } from "./failure-logs.ts";

@@ -1,13 +1,14 @@
 /** What the API asks of its member. */
 import { randomBytes } from "node:crypto";
-import type { ApiPorts } from "../api/ports.ts";
+import type { ApiPorts } from "../api/http/ports.ts";
 import type { MemberId } from "../base/ids.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import { createAuthority } from "../peer/certificates.ts";
 import { signRole } from "../peer/role-certificate.ts";
-import type { ClientCertificateListener } from "./client-certificate-listener.ts";
 import type { ControlPlane } from "./control-plane.ts";
-import { explain, reasonOf } from "./explain.ts";
+import { explain, reasonOf } from "./failover/explain.ts";
+import type { SyslogForwarder } from "./history/syslog-forwarder.ts";
+import type { ClientCertificateListener } from "./identity/client-certificate-listener.ts";
 import {
   BACKUPS,
   CLOSE_FORMER_WAYS,
@@ -28,8 +29,7 @@ import {
   UNLOGGED_TABLES,
 } from "./member-calls.ts";
 import type { MemberProcessOptions } from "./member-options.ts";
-import type { SyslogForwarder } from "./syslog-forwarder.ts";
-import { newId, newSecret } from "./system-random.ts";
+import { newId, newSecret } from "./process/system-random.ts";
 
 /** The member as it is at the moment of a request. */
 export interface ServedMember

@@ -6,20 +6,20 @@ import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { OwnSettings } from "../cluster/takeover/host.ts";
 import { majorOfData } from "../postgres/data-directory.ts";
+import { hashSettings } from "../postgres/parameters/render-config.ts";
 import type { Probe, ProbeOptions } from "../postgres/probe.ts";
-import { usualPlaces } from "../postgres/released-config.ts";
-import { hashSettings } from "../postgres/render-config.ts";
 import { ownSettingsOf } from "../postgres/takeover/own-settings.ts";
+import { usualPlaces } from "../postgres/takeover/released-config.ts";
 import { installationOf } from "../postgres/versions.ts";
 import { storePaths } from "../store/marker.ts";
 import { keyKeptElsewhere, storeKeyPathOf } from "../store/store-key.ts";
 import { statePaths } from "../supervisor/state-directory.ts";
 import { defaultSocketPath } from "../supervisor/supervise.ts";
-import type { PostgresConfig } from "./config.ts";
-import { readMemberTls } from "./member-files.ts";
+import type { PostgresConfig } from "./config/config.ts";
 import { CannotStart, type MemberProcessOptions } from "./member-options.ts";
+import { readMemberTls } from "./members/member-files.ts";
+import { tryPort } from "./process/try-port.ts";
 import { SupervisorLink, type SupervisorLinkOptions } from "./supervisor-link.ts";
-import { tryPort } from "./try-port.ts";
 
 /** How long sessions may hold up the stop of a removed member's PostgreSQL before it becomes an immediate one. */
 const RETIRE_STOP_MS = 10_000;

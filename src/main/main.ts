@@ -4,12 +4,12 @@
  * What a command needs is loaded when it is given, so that a supervisor, which lives as long as its PostgreSQL, does not
  * carry what only a member needs.
  */
-import type { CliPorts } from "../cli/ports.ts";
-import { runProcessProgram, runsProcess } from "../cli/process-program.ts";
-import { allWritten } from "../cli/terminal.ts";
-import { readerGone } from "./reader-gone.ts";
-import { systemClock } from "./system-clock.ts";
-import { newId } from "./system-random.ts";
+import type { CliPorts } from "../cli/client/ports.ts";
+import { runProcessProgram, runsProcess } from "../cli/program/process-program.ts";
+import { allWritten } from "../cli/program/terminal.ts";
+import { readerGone } from "./process/reader-gone.ts";
+import { systemClock } from "./process/system-clock.ts";
+import { newId } from "./process/system-random.ts";
 import { selfCommand, shutdownSignal, terminal } from "./this-process.ts";
 import { RELEASE } from "./version.ts";
 
@@ -22,29 +22,30 @@ const ports: CliPorts = {
   newId,
   readerGone,
   socketPathOf: async (configPath) => {
-    const { socketPathIn } = await import("./config-file.ts");
+    const { socketPathIn } = await import("./config/config-file.ts");
     return socketPathIn(configPath, process.env);
   },
-  readClusters: async () => (await import("./clusters-file.ts")).readClusters(process.env),
-  readLine: async (question) => (await import("./read-line.ts")).readLine(question),
-  readSecret: async (question) => (await import("./read-line.ts")).readSecret(question),
-  readNewSecret: async (question) => (await import("./read-line.ts")).readNewSecret(question),
-  enterPressed: async (until) => (await import("./read-line.ts")).enterPressed(until),
-  edit: async (text) => (await import("./edit-text.ts")).editText(text, process.env),
+  readClusters: async () => (await import("./config/clusters-file.ts")).readClusters(process.env),
+  readLine: async (question) => (await import("./process/read-line.ts")).readLine(question),
+  readSecret: async (question) => (await import("./process/read-line.ts")).readSecret(question),
+  readNewSecret: async (question) => (await import("./process/read-line.ts")).readNewSecret(question),
+  enterPressed: async (until) => (await import("./process/read-line.ts")).enterPressed(until),
+  edit: async (text) => (await import("./process/edit-text.ts")).editText(text, process.env),
   certificateRequest: async (commonName, presentKey) =>
-    (await import("./certificate-request.ts")).certificateRequest(commonName, presentKey),
+    (await import("./identity/certificate-request.ts")).certificateRequest(commonName, presentKey),
   recover: {
-    dataDirOf: async (configPath) => (await import("./config-file.ts")).dataDirIn(configPath, process.env),
-    inspect: async (dataDir) => (await import("./recover-command.ts")).inspect(dataDir),
-    plan: async (request) => (await import("./recover-command.ts")).plan(request),
-    forceNewGroup: async (...args) => (await import("./recover-command.ts")).forceNewGroup(...args),
-    restore: async (...args) => (await import("./recover-command.ts")).restore(...args),
-    setAddresses: async (request) => (await import("./set-address-command.ts")).setAddresses(request),
+    dataDirOf: async (configPath) =>
+      (await import("./config/config-file.ts")).dataDirIn(configPath, process.env),
+    inspect: async (dataDir) => (await import("./members/recover-command.ts")).inspect(dataDir),
+    plan: async (request) => (await import("./members/recover-command.ts")).plan(request),
+    forceNewGroup: async (...args) => (await import("./members/recover-command.ts")).forceNewGroup(...args),
+    restore: async (...args) => (await import("./members/recover-command.ts")).restore(...args),
+    setAddresses: async (request) => (await import("./members/set-address-command.ts")).setAddresses(request),
   },
   examineHost: async (configPath) =>
     (await import("./doctor/examine-host.ts")).examineHost(configPath, process.env),
-  release: async (...args) => (await import("./release-command.ts")).release(...args),
-  accessLocally: async (options) => (await import("./local-access-command.ts")).accessLocally(options),
+  release: async (...args) => (await import("./takeover/release-command.ts")).release(...args),
+  accessLocally: async (options) => (await import("./roles/local-access-command.ts")).accessLocally(options),
   run: async (options) => (await import("./run-command.ts")).run(options),
   supervise: async (options) => (await import("./supervise-command.ts")).supervise(options),
   demo: async (options) => {
@@ -61,7 +62,7 @@ const ports: CliPorts = {
 
 async function main(argv: readonly string[]): Promise<number> {
   if (runsProcess(argv)) return runProcessProgram(ports, argv);
-  const { runProgram } = await import("../cli/program.ts");
+  const { runProgram } = await import("../cli/program/program.ts");
   const exitCode = await runProgram(ports, argv);
   await allWritten();
   return exitCode;

@@ -3,27 +3,27 @@
  * asked here. The methods and the form of what travels are those of release 0.2.0.
  */
 
-import type { CatalogLoop } from "../agent/catalog-loop.ts";
+import type { CatalogLoop } from "../agent/roles/catalog-loop.ts";
 import { type MemberId, parseMemberName } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
-import type { AccessTrial } from "../cluster/access-trial.ts";
-import type { BackupQuestion, BackupReport, Preparation, WalEnd } from "../cluster/backup.ts";
-import type { DeclaredReport } from "../cluster/catalog.ts";
+import type { BackupQuestion, BackupReport, Preparation, WalEnd } from "../cluster/backup/backup.ts";
+import type { RestoreQuestion, RestoreReport } from "../cluster/backup/restore.ts";
 import type { Consensus } from "../cluster/consensus.ts";
-import type { ExistingServer } from "../cluster/existing-server.ts";
-import type { Fork } from "../cluster/fork.ts";
-import type { ReplicationReport } from "../cluster/logical-replication.ts";
-import type { MachineFacts } from "../cluster/machine-facts.ts";
+import type { Fork } from "../cluster/failover/fork.ts";
+import type { UnloggedTables } from "../cluster/failover/unlogged-tables.ts";
+import type { AccessTrial } from "../cluster/hba/access-trial.ts";
 import type { AccessLines } from "../cluster/managed-settings.ts";
-import type { Parameters } from "../cluster/parameters.ts";
-import type { RestoreQuestion, RestoreReport } from "../cluster/restore.ts";
-import type { ServerSettings, TriedParameters } from "../cluster/server-settings.ts";
+import type { MachineFacts } from "../cluster/parameters/machine-facts.ts";
+import type { Parameters } from "../cluster/parameters/parameters.ts";
+import type { ServerSettings, TriedParameters } from "../cluster/parameters/server-settings.ts";
+import type { ReplicationReport } from "../cluster/replication/logical-replication.ts";
+import type { DeclaredReport } from "../cluster/roles/catalog.ts";
+import type { ExistingServer } from "../cluster/takeover/existing-server.ts";
 import type { HostFacts, Needs, OwnSettings } from "../cluster/takeover/host.ts";
-import type { UnloggedTables } from "../cluster/unlogged-tables.ts";
 import type { Probe } from "../postgres/probe.ts";
-import type { SupervisorRequest } from "../supervisor/protocol.ts";
-import type { Hooks } from "./hooks.ts";
+import type { SupervisorRequest } from "../supervisor/socket/protocol.ts";
+import type { Hooks } from "./failover/hooks.ts";
 import type { SupervisorLink } from "./supervisor-link.ts";
 
 /** What a member answers from. Null: it has none. */

@@ -1,7 +1,7 @@
 /** The options of a member's process, and the error if it cannot start. */
 import type { Clock } from "../base/clock.ts";
 import type { Log } from "../base/log.ts";
-import type { MemberConfig } from "./config.ts";
+import type { MemberConfig } from "./config/config.ts";
 
 export interface MemberProcessOptions {
   readonly config: MemberConfig;

@@ -1,7 +1,7 @@
-import { connectSupervisor, type SupervisorClient } from "../supervisor/client.ts";
-import { startSupervisorProcess } from "../supervisor/spawn.ts";
-import type { MemberConfig, PostgresConfig } from "./config.ts";
-import { systemClock } from "./system-clock.ts";
+import { startSupervisorProcess } from "../supervisor/process/spawn.ts";
+import { connectSupervisor, type SupervisorClient } from "../supervisor/socket/client.ts";
+import type { MemberConfig, PostgresConfig } from "./config/config.ts";
+import { systemClock } from "./process/system-clock.ts";
 import { selfCommand } from "./this-process.ts";
 
 const START_DEADLINE_MS = 10_000;

@@ -2,14 +2,14 @@
 // This must come first: the library for certificates needs it before anything of it is loaded.
 import { messageOf } from "../base/message-of.ts";
 import "reflect-metadata";
-import type { RunOptions } from "../cli/ports.ts";
+import type { RunOptions } from "../cli/client/ports.ts";
 import { ConsensusStartError } from "../consensus/consensus-client.ts";
 import { StoreError } from "../store/store-error.ts";
-import { loadMemberConfig } from "./config-file.ts";
+import { loadMemberConfig } from "./config/config-file.ts";
 import { CannotStart } from "./member-options.ts";
 import { MemberProcess } from "./member-process.ts";
-import { ServiceManager } from "./service-manager.ts";
-import { systemClock } from "./system-clock.ts";
+import { ServiceManager } from "./process/service-manager.ts";
+import { systemClock } from "./process/system-clock.ts";
 import { EXIT_FAILED, EXIT_OK, EXIT_USAGE, fail, interrupted, openLog, selfCommand } from "./this-process.ts";
 import { RELEASE, VERSION } from "./version.ts";
 

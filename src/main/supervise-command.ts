@@ -1,11 +1,11 @@
 /** `guacamole supervise`: looks after one PostgreSQL until it is asked to end. */
 import { messageOf } from "../base/message-of.ts";
-import type { SuperviseOptions } from "../cli/ports.ts";
+import type { SuperviseOptions } from "../cli/client/ports.ts";
 import { majorOfData } from "../postgres/data-directory.ts";
 import { installationOf } from "../postgres/versions.ts";
+import { parseWatchdogMode, WATCHDOG_MODES } from "../supervisor/failover/watchdog.ts";
 import { runSupervisor } from "../supervisor/supervise.ts";
-import { parseWatchdogMode, WATCHDOG_MODES } from "../supervisor/watchdog.ts";
-import { systemClock } from "./system-clock.ts";
+import { systemClock } from "./process/system-clock.ts";
 import { EXIT_FAILED, EXIT_OK, EXIT_USAGE, fail, openLog, shutdownSignal } from "./this-process.ts";
 import { RELEASE } from "./version.ts";
 

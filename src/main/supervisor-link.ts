@@ -8,19 +8,23 @@ import type { Clock } from "../base/clock.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
-import type { HealthNotice, HealthPlace } from "../cluster/health-notice.ts";
+import type { OwnTls, OwnTlsInUse } from "../cluster/identity/own-tls.ts";
 import type { SupervisorStatus } from "../cluster/observation.ts";
-import type { OwnTls, OwnTlsInUse } from "../cluster/own-tls.ts";
-import { connectSupervisor, type SupervisorClient } from "../supervisor/client.ts";
-import { processStartTicks } from "../supervisor/process-table.ts";
-import type { SupervisorEvent, SupervisorRequest, SupervisorResponse } from "../supervisor/protocol.ts";
+import type { HealthNotice, HealthPlace } from "../cluster/status/health-notice.ts";
+import { processStartTicks } from "../supervisor/process/process-table.ts";
 import {
   replaceSupervisorProcess,
   type StartSupervisorOptions,
   startSupervisorProcess,
-} from "../supervisor/spawn.ts";
-import type { MemberTls } from "./member-files.ts";
-import { SupervisorRelease } from "./supervisor-release.ts";
+} from "../supervisor/process/spawn.ts";
+import { connectSupervisor, type SupervisorClient } from "../supervisor/socket/client.ts";
+import type {
+  SupervisorEvent,
+  SupervisorRequest,
+  SupervisorResponse,
+} from "../supervisor/socket/protocol.ts";
+import type { MemberTls } from "./members/member-files.ts";
+import { SupervisorRelease } from "./members/supervisor-release.ts";
 
 export interface SupervisorLinkOptions {
   readonly socketPath: string;

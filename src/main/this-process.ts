@@ -2,8 +2,8 @@
 import { join } from "node:path";
 import type { Log } from "../base/log.ts";
 import { plainValue } from "../base/plain-text.ts";
-import { processTerminal } from "../cli/terminal.ts";
-import { type LogFormat, type LogLevel, processLog } from "./process-log.ts";
+import { processTerminal } from "../cli/program/terminal.ts";
+import { type LogFormat, type LogLevel, processLog } from "./process/process-log.ts";
 
 export const EXIT_OK = 0;
 export const EXIT_USAGE = 2;

@@ -3,7 +3,7 @@
  * replication.
  */
 import { messageOf } from "../base/message-of.ts";
-import type { CertificateAuthority } from "../cluster/authority-change.ts";
+import type { CertificateAuthority } from "../cluster/identity/authority-change.ts";
 import "reflect-metadata";
 import { createHash, createPublicKey, X509Certificate as NodeCertificate } from "node:crypto";
 import { isIP } from "node:net";
@@ -27,7 +27,7 @@ import {
 } from "@peculiar/x509";
 import type { ClusterId, MemberId } from "../base/ids.ts";
 import { err, ok, type Result } from "../base/result.ts";
-import { commonNameOf } from "../cluster/common-name.ts";
+import { commonNameOf } from "../cluster/identity/common-name.ts";
 
 cryptoProvider.set(crypto);
 

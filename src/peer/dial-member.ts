@@ -1,7 +1,7 @@
 /** Opens a connection to a member: TLS, the check of its certificate, and its hello. */
 import type { ClusterId, MemberId } from "../base/ids.ts";
 import { err, type Result } from "../base/result.ts";
-import { memberIdOf } from "../cluster/common-name.ts";
+import { memberIdOf } from "../cluster/identity/common-name.ts";
 import { parseAddress } from "./address.ts";
 import { Connection, type ConnectionEvents, type ConnectionLimits } from "./connection.ts";
 import type { Hello } from "./hello.ts";

@@ -4,7 +4,7 @@
  * Once there is a list, OpenSSL requires a valid one of the CA for every certificate, the members' too, and refuses all of them without
  * it. So a list is valid as long as its CA: a wrong clock, a missing leader or a host that was off for a year never locks anybody out.
  */
-import type { CertificateAuthority } from "../cluster/authority-change.ts";
+import type { CertificateAuthority } from "../cluster/identity/authority-change.ts";
 import "reflect-metadata";
 import { AuthorityKeyIdentifierExtension, X509Certificate, X509Crl, X509CrlGenerator } from "@peculiar/x509";
 import { ALGORITHM, importPrivateKey } from "./certificates.ts";

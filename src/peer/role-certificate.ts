@@ -1,5 +1,5 @@
 /** Client certificates of PostgreSQL's roles (`clientcert`, the method `cert`), signed by the cluster's CA. */
-import type { CertificateAuthority } from "../cluster/authority-change.ts";
+import type { CertificateAuthority } from "../cluster/identity/authority-change.ts";
 import "reflect-metadata";
 import { createPublicKey } from "node:crypto";
 import {

@@ -1,7 +1,7 @@
 /** What a client needs of the certificates that a server shows. */
 import { X509Certificate } from "node:crypto";
 import { authorityKeyOf } from "../base/der.ts";
-import type { CertificatePath } from "../cluster/own-tls.ts";
+import type { CertificatePath } from "../cluster/identity/own-tls.ts";
 
 /**
  * Clients use their own copy of a root, and ignore certificates that do not lead to it.

@@ -1,5 +1,5 @@
 import { quoteConninfoValue } from "../cluster/conninfo-value.ts";
-import { REPLICATION_ROLE } from "../cluster/hba-own.ts";
+import { REPLICATION_ROLE } from "../cluster/hba/hba-own.ts";
 import type { Upstream } from "../cluster/managed-settings.ts";
 
 /** What a member connects to others with. */

@@ -2,7 +2,7 @@ import { chmodSync, existsSync, readdirSync, readFileSync, rmSync, statSync } fr
 import { join } from "node:path";
 import { type ClusterId, parseClusterId } from "../base/ids.ts";
 import { parseJson } from "../base/nesting.ts";
-import type { Marker } from "../cluster/noted-data.ts";
+import type { Marker } from "../cluster/failover/noted-data.ts";
 import { removeDurably } from "../disk/durable-file.ts";
 import { isMountPoint } from "../disk/mount-point.ts";
 import { writeDataFile } from "./data-files.ts";

@@ -1,7 +1,7 @@
 /** The password of the members' role, which servers with the owner's certificate or CAs ask for (`roadmap/0012-certificates.md`). */
 import { createHmac } from "node:crypto";
 import { SCRAM_SALT_BYTES, scramVerifier } from "../base/scram.ts";
-import { REPLICATION_ROLE } from "../cluster/hba-own.ts";
+import { REPLICATION_ROLE } from "../cluster/hba/hba-own.ts";
 import type { ClusterState } from "../cluster/state.ts";
 
 /**

@@ -1,6 +1,6 @@
-import { BREAK_GLASS_PREFIX } from "../cluster/break-glass.ts";
-import { DELAY_MS_MAX } from "../cluster/delays.ts";
-import { REPLICATION_ROLE } from "../cluster/hba-own.ts";
+import { REPLICATION_ROLE } from "../cluster/hba/hba-own.ts";
+import { DELAY_MS_MAX } from "../cluster/replication/delays.ts";
+import { BREAK_GLASS_PREFIX } from "../cluster/roles/break-glass.ts";
 import { OWN_NAME } from "./own-session.ts";
 
 /** More are not told: one is enough to look. */

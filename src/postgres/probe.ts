@@ -1,11 +1,10 @@
 import postgres from "postgres";
 import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/message-of.ts";
-import type { Preparation, WalEnd } from "../cluster/backup.ts";
-import type { DatabaseTrouble } from "../cluster/database-troubles.ts";
-import { REPLICATION_ROLE } from "../cluster/hba-own.ts";
-import { MEMBER_SLOT_PREFIX, type SeenLogicalSlots } from "../cluster/logical-slots.ts";
-import { STANDBY_LIMITS } from "../cluster/parameter-rules.ts";
+import type { Preparation, WalEnd } from "../cluster/backup/backup.ts";
+import { REPLICATION_ROLE } from "../cluster/hba/hba-own.ts";
+import { STANDBY_LIMITS } from "../cluster/parameters/parameter-rules.ts";
+import type { ServerSettings } from "../cluster/parameters/server-settings.ts";
 import type {
   CheckQuestion,
   CheckResult,
@@ -13,15 +12,31 @@ import type {
   ProbedServer,
   ProbedStatus,
 } from "../cluster/probed-server.ts";
-import type { Refusal } from "../cluster/refusal.ts";
-import type { SeenSlots, SlotStep } from "../cluster/replication-slots.ts";
-import { RETENTION_SLOT_PREFIX } from "../cluster/retention-slots.ts";
-import type { ServerSettings } from "../cluster/server-settings.ts";
-import { DATABASES_QUERY, troublesIn } from "./database-trial.ts";
-import { LOGICAL_SLOTS_QUERY, MARK_STATEMENT } from "./logical-slots-query.ts";
+import { MEMBER_SLOT_PREFIX, type SeenLogicalSlots } from "../cluster/replication/logical-slots.ts";
+import type { SeenSlots, SlotStep } from "../cluster/replication/replication-slots.ts";
+import { RETENTION_SLOT_PREFIX } from "../cluster/replication/retention-slots.ts";
+import type { DatabaseTrouble } from "../cluster/status/database-troubles.ts";
+import type { Refusal } from "../cluster/status/refusal.ts";
+import { prepare } from "./backup/prepare.ts";
+import {
+  LoginFallbacks,
+  NOT_ACCEPTING,
+  NotTrusted,
+  ShutOut,
+  STALE,
+  SUPERUSER,
+  type WayIn,
+} from "./login-fallbacks.ts";
 import { OTHER_PASSWORD_QUERY, passwordStatements } from "./member-password.ts";
 import { mayStand, openSession, type SuperuserHome } from "./own-session.ts";
-import { prepare } from "./prepare.ts";
+import {
+  ARCHIVER_QUERY,
+  type ArchiverRow,
+  PENDING_QUERY,
+  type PendingRow,
+  SETTINGS_QUERY,
+  type SettingsRow,
+} from "./parameters/settings-query.ts";
 import {
   CHECK_QUERY,
   type CheckRow,
@@ -35,19 +50,12 @@ import {
   WRITE_STATEMENTS,
 } from "./probe-query.ts";
 import { parseOutside, parseProbeRow, type SystemRow } from "./probe-row.ts";
-import { withServersReadOnly } from "./read-only-query.ts";
-import { LEAVE_LAST_QUERY, refusalOf, whyFull } from "./refusals.ts";
+import { LOGICAL_SLOTS_QUERY, MARK_STATEMENT } from "./replication/logical-slots-query.ts";
+import { SLOTS_QUERY, slotStatement } from "./replication/slots-query.ts";
 import { plainSession, superuserSession } from "./session-settings.ts";
-import {
-  ARCHIVER_QUERY,
-  type ArchiverRow,
-  PENDING_QUERY,
-  type PendingRow,
-  SETTINGS_QUERY,
-  type SettingsRow,
-} from "./settings-query.ts";
-import { SLOTS_QUERY, slotStatement } from "./slots-query.ts";
-import { NOT_ACCEPTING, NotTrusted, ShutOut, STALE, SUPERUSER, type WayIn, WaysIn } from "./ways-in.ts";
+import { DATABASES_QUERY, troublesIn } from "./status/database-trial.ts";
+import { withServersReadOnly } from "./status/read-only-query.ts";
+import { LEAVE_LAST_QUERY, refusalOf, whyFull } from "./status/refusals.ts";
 
 export interface ProbeOptions {
   readonly socketDirectory: string;
@@ -83,7 +91,7 @@ class DeadlinePassed extends Error {
  */
 export class Probe {
   readonly #options: ProbeOptions;
-  readonly #ways: WaysIn;
+  readonly #ways: LoginFallbacks;
   #looking: Session | null = null;
   /** Only where each connection is written down. */
   #checking: (Session & { readonly sinceMs: number }) | null = null;
@@ -103,7 +111,7 @@ export class Probe {
 
   constructor(options: ProbeOptions) {
     this.#options = options;
-    this.#ways = new WaysIn(options.clock);
+    this.#ways = new LoginFallbacks(options.clock);
   }
 
   /** As far as it is known. */

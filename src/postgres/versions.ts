@@ -1,7 +1,7 @@
 import { accessSync, constants, existsSync, readdirSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { err, ok, type Result } from "../base/result.ts";
-import { NEWEST_TESTED_MAJOR, OLDEST_MAJOR, whyUntested } from "../cluster/tested-majors.ts";
+import { NEWEST_TESTED_MAJOR, OLDEST_MAJOR, whyUntested } from "../cluster/members/tested-majors.ts";
 
 /** A complete PostgreSQL installation that is new enough. */
 export interface Installation {

@@ -3,6 +3,7 @@ import { rename, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
 import type { Epoch } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
+import type { OwnTlsInUse } from "../cluster/identity/own-tls.ts";
 import {
   type ManagedSettings,
   receivesWal,
@@ -10,33 +11,38 @@ import {
   withoutSources,
 } from "../cluster/managed-settings.ts";
 import type { ConfigDrift } from "../cluster/observation.ts";
-import type { OwnTlsInUse } from "../cluster/own-tls.ts";
-import type { Parameters } from "../cluster/parameters.ts";
+import type { Parameters } from "../cluster/parameters/parameters.ts";
 import { writeDurably } from "../disk/durable-file.ts";
-import { AutoConfWatch, cleanAutoConf } from "../postgres/auto-conf.ts";
 import type { ReplicationConnection } from "../postgres/conninfo.ts";
 import { closeToOthers, isOpenToOthers, isToRecover } from "../postgres/data-directory.ts";
+import { renderHba, renderIdent } from "../postgres/hba/render-hba.ts";
+import { AutoConfWatch, cleanAutoConf } from "../postgres/parameters/auto-conf.ts";
 import {
   type ConfigPlaces,
   hashSettings,
   renderCommandLine,
   renderPostgresqlConf,
   settledSettings,
-} from "../postgres/render-config.ts";
-import { renderHba, renderIdent } from "../postgres/render-hba.ts";
+} from "../postgres/parameters/render-config.ts";
+import { tryConfiguration } from "../postgres/parameters/try-config.ts";
 import { UNCONFIGURED } from "../postgres/takeover/own-settings.ts";
 import { tryBeforeTakeover } from "../postgres/takeover/trial.ts";
-import { tryConfiguration } from "../postgres/try-config.ts";
 import type { Installation } from "../postgres/versions.ts";
-import type { AccessRules } from "./access-rules.ts";
+import {
+  type PromiseBook,
+  refusePledged,
+  refuseStale,
+  withNewest,
+  withWal,
+} from "./failover/fencing-state.ts";
 import { GuardKeeper } from "./former/guard-keeper.ts";
+import type { AccessRules } from "./hba/access-rules.ts";
+import { TlsFiles } from "./identity/tls-files.ts";
 import { readJson } from "./json-file.ts";
 import { OwnFiles } from "./own-files.ts";
-import { type PromiseBook, refusePledged, refuseStale, withNewest, withWal } from "./promises.ts";
-import type { SupervisorReport, SupervisorRequest } from "./protocol.ts";
-import { RequestRefused, refuseIf } from "./refused.ts";
+import type { SupervisorReport, SupervisorRequest } from "./socket/protocol.ts";
+import { RequestRefused, refuseIf } from "./socket/refused.ts";
 import type { StatePaths } from "./state-directory.ts";
-import { TlsFiles } from "./tls-files.ts";
 
 /** The last settings from `configure`, and the epoch in which their primary may be followed. */
 interface KeptSettings {

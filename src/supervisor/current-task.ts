@@ -4,10 +4,10 @@ import type { Epoch } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import type { Result } from "../base/result.ts";
 import type { WorkProgress } from "../cluster/observation.ts";
-import type { CopyProgress } from "../postgres/clone.ts";
 import type { ProgramFailure } from "../postgres/program.ts";
-import { endLeftProgram, noteProgram } from "./left-program.ts";
-import { RequestRefused } from "./refused.ts";
+import type { CopyProgress } from "../postgres/replication/clone.ts";
+import { endLeftProgram, noteProgram } from "./process/left-program.ts";
+import { RequestRefused } from "./socket/refused.ts";
 
 export interface CurrentTaskOptions {
   readonly programFile: string;

@@ -5,27 +5,27 @@ import type { Log } from "../base/log.ts";
 import type { Lsn, Position } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { Result } from "../base/result.ts";
-import { MAKE_ROOM } from "../cluster/make-room.ts";
-import type { FoundData, NotedData, OtherData } from "../cluster/noted-data.ts";
+import type { FoundData, NotedData, OtherData } from "../cluster/failover/noted-data.ts";
+import { MAKE_ROOM } from "../cluster/takeover/make-room.ts";
 import { removeDurably, writeDurably, writeWhole } from "../disk/durable-file.ts";
 import { mountPointsUnder } from "../disk/mount-point.ts";
-import { completeBegunSegments } from "../postgres/begun-segments.ts";
+import { completeBegunSegments } from "../postgres/backup/begun-segments.ts";
 import { type ControlData, formOf, readControlData } from "../postgres/control-data.ts";
 import {
   type DirectoryContents,
   inspectDataDirectory,
   markDataDirectory,
 } from "../postgres/data-directory.ts";
-import { archiveFork } from "../postgres/rewind.ts";
-import { newestHistory, readAncestors } from "../postgres/timeline-history.ts";
-import { readTimelineMark } from "../postgres/timeline-mark.ts";
+import { archiveFork } from "../postgres/replication/rewind.ts";
 import type { Installation } from "../postgres/versions.ts";
+import { newestHistory, readAncestors } from "../postgres/wal/timeline-history.ts";
+import { readTimelineMark } from "../postgres/wal/timeline-mark.ts";
 import { readJson } from "./json-file.ts";
-import { lookAtExisting } from "./other-manager.ts";
 import type { Postmaster } from "./postmaster.ts";
-import type { DataDirectory, SupervisorReport } from "./protocol.ts";
-import { RequestRefused } from "./refused.ts";
+import type { DataDirectory, SupervisorReport } from "./socket/protocol.ts";
+import { RequestRefused } from "./socket/refused.ts";
 import type { StatePaths } from "./state-directory.ts";
+import { lookAtExisting } from "./takeover/other-manager.ts";
 import { withPatroni } from "./takeover/patroni-files.ts";
 
 /** The contents of the file that marks a damaged data directory. */

@@ -1,7 +1,7 @@
 /** Cleaners of temporary files remove Unix sockets. PostgreSQL does not notice, and makes its socket only when it starts. */
 import { accessSync, constants, existsSync } from "node:fs";
 import { join } from "node:path";
-import type { Refusal } from "../cluster/refusal.ts";
+import type { Refusal } from "../cluster/status/refusal.ts";
 
 /** Null: the socket that the server has made is there. */
 export function lostSocket({ directory, port }: { directory: string; port: number }): Refusal | null {

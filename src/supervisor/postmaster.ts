@@ -4,7 +4,8 @@ import type { Clock } from "../base/clock.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
-import type { Refusal } from "../cluster/refusal.ts";
+import type { Refusal } from "../cluster/status/refusal.ts";
+import { logWithoutKeys } from "../postgres/backup/log-without-keys.ts";
 import { hasShutDown } from "../postgres/control-data.ts";
 import {
   closeToOthers,
@@ -12,8 +13,6 @@ import {
   ownDirectory,
   removeStandbySignal,
 } from "../postgres/data-directory.ts";
-import { forgetReachedData, hasReachedData } from "../postgres/dry-start.ts";
-import { logWithoutKeys } from "../postgres/log-without-keys.ts";
 import {
   allPostgresIn,
   childOf,
@@ -24,11 +23,12 @@ import {
   signalOwn,
   workingDirectoryOf,
 } from "../postgres/own-processes.ts";
+import { forgetReachedData, hasReachedData } from "../postgres/parameters/dry-start.ts";
+import { saidOf } from "../postgres/parameters/try-config.ts";
 import { giveOrdinaryPriority, serverEnvironment } from "../postgres/program.ts";
-import { saidOf } from "../postgres/try-config.ts";
-import { hasProcessEnded, openProcess } from "./libc.ts";
 import { lostSocket } from "./lost-socket.ts";
-import { isSameProcess, parentOf, processState, processTitle } from "./process-table.ts";
+import { hasProcessEnded, openProcess } from "./process/libc.ts";
+import { isSameProcess, parentOf, processState, processTitle } from "./process/process-table.ts";
 
 export interface RunningPostmaster {
   readonly pid: number;

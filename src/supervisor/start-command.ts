@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import type { Log } from "../base/log.ts";
-import { renderRoomForWhatIsKept } from "../postgres/kept-in-use.ts";
-import { renderRaisedLimits, type StandbyLimits } from "../postgres/standby-limits.ts";
+import { renderRoomForWhatIsKept } from "../postgres/parameters/required-capacity.ts";
+import { renderRaisedLimits, type StandbyLimits } from "../postgres/parameters/standby-limits.ts";
 import type { Configuration } from "./configuration.ts";
 
 export interface StartCommandOptions {

@@ -13,7 +13,7 @@ import {
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { messageOf } from "../base/message-of.ts";
-import { tryLock } from "./libc.ts";
+import { tryLock } from "./process/libc.ts";
 
 /** The supervisor's files. They lie beside the data directory, so that base backups and rewinds never copy them. */
 export interface StatePaths {

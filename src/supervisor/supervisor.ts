@@ -4,47 +4,59 @@ import type { Clock } from "../base/clock.ts";
 import type { Epoch } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
-import type { BackupQuestion } from "../cluster/backup.ts";
+import type { BackupQuestion } from "../cluster/backup/backup.ts";
+import type { RestoreQuestion } from "../cluster/backup/restore.ts";
 import { receivesWal } from "../cluster/managed-settings.ts";
 import type { WalReceiver } from "../cluster/observation.ts";
-import { USED_BY_GUACAMOLE } from "../cluster/parameter-rules.ts";
-import type { RestoreQuestion } from "../cluster/restore.ts";
+import { USED_BY_GUACAMOLE } from "../cluster/parameters/parameter-rules.ts";
 import { isStandby, ownDirectory } from "../postgres/data-directory.ts";
 import { touchDataFile } from "../postgres/data-files.ts";
-import { neededLimits } from "../postgres/standby-limits.ts";
-import { AccessRules } from "./access-rules.ts";
-import { Backups, isOfBackups } from "./backups.ts";
-import { BreakGlassAccess } from "./break-glass-access.ts";
-import { Cloning } from "./cloning.ts";
+import { neededLimits } from "../postgres/parameters/standby-limits.ts";
+import { Backups, isOfBackups } from "./backup/backups.ts";
+import { Fetching } from "./backup/fetching.ts";
+import { type ArchiveRequest, InheritedWal, isOfArchive } from "./backup/inherited-wal.ts";
+import { isOfRestore, Restoring } from "./backup/restoring.ts";
 import { Configuration } from "./configuration.ts";
 import { CurrentTask } from "./current-task.ts";
-import { DataWatch } from "./data-watch.ts";
-import { DiskWatch } from "./disk-watch.ts";
-import { ExistingData } from "./existing-data.ts";
-import { Fetching } from "./fetching.ts";
-import { type HostQuestion, HostQuestions, isHostQuestion } from "./host-questions.ts";
-import type { HostTime } from "./host-time.ts";
-import { type ArchiveRequest, InheritedWal, isOfArchive } from "./inherited-wal.ts";
-import { LeaseKeeper } from "./lease-keeper.ts";
+import { DataWatch } from "./failover/data-watch.ts";
+import {
+  PromiseBook,
+  refusePledged,
+  refuseStale,
+  withNewest,
+  withPledge,
+  withWal,
+} from "./failover/fencing-state.ts";
+import { LeaseKeeper } from "./failover/lease-keeper.ts";
+import { PromotionMark } from "./failover/promotion-mark.ts";
+import type { Watchdog } from "./failover/watchdog.ts";
+import { AccessRules } from "./hba/access-rules.ts";
 import { LocalData } from "./local-data.ts";
-import { LogRotation } from "./log-rotation.ts";
-import type { MemberGuard } from "./member-guard.ts";
 import { Postmaster, type PostmasterExit, type RunningPostmaster } from "./postmaster.ts";
-import { parentOf, processState } from "./process-table.ts";
+import type { HostTime } from "./process/host-time.ts";
+import { LogRotation } from "./process/log-rotation.ts";
+import type { MemberGuard } from "./process/member-guard.ts";
+import { parentOf, processState } from "./process/process-table.ts";
 import type { Programs } from "./programs.ts";
-import { PromiseBook, refusePledged, refuseStale, withNewest, withPledge, withWal } from "./promises.ts";
-import { PromotionMark } from "./promotion-mark.ts";
-import type { SupervisorEvent, SupervisorReport, SupervisorRequest, SupervisorResponse } from "./protocol.ts";
-import { notRunning, RequestRefused, refuseIf, refuseSuperseded } from "./refused.ts";
+import { Cloning } from "./replication/cloning.ts";
+import { Rewinding } from "./replication/rewinding.ts";
+import { type Look, WalReach } from "./replication/wal-reach.ts";
 import { Restarting } from "./restarting.ts";
-import { isOfRestore, Restoring } from "./restoring.ts";
-import { Rewinding } from "./rewinding.ts";
+import { BreakGlassAccess } from "./roles/break-glass-access.ts";
+import { type HostQuestion, HostQuestions, isHostQuestion } from "./socket/host-questions.ts";
+import type {
+  SupervisorEvent,
+  SupervisorReport,
+  SupervisorRequest,
+  SupervisorResponse,
+} from "./socket/protocol.ts";
+import { notRunning, RequestRefused, refuseIf, refuseSuperseded } from "./socket/refused.ts";
 import { startCommand } from "./start-command.ts";
 import { Starting } from "./starting.ts";
 import type { StateLock, StatePaths } from "./state-directory.ts";
-import type { KnownAlone } from "./view-alone.ts";
-import { type Look, WalReach } from "./wal-reach.ts";
-import type { Watchdog } from "./watchdog.ts";
+import { DiskWatch } from "./status/disk-watch.ts";
+import type { KnownAlone } from "./status/view-alone.ts";
+import { ExistingData } from "./takeover/existing-data.ts";
 
 export interface SupervisorOptions {
   readonly paths: StatePaths;

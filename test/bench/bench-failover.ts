@@ -8,11 +8,11 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { cpus, release } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { systemClock } from "../../src/main/system-clock.ts";
+import { systemClock } from "../../src/main/process/system-clock.ts";
 import { inspectInstallation } from "../../src/postgres/versions.ts";
-import { findPostgres } from "../support/find-postgres.ts";
-import { remember } from "../support/left-behind.ts";
-import { NamespaceNetwork } from "../support/network-namespaces.ts";
+import { NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
+import { findPostgres } from "../support/postgres/find-postgres.ts";
+import { remember } from "../support/runner/left-behind.ts";
 import { CleanUps } from "./clean-ups.ts";
 import { Contest } from "./failover/contest.ts";
 import {

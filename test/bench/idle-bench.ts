@@ -1,6 +1,6 @@
 /** What a healthy cluster costs its hosts while nothing happens. */
 import { LocalCluster } from "../../src/demo/local-cluster.ts";
-import { systemClock } from "../../src/main/system-clock.ts";
+import { systemClock } from "../../src/main/process/system-clock.ts";
 import type { CleanUps } from "./clean-ups.ts";
 import { formatTable } from "./measured.ts";
 import { memoryOf, processorSeconds } from "./resources.ts";

@@ -1,10 +1,10 @@
 /** What a real cluster says is compared with what happened, and its advice is followed. */
 import { expect } from "bun:test";
 import { existsSync } from "node:fs";
-import type { ExplanationDocument, FailoverDocument } from "../../src/api/failover-documents.ts";
+import type { ExplanationDocument, FailoverDocument } from "../../src/api/failover/failover-documents.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../support/cluster-life.ts";
 import { followAdvice } from "../support/follow-advice.ts";
-import { realClock } from "../support/postgres-clock.ts";
+import { realClock } from "../support/postgres/postgres-clock.ts";
 
 /** Several times as long as the rest of a change of the primary. */
 const HOLD_MS = 2_500;

@@ -1,9 +1,9 @@
 /** Whatever a program was written against at any release is still there. (Keys of `guacamole.toml`: `released-keys.test.ts`.) */
 import { expect, test } from "bun:test";
 import { ClusterLife, makeCluster, newestPostgres } from "../support/cluster-life.ts";
-import { releasedBinary } from "../support/released-binary.ts";
-import { RELEASES, whyNoHistory } from "../support/releases.ts";
-import { apiSurface, commandSurface } from "../support/surface.ts";
+import { releasedBinary } from "../support/releases/released-binary.ts";
+import { RELEASES, whyNoHistory } from "../support/releases/releases.ts";
+import { apiSurface, commandSurface } from "../support/releases/surface.ts";
 import { testedBinary } from "../support/tested-binary.ts";
 
 /** Mistakes that were corrected: what was said there was never so. */

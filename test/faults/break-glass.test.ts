@@ -2,12 +2,12 @@
 
 import { expect, test } from "bun:test";
 import { readdirSync } from "node:fs";
-import type { NewBreakGlassDocument } from "../../src/api/break-glass-documents.ts";
+import type { NewBreakGlassDocument } from "../../src/api/roles/break-glass-documents.ts";
 import type { LocalMember } from "../../src/demo/local-cluster.ts";
-import { logIn, openSession, rolesOf, type Stage } from "../support/break-glass-sessions.ts";
 import { socketOf } from "../support/cluster-life.ts";
+import { NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
-import { NamespaceNetwork } from "../support/network-namespaces.ts";
+import { logIn, openSession, rolesOf, type Stage } from "../support/roles/break-glass-sessions.ts";
 import { guacamole } from "../support/tested-binary.ts";
 import type { FaultCluster } from "./fault-cluster.ts";
 import { bringUp, setClock } from "./setups.ts";

@@ -3,9 +3,9 @@
 import { chmodSync, chownSync, cpSync, mkdirSync, readdirSync, rmSync, statSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import type { LocalMember } from "../../src/demo/local-cluster.ts";
+import { FreezableDisk, fillDisk, freeDisk, TinyDisk } from "../support/hosts/small-disk.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
-import { realClock } from "../support/postgres-clock.ts";
-import { FreezableDisk, fillDisk, freeDisk, TinyDisk } from "../support/small-disk.ts";
+import { realClock } from "../support/postgres/postgres-clock.ts";
 import type { Fault, Injected, Scene } from "./fault.ts";
 import { ownDirectoryOf, placeOf } from "./setups.ts";
 

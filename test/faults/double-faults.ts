@@ -2,7 +2,7 @@
 
 import type { LocalMember } from "../../src/demo/local-cluster.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
-import { realClock } from "../support/postgres-clock.ts";
+import { realClock } from "../support/postgres/postgres-clock.ts";
 import type { Fault, Injected, Scene } from "./fault.ts";
 import type { Part } from "./host-processes.ts";
 import { isolate } from "./network-faults.ts";

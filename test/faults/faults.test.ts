@@ -1,7 +1,7 @@
 /** The most telling faults, once each, with short pauses; `make faults` has all of them, and takes its time. */
 
 import { expect, test } from "bun:test";
-import { NamespaceNetwork } from "../support/network-namespaces.ts";
+import { NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
 import { FAULTS } from "./faults.ts";
 import { Suite } from "./suite.ts";
 

@@ -1,6 +1,6 @@
 /** Is what the history says of a change of the primary true? Judged by the WAL that was there, and by the writers' books. Pure. */
 
-import type { FailoverDocument } from "../../src/api/failover-documents.ts";
+import type { FailoverDocument } from "../../src/api/failover/failover-documents.ts";
 import type { TimelineId } from "../../src/base/ids.ts";
 import { comparePositions, formatPosition, type Position, parseLsn } from "../../src/base/lsn.ts";
 

@@ -2,7 +2,7 @@
 
 import { readdirSync, readFileSync, readlinkSync, statSync } from "node:fs";
 import { isAlive } from "../../src/demo/local-cluster.ts";
-import type { NamespaceHost } from "../support/network-namespaces.ts";
+import type { NamespaceHost } from "../support/hosts/network-namespaces.ts";
 
 export type Part =
   | "member"

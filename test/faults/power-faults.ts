@@ -7,7 +7,7 @@
 import type { Position } from "../../src/base/lsn.ts";
 import type { LocalMember } from "../../src/demo/local-cluster.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
-import { realClock } from "../support/postgres-clock.ts";
+import { realClock } from "../support/postgres/postgres-clock.ts";
 import type { Fault, Injected, Scene } from "./fault.ts";
 import type { FaultCluster } from "./fault-cluster.ts";
 import { findFalsePositions, type WalEnds } from "./history-judge.ts";

@@ -6,7 +6,7 @@
 
 import postgres from "postgres";
 import { DeadlineExceeded, within } from "../../src/base/within.ts";
-import { realClock } from "../support/postgres-clock.ts";
+import { realClock } from "../support/postgres/postgres-clock.ts";
 import type { Acknowledgement, Reading, RowName, StoredRow } from "./judge.ts";
 
 type Sql = postgres.Sql;

@@ -3,7 +3,7 @@
 import { mkdirSync } from "node:fs";
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { NamespaceNetwork } from "../support/network-namespaces.ts";
+import { NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
 import type { Fault } from "./fault.ts";
 import { FAULTS } from "./faults.ts";
 import { outcomeTable } from "./report.ts";

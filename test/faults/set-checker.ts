@@ -11,7 +11,7 @@
  * can be alive, the caller gives all of them the same reign.
  */
 
-import type { Operation } from "../support/linearizability.ts";
+import type { Operation } from "../support/consensus/linearizability.ts";
 
 export type Addition = Operation<{ readonly element: number }, { readonly reign: number }>;
 export type WholeRead = Operation<

@@ -5,7 +5,7 @@
 
 import type postgres from "postgres";
 import { within } from "../../src/base/within.ts";
-import { realClock } from "../support/postgres-clock.ts";
+import { realClock } from "../support/postgres/postgres-clock.ts";
 import { keyOf, type RowName } from "./judge.ts";
 import { connect, type Login, type RecordedServer, type Recorder, TIMELINE, WRITERS } from "./recorder.ts";
 import type { SetHistory, WholeRead } from "./set-checker.ts";

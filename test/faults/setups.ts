@@ -15,7 +15,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import type { LocalMember } from "../../src/demo/local-cluster.ts";
 import { newestPostgres } from "../support/cluster-life.ts";
-import { FreezableDisk, TinyDisk } from "../support/small-disk.ts";
+import { FreezableDisk, TinyDisk } from "../support/hosts/small-disk.ts";
 import type { Setup } from "./fault.ts";
 import { DIRECTORY_BEGIN, FaultCluster } from "./fault-cluster.ts";
 

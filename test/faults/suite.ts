@@ -6,7 +6,7 @@
 import { appendFileSync } from "node:fs";
 import { defined } from "../../src/base/assert.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
-import { realClock } from "../support/postgres-clock.ts";
+import { realClock } from "../support/postgres/postgres-clock.ts";
 import { SeededRandom } from "../support/seeded-random.ts";
 import type { Fault, Injected, Scene, Setup } from "./fault.ts";
 import type { FaultCluster } from "./fault-cluster.ts";

@@ -10,7 +10,7 @@ import {
   parseWalSegment,
   type WalForm,
   type WalSegment,
-} from "../../src/postgres/wal-segments.ts";
+} from "../../src/postgres/wal/wal-segments.ts";
 
 const PAGE_BYTES = 8_192;
 const SEGMENT_NAME = /^[0-9A-F]{24}$/;

@@ -3,7 +3,7 @@ import { expect } from "bun:test";
 import { appendFileSync, copyFileSync } from "node:fs";
 import { join } from "node:path";
 import { LOGIN } from "../support/cluster-story.ts";
-import type { DebianHost } from "../support/debian-hosts.ts";
+import type { DebianHost } from "../support/hosts/debian-hosts.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 

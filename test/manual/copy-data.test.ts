@@ -1,7 +1,7 @@
 /** "Copy the data into a new cluster" of docs/existing-databases.md, both ways, from Debian's cluster on `old-host`. */
 import { expect } from "bun:test";
 import { join } from "node:path";
-import type { DebianHost } from "../support/debian-hosts.ts";
+import type { DebianHost } from "../support/hosts/debian-hosts.ts";
 import { createDebiansCluster, ETC } from "./runner/former-servers.ts";
 import { untilAllStream, untilEachSays } from "./runner/looks.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";

@@ -3,7 +3,7 @@
  * m1 is the primary under Debian's service, m2 a standby under a unit of its own, and m3's data directory was emptied.
  */
 import { expect } from "bun:test";
-import type { DebianHost } from "../support/debian-hosts.ts";
+import type { DebianHost } from "../support/hosts/debian-hosts.ts";
 import {
   BIN,
   createDebiansCluster,

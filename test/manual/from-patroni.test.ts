@@ -1,6 +1,6 @@
 /** "Take over from Patroni" of docs/existing-databases.md, while an application writes through HAProxy. */
 import { expect } from "bun:test";
-import type { DebianHost } from "../support/debian-hosts.ts";
+import type { DebianHost } from "../support/hosts/debian-hosts.ts";
 import { formCluster, planOf, startApplication, TAKE_IT_OVER } from "./runner/former-servers.ts";
 import {
   dataInodes,

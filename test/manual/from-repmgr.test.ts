@@ -1,6 +1,6 @@
 /** A cluster of repmgr from Debian's packages, with repmgrd on each host, is taken over as docs/existing-databases.md has it. */
 import { expect } from "bun:test";
-import type { DebianHost } from "../support/debian-hosts.ts";
+import type { DebianHost } from "../support/hosts/debian-hosts.ts";
 import {
   BIN,
   createDebiansCluster,

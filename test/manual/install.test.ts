@@ -4,10 +4,10 @@
  */
 import { expect } from "bun:test";
 import { basename } from "node:path";
-import type { DebianCluster } from "../support/debian-cluster.ts";
-import type { DebianHost } from "../support/debian-hosts.ts";
-import { type DebianPackage, makePackages } from "../support/debian-packages.ts";
-import { HeldSession, HeldSessions, holdReader, WRITING } from "../support/held-session.ts";
+import type { DebianCluster } from "../support/hosts/debian-cluster.ts";
+import type { DebianHost } from "../support/hosts/debian-hosts.ts";
+import { type DebianPackage, makePackages } from "../support/hosts/debian-packages.ts";
+import { HeldSession, HeldSessions, holdReader, WRITING } from "../support/postgres/held-session.ts";
 import { describeManual, tokenIn } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 

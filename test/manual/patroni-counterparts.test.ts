@@ -1,8 +1,8 @@
 /** The tables of docs/from-patroni.md, which has no blocks: each command that stands there for one of Patroni's does what that one does. */
 import { expect } from "bun:test";
 import { describeStory } from "../support/cluster-story.ts";
-import { DebianHosts } from "../support/debian-hosts.ts";
 import { documentAt } from "../support/documents.ts";
+import { DebianHosts } from "../support/hosts/debian-hosts.ts";
 import { inlineCodeOf } from "./runner/blocks.ts";
 import {
   answerOf,

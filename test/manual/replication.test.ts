@@ -1,6 +1,6 @@
 /** docs/replication.md up to logical replication, on five members that archive their WAL, while an application writes. */
 import { expect } from "bun:test";
-import type { DebianHost } from "../support/debian-hosts.ts";
+import type { DebianHost } from "../support/hosts/debian-hosts.ts";
 import { page as backupPage } from "./runner/backup-steps.ts";
 import { archiveNow, ExampleTable, isUp, NEW_PASSWORD, PASSWORD, writersOf } from "./runner/example-data.ts";
 import { runsPostgres, untilEachSays } from "./runner/looks.ts";

@@ -2,9 +2,9 @@
 import { afterAll, expect } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { CompanyCa, type Issued } from "../support/company-ca.ts";
-import type { DebianHost } from "../support/debian-hosts.ts";
-import { LocalIssuer } from "../support/local-issuer.ts";
+import type { DebianHost } from "../support/hosts/debian-hosts.ts";
+import { CompanyCa, type Issued } from "../support/identity/company-ca.ts";
+import { LocalIssuer } from "../support/identity/local-issuer.ts";
 import { page as backupPage } from "./runner/backup-steps.ts";
 import { archiveNow, ExampleTable, PASSWORD } from "./runner/example-data.ts";
 import { describeManual, type ManualHosts, tokenIn } from "./runner/manual-hosts.ts";

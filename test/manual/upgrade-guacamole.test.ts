@@ -3,9 +3,9 @@
  * docs/install.md. That release has taken Debian's cluster over, so `adopt --complete` of docs/existing-databases.md follows.
  */
 import { expect } from "bun:test";
-import { testedRelease } from "../support/installed-binary.ts";
-import { releasedBinary } from "../support/released-binary.ts";
-import { LATEST_RELEASE } from "../support/releases.ts";
+import { testedRelease } from "../support/releases/installed-binary.ts";
+import { releasedBinary } from "../support/releases/released-binary.ts";
+import { LATEST_RELEASE } from "../support/releases/releases.ts";
 import { testedBinary } from "../support/tested-binary.ts";
 import { createDebiansCluster, ETC, formCluster, startApplication } from "./runner/former-servers.ts";
 import { expectSound, runsPostgres, startTimes, threeOf } from "./runner/looks.ts";

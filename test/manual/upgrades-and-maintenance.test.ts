@@ -1,7 +1,7 @@
 /** docs/upgrades-and-maintenance.md from the minor version on, while an application writes. Two recipes have files of their own. */
 import { expect } from "bun:test";
 import { join } from "node:path";
-import type { DebianHost } from "../support/debian-hosts.ts";
+import type { DebianHost } from "../support/hosts/debian-hosts.ts";
 import {
   dataInodes,
   expectSound,

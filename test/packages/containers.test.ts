@@ -3,10 +3,10 @@ import { expect } from "bun:test";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { describeStory } from "../support/cluster-story.ts";
-import { writeAnotherBuild } from "../support/installed-binary.ts";
-import { NamespaceNetwork } from "../support/network-namespaces.ts";
-import { PodCluster } from "../support/pod-cluster.ts";
-import { PodImages } from "../support/pod-images.ts";
+import { NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
+import { PodCluster } from "../support/hosts/pod-cluster.ts";
+import { PodImages } from "../support/hosts/pod-images.ts";
+import { writeAnotherBuild } from "../support/releases/installed-binary.ts";
 import { testedBinary } from "../support/tested-binary.ts";
 
 const [BEFORE, PRESENT] = ["localhost/guacamole:before", "localhost/guacamole:present"];

@@ -1,8 +1,8 @@
 /** The loops of a member share one probe, and none ends the session of another. */
 import { expect, test } from "bun:test";
 import { WAIT_MS_MAX } from "../support/limits.ts";
-import { PostgresFarm } from "../support/postgres-farm.ts";
-import { postgresMajors } from "../support/postgres-majors.ts";
+import { PostgresFarm } from "../support/postgres/postgres-farm.ts";
+import { postgresMajors } from "../support/postgres/postgres-majors.ts";
 
 test.each(postgresMajors().map((installation) => [installation.major, installation] as const))(
   "PostgreSQL %d: slots are made during a checkpoint, and beside each other",

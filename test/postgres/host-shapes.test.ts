@@ -4,12 +4,12 @@ import { chmodSync, lstatSync, readdirSync, readFileSync, statSync } from "node:
 import { dirname, join } from "node:path";
 import { defined } from "../../src/base/assert.ts";
 import { allPostgresIn, directoryId } from "../../src/postgres/own-processes.ts";
-import { LogRotation } from "../../src/supervisor/log-rotation.ts";
-import { processTitle } from "../../src/supervisor/process-table.ts";
+import { LogRotation } from "../../src/supervisor/process/log-rotation.ts";
+import { processTitle } from "../../src/supervisor/process/process-table.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
-import { stderrLog } from "../support/postgres-clock.ts";
-import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
-import { postgresMajors } from "../support/postgres-majors.ts";
+import { stderrLog } from "../support/postgres/postgres-clock.ts";
+import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres/postgres-farm.ts";
+import { postgresMajors } from "../support/postgres/postgres-majors.ts";
 
 /** What the unit gives: of the last two PostgreSQL makes that sessions are not protected as its main process is. */
 const ENVIRONMENT = {

@@ -1,12 +1,12 @@
 /** A primary and its standby let their members into no database: what the members know of them all the same. */
 
 import { expect, test } from "bun:test";
-import { OutsideView } from "../../src/agent/outside-view.ts";
+import { OutsideView } from "../../src/agent/status/outside-view.ts";
 import { Probe } from "../../src/postgres/probe.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
-import { realClock } from "../support/postgres-clock.ts";
-import { epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
-import { postgresMajors } from "../support/postgres-majors.ts";
+import { realClock } from "../support/postgres/postgres-clock.ts";
+import { epoch, PostgresFarm, type TestServer } from "../support/postgres/postgres-farm.ts";
+import { postgresMajors } from "../support/postgres/postgres-majors.ts";
 import { until } from "../support/until.ts";
 
 /** As a member does that was started just now. */

@@ -3,8 +3,8 @@
 import { expect, test } from "bun:test";
 import { delimiter } from "node:path";
 import { WAIT_MS_MAX } from "../support/limits.ts";
-import { epoch, PostgresFarm } from "../support/postgres-farm.ts";
-import { allMajors } from "../support/postgres-majors.ts";
+import { epoch, PostgresFarm } from "../support/postgres/postgres-farm.ts";
+import { allMajors } from "../support/postgres/postgres-majors.ts";
 
 const [older, newer] = allMajors();
 

@@ -3,13 +3,13 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { defined } from "../../src/base/assert.ts";
-import { hostTime } from "../../src/supervisor/host-time.ts";
-import { isSameProcess, processStartTicks } from "../../src/supervisor/process-table.ts";
+import { hostTime } from "../../src/supervisor/process/host-time.ts";
+import { isSameProcess, processStartTicks } from "../../src/supervisor/process/process-table.ts";
 import { StateLock } from "../../src/supervisor/state-directory.ts";
 import { newestPostgres } from "../support/cluster-life.ts";
-import { epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
-import { releasedBinary } from "../support/released-binary.ts";
-import { FIRST_RELEASE, whyNoHistory } from "../support/releases.ts";
+import { epoch, PostgresFarm, type TestServer } from "../support/postgres/postgres-farm.ts";
+import { releasedBinary } from "../support/releases/released-binary.ts";
+import { FIRST_RELEASE, whyNoHistory } from "../support/releases/releases.ts";
 import { until } from "../support/until.ts";
 
 /** So long that nobody has to renew it meanwhile. */
@@ -164,7 +164,7 @@ describe("of a release that hands over", () => {
     await m1.endSupervisor("SIGTERM");
     const { dataDirectory, socketFile } = m1.paths;
     const places = ["--socket", socketFile, "--data-dir", dataDirectory, "--bin-dir", m1.binDirectory];
-    const program = join(import.meta.dir, "../support/postgres-supervise.ts");
+    const program = join(import.meta.dir, "../support/postgres/postgres-supervise.ts");
     m1.spawnAsOwner([process.execPath, program, ...places]);
     await m1.reconnect();
     const pid = defined((await m1.look()).supervisor?.pid, "it says who it is");

@@ -4,11 +4,11 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from "bun:tes
 import { readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { allPostgresIn, directoryId, type OwnProcess, signalOwn } from "../../src/postgres/own-processes.ts";
-import { processState } from "../../src/supervisor/process-table.ts";
+import { processState } from "../../src/supervisor/process/process-table.ts";
+import { MountNamespace } from "../support/hosts/mount-namespace.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
-import { MountNamespace } from "../support/mount-namespace.ts";
-import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
-import { postgresMajors } from "../support/postgres-majors.ts";
+import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres/postgres-farm.ts";
+import { postgresMajors } from "../support/postgres/postgres-majors.ts";
 import { until } from "../support/until.ts";
 
 const INITDB = {

@@ -13,11 +13,11 @@ import { join } from "node:path";
 import { defined } from "../../src/base/assert.ts";
 import type { TimelineId } from "../../src/base/ids.ts";
 import type { Lsn } from "../../src/base/lsn.ts";
-import type { TimelineEpoch } from "../../src/cluster/timelines.ts";
-import { hashSettings } from "../../src/postgres/render-config.ts";
+import type { TimelineEpoch } from "../../src/cluster/failover/timelines.ts";
+import { hashSettings } from "../../src/postgres/parameters/render-config.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
-import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
-import { postgresMajors } from "../support/postgres-majors.ts";
+import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres/postgres-farm.ts";
+import { postgresMajors } from "../support/postgres/postgres-majors.ts";
 import { until } from "../support/until.ts";
 
 const INITDB = {

@@ -6,8 +6,8 @@ import { defined } from "../../src/base/assert.ts";
 import type { TimelineId } from "../../src/base/ids.ts";
 import { placesForCopies } from "../../src/postgres/tablespaces.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
-import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres-farm.ts";
-import { postgresMajors } from "../support/postgres-majors.ts";
+import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres/postgres-farm.ts";
+import { postgresMajors } from "../support/postgres/postgres-majors.ts";
 
 describe.each(postgresMajors().map((installation) => [installation.major, installation] as const))(
   "PostgreSQL %d with a tablespace",

@@ -1,7 +1,7 @@
 /** Plays one script on a new cluster: each round, then healing, then the judges. */
 import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { FailoverDocument } from "../../src/api/failover-documents.ts";
+import type { FailoverDocument } from "../../src/api/failover/failover-documents.ts";
 import { found } from "./founding.ts";
 import { Healing } from "./healing.ts";
 import { DATA_DIRECTORY } from "./host.ts";

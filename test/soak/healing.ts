@@ -1,5 +1,5 @@
 /** After a round every host is back. The cluster heals by itself, or `status` says what helps: then that is done, and must help. */
-import type { ClusterDocument } from "../../src/api/cluster-documents.ts";
+import type { ClusterDocument } from "../../src/api/status/cluster-documents.ts";
 import type { Host } from "./host.ts";
 import { guacamole } from "./operator.ts";
 import { Finding } from "./subject.ts";

@@ -15,11 +15,11 @@ import { join } from "node:path";
 import { defined } from "../../src/base/assert.ts";
 import { postgresUser } from "../../src/demo/postgres-user.ts";
 import { type Part, processesOf, signalPart } from "../faults/host-processes.ts";
+import type { NamespaceHost } from "../support/hosts/network-namespaces.ts";
+import { FreezableDisk } from "../support/hosts/small-disk.ts";
+import { UNIT_PRIORITY } from "../support/hosts/unit-priority.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
-import type { NamespaceHost } from "../support/network-namespaces.ts";
-import { FreezableDisk } from "../support/small-disk.ts";
 import type { Run } from "../support/tested-binary.ts";
-import { UNIT_PRIORITY } from "../support/unit-priority.ts";
 import { untilTrue } from "../support/until.ts";
 
 /** Where each disk is mounted. */

@@ -2,9 +2,9 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { postgresMajors } from "../support/postgres-majors.ts";
-import { releasedBinary } from "../support/released-binary.ts";
-import { LATEST_RELEASE, RELEASES, whyNoHistory } from "../support/releases.ts";
+import { postgresMajors } from "../support/postgres/postgres-majors.ts";
+import { releasedBinary } from "../support/releases/released-binary.ts";
+import { LATEST_RELEASE, RELEASES, whyNoHistory } from "../support/releases/releases.ts";
 import { ROOT } from "../support/source-tree.ts";
 import { play } from "./episode.ts";
 import { actionNamed, drawScript, type Possible, readScript, writeScript } from "./script.ts";

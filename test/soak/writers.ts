@@ -5,7 +5,7 @@
 import type postgres from "postgres";
 import { within } from "../../src/base/within.ts";
 import { connect, TIMELINE } from "../faults/recorder.ts";
-import { realClock } from "../support/postgres-clock.ts";
+import { realClock } from "../support/postgres/postgres-clock.ts";
 import { untilTrue } from "../support/until.ts";
 import type { Host } from "./host.ts";
 

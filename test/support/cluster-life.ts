@@ -2,19 +2,19 @@
 
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { ClusterDocument } from "../../src/api/cluster-documents.ts";
-import type { AuditRecordDocument } from "../../src/api/event-documents.ts";
+import type { AuditRecordDocument } from "../../src/api/history/event-documents.ts";
+import type { ClusterDocument } from "../../src/api/status/cluster-documents.ts";
 import { logsOf } from "../../src/demo/failure-logs.ts";
 import type { LocalCluster, LocalMember, MemberHost } from "../../src/demo/local-cluster.ts";
 import { createLedgerDatabase, type LedgerServer } from "../../src/postgres/ledger-writer.ts";
 import type { Installation } from "../../src/postgres/versions.ts";
 import { ClusterStory, describeStory, LOGIN } from "./cluster-story.ts";
-import { remember, removed } from "./left-behind.ts";
 import { WAIT_MS_MAX } from "./limits.ts";
 import { PatientCluster } from "./patient-cluster.ts";
 import { nextPort } from "./ports-in-turn.ts";
-import { realClock } from "./postgres-clock.ts";
-import { postgresMajors } from "./postgres-majors.ts";
+import { realClock } from "./postgres/postgres-clock.ts";
+import { postgresMajors } from "./postgres/postgres-majors.ts";
+import { remember, removed } from "./runner/left-behind.ts";
 import { bareEnvironment, guacamole, type Run, testedBinary } from "./tested-binary.ts";
 
 const LOG_LINES_SHOWN = 40;

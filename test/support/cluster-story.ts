@@ -5,11 +5,11 @@
  * A test that fails prints what the members logged, and those after it say at once that they had no chance.
  */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import type { ClusterDocument } from "../../src/api/cluster-documents.ts";
+import type { ClusterDocument } from "../../src/api/status/cluster-documents.ts";
 import { doAllStream } from "../../src/demo/local-cluster.ts";
 import { type LedgerServer, LedgerWriter } from "../../src/postgres/ledger-writer.ts";
 import { WAIT_MS_MAX } from "./limits.ts";
-import { realClock } from "./postgres-clock.ts";
+import { realClock } from "./postgres/postgres-clock.ts";
 
 const POLL_MS = 100;
 export const LOGIN = { username: "ledger", password: "kept-nowhere-but-here", database: "ledger" };

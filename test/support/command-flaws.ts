@@ -1,6 +1,6 @@
 /** Whether a command line that somebody reads and copies exists, with its options. */
-import type { CliPorts } from "../../src/cli/ports.ts";
-import { createProgram } from "../../src/cli/program.ts";
+import type { CliPorts } from "../../src/cli/client/ports.ts";
+import { createProgram } from "../../src/cli/program/program.ts";
 
 type Command = ReturnType<typeof createProgram>;
 

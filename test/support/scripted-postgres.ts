@@ -5,6 +5,8 @@
 
 import type { Epoch, MemberId, TimelineId } from "../../src/base/ids.ts";
 import type { Lsn } from "../../src/base/lsn.ts";
+import { renderSynchronousStandbyNames } from "../../src/cluster/failover/synchronous-standby-names.ts";
+import type { Ancestor } from "../../src/cluster/failover/timelines.ts";
 import type { ManagedSettings } from "../../src/cluster/managed-settings.ts";
 import type {
   MemberStatus,
@@ -13,9 +15,7 @@ import type {
   StandbyConnection,
   SynchronousStatus,
 } from "../../src/cluster/observation.ts";
-import { STANDBY_LIMITS } from "../../src/cluster/parameter-rules.ts";
-import { renderSynchronousStandbyNames } from "../../src/cluster/synchronous-standby-names.ts";
-import type { Ancestor } from "../../src/cluster/timelines.ts";
+import { STANDBY_LIMITS } from "../../src/cluster/parameters/parameter-rules.ts";
 import type { Action } from "../../src/decision/plan.ts";
 
 /** One commit. Two records are the same only if they are the same object. */

@@ -7,18 +7,18 @@
  * is where order and chance are varied; here the story is to be read.
  */
 
-import { eventText } from "../../src/api/describe-event.ts";
-import { refusalText } from "../../src/api/refusal-sentences.ts";
-import { cohortText } from "../../src/api/words.ts";
+import { eventText } from "../../src/api/history/describe-event.ts";
+import { refusalText } from "../../src/api/http/refusal-sentences.ts";
+import { cohortText } from "../../src/api/http/words.ts";
 import type { Epoch, LogIndex, MemberId } from "../../src/base/ids.ts";
 import { apply } from "../../src/cluster/apply.ts";
-import { cohortFields } from "../../src/cluster/apply-reign.ts";
 import type { Change, Outcome } from "../../src/cluster/command.ts";
 import type { GroupConfig } from "../../src/cluster/consensus.ts";
+import { cohortFields } from "../../src/cluster/failover/apply-reign.ts";
 import { FEATURE_LEVEL } from "../../src/cluster/feature-level.ts";
 import type { VotingChoice } from "../../src/cluster/member.ts";
+import type { RestartStrategy } from "../../src/cluster/members/restart.ts";
 import type { MemberStatus, Observation, PostgresStatus } from "../../src/cluster/observation.ts";
-import type { RestartStrategy } from "../../src/cluster/restart.ts";
 import {
   type ClusterState,
   longestLeaseMs,
@@ -27,19 +27,19 @@ import {
   memberName,
   newestCohort,
 } from "../../src/cluster/state.ts";
-import { isWritable } from "../../src/cluster/writable.ts";
+import { isWritable } from "../../src/cluster/status/writable.ts";
 import type { ClusterDecision } from "../../src/decision/cluster-decision.ts";
 import { type ClusterView, silentMs } from "../../src/decision/cluster-view.ts";
 import { decideCluster } from "../../src/decision/decide-cluster.ts";
-import { decideConfig, type GroupView } from "../../src/decision/decide-config.ts";
 import { decideMember } from "../../src/decision/decide-member.ts";
-import { decideMembership, isStopping } from "../../src/decision/decide-membership.ts";
-import { leaseEndMs } from "../../src/decision/lease.ts";
+import { leaseEndMs } from "../../src/decision/failover/lease.ts";
+import { NO_REIGN_SEEN, type ReignSeen, seeReign } from "../../src/decision/failover/reign-seen.ts";
+import { decideConfig, type GroupView } from "../../src/decision/members/decide-config.ts";
+import { decideMembership, isStopping } from "../../src/decision/members/decide-membership.ts";
+import { NO_RESTART_SEEN, type RestartSeen, seeRestart } from "../../src/decision/members/restart-seen.ts";
+import { NO_WAITS_SEEN, seeWaits, type WaitsSeen } from "../../src/decision/members/waits-seen.ts";
 import type { Action, Plan } from "../../src/decision/plan.ts";
 import { REASONS } from "../../src/decision/reasons.ts";
-import { NO_REIGN_SEEN, type ReignSeen, seeReign } from "../../src/decision/reign-seen.ts";
-import { NO_RESTART_SEEN, type RestartSeen, seeRestart } from "../../src/decision/restart-seen.ts";
-import { NO_WAITS_SEEN, seeWaits, type WaitsSeen } from "../../src/decision/waits-seen.ts";
 import { ScriptedPostgres, type WalRecord } from "./scripted-postgres.ts";
 import { clusterState, id, member } from "./situation.ts";
 

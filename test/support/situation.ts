@@ -1,6 +1,7 @@
 /** Builders for decisions' tests: a whole small cluster in a line or two. No assertions here. */
 import type { ClusterId, Epoch, Generation, MemberId, TimelineId } from "../../src/base/ids.ts";
 import type { Lsn } from "../../src/base/lsn.ts";
+import { renderSynchronousStandbyNames } from "../../src/cluster/failover/synchronous-standby-names.ts";
 import type { Member } from "../../src/cluster/member.ts";
 import { DEFAULT_TAGS } from "../../src/cluster/member.ts";
 import type {
@@ -11,9 +12,8 @@ import type {
   Promises,
   StandbyStatus,
 } from "../../src/cluster/observation.ts";
-import { DEFAULT_SPEC } from "../../src/cluster/spec.ts";
+import { DEFAULT_SPEC } from "../../src/cluster/spec/spec.ts";
 import { type ClusterState, type Cohort, newestCohort, type Reign } from "../../src/cluster/state.ts";
-import { renderSynchronousStandbyNames } from "../../src/cluster/synchronous-standby-names.ts";
 import type { ClusterView } from "../../src/decision/cluster-view.ts";
 
 export const SYSTEM = "7000000000000000001";

@@ -1,8 +1,8 @@
 /** Each command line that a message of the program quotes is one that its parser accepts. */
 import { expect, test } from "bun:test";
 import { CommanderError, type CommandUnknownOpts } from "@commander-js/extra-typings";
-import type { CliPorts } from "../../src/cli/ports.ts";
-import { createProgram } from "../../src/cli/program.ts";
+import type { CliPorts } from "../../src/cli/client/ports.ts";
+import { createProgram } from "../../src/cli/program/program.ts";
 import { listFiles, readSource } from "../support/source-tree.ts";
 
 const BLANK = "…";

@@ -38,7 +38,7 @@ export const LAYERS: readonly Layer[] = [
   {
     folder: "supervisor",
     mayImport: ["postgres", "disk", "cluster", "base"],
-    except: ["postgres/probe.ts", "postgres/catalog.ts"],
+    except: ["postgres/probe.ts", "postgres/roles/catalog.ts"],
     owns: [],
   },
   {
@@ -61,7 +61,14 @@ export const LAYERS: readonly Layer[] = [
   // A client like any other: of the API it knows the documents that come back, and nothing of how they are made.
   {
     folder: "demo",
-    mayImport: ["cli", "api/cluster-documents.ts", "api/event-documents.ts", "postgres", "cluster", "base"],
+    mayImport: [
+      "cli",
+      "api/status/cluster-documents.ts",
+      "api/history/event-documents.ts",
+      "postgres",
+      "cluster",
+      "base",
+    ],
     owns: [],
   },
   // Run by `make package`, and no part of the executable.

@@ -13,7 +13,7 @@ import {
   shareOut,
   TEST,
   type TestRun,
-} from "../support/parts.ts";
+} from "../support/runner/parts.ts";
 import { ROOT, readTypeScript } from "../support/source-tree.ts";
 
 const files = readTypeScript("test")

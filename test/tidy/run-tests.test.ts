@@ -1,7 +1,7 @@
 /** The closing line is what others read: it may not say more than was seen. */
 
 import { describe, expect, test } from "bun:test";
-import { choosePostgres, whyNotAllMajors } from "../support/find-postgres.ts";
+import { choosePostgres, whyNotAllMajors } from "../support/postgres/find-postgres.ts";
 import {
   closingLine,
   commandToRepeat,
@@ -10,7 +10,7 @@ import {
   judgeRun,
   storiesOf,
   storyOutsideTests,
-} from "../support/test-report.ts";
+} from "../support/runner/test-report.ts";
 
 const report = (tests: number, failures: number, skipped: number): string =>
   `<?xml version="1.0"?>\n<testsuites name="bun test" tests="${tests}" assertions="9" failures="${failures}" skipped="${skipped}" time="0.1">\n</testsuites>`;

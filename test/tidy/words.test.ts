@@ -25,7 +25,7 @@ const BANS: readonly Ban[] = [
     word: /(?<!\/)\bmasters?\b/i,
     instead: "primary (PostgreSQL) or leader (Raft)",
     // And `ip link` calls a bridge so.
-    outside: /^(docs\/from-patroni\.md|test\/support\/debian-hosts\.ts)$/,
+    outside: /^(docs\/from-patroni\.md|test\/support\/hosts\/debian-hosts\.ts)$/,
     sample: "the old master",
   },
   { word: /\bslaves?\b/i, instead: "standby", sample: "const slave = 1" },

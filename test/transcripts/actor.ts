@@ -3,7 +3,7 @@ import type { LogIndex, MemberId } from "../../src/base/ids.ts";
 import { Engine, type EngineStatus, type Ready } from "../../src/raft/engine/engine.ts";
 import type { EngineLimits } from "../../src/raft/engine/limits.ts";
 import type { Message } from "../../src/raft/engine/message.ts";
-import type { MemoryLogStore } from "../support/memory-log-store.ts";
+import type { MemoryLogStore } from "../support/consensus/memory-log-store.ts";
 import { configText, entriesText, hardText, idText, messageText } from "./wording.ts";
 
 export const TIMING = { heartbeatTicks: 5, electionTicksMin: 10, electionTicksMax: 20 };

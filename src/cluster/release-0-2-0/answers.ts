@@ -8,7 +8,7 @@
 import { defined } from "../../base/assert.ts";
 import type { Applied } from "../applied.ts";
 import type { ClusterEvent, Outcome } from "../command.ts";
-import type { OperationLine } from "../operation-lines.ts";
+import type { OperationLine } from "../history/operation-lines.ts";
 import type { ClusterState, Operation } from "../state.ts";
 import { EVENTS } from "./events.ts";
 import { LINES } from "./lines.ts";

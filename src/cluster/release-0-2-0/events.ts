@@ -1,6 +1,6 @@
 /** What release 0.2.0 tells of each event: its sentence, and its fields in its order. It may never change (`answers.ts`). */
 import type { ClusterEvent } from "../command.ts";
-import type { EventFields, EventName } from "../event-fields.ts";
+import type { EventFields, EventName } from "../history/event-fields.ts";
 import { LINES } from "./lines.ts";
 import { authorityText, cohortText, listText, restartText, targetText } from "./words.ts";
 

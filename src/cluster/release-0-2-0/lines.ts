@@ -1,5 +1,5 @@
 /** What release 0.2.0 writes into the logs of operations. It may never change (`answers.ts`). */
-import type { CodedLine, LineCode, LineFields } from "../operation-lines.ts";
+import type { CodedLine, LineCode, LineFields } from "../history/operation-lines.ts";
 import { authorityText, endedTokensText, restartText, targetText } from "./words.ts";
 
 const SENTENCES: { readonly [Code in LineCode]?: (fields: LineFields[Code]) => string } = {

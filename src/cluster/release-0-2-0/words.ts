@@ -1,5 +1,5 @@
 /** What several sentences of release 0.2.0 have in common. It may never change (`answers.ts`). */
-import type { CohortFields } from "../event-fields.ts";
+import type { CohortFields } from "../history/event-fields.ts";
 
 /** `any 1 of m2, m3`, or `none`. */
 export function cohortText({ standbys, k, isLeased }: CohortFields): string {

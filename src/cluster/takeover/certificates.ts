@@ -1,8 +1,9 @@
 /** The part of a takeover's plan about the server's certificate, and the CAs that it trusts for clients. */
-import type { ExistingServer } from "../existing-server.ts";
-import { REPLICATION_ROLE } from "../hba-own.ts";
-import type { HbaRule } from "../hba-rule.ts";
-import { FEATURE_LEVEL_OF_OWN_TLS, NO_OWN_TLS, type OwnTlsInUse } from "../own-tls.ts";
+
+import { REPLICATION_ROLE } from "../hba/hba-own.ts";
+import type { HbaRule } from "../hba/hba-rule.ts";
+import { FEATURE_LEVEL_OF_OWN_TLS, NO_OWN_TLS, type OwnTlsInUse } from "../identity/own-tls.ts";
+import type { ExistingServer } from "./existing-server.ts";
 import { serverOn, type Takeover, type TakeoverHost } from "./host.ts";
 import type { PlannedChange, PlanPart } from "./part.ts";
 import { readRules } from "./read-rules.ts";

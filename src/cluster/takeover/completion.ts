@@ -1,10 +1,10 @@
 /** What a takeover by release 0.3.0 left undone: settings that only the data directories have, and former ways to start the servers. */
 
 import type { MemberId } from "../../base/ids.ts";
-import type { ExistingSetting } from "../existing-server.ts";
-import { isMemberSlot } from "../logical-slots.ts";
-import { USED_BY_GUACAMOLE } from "../parameter-rules.ts";
-import { namesOf, type ParameterLayers, type Parameters, parametersOf } from "../parameters.ts";
+import { USED_BY_GUACAMOLE } from "../parameters/parameter-rules.ts";
+import { namesOf, type ParameterLayers, type Parameters, parametersOf } from "../parameters/parameters.ts";
+import { isMemberSlot } from "../replication/logical-slots.ts";
+import type { ExistingSetting } from "./existing-server.ts";
 import { planFormerWays } from "./former-ways.ts";
 import { serverOn, type Takeover } from "./host.ts";
 import { pendingWarning, shownSetting } from "./parameters.ts";

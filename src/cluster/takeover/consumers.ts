@@ -1,15 +1,15 @@
 /** What becomes of logical replication: the slots of consumers, the settings that they depend on, and the server's own subscriptions. */
 
 import type { MemberId } from "../../base/ids.ts";
-import { validateDatabaseName } from "../check-database.ts";
-import { validateLogical } from "../check-logical.ts";
-import { isOn } from "../check-parameters.ts";
-import { changedDeclaration } from "../declared.ts";
-import { DEFAULT_PLUGIN } from "../logical-replication.ts";
-import { isMemberSlot, memberSlotOf, whyNoCopies } from "../logical-slots.ts";
-import { changedLayers, type ParameterChanges, type Parameters } from "../parameters.ts";
-import { dropSlotsSql, failoverSlotCommand } from "../slot-advice.ts";
-import { type ClusterSpec, postgresWithoutDefaults } from "../spec.ts";
+import { isOn } from "../parameters/check-parameters.ts";
+import { changedLayers, type ParameterChanges, type Parameters } from "../parameters/parameters.ts";
+import { validateLogical } from "../replication/check-logical.ts";
+import { DEFAULT_PLUGIN } from "../replication/logical-replication.ts";
+import { isMemberSlot, memberSlotOf, whyNoCopies } from "../replication/logical-slots.ts";
+import { dropSlotsSql, failoverSlotCommand } from "../replication/slot-advice.ts";
+import { validateDatabaseName } from "../roles/check-database.ts";
+import { changedDeclaration } from "../roles/declared.ts";
+import { type ClusterSpec, postgresWithoutDefaults } from "../spec/spec.ts";
 import { planFollowing } from "./following.ts";
 import { serverOn, type Takeover, type TakeoverHost } from "./host.ts";
 import { type PlannedChange, type PlanPart, sumOf } from "./part.ts";

@@ -1,10 +1,10 @@
 /** What commits waited for comes along. Where that cannot be, the operator is asked. */
 import { renderBytes } from "../../base/byte-size.ts";
 import { isSameJson } from "../../base/json-hash.ts";
-import { delayOf } from "../delays.ts";
-import { DEFAULT_ASYNC, DEFAULT_QUORUM, type Durability, type QuorumDurability } from "../spec.ts";
+import { renderSynchronousStandbyNames } from "../failover/synchronous-standby-names.ts";
+import { delayOf } from "../replication/delays.ts";
+import { DEFAULT_ASYNC, DEFAULT_QUORUM, type Durability, type QuorumDurability } from "../spec/spec.ts";
 import { standbyNameOf } from "../state.ts";
-import { renderSynchronousStandbyNames } from "../synchronous-standby-names.ts";
 import { isToCascade } from "./following.ts";
 import { standbyHosts, type Takeover, type TakeoverHost } from "./host.ts";
 import type { PlannedChange, PlanPart } from "./part.ts";

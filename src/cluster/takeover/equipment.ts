@@ -1,5 +1,5 @@
 /** What the other hosts need for the primary's data: packages of extensions, and places for tablespaces. */
-import type { ExistingServer } from "../existing-server.ts";
+import type { ExistingServer } from "./existing-server.ts";
 import type { Needs, Takeover } from "./host.ts";
 import type { PlanPart } from "./part.ts";
 

@@ -1,10 +1,10 @@
 /** Standbys that follow another standby, or replay late, go on doing so. */
 import { formatDuration } from "../../base/duration.ts";
-import { delayOf } from "../delays.ts";
-import { isCascaded } from "../outside-cohort.ts";
-import { restoreCommandOf } from "../parameters.ts";
-import { type ClusterSpec, replicationWithoutDefaults } from "../spec.ts";
-import { upstreamChoice, whyNotUpstreams } from "../upstreams.ts";
+import { isCascaded } from "../failover/outside-cohort.ts";
+import { restoreCommandOf } from "../parameters/parameters.ts";
+import { delayOf } from "../replication/delays.ts";
+import { upstreamChoice, whyNotUpstreams } from "../replication/upstreams.ts";
+import { type ClusterSpec, replicationWithoutDefaults } from "../spec/spec.ts";
 import { serverOn, standbyHosts, type Takeover, type TakeoverHost } from "./host.ts";
 import type { PlanPart } from "./part.ts";
 import { feederOf } from "./streams.ts";

@@ -1,4 +1,4 @@
-import { leftToRoot, sentenceOf, unknownUnits } from "../former-ways.ts";
+import { leftToRoot, sentenceOf, unknownUnits } from "./former-starts.ts";
 import type { Takeover, TakeoverHost } from "./host.ts";
 import type { PlannedChange, PlanPart } from "./part.ts";
 

@@ -1,13 +1,13 @@
 /** What a takeover is planned from: the cluster as it is, and what each host says of itself. */
 
 import type { Result } from "../../base/result.ts";
-import type { ExistingData, HistoryFacts } from "../existing-data.ts";
-import type { ExistingServer } from "../existing-server.ts";
-import type { FormerWays } from "../former-ways.ts";
 import type { Member } from "../member.ts";
-import type { Parameters } from "../parameters.ts";
+import type { Parameters } from "../parameters/parameters.ts";
 import type { ClusterState } from "../state.ts";
 import type { AccessFacts } from "./access-facts.ts";
+import type { ExistingData, HistoryFacts } from "./existing-data.ts";
+import type { ExistingServer } from "./existing-server.ts";
+import type { FormerWays } from "./former-starts.ts";
 import type { PatroniFacts } from "./patroni/facts.ts";
 import type { ReplicationFacts } from "./replication-facts.ts";
 import type { SlotFacts } from "./slot-facts.ts";

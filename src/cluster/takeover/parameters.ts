@@ -1,10 +1,16 @@
 /** The parameters of each server before and after a takeover. */
-import type { ExistingServer } from "../existing-server.ts";
-import { ownerOf, USED_BY_GUACAMOLE } from "../parameter-rules.ts";
-import { changedLayers, type ParameterLayers, type Parameters, parametersOf } from "../parameters.ts";
-import { isOwnSecret, MASK, maskedText } from "../secrets.ts";
-import { type ClusterSpec, postgresWithoutDefaults } from "../spec.ts";
+
+import { ownerOf, USED_BY_GUACAMOLE } from "../parameters/parameter-rules.ts";
+import {
+  changedLayers,
+  type ParameterLayers,
+  type Parameters,
+  parametersOf,
+} from "../parameters/parameters.ts";
+import { isOwnSecret, MASK, maskedText } from "../spec/secrets.ts";
+import { type ClusterSpec, postgresWithoutDefaults } from "../spec/spec.ts";
 import { standbyNameOf } from "../state.ts";
+import type { ExistingServer } from "./existing-server.ts";
 import { serverOn, standbyHosts, type Takeover, type TakeoverHost } from "./host.ts";
 import type { PlannedChange, PlanPart } from "./part.ts";
 import {

@@ -1,7 +1,7 @@
 import type { MemberId } from "../../base/ids.ts";
 import type { MemberTags } from "../member.ts";
-import type { FormerSlot } from "../replication-slots.ts";
-import type { ClusterSpec } from "../spec.ts";
+import type { FormerSlot } from "../replication/replication-slots.ts";
+import type { ClusterSpec } from "../spec/spec.ts";
 
 /** One thing that is different after the takeover. */
 export interface PlannedChange {

@@ -1,9 +1,9 @@
 /** The rules and maps in a host's files, in the cluster's form. */
 import { err, ok, type Result } from "../../base/result.ts";
-import { REPLICATION_ROLE } from "../hba-own.ts";
-import { type HbaRule, type IdentMap, SECRET_OPTIONS } from "../hba-rule.ts";
-import { type LineFault, parseHba, parseIdent, renderRuleLine } from "../hba-text.ts";
-import { MASK } from "../secrets.ts";
+import { REPLICATION_ROLE } from "../hba/hba-own.ts";
+import { type HbaRule, type IdentMap, SECRET_OPTIONS } from "../hba/hba-rule.ts";
+import { type LineFault, parseHba, parseIdent, renderRuleLine } from "../hba/hba-text.ts";
+import { MASK } from "../spec/secrets.ts";
 import type { AccessFacts, RuleFile, RuleFileLine } from "./access-facts.ts";
 
 export interface FoundRules {

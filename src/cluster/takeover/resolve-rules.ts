@@ -1,8 +1,8 @@
 /** Puts the files that `pg_hba.conf` and `pg_ident.conf` name in their places, as `hba.c` does: other members do not have them. */
 import { err, ok, type Result } from "../../base/result.ts";
-import { joinLines } from "../hba-lines.ts";
-import { NAMES_MAX } from "../hba-rule.ts";
-import { formatToken, readLine, type Token } from "../hba-token.ts";
+import { joinLines } from "../hba/hba-lines.ts";
+import { NAMES_MAX } from "../hba/hba-rule.ts";
+import { formatToken, readLine, type Token } from "../hba/hba-token.ts";
 import type { RuleFile, RuleFileLine } from "./access-facts.ts";
 
 /** The files of a host. Errors are sentences. */

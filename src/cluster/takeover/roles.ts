@@ -1,6 +1,7 @@
 /** What members need of the server's roles and databases. */
-import { BREAK_GLASS_PREFIX } from "../break-glass.ts";
-import { REPLICATION_ROLE } from "../hba-own.ts";
+
+import { REPLICATION_ROLE } from "../hba/hba-own.ts";
+import { BREAK_GLASS_PREFIX } from "../roles/break-glass.ts";
 import type { Takeover } from "./host.ts";
 import type { PlanPart } from "./part.ts";
 

@@ -1,10 +1,10 @@
 /** The servers' `pg_hba.conf` and `pg_ident.conf` become the cluster's rules for connections. */
 import { isSameJson } from "../../base/json-hash.ts";
-import { isVouchedFor } from "../access-trust.ts";
-import { mayBeUser } from "../hba-match.ts";
-import { type AccessSpec, type HbaRule, IDENT_MAPS_MAX, type IdentMap, RULES_MAX } from "../hba-rule.ts";
-import { renderIdentLine, renderRuleLine, tokenOf } from "../hba-text.ts";
-import { sameName } from "../list-edit.ts";
+import { isVouchedFor } from "../hba/access-trust.ts";
+import { mayBeUser } from "../hba/hba-match.ts";
+import { type AccessSpec, type HbaRule, IDENT_MAPS_MAX, type IdentMap, RULES_MAX } from "../hba/hba-rule.ts";
+import { renderIdentLine, renderRuleLine, tokenOf } from "../hba/hba-text.ts";
+import { sameName } from "../hba/list-edit.ts";
 import type { ClusterState } from "../state.ts";
 import type { AccessFacts } from "./access-facts.ts";
 import { standbyHosts, type Takeover } from "./host.ts";

@@ -1,5 +1,5 @@
 /** Whether the servers that are there can become the cluster's primary and its standbys. */
-import type { ExistingServer } from "../existing-server.ts";
+import type { ExistingServer } from "./existing-server.ts";
 import { addressOf, standbyHosts, type Takeover, type TakeoverHost } from "./host.ts";
 import type { PlanPart } from "./part.ts";
 

@@ -1,10 +1,16 @@
 /** Which parameters of the servers go into the spec: the primary's for the cluster, and a standby's own for its member. */
-import type { ExistingParameter, ExistingServer, ExistingSetting } from "../existing-server.ts";
+
 import type { Member } from "../member.ts";
-import { isStandbyLimit, ownerOf, USED_BY_GUACAMOLE, WAL_SENDERS_MIN } from "../parameter-rules.ts";
-import { normalizeValue, showValue, validateText } from "../parameter-value.ts";
-import { type ParameterLayers, type Parameters, parseParameterName } from "../parameters.ts";
-import { isSameValue } from "../shown-value.ts";
+import {
+  isStandbyLimit,
+  ownerOf,
+  USED_BY_GUACAMOLE,
+  WAL_SENDERS_MIN,
+} from "../parameters/parameter-rules.ts";
+import { normalizeValue, showValue, validateText } from "../parameters/parameter-value.ts";
+import { type ParameterLayers, type Parameters, parseParameterName } from "../parameters/parameters.ts";
+import { isSameValue } from "../parameters/shown-value.ts";
+import type { ExistingParameter, ExistingServer, ExistingSetting } from "./existing-server.ts";
 
 /** They say where the old files are, and mean nothing to a server that has files of its own. */
 export const OF_THE_OLD_FILES: ReadonlySet<string> = new Set(["external_pid_file", "stats_temp_directory"]);

@@ -1,9 +1,9 @@
 /** What becomes of the physical replication slots. Nothing is dropped or declared on a guess: where the user is not certain, the plan asks. */
 import { renderBytes } from "../../base/byte-size.ts";
-import { isMemberSlot } from "../logical-slots.ts";
-import { declaredSlots, SLOTS_MAX } from "../replication-slots.ts";
-import { dropSlotsSql, slotAddCommand } from "../slot-advice.ts";
-import type { ClusterSpec } from "../spec.ts";
+import { isMemberSlot } from "../replication/logical-slots.ts";
+import { declaredSlots, SLOTS_MAX } from "../replication/replication-slots.ts";
+import { dropSlotsSql, slotAddCommand } from "../replication/slot-advice.ts";
+import type { ClusterSpec } from "../spec/spec.ts";
 import type { Takeover, TakeoverHost } from "./host.ts";
 import { type PlanPart, sumOf } from "./part.ts";
 import { hostsWithData, isPermanent, namesOfHosts, type PlacedSlot, slotsByName } from "./slot-places.ts";

@@ -1,6 +1,6 @@
 /** What can be known beforehand of whether a standby will follow the cluster's primary. Its supervisor decides when its turn comes. */
 import { renderBytes } from "../../base/byte-size.ts";
-import { type HistoryFacts, TO_HAVE_IT_CLONED, whyNoStandby } from "../existing-data.ts";
+import { type HistoryFacts, TO_HAVE_IT_CLONED, whyNoStandby } from "./existing-data.ts";
 import { standbyHosts, type Takeover, type TakeoverHost } from "./host.ts";
 import type { PlanPart } from "./part.ts";
 

@@ -1,5 +1,5 @@
 /** What a host says of PostgreSQL's certificates, for the plan of a takeover. Certificates are named by their SHA-256. */
-import type { OwnTlsInUse } from "../own-tls.ts";
+import type { OwnTlsInUse } from "../identity/own-tls.ts";
 
 export interface TlsFacts {
   /** Null: no server was read there, or it has no TLS. */

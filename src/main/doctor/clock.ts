@@ -1,5 +1,5 @@
-import type { HostFinding } from "../../cli/host-finding.ts";
-import { isClockKept } from "../../supervisor/libc.ts";
+import type { HostFinding } from "../../cli/members/host-finding.ts";
+import { isClockKept } from "../../supervisor/process/libc.ts";
 
 /** Failovers use monotonic time. Certificates, expiries and the history do not. */
 export function examineClock(isKept: boolean | null = isClockKept()): HostFinding {

@@ -2,9 +2,9 @@ import { constants, open, statfs } from "node:fs/promises";
 import { renderBytes } from "../../base/byte-size.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { within } from "../../base/within.ts";
-import type { HostFinding } from "../../cli/host-finding.ts";
-import { nearestExisting } from "../../supervisor/machine.ts";
-import { systemClock } from "../system-clock.ts";
+import type { HostFinding } from "../../cli/members/host-finding.ts";
+import { nearestExisting } from "../../supervisor/parameters/machine.ts";
+import { systemClock } from "../process/system-clock.ts";
 
 /** The file system of a directory. */
 export interface DiskFacts {

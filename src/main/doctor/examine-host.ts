@@ -3,13 +3,13 @@
  * one.
  */
 import { existsSync } from "node:fs";
-import type { HostFinding } from "../../cli/host-finding.ts";
+import type { HostFinding } from "../../cli/members/host-finding.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
 import { installationOf } from "../../postgres/versions.ts";
-import type { Environment, MemberConfig } from "../config.ts";
-import { loadMemberConfig, USUAL_CONFIG } from "../config-file.ts";
-import { formatHostPort } from "../host-port.ts";
-import { systemClock } from "../system-clock.ts";
+import type { Environment, MemberConfig } from "../config/config.ts";
+import { loadMemberConfig, USUAL_CONFIG } from "../config/config-file.ts";
+import { formatHostPort } from "../config/host-port.ts";
+import { systemClock } from "../process/system-clock.ts";
 import { examineClock } from "./clock.ts";
 import { examineDisk } from "./disk.ts";
 import { examineFiles } from "./files.ts";

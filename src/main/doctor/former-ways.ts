@@ -1,12 +1,12 @@
 import { existsSync } from "node:fs";
 import { messageOf } from "../../base/message-of.ts";
-import type { HostFinding } from "../../cli/host-finding.ts";
-import { openWays, unknownUnits } from "../../cluster/former-ways.ts";
+import type { HostFinding } from "../../cli/members/host-finding.ts";
+import { openWays, unknownUnits } from "../../cluster/takeover/former-starts.ts";
 import { ownDirectory } from "../../postgres/data-directory.ts";
-import { guardFileOf, isDataGuarded } from "../../postgres/start-guard.ts";
+import { guardFileOf, isDataGuarded } from "../../postgres/takeover/start-guard.ts";
 import { findFormerWays } from "../../supervisor/former/closing.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
-import type { PostgresConfig } from "../config.ts";
+import type { PostgresConfig } from "../config/config.ts";
 
 /** What else would start the cluster's data on this host. Before a takeover, its plan says that. */
 export async function examineFormerWays({ dataDir }: PostgresConfig): Promise<readonly HostFinding[]> {

@@ -1,11 +1,11 @@
 import { lookup } from "node:dns/promises";
-import { BESIDE_PATRONI } from "../../api/listen-api.ts";
-import type { HostFinding } from "../../cli/host-finding.ts";
+import { BESIDE_PATRONI } from "../../api/server/listen-api.ts";
+import type { HostFinding } from "../../cli/members/host-finding.ts";
 import { allPostgresIn, directoryId } from "../../postgres/own-processes.ts";
-import { apiSocketPath, type MemberConfig } from "../config.ts";
-import { formatHostPort, type HostPort, parseHostPort } from "../host-port.ts";
-import { awaitsHealthPort, isPatronisHost } from "../patronis-port.ts";
-import { tryPort } from "../try-port.ts";
+import { apiSocketPath, type MemberConfig } from "../config/config.ts";
+import { formatHostPort, type HostPort, parseHostPort } from "../config/host-port.ts";
+import { tryPort } from "../process/try-port.ts";
+import { awaitsHealthPort, isPatronisHost } from "../takeover/patronis-port.ts";
 
 /** Whether the member and its PostgreSQL could listen where they are told to. */
 export async function examinePorts(config: MemberConfig): Promise<readonly HostFinding[]> {

@@ -1,17 +1,17 @@
 import { existsSync } from "node:fs";
 import { dirname } from "node:path";
 import type { Result } from "../../base/result.ts";
-import type { HostFinding } from "../../cli/host-finding.ts";
-import { MAKE_ROOM } from "../../cluster/make-room.ts";
-import { UNTESTED_HINT, whyUntested } from "../../cluster/tested-majors.ts";
+import type { HostFinding } from "../../cli/members/host-finding.ts";
+import { UNTESTED_HINT, whyUntested } from "../../cluster/members/tested-majors.ts";
+import { MAKE_ROOM } from "../../cluster/takeover/make-room.ts";
 import { mountPointsUnder } from "../../disk/mount-point.ts";
 import { inspectDataDirectory } from "../../postgres/data-directory.ts";
 import { allPostgresIn, directoryId } from "../../postgres/own-processes.ts";
 import type { Installation } from "../../postgres/versions.ts";
-import { nearestExisting } from "../../supervisor/machine.ts";
-import { asSystemUser } from "../../supervisor/spawn.ts";
+import { nearestExisting } from "../../supervisor/parameters/machine.ts";
+import { asSystemUser } from "../../supervisor/process/spawn.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
-import type { PostgresConfig, WatchdogConfig } from "../config.ts";
+import type { PostgresConfig, WatchdogConfig } from "../config/config.ts";
 
 export function examinePrograms(installation: Result<Installation, string>): HostFinding {
   const subject = "PostgreSQL";

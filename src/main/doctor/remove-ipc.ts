@@ -5,10 +5,10 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
-import type { HostFinding } from "../../cli/host-finding.ts";
-import { ownUser } from "../../supervisor/own-user.ts";
+import type { HostFinding } from "../../cli/members/host-finding.ts";
+import { ownUser } from "../../supervisor/process/own-user.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
-import type { PostgresConfig } from "../config.ts";
+import type { PostgresConfig } from "../config/config.ts";
 
 /** The first that has a file of some name hides the others'. */
 const DIRECTORIES = ["etc", "run", "usr/local/lib", "usr/lib", "lib"].map((each) => join(each, "systemd"));

@@ -2,8 +2,8 @@
 
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { readTextFile } from "../../cli/read-text.ts";
-import type { CertificatePath, OwnTls } from "../../cluster/own-tls.ts";
+import { readTextFile } from "../../cli/client/read-text.ts";
+import type { CertificatePath, OwnTls } from "../../cluster/identity/own-tls.ts";
 import { certificatesIn } from "../../peer/certificates.ts";
 import {
   coverOf,
@@ -14,7 +14,7 @@ import {
 } from "../../peer/owners-certificates.ts";
 import { revocationListsIn } from "../../peer/revocation-list.ts";
 import { pathOf } from "../../postgres/certificate-path.ts";
-import { readChain, readPair } from "../own-certificate.ts";
+import { readChain, readPair } from "../identity/own-certificate.ts";
 import type { CertificateFiles, ClientAuthorityFiles } from "./config.ts";
 
 const SHOWN_KEYS = "[postgres] certificate-file and key-file in guacamole.toml";

@@ -4,7 +4,7 @@
  * The cluster state says which servers ask for the password. Each of them and all who connect to it follow that one fact, and the
  * supervisor uses the owner's files only together with it.
  */
-import { Turning } from "../../agent/turning.ts";
+import { Turning } from "../../agent/wakeable-loop.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { MemberId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
@@ -13,8 +13,13 @@ import { err, type Result } from "../../base/result.ts";
 import type { Change } from "../../cluster/command.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
+import {
+  isPasswordAsked,
+  NO_OWN_TLS,
+  type OwnTls,
+  type OwnTlsInUse,
+} from "../../cluster/identity/own-tls.ts";
 import type { CertificatesStatus, PostgresStatus } from "../../cluster/observation.ts";
-import { isPasswordAsked, NO_OWN_TLS, type OwnTls, type OwnTlsInUse } from "../../cluster/own-tls.ts";
 import { memberById } from "../../cluster/state.ts";
 import { memberPasswordOf, memberVerifierOf } from "../../postgres/member-password.ts";
 import type { OwnTlsConfig } from "./config.ts";

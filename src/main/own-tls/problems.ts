@@ -1,7 +1,7 @@
 /** What needs attention about the owner's certificate and CAs on one host's PostgreSQL. */
-import { FEATURE_LEVEL_OF_OWN_TLS, type OwnTlsInUse } from "../../cluster/own-tls.ts";
+import { FEATURE_LEVEL_OF_OWN_TLS, type OwnTlsInUse } from "../../cluster/identity/own-tls.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { OWN_NOTICE_MS } from "../../decision/decide-renewal.ts";
+import { OWN_NOTICE_MS } from "../../decision/identity/decide-renewal.ts";
 
 export interface OwnTlsSituation {
   readonly state: Pick<ClusterState, "featureLevel" | "roleCertificates">;

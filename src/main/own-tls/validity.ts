@@ -1,5 +1,5 @@
 /** Whether usable files are to be taken now. PostgreSQL loads them whatever their dates are, and handshakes then fail. */
-import type { OwnTlsInUse } from "../../cluster/own-tls.ts";
+import type { OwnTlsInUse } from "../../cluster/identity/own-tls.ts";
 import type { Clients, Shown } from "./files.ts";
 
 const instant = (ms: number) => new Date(ms).toISOString();

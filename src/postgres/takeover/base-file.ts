@@ -1,14 +1,14 @@
 /** The data directory's own files of settings after a takeover. */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { ExistingSetting } from "../../cluster/existing-server.ts";
-import { isStandbyLimit } from "../../cluster/parameter-rules.ts";
+import { isStandbyLimit } from "../../cluster/parameters/parameter-rules.ts";
+import type { ExistingSetting } from "../../cluster/takeover/existing-server.ts";
 import { sharedSettings } from "../../cluster/takeover/settings.ts";
 import { removeDurably, writeDurably } from "../../disk/durable-file.ts";
-import { ownedSettingsIn, secretsIn } from "../auto-conf.ts";
 import { writeDataFile } from "../data-files.ts";
-import { COPIED_FILES } from "../existing-standby.ts";
-import { quoteSetting } from "../render-config.ts";
+import { ownedSettingsIn, secretsIn } from "../parameters/auto-conf.ts";
+import { quoteSetting } from "../parameters/render-config.ts";
+import { COPIED_FILES } from "./existing-standby.ts";
 
 const TAKEN_OVER = "# Settings of the PostgreSQL that ran here before the takeover.";
 

@@ -2,7 +2,7 @@
 import type { ClusterId } from "../../base/ids.ts";
 import type { ManagedSettings } from "../../cluster/managed-settings.ts";
 import type { OwnSettings } from "../../cluster/takeover/host.ts";
-import { type ConfigPlaces, DEFAULTS, ownedSettings } from "../render-config.ts";
+import { type ConfigPlaces, DEFAULTS, ownedSettings } from "../parameters/render-config.ts";
 
 /** Of a server that follows nobody and is heard by nobody. */
 export const UNCONFIGURED: ManagedSettings = {

@@ -1,7 +1,12 @@
 /** The parameters that a running server gives its sessions, whatever the one that asks has of its own. */
-import type { ExistingParameter, ExistingServer, ExistingSetting } from "../../cluster/existing-server.ts";
-import { normalizeValue } from "../../cluster/parameter-value.ts";
-import { isSameValue } from "../../cluster/shown-value.ts";
+
+import { normalizeValue } from "../../cluster/parameters/parameter-value.ts";
+import { isSameValue } from "../../cluster/parameters/shown-value.ts";
+import type {
+  ExistingParameter,
+  ExistingServer,
+  ExistingSetting,
+} from "../../cluster/takeover/existing-server.ts";
 import { textOf } from "../../cluster/takeover/settings.ts";
 
 /** Where a server that is ours already is asked: what guacamole sets there is nobody's setting. */

@@ -3,7 +3,7 @@ import { parseJson } from "../../base/nesting.ts";
 import { ok, type Result } from "../../base/result.ts";
 import type { AccessFacts } from "../../cluster/takeover/access-facts.ts";
 import { SLOT_SETTINGS, type SlotFacts } from "../../cluster/takeover/slot-facts.ts";
-import { ask, type ExistingSocket } from "../existing-server.ts";
+import { ask, type ExistingSocket } from "./existing-server.ts";
 
 /** One of the two files of rules, as the server sees it now. */
 export interface SeenRuleFile {

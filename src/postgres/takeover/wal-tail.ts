@@ -3,9 +3,9 @@ import { createHash } from "node:crypto";
 import { closeSync, readSync } from "node:fs";
 import { join } from "node:path";
 import type { Lsn } from "../../base/lsn.ts";
-import { countWritten, segmentsIn } from "../wal-pages.ts";
-import { wholeOfPage } from "../wal-records.ts";
-import { openIfThere, type WalForm } from "../wal-segments.ts";
+import { countWritten, segmentsIn } from "../wal/wal-pages.ts";
+import { wholeOfPage } from "../wal/wal-records.ts";
+import { openIfThere, type WalForm } from "../wal/wal-segments.ts";
 
 /** The beginning of a page, as far as it will not change. */
 export interface WalPiece {

@@ -14,17 +14,17 @@ import {
   type OpenWay,
   openWays,
   sentenceOf,
-} from "../../cluster/former-ways.ts";
+} from "../../cluster/takeover/former-starts.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
 import { ownDirectory } from "../../postgres/data-directory.ts";
 import { directoryId, postgresIn } from "../../postgres/own-processes.ts";
-import { guardLineOf, isGuarded, writeGuard } from "../../postgres/start-guard.ts";
+import { guardLineOf, isGuarded, writeGuard } from "../../postgres/takeover/start-guard.ts";
 import { readJson } from "../json-file.ts";
-import { managerOf, serviceOf } from "../other-manager.ts";
 import { readPidFile } from "../postmaster.ts";
-import { parentOf } from "../process-table.ts";
-import { RequestRefused } from "../refused.ts";
+import { parentOf } from "../process/process-table.ts";
+import { RequestRefused } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
+import { managerOf, serviceOf } from "../takeover/other-manager.ts";
 import { closeConfiguration, findConfigurations } from "./configurations.ts";
 import { formerUnitsIn, showServices, type UnitSigns } from "./units.ts";
 

@@ -1,11 +1,11 @@
 /** Configurations of a data directory that lie outside it, above all Debian's: found, closed, and opened again. */
 import { accessSync, constants, existsSync, readFileSync, realpathSync, statSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
-import { type FormerConfiguration, type StartConf, startNote } from "../../cluster/former-ways.ts";
+import { type FormerConfiguration, type StartConf, startNote } from "../../cluster/takeover/former-starts.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
 import { ownDirectory } from "../../postgres/data-directory.ts";
 import { directoryId, postgresIn, readProcess } from "../../postgres/own-processes.ts";
-import { guardLineOf } from "../../postgres/start-guard.ts";
+import { guardLineOf } from "../../postgres/takeover/start-guard.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { ifSeen, isSamePlace, pathsIn, readSettings, textIn } from "./others-files.ts";
 

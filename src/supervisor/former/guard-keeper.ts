@@ -6,7 +6,7 @@ import {
   isDataGuarded,
   isGuarded,
   writeGuard,
-} from "../../postgres/start-guard.ts";
+} from "../../postgres/takeover/start-guard.ts";
 
 /** Keeps the guard in the data directory. A clone, a rewind and a restore replace its files, and so does a tool such as Ansible. */
 export class GuardKeeper {

@@ -1,7 +1,7 @@
 /** Whether a command line is that of Patroni, pg_auto_failover or repmgrd, and for which data directory. */
 import { existsSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
-import { MANAGERS, type Manager } from "../../cluster/former-ways.ts";
+import { MANAGERS, type Manager } from "../../cluster/takeover/former-starts.ts";
 import { patronisDataDir } from "../takeover/patroni-files.ts";
 import { isSamePlace, readSettings } from "./others-files.ts";
 

@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import type { FormerUnit } from "../../cluster/former-ways.ts";
+import type { FormerUnit } from "../../cluster/takeover/former-starts.ts";
 import { debianClusterOf } from "./configurations.ts";
 import { managerCommandOf, mayManage, optionIn, placeOf, type Surroundings } from "./manager-command.ts";
 import { isSamePlace, textIn } from "./others-files.ts";

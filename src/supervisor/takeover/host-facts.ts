@@ -1,11 +1,11 @@
 import { ok } from "../../base/result.ts";
 import type { HostFacts, Needs } from "../../cluster/takeover/host.ts";
-import { isGuarded } from "../../postgres/start-guard.ts";
-import type { ExistingData } from "../existing-data.ts";
-import type { ExistingDataOptions } from "../existing-standby.ts";
+import { isGuarded } from "../../postgres/takeover/start-guard.ts";
 import type { Programs } from "../programs.ts";
 import { lostEnvironment } from "./environment.ts";
 import { readEquipment } from "./equipment.ts";
+import type { ExistingData } from "./existing-data.ts";
+import type { ExistingDataOptions } from "./existing-standby.ts";
 import { readPatroni } from "./patroni-files.ts";
 import { readReplicationFacts } from "./replication-facts.ts";
 import { readSlotsAndRules } from "./slots-and-rules.ts";

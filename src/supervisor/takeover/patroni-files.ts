@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, readlinkSync } from "node:fs";
 import { basename, join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
-import type { ExistingData } from "../../cluster/existing-data.ts";
+import type { ExistingData } from "../../cluster/takeover/existing-data.ts";
 import type { PatroniDynamic, PatroniFacts, PatroniLocal } from "../../cluster/takeover/patroni/facts.ts";
 import {
   isSection,

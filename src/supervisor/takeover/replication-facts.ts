@@ -1,7 +1,7 @@
 import { networkInterfaces } from "node:os";
 import { parseJson } from "../../base/nesting.ts";
 import type { ReplicationFacts } from "../../cluster/takeover/replication-facts.ts";
-import { ask } from "../../postgres/existing-server.ts";
+import { ask } from "../../postgres/takeover/existing-server.ts";
 import { readPidFile } from "../postmaster.ts";
 
 /**

@@ -6,11 +6,11 @@ import { err, ok, type Result } from "../../base/result.ts";
 import type { RuleFile } from "../../cluster/takeover/access-facts.ts";
 import type { HostFacts } from "../../cluster/takeover/host.ts";
 import { type RuleSource, resolveRules } from "../../cluster/takeover/resolve-rules.ts";
-import { readHistory } from "../../postgres/existing-standby.ts";
+import { readHistory } from "../../postgres/takeover/existing-standby.ts";
 import { readSlotsAndAccess, type SeenRuleFile } from "../../postgres/takeover/slots-and-access.ts";
-import { ownUser } from "../own-user.ts";
 import { readPidFile } from "../postmaster.ts";
-import { RequestRefused } from "../refused.ts";
+import { ownUser } from "../process/own-user.ts";
+import { RequestRefused } from "../socket/refused.ts";
 
 /**
  * @param isRunning a server runs there, and lets guacamole in.

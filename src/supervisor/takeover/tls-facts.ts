@@ -1,11 +1,11 @@
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
-import type { ExistingServer } from "../../cluster/existing-server.ts";
-import type { OwnTlsInUse } from "../../cluster/own-tls.ts";
+import type { OwnTlsInUse } from "../../cluster/identity/own-tls.ts";
 import { tlsSetting } from "../../cluster/takeover/certificates.ts";
+import type { ExistingServer } from "../../cluster/takeover/existing-server.ts";
 import type { FormerTls, TlsFacts } from "../../cluster/takeover/tls-facts.ts";
+import { type CertificateSummary, summariesOf } from "../identity/tls-files.ts";
 import type { StatePaths } from "../state-directory.ts";
-import { type CertificateSummary, summariesOf } from "../tls-files.ts";
 
 /** @param server null: none was read here. */
 export function readTlsFacts(

@@ -1,6 +1,6 @@
 /** What many rules for connections and many declared roles cost: until they are in force, in memory, and while nothing happens. */
-import type { HbaDocument } from "../../../src/api/access-documents.ts";
-import type { RoleDocument } from "../../../src/api/role-documents.ts";
+import type { HbaDocument } from "../../../src/api/hba/access-documents.ts";
+import type { RoleDocument } from "../../../src/api/roles/role-documents.ts";
 import type { GuacamoleServers } from "../failover/rivals/guacamole.ts";
 import { memoryOf, processorSeconds } from "../resources.ts";
 

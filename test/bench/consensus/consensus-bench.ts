@@ -3,7 +3,7 @@
  * long a lost leader is missed; whether a busy machine costs an election; what a long log costs; what more members cost.
  */
 import { join } from "node:path";
-import { ConsensusGroup, loopbackHosts } from "../../support/consensus-group.ts";
+import { ConsensusGroup, loopbackHosts } from "../../support/consensus/consensus-group.ts";
 import type { CleanUps } from "../clean-ups.ts";
 import { type Memory, memoryOf } from "../resources.ts";
 import { AskedProcess } from "./asked-process.ts";

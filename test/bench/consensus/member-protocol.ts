@@ -1,8 +1,8 @@
 /** What the benchmark says to a process that runs one member's consensus. */
 
 import type { LogIndex, MemberId } from "../../../src/base/ids.ts";
-import type { CertificateAuthority } from "../../../src/cluster/authority-change.ts";
 import type { ConfigTarget, RaftStatus } from "../../../src/cluster/consensus.ts";
+import type { CertificateAuthority } from "../../../src/cluster/identity/authority-change.ts";
 import type { WorkerStart } from "../../../src/consensus/worker-protocol.ts";
 import type { PeerProof } from "../../../src/peer/transport.ts";
 import type { KnownPeer } from "../../../src/store/identity.ts";

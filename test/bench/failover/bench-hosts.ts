@@ -16,8 +16,8 @@ import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import type { Clock } from "../../../src/base/clock.ts";
 import { isAlive } from "../../../src/demo/local-cluster.ts";
-import { remember, removed } from "../../support/left-behind.ts";
-import { type NamespaceHost, NamespaceNetwork } from "../../support/network-namespaces.ts";
+import { type NamespaceHost, NamespaceNetwork } from "../../support/hosts/network-namespaces.ts";
+import { remember, removed } from "../../support/runner/left-behind.ts";
 
 export interface BenchHost extends NamespaceHost {
   readonly directory: string;

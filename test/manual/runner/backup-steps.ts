@@ -1,5 +1,5 @@
 /** The steps of docs/backup-and-restore.md that several tests need. */
-import type { DebianHost } from "../../support/debian-hosts.ts";
+import type { DebianHost } from "../../support/hosts/debian-hosts.ts";
 import type { ManualHosts } from "./manual-hosts.ts";
 import { Page } from "./page.ts";
 

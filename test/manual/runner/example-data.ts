@@ -1,5 +1,5 @@
 /** The data that the recipes speak of, and looks at it that ask PostgreSQL, not guacamole. */
-import type { DebianHost } from "../../support/debian-hosts.ts";
+import type { DebianHost } from "../../support/hosts/debian-hosts.ts";
 import { untilEachSays } from "./looks.ts";
 import type { ManualHosts } from "./manual-hosts.ts";
 

@@ -1,5 +1,5 @@
 /** What the servers themselves say after a recipe, whoever manages them. guacamole is not asked. */
-import type { DebianHost } from "../../support/debian-hosts.ts";
+import type { DebianHost } from "../../support/hosts/debian-hosts.ts";
 import type { ManualHosts } from "./manual-hosts.ts";
 
 export const AS_POSTGRES = ["runuser", "-u", "postgres", "--", "env", "--chdir=/"];

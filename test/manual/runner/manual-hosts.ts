@@ -4,10 +4,10 @@ import { mkdirSync } from "node:fs";
 import { basename, join } from "node:path";
 import { createLedgerDatabase } from "../../../src/postgres/ledger-writer.ts";
 import { describeStory, LOGIN } from "../../support/cluster-story.ts";
-import type { DebianImage } from "../../support/debian-base.ts";
-import { DebianCluster } from "../../support/debian-cluster.ts";
-import { type DebianHost, DebianHosts } from "../../support/debian-hosts.ts";
-import { type DebianPackage, makeTestedPackage } from "../../support/debian-packages.ts";
+import type { DebianImage } from "../../support/hosts/debian-base.ts";
+import { DebianCluster } from "../../support/hosts/debian-cluster.ts";
+import { type DebianHost, DebianHosts } from "../../support/hosts/debian-hosts.ts";
+import { type DebianPackage, makeTestedPackage } from "../../support/hosts/debian-packages.ts";
 import { addKeys, flawsOf, Page } from "./page.ts";
 
 export interface Shape {

@@ -1,9 +1,9 @@
 /** A page of the manual, whose blocks are run on hosts as they stand in it. `blocks.ts` says how they get their names. */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { CONFIGURATION } from "../../support/debian-cluster.ts";
-import type { DebianHost } from "../../support/debian-hosts.ts";
 import { DOCUMENTS, documentAt } from "../../support/documents.ts";
+import { CONFIGURATION } from "../../support/hosts/debian-cluster.ts";
+import type { DebianHost } from "../../support/hosts/debian-hosts.ts";
 import { ROOT } from "../../support/source-tree.ts";
 import { type Block, blocksOf, type Command, commandsOf, inlineCodeOf, pathOf, withText } from "./blocks.ts";
 import { fits, recorded } from "./samples.ts";

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { LOGIN } from "../../support/cluster-story.ts";
-import type { DebianHost } from "../../support/debian-hosts.ts";
+import type { DebianHost } from "../../support/hosts/debian-hosts.ts";
 import { BIN, DATA } from "./former-servers.ts";
 import type { ManualHosts } from "./manual-hosts.ts";
 import { Page } from "./page.ts";

@@ -3,7 +3,7 @@
  * directory and its variables last from one command to the next.
  */
 import { writeFileSync } from "node:fs";
-import type { DebianHost } from "../../support/debian-hosts.ts";
+import type { DebianHost } from "../../support/hosts/debian-hosts.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 
 export interface Typing {

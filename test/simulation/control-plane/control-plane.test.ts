@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { CLONE_REASONS } from "../../../src/decision/clone-reasons.ts";
+import { CLONE_REASONS } from "../../../src/decision/replication/clone-reasons.ts";
 import { live, liveWhole } from "./history.ts";
 import type { Theme } from "./world.ts";
 

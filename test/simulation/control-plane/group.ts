@@ -3,7 +3,7 @@
  * not know yet that they are none, answers that never come, and entries of a former leader that are agreed all the same.
  */
 
-import { eventText } from "../../../src/api/describe-event.ts";
+import { eventText } from "../../../src/api/history/describe-event.ts";
 import type { LogIndex, MemberId } from "../../../src/base/ids.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { Change, Command, Outcome } from "../../../src/cluster/command.ts";

@@ -4,14 +4,14 @@
  */
 import type { Epoch, TimelineId } from "../../../src/base/ids.ts";
 import type { Change } from "../../../src/cluster/command.ts";
-import { doubtOf } from "../../../src/cluster/known-data.ts";
+import { doubtOf } from "../../../src/cluster/failover/known-data.ts";
+import { epochOfTimeline } from "../../../src/cluster/failover/timelines.ts";
+import { endsFor } from "../../../src/cluster/members/recover-group.ts";
 import type { MemberStatus, Observation } from "../../../src/cluster/observation.ts";
-import { endsFor } from "../../../src/cluster/recover-group.ts";
 import { type ClusterState, isNamedByReign, type Reign, rulesOf } from "../../../src/cluster/state.ts";
-import { epochOfTimeline } from "../../../src/cluster/timelines.ts";
-import { areEnoughPledged, isLeasedReign, needsLease } from "../../../src/decision/quorum.ts";
+import { areEnoughPledged, isLeasedReign, needsLease } from "../../../src/decision/failover/quorum.ts";
 import { REASONS } from "../../../src/decision/reasons.ts";
-import type { SupervisorRequest } from "../../../src/supervisor/protocol.ts";
+import type { SupervisorRequest } from "../../../src/supervisor/socket/protocol.ts";
 import type { Host } from "./host.ts";
 import type { MemberProcess } from "./member-process.ts";
 import type { ModelPostgres, WalRecord } from "./model-postgres.ts";

@@ -1,9 +1,9 @@
 /** What a leader does that is broken on purpose. */
-import type { LeaseGrant } from "../../../src/agent/lease-grants.ts";
+import type { LeaseGrant } from "../../../src/agent/failover/lease-grants.ts";
 import type { MemberId } from "../../../src/base/ids.ts";
-import { authorityStep } from "../../../src/cluster/authority-change.ts";
 import type { Change } from "../../../src/cluster/command.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
+import { authorityStep } from "../../../src/cluster/identity/authority-change.ts";
 import { withoutNote } from "../../../src/cluster/member.ts";
 import { type Observation, positionOf } from "../../../src/cluster/observation.ts";
 import { type ClusterState, isNamedByReign, leaseMsOf } from "../../../src/cluster/state.ts";

@@ -5,19 +5,19 @@
  * it is lost. After each nothing is left to do before the next comes in, so that one seed gives one history.
  */
 import { drainMicrotasks } from "bun:jsc";
+import type { LeaseGrant } from "../../../src/agent/failover/lease-grants.ts";
 import { LeaderLoop } from "../../../src/agent/leader-loop.ts";
-import type { LeaseGrant } from "../../../src/agent/lease-grants.ts";
-import { LogicalSlotLoop } from "../../../src/agent/logical-slot-loop.ts";
 import { MemberLoop } from "../../../src/agent/member-loop.ts";
-import { SlotLoop } from "../../../src/agent/slot-loop.ts";
+import { LogicalSlotLoop } from "../../../src/agent/replication/logical-slot-loop.ts";
+import { SlotLoop } from "../../../src/agent/replication/slot-loop.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 import type { Epoch, MemberId } from "../../../src/base/ids.ts";
 import type { Log, LogFields } from "../../../src/base/log.ts";
 import { err, ok, type Result } from "../../../src/base/result.ts";
 import type { Leading } from "../../../src/cluster/observation.ts";
 import { ObservationBoard } from "../../../src/consensus/status/observation-board.ts";
-import { explain } from "../../../src/main/explain.ts";
-import { reportAddresses, reportFor } from "../../../src/main/report-addresses.ts";
+import { explain } from "../../../src/main/failover/explain.ts";
+import { reportAddresses, reportFor } from "../../../src/main/members/report-addresses.ts";
 import type { Group } from "./group.ts";
 import { addressesOf, type Host } from "./host.ts";
 import type { Invariants } from "./invariants.ts";

@@ -1,5 +1,5 @@
 /** What is broken on purpose between a member and the supervisor beside it. */
-import type { SupervisorRequest } from "../../../src/supervisor/protocol.ts";
+import type { SupervisorRequest } from "../../../src/supervisor/socket/protocol.ts";
 import type { Host } from "./host.ts";
 import type { Invariants } from "./invariants.ts";
 import type { MemberProcess } from "./member-process.ts";

@@ -1,20 +1,20 @@
 /**
  * The certificates of one host. An authority is a name here, and who signs only writes it down; whom to trust, and when to have one's own
- * certificate signed anew, is decided by production code. The rest is what `main/certificate-keeper.ts` does, in the same order.
+ * certificate signed anew, is decided by production code. The rest is what `main/identity/certificate-keeper.ts` does, in the same order.
  */
 
 import type { Clock } from "../../../src/base/clock.ts";
-import { type AuthorityStep, authorityStep } from "../../../src/cluster/authority-change.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
+import { type AuthorityStep, authorityStep } from "../../../src/cluster/identity/authority-change.ts";
+import { trustedAuthorities } from "../../../src/cluster/identity/trusted-authorities.ts";
 import type { CertificatesStatus } from "../../../src/cluster/observation.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
-import { trustedAuthorities } from "../../../src/cluster/trusted-authorities.ts";
 import {
   type AgreedAuthorities,
   authoritiesToTrust,
   isOnlyNewsToTell,
   mayStaySignedBy,
-} from "../../../src/decision/decide-trust.ts";
+} from "../../../src/decision/identity/decide-trust.ts";
 import type { Host } from "./host.ts";
 import type { World } from "./world.ts";
 

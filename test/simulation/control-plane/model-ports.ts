@@ -5,6 +5,7 @@
 import type { ProbePort, SupervisorPort } from "../../../src/agent/ports.ts";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
+import { renderSynchronousStandbyNames } from "../../../src/cluster/failover/synchronous-standby-names.ts";
 import { REPLAYING_OWN_WAL, type ServerLimits } from "../../../src/cluster/observation.ts";
 import type {
   CheckQuestion,
@@ -12,13 +13,12 @@ import type {
   OutsideLook,
   ProbedStatus,
 } from "../../../src/cluster/probed-server.ts";
-import { renderSynchronousStandbyNames } from "../../../src/cluster/synchronous-standby-names.ts";
 import type {
   SupervisorEvent,
   SupervisorReport,
   SupervisorRequest,
   SupervisorResponse,
-} from "../../../src/supervisor/protocol.ts";
+} from "../../../src/supervisor/socket/protocol.ts";
 import type { Host } from "./host.ts";
 import type { Invariants } from "./invariants.ts";
 import type { MemberProcess } from "./member-process.ts";

@@ -1,9 +1,9 @@
 /** Replication slots on the servers, and a backup tool that receives all WAL through one, from whoever is primary. */
 import type { LogicalSlotsPort, SlotsPort } from "../../../src/agent/ports.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
-import { isMemberSlot, type SeenLogicalSlots } from "../../../src/cluster/logical-slots.ts";
-import type { SeenSlots, SlotStep } from "../../../src/cluster/replication-slots.ts";
-import { isRetentionSlot, retentionSlotOf } from "../../../src/cluster/retention-slots.ts";
+import { isMemberSlot, type SeenLogicalSlots } from "../../../src/cluster/replication/logical-slots.ts";
+import type { SeenSlots, SlotStep } from "../../../src/cluster/replication/replication-slots.ts";
+import { isRetentionSlot, retentionSlotOf } from "../../../src/cluster/replication/retention-slots.ts";
 import type { Host } from "./host.ts";
 import type { Invariants } from "./invariants.ts";
 import type { MemberProcess } from "./member-process.ts";

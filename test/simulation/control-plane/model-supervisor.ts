@@ -14,14 +14,6 @@ import type {
   WorkProgress,
 } from "../../../src/cluster/observation.ts";
 import {
-  extended,
-  isStanding,
-  type Lease,
-  type LeaseExtension,
-  stopsAtMs,
-} from "../../../src/supervisor/lease.ts";
-import { withGap, withLook } from "../../../src/supervisor/presence.ts";
-import {
   NO_PROMISES,
   refusePledged,
   refuseStale,
@@ -29,8 +21,20 @@ import {
   withNewest,
   withPledge,
   withWal,
-} from "../../../src/supervisor/promises.ts";
-import type { DataDirectory, SupervisorReport, SupervisorRequest } from "../../../src/supervisor/protocol.ts";
+} from "../../../src/supervisor/failover/fencing-state.ts";
+import {
+  extended,
+  isStanding,
+  type Lease,
+  type LeaseExtension,
+  stopsAtMs,
+} from "../../../src/supervisor/failover/lease.ts";
+import { withGap, withLook } from "../../../src/supervisor/failover/presence.ts";
+import type {
+  DataDirectory,
+  SupervisorReport,
+  SupervisorRequest,
+} from "../../../src/supervisor/socket/protocol.ts";
 import type { DataFiles, ModelPostgres, WalRecord } from "./model-postgres.ts";
 
 /** How long a server takes from its end to its start. */
@@ -228,7 +232,7 @@ export class ModelSupervisor {
     this.#kept = null;
   }
 
-  /** It finds other data than it had (`supervisor/data-watch.ts`). */
+  /** It finds other data than it had (`supervisor/failover/data-watch.ts`). */
   findOther(): void {
     this.isRestored = true;
     this.aside = null;
@@ -428,7 +432,7 @@ export class ModelSupervisor {
     return request.kind === "rewind" ? this.#rewind(request) : this.#fetch(request);
   }
 
-  /** As `supervisor/fetching.ts` does it: the files come while no server runs. */
+  /** As `supervisor/backup/fetching.ts` does it: the files come while no server runs. */
   #fetch({ epoch, toLsn }: Extract<MachineRequest, { kind: "fetch-wal" }>): boolean {
     const archive = this.#world.archiveOf(epoch);
     if (archive === null || this.#postgres.isDiskStuck || this.#postgres.kind === "absent") return false;

@@ -2,9 +2,9 @@
  * Hosts that get new addresses: one, several, or all at once. Each member reports its own (F16). Where a member finds no majority any more,
  * somebody does what `guacamole status` says there, and it must help (F10).
  */
-import { describeWarnings } from "../../../src/api/warnings.ts";
+import { describeWarnings } from "../../../src/api/status/warnings.ts";
 import { memberById } from "../../../src/cluster/state.ts";
-import { readMoves } from "../../../src/main/set-address-command.ts";
+import { readMoves } from "../../../src/main/members/set-address-command.ts";
 import { withPeers } from "../../../src/store/identity.ts";
 import { addressesOf, type Host, isAlive } from "./host.ts";
 import type { World } from "./world.ts";

@@ -4,10 +4,10 @@
  */
 import type { MemberId, TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
-import { whyNotDelays } from "../../../src/cluster/delays.ts";
-import type { Durability } from "../../../src/cluster/spec.ts";
+import { whyNotDelays } from "../../../src/cluster/replication/delays.ts";
+import { whyNotUpstreams } from "../../../src/cluster/replication/upstreams.ts";
+import type { Durability } from "../../../src/cluster/spec/spec.ts";
 import { isNamedByReign, type Reign } from "../../../src/cluster/state.ts";
-import { whyNotUpstreams } from "../../../src/cluster/upstreams.ts";
 import { member } from "../../support/situation.ts";
 import type { Group } from "./group.ts";
 import type { Host } from "./host.ts";

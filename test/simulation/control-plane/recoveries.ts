@@ -5,7 +5,7 @@
 import type { MemberId } from "../../../src/base/ids.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { Change } from "../../../src/cluster/command.ts";
-import { recoveryChanges } from "../../../src/cluster/recover-group.ts";
+import { recoveryChanges } from "../../../src/cluster/members/recover-group.ts";
 import { type ClusterState, memberById } from "../../../src/cluster/state.ts";
 import { member } from "../../support/situation.ts";
 import type { Group } from "./group.ts";

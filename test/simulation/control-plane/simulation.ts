@@ -4,7 +4,7 @@
  *
  * One seed decides everything that happens. After every event the safety invariants are checked.
  */
-import { isWritable } from "../../../src/cluster/writable.ts";
+import { isWritable } from "../../../src/cluster/status/writable.ts";
 import { Faults } from "./faults.ts";
 import { Group } from "./group.ts";
 import { type Host, isAlive } from "./host.ts";

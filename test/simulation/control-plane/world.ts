@@ -7,7 +7,7 @@ import type { LogIndex } from "../../../src/base/ids.ts";
 import type { ConfigTarget } from "../../../src/cluster/consensus.ts";
 import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import { DEFAULT_TAGS } from "../../../src/cluster/member.ts";
-import type { Upstreams } from "../../../src/cluster/spec.ts";
+import type { Upstreams } from "../../../src/cluster/spec/spec.ts";
 import { type ClusterState, memberById } from "../../../src/cluster/state.ts";
 import { peersOf } from "../../../src/consensus/peer-list.ts";
 import { clusterState, id, member } from "../../support/situation.ts";

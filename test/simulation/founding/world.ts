@@ -9,7 +9,7 @@ import type { Change, Command } from "../../../src/cluster/command.ts";
 import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import type { Member } from "../../../src/cluster/member.ts";
 import { DEFAULT_TAGS } from "../../../src/cluster/member.ts";
-import { DEFAULT_SPEC } from "../../../src/cluster/spec.ts";
+import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { decideAdmission } from "../../../src/founding/decide-admission.ts";
 import { decideFounding, type FoundingStep, type Heard } from "../../../src/founding/decide-founding.ts";

@@ -1,5 +1,5 @@
 import { defined } from "../../../src/base/assert.ts";
-import { checkHistory, type Operation, type Verdict } from "../../support/linearizability.ts";
+import { checkHistory, type Operation, type Verdict } from "../../support/consensus/linearizability.ts";
 import {
   LIST,
   type ListInput,
@@ -7,7 +7,7 @@ import {
   REGISTER,
   type RegisterInput,
   type RegisterOutput,
-} from "../../support/linearizability-models.ts";
+} from "../../support/consensus/linearizability-models.ts";
 import type { SeededRandom } from "../../support/seeded-random.ts";
 import type { EventQueue } from "./event-queue.ts";
 import { type Command, encodeCommand } from "./machine.ts";

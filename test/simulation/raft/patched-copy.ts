@@ -9,8 +9,8 @@ const COPIED: readonly string[] = [
   "src/raft",
   "test/simulation/raft",
   "test/support/seeded-random.ts",
-  "test/support/linearizability.ts",
-  "test/support/linearizability-models.ts",
+  "test/support/consensus/linearizability.ts",
+  "test/support/consensus/linearizability-models.ts",
   "tsconfig.json",
 ];
 

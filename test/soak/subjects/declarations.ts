@@ -1,5 +1,5 @@
 /** Declared roles and rules for connections: what is called `in-force` is so for a client, on every member. */
-import type { RolesDocument } from "../../../src/api/role-documents.ts";
+import type { RolesDocument } from "../../../src/api/roles/role-documents.ts";
 import { action, Finding, type Subject } from "../subject.ts";
 import type { World } from "../world.ts";
 

@@ -1,7 +1,7 @@
 /** guacamole is replaced on one host after another: the latest release by this build, or this build by another one. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { writeAnotherBuild } from "../../support/installed-binary.ts";
+import { writeAnotherBuild } from "../../support/releases/installed-binary.ts";
 import { testedBinary } from "../../support/tested-binary.ts";
 import type { Host } from "../host.ts";
 import { insist } from "../operator.ts";

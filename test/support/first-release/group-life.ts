@@ -1,6 +1,6 @@
 /** Who belongs to the cluster, who may use its API, and how a client speaks to it: each thing done, and refused. */
 import type { Change } from "../../../src/cluster/command.ts";
-import { DEFAULT_SPEC } from "../../../src/cluster/spec.ts";
+import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import {
   appointed,
   formed,

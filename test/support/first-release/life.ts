@@ -4,7 +4,7 @@ import type { Lsn, Position } from "../../../src/base/lsn.ts";
 import type { Change, Command, RequestOrigin } from "../../../src/cluster/command.ts";
 import type { ClientSession } from "../../../src/cluster/command-codec.ts";
 import { DEFAULT_TAGS, type Member } from "../../../src/cluster/member.ts";
-import { type ClusterSpec, DEFAULT_SPEC } from "../../../src/cluster/spec.ts";
+import { type ClusterSpec, DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 
 export type EntryRequest =
   | { readonly kind: "open-session"; readonly client: string }

@@ -1,7 +1,7 @@
 /** As much as there may be of what is kept in the state, and one more. */
 import type { Change } from "../../../src/cluster/command.ts";
 
-import { DEFAULT_SPEC } from "../../../src/cluster/spec.ts";
+import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import { formed, generation, Life, START_MS } from "./life.ts";
 import { roles } from "./settings-life.ts";
 

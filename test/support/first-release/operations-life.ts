@@ -1,6 +1,6 @@
 /** Planned restarts, another authority, and break-glass access: each begun, held, ended and refused. */
 import type { Change } from "../../../src/cluster/command.ts";
-import { DEFAULT_SPEC } from "../../../src/cluster/spec.ts";
+import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import {
   ASKED,
   appointed,

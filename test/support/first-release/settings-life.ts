@@ -1,14 +1,14 @@
 /** What operators want, what is declared of roles and databases, and what members note of their hosts. */
 import type { Change } from "../../../src/cluster/command.ts";
-import type { RoleSpec } from "../../../src/cluster/declared.ts";
-import type { HbaRule } from "../../../src/cluster/hba-rule.ts";
+import type { HbaRule } from "../../../src/cluster/hba/hba-rule.ts";
+import type { RoleSpec } from "../../../src/cluster/roles/declared.ts";
 import {
   type ClusterSpec,
   DEFAULT_ASYNC,
   DEFAULT_QUORUM,
   DEFAULT_SPEC,
   TIMING_PROFILES,
-} from "../../../src/cluster/spec.ts";
+} from "../../../src/cluster/spec/spec.ts";
 import {
   appointed,
   FOR_EVER_MS,

@@ -1,16 +1,16 @@
 /** Three members and an archive in memory, up to what the API says of them. */
 import { expect, test } from "bun:test";
-import { ArchiveCheck } from "../../../src/agent/archive-check.ts";
-import type { ClusterSnapshot } from "../../../src/api/cluster-snapshot.ts";
-import { describeRestorable, describeUnreturnedWal } from "../../../src/api/describe-restorable.ts";
-import { toInstant } from "../../../src/api/instant.ts";
+import { ArchiveCheck } from "../../../src/agent/backup/archive-check.ts";
+import { describeRestorable, describeUnreturnedWal } from "../../../src/api/backup/describe-restorable.ts";
+import type { ClusterSnapshot } from "../../../src/api/http/cluster-snapshot.ts";
+import { toInstant } from "../../../src/api/http/instant.ts";
 import type { MemberId } from "../../../src/base/ids.ts";
-import type { ArchiveStatus } from "../../../src/cluster/archive.ts";
-import type { Backup } from "../../../src/cluster/backup.ts";
-import type { CheckedWal } from "../../../src/cluster/checked-wal.ts";
+import type { ArchiveStatus } from "../../../src/cluster/backup/archive.ts";
+import type { Backup } from "../../../src/cluster/backup/backup.ts";
+import type { CheckedWal } from "../../../src/cluster/backup/checked-wal.ts";
 import type { Observation } from "../../../src/cluster/observation.ts";
 import type { ClusterState, FailoverRecord } from "../../../src/cluster/state.ts";
-import { segmentName } from "../../../src/postgres/wal-segments.ts";
+import { segmentName } from "../../../src/postgres/wal/wal-segments.ts";
 import {
   clusterState,
   id,

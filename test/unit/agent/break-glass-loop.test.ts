@@ -1,12 +1,16 @@
 import { afterEach, expect, test } from "bun:test";
-import { BreakGlassLoop } from "../../../src/agent/break-glass-loop.ts";
+import { BreakGlassLoop } from "../../../src/agent/roles/break-glass-loop.ts";
 import type { Clock } from "../../../src/base/clock.ts";
-import type { BreakGlassGrant, BreakGlassRole, GuardedStatus } from "../../../src/cluster/break-glass.ts";
+import type {
+  BreakGlassGrant,
+  BreakGlassRole,
+  GuardedStatus,
+} from "../../../src/cluster/roles/break-glass.ts";
 import type {
   SupervisorReport,
   SupervisorRequest,
   SupervisorResponse,
-} from "../../../src/supervisor/protocol.ts";
+} from "../../../src/supervisor/socket/protocol.ts";
 import { createFake, M1, PRIMARY, reignOf, stateOf } from "../api/fixture.ts";
 
 const GRANT: BreakGlassGrant = {

@@ -1,12 +1,16 @@
 import { afterEach, expect, test } from "bun:test";
-import { CatalogLoop } from "../../../src/agent/catalog-loop.ts";
 import type { CatalogPort } from "../../../src/agent/ports.ts";
+import { CatalogLoop } from "../../../src/agent/roles/catalog-loop.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 import { apply } from "../../../src/cluster/apply.ts";
-import type { CatalogFailure, CatalogStatement, ObservedCatalog } from "../../../src/cluster/catalog.ts";
-import type { DeclaredChanges } from "../../../src/cluster/declared.ts";
 import type { PostgresStatus } from "../../../src/cluster/observation.ts";
-import { BLANK, carriedOut } from "../../support/catalog-model.ts";
+import type {
+  CatalogFailure,
+  CatalogStatement,
+  ObservedCatalog,
+} from "../../../src/cluster/roles/catalog.ts";
+import type { DeclaredChanges } from "../../../src/cluster/roles/declared.ts";
+import { BLANK, carriedOut } from "../../support/roles/catalog-model.ts";
 import { createFake, M1, M2, PRIMARY, reignOf, STANDBY, stateOf } from "../api/fixture.ts";
 
 /** A server whose catalogs are a model, and a clock that moves when everybody waits. */

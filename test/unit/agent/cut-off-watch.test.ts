@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { CutOffWatch } from "../../../src/agent/cut-off-watch.ts";
+import { CutOffWatch } from "../../../src/agent/failover/cut-off-watch.ts";
 import { primary } from "../../support/situation.ts";
 
 const seen = (standbys: readonly string[], settingsHash = "a") => ({

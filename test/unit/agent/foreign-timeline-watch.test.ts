@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { ForeignTimelineWatch } from "../../../src/agent/foreign-timeline-watch.ts";
-import type { ArchiveAnswer } from "../../../src/cluster/archive.ts";
+import { ForeignTimelineWatch } from "../../../src/agent/backup/foreign-timeline-watch.ts";
+import type { ArchiveAnswer } from "../../../src/cluster/backup/archive.ts";
 import { timeline } from "../../support/situation.ts";
 
 const OWN = "00000003.history";

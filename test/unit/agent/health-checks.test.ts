@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { HealthChecks } from "../../../src/agent/health-checks.ts";
 import type { ProbePort } from "../../../src/agent/ports.ts";
+import { HealthChecks } from "../../../src/agent/status/health-checks.ts";
 import type { CheckResult } from "../../../src/cluster/probed-server.ts";
 import { primary, standby } from "../../support/situation.ts";
 

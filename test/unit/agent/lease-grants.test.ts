@@ -1,6 +1,6 @@
 /** A leader hands a primary's stamp back only after a quorum confirmed, since the stamp came in, that it leads (F6). */
 import { expect, test } from "bun:test";
-import { LEASE_METHOD, LeaseGrants, parseLeaseGrant } from "../../../src/agent/lease-grants.ts";
+import { LEASE_METHOD, LeaseGrants, parseLeaseGrant } from "../../../src/agent/failover/lease-grants.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 import type { MemberId } from "../../../src/base/ids.ts";
 import type { BarrierResult, Consensus } from "../../../src/cluster/consensus.ts";

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { readLocalStatus } from "../../../src/agent/local-status.ts";
 import type { LocalPostgres } from "../../../src/agent/ports.ts";
 import type { ProbedStatus } from "../../../src/cluster/probed-server.ts";
-import type { SupervisorReport } from "../../../src/supervisor/protocol.ts";
+import type { SupervisorReport } from "../../../src/supervisor/socket/protocol.ts";
 import { clusterState, epoch, lsn, primary, promises, standby, timeline } from "../../support/situation.ts";
 
 const LOOK: SupervisorReport = {

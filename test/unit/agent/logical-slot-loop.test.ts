@@ -1,6 +1,9 @@
 import { expect, test } from "bun:test";
-import { LogicalSlotLoop, type LogicalSlotLoopOptions } from "../../../src/agent/logical-slot-loop.ts";
-import { realClock } from "../../support/postgres-clock.ts";
+import {
+  LogicalSlotLoop,
+  type LogicalSlotLoopOptions,
+} from "../../../src/agent/replication/logical-slot-loop.ts";
+import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { untilTrue } from "../../support/until.ts";
 import { M1, PRIMARY, stateOf, statusOf } from "../api/fixture.ts";
 

@@ -6,7 +6,7 @@ import type { Clock } from "../../../src/base/clock.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
 import type { ProbedStatus } from "../../../src/cluster/probed-server.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
-import type { SupervisorReport } from "../../../src/supervisor/protocol.ts";
+import type { SupervisorReport } from "../../../src/supervisor/socket/protocol.ts";
 import { clusterState, epoch, id, lsn, primary, promises, timeline } from "../../support/situation.ts";
 
 /** A clock whose sleeps end only when they are aborted. */

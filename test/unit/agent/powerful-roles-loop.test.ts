@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
-import { PowerfulRolesLoop } from "../../../src/agent/powerful-roles-loop.ts";
+import { PowerfulRolesLoop } from "../../../src/agent/roles/powerful-roles-loop.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 import { apply } from "../../../src/cluster/apply.ts";
-import type { ObservedCatalog, ObservedRole } from "../../../src/cluster/catalog.ts";
-import type { PowerfulRoles } from "../../../src/cluster/declared.ts";
-import { BLANK } from "../../support/catalog-model.ts";
+import type { ObservedCatalog, ObservedRole } from "../../../src/cluster/roles/catalog.ts";
+import type { PowerfulRoles } from "../../../src/cluster/roles/declared.ts";
+import { BLANK } from "../../support/roles/catalog-model.ts";
 import { createFake, stateOf } from "../api/fixture.ts";
 
 const memberOf = (...roles: readonly string[]): ObservedRole => ({

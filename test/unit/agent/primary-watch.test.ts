@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { PrimaryWatch } from "../../../src/agent/primary-watch.ts";
-import { REPLICATION_ROLE } from "../../../src/cluster/hba-own.ts";
+import { PrimaryWatch } from "../../../src/agent/failover/primary-watch.ts";
+import { REPLICATION_ROLE } from "../../../src/cluster/hba/hba-own.ts";
 import type { WalSender } from "../../../src/cluster/observation.ts";
 import { lsn } from "../../support/situation.ts";
 

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { StreamingMonitor } from "../../../src/agent/streaming-monitor.ts";
+import { StreamingMonitor } from "../../../src/agent/replication/streaming-monitor.ts";
 import { primary, standby } from "../../support/situation.ts";
 
 const STREAMING = standby();

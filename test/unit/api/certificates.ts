@@ -5,7 +5,7 @@ import {
   SubjectAlternativeNameExtension,
   X509CertificateGenerator,
 } from "@peculiar/x509";
-import type { TlsMaterial } from "../../../src/api/listen-api.ts";
+import type { TlsMaterial } from "../../../src/api/server/listen-api.ts";
 
 /** A certificate that trusts itself, for an address. */
 export async function selfSigned(name: string, address = "127.0.0.1"): Promise<TlsMaterial> {

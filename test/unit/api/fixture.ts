@@ -1,6 +1,6 @@
-import { createApi } from "../../../src/api/create-api.ts";
-import { certificateFingerprint, hashSecret } from "../../../src/api/credential.ts";
-import type { ApiPorts } from "../../../src/api/ports.ts";
+import { certificateFingerprint, hashSecret } from "../../../src/api/http/credential.ts";
+import type { ApiPorts } from "../../../src/api/http/ports.ts";
+import { createApi } from "../../../src/api/server/create-api.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 import type {
   ClusterId,
@@ -14,16 +14,13 @@ import type {
 import type { Log } from "../../../src/base/log.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
 import { err, ok, type Result } from "../../../src/base/result.ts";
-import type { AccessTrial } from "../../../src/cluster/access-trial.ts";
 import { apply } from "../../../src/cluster/apply.ts";
-import type { BackupReport } from "../../../src/cluster/backup.ts";
-import type { DeclaredReport } from "../../../src/cluster/catalog.ts";
+import type { BackupReport } from "../../../src/cluster/backup/backup.ts";
+import type { RestoreQuestion, RestoreReport } from "../../../src/cluster/backup/restore.ts";
 import type { Command, Outcome } from "../../../src/cluster/command.ts";
 import type { BarrierResult, Consensus, ProposeResult, StoredEvent } from "../../../src/cluster/consensus.ts";
-import type { ExistingServer } from "../../../src/cluster/existing-server.ts";
-import type { Fork } from "../../../src/cluster/fork.ts";
-import type { ReplicationReport } from "../../../src/cluster/logical-replication.ts";
-import type { MachineFacts } from "../../../src/cluster/machine-facts.ts";
+import type { Fork } from "../../../src/cluster/failover/fork.ts";
+import type { AccessTrial } from "../../../src/cluster/hba/access-trial.ts";
 import type { AccessLines } from "../../../src/cluster/managed-settings.ts";
 import { DEFAULT_TAGS, type Member } from "../../../src/cluster/member.ts";
 import type {
@@ -33,12 +30,15 @@ import type {
   PrimaryStatus,
   StandbyStatus,
 } from "../../../src/cluster/observation.ts";
-import type { RestoreQuestion, RestoreReport } from "../../../src/cluster/restore.ts";
-import type { ServerSetting } from "../../../src/cluster/server-settings.ts";
-import { DEFAULT_SPEC } from "../../../src/cluster/spec.ts";
+import type { MachineFacts } from "../../../src/cluster/parameters/machine-facts.ts";
+import type { ServerSetting } from "../../../src/cluster/parameters/server-settings.ts";
+import type { ReplicationReport } from "../../../src/cluster/replication/logical-replication.ts";
+import type { DeclaredReport } from "../../../src/cluster/roles/catalog.ts";
+import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import type { ClusterState, Reign } from "../../../src/cluster/state.ts";
-import { explain, reasonOf } from "../../../src/main/explain.ts";
-import { hostFactsOf } from "../../support/host-facts.ts";
+import type { ExistingServer } from "../../../src/cluster/takeover/existing-server.ts";
+import { explain, reasonOf } from "../../../src/main/failover/explain.ts";
+import { hostFactsOf } from "../../support/takeover/host-facts.ts";
 
 /** A member and a cluster as the API sees them, without anything real behind them. */
 

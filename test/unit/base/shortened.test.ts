@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { ApiProblem } from "../../../src/api/problem.ts";
+import { ApiProblem } from "../../../src/api/http/problem.ts";
 import { MESSAGE_CHARACTERS_MAX, shortened } from "../../../src/base/shortened.ts";
-import { CliError, EXIT } from "../../../src/cli/exit-code.ts";
+import { CliError, EXIT } from "../../../src/cli/client/exit-code.ts";
 
 const LONG = `'${"😀".repeat(500_000)}' is not a name.`;
 

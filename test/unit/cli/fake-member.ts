@@ -1,13 +1,13 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createApi } from "../../../src/api/create-api.ts";
-import { listenApi } from "../../../src/api/listen-api.ts";
+import { createApi } from "../../../src/api/server/create-api.ts";
+import { listenApi } from "../../../src/api/server/listen-api.ts";
 import { err, ok } from "../../../src/base/result.ts";
-import type { CliPorts } from "../../../src/cli/ports.ts";
-import { runProgram } from "../../../src/cli/program.ts";
-import type { RecoverPorts } from "../../../src/cli/recover-ports.ts";
-import { certificateRequest } from "../../../src/main/certificate-request.ts";
+import type { CliPorts } from "../../../src/cli/client/ports.ts";
+import type { RecoverPorts } from "../../../src/cli/members/recover-ports.ts";
+import { runProgram } from "../../../src/cli/program/program.ts";
+import { certificateRequest } from "../../../src/main/identity/certificate-request.ts";
 import { createFake, type Fake } from "../api/fixture.ts";
 
 const nothing = async () => err("nothing is there");

@@ -5,7 +5,7 @@ import type { ClusterId } from "../../../src/base/ids.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { Change, Command } from "../../../src/cluster/command.ts";
 import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
-import { DEFAULT_SPEC } from "../../../src/cluster/spec.ts";
+import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { clusterState, cohort, epoch, id, lsn, member, reign, timeline } from "../../support/situation.ts";
 

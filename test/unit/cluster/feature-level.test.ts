@@ -2,9 +2,9 @@ import { expect, test } from "bun:test";
 import type { Generation, LogIndex } from "../../../src/base/ids.ts";
 import type { Change } from "../../../src/cluster/command.ts";
 import { FEATURE_LEVEL, isUnderstoodByAll } from "../../../src/cluster/feature-level.ts";
-import type { AccessSpec } from "../../../src/cluster/hba-rule.ts";
-import type { Scope } from "../../../src/cluster/identity.ts";
-import { DEFAULT_SPEC } from "../../../src/cluster/spec.ts";
+import type { AccessSpec } from "../../../src/cluster/hba/hba-rule.ts";
+import type { Scope } from "../../../src/cluster/identity/identity.ts";
+import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import { clusterState, id } from "../../support/situation.ts";
 
 const OPTIONS = { encoding: "UTF8", locale: "C" };

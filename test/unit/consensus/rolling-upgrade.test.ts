@@ -10,8 +10,8 @@ import type { MemberId } from "../../../src/base/ids.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
 import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
-import { loadRelease } from "../../support/released-source.ts";
-import { FIRST_RELEASE, RELEASES, type Release, whyNoHistory } from "../../support/releases.ts";
+import { loadRelease } from "../../support/releases/released-source.ts";
+import { FIRST_RELEASE, RELEASES, type Release, whyNoHistory } from "../../support/releases/releases.ts";
 import { command, M1, M2, tokenCommand } from "../store/sample.ts";
 import { type Code, eventually, logged, Members, status, THIS_RELEASE } from "./members.ts";
 

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { TIMING_PROFILES } from "../../../src/cluster/spec.ts";
+import { TIMING_PROFILES } from "../../../src/cluster/spec/spec.ts";
 import { TICK_MS, TickSchedule, ticksOf } from "../../../src/consensus/tick-schedule.ts";
 
 const HEARTBEAT = 15;

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { ManagedSettings } from "../../../src/cluster/managed-settings.ts";
 import { type PostgresStatus, REPLAYING_OWN_WAL } from "../../../src/cluster/observation.ts";
-import { type ClusterSpec, DEFAULT_FAILOVER, DEFAULT_SPEC } from "../../../src/cluster/spec.ts";
+import { type ClusterSpec, DEFAULT_FAILOVER, DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { decideMember } from "../../../src/decision/decide-member.ts";
 import type { MemberView } from "../../../src/decision/member-view.ts";

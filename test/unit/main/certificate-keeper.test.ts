@@ -3,10 +3,10 @@ import { mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { err, ok, type Result } from "../../../src/base/result.ts";
-import type { RoleCertificate } from "../../../src/cluster/role-certificate.ts";
-import { CertificateKeeper, type CertificateTaker } from "../../../src/main/certificate-keeper.ts";
-import { type MemberTls, readMemberTls, writeMemberTls } from "../../../src/main/member-files.ts";
-import { OwnCertificateFiles } from "../../../src/main/own-certificate.ts";
+import type { RoleCertificate } from "../../../src/cluster/roles/role-certificate.ts";
+import { CertificateKeeper, type CertificateTaker } from "../../../src/main/identity/certificate-keeper.ts";
+import { OwnCertificateFiles } from "../../../src/main/identity/own-certificate.ts";
+import { type MemberTls, readMemberTls, writeMemberTls } from "../../../src/main/members/member-files.ts";
 import {
   certificatesIn,
   createAuthority,

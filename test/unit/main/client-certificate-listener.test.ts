@@ -4,13 +4,13 @@ import { existsSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs"
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect } from "node:tls";
-import type { Api } from "../../../src/api/create-api.ts";
-import type { TlsMaterial } from "../../../src/api/listen-api.ts";
-import type { ShownCertificate } from "../../../src/api/shown-certificate.ts";
+import type { ShownCertificate } from "../../../src/api/identity/shown-certificate.ts";
+import type { Api } from "../../../src/api/server/create-api.ts";
+import type { TlsMaterial } from "../../../src/api/server/listen-api.ts";
 import type { Log } from "../../../src/base/log.ts";
-import { ClientCertificateListener } from "../../../src/main/client-certificate-listener.ts";
-import { ClientAuthority, type Issued } from "../../support/client-authority.ts";
-import { realClock } from "../../support/postgres-clock.ts";
+import { ClientCertificateListener } from "../../../src/main/identity/client-certificate-listener.ts";
+import { ClientAuthority, type Issued } from "../../support/identity/client-authority.ts";
+import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { selfSigned } from "../api/certificates.ts";
 
 const authority = await ClientAuthority.create([{ CN: ["Corp CA"] }]);

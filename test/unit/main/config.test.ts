@@ -2,11 +2,11 @@ import { describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { readClusters } from "../../../src/main/clusters-file.ts";
-import { type MemberConfig, parseMemberConfig, readDataDir } from "../../../src/main/config.ts";
-import { findKeyLine, nearest } from "../../../src/main/config-diagnostics.ts";
-import { loadMemberConfig, socketPathIn } from "../../../src/main/config-file.ts";
-import { parseHostPort } from "../../../src/main/host-port.ts";
+import { readClusters } from "../../../src/main/config/clusters-file.ts";
+import { type MemberConfig, parseMemberConfig, readDataDir } from "../../../src/main/config/config.ts";
+import { findKeyLine, nearest } from "../../../src/main/config/config-diagnostics.ts";
+import { loadMemberConfig, socketPathIn } from "../../../src/main/config/config-file.ts";
+import { parseHostPort } from "../../../src/main/config/host-port.ts";
 
 const FACTS = { hostName: "m7.example.org", firstAddress: "10.0.0.7" };
 

@@ -3,12 +3,12 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { closeSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { lockDataDirectory } from "../../../src/main/data-lock.ts";
-import { processStartTicks } from "../../../src/supervisor/process-table.ts";
-import { realClock } from "../../support/postgres-clock.ts";
+import { lockDataDirectory } from "../../../src/main/process/data-lock.ts";
+import { processStartTicks } from "../../../src/supervisor/process/process-table.ts";
+import { realClock } from "../../support/postgres/postgres-clock.ts";
 
-const MODULE = resolve(import.meta.dir, "../../../src/main/data-lock.ts");
-const CLOCK = resolve(import.meta.dir, "../../support/postgres-clock.ts");
+const MODULE = resolve(import.meta.dir, "../../../src/main/process/data-lock.ts");
+const CLOCK = resolve(import.meta.dir, "../../support/postgres/postgres-clock.ts");
 let dataDir: string;
 const children: Bun.Subprocess[] = [];
 const open: number[] = [];

@@ -4,7 +4,7 @@ import { createServer, type Server } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { ClusterId } from "../../../src/base/ids.ts";
-import type { HostFinding } from "../../../src/cli/host-finding.ts";
+import type { HostFinding } from "../../../src/cli/members/host-finding.ts";
 import { judgeDisk } from "../../../src/main/doctor/disk.ts";
 import { examineHost } from "../../../src/main/doctor/examine-host.ts";
 import { selfSigned } from "../../../src/peer/certificates.ts";

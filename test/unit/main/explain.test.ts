@@ -1,8 +1,8 @@
 /** What a leader holds back, and why, is explained with what only the leader has seen. */
 import { expect, test } from "bun:test";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
-import { DEFAULT_SPEC } from "../../../src/cluster/spec.ts";
-import { explain } from "../../../src/main/explain.ts";
+import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
+import { explain } from "../../../src/main/failover/explain.ts";
 import {
   clusterState,
   clusterView,

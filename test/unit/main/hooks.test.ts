@@ -5,11 +5,11 @@ import { join } from "node:path";
 import type { Epoch } from "../../../src/base/ids.ts";
 import type { Log } from "../../../src/base/log.ts";
 import type { HookResult } from "../../../src/cluster/observation.ts";
-import type { PrimaryChange } from "../../../src/decision/primary-changes.ts";
-import type { HooksConfig } from "../../../src/main/config.ts";
-import { Hooks } from "../../../src/main/hooks.ts";
+import type { PrimaryChange } from "../../../src/decision/failover/primary-changes.ts";
+import type { HooksConfig } from "../../../src/main/config/config.ts";
+import { Hooks } from "../../../src/main/failover/hooks.ts";
 import { TEST_MS_MAX, WAIT_MS_MAX } from "../../support/limits.ts";
-import { realClock } from "../../support/postgres-clock.ts";
+import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { until, untilTrue } from "../../support/until.ts";
 
 let directory: string;

@@ -2,7 +2,7 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { beginIncarnation } from "../../../src/main/incarnation.ts";
+import { beginIncarnation } from "../../../src/main/members/incarnation.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "life-"));
 afterAll(() => rmSync(directory, { recursive: true }));

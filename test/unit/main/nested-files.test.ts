@@ -2,9 +2,9 @@
 
 import { describe, expect, test } from "bun:test";
 import { DEPTH_MAX } from "../../../src/base/nesting.ts";
-import { parseSpecFile } from "../../../src/cli/read-spec.ts";
-import { parseToml } from "../../../src/main/config.ts";
-import { parseEnvelope } from "../../../src/supervisor/parse-request.ts";
+import { parseSpecFile } from "../../../src/cli/spec/read-spec.ts";
+import { parseToml } from "../../../src/main/config/config.ts";
+import { parseEnvelope } from "../../../src/supervisor/socket/parse-request.ts";
 
 const TOO_DEEP = "is nested deeper than 64 levels";
 const lines = (count: number, line: (index: number) => string): string =>

@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 import { openSync } from "node:fs";
 import { resolve } from "node:path";
-import { textLine } from "../../../src/main/text-line.ts";
+import { textLine } from "../../../src/main/process/text-line.ts";
 
 test("a log that cannot be written stops nothing", async () => {
-  const log = resolve(import.meta.dir, "../../../src/main/process-log.ts");
+  const log = resolve(import.meta.dir, "../../../src/main/process/process-log.ts");
   const script = `
     const { processLog } = await import(${JSON.stringify(log)});
     const log = processLog("info", "json", {});
@@ -21,7 +21,7 @@ test("a log that cannot be written stops nothing", async () => {
 });
 
 test("the journal is told the level of each line, and nobody else", async () => {
-  const log = resolve(import.meta.dir, "../../../src/main/process-log.ts");
+  const log = resolve(import.meta.dir, "../../../src/main/process/process-log.ts");
   const script = `
     const { fstatSync } = await import("node:fs");
     const { dev, ino } = fstatSync(1);
@@ -40,7 +40,7 @@ test("the journal is told the level of each line, and nobody else", async () => 
 });
 
 test("a line does not repeat a whole value", async () => {
-  const log = resolve(import.meta.dir, "../../../src/main/process-log.ts");
+  const log = resolve(import.meta.dir, "../../../src/main/process/process-log.ts");
   const script = `
     const { processLog } = await import(${JSON.stringify(log)});
     processLog("info", "json", {}).warn("refused", { why: "x".repeat(100_000), left: 3 });

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { join } from "node:path";
 
 const SCRIPT = `
-import { readerGone } from ${JSON.stringify(join(import.meta.dir, "../../../src/main/reader-gone.ts"))};
+import { readerGone } from ${JSON.stringify(join(import.meta.dir, "../../../src/main/process/reader-gone.ts"))};
 const gone = readerGone();
 gone.addEventListener("abort", () => {
   process.stderr.write("gone");

@@ -16,13 +16,13 @@ import { join } from "node:path";
 import type { Epoch, LogIndex, Term } from "../../../src/base/ids.ts";
 import type { Change } from "../../../src/cluster/command.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
-import { readMemberTls } from "../../../src/main/member-files.ts";
-import { forceNewGroup, inspect, plan, restore } from "../../../src/main/recover-command.ts";
+import { readMemberTls } from "../../../src/main/members/member-files.ts";
+import { forceNewGroup, inspect, plan, restore } from "../../../src/main/members/recover-command.ts";
 import { createAuthority } from "../../../src/peer/certificates.ts";
 import { formStore, loadIdentity } from "../../../src/store/identity.ts";
 import { storePaths } from "../../../src/store/marker.ts";
-import { tryLock } from "../../../src/supervisor/libc.ts";
-import { NO_PROMISES } from "../../../src/supervisor/promises.ts";
+import { NO_PROMISES } from "../../../src/supervisor/failover/fencing-state.ts";
+import { tryLock } from "../../../src/supervisor/process/libc.ts";
 import { statePaths } from "../../../src/supervisor/state-directory.ts";
 import {
   CLUSTER,

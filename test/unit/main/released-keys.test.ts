@@ -1,8 +1,8 @@
 /** A `guacamole.toml` that was written for any release is still read. */
 import { expect, test } from "bun:test";
-import { KEYS } from "../../../src/main/config-keys.ts";
-import { releasedText } from "../../support/released-source.ts";
-import { RELEASES, type Release, whyNoHistory } from "../../support/releases.ts";
+import { KEYS } from "../../../src/main/config/config-keys.ts";
+import { releasedText } from "../../support/releases/released-source.ts";
+import { RELEASES, type Release, whyNoHistory } from "../../support/releases/releases.ts";
 
 /** Read as text, because not every release exports its list. */
 function keysOf(release: Release): Readonly<Record<string, string>> {

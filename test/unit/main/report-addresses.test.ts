@@ -7,7 +7,7 @@ import type { Consensus } from "../../../src/cluster/consensus.ts";
 import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import type { MemberAddresses } from "../../../src/cluster/member.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
-import { REPORT_METHOD, reportAddresses, reportFor } from "../../../src/main/report-addresses.ts";
+import { REPORT_METHOD, reportAddresses, reportFor } from "../../../src/main/members/report-addresses.ts";
 import { clusterState, id, member } from "../../support/situation.ts";
 
 const MOVED: MemberAddresses = {

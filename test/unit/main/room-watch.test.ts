@@ -3,12 +3,12 @@ import { linkSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } 
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import type { RaftStatus } from "../../../src/cluster/consensus.ts";
-import type { LowDisk } from "../../../src/cluster/disk-room.ts";
-import type { MemberPaths } from "../../../src/main/disk-places.ts";
-import { RoomWatch } from "../../../src/main/room-watch.ts";
+import type { LowDisk } from "../../../src/cluster/status/disk-room.ts";
+import type { MemberPaths } from "../../../src/main/status/disk-places.ts";
+import { RoomWatch } from "../../../src/main/status/room-watch.ts";
 import { statePaths } from "../../../src/supervisor/state-directory.ts";
-import { realClock } from "../../support/postgres-clock.ts";
-import { mountRefusal, TinyDisk } from "../../support/small-disk.ts";
+import { mountRefusal, TinyDisk } from "../../support/hosts/small-disk.ts";
+import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { untilTrue } from "../../support/until.ts";
 
 const MB = 2 ** 20;

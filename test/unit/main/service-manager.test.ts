@@ -3,9 +3,9 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Clock } from "../../../src/base/clock.ts";
-import { ServiceManager } from "../../../src/main/service-manager.ts";
-import { STAND_IN_VARIABLE } from "../../../src/supervisor/member-guard.ts";
-import { receiveUnix, type SyslogReceiver } from "../../support/syslog-receivers.ts";
+import { ServiceManager } from "../../../src/main/process/service-manager.ts";
+import { STAND_IN_VARIABLE } from "../../../src/supervisor/process/member-guard.ts";
+import { receiveUnix, type SyslogReceiver } from "../../support/history/syslog-receivers.ts";
 import { untilTrue } from "../../support/until.ts";
 import { createFake } from "../api/fixture.ts";
 

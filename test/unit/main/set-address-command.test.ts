@@ -4,7 +4,7 @@ import type { LogIndex, MemberId } from "../../../src/base/ids.ts";
 import type { Change } from "../../../src/cluster/command.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { peersOf } from "../../../src/consensus/peer-list.ts";
-import { setAddresses } from "../../../src/main/set-address-command.ts";
+import { setAddresses } from "../../../src/main/members/set-address-command.ts";
 import { createAuthority } from "../../../src/peer/certificates.ts";
 import { formStore, loadIdentity } from "../../../src/store/identity.ts";
 import { storePaths } from "../../../src/store/marker.ts";

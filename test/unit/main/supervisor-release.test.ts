@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import { err, ok, type Result } from "../../../src/base/result.ts";
-import { SupervisorRelease } from "../../../src/main/supervisor-release.ts";
-import { NO_PROMISES } from "../../../src/supervisor/promises.ts";
-import type { SupervisorReport } from "../../../src/supervisor/protocol.ts";
-import { realClock } from "../../support/postgres-clock.ts";
+import { SupervisorRelease } from "../../../src/main/members/supervisor-release.ts";
+import { NO_PROMISES } from "../../../src/supervisor/failover/fencing-state.ts";
+import type { SupervisorReport } from "../../../src/supervisor/socket/protocol.ts";
+import { realClock } from "../../support/postgres/postgres-clock.ts";
 
 const LOOK: SupervisorReport = {
   postgresVersion: "18.0",

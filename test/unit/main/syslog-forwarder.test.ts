@@ -4,14 +4,13 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createApi } from "../../../src/api/create-api.ts";
-import type { AuditRecordDocument } from "../../../src/api/event-documents.ts";
+import type { AuditRecordDocument } from "../../../src/api/history/event-documents.ts";
+import { createApi } from "../../../src/api/server/create-api.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
-import { SyslogForwarder } from "../../../src/main/syslog-forwarder.ts";
-import { openSyslog } from "../../../src/main/syslog-link.ts";
-import { parseSyslogTarget, type SyslogConfig } from "../../../src/main/syslog-target.ts";
-import { realClock } from "../../support/postgres-clock.ts";
+import { SyslogForwarder } from "../../../src/main/history/syslog-forwarder.ts";
+import { openSyslog } from "../../../src/main/history/syslog-link.ts";
+import { parseSyslogTarget, type SyslogConfig } from "../../../src/main/history/syslog-target.ts";
 import {
   parseLocalSyslog,
   parseSyslog,
@@ -19,7 +18,8 @@ import {
   receiveUdp,
   receiveUnix,
   type SyslogReceiver,
-} from "../../support/syslog-receivers.ts";
+} from "../../support/history/syslog-receivers.ts";
+import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { until } from "../../support/until.ts";
 import { selfSigned } from "../api/certificates.ts";
 import { ADMIN, createFake, type Fake, M1, M2, OPERATOR, stateOf } from "../api/fixture.ts";

@@ -6,9 +6,9 @@ import {
   framed,
   type SyslogMessage,
   withinLength,
-} from "../../../src/main/syslog-message.ts";
-import { parseSyslogTarget, syslogTargetName } from "../../../src/main/syslog-target.ts";
-import { parseLocalSyslog, parseSyslog } from "../../support/syslog-receivers.ts";
+} from "../../../src/main/history/syslog-message.ts";
+import { parseSyslogTarget, syslogTargetName } from "../../../src/main/history/syslog-target.ts";
+import { parseLocalSyslog, parseSyslog } from "../../support/history/syslog-receivers.ts";
 
 const MESSAGE: SyslogMessage = {
   facility: 10,

@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
-import { beginIncarnation } from "../../../src/main/incarnation.ts";
-import { noteUpgrade } from "../../../src/main/upgraded-at.ts";
+import { beginIncarnation } from "../../../src/main/members/incarnation.ts";
+import { noteUpgrade } from "../../../src/main/members/upgraded-at.ts";
 
 let directory: string;
 beforeEach(() => {

@@ -3,7 +3,7 @@ import { X509Certificate } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { commonNameOf, memberIdOf } from "../../../src/cluster/common-name.ts";
+import { commonNameOf, memberIdOf } from "../../../src/cluster/identity/common-name.ts";
 import {
   certificatesIn,
   createAuthority,

@@ -1,5 +1,5 @@
 import type { ClusterId, MemberId } from "../../../src/base/ids.ts";
-import type { CertificateAuthority } from "../../../src/cluster/authority-change.ts";
+import type { CertificateAuthority } from "../../../src/cluster/identity/authority-change.ts";
 import { createKeyAndRequest, signMember } from "../../../src/peer/certificates.ts";
 import type { PeerIdentity } from "../../../src/peer/transport.ts";
 

@@ -1,4 +1,4 @@
-/** Lists of revoked certificates as PostgreSQL is given them. That it reads them so is shown in `test/e2e/role-certificates.test.ts`. */
+/** Lists of revoked certificates as PostgreSQL is given them. That it reads them so is shown in `test/e2e/roles/role-certificates.test.ts`. */
 import "reflect-metadata";
 import { expect, test } from "bun:test";
 import { X509Crl } from "@peculiar/x509";

@@ -1,11 +1,11 @@
 /** Certificates of roles: for their role and as a client, and for nothing else that the cluster's authority vouches for. */
-import type { CertificateAuthority } from "../../../src/cluster/authority-change.ts";
+import type { CertificateAuthority } from "../../../src/cluster/identity/authority-change.ts";
 import "reflect-metadata";
 import { beforeAll, describe, expect, test } from "bun:test";
 import { createPublicKey, X509Certificate } from "node:crypto";
 import { Pkcs10CertificateRequestGenerator } from "@peculiar/x509";
 import type { ClusterId, MemberId } from "../../../src/base/ids.ts";
-import { commonNameOf } from "../../../src/cluster/common-name.ts";
+import { commonNameOf } from "../../../src/cluster/identity/common-name.ts";
 import {
   createAuthority,
   createKeyAndRequest,

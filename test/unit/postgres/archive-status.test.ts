@@ -4,9 +4,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
-import { readArchiveMarks, setArchiveMark, unarchivedAmong } from "../../../src/postgres/archive-status.ts";
-import { compareWalFiles } from "../../../src/postgres/compare-wal.ts";
-import { fetchFromArchive } from "../../../src/postgres/fetch-from-archive.ts";
+import {
+  readArchiveMarks,
+  setArchiveMark,
+  unarchivedAmong,
+} from "../../../src/postgres/backup/archive-status.ts";
+import { fetchFromArchive } from "../../../src/postgres/backup/fetch-from-archive.ts";
+import { compareWalFiles } from "../../../src/postgres/wal/compare-wal.ts";
 
 const SEGMENT = 2 ** 20;
 const name = (timeline: number, segment: number) =>

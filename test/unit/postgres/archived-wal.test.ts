@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { segmentsBetween, whyNotSegment } from "../../../src/postgres/archived-wal.ts";
+import { segmentsBetween, whyNotSegment } from "../../../src/postgres/backup/archived-wal.ts";
 import { lsn, SYSTEM, timeline } from "../../support/situation.ts";
 
 const FORM = { segmentBytes: 4 * 8192, pageBytes: 8192 };

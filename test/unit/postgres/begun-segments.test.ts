@@ -4,9 +4,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import { formatLsn, type Lsn } from "../../../src/base/lsn.ts";
-import { historyFileName } from "../../../src/cluster/archive.ts";
-import { completeBegunSegments } from "../../../src/postgres/begun-segments.ts";
-import { segmentName } from "../../../src/postgres/wal-segments.ts";
+import { historyFileName } from "../../../src/cluster/backup/archive.ts";
+import { completeBegunSegments } from "../../../src/postgres/backup/begun-segments.ts";
+import { segmentName } from "../../../src/postgres/wal/wal-segments.ts";
 
 const FORM = { segmentBytes: 2 ** 21, pageBytes: 8_192 };
 /** The third segment, so that no position is its own offset. */

@@ -2,7 +2,7 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { cutLinks } from "../../../src/postgres/cut-links.ts";
+import { cutLinks } from "../../../src/postgres/backup/cut-links.ts";
 
 const root = mkdtempSync(join(tmpdir(), "guacamole-links-"));
 afterAll(() => rmSync(root, { recursive: true }));

@@ -3,7 +3,7 @@ import { chmodSync, mkdirSync, mkdtempSync, rmSync, utimesSync, writeFileSync } 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { ClusterId } from "../../../src/base/ids.ts";
-import { NEWEST_TESTED_MAJOR } from "../../../src/cluster/tested-majors.ts";
+import { NEWEST_TESTED_MAJOR } from "../../../src/cluster/members/tested-majors.ts";
 import { inspectDataDirectory, markDataDirectory } from "../../../src/postgres/data-directory.ts";
 import { inspectInstallation, installationOf } from "../../../src/postgres/versions.ts";
 

@@ -2,8 +2,8 @@ import { expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { logWithoutKeys } from "../../../src/postgres/log-without-keys.ts";
-import { runArchiveCommand } from "../../../src/postgres/run-archive-command.ts";
+import { logWithoutKeys } from "../../../src/postgres/backup/log-without-keys.ts";
+import { runArchiveCommand } from "../../../src/postgres/backup/run-archive-command.ts";
 
 test("what a failed archive_command says is in PostgreSQL's log only", async () => {
   const dataDirectory = mkdtempSync(join(tmpdir(), "archive-"));

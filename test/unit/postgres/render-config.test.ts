@@ -1,8 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import type { ClusterId, MemberId } from "../../../src/base/ids.ts";
 import type { ManagedSettings } from "../../../src/cluster/managed-settings.ts";
-import { isGuarded, ownerOf } from "../../../src/cluster/parameter-rules.ts";
-import { parametersOf } from "../../../src/cluster/parameters.ts";
+import { isGuarded, ownerOf } from "../../../src/cluster/parameters/parameter-rules.ts";
+import { parametersOf } from "../../../src/cluster/parameters/parameters.ts";
+import { renderHba, renderIdent } from "../../../src/postgres/hba/render-hba.ts";
 import {
   type ConfigPlaces,
   hashSettings,
@@ -10,8 +11,7 @@ import {
   renderCommandLine,
   renderPostgresqlConf,
   settledSettings,
-} from "../../../src/postgres/render-config.ts";
-import { renderHba, renderIdent } from "../../../src/postgres/render-hba.ts";
+} from "../../../src/postgres/parameters/render-config.ts";
 
 const SETTINGS: ManagedSettings = {
   memberName: "m1",

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { withPath } from "../../../src/postgres/shell-path.ts";
+import { withPath } from "../../../src/postgres/backup/shell-path.ts";
 
 const PATHS = ["/var/lib/data.restored", `/a b/it's "$(x)" \\ \`y\` ü`];
 

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { waitsFromItsStart } from "../../../src/postgres/synchronous-from-start.ts";
+import { waitsFromItsStart } from "../../../src/postgres/failover/synchronous-from-start.ts";
 
 test.each([
   ["15.12", false],

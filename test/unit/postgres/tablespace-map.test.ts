@@ -2,8 +2,8 @@ import { expect, test } from "bun:test";
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { linkMapped, locationsOf } from "../../../src/postgres/backup-tablespaces.ts";
-import { failureIn } from "../../../src/postgres/recovery-log.ts";
+import { linkMapped, locationsOf } from "../../../src/postgres/backup/backup-tablespaces.ts";
+import { failureIn } from "../../../src/postgres/backup/recovery-log.ts";
 
 test("a backup that was unpacked from tar gets its links before it is recovered", () => {
   const backup = mkdtempSync(join(tmpdir(), "guacamole-map-"));

@@ -4,18 +4,22 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
-import { historyFileName } from "../../../src/cluster/archive.ts";
+import { historyFileName } from "../../../src/cluster/backup/archive.ts";
 import { quoteConninfoValue } from "../../../src/cluster/conninfo-value.ts";
-import { AutoConfWatch, cleanAutoConf, withoutOwnedSettings } from "../../../src/postgres/auto-conf.ts";
-import { parseCopyProgress } from "../../../src/postgres/clone.ts";
 import { parseControlData } from "../../../src/postgres/control-data.ts";
-import { parseForkName, parseTransaction } from "../../../src/postgres/forks.ts";
-import { failedBeforeTouching } from "../../../src/postgres/rewind.ts";
-import { doubtfulLimits, neededLimits } from "../../../src/postgres/standby-limits.ts";
-import { parseTimelineHistory } from "../../../src/postgres/timeline-history.ts";
-import { fitsHugePages, fitsMemory, saidOf } from "../../../src/postgres/try-config.ts";
+import { parseForkName, parseTransaction } from "../../../src/postgres/failover/forks.ts";
+import {
+  AutoConfWatch,
+  cleanAutoConf,
+  withoutOwnedSettings,
+} from "../../../src/postgres/parameters/auto-conf.ts";
+import { doubtfulLimits, neededLimits } from "../../../src/postgres/parameters/standby-limits.ts";
+import { fitsHugePages, fitsMemory, saidOf } from "../../../src/postgres/parameters/try-config.ts";
+import { parseCopyProgress } from "../../../src/postgres/replication/clone.ts";
+import { failedBeforeTouching } from "../../../src/postgres/replication/rewind.ts";
 import { parseServerVersion } from "../../../src/postgres/versions.ts";
-import { parseWalSegment, segmentsFrom } from "../../../src/postgres/wal-segments.ts";
+import { parseTimelineHistory } from "../../../src/postgres/wal/timeline-history.ts";
+import { parseWalSegment, segmentsFrom } from "../../../src/postgres/wal/wal-segments.ts";
 
 const SEGMENT_BYTES = 16 * 1024 * 1024;
 

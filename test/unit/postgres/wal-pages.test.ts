@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { newestWalPage, walPagesAt } from "../../../src/postgres/wal-pages.ts";
+import { newestWalPage, walPagesAt } from "../../../src/postgres/wal/wal-pages.ts";
 import { lsn } from "../../support/situation.ts";
 
 const FORM = { segmentBytes: 4 * 8192, pageBytes: 8192 };

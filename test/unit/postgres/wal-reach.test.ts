@@ -5,8 +5,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
-import { forgetCommonWal, keepCommonWal, putCommonWalBack } from "../../../src/postgres/common-wal.ts";
-import { backupStart, completeWalUntil, oldestWal } from "../../../src/postgres/wal-held.ts";
+import {
+  forgetCommonWal,
+  keepCommonWal,
+  putCommonWalBack,
+} from "../../../src/postgres/replication/common-wal.ts";
+import { backupStart, completeWalUntil, oldestWal } from "../../../src/postgres/wal/wal-held.ts";
 
 const FORM = { segmentBytes: 4 * 8192, pageBytes: 8192 };
 const lsn = (segment: number, offset = 0) => (segment * FORM.segmentBytes + offset) as Lsn;

@@ -1,6 +1,16 @@
 import { describe, expect, test } from "bun:test";
-import { Bench, type BenchOptions, id, M1, M2, M3, M4, M5, TIMING } from "../../support/raft-bench.ts";
-import { RaftGroup } from "../../support/raft-group.ts";
+import {
+  Bench,
+  type BenchOptions,
+  id,
+  M1,
+  M2,
+  M3,
+  M4,
+  M5,
+  TIMING,
+} from "../../support/consensus/raft-bench.ts";
+import { RaftGroup } from "../../support/consensus/raft-group.ts";
 
 const { electionTicksMin, electionTicksMax, heartbeatTicks } = TIMING;
 const VOTE = { type: "vote", last: id(9, 9), isTransfer: false } as const;

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { LogIndex, MemberId, Term } from "../../../src/base/ids.ts";
-import { Bench, logOf, M1, M2, M3, M4, M5 } from "../../support/raft-bench.ts";
-import { RaftGroup, SEVEN } from "../../support/raft-group.ts";
+import { Bench, logOf, M1, M2, M3, M4, M5 } from "../../support/consensus/raft-bench.ts";
+import { RaftGroup, SEVEN } from "../../support/consensus/raft-group.ts";
 
 describe("the copies that a leader counts", () => {
   test("do not include its own before its disk has answered", () => {

@@ -4,8 +4,8 @@ import type { LogIndex, MemberId } from "../../../src/base/ids.ts";
 import { type ConfigTarget, planConfig } from "../../../src/raft/engine/config-change.ts";
 import type { ClusterConfig } from "../../../src/raft/engine/message.ts";
 import { hasQuorum } from "../../../src/raft/engine/quorum.ts";
-import { Bench, config, M1, M2, M3, M4, M5, TIMING } from "../../support/raft-bench.ts";
-import { RaftGroup, SEVEN } from "../../support/raft-group.ts";
+import { Bench, config, M1, M2, M3, M4, M5, TIMING } from "../../support/consensus/raft-bench.ts";
+import { RaftGroup, SEVEN } from "../../support/consensus/raft-group.ts";
 
 /** Leads, and its followers hold all it has. */
 function leaderOf(voters: readonly MemberId[], learners: readonly MemberId[] = []): Bench {

@@ -11,7 +11,7 @@ import {
   becomePreCandidate,
 } from "../../../src/raft/engine/roles.ts";
 import { type Body, EngineState, type Role } from "../../../src/raft/engine/state.ts";
-import { MemoryLogStore } from "../../support/memory-log-store.ts";
+import { MemoryLogStore } from "../../support/consensus/memory-log-store.ts";
 import {
   Bench,
   config,
@@ -26,8 +26,8 @@ import {
   M5,
   TIMING,
   termsOf,
-} from "../../support/raft-bench.ts";
-import { RaftGroup } from "../../support/raft-group.ts";
+} from "../../support/consensus/raft-bench.ts";
+import { RaftGroup } from "../../support/consensus/raft-group.ts";
 import { SeededRandom } from "../../support/seeded-random.ts";
 
 const { electionTicksMin, electionTicksMax } = TIMING;

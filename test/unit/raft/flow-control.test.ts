@@ -1,6 +1,17 @@
 import { describe, expect, test } from "bun:test";
 import type { LogIndex, MemberId } from "../../../src/base/ids.ts";
-import { Bench, entry, id, M1, M2, M3, M4, M5, type MessageOf, termsOf } from "../../support/raft-bench.ts";
+import {
+  Bench,
+  entry,
+  id,
+  M1,
+  M2,
+  M3,
+  M4,
+  M5,
+  type MessageOf,
+  termsOf,
+} from "../../support/consensus/raft-bench.ts";
 
 function appendsTo(bench: Bench, to: MemberId): readonly MessageOf<"append">[] {
   return bench.takeOf("append").filter((message) => message.to === to);

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { LogIndex } from "../../../src/base/ids.ts";
-import { Bench, config, M1, M2, M3, M4, TIMING } from "../../support/raft-bench.ts";
-import { RaftGroup } from "../../support/raft-group.ts";
+import { Bench, config, M1, M2, M3, M4, TIMING } from "../../support/consensus/raft-bench.ts";
+import { RaftGroup } from "../../support/consensus/raft-group.ts";
 
 const { electionTicksMin, electionTicksMax } = TIMING;
 const PATIENT = { integer: (_min: number, max: number) => max };

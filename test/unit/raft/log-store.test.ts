@@ -5,7 +5,7 @@ import type { LogIndex, Term } from "../../../src/base/ids.ts";
 import type { Entry } from "../../../src/raft/engine/message.ts";
 import type { LogStore, StagedSnapshot } from "../../../src/raft/ports.ts";
 import type { SqliteLogStore } from "../../../src/store/sqlite-log-store.ts";
-import { MemoryLogStore } from "../../support/memory-log-store.ts";
+import { MemoryLogStore } from "../../support/consensus/memory-log-store.ts";
 import {
   commandEntry,
   configEntry,

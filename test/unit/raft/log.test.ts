@@ -2,8 +2,8 @@ import { describe, expect, test } from "bun:test";
 import type { LogIndex, Term } from "../../../src/base/ids.ts";
 import { RaftLog } from "../../../src/raft/engine/log.ts";
 import type { Entry } from "../../../src/raft/engine/message.ts";
-import { MemoryLogStore } from "../../support/memory-log-store.ts";
-import { entry, id, logOf, termsOf } from "../../support/raft-bench.ts";
+import { MemoryLogStore } from "../../support/consensus/memory-log-store.ts";
+import { entry, id, logOf, termsOf } from "../../support/consensus/raft-bench.ts";
 
 const MUCH = 1_000_000;
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { LogIndex } from "../../../src/base/ids.ts";
 import { decodeConfig, encodeConfig } from "../../../src/raft/engine/membership.ts";
-import { Bench, config, configEntry, entry, id, M1, M2, M3, M4 } from "../../support/raft-bench.ts";
+import { Bench, config, configEntry, entry, id, M1, M2, M3, M4 } from "../../support/consensus/raft-bench.ts";
 
 describe("configurations of the log", () => {
   test("go back if the latest one is truncated", () => {

@@ -4,8 +4,8 @@ import type { EngineLimits } from "../../../src/raft/engine/limits.ts";
 import type { Entry, Message } from "../../../src/raft/engine/message.ts";
 import { bootstrapEntries, type NodeStatus, RaftNode } from "../../../src/raft/node.ts";
 import type { Applied, LogStore } from "../../../src/raft/ports.ts";
-import { MemoryLogStore } from "../../support/memory-log-store.ts";
-import { config, entry, id, logOf, M1, M2, M3, TIMING } from "../../support/raft-bench.ts";
+import { MemoryLogStore } from "../../support/consensus/memory-log-store.ts";
+import { config, entry, id, logOf, M1, M2, M3, TIMING } from "../../support/consensus/raft-bench.ts";
 
 const FROM_M2 = { from: M2, to: M1, term: 2 as Term };
 const BOOT = new TextEncoder().encode("boot");

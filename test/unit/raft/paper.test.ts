@@ -1,7 +1,19 @@
 import { describe, expect, test } from "bun:test";
 import type { LogIndex } from "../../../src/base/ids.ts";
 import type { Entry } from "../../../src/raft/engine/message.ts";
-import { Bench, entry, id, logOf, M1, M2, M3, M4, M5, TIMING, termsOf } from "../../support/raft-bench.ts";
+import {
+  Bench,
+  entry,
+  id,
+  logOf,
+  M1,
+  M2,
+  M3,
+  M4,
+  M5,
+  TIMING,
+  termsOf,
+} from "../../support/consensus/raft-bench.ts";
 
 // One test per sentence of the Raft paper (Ongaro and Ousterhout, extended version). Sections in the names.
 

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { LogIndex } from "../../../src/base/ids.ts";
 import { DEFAULT_LIMITS } from "../../../src/raft/engine/limits.ts";
 import { Progress } from "../../../src/raft/engine/progress.ts";
-import { Bench, entry, id, logOf, M2, M3 } from "../../support/raft-bench.ts";
+import { Bench, entry, id, logOf, M2, M3 } from "../../support/consensus/raft-bench.ts";
 
 const LIMITS = { ...DEFAULT_LIMITS, inflightMessagesMax: 4, inflightBytesMax: 100 };
 

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import type { LogIndex, MemberId } from "../../../src/base/ids.ts";
 import type { ClusterConfig } from "../../../src/raft/engine/message.ts";
 import { hasQuorum, quorumIndex, voteOutcome } from "../../../src/raft/engine/quorum.ts";
-import { config as configOf } from "../../support/raft-bench.ts";
+import { config as configOf } from "../../support/consensus/raft-bench.ts";
 
 const IDS = ["a", "b", "c", "d", "e", "f", "g"] as MemberId[];
 const someIds = fc.subarray(IDS);

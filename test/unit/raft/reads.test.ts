@@ -1,7 +1,17 @@
 import { describe, expect, test } from "bun:test";
 import type { LogIndex } from "../../../src/base/ids.ts";
-import { Bench, type BenchOptions, logOf, M1, M2, M3, M4, M5, TIMING } from "../../support/raft-bench.ts";
-import { RaftGroup } from "../../support/raft-group.ts";
+import {
+  Bench,
+  type BenchOptions,
+  logOf,
+  M1,
+  M2,
+  M3,
+  M4,
+  M5,
+  TIMING,
+} from "../../support/consensus/raft-bench.ts";
+import { RaftGroup } from "../../support/consensus/raft-group.ts";
 
 function leader(options: BenchOptions = {}): Bench {
   const bench = new Bench(options).becomeLeader().acknowledgeAll();

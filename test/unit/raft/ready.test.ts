@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { LogIndex, Term } from "../../../src/base/ids.ts";
 import type { Engine, Ready } from "../../../src/raft/engine/engine.ts";
-import { Bench, id, M1, M2, M3 } from "../../support/raft-bench.ts";
+import { Bench, id, M1, M2, M3 } from "../../support/consensus/raft-bench.ts";
 
 const LATE = "what was handed out is durable before anything else happens";
 

@@ -11,8 +11,8 @@ import {
   type MessageOf,
   TIMING,
   termsOf,
-} from "../../support/raft-bench.ts";
-import { RaftGroup } from "../../support/raft-group.ts";
+} from "../../support/consensus/raft-bench.ts";
+import { RaftGroup } from "../../support/consensus/raft-group.ts";
 
 function appendsTo(bench: Bench, to: MemberId): readonly MessageOf<"append">[] {
   return bench.takeOf("append").filter((message) => message.to === to);

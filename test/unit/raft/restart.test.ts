@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { LogIndex, Term } from "../../../src/base/ids.ts";
-import { MemoryLogStore } from "../../support/memory-log-store.ts";
+import { MemoryLogStore } from "../../support/consensus/memory-log-store.ts";
 import {
   Bench,
   config,
@@ -13,8 +13,8 @@ import {
   M3,
   TIMING,
   termsOf,
-} from "../../support/raft-bench.ts";
-import { RaftGroup } from "../../support/raft-group.ts";
+} from "../../support/consensus/raft-bench.ts";
+import { RaftGroup } from "../../support/consensus/raft-group.ts";
 
 const { electionTicksMin, electionTicksMax } = TIMING;
 

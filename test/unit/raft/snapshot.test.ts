@@ -15,8 +15,8 @@ import {
   M4,
   M5,
   TIMING,
-} from "../../support/raft-bench.ts";
-import { RaftGroup } from "../../support/raft-group.ts";
+} from "../../support/consensus/raft-bench.ts";
+import { RaftGroup } from "../../support/consensus/raft-group.ts";
 
 const { electionTicksMin, electionTicksMax } = TIMING;
 

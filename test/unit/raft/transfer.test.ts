@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { LogIndex, MemberId } from "../../../src/base/ids.ts";
-import { Bench, id, M1, M2, M3, M4, TIMING } from "../../support/raft-bench.ts";
-import { RaftGroup } from "../../support/raft-group.ts";
+import { Bench, id, M1, M2, M3, M4, TIMING } from "../../support/consensus/raft-bench.ts";
+import { RaftGroup } from "../../support/consensus/raft-group.ts";
 
 function leader(): Bench {
   const bench = new Bench({ learners: [M4] }).becomeLeader().acknowledgeAll();

@@ -3,21 +3,21 @@
  * members of the one before work on beside it. Held by the lives of which the logs of release 0.2.0 were made, a level higher.
  */
 import { describe, expect, test } from "bun:test";
-import { eventText } from "../../../src/api/describe-event.ts";
-import { EVENT_SENTENCES } from "../../../src/api/event-sentences.ts";
-import { LINE_SENTENCES, lineText } from "../../../src/api/line-sentences.ts";
-import { REFUSAL_SENTENCES, refusalText } from "../../../src/api/refusal-sentences.ts";
+import { eventText } from "../../../src/api/history/describe-event.ts";
+import { EVENT_SENTENCES } from "../../../src/api/history/event-sentences.ts";
+import { LINE_SENTENCES, lineText } from "../../../src/api/http/line-sentences.ts";
+import { REFUSAL_SENTENCES, refusalText } from "../../../src/api/http/refusal-sentences.ts";
 import { defined } from "../../../src/base/assert.ts";
 import type { LogIndex, Term } from "../../../src/base/ids.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { Change, ClusterEvent, Command, Outcome } from "../../../src/cluster/command.ts";
 import { encodeCommand } from "../../../src/cluster/command-codec.ts";
-import type { OperationLine } from "../../../src/cluster/operation-lines.ts";
+import type { OperationLine } from "../../../src/cluster/history/operation-lines.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { formed, type Life } from "../../support/first-release/life.ts";
 import { livesOfFirstRelease } from "../../support/first-release/lives.ts";
 import { Witness } from "../../support/first-release/recorded-log.ts";
-import { livesOfLevel5, livesOfLevel6, requestsAt } from "../../support/later-lives.ts";
+import { livesOfLevel5, livesOfLevel6, requestsAt } from "../../support/releases/later-lives.ts";
 import { command, inMemory, joinIn, openStore } from "./sample.ts";
 
 const LEVEL = 5;

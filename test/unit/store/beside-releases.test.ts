@@ -19,9 +19,9 @@ import * as store from "../../../src/store/sqlite-log-store.ts";
 import { CLUSTER, type EntryRequest, id, type Life } from "../../support/first-release/life.ts";
 import { livesOfFirstRelease } from "../../support/first-release/lives.ts";
 import { Witness } from "../../support/first-release/recorded-log.ts";
-import { livesOfLevel5, requestsAt } from "../../support/later-lives.ts";
-import { loadRelease, releasedText } from "../../support/released-source.ts";
-import { FIRST_RELEASE, RELEASES, whyNoHistory } from "../../support/releases.ts";
+import { livesOfLevel5, requestsAt } from "../../support/releases/later-lives.ts";
+import { loadRelease, releasedText } from "../../support/releases/released-source.ts";
+import { FIRST_RELEASE, RELEASES, whyNoHistory } from "../../support/releases/releases.ts";
 import { command, inMemory } from "./sample.ts";
 
 const THIS_BUILD = { ...rules, ...codec, ...database, ...identity, ...store };

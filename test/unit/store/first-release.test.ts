@@ -13,8 +13,8 @@ import { decodeEntry, encodeCommand, encodeOpenSession } from "../../../src/clus
 import type { Entry } from "../../../src/raft/engine/message.ts";
 import { type RecordedLog, readRecordedLog, Witness } from "../../support/first-release/recorded-log.ts";
 import { unheldTexts } from "../../support/first-release/unheld-texts.ts";
-import { extractRelease } from "../../support/released-source.ts";
-import { FIRST_RELEASE, whyNoHistory } from "../../support/releases.ts";
+import { extractRelease } from "../../support/releases/released-source.ts";
+import { FIRST_RELEASE, whyNoHistory } from "../../support/releases/releases.ts";
 import { ROOT } from "../../support/source-tree.ts";
 import { inMemory, joinIn, openStore } from "./sample.ts";
 

@@ -6,7 +6,7 @@ import { apply } from "../../../src/cluster/apply.ts";
 import type { Change, Command } from "../../../src/cluster/command.ts";
 import { encodeCommand } from "../../../src/cluster/command-codec.ts";
 import { DEFAULT_TAGS, type Member } from "../../../src/cluster/member.ts";
-import { DEFAULT_SPEC } from "../../../src/cluster/spec.ts";
+import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import type { ClusterConfig, Entry, EntryKind } from "../../../src/raft/engine/message.ts";
 import type { Applied, LogStore, StoreBatch } from "../../../src/raft/ports.ts";
 import { openDatabase } from "../../../src/store/database.ts";

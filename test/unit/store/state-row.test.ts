@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { HbaRule } from "../../../src/cluster/hba-rule.ts";
+import type { HbaRule } from "../../../src/cluster/hba/hba-rule.ts";
 import { openDatabase, type StoreDatabase } from "../../../src/store/database.ts";
 import { STATE_PLACE } from "../../../src/store/encrypted-places.ts";
 import { sealRows } from "../../../src/store/row-checksum.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import type { GuardedGrant } from "../../../src/cluster/break-glass.ts";
+import type { GuardedGrant } from "../../../src/cluster/roles/break-glass.ts";
 import {
   breakGlassRules,
   type Clocks,
@@ -8,7 +8,7 @@ import {
   type KeptGrant,
   keptAfter,
   statusOf,
-} from "../../../src/supervisor/break-glass-grants.ts";
+} from "../../../src/supervisor/roles/break-glass-grants.ts";
 
 const HOUR = 3_600_000;
 /** The wall clock is far from the host's own time, and at first as far as it should be. */

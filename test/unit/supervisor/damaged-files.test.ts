@@ -4,18 +4,18 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Log } from "../../../src/base/log.ts";
 import { markDataDirectory } from "../../../src/postgres/data-directory.ts";
-import { hostTime } from "../../../src/supervisor/host-time.ts";
+import { PromotionMark } from "../../../src/supervisor/failover/promotion-mark.ts";
+import { Watchdog } from "../../../src/supervisor/failover/watchdog.ts";
+import { hostTime } from "../../../src/supervisor/process/host-time.ts";
 import { Programs } from "../../../src/supervisor/programs.ts";
-import { PromotionMark } from "../../../src/supervisor/promotion-mark.ts";
 import {
   createStateDirectory,
   type StatePaths,
   statePaths,
 } from "../../../src/supervisor/state-directory.ts";
 import { Supervisor } from "../../../src/supervisor/supervisor.ts";
-import { Watchdog } from "../../../src/supervisor/watchdog.ts";
-import { realClock } from "../../support/postgres-clock.ts";
-import { CLUSTER_ID } from "../../support/postgres-farm.ts";
+import { realClock } from "../../support/postgres/postgres-clock.ts";
+import { CLUSTER_ID } from "../../support/postgres/postgres-farm.ts";
 
 let root: string;
 let paths: StatePaths;

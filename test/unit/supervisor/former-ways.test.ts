@@ -3,11 +3,11 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { type FormerWays, leftToRoot, openWays } from "../../../src/cluster/former-ways.ts";
+import { type FormerWays, leftToRoot, openWays } from "../../../src/cluster/takeover/former-starts.ts";
 import { planFormerWays } from "../../../src/cluster/takeover/former-ways.ts";
-import { giveToDebian } from "../../../src/main/release-former.ts";
+import { giveToDebian } from "../../../src/main/takeover/release-former.ts";
 import { markDataDirectory } from "../../../src/postgres/data-directory.ts";
-import { quoteSetting } from "../../../src/postgres/render-config.ts";
+import { quoteSetting } from "../../../src/postgres/parameters/render-config.ts";
 import { completeClosing, prepareClosing } from "../../../src/supervisor/former/closing.ts";
 import {
   closeConfiguration,
@@ -18,12 +18,12 @@ import {
 import { managerCommandOf, mayManage } from "../../../src/supervisor/former/manager-command.ts";
 import { readSettings } from "../../../src/supervisor/former/others-files.ts";
 import { formerUnitsIn, type UnitSigns } from "../../../src/supervisor/former/units.ts";
-import { findLockHolder } from "../../../src/supervisor/lock-holder.ts";
+import { findLockHolder } from "../../../src/supervisor/process/lock-holder.ts";
 import { statePaths } from "../../../src/supervisor/state-directory.ts";
-import { NO_FORMER_WAYS } from "../../support/host-facts.ts";
-import { MountNamespace } from "../../support/mount-namespace.ts";
-import { realClock, stderrLog } from "../../support/postgres-clock.ts";
-import { takeoverOf } from "../../support/takeover.ts";
+import { MountNamespace } from "../../support/hosts/mount-namespace.ts";
+import { realClock, stderrLog } from "../../support/postgres/postgres-clock.ts";
+import { NO_FORMER_WAYS } from "../../support/takeover/host-facts.ts";
+import { takeoverOf } from "../../support/takeover/takeover.ts";
 import { stateOf } from "../api/fixture.ts";
 
 const ROOT = mkdtempSync(join(tmpdir(), "guacamole-former-"));

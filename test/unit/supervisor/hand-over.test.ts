@@ -3,11 +3,11 @@ import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Epoch } from "../../../src/base/ids.ts";
-import { HandOver } from "../../../src/supervisor/hand-over.ts";
-import { NO_PROMISES } from "../../../src/supervisor/promises.ts";
-import type { SupervisorReport, SupervisorResponse } from "../../../src/supervisor/protocol.ts";
+import { NO_PROMISES } from "../../../src/supervisor/failover/fencing-state.ts";
+import { HandOver } from "../../../src/supervisor/process/hand-over.ts";
+import type { SupervisorReport, SupervisorResponse } from "../../../src/supervisor/socket/protocol.ts";
 import { StateLock, statePaths } from "../../../src/supervisor/state-directory.ts";
-import { realClock } from "../../support/postgres-clock.ts";
+import { realClock } from "../../support/postgres/postgres-clock.ts";
 
 const root = mkdtempSync(join(tmpdir(), "guacamole-hand-over-"));
 const paths = statePaths(join(root, "data"));

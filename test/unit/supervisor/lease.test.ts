@@ -1,6 +1,5 @@
 import { describe, expect, test } from "bun:test";
 import type { Epoch } from "../../../src/base/ids.ts";
-import { bootOffsetMs, hostTime } from "../../../src/supervisor/host-time.ts";
 import {
   extended,
   isStanding,
@@ -8,7 +7,8 @@ import {
   stopBudgetMs,
   stopsAtMs,
   stopTimes,
-} from "../../../src/supervisor/lease.ts";
+} from "../../../src/supervisor/failover/lease.ts";
+import { bootOffsetMs, hostTime } from "../../../src/supervisor/process/host-time.ts";
 
 const epoch = (value: number): Epoch => value as Epoch;
 const extension = (stampMs: number, changes: { epoch?: number; durationMs?: number } = {}) => ({

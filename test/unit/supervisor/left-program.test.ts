@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Log } from "../../../src/base/log.ts";
 import { workingDirectoryOf } from "../../../src/postgres/own-processes.ts";
-import { endLeftProgram, noteProgram } from "../../../src/supervisor/left-program.ts";
+import { endLeftProgram, noteProgram } from "../../../src/supervisor/process/left-program.ts";
 import { until } from "../../support/until.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "guacamole-left-"));

@@ -2,8 +2,8 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { LocalAccess } from "../../../src/cluster/local-access.ts";
-import { leaveTrace, moveTold, readTrace } from "../../../src/supervisor/local-trace.ts";
+import type { LocalAccess } from "../../../src/cluster/roles/local-access.ts";
+import { leaveTrace, moveTold, readTrace } from "../../../src/supervisor/roles/local-trace.ts";
 
 let root: string;
 let directory: string;

@@ -2,7 +2,7 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir, totalmem } from "node:os";
 import { dirname, join } from "node:path";
-import { machineFacts } from "../../../src/supervisor/machine.ts";
+import { machineFacts } from "../../../src/supervisor/parameters/machine.ts";
 
 const root = mkdtempSync(join(tmpdir(), "guacamole-machine-"));
 afterAll(() => rmSync(root, { recursive: true }));

@@ -2,9 +2,9 @@
 
 import { expect, test } from "bun:test";
 import { defined } from "../../../src/base/assert.ts";
-import { MemberGuard } from "../../../src/supervisor/member-guard.ts";
-import { mainThreadOf, processStartTicks } from "../../../src/supervisor/process-table.ts";
-import { realClock } from "../../support/postgres-clock.ts";
+import { MemberGuard } from "../../../src/supervisor/process/member-guard.ts";
+import { mainThreadOf, processStartTicks } from "../../../src/supervisor/process/process-table.ts";
+import { realClock } from "../../support/postgres/postgres-clock.ts";
 
 const LEASE_MS = 3_000;
 /** Often enough to be able to say who was silent. */

@@ -2,7 +2,7 @@ import { afterAll, expect, test } from "bun:test";
 import { chmodSync, closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { NextRelease } from "../../../src/supervisor/next-release.ts";
+import { NextRelease } from "../../../src/supervisor/process/next-release.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "guacamole-next-release-"));
 afterAll(() => rmSync(directory, { recursive: true }));

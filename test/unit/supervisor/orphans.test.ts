@@ -1,8 +1,8 @@
 import { dlopen, FFIType } from "bun:ffi";
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import type { Log } from "../../../src/base/log.ts";
-import { OrphanUndertaker } from "../../../src/supervisor/orphans.ts";
-import { zombiesOf } from "../../../src/supervisor/process-table.ts";
+import { OrphanUndertaker } from "../../../src/supervisor/process/orphans.ts";
+import { zombiesOf } from "../../../src/supervisor/process/process-table.ts";
 import { untilTrue } from "../../support/until.ts";
 
 /** Makes orphans below this process its children, as those of a container are the first process's. */

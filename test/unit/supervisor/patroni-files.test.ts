@@ -3,7 +3,7 @@ import { afterEach, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { HEALTH_CHECKS } from "../../../src/cluster/health.ts";
+import { HEALTH_CHECKS } from "../../../src/cluster/status/health.ts";
 import { readPatroni, withPatroni } from "../../../src/supervisor/takeover/patroni-files.ts";
 import { M1, stateOf, statusOf } from "../api/fixture.ts";
 

@@ -2,9 +2,9 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { systemClock } from "../../../src/main/system-clock.ts";
-import { recoveryLogOf } from "../../../src/postgres/recover-backup.ts";
-import { RestoreProgress } from "../../../src/supervisor/restore-progress.ts";
+import { systemClock } from "../../../src/main/process/system-clock.ts";
+import { recoveryLogOf } from "../../../src/postgres/backup/recover-backup.ts";
+import { RestoreProgress } from "../../../src/supervisor/backup/restore-progress.ts";
 import type { StatePaths } from "../../../src/supervisor/state-directory.ts";
 
 const stateDirectory = mkdtempSync(join(tmpdir(), "gcm-progress-"));

@@ -3,8 +3,8 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "no
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Log } from "../../../src/base/log.ts";
-import { timeoutSeconds, Watchdog, type WatchdogMode } from "../../../src/supervisor/watchdog.ts";
-import { openWatchdogDevice, type WatchdogDevice } from "../../../src/supervisor/watchdog-device.ts";
+import { timeoutSeconds, Watchdog, type WatchdogMode } from "../../../src/supervisor/failover/watchdog.ts";
+import { openWatchdogDevice, type WatchdogDevice } from "../../../src/supervisor/failover/watchdog-device.ts";
 
 const LEASE_MS = 3_000;
 

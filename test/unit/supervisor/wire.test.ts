@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
-import { LineFraming } from "../../../src/supervisor/line-framing.ts";
-import { parseEnvelope } from "../../../src/supervisor/parse-request.ts";
 import { parsePidFile } from "../../../src/supervisor/postmaster.ts";
-import { supervisorEnvironment } from "../../../src/supervisor/spawn.ts";
+import { supervisorEnvironment } from "../../../src/supervisor/process/spawn.ts";
+import { LineFraming } from "../../../src/supervisor/socket/line-framing.ts";
+import { parseEnvelope } from "../../../src/supervisor/socket/parse-request.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 

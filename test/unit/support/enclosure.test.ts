@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { findEnclosure } from "../../support/enclosure.ts";
+import { findEnclosure } from "../../support/runner/enclosure.ts";
 import { untilTrue } from "../../support/until.ts";
 
 const found = findEnclosure();

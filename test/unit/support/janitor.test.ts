@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 const RUNNER = `
-  import { removeAfterExit } from ${JSON.stringify(join(import.meta.dir, "../../support/janitor.ts"))};
+  import { removeAfterExit } from ${JSON.stringify(join(import.meta.dir, "../../support/runner/janitor.ts"))};
   removeAfterExit(process.argv[1]);
   await Bun.sleep(50);
   Bun.gc(true);

@@ -1,5 +1,10 @@
 import { describe, expect, test } from "bun:test";
-import { checkHistory, checkPerKey, type History, type Operation } from "../../support/linearizability.ts";
+import {
+  checkHistory,
+  checkPerKey,
+  type History,
+  type Operation,
+} from "../../support/consensus/linearizability.ts";
 import {
   EMPTY_REGISTER,
   LIST,
@@ -8,7 +13,7 @@ import {
   REGISTER,
   type RegisterInput,
   type RegisterOutput,
-} from "../../support/linearizability-models.ts";
+} from "../../support/consensus/linearizability-models.ts";
 import { SeededRandom } from "../../support/seeded-random.ts";
 
 type RegisterOperation = Operation<RegisterInput, RegisterOutput>;

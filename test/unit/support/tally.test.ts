@@ -4,12 +4,12 @@ import { afterEach, beforeEach, describe, expect, jest, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { findEnclosure } from "../../support/enclosure.ts";
 import { HANG_MS } from "../../support/limits.ts";
-import { ownClone } from "../../support/open-clone.ts";
-import type { TestRun } from "../../support/parts.ts";
-import { Tally, type TallySettings } from "../../support/tally.ts";
-import { closingLine } from "../../support/test-report.ts";
+import { findEnclosure } from "../../support/runner/enclosure.ts";
+import { ownClone } from "../../support/runner/open-clone.ts";
+import type { TestRun } from "../../support/runner/parts.ts";
+import { Tally, type TallySettings } from "../../support/runner/tally.ts";
+import { closingLine } from "../../support/runner/test-report.ts";
 
 const found = findEnclosure();
 const enclose = "refusal" in found ? null : found.enclose;

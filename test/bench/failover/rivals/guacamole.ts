@@ -2,10 +2,10 @@
 
 import { chownSync, copyFileSync, existsSync, mkdirSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
-import type { ClusterDocument } from "../../../../src/api/cluster-documents.ts";
-import type { OperationDocument } from "../../../../src/api/event-documents.ts";
-import type { ConsumerDocument } from "../../../../src/api/logical-documents.ts";
-import { DEFAULT_FAILOVER } from "../../../../src/cluster/spec.ts";
+import type { OperationDocument } from "../../../../src/api/history/event-documents.ts";
+import type { ConsumerDocument } from "../../../../src/api/replication/logical-documents.ts";
+import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
+import { DEFAULT_FAILOVER } from "../../../../src/cluster/spec/spec.ts";
 import { LocalCluster } from "../../../../src/demo/local-cluster.ts";
 import { AS_USER, BenchHosts, commandOf } from "../bench-hosts.ts";
 import type { Mode, Rival, RivalServer, Tuning } from "../rival.ts";

@@ -1,7 +1,7 @@
 /** Durability, tags, cascades and delays come along, or the operator is asked. */
 import { describe, expect, test } from "bun:test";
 import { err, ok } from "../../../../src/base/result.ts";
-import { DEFAULT_ASYNC, DEFAULT_QUORUM, type Durability } from "../../../../src/cluster/spec.ts";
+import { DEFAULT_ASYNC, DEFAULT_QUORUM, type Durability } from "../../../../src/cluster/spec/spec.ts";
 import { planDurability } from "../../../../src/cluster/takeover/durability.ts";
 import { planFollowing } from "../../../../src/cluster/takeover/following.ts";
 import type { HostFacts, Takeover } from "../../../../src/cluster/takeover/host.ts";
@@ -14,8 +14,8 @@ import {
   type Section,
 } from "../../../../src/cluster/takeover/patroni/read.ts";
 import type { ReplicationFacts, Sender } from "../../../../src/cluster/takeover/replication-facts.ts";
-import { setting } from "../../../support/host-facts.ts";
-import { takeoverOf } from "../../../support/takeover.ts";
+import { setting } from "../../../support/takeover/host-facts.ts";
+import { takeoverOf } from "../../../support/takeover/takeover.ts";
 
 const sender = (host: number, more: Partial<Sender> = {}): Sender => ({
   name: "walreceiver",

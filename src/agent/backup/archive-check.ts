@@ -1,0 +1,277 @@
+/**
+ * Finds out what can be restored: one member fetches the WAL that its backups need, file by file, beside all other work. The others keep
+ * its record, and go on from there if it falls to them. The decisions are in `decision/backup/check-archive.ts`.
+ */
+import type { Clock } from "../../base/clock.ts";
+import { isSameJson } from "../../base/json-hash.ts";
+import type { Log } from "../../base/log.ts";
+import type { Lsn, Position } from "../../base/lsn.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { type ArchiveStatus, historyFileName } from "../../cluster/backup/archive.ts";
+import { type Backup, isBackupOf } from "../../cluster/backup/backup.ts";
+import {
+  type CheckedWal,
+  type CheckStatus,
+  commandMarkOf,
+  type NeededFile,
+  type RestoreVerdict,
+} from "../../cluster/backup/checked-wal.ts";
+import { isOnHistory } from "../../cluster/backup/histories.ts";
+import type { Consensus } from "../../cluster/consensus.ts";
+import type { MemberStatus } from "../../cluster/observation.ts";
+import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
+import { type Lineage, memberName } from "../../cluster/state.ts";
+import {
+  afterCheck,
+  type CheckStep,
+  type CheckView,
+  carriedOver,
+  chooseChecker,
+  decideCheck,
+  firstLacking,
+  type Looks,
+  oldestRestorable,
+  type PlacedBackup,
+  progressOf,
+  timelineOfSegment,
+  withMarks,
+} from "../../decision/backup/check-archive.ts";
+import { parseWalSegment, segmentName } from "../../postgres/wal/wal-segments.ts";
+import type { SupervisorRequest, SupervisorResponse } from "../../supervisor/socket/protocol.ts";
+import { Turning } from "../wakeable-loop.ts";
+
+/** Keeps the record through a restart of all members. */
+export interface CheckedWalStore {
+  /** Null: there is none. */
+  readonly read: () => CheckedWal | null;
+  readonly write: (checked: CheckedWal) => void;
+}
+
+/** What the check needs of its member. */
+export interface ArchiveCheckOptions {
+  readonly consensus: Pick<Consensus, "state" | "observations">;
+  /** Rejects if the supervisor refuses, or does not answer. */
+  readonly ask: (request: SupervisorRequest) => Promise<Extract<SupervisorResponse, { ok: true }>>;
+  /** The size of a WAL file. Null: nothing is archived. */
+  readonly segmentBytes: () => number | null;
+  /** Where backups are made. Null: nowhere on this host. */
+  readonly backupDirectory: string | null;
+  readonly checkedStore: CheckedWalStore;
+  readonly status: () => MemberStatus | null;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+const TURN_MS = 1_000;
+/** After a fetch the archive is left alone for as long as that took, within these limits. */
+const PAUSE_MS_MIN = 100;
+const PAUSE_MS_MAX = 10_000;
+const BACKUPS_MS = 15_000;
+/** Until there is a backup, somebody waits for it. */
+const FIRST_BACKUP_MS = 5_000;
+const UNABLE_MS = 60_000;
+const NO_LOOKS: Looks = { first: null, other: null, failedAtMs: null };
+
+/** Runs on every member with data. No turn waits for the archive or for the storage of backups: both may hang. */
+export class ArchiveCheck {
+  readonly #options: ArchiveCheckOptions;
+  readonly #turning: Turning;
+  #checked: CheckedWal | null;
+  #stored: CheckedWal | null;
+  #looks = NO_LOOKS;
+  /** Oldest first. Null: not known. */
+  #backups: readonly Backup[] | null;
+  /** By the monotonic clock. These two are infinite while a request is open. */
+  #listAtMs = Number.NEGATIVE_INFINITY;
+  #fetchAtMs = Number.NEGATIVE_INFINITY;
+  #ableAtMs = Number.NEGATIVE_INFINITY;
+  #status: CheckStatus | null = null;
+
+  constructor(options: ArchiveCheckOptions) {
+    this.#options = options;
+    this.#turning = new Turning(options.clock, async () => this.turn());
+    this.#checked = options.checkedStore.read();
+    this.#stored = this.#checked;
+    this.#backups = options.backupDirectory === null ? [] : null;
+  }
+
+  /** Null: there is no archive. */
+  get status(): CheckStatus | null {
+    return this.#status;
+  }
+
+  start(): void {
+    this.#turning.start();
+  }
+
+  async stop(): Promise<void> {
+    await this.#turning.stop();
+  }
+
+  /** @returns milliseconds until the next turn. */
+  turn(): number {
+    const { consensus, clock, backupDirectory } = this.#options;
+    const segmentBytes = this.#options.segmentBytes();
+    const own = this.#options.status();
+    if (segmentBytes === null) this.#status = null;
+    // During a promotion the history is not known, and what was said before stands.
+    const history = consensus.state.reign?.lineage ?? null;
+    if (segmentBytes === null || own === null || history === null) return TURN_MS;
+    const nowMs = clock.nowMs();
+    if (backupDirectory !== null && nowMs >= this.#listAtMs) void this.#list(backupDirectory);
+    const others = [...consensus.observations.values()].filter(
+      ({ status }) => status.memberId !== own.memberId,
+    );
+    for (const { status } of others) {
+      const checked = status.archive?.check?.checked ?? null;
+      if (checked !== null && checked.count > (this.#checked?.count ?? 0)) this.#checked = checked;
+    }
+    const ours = (this.#backups ?? []).filter((each) => isBackupOf(consensus.state, each));
+    const backups = ours.flatMap((each) => place(each, history, segmentBytes));
+    const present = others.filter(({ isConnected, isPast }) => isConnected && isPast !== true);
+    const isUnable = nowMs < this.#ableAtMs;
+    const checkerId = chooseChecker([own, ...present.map(({ status }) => status)]);
+    const isChecker = checkerId === own.memberId && !isUnable && backups.length > 0;
+    if (!isChecker) this.#looks = NO_LOOKS;
+    const verdict = isChecker ? this.#check(own, { history, segmentBytes, backups }, nowMs) : null;
+    this.#status = {
+      backupCount: this.#backups?.length ?? null,
+      newestBackupAtMs: backups.at(-1)?.endedAtMs ?? null,
+      ...(ours.at(-1)?.lacksTablespace === true ? { lacksTablespace: true } : {}),
+      isUnable,
+      checked: this.#checked,
+      verdict,
+    };
+    this.#store();
+    return this.#fetchAtMs > nowMs ? Math.min(TURN_MS, this.#fetchAtMs - nowMs) : TURN_MS;
+  }
+
+  /** Null: there is no command, or the record is of others and this process has not had an answer yet. */
+  #check(own: MemberStatus, known: Omit<CheckView, "checked" | "end">, nowMs: number): RestoreVerdict | null {
+    const { state, observations } = this.#options.consensus;
+    const primaryId = state.reign?.primaryId ?? own.memberId;
+    const archive = (primaryId === own.memberId ? own : observations.get(primaryId)?.status)?.archive;
+    const { end, latest } = endOfArchive(archive, known);
+    const commandMark = commandMarkOf(state);
+    const carried = carriedOver(this.#checked, commandMark, known);
+    const view = { ...known, end, checked: withMarks({ ...known, end, checked: carried }, latest) };
+    this.#note(view.checked);
+    const restoreCommand = restoreCommandOf(state.spec);
+    if (restoreCommand === "") return null;
+    const step = decideCheck(view, this.#looks, nowMs);
+    if (step !== null && nowMs >= this.#fetchAtMs)
+      void this.#fetch(step, view, restoreCommand, memberName(state, own.memberId));
+    if (step?.why === "first" && this.#looks === NO_LOOKS) return null;
+    return verdictOf(view);
+  }
+
+  async #fetch({ file, why }: CheckStep, view: CheckView, restoreCommand: string, member: string) {
+    const { ask, clock, log } = this.#options;
+    const wal = nameOf(file, view);
+    const beganAtMs = clock.nowMs();
+    this.#fetchAtMs = Number.POSITIVE_INFINITY;
+    try {
+      const { ancestors } = view.history;
+      const { walProblem } = await ask({ kind: "check-wal", wal, restoreCommand, ancestors });
+      if (walProblem === undefined) throw new Error("the supervisor says nothing of the file");
+      const checked = this.#checked;
+      // The answer is of the command and the history that were asked about.
+      if (checked?.commandMark !== view.checked.commandMark || checked.timeline !== view.checked.timeline)
+        return;
+      const problem = walProblem === null ? null : { member, why: walProblem };
+      if (problem !== null && !isSameJson(file, checked.missing?.file))
+        log.warn("archive.not-returned", { wal, why: walProblem });
+      this.#note(afterCheck({ ...view, checked }, file, problem));
+      const atMs = clock.nowMs();
+      this.#looks = {
+        first: why === "first" && "lsn" in file ? { lsn: file.lsn, atMs } : this.#looks.first,
+        other: why === "other" ? { file, atMs } : this.#looks.other,
+        failedAtMs: problem === null ? this.#looks.failedAtMs : atMs,
+      };
+    } catch (error) {
+      // That says nothing of the archive. A supervisor of 0.3.0 does not know the request.
+      log.info("archive.check-failed", { wal, error: messageOf(error) });
+      this.#ableAtMs = clock.nowMs() + UNABLE_MS;
+    } finally {
+      const tookMs = clock.nowMs() - beganAtMs;
+      this.#fetchAtMs = clock.nowMs() + Math.min(PAUSE_MS_MAX, Math.max(PAUSE_MS_MIN, tookMs));
+      this.#turning.wake();
+    }
+  }
+
+  async #list(directory: string): Promise<void> {
+    const { ask, clock, log } = this.#options;
+    this.#listAtMs = Number.POSITIVE_INFINITY;
+    try {
+      this.#backups = (await ask({ kind: "list-backups", directory })).backups?.backups ?? null;
+    } catch (error) {
+      this.#backups = null;
+      log.info("archive.backups-unknown", { error: messageOf(error) });
+    }
+    this.#listAtMs = clock.nowMs() + (this.#backups?.length ? BACKUPS_MS : FIRST_BACKUP_MS);
+  }
+
+  #note(checked: CheckedWal): void {
+    if (!isSameJson(checked, this.#checked)) this.#checked = { ...checked, count: checked.count + 1 };
+  }
+
+  #store(): void {
+    const checked = this.#checked;
+    if (checked === null || checked === this.#stored) return;
+    this.#stored = checked;
+    try {
+      this.#options.checkedStore.write(checked);
+    } catch (error) {
+      // The other members have it, and at worst files are fetched once more.
+      this.#options.log.warn("archive.check-not-kept", { error: messageOf(error) });
+    }
+  }
+}
+
+type Along = Pick<CheckView, "history" | "segmentBytes">;
+
+/** None if it is of another history, or cannot be recovered to the present. */
+function place(backup: Backup, history: Lineage, segmentBytes: number): readonly PlacedBackup[] {
+  const segment = parseWalSegment(backup.startWal, segmentBytes);
+  if (segment === null || backup.lacksTablespace === true) return [];
+  const start = { timeline: segment.timeline, lsn: segment.startLsn };
+  const { name, endedAtMs, end = start } = backup;
+  return isOnHistory(end, history)
+    ? [{ name, endedAtMs, start, endLsn: Math.max(end.lsn, start.lsn + 1) }]
+    : [];
+}
+
+function nameOf(file: NeededFile, { history, segmentBytes }: Along): string {
+  if ("history" in file) return historyFileName(file.history);
+  return segmentName(timelineOfSegment(history, file.lsn, segmentBytes), file.lsn as Lsn, segmentBytes);
+}
+
+/** By the primary's word. Until a new one has archived a file, it may name one of a history that was left. */
+function endOfArchive(archive: ArchiveStatus | undefined, along: Along) {
+  const at = (wal: string | null | undefined, bytes: number): Position | null => {
+    const segment = parseWalSegment(wal ?? "", along.segmentBytes);
+    if (segment === null || nameOf({ lsn: segment.startLsn }, along) !== wal) return null;
+    return { timeline: segment.timeline, lsn: (segment.startLsn + bytes) as Lsn };
+  };
+  const last = at(archive?.lastWal, along.segmentBytes);
+  // After a failover it may know of a gap that follows the last file.
+  const afterGap = at(archive?.fromWal, 0);
+  const completeAt = archive?.completeAt ?? null;
+  return {
+    end: (afterGap?.lsn ?? 0) > (last?.lsn ?? 0) ? afterGap : last,
+    latest: last === null || completeAt === null ? null : { ...last, atMs: completeAt * 1_000 },
+  };
+}
+
+function verdictOf(view: CheckView): RestoreVerdict {
+  const { commandMark, reached, missing } = view.checked;
+  const oldest = oldestRestorable(view);
+  const restorable =
+    oldest === null || reached === null
+      ? null
+      : { backup: oldest.name, fromMs: oldest.endedAtMs, untilMs: reached.atMs };
+  const told = { commandMark, restorable, ...progressOf(view) };
+  if (missing === null || !isSameJson(missing.file, firstLacking(view))) return { ...told, missing: null };
+  const { file, member, why } = missing;
+  return { ...told, missing: { wal: nameOf(file, view), member, why } };
+}

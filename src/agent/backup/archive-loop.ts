@@ -1,0 +1,319 @@
+/**
+ * Knows how far the archive has all WAL, and tells the supervisor, which keeps it for a promotion. After one it has archived what the
+ * members before it had not. The decisions are `decideArchive`'s.
+ */
+
+import type { Clock } from "../../base/clock.ts";
+import type { TimelineId } from "../../base/ids.ts";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import {
+  type ArchiverReport,
+  type ArchiveStatus,
+  type InheritedFile,
+  laterWal,
+  type NotedArchive,
+  timelineOfWal,
+} from "../../cluster/backup/archive.ts";
+import type { Consensus } from "../../cluster/consensus.ts";
+import type { MemberStatus } from "../../cluster/observation.ts";
+import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
+import {
+  type ArchiveStep,
+  type ArchiveTrial,
+  type ArchiveView,
+  afterStep,
+  decideArchive,
+} from "../../decision/backup/decide-archive.ts";
+import { decideUnarchived } from "../../decision/backup/decide-unarchived.ts";
+import type { SupervisorRequest, SupervisorResponse } from "../../supervisor/socket/protocol.ts";
+import type { SupervisorPort } from "../ports.ts";
+import { Turning } from "../wakeable-loop.ts";
+import { ArchiveCheck, type CheckedWalStore } from "./archive-check.ts";
+import { ForeignTimelineWatch } from "./foreign-timeline-watch.ts";
+
+export interface ArchiveLoopOptions {
+  readonly consensus: Consensus;
+  readonly supervisor: SupervisorPort;
+  /** Null: nothing is archived. */
+  readonly archiver: (deadlineMs: number) => Promise<ArchiverReport | null>;
+  /** Where backups are made. Null: nowhere on this host. */
+  readonly backupDirectory: string | null;
+  readonly checkedStore: CheckedWalStore;
+  readonly status: () => MemberStatus | null;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+const TURN_MS = 1_000;
+const DEADLINE_MS = 2_000;
+/** The archive, or the storage for backups, may be far away. */
+const ASK_DEADLINE_MS = 130_000;
+const SLOW: ReadonlySet<SupervisorRequest["kind"]> = new Set([
+  "ask-archive",
+  "archive-wal",
+  "check-wal",
+  "list-backups",
+]);
+const CONFLICTS_TOLD = 5;
+
+export class ArchiveLoop {
+  readonly #options: ArchiveLoopOptions;
+  readonly #turning: Turning;
+  readonly #foreign: ForeignTimelineWatch;
+  readonly #check: ArchiveCheck;
+  /** Null: nothing is archived. */
+  #segmentBytes: number | null = null;
+  /** Undefined: nothing is known yet. */
+  #lastWal: string | null | undefined;
+  /** As in `ArchiveStatus`. */
+  #fromWal: string | null = null;
+  #completeAt: number | null = null;
+  /** As primary: the first file of the present timeline that the archive was seen to take. It takes them in their order. */
+  #firstTaken: string | null = null;
+  #told: string | null = null;
+  #trials = new Map<string, ArchiveTrial>();
+  #status: ArchiveStatus | null = null;
+  /** Of the timeline that begins with this number everything before it is in the archive. */
+  #settledTimeline: TimelineId | null = null;
+  /** There may be WAL that this member had not archived as a primary. */
+  #hasUnarchived = true;
+  #triedAtMs = new Map<string, number>();
+  /** The archive has another file under the name of one of these: the gap stays. */
+  #hasConflict = false;
+  /** As in `ArchiveStatus`. */
+  #filled: Pick<ArchiveStatus, "fromWal" | "filledBefore"> | null = null;
+  #kind: string | null = null;
+  #complaint: string | null = null;
+
+  constructor(options: ArchiveLoopOptions) {
+    this.#options = options;
+    this.#turning = new Turning(options.clock, () => this.#turn());
+    this.#foreign = new ForeignTimelineWatch({
+      ...options,
+      ask: async (wal, restoreCommand) =>
+        (await this.#ask({ kind: "ask-archive", wal, restoreCommand })).archived ?? "absent",
+      countAsArchived: (wal) => this.#ask({ kind: "mark-wal", wal, as: "archived" }),
+    });
+    this.#check = new ArchiveCheck({
+      ...options,
+      ask: (request) => this.#ask(request),
+      segmentBytes: () => this.#segmentBytes,
+    });
+  }
+
+  /** Null: there is no archive, or nothing is known yet. */
+  get status(): ArchiveStatus | null {
+    const check = this.#check.status;
+    return this.#status === null || check === null ? this.#status : { ...this.#status, check };
+  }
+
+  start(): void {
+    this.#turning.start();
+    this.#check.start();
+  }
+
+  async stop(): Promise<void> {
+    await this.#check.stop();
+    await this.#turning.stop();
+  }
+
+  /** @returns milliseconds until the next look. */
+  async #turn(): Promise<number> {
+    const { status, log } = this.#options;
+    const postgres = status()?.postgres;
+    if (postgres?.kind !== "primary" && postgres?.kind !== "standby") return TURN_MS;
+    // Only a start as another than before leaves some behind.
+    this.#hasUnarchived ||= postgres.kind !== this.#kind;
+    this.#kind = postgres.kind;
+    try {
+      const archiver = await this.#options.archiver(DEADLINE_MS);
+      this.#segmentBytes = archiver?.segmentBytes ?? null;
+      if (archiver === null) await this.#forget();
+      else if (postgres.kind === "primary") await this.#lookAsPrimary(archiver, postgres.timeline);
+      else await this.#lookAsStandby(archiver);
+      this.#complaint = null;
+    } catch (error) {
+      // PostgreSQL or its supervisor does not answer: that is others' to say.
+      const complaint = messageOf(error);
+      if (complaint !== this.#complaint) log.info("archive.look-failed", { error: complaint });
+      this.#complaint = complaint;
+    }
+    return TURN_MS;
+  }
+
+  async #forget(): Promise<void> {
+    this.#status = null;
+    this.#lastWal = undefined;
+    this.#fromWal = null;
+    this.#completeAt = null;
+    this.#firstTaken = null;
+    this.#trials.clear();
+    await this.#tell(null);
+  }
+
+  async #lookAsStandby(archiver: ArchiverReport): Promise<void> {
+    const { consensus } = this.#options;
+    const { reign } = consensus.state;
+    const primary = reign === null ? undefined : consensus.observations.get(reign.primaryId)?.status;
+    const archive = primary?.postgres.kind === "primary" ? primary.archive : undefined;
+    this.#trials.clear();
+    this.#firstTaken = null;
+    const before = this.#fromWal;
+    if (archive !== undefined) {
+      this.#lastWal = archive.lastWal;
+      this.#fromWal = archive.fromWal ?? null;
+    }
+    if (this.#lastWal === undefined) return;
+    const isFilled = before !== null && laterWal(before, this.#fromWal) !== this.#fromWal;
+    await this.#tell({
+      lastWal: this.#lastWal,
+      fromWal: this.#fromWal,
+      ...(isFilled ? { filledBefore: before } : {}),
+    });
+    if (archive !== undefined) await this.#settleUnarchived(archive, archiver);
+    this.#status = { lastWal: this.#lastWal, fromWal: this.#fromWal, ...this.#filled };
+  }
+
+  /** What this member had not archived when it was primary, and the present primary had removed. */
+  async #settleUnarchived(archive: ArchiveStatus, { command }: ArchiverReport): Promise<void> {
+    const { consensus, clock, log } = this.#options;
+    const { lineage = null } = consensus.state.reign ?? {};
+    const { fromWal = null } = archive;
+    if (this.#filled?.filledBefore !== fromWal) this.#filled = null;
+    if (!this.#hasUnarchived || lineage === null) return;
+    const { unarchivedWal } = await this.#ask({ kind: "list-unarchived-wal" });
+    const { files = [], fromWal: knownFrom = null } = unarchivedWal ?? {};
+    this.#hasUnarchived = files.length > 0;
+    const restoreCommand = this.#restoreCommand();
+    const view = { files, lineage, archive, triedAtMs: this.#triedAtMs, nowMs: clock.nowMs() };
+    for (const { wal, what, why } of decideUnarchived(view)) {
+      log.info("archive.unarchived", { wal, what, why });
+      if (what === "archive") {
+        // Nothing may be overwritten, and without this command nobody can ask the archive.
+        if (restoreCommand === null || command === null || command === "") return;
+        this.#triedAtMs.set(wal, view.nowMs);
+        const { archived } = await this.#ask({
+          kind: "archive-wal",
+          wal,
+          archiveCommand: command,
+          restoreCommand,
+        });
+        this.#hasConflict ||= archived === "other";
+        const isLast = !files.some((each) => each.wal > wal && fromWal !== null && each.wal < fromWal);
+        if (isLast && !this.#hasConflict && fromWal !== null && knownFrom !== null)
+          this.#filled = { fromWal: knownFrom, filledBefore: fromWal };
+      }
+      await this.#ask({ kind: "forget-wal", wal });
+    }
+  }
+
+  /** A former primary has filled a gap: the archive has all WAL from an earlier file on. */
+  async #noteFilled(): Promise<void> {
+    const before = this.#fromWal;
+    if (before === null) return;
+    const filled = [...this.#options.consensus.observations.values()].find(
+      ({ status }) => status.archive?.filledBefore === before,
+    );
+    const { fromWal = null } = filled?.status.archive ?? {};
+    if (fromWal === null) return;
+    this.#fromWal = fromWal;
+    await this.#tell({ lastWal: this.#lastWal ?? null, fromWal, filledBefore: before });
+  }
+
+  async #lookAsPrimary(archiver: ArchiverReport, timeline: TimelineId): Promise<void> {
+    this.#lastWal ??= this.#knownByOthers();
+    await this.#tell({ lastWal: this.#lastWal, fromWal: this.#fromWal });
+    const isSettled = this.#settledTimeline === timeline && archiver.failedWal === null;
+    const { inheritedWal } = isSettled ? {} : await this.#ask({ kind: "list-inherited-wal" });
+    const { files = [], fromWal = null } = inheritedWal ?? {};
+    this.#fromWal = laterWal(this.#fromWal, fromWal);
+    this.#settledTimeline = files.length === 0 ? timeline : null;
+    // Until it has all of theirs, the archive has a gap before whatever it took last.
+    const taken = SEGMENT.test(archiver.lastWal ?? "") ? archiver.lastWal : null;
+    if (taken !== null && timelineOfWal(taken) === timeline) this.#firstTaken ??= taken;
+    const isNewer = taken !== null && taken > (this.#lastWal ?? "");
+    if (files.length === 0 && isNewer) {
+      this.#lastWal = archiver.lastWal;
+      this.#fromWal ??= this.#firstTaken ?? taken;
+    }
+    // Also of a file that the others have named to a member that has just started.
+    if (taken !== null && taken === this.#lastWal)
+      this.#completeAt = archiver.lastWrittenAt ?? this.#completeAt;
+    await this.#noteFilled();
+    const conflicts = await this.#settle(files, archiver);
+    const foreignFrom = this.#foreign.look(timeline, archiver, this.#restoreCommand());
+    const { lastTakenAt, waiting } = archiver;
+    this.#status = {
+      lastWal: this.#lastWal,
+      fromWal: this.#fromWal,
+      completeAt: this.#completeAt,
+      lastTakenAt,
+      waiting,
+      ...this.#filled,
+      ...(conflicts.length === 0 ? {} : { conflicts }),
+      ...(foreignFrom === null ? {} : { foreignFrom }),
+    };
+    await this.#settleUnarchived(this.#status, archiver);
+  }
+
+  /** Of a primary whose member has just started. */
+  #knownByOthers(): string | null {
+    const known = [...this.#options.consensus.observations.values()].map(
+      ({ status }) => status.archive?.lastWal ?? "",
+    );
+    return known.sort().at(-1) || null;
+  }
+
+  /** @returns the files of which the archive has others. */
+  async #settle(files: readonly InheritedFile[], archiver: ArchiverReport): Promise<readonly string[]> {
+    const { clock, log } = this.#options;
+    const isListed = new Set(files.map(({ wal }) => wal));
+    for (const wal of this.#trials.keys()) if (!isListed.has(wal)) this.#trials.delete(wal);
+    const restoreCommand = this.#restoreCommand();
+    const canAsk = restoreCommand !== null;
+    const view: ArchiveView = {
+      files,
+      archiver,
+      trials: this.#trials,
+      canAsk,
+      nowMs: clock.nowMs(),
+      lastWal: this.#lastWal ?? null,
+    };
+    for (const step of decideArchive(view)) {
+      const { wal, what, why } = step;
+      log.info("archive.inherited", { wal, what, why });
+      const { archived } = await this.#ask(requestOf(step, restoreCommand));
+      this.#trials.set(wal, afterStep(step, view, archived));
+    }
+    const others = [...this.#trials].filter(([, { asked }]) => asked?.answer === "other");
+    return others.map(([wal]) => wal).slice(0, CONFLICTS_TOLD);
+  }
+
+  #restoreCommand(): string | null {
+    return restoreCommandOf(this.#options.consensus.state.spec) || null;
+  }
+
+  async #tell(archive: NotedArchive | null): Promise<void> {
+    const told = JSON.stringify(archive);
+    if (told === this.#told) return;
+    await this.#ask({ kind: "note-archive", archive });
+    this.#told = told;
+  }
+
+  async #ask(request: SupervisorRequest): Promise<Extract<SupervisorResponse, { ok: true }>> {
+    const isSlow = SLOW.has(request.kind);
+    const deadlineMs = isSlow ? ASK_DEADLINE_MS : DEADLINE_MS;
+    const response = await this.#options.supervisor.request(request, deadlineMs);
+    if (!response.ok) throw new Error(response.message);
+    return response;
+  }
+}
+
+const SEGMENT = /^[0-9A-F]{24}$/;
+
+function requestOf({ what, wal }: ArchiveStep, restoreCommand: string | null): SupervisorRequest {
+  if (what === "ask") return { kind: "ask-archive", wal, restoreCommand: restoreCommand ?? "" };
+  const as = ({ offer: "offered", "put-aside": "kept", "count-as-archived": "archived" } as const)[what];
+  return { kind: "mark-wal", wal, as };
+}

@@ -1,0 +1,100 @@
+/** Records the progress and the end of this host's backups and restores. It sleeps while none runs. */
+import type { Clock } from "../../base/clock.ts";
+import type { MemberId } from "../../base/ids.ts";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type { Consensus } from "../../cluster/consensus.ts";
+import { isHostOperation } from "../../cluster/history/operation-kind.ts";
+import { memberName, type Operation } from "../../cluster/state.ts";
+import { followHostOperation, type HostOperationView } from "../../decision/backup/follow-host-operation.ts";
+import type { SupervisorPort } from "../ports.ts";
+import { Turning } from "../wakeable-loop.ts";
+
+export interface HostOperationsLoopOptions {
+  readonly selfId: MemberId;
+  readonly consensus: Consensus;
+  readonly supervisor: SupervisorPort;
+  /** Null: this host makes no backups. */
+  readonly backupDirectory: string | null;
+  readonly newId: () => string;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+const TURN_MS = 500;
+const IDLE_MS = 3_600_000;
+const DEADLINE_MS = 5_000;
+
+export class HostOperationsLoop {
+  readonly #options: HostOperationsLoopOptions;
+  readonly #turning: Turning;
+  /** By the id of a running operation. */
+  readonly #times = new Map<string, { readonly seenAtMs: number; toldAtMs: number }>();
+  #complaint: string | null = null;
+
+  constructor(options: HostOperationsLoopOptions) {
+    this.#options = options;
+    this.#turning = new Turning(options.clock, () => this.#turn());
+  }
+
+  start(): void {
+    this.#turning.startWith(this.#options.consensus, () => this.#running().at(-1)?.id ?? "");
+  }
+
+  async stop(): Promise<void> {
+    await this.#turning.stop();
+  }
+
+  #running(): readonly Operation[] {
+    const { consensus, selfId } = this.#options;
+    return consensus.state.operations.filter(
+      ({ kind, status, memberId }) => status === "running" && memberId === selfId && isHostOperation(kind),
+    );
+  }
+
+  async #turn(): Promise<number> {
+    const running = this.#running();
+    for (const id of this.#times.keys()) if (!running.some((each) => each.id === id)) this.#times.delete(id);
+    for (const operation of running) {
+      try {
+        await this.#follow(operation);
+      } catch (error) {
+        const complaint = messageOf(error);
+        if (complaint !== this.#complaint)
+          this.#options.log.warn("operation.not-followed", { error: complaint });
+        this.#complaint = complaint;
+      }
+    }
+    return running.length === 0 ? IDLE_MS : TURN_MS;
+  }
+
+  async #follow(operation: Operation): Promise<void> {
+    const { consensus, selfId, clock, newId } = this.#options;
+    const nowMs = clock.nowMs();
+    const times = this.#times.get(operation.id) ?? { seenAtMs: nowMs, toldAtMs: nowMs };
+    this.#times.set(operation.id, times);
+    const change = followHostOperation({
+      ...(await this.#reportsOf(operation)),
+      operation,
+      reign: consensus.state.reign,
+      seenForMs: nowMs - times.seenAtMs,
+      silentForMs: nowMs - times.toldAtMs,
+    });
+    if (change === null) return;
+    times.toldAtMs = nowMs;
+    const by = memberName(consensus.state, selfId);
+    const result = await consensus.propose({ id: newId(), atMs: clock.wallMs(), by, change }, DEADLINE_MS);
+    if (result.kind !== "applied") throw new Error(result.reason);
+  }
+
+  async #reportsOf({ kind }: Operation): Promise<Pick<HostOperationView, "backups" | "restore">> {
+    const { supervisor, backupDirectory: directory } = this.#options;
+    const isBackup = kind === "backup" && directory !== null;
+    const answer = await supervisor.request(
+      isBackup ? { kind: "list-backups", directory } : { kind: "describe-restore" },
+      DEADLINE_MS,
+    );
+    if (!answer.ok) throw new Error(answer.message);
+    return { backups: answer.backups ?? null, restore: answer.restore ?? null };
+  }
+}

@@ -1,0 +1,138 @@
+/** Keeps what logical slots need to outlive the primary, as `planLogicalSlots` says. Nothing waits for it. */
+import type { MemberId } from "../../base/ids.ts";
+import { messageOf } from "../../base/message-of.ts";
+import {
+  decodesOnDemand,
+  type LogicalSlot,
+  type LogicalStatus,
+  type SeenLogicalSlots,
+  wantsLogicalSlots,
+  whyNoCopies,
+} from "../../cluster/replication/logical-slots.ts";
+import {
+  describeLogicalSlots,
+  describeUncopiedSlots,
+  type LogicalSlotsView,
+  planLogicalSlots,
+} from "../../decision/replication/plan-logical-slots.ts";
+import type { LogicalSlotsPort } from "../ports.ts";
+import { Turning } from "../wakeable-loop.ts";
+import type { SlotLoopOptions } from "./slot-loop.ts";
+
+export interface LogicalSlotLoopOptions extends Omit<SlotLoopOptions, "server"> {
+  readonly server: LogicalSlotsPort;
+}
+
+const TURN_MS = 2_000;
+const IDLE_MS = 1_000;
+const DEADLINE_MS = 2_000;
+
+export class LogicalSlotLoop {
+  readonly #options: LogicalSlotLoopOptions;
+  readonly #turning: Turning;
+  #status: LogicalStatus | null = null;
+  /** Without logical replication, what is left of it is dropped once. */
+  #mayHaveSlots = true;
+  #complaint = "";
+
+  constructor(options: LogicalSlotLoopOptions) {
+    this.#options = options;
+    this.#turning = new Turning(options.clock, () => this.#turn());
+  }
+
+  /** Null: there is no logical replication, or nothing is known of its slots yet. */
+  get status(): LogicalStatus | null {
+    return this.#status;
+  }
+
+  start(): void {
+    const { consensus } = this.#options;
+    this.#turning.startWith(consensus, () => {
+      const { reign, generation } = consensus.state;
+      return `${generation} ${reign?.epoch} ${reign?.fence === null} ${reign?.lineage?.timeline}`;
+    });
+  }
+
+  async stop(): Promise<void> {
+    await this.#turning.stop();
+  }
+
+  /** @returns milliseconds until the next look. */
+  async #turn(): Promise<number> {
+    const isWanted = wantsLogicalSlots(this.#options.consensus.state);
+    const primary = this.#primary();
+    // There a consumer can make a slot that nothing copies, and an operator must learn of it before the primary changes.
+    const isWatched = primary === null && decodesOnDemand(this.#options.status()?.postgresMajor ?? 0);
+    if (!isWanted && !isWatched) this.#status = null;
+    if (primary === undefined || !(isWanted || isWatched || this.#mayHaveSlots)) return IDLE_MS;
+    try {
+      const seen = await this.#tend(isWanted, primary);
+      if (!isWanted && isWatched) this.#status = describeUncopiedSlots(seen);
+      this.#mayHaveSlots = isWanted || seen.members.length > 0;
+      this.#complaint = "";
+    } catch (error) {
+      // PostgreSQL ends or hangs, which the member's own look says; or a slot is in use just now.
+      const why = messageOf(error);
+      if (why !== this.#complaint) this.#options.log.info("logical-slots.failed", { why });
+      this.#complaint = why;
+    }
+    return TURN_MS;
+  }
+
+  async #tend(isWanted: boolean, primary: readonly LogicalSlot[] | null): Promise<SeenLogicalSlots> {
+    const { server } = this.#options;
+    const look = async (): Promise<LogicalSlotsView> => {
+      const seen = await server.logicalSlots(DEADLINE_MS);
+      const isAble = isWanted && whyNoCopies(seen.version) === null;
+      return { others: isAble ? this.#others() : [], seen, primary: isAble ? primary : null };
+    };
+    const before = await look();
+    const steps = planLogicalSlots(before);
+    let failure: string | null = null;
+    for (const step of steps) {
+      try {
+        await server.changeSlot(step, DEADLINE_MS);
+      } catch (error) {
+        // Its user has just come back, or all slots are taken.
+        failure = messageOf(error);
+      }
+    }
+    const view = steps.length === 0 ? before : await look();
+    if (!isWanted) return view.seen;
+    this.#status = describeLogicalSlots({ ...view, primary }, failure);
+    if (primary === null && this.#isCopyMissing(this.#status)) await server.markTransactions(DEADLINE_MS);
+    return view.seen;
+  }
+
+  #others(): readonly MemberId[] {
+    const { selfId, consensus } = this.#options;
+    return consensus.state.members
+      .filter(({ id, kind, isLeaving }) => id !== selfId && kind === "data" && isLeaving !== true)
+      .map(({ id }) => id);
+  }
+
+  /** The slots on the primary. Null: it is here. Undefined: there is none, or PostgreSQL does not run here. */
+  #primary(): readonly LogicalSlot[] | null | undefined {
+    const { selfId, consensus, status } = this.#options;
+    const { reign } = consensus.state;
+    const kind = status()?.postgres.kind;
+    if (reign === null || reign.fence !== null) return undefined;
+    if (reign.primaryId === selfId) return kind === "primary" ? null : undefined;
+    if (kind !== "standby") return undefined;
+    const theirs = consensus.observations.get(reign.primaryId)?.status;
+    // What it reported before its promotion was about copies.
+    return theirs?.postgres.kind === "primary" ? (theirs.logical?.slots ?? []) : [];
+  }
+
+  /** A standby lacks a slot that it should have, or has no complete copy yet. */
+  #isCopyMissing({ slots }: LogicalStatus): boolean {
+    const { selfId, consensus } = this.#options;
+    const kept = slots.filter(({ isKept }) => isKept);
+    if (kept.length === 0) return false;
+    return [...consensus.observations].some(([id, { status }]) => {
+      const theirs = status.logical;
+      if (id === selfId || status.postgres.kind !== "standby" || theirs === undefined) return false;
+      return kept.some(({ name }) => !theirs.slots.some((slot) => slot.name === name && slot.isKept));
+    });
+  }
+}

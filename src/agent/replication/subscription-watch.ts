@@ -1,0 +1,112 @@
+/** Watches all subscriptions on the primary, also those that were made with SQL, for the warnings in `status`. */
+import type { Clock } from "../../base/clock.ts";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type { Consensus } from "../../cluster/consensus.ts";
+import { declaredSubscriptions } from "../../cluster/replication/paused-subscriptions.ts";
+import type { SubscriptionSample, SubscriptionTrouble } from "../../cluster/replication/subscriptions.ts";
+import type { DatabaseSpec } from "../../cluster/roles/declared.ts";
+import { maskedText } from "../../cluster/spec/secrets.ts";
+import { errorIn, type Progress, progressAfter } from "../../decision/replication/subscription-progress.ts";
+import { Turning } from "../wakeable-loop.ts";
+
+export interface SubscriptionWatchOptions {
+  readonly consensus: Consensus;
+  /** Each rejects if PostgreSQL cannot be asked. */
+  readonly catalog: {
+    /** @param declared for a thorough look, which asks each database and its publishers. */
+    sampleSubscriptions(
+      declared: Readonly<Record<string, DatabaseSpec>> | null,
+    ): Promise<readonly SubscriptionSample[]>;
+    logTail(): Promise<string>;
+    close(): Promise<void>;
+  };
+  readonly isPrimary: () => boolean;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+const LOOK_MS = 5_000;
+/** While there is no subscription, and between thorough looks. */
+const CALM_MS = 60_000;
+const ERROR_MAX = 300;
+
+export class SubscriptionWatch {
+  readonly #options: SubscriptionWatchOptions;
+  readonly #turning: Turning;
+  #progress = new Map<number, Progress>();
+  #troubles: readonly SubscriptionTrouble[] = [];
+  #lookedAtMs = Number.NEGATIVE_INFINITY;
+  #thoroughAtMs = 0;
+  #complaint: string | null = null;
+
+  constructor(options: SubscriptionWatchOptions) {
+    this.#options = options;
+    this.#turning = new Turning(options.clock, () => this.#turn());
+  }
+
+  get troubles(): readonly SubscriptionTrouble[] {
+    return this.#troubles;
+  }
+
+  /** One of them has lost its connection or fails, if only for a moment: its slot may be gone. */
+  get isAnyUnwell(): boolean {
+    return [...this.#progress.values()].some(({ unwellSinceMs }) => unwellSinceMs !== null);
+  }
+
+  start(): void {
+    this.#turning.start();
+  }
+
+  async stop(): Promise<void> {
+    await this.#turning.stop();
+    await this.#options.catalog.close();
+  }
+
+  async #turn(): Promise<number> {
+    const { consensus, isPrimary, clock, log } = this.#options;
+    if (!isPrimary()) {
+      this.#progress.clear();
+      this.#troubles = [];
+      this.#lookedAtMs = Number.NEGATIVE_INFINITY;
+      return LOOK_MS;
+    }
+    const hasAny = this.#progress.size + declaredSubscriptions(consensus.state.spec.declared).length > 0;
+    if (!hasAny && clock.nowMs() - this.#lookedAtMs < CALM_MS) return LOOK_MS;
+    try {
+      await this.#look(clock.nowMs());
+      this.#complaint = null;
+    } catch (error) {
+      const complaint = messageOf(error);
+      if (complaint !== this.#complaint) log.warn("subscriptions.look-failed", { error: complaint });
+      this.#complaint = complaint;
+    }
+    return LOOK_MS;
+  }
+
+  async #look(nowMs: number): Promise<void> {
+    const { catalog, consensus } = this.#options;
+    const isThorough = nowMs >= this.#thoroughAtMs;
+    if (isThorough) this.#thoroughAtMs = nowMs + CALM_MS;
+    const samples = await catalog.sampleSubscriptions(
+      isThorough ? (consensus.state.spec.declared?.databases ?? {}) : null,
+    );
+    this.#lookedAtMs = nowMs;
+    this.#progress = new Map(
+      samples.map((each) => [each.id, progressAfter(this.#progress.get(each.id) ?? null, each, nowMs)]),
+    );
+    const isStalled = [...this.#progress.values()].some(({ stall }) => stall !== null);
+    const tail = isStalled ? await catalog.logTail() : "";
+    this.#troubles = samples.flatMap((sample): readonly SubscriptionTrouble[] => {
+      const { database, name, isEnabled, isSafe } = sample;
+      const stall = this.#progress.get(sample.id)?.stall ?? null;
+      const error = stall === null ? null : errorIn(tail, sample);
+      const said =
+        error === null ? "" : `. PostgreSQL's last error: ${maskedText(error).slice(0, ERROR_MAX)}`;
+      return [
+        ...(stall === null ? [] : [{ database, name, kind: "stalled", detail: `${stall}${said}` } as const]),
+        ...(isSafe || !isEnabled ? [] : [{ database, name, kind: "unsafe", detail: "" } as const]),
+      ];
+    });
+  }
+}

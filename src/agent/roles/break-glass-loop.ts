@@ -1,0 +1,248 @@
+/**
+ * The member's loop for break-glass access. It is separate from the loop for PostgreSQL's role, so it never delays a failover. It
+ * looks, decides (`decision/roles/decide-break-glass.ts`), acts, and looks again. The supervisor does what must happen in time.
+ */
+
+import { unreachable } from "../../base/assert.ts";
+import type { Clock } from "../../base/clock.ts";
+import type { MemberId } from "../../base/ids.ts";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type { Change } from "../../cluster/command.ts";
+import type { Consensus } from "../../cluster/consensus.ts";
+import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
+import type { MemberStatus } from "../../cluster/observation.ts";
+import {
+  type BreakGlassRole,
+  type BreakGlassStatus,
+  type GuardedStatus,
+  isOpen,
+} from "../../cluster/roles/break-glass.ts";
+import type { LocalAccess } from "../../cluster/roles/local-access.ts";
+import { memberName } from "../../cluster/state.ts";
+import {
+  type BreakGlassStep,
+  decideBreakGlass,
+  decideLocalAccess,
+} from "../../decision/roles/decide-break-glass.ts";
+import type { SupervisorPort } from "../ports.ts";
+import { Turning } from "../wakeable-loop.ts";
+
+/** The break-glass roles on the local primary. Each method rejects on failure. */
+export interface BreakGlassRolesPort {
+  look(): Promise<readonly BreakGlassRole[]>;
+  open(role: string, verifier: string, validUntilMs: number): Promise<void>;
+  close(role: string, onLeftBehind: (names: readonly string[]) => void): Promise<void>;
+}
+
+export interface BreakGlassLoopOptions {
+  readonly selfId: MemberId;
+  readonly consensus: Consensus;
+  readonly supervisor: SupervisorPort;
+  readonly roles: BreakGlassRolesPort;
+  /** The member's last status. Null: it has not looked yet. */
+  readonly status: () => MemberStatus | null;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+/** While a grant is open or has just ended. */
+const ATTENTIVE_MS = 500;
+/** A role can come with a clone, from a backup, or by hand, so the member looks this often. */
+const CALM_MS = 10_000;
+/** Failed steps are not repeated in every turn. */
+const AGAIN_MS = 3_000;
+const SUPERVISOR_DEADLINE_MS = 5_000;
+const NOTE_DEADLINE_MS = 10_000;
+
+export class BreakGlassLoop {
+  readonly #options: BreakGlassLoopOptions;
+  readonly #turning: Turning;
+  /** When this member first knew each grant to be open, by the monotonic clock. */
+  readonly #knownSinceMs = new Map<string, number>();
+  #status: BreakGlassStatus | null = null;
+  /** This member is becoming primary, or is, and has not checked the roles in its data yet. */
+  #isLookOwed = false;
+  /** Roles that gained superuser power, by the break-glass role of that time. They must be reported. */
+  readonly #leftBehind = new Map<string, readonly string[]>();
+  /** The error of the last turn. */
+  #failure: string | null = null;
+
+  constructor(options: BreakGlassLoopOptions) {
+    this.#options = options;
+    this.#turning = new Turning(options.clock, () => this.#turn());
+  }
+
+  /** This member's report. Null: there is nothing to report. */
+  get status(): BreakGlassStatus | null {
+    return this.#status;
+  }
+
+  start(): void {
+    const { consensus } = this.#options;
+    this.#turning.startWith(consensus, () => {
+      // A grant's time begins when it becomes known, also during a long turn.
+      this.#noteOpen();
+      const { breakGlass, reign } = consensus.state;
+      return JSON.stringify([breakGlass, reign?.epoch, reign?.lineage]);
+    });
+  }
+
+  stop(): Promise<void> {
+    return this.#turning.stop();
+  }
+
+  #noteOpen(): void {
+    const { consensus, clock } = this.#options;
+    const { breakGlass = [] } = consensus.state;
+    for (const grant of breakGlass)
+      if (isOpen(grant) && !this.#knownSinceMs.has(grant.id)) this.#knownSinceMs.set(grant.id, clock.nowMs());
+    for (const id of this.#knownSinceMs.keys())
+      if (!breakGlass.some((grant) => grant.id === id)) this.#knownSinceMs.delete(id);
+  }
+
+  async #turn(): Promise<number> {
+    const { consensus, log } = this.#options;
+    this.#noteOpen();
+    const { breakGlass = [] } = consensus.state;
+    const before = this.#failure;
+    this.#failure = null;
+    try {
+      const guarded = await this.#guarded();
+      // A supervisor that does not know grants does not know records of local access either.
+      if (guarded !== null) await this.#noteLocalAccess();
+      const steps = await this.#decide(guarded);
+      const failures = await this.#performAll(steps);
+      await this.#noteLeftBehind();
+      const after = steps.length === 0 ? guarded : await this.#guarded();
+      this.#note(after ?? [], guarded === null && breakGlass.length > 0 ? OLD_SUPERVISOR : null);
+      if (failures.length > 0) throw new Error(failures.join("; "));
+    } catch (error) {
+      // The next turn sees the real state.
+      const problem = messageOf(error);
+      this.#failure = problem;
+      if (problem !== before) log.warn("break-glass.failed", { problem });
+      this.#note(this.#status?.grants ?? [], breakGlass.length > 0 ? problem : null);
+    }
+    const isStanding = breakGlass.some(({ ended }) => ended === null);
+    const isCalm = !isStanding && !this.#isLookOwed && this.#status?.problem == null;
+    if (this.#failure !== null) return AGAIN_MS;
+    return isCalm ? CALM_MS : ATTENTIVE_MS;
+  }
+
+  /** Reports local access on this host to the cluster. The file of each record stays until that is committed. */
+  async #noteLocalAccess(): Promise<void> {
+    const { consensus, selfId, log } = this.#options;
+    try {
+      const { told, changes } = decideLocalAccess(consensus.state, selfId, await this.#localAccess([]));
+      if (told.length > 0) await this.#localAccess(told);
+      for (const change of changes) await this.#propose(change);
+    } catch (error) {
+      log.warn("break-glass.local-not-noted", { error: String(error) });
+    }
+  }
+
+  /** Reported once, however often the removal of the role is tried. */
+  async #noteLeftBehind(): Promise<void> {
+    const { consensus, selfId, clock, log } = this.#options;
+    const by = memberName(consensus.state, selfId);
+    for (const [role, names] of this.#leftBehind) {
+      const change = { kind: "note-powerful-roles", role, names } as const;
+      if (!isUnderstoodByAll(consensus.state, change)) return;
+      const command = { id: `powerful-roles-${role}`, atMs: clock.wallMs(), by, change };
+      const noted = await consensus.propose(command, NOTE_DEADLINE_MS);
+      if (noted.kind === "unknown") return;
+      this.#leftBehind.delete(role);
+      log.warn("break-glass.left-behind", { role, names: names.join(", ") });
+    }
+  }
+
+  async #localAccess(told: readonly string[]): Promise<readonly LocalAccess[]> {
+    const request = { kind: "list-local-access", told } as const;
+    const response = await this.#options.supervisor.request(request, SUPERVISOR_DEADLINE_MS);
+    if (!response.ok) throw new Error(response.message);
+    return response.localAccess ?? [];
+  }
+
+  /** With a fixed id, so that a repeated command takes effect once. */
+  async #propose(change: Change): Promise<void> {
+    const { consensus, clock, log } = this.#options;
+    if (change.kind !== "note-local-access" || !isUnderstoodByAll(consensus.state, change)) return;
+    const { id, what } = change.access;
+    const asked = { address: null, request: `LOCAL break-glass ${what}` };
+    const command = { id: `local-access-${id}`, atMs: clock.wallMs(), by: "local", change, asked };
+    const noted = await consensus.propose(command, NOTE_DEADLINE_MS);
+    if (noted.kind === "applied") this.#turning.wake();
+    else log.info("break-glass.local-not-noted", { why: noted.reason });
+  }
+
+  #note(grants: readonly GuardedStatus[], problem: string | null): void {
+    this.#status = grants.length === 0 && problem === null ? null : { grants, problem };
+  }
+
+  async #guarded(): Promise<readonly GuardedStatus[] | null> {
+    const response = await this.#options.supervisor.request({ kind: "look" }, SUPERVISOR_DEADLINE_MS);
+    if (!response.ok) throw new Error(response.message);
+    return response.look.breakGlass ?? null;
+  }
+
+  async #decide(guarded: readonly GuardedStatus[] | null): Promise<readonly BreakGlassStep[]> {
+    const { consensus, clock, roles } = this.#options;
+    const nowMs = clock.nowMs();
+    const view = {
+      grants: consensus.state.breakGlass ?? [],
+      guarded,
+      knownMs: (id: string) => nowMs - (this.#knownSinceMs.get(id) ?? nowMs),
+      nowWallMs: clock.wallMs(),
+    };
+    const isPrimary = this.#isPrimary();
+    this.#isLookOwed = !isPrimary && consensus.state.reign?.primaryId === this.#options.selfId;
+    return decideBreakGlass({ ...view, isPrimary, roles: isPrimary ? await roles.look() : null });
+  }
+
+  #isPrimary(): boolean {
+    const { consensus, selfId, status } = this.#options;
+    const { reign } = consensus.state;
+    const isAppointed = reign?.primaryId === selfId && reign.fence === null;
+    return isAppointed && status()?.postgres.kind === "primary";
+  }
+
+  /** A failed step does not prevent the others. @returns what failed. */
+  async #performAll(steps: readonly BreakGlassStep[]): Promise<readonly string[]> {
+    const failures: string[] = [];
+    for (const step of steps) {
+      try {
+        await this.#perform(step);
+      } catch (error) {
+        const why = messageOf(error);
+        failures.push(step.kind === "guard" ? why : `${step.kind} ${step.role}: ${why}`);
+      }
+    }
+    return failures;
+  }
+
+  async #perform(step: BreakGlassStep): Promise<void> {
+    const { supervisor, roles, log } = this.#options;
+    switch (step.kind) {
+      case "guard": {
+        const request = { kind: "guard-break-glass", grants: step.grants } as const;
+        const response = await supervisor.request(request, SUPERVISOR_DEADLINE_MS);
+        if (!response.ok) throw new Error(response.message);
+        return;
+      }
+      case "open-role":
+        await roles.open(step.role, step.verifier, step.validUntilMs);
+        log.info("break-glass.role-opened", { role: step.role, reason: step.reason });
+        return;
+      case "close-role":
+        await roles.close(step.role, (names) => this.#leftBehind.set(step.role, names));
+        log.info("break-glass.role-removed", { role: step.role, reason: step.reason });
+        return;
+      default:
+        unreachable(step);
+    }
+  }
+}
+
+const OLD_SUPERVISOR =
+  "the supervisor runs an older release that cannot end break-glass access in time: end that process, and the member starts a new one";

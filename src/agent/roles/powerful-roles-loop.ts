@@ -1,0 +1,96 @@
+/**
+ * Tells the cluster which roles on the server can do what a superuser can: rules for connections that were said without the scope `admin`
+ * let those in by a password only. On the primary's member, from feature level 5 on.
+ */
+
+import type { Clock } from "../../base/clock.ts";
+import { hashJson } from "../../base/json-hash.ts";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type { Consensus } from "../../cluster/consensus.ts";
+import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
+import type { PowerfulRoles } from "../../cluster/roles/declared.ts";
+import { powerfulWithGroups } from "../../decision/roles/powerful-roles.ts";
+import type { CatalogPort } from "../ports.ts";
+import { Turning } from "../wakeable-loop.ts";
+
+export interface PowerfulRolesLoopOptions {
+  readonly consensus: Consensus;
+  readonly catalog: Pick<CatalogPort, "glance" | "read" | "close">;
+  /** This member reigns, and its PostgreSQL takes writes. */
+  readonly isPrimary: () => boolean;
+  /** Has it agreed. Never rejects. */
+  readonly record: (roles: PowerfulRoles) => Promise<void>;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+/** While a rule depends on it. */
+const ATTENTIVE_MS = 1_000;
+const CALM_MS = 60_000;
+/** Until this member is the one that looks. */
+const IDLE_MS = 1_000;
+
+export class PowerfulRolesLoop {
+  readonly #options: PowerfulRolesLoopOptions;
+  readonly #turning: Turning;
+  /** Of the catalogs, and of what is declared, when what is agreed was seen to be right. */
+  #settled: string | null = null;
+  #isOpen = false;
+  #complaint: string | null = null;
+
+  constructor(options: PowerfulRolesLoopOptions) {
+    this.#options = options;
+    this.#turning = new Turning(options.clock, () => this.#turn());
+  }
+
+  start(): void {
+    const { consensus } = this.#options;
+    this.#turning.startWith(consensus, () => {
+      const { spec, reign, featureLevel } = consensus.state;
+      return [spec.access?.revision, spec.declared?.revision, reign?.epoch, featureLevel].join(" ");
+    });
+  }
+
+  async stop(): Promise<void> {
+    await this.#turning.stop();
+    await this.#options.catalog.close();
+  }
+
+  /** @returns milliseconds until the next look. */
+  async #turn(): Promise<number> {
+    const { consensus, catalog, log, isPrimary } = this.#options;
+    const isWanted =
+      isPrimary() && isUnderstoodByAll(consensus.state, { kind: "record-powerful-roles", roles: null });
+    if (!isWanted) {
+      this.#settled = null;
+      if (this.#isOpen) await catalog.close();
+      this.#isOpen = false;
+      return IDLE_MS;
+    }
+    try {
+      this.#isOpen = true;
+      await this.#look();
+      this.#complaint = null;
+    } catch (error) {
+      const complaint = messageOf(error);
+      if (complaint !== this.#complaint) log.warn("powerful-roles.look-failed", { error: complaint });
+      this.#complaint = complaint;
+      return ATTENTIVE_MS;
+    }
+    return consensus.state.spec.access?.untrusted === undefined ? CALM_MS : ATTENTIVE_MS;
+  }
+
+  async #look(): Promise<void> {
+    const { consensus, catalog, record } = this.#options;
+    const { fingerprint } = await catalog.glance();
+    const { spec, powerfulRoles } = consensus.state;
+    const seen = `${fingerprint} ${spec.declared?.revision}`;
+    if (seen === this.#settled) return;
+    const roles = powerfulWithGroups(await catalog.read(new Map()), spec.declared?.roles);
+    const isAgreed = powerfulRoles !== undefined && hashJson(roles) === hashJson(powerfulRoles);
+    // What could not be agreed on is found again by the next look.
+    this.#settled = isAgreed ? seen : null;
+    if (!isAgreed) await record(roles);
+  }
+}

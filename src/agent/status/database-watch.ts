@@ -1,0 +1,122 @@
+/** Tries each database of the local PostgreSQL now and then, so that a host's lack is known before a failover or a reader meets it. */
+import type { Clock } from "../../base/clock.ts";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type { Consensus } from "../../cluster/consensus.ts";
+import type { MemberStatus } from "../../cluster/observation.ts";
+import {
+  byWeight,
+  type DatabasesStatus,
+  type DatabaseTrouble,
+  TROUBLES_MAX,
+} from "../../cluster/status/database-troubles.ts";
+import { Turning } from "../wakeable-loop.ts";
+
+export interface DatabaseWatchOptions {
+  readonly consensus: Pick<Consensus, "observations">;
+  /** Both reject if they learn nothing. */
+  readonly server: {
+    databases(deadlineMs: number): Promise<readonly string[]>;
+    tryDatabase(name: string, deadlineMs: number): Promise<readonly DatabaseTrouble[]>;
+  };
+  readonly status: () => MemberStatus | null;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+const TURN_MS = 1_000;
+const LIST_MS = 5_000;
+/** Between two databases that are due. */
+const PAUSE_MS = 50;
+const DEADLINE_MS = 5_000;
+/** With many databases longer: one is tried each second at most. */
+const CALM_MS = 30_000;
+/** A database that cannot be used on some host: a repair shows soon, and so does a trouble that all hosts have. */
+const TROUBLED_MS = 5_000;
+
+interface Tried {
+  readonly atMs: number;
+  /** Null: nothing was learnt yet. */
+  readonly troubles: readonly DatabaseTrouble[] | null;
+}
+
+export class DatabaseWatch {
+  readonly #options: DatabaseWatchOptions;
+  readonly #turning: Turning;
+  /** What was found holds for the host, and outlives a restart of PostgreSQL. */
+  #tried = new Map<string, Tried>();
+  #listedAtMs = Number.NEGATIVE_INFINITY;
+  #status: DatabasesStatus | null = null;
+  #complaint: string | null = null;
+
+  constructor(options: DatabaseWatchOptions) {
+    this.#options = options;
+    this.#turning = new Turning(options.clock, () => this.#turn());
+  }
+
+  /** Null: nothing is known yet. */
+  get status(): DatabasesStatus | null {
+    return this.#status;
+  }
+
+  start(): void {
+    this.#turning.start();
+  }
+
+  stop(): Promise<void> {
+    return this.#turning.stop();
+  }
+
+  async #turn(): Promise<number> {
+    const { server, clock, status, log } = this.#options;
+    const kind = status()?.postgres.kind;
+    if (kind !== "primary" && kind !== "standby") return TURN_MS;
+    try {
+      if (clock.nowMs() - this.#listedAtMs >= LIST_MS) await this.#list();
+      const name = this.#due(clock.nowMs());
+      if (name === undefined) return TURN_MS;
+      // First: a database that tells nothing must not keep the others waiting.
+      this.#tried.set(name, { atMs: clock.nowMs(), troubles: this.#tried.get(name)?.troubles ?? null });
+      this.#tried.set(name, { atMs: clock.nowMs(), troubles: await server.tryDatabase(name, DEADLINE_MS) });
+      this.#sumUp();
+      return PAUSE_MS;
+    } catch (error) {
+      const complaint = messageOf(error);
+      if (complaint !== this.#complaint) log.info("databases.not-tried", { error: complaint });
+      this.#complaint = complaint;
+      return TURN_MS;
+    }
+  }
+
+  async #list(): Promise<void> {
+    const { server, clock } = this.#options;
+    this.#listedAtMs = clock.nowMs();
+    const names = await server.databases(DEADLINE_MS);
+    const never = { atMs: Number.NEGATIVE_INFINITY, troubles: null };
+    this.#tried = new Map(names.map((name) => [name, this.#tried.get(name) ?? never]));
+    if (this.#status !== null || names.length === 0) this.#sumUp();
+  }
+
+  /** The one that has been due for the longest time. */
+  #due(nowMs: number): string | undefined {
+    const reports = [...this.#options.consensus.observations.values()].map(({ status }) => status.databases);
+    const troubles = [this.#status, ...reports].flatMap((each) => each?.troubles ?? []);
+    const troubled = new Set(
+      troubles.filter(({ kind }) => kind !== "version").map(({ database }) => database),
+    );
+    const calmMs = Math.max(CALM_MS, this.#tried.size * TURN_MS);
+    let first: { readonly name?: string; readonly dueMs: number } = { dueMs: nowMs };
+    for (const [name, { atMs, troubles }] of this.#tried) {
+      const dueMs = atMs + (troubled.has(name) || troubles === null ? TROUBLED_MS : calmMs);
+      if (dueMs < first.dueMs) first = { name, dueMs };
+    }
+    return first.name;
+  }
+
+  #sumUp(): void {
+    const all = [...this.#tried.values()];
+    const troubles = all.flatMap((each) => each.troubles ?? []).sort(byWeight);
+    const isPartial = troubles.length > TROUBLES_MAX || all.some((each) => each.troubles === null);
+    this.#status = { troubles: troubles.slice(0, TROUBLES_MAX), ...(isPartial ? { isPartial } : {}) };
+  }
+}

@@ -1,0 +1,195 @@
+/**
+ * What a look over a connection that stands cannot tell: whether a *new* connection is taken, and whether WAL can still be
+ * written. Asked once a second, beside the member's loop: what hangs here must not hold up a pledge.
+ */
+import type { Clock } from "../../base/clock.ts";
+import type { Lsn } from "../../base/lsn.ts";
+import type { Checks, MemberStatus, PostgresStatus, PostmasterState } from "../../cluster/observation.ts";
+import type { CheckResult } from "../../cluster/probed-server.ts";
+import type { LastingRefusal, Refusal } from "../../cluster/status/refusal.ts";
+import type { ProbePort } from "../ports.ts";
+
+const CHECK_MS = 1_000;
+const CHECK_DEADLINE_MS = 1_000;
+/** After a failure. Both together are the time after which a failover begins: only a server that hangs takes that long, not a busy one. */
+const SECOND_DEADLINE_MS = 3_000;
+/** The member's loop looks several times a second. After a longer gap this process was paused, and nobody looked at PostgreSQL. */
+const PAUSED_MS = 3_000;
+/** A commit that did not wait for the disk is on it after this time. */
+const FLUSHED_MS = 1_000;
+/** Of so many checks one asks what waits for a start: every parameter is read for that. */
+const CHECKS_PER_PENDING = 4;
+
+/** What the running server said when it was asked last. Each is absent if there is nothing to say, or it was not asked yet. */
+type Told = Pick<
+  MemberStatus,
+  "pendingRestart" | "limits" | "idleSlots" | "lostSlots" | "readOnly" | "archiveFailure" | "entry"
+>;
+
+export class HealthChecks {
+  readonly #probe: ProbePort;
+  readonly #clock: Clock;
+  readonly #onNews: () => void;
+  #isAsking = false;
+  #consideredAtMs = Number.POSITIVE_INFINITY;
+  #askedAtMs = Number.NEGATIVE_INFINITY;
+  #connectionFailingSinceMs: number | null = null;
+  #writeFailingSinceMs: number | null = null;
+  #stoppedSinceMs: number | null = null;
+  #detail: string | null = null;
+  /** The latest answer to each question. */
+  #answers: Partial<CheckResult> = {};
+  #refusing: (Omit<LastingRefusal, "forMs"> & { readonly sinceMs: number }) | null = null;
+  #admitted: { readonly atMs: number; readonly replayedLsn: Lsn } | null = null;
+  /** The server that is asked: what another one said is none of it. */
+  #instance: string | null = null;
+  #checkCount = 0;
+  /** So many checks to come ask for parameters: PostgreSQL takes a moment to read its files. */
+  #parametersOwed = 0;
+
+  /** `onNews` is called when something begins to fail, or works again. */
+  constructor(probe: ProbePort, clock: Clock, onNews: () => void) {
+    this.#probe = probe;
+    this.#clock = clock;
+    this.#onNews = onNews;
+  }
+
+  get told(): Told {
+    const {
+      pendingRestart = [],
+      limits,
+      idleSlots = [],
+      lostSlots = [],
+      readOnly = null,
+      archiveFailure = null,
+      entry = null,
+    } = this.#answers;
+    return {
+      ...(idleSlots.length === 0 ? {} : { idleSlots }),
+      ...(lostSlots.length === 0 ? {} : { lostSlots }),
+      ...(readOnly === null ? {} : { readOnly }),
+      ...(archiveFailure === null ? {} : { archiveFailure }),
+      ...(entry === null ? {} : { entry }),
+      ...(pendingRestart.length === 0 ? {} : { pendingRestart }),
+      ...(limits === undefined ? {} : { limits }),
+    };
+  }
+
+  /** Null: this server was not seen to refuse sessions. */
+  refusalOf(instance: string | null): LastingRefusal | null {
+    if (this.#refusing === null || instance !== this.#instance) return null;
+    const { sinceMs, ...refusal } = this.#refusing;
+    return { ...refusal, forMs: Math.round(this.#clock.nowMs() - sinceMs) };
+  }
+
+  /** PostgreSQL was just told to read other settings. */
+  noteReload(): void {
+    this.#parametersOwed = 2;
+  }
+
+  /**
+   * Asks again where that is due, and says for how long what has been failing.
+   *
+   * @param seen a refusal that the look has shown.
+   */
+  consider(
+    postgres: PostgresStatus,
+    postmasterState: PostmasterState | null,
+    instance: string | null = null,
+    seen: Refusal | null = null,
+  ): Checks {
+    const nowMs = this.#clock.nowMs();
+    if (nowMs - this.#consideredAtMs > PAUSED_MS) this.#countAnew(nowMs);
+    this.#consideredAtMs = nowMs;
+    const { kind } = postgres;
+    const isUp = kind === "primary" || kind === "standby" || kind === "unresponsive";
+    this.#stoppedSinceMs = postmasterState === "stopped" ? (this.#stoppedSinceMs ?? nowMs) : null;
+    if (!isUp || instance !== this.#instance) this.#forget();
+    if (instance !== this.#instance) this.#refusing = null;
+    this.#noteRefusal(seen ?? this.#answers.refusal ?? null, postgres, nowMs);
+    this.#instance = instance;
+    const [refusal, admitted] = [this.refusalOf(instance), this.#admitted];
+    if (isUp && !this.#isAsking && nowMs - this.#askedAtMs >= CHECK_MS) this.#ask(postgres, nowMs);
+    const sinceOf = (sinceMs: number | null) => (sinceMs === null ? null : Math.round(nowMs - sinceMs));
+    return {
+      connectionFailingMs: sinceOf(this.#connectionFailingSinceMs),
+      writeFailingMs: sinceOf(this.#writeFailingSinceMs),
+      postmasterStoppedMs: sinceOf(this.#stoppedSinceMs),
+      detail: this.#detail,
+      ...(refusal === null ? {} : { refusal }),
+      ...(admitted === null
+        ? {}
+        : { admitted: { agoMs: Math.round(nowMs - admitted.atMs), replayedLsn: admitted.replayedLsn } }),
+    };
+  }
+
+  #noteRefusal(refusal: Refusal | null, postgres: PostgresStatus, nowMs: number): void {
+    const before = refusal?.cause === this.#refusing?.cause ? this.#refusing : null;
+    const sinceMs = before?.sinceMs ?? nowMs;
+    const isFlushed = postgres.kind === "primary" && nowMs - sinceMs >= FLUSHED_MS;
+    this.#refusing = refusal && {
+      ...(isFlushed ? { writtenLsn: postgres.writtenLsn } : {}),
+      ...before,
+      ...refusal,
+      sinceMs,
+    };
+  }
+
+  /** What failed before a pause has not been seen to fail since. */
+  #countAnew(nowMs: number): void {
+    if (this.#connectionFailingSinceMs !== null) this.#connectionFailingSinceMs = nowMs;
+    if (this.#writeFailingSinceMs !== null) this.#writeFailingSinceMs = nowMs;
+    if (this.#stoppedSinceMs !== null) this.#stoppedSinceMs = nowMs;
+    if (this.#refusing !== null) this.#refusing = { ...this.#refusing, sinceMs: nowMs };
+  }
+
+  #ask(postgres: PostgresStatus, nowMs: number): void {
+    const isPrimary = postgres.kind === "primary";
+    this.#isAsking = true;
+    this.#askedAtMs = nowMs;
+    const instance = this.#instance;
+    const isOwed = this.#answers.limits === undefined || this.#parametersOwed > 0;
+    const withParameters = isOwed || this.#checkCount % CHECKS_PER_PENDING === 0;
+    this.#parametersOwed = Math.max(0, this.#parametersOwed - 1);
+    this.#checkCount += 1;
+    const isFailing = this.#connectionFailingSinceMs !== null || this.#writeFailingSinceMs !== null;
+    const deadlineMs = isFailing ? SECOND_DEADLINE_MS : CHECK_DEADLINE_MS;
+    void this.#probe.check({ isPrimary, withParameters }, deadlineMs).then((result) => {
+      this.#isAsking = false;
+      // No check takes much longer than its deadline, unless this process was paused.
+      const askedAtMs = Math.max(nowMs, this.#clock.nowMs() - PAUSED_MS);
+      if (instance !== this.#instance) return;
+      const { isAdmitted, ...rest } = result;
+      if (isAdmitted === true)
+        this.#admitted =
+          postgres.kind === "standby" ? { atMs: askedAtMs, replayedLsn: postgres.replayedLsn } : null;
+      this.#take(rest, askedAtMs);
+    });
+  }
+
+  /** What fails has been failing since it was asked. */
+  #take({ connection, write, detail, ...answers }: CheckResult, askedAtMs: number): void {
+    const before = this.#news;
+    this.#connectionFailingSinceMs =
+      connection === "failed" ? (this.#connectionFailingSinceMs ?? askedAtMs) : null;
+    this.#writeFailingSinceMs = write === "failed" ? (this.#writeFailingSinceMs ?? askedAtMs) : null;
+    this.#detail = detail;
+    this.#answers = { ...this.#answers, ...answers };
+    if (before !== this.#news) this.#onNews();
+  }
+
+  /** A change of it is told at once. */
+  get #news(): string {
+    const { limits, refusal } = this.#answers;
+    const failing = [this.#connectionFailingSinceMs, this.#writeFailingSinceMs].map((ms) => ms !== null);
+    return [...failing, limits === undefined, refusal?.cause].join(" ");
+  }
+
+  #forget(): void {
+    this.#connectionFailingSinceMs = null;
+    this.#writeFailingSinceMs = null;
+    this.#detail = null;
+    this.#answers = {};
+    this.#admitted = null;
+  }
+}

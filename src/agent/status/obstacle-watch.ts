@@ -1,0 +1,154 @@
+/** Looks for what stands in the way of applications while every server runs (`cluster/status/obstacles.ts`). Nothing waits for it. */
+import type { Clock } from "../../base/clock.ts";
+import type { MemberId } from "../../base/ids.ts";
+import { parseIpAddress } from "../../base/ip-network.ts";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type { Consensus } from "../../cluster/consensus.ts";
+import type { MemberStatus } from "../../cluster/observation.ts";
+import { memberById } from "../../cluster/state.ts";
+import {
+  type IdAges,
+  type Obstacles,
+  type UnresolvedName,
+  type UpstreamRefusal,
+  type Wraparound,
+  wraparoundOf,
+} from "../../cluster/status/obstacles.ts";
+import { upstreamOf } from "../../decision/desired-settings.ts";
+import { TRY_UPSTREAM_MS_MAX } from "../../postgres/replication/try-upstream.ts";
+import type { SupervisorPort } from "../ports.ts";
+import { Turning } from "../wakeable-loop.ts";
+
+export interface ObstacleWatchOptions {
+  readonly selfId: MemberId;
+  readonly consensus: Pick<Consensus, "state">;
+  readonly status: () => MemberStatus | null;
+  /** Null: this host resolves the name. Never rejects. */
+  readonly whyUnresolved: (host: string) => Promise<string | null>;
+  /** Null: a witness. */
+  readonly local: {
+    readonly supervisor: Pick<SupervisorPort, "request">;
+    readonly idAges: () => Promise<IdAges>;
+  } | null;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+const TURN_MS = 2_000;
+/** Each name takes a process. */
+const NAMES_MS = 10_000;
+/** The margin of the warning lasts for hours on the busiest server. */
+const AGES_MS = 60_000;
+
+export class ObstacleWatch {
+  readonly #options: ObstacleWatchOptions;
+  /** One for each question, because each can take seconds. */
+  readonly #turnings: readonly Turning[];
+  #names: readonly UnresolvedName[] = [];
+  /** The primary that this standby did not stream from at the last turn. */
+  #missed: string | null = null;
+  #upstream: UpstreamRefusal | null = null;
+  #wraparound: Wraparound | null = null;
+  #agesDueAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(options: ObstacleWatchOptions) {
+    this.#options = options;
+    const turns = [() => this.#resolveNames(), () => this.#tryUpstream(), () => this.#readAges()];
+    this.#turnings = turns.map((turn) => new Turning(options.clock, turn));
+  }
+
+  /** Null: there are none. */
+  get status(): Obstacles | null {
+    const upstream = this.#upstream?.address === this.#missedPrimary()?.address ? this.#upstream : null;
+    const found: Obstacles = {
+      ...(this.#names.length === 0 ? {} : { names: this.#names }),
+      ...(upstream === null ? {} : { upstream }),
+      ...(this.#wraparound === null ? {} : { wraparound: this.#wraparound }),
+    };
+    return Object.keys(found).length === 0 ? null : found;
+  }
+
+  start(): void {
+    for (const turning of this.#turnings) turning.start();
+  }
+
+  /** Does not wait for a question that is under way: its answer changes nothing, and the member's end would wait for a name server. */
+  stop(): void {
+    for (const turning of this.#turnings) void turning.stop();
+  }
+
+  /** Open connections need no name, so nothing else shows this before a failover or a restart needs new ones. */
+  async #resolveNames(): Promise<number> {
+    const { selfId, consensus, local, whyUnresolved } = this.#options;
+    const hosts = consensus.state.members
+      .filter(({ id }) => id !== selfId)
+      .flatMap(({ kind, peerAddress, postgresAddress }) =>
+        kind === "data" && local !== null ? [peerAddress, postgresAddress] : [peerAddress],
+      )
+      .map((address) => address.slice(0, address.lastIndexOf(":")))
+      .filter((host) => !host.startsWith("[") && parseIpAddress(host) === null);
+    const asked = [...new Set(hosts)].map(async (host) => {
+      const why = await whyUnresolved(host);
+      return why === null ? [] : [{ host, why }];
+    });
+    this.#names = (await Promise.all(asked)).flat();
+    return NAMES_MS;
+  }
+
+  /** The primary that this standby has been told to follow, and does not stream from. */
+  #missedPrimary(): { readonly id: MemberId; readonly address: string } | null {
+    const { selfId, consensus, status } = this.#options;
+    const { reign } = consensus.state;
+    const own = status();
+    if (own === null || reign === null || reign.fence !== null || reign.primaryId === selfId) return null;
+    const { postgres, reason } = own;
+    const isWaiting =
+      postgres.kind === "standby"
+        ? reason === "connecting"
+        : postgres.kind === "starting" && own.work === null;
+    const primary = memberById(consensus.state, reign.primaryId);
+    return isWaiting && primary !== undefined ? { id: primary.id, address: primary.postgresAddress } : null;
+  }
+
+  /** Only at the second turn in a row, so that an ordinary failover starts no program. */
+  async #tryUpstream(): Promise<number> {
+    const { consensus, local, log } = this.#options;
+    const missed = this.#missedPrimary();
+    const isLasting = missed?.address === this.#missed;
+    this.#missed = missed?.address ?? null;
+    if (missed === null || local === null || !isLasting) {
+      this.#upstream = null;
+      return TURN_MS;
+    }
+    try {
+      const request = { kind: "try-upstream", source: upstreamOf(consensus.state, missed.id) } as const;
+      const answer = await local.supervisor.request(request, 2 * TRY_UPSTREAM_MS_MAX);
+      // A supervisor of an older release refuses the request.
+      const why = answer.ok ? answer.upstreamProblem : undefined;
+      this.#upstream = why === undefined ? null : { address: missed.address, why };
+    } catch (error) {
+      this.#upstream = null;
+      log.info("obstacles.upstream-not-tried", { why: messageOf(error) });
+    }
+    return TURN_MS;
+  }
+
+  async #readAges(): Promise<number> {
+    const { local, status, clock, log } = this.#options;
+    if (local === null || status()?.postgres.kind !== "primary") {
+      this.#wraparound = null;
+      this.#agesDueAtMs = Number.NEGATIVE_INFINITY;
+      return TURN_MS;
+    }
+    if (this.#wraparound === null && clock.nowMs() < this.#agesDueAtMs) return TURN_MS;
+    this.#agesDueAtMs = clock.nowMs() + AGES_MS;
+    try {
+      this.#wraparound = wraparoundOf(await local.idAges());
+    } catch (error) {
+      // What was seen last stands. Why the server does not answer, the member's own look says.
+      log.info("obstacles.ages-not-read", { why: messageOf(error) });
+    }
+    return TURN_MS;
+  }
+}

@@ -1,0 +1,61 @@
+/** Backups that guacamole makes. */
+import type { Static } from "@sinclair/typebox";
+import { t } from "elysia";
+import { closed, instant, memberName, orNull } from "../http/schema.ts";
+import { RestorableNoteSchema, RestorableSchema } from "./archive-documents.ts";
+
+export const BackupSchema = t.Object(
+  {
+    name: t.String(),
+    member: t.String({ description: "On whose host it was made" }),
+    startedAt: instant,
+    endedAt: instant,
+    bytes: t.Number(),
+    isVerified: t.Boolean({ description: "`pg_verifybackup` has checked every file" }),
+    seenBy: t.Array(t.String(), { description: "The members whose hosts have it" }),
+    path: t.String({ description: "Its directory there" }),
+  },
+  { title: "Backup" },
+);
+
+export const BackupsSchema = t.Object(
+  {
+    backups: t.Array(BackupSchema, { description: "Oldest first" }),
+    running: t.Array(
+      t.Object({
+        member: t.String(),
+        name: t.String(),
+        doneBytes: orNull(t.Number()),
+        totalBytes: orNull(t.Number()),
+      }),
+    ),
+    problems: t.Array(t.Object({ member: t.String(), problem: t.String() }), {
+      description: "Members whose last backup failed, or that cannot be asked",
+    }),
+    restorable: orNull(RestorableSchema),
+    restorableNote: RestorableNoteSchema,
+  },
+  { title: "Backups" },
+);
+
+export type BackupsDocument = Static<typeof BackupsSchema>;
+
+export const BegunBackupSchema = t.Object(
+  {
+    ...BackupsSchema.properties,
+    name: t.Optional(
+      t.String({ description: "Of the backup that has begun. Absent if the request is a repetition" }),
+    ),
+    operation: t.Optional(
+      t.String({ description: "Its operation. Absent below feature level 6, and without a Raft leader" }),
+    ),
+  },
+  { title: "BegunBackup" },
+);
+
+export type BegunBackupDocument = Static<typeof BegunBackupSchema>;
+
+export const BackupRequestSchema = t.Object(
+  { member: t.Optional(memberName) },
+  { ...closed, title: "BackupRequest", examples: [{}, { member: "m2" }] },
+);

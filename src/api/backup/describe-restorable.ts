@@ -1,0 +1,120 @@
+/** What can be restored, by what a member has checked (`agent/backup/archive-check.ts`), and in words what is not known. */
+import { commandMarkOf, type RestoreVerdict } from "../../cluster/backup/checked-wal.ts";
+import { RESTORED_LOSS } from "../../cluster/backup/restore.ts";
+import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { type ClusterSnapshot, isUnreachable, seenPrimary, statusOf } from "../http/cluster-snapshot.ts";
+import { toInstant } from "../http/instant.ts";
+import type { ClusterDocument } from "../status/cluster-documents.ts";
+import type { ArchiveDocument } from "./archive-documents.ts";
+
+type Restorability = Pick<ArchiveDocument, "restorable" | "restorableNote">;
+
+/** @param listed the names of the backups that were seen just now. The members' own lists are some seconds old. */
+export function describeRestorable(snapshot: ClusterSnapshot, listed?: readonly string[]): Restorability {
+  const { reign } = snapshot.state;
+  const checker = checkerOf(snapshot);
+  const backup = checker?.verdict.restorable?.backup;
+  const replacedAtMs = lastReplacementMs(snapshot.state);
+  const replaced = replacedAtMs === null ? [] : [replacedSentence(replacedAtMs)];
+  if (checker === null || (backup !== undefined && listed?.includes(backup) === false)) {
+    const why = `${NOT_KNOWN}: ${whyUnchecked(snapshot, listed)}.`;
+    return { restorable: null, restorableNote: [why, ...replaced].join(" ") };
+  }
+  const { name, verdict } = checker;
+  const { fromMs: backupMs = 0, untilMs = -1 } = verdict.restorable ?? {};
+  const fromMs = Math.max(backupMs, replacedAtMs ?? 0);
+  const restorable = fromMs <= untilMs ? { from: toInstant(fromMs), until: toInstant(untilMs) } : null;
+  const archives =
+    reign !== null && seenPrimary(snapshot) !== null && !statusOf(snapshot, reign.primaryId)?.archiveFailure;
+  const lack = lackOf(name, verdict);
+  const awaited = verdict.restorable === null ? "a backup" : "the replacement of the history";
+  const sentences =
+    restorable === null
+      ? [
+          `${NOT_KNOWN}: ${lack ?? `no WAL from after ${awaited} is known to be archived yet. ${WHEN_ARCHIVED}`}.`,
+        ]
+      : [
+          `restore_command has returned the WAL for that on ${name}.`,
+          ...(lack === null ? [] : [`Beyond that, ${lack}.`]),
+          ...(archives ? [] : [NOT_ARCHIVING]),
+        ];
+  // A replacement before the oldest backup that counts takes nothing away.
+  if (backupMs <= (replacedAtMs ?? 0)) sentences.push(...replaced);
+  return { restorable, restorableNote: sentences.join(" ") };
+}
+
+/** The archive does not give back a file that a backup needs, and that is older than the last one it took. */
+export function describeUnreturnedWal(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+  const missing = checkerOf(snapshot)?.verdict.missing;
+  if (missing == null) return [];
+  return [
+    {
+      code: "archive-unreadable",
+      text: `A backup needs ${missing.wal}, but restore_command does not return it on ${missing.member}: ${missing.why}.`,
+      hint: `Try restore_command with that file on ${missing.member}, as PostgreSQL's system user. If the file was removed on purpose or never archived, remove the backups from before it. If it is lost, make a new backup.`,
+    },
+  ];
+}
+
+const NOT_KNOWN = "No moment is known to be restorable";
+const NOT_ARCHIVING =
+  "No WAL is archived now, so a restore to a time reaches only moments before the last commit in the archive.";
+const WHEN_ARCHIVED = "PostgreSQL archives a WAL file when it is full, or after 'archive_timeout'";
+
+function checksOf(snapshot: ClusterSnapshot) {
+  return snapshot.state.members.flatMap(({ id, name }) => {
+    const check = isUnreachable(snapshot, id) ? undefined : statusOf(snapshot, id)?.archive?.check;
+    return check === undefined ? [] : [{ name, ...check }];
+  });
+}
+
+/** A verdict counts only for the present command. */
+function checkerOf(snapshot: ClusterSnapshot): { name: string; verdict: RestoreVerdict } | null {
+  for (const { name, verdict } of checksOf(snapshot))
+    if (verdict !== null && verdict.commandMark === commandMarkOf(snapshot.state)) return { name, verdict };
+  return null;
+}
+
+function whyUnchecked(snapshot: ClusterSnapshot, listed: readonly string[] | undefined): string {
+  const { members, spec } = snapshot.state;
+  if (members.every(({ id }) => statusOf(snapshot, id)?.archive === undefined))
+    return "no member reports an archive for WAL";
+  if (restoreCommandOf(spec) === "") return "no restore_command is set";
+  const checks = checksOf(snapshot);
+  const seesNone = checks.length > 0 && checks.every(({ backupCount }) => backupCount === 0);
+  if (listed === undefined ? seesNone : listed.length === 0)
+    return "guacamole sees no backup of its own, and does not see those of another tool";
+  const seeing = checks.filter(({ newestBackupAtMs }) => newestBackupAtMs !== null);
+  if (seeing.length > 0 && seeing.every(({ isUnable }) => isUnable))
+    return `the archive cannot be checked on ${seeing.map(({ name }) => name).join(", ")}; the member's log says why`;
+  // A member that has not seen the newest backup yet knows nothing against it.
+  const current = checks.filter(({ backupCount }) => (backupCount ?? 0) >= (listed?.length ?? 1));
+  if (seeing.length > 0 || current.length === 0) return "the backups and their WAL are not checked yet";
+  return current.some(({ lacksTablespace }) => lacksTablespace)
+    ? "a tablespace was created after the last backup, and a restore stops there. Make a new backup"
+    : "no backup is of the cluster's present history";
+}
+
+/** Null: all that the archive has taken was returned. */
+function lackOf(name: string, { missing, neededCount, returnedCount }: RestoreVerdict): string | null {
+  if (missing !== null)
+    return `restore_command does not return ${missing.wal} on ${missing.member} (${missing.why})`;
+  if (returnedCount === neededCount) return null;
+  return `${name} is checking the archive, and has fetched ${returnedCount} of ${neededCount} files`;
+}
+
+function replacedSentence(atMs: number): string {
+  return `The cluster's history was replaced at ${toInstant(atMs)}. Earlier moments can be restored as far as the archive has the history of that time, which is not checked.`;
+}
+
+/** Below feature level 6 only the record of the failover tells of a restore. Null: there was none. */
+function lastReplacementMs({ replacedHistories = [], failovers = [] }: ClusterState): number | null {
+  const restore = failovers.findLast(({ loss }) => loss === RESTORED_LOSS);
+  const afterMs = restore?.phases.find(({ phase }) => phase === "appointed")?.afterMs ?? 0;
+  const moments = [
+    replacedHistories.at(-1)?.untilMs ?? [],
+    restore === undefined ? [] : restore.atMs + afterMs,
+  ].flat();
+  return moments.length === 0 ? null : Math.max(...moments);
+}

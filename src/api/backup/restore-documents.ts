@@ -1,0 +1,88 @@
+/** Restores of PostgreSQL's data to an earlier time. */
+import type { Static } from "@sinclair/typebox";
+import { t } from "elysia";
+import { closed, memberName, ONE_LINE, orNull } from "../http/schema.ts";
+
+const line = (description: string) => t.String({ maxLength: 2_000, pattern: ONE_LINE, description });
+
+export const RestoreRequestSchema = t.Object(
+  {
+    member: t.Optional(memberName),
+    to: t.Optional(line("The time to go back to, like `2027-01-31 14:03`. Without a zone: UTC")),
+    toLsn: t.Optional(
+      t.String({ pattern: "^[0-9A-Fa-f]{1,8}/[0-9A-Fa-f]{1,8}$", description: "A WAL position" }),
+    ),
+    toName: t.Optional(line("A restore point of `pg_create_restore_point()`")),
+    latest: t.Optional(t.Literal(true, { description: "All that the archive has" })),
+    timeline: t.Optional(
+      t.Integer({
+        minimum: 1,
+        maximum: 2 ** 32 - 1,
+        description:
+          "The timeline to follow. Default: for a time the one that was the cluster's then, otherwise the present one",
+      }),
+    ),
+    acceptShorter: t.Optional(
+      t.Literal(true, {
+        description:
+          "Also if the WAL ends before the target, or nobody knows where the archive ends. `missing` then says so",
+      }),
+    ),
+    from: t.Optional(line("A base backup that `pg_basebackup` made: its directory on the member's host")),
+    command: t.Optional(line("A command that brings a base backup to the directory %p")),
+  },
+  {
+    ...closed,
+    title: "RestoreRequest",
+    description:
+      "One target (`to`, `toLsn`, `toName` or `latest`), and at most one source (`from` or `command`). Without one, guacamole chooses among its own backups",
+    examples: [{ to: "2027-01-31 14:03" }, { to: "2027-01-31 14:03", from: "/backup/base" }],
+  },
+);
+
+export const RestoreSchema = t.Object(
+  {
+    member: t.String(),
+    phase: t.Union(
+      [
+        t.Literal("copying"),
+        t.Literal("recovering"),
+        t.Literal("ready"),
+        t.Literal("moving"),
+        t.Literal("in-place"),
+        t.Literal("adopted"),
+        t.Literal("failed"),
+      ],
+      {
+        description:
+          "ready: recovered beside the member's data; the cluster is unchanged. in-place: the member has it. adopted: the cluster has it",
+      },
+    ),
+    target: t.String(),
+    reached: orNull(t.String({ description: "Where recovery ended, in PostgreSQL's words" })),
+    position: orNull(t.String()),
+    problem: orNull(t.String({ description: "Why it failed" })),
+    keptIn: orNull(t.String({ description: "Directory of the data that the member had before" })),
+    operation: t.Optional(t.String({ description: "The operation that recovers the backup" })),
+    backup: t.Optional(
+      t.String({ description: "Directory of the backup. Absent: a command or a person brought it" }),
+    ),
+    timeline: t.Optional(t.Number({ description: "The timeline that recovery follows" })),
+    progress: t.Optional(t.String({ description: "How far it is, and for how long it has not moved" })),
+    missing: t.Optional(t.String({ description: "What recovery did not reach, or why that is not known" })),
+    output: t.Optional(
+      t.String({ description: "What the failed command printed. Only for the scope `admin`" }),
+    ),
+    copyIn: t.Optional(
+      t.String({ description: "Directory of the backup's copy, until it is adopted or removed" }),
+    ),
+  },
+  { title: "Restore" },
+);
+
+export type RestoreDocument = Static<typeof RestoreSchema>;
+
+export const AdoptRestoreSchema = t.Object(
+  { member: memberName },
+  { ...closed, title: "AdoptRestore", examples: [{ member: "m2" }] },
+);

@@ -1,0 +1,141 @@
+/** Schemas of failovers, and of what would happen if members were lost. */
+
+import type { Static } from "@sinclair/typebox";
+import { t } from "elysia";
+import { closed, instant, orNull } from "../http/schema.ts";
+import { CohortSchema } from "./policy-documents.ts";
+
+export const FailoverSchema = t.Object(
+  {
+    number: t.Number(),
+    kind: t.Union([t.Literal("automatic"), t.Literal("switchover"), t.Literal("manual")]),
+    epoch: t.Number({ description: "The epoch that ended" }),
+    nextEpoch: orNull(t.Number()),
+    from: t.String(),
+    to: orNull(t.String()),
+    at: instant,
+    by: t.String({ description: "Who requested it. `leader`: it was automatic" }),
+    reason: t.String(),
+    reasonText: t.String(),
+    evidence: t.Array(t.String(), { description: "What the leader observed, one sentence each" }),
+    detectionMs: orNull(
+      t.Number({
+        description:
+          "From the first sign of the failure, or the stop of the old primary, to the decision. Null: that beginning is unknown",
+      }),
+    ),
+    pauseMs: t.Optional(
+      orNull(
+        t.Number({
+          description:
+            "How long no commit could be acknowledged. Null: that is not over, or its beginning is unknown",
+        }),
+      ),
+    ),
+    phases: t.Array(
+      t.Object({
+        phase: t.String({ description: "revoked, promoted, writable or rejoined" }),
+        afterMs: t.Number({ description: "Since the decision" }),
+      }),
+    ),
+    positions: t.Array(
+      t.Object({ member: t.String(), position: orNull(t.String()), hasPledged: t.Boolean() }),
+      { description: "How far each member's WAL reached when the successor was chosen" },
+    ),
+    passedOver: t.Array(t.Object({ member: t.String(), reason: t.String() })),
+    loss: orNull(t.String({ description: "Which acknowledged commits may be lost. Null: none" })),
+  },
+  { title: "Failover", description: "One change of the primary" },
+);
+
+export type FailoverDocument = Static<typeof FailoverSchema>;
+
+export const LossOfferSchema = t.Object(
+  {
+    token: t.String({ description: "Send it as `acceptLoss` to accept this loss" }),
+    epoch: t.Number({ description: "The epoch in which the token is valid" }),
+    member: t.String(),
+    position: t.String({
+      description: "How far that member's WAL reaches. If it has less later, the token is not valid",
+    }),
+    wouldLose: t.String(),
+    expiresAt: instant,
+  },
+  { title: "LossOffer", description: "A member that can be promoted if a person accepts the loss" },
+);
+
+export type LossOfferDocument = Static<typeof LossOfferSchema>;
+
+export const ExplanationSchema = t.Object(
+  {
+    lost: t.Array(t.String(), {
+      description: "The members whose loss is explained. Empty: the present situation",
+    }),
+    outcome: t.Union([
+      t.Literal("no-primary"),
+      t.Literal("goes-on"),
+      t.Literal("commits-wait"),
+      t.Literal("commits-weaker"),
+      t.Literal("failover"),
+      t.Literal("held"),
+    ]),
+    sentence: t.String(),
+    reason: orNull(t.String()),
+    reasonText: orNull(t.String()),
+    wayOut: orNull(t.String({ description: "What can be done about it" })),
+    isMajorityLeft: t.Boolean({ description: "Enough voters are left for a majority" }),
+    primary: orNull(t.String()),
+    successor: orNull(t.String()),
+    cohort: orNull(CohortSchema),
+    passedOver: t.Array(t.Object({ member: t.String(), reason: t.String() })),
+    detectionMs: orNull(t.Number()),
+    writableAfterMs: orNull(t.Number({ description: "From the loss to the first acknowledged commit" })),
+    loss: orNull(t.String({ description: "Which acknowledged commits may be lost. Null: none" })),
+    lossOffer: orNull(LossOfferSchema),
+    archive: orNull(t.String({ description: "What becomes of WAL that is not archived yet" })),
+    consumersLost: t.Array(t.Object({ member: t.String(), slots: t.Array(t.String()) }), {
+      description:
+        "Consumers of logical replication that could not continue if this standby became primary, by their slots. Standbys on which all could are left out",
+    }),
+    unlogged: t.Optional(
+      orNull(
+        t.Object(
+          {
+            count: t.Number(),
+            first: t.Array(t.String(), { description: "The first ten, as database.schema.table" }),
+            unreadDatabases: t.Number({ description: "Databases that could not be read in time" }),
+          },
+          {
+            description:
+              "Unlogged tables, which a change of the primary empties. Null: no server could be asked",
+          },
+        ),
+      ),
+    ),
+    leader: orNull(
+      t.Object({ by: t.String(), reason: t.String(), text: t.String(), wayOut: orNull(t.String()) }),
+    ),
+    ifLost: t.Array(t.Object({ member: t.String(), outcome: t.String(), sentence: t.String() }), {
+      description: "The loss of each single member, if the request names none",
+    }),
+    seenAgoMs: t.Record(t.String(), t.Number(), {
+      description: "The age of the information about each member",
+    }),
+  },
+  { title: "Explanation" },
+);
+
+export type ExplanationDocument = Static<typeof ExplanationSchema>;
+
+export const FailoverRequestSchema = t.Object(
+  {
+    to: t.Optional(
+      t.String({
+        maxLength: 60,
+        description: "Preferred among the standbys that have every acknowledged commit",
+      }),
+    ),
+    acceptLoss: t.Optional(t.String({ maxLength: 400, description: "The token of a `lossOffer`" })),
+  },
+  { ...closed, title: "FailoverRequest", examples: [{ to: "m2" }] },
+);

@@ -1,0 +1,271 @@
+/** Schemas of durability, failover and timing. */
+
+import type { Static, TSchema } from "@sinclair/typebox";
+import { t } from "elysia";
+import { DELAY_MS_MAX } from "../../cluster/replication/delays.ts";
+import type { AsyncDurability, FailoverSpec, QuorumDurability, Timing } from "../../cluster/spec/spec.ts";
+import { closed, instant, ONE_LINE, orNull } from "../http/schema.ts";
+import { BALANCING_TAGS } from "../members/member-documents.ts";
+
+export const CohortSchema = t.Object(
+  { standbys: t.Array(t.String(), { description: "Names of members" }), k: t.Number() },
+  { title: "Cohort", description: "The synchronous standbys: `k` of them must acknowledge each commit" },
+);
+
+export const quorumFields = {
+  synchronousStandbys: t.Integer({
+    minimum: 1,
+    maximum: 20,
+    description: "How many standbys must have flushed a commit before it is acknowledged",
+  }),
+  onQuorumLoss: t.Union([t.Literal("block"), t.Literal("degrade")], {
+    description: "If too few standbys are left: let commits wait, or require fewer and report it",
+  }),
+  staleReads: t.Optional(
+    t.Union([t.Literal("allow"), t.Literal("refuse")], {
+      description:
+        "Whether a primary that is cut off may answer reads until it learns of a new primary. 'refuse': it stops first, and a failover waits for that",
+    }),
+  ),
+  acrossZones: t.Optional(
+    t.Boolean({
+      description:
+        "While enough standbys in other zones than the primary's are up to date, only they count for commits. So no commit is in one zone only. The tag `zone` sets a member's zone",
+    }),
+  ),
+} satisfies Record<Exclude<keyof QuorumDurability, "mode">, TSchema>;
+
+export const asyncFields = {
+  maxLagBytes: t.Integer({
+    minimum: 0,
+    maximum: Number.MAX_SAFE_INTEGER,
+    description: "A standby that is missing more WAL than this is never promoted automatically",
+  }),
+} satisfies Record<Exclude<keyof AsyncDurability, "mode">, TSchema>;
+
+export const ofQuorum = { title: "QuorumDurability", description: "No acknowledged commit is ever lost" };
+
+export const ofAsync = {
+  title: "AsyncDurability",
+  description:
+    "The primary acknowledges commits alone, under a lease. A failover may lose commits that were not replicated",
+};
+
+export const DurabilitySchema = t.Union(
+  [
+    t.Object({ mode: t.Literal("quorum"), ...quorumFields }, { ...closed, ...ofQuorum }),
+    t.Object({ mode: t.Literal("async"), ...asyncFields }, { ...closed, ...ofAsync }),
+  ],
+  { title: "Durability" },
+);
+
+/** The mode is required, other fields only if they change. */
+export const DurabilityChangeSchema = t.Union(
+  [
+    t.Object(
+      { mode: t.Literal("quorum"), ...t.Partial(t.Object(quorumFields)).properties },
+      { ...closed, ...ofQuorum, title: "QuorumDurabilityChange" },
+    ),
+    t.Object(
+      { mode: t.Literal("async"), ...t.Partial(t.Object(asyncFields)).properties },
+      { ...closed, ...ofAsync, title: "AsyncDurabilityChange" },
+    ),
+  ],
+  { title: "DurabilityChange" },
+);
+
+/** What happens when the primary fails. */
+export const FailoverPolicySchema = t.Object(
+  {
+    onCrash: t.Union([t.Literal("auto"), t.Literal("failover"), t.Literal("restart")], {
+      description:
+        "When PostgreSQL crashes on the primary: promote another member, or wait for its restart. `auto`: `failover` in quorum mode, `restart` in async mode",
+    }),
+    restartMsMax: t.Integer({
+      minimum: 0,
+      maximum: 3_600_000,
+      description:
+        "How long a failover waits for a primary that may restart, after a crash or when it is heard again",
+    }),
+    calmMs: t.Integer({
+      minimum: 0,
+      maximum: 3_600_000,
+      description: "For this long after an automatic failover, the next one needs twice the silence",
+    }),
+    crashLoopCount: t.Integer({
+      minimum: 2,
+      maximum: 100,
+      description:
+        "After this many new primaries in a row that failed soon after their promotion, the next failover waits",
+    }),
+    crashLoopMs: t.Integer({
+      minimum: 0,
+      maximum: 3_600_000,
+      description: "How soon after its promotion a primary must fail to count for `crashLoopCount`",
+    }),
+    diskStallMs: t.Integer({
+      minimum: 500,
+      maximum: 600_000,
+      description: "If a small file takes longer than this to reach the disk, the disk has stalled",
+    }),
+  } satisfies Record<keyof FailoverSpec, TSchema>,
+  { ...closed, title: "FailoverPolicy" },
+);
+
+export const TimingSchema = t.Object(
+  {
+    heartbeatMs: t.Integer({ minimum: 10, maximum: 60_000 }),
+    electionMsMin: t.Integer({ minimum: 50, maximum: 600_000 }),
+    electionMsMax: t.Integer({ minimum: 60, maximum: 600_000 }),
+    suspectMs: t.Integer({
+      minimum: 100,
+      maximum: 600_000,
+      description: "How long a member must be silent to be suspected",
+    }),
+    leaseMs: t.Integer({
+      minimum: 500,
+      maximum: 3_600_000,
+      description: "How long a primary continues without contact to the leader, in async mode",
+    }),
+  } satisfies Record<keyof Timing, TSchema>,
+  { ...closed, title: "Timing" },
+);
+
+/** What `pg_basebackup` takes. */
+export const cloneRateMax = t.Integer({
+  minimum: 32 * 1024,
+  maximum: 1024 ** 3,
+  description: "How many bytes a second a clone copies at most. Absent: as many as it can",
+});
+
+export const memberSlots = t.Boolean({
+  description:
+    "Every member keeps the WAL that another one still needs, up to `max_slot_wal_keep_size`. False: as much as `wal_keep_size` says",
+});
+
+export const DelaySchema = t.Object(
+  {
+    ms: t.Integer({ minimum: 1_000, maximum: DELAY_MS_MAX, description: "How late it replays each commit" }),
+    until: t.Optional(
+      t.String({
+        maxLength: 40,
+        description: "It replays up to this moment at once, and stays there",
+        examples: ["2027-01-31T14:03:00Z"],
+      }),
+    ),
+  },
+  { ...closed, title: "Delay", description: "A standby that replays late, and is never promoted" },
+);
+
+export const delaysOf = <S extends TSchema>(delay: S) =>
+  t.Record(t.String({ maxLength: 100 }), delay, {
+    maxProperties: 1_000,
+    description: "Standbys that replay WAL late, by their names",
+  });
+
+export const TopologySchema = t.Object(
+  {
+    generation: t.Number({ description: "Send it as If-Match to change only this version" }),
+    durability: DurabilitySchema,
+    failover: FailoverPolicySchema,
+    timing: TimingSchema,
+    cloneRateMax: orNull(cloneRateMax),
+    memberSlots,
+    notice: orNull(t.String({ description: "The disadvantages of these settings. Null: none" })),
+    primary: orNull(t.String()),
+    cohort: orNull(CohortSchema),
+    isChanging: t.Optional(
+      t.Boolean({
+        description:
+          "Commits may still be acknowledged by a former rule: another cohort, or a lease that is to end",
+      }),
+    ),
+    members: t.Array(
+      t.Object({
+        name: t.String(),
+        role: t.String(),
+        upstream: orNull(t.String({ description: "host:port of the server that it streams from now" })),
+        follows: orNull(t.String({ description: "The member that it streams from now" })),
+        configuredUpstream: t.String({ description: "`primary`, `nearest`, or the name of a member" }),
+        delay: orNull(DelaySchema),
+        isInCohort: t.Boolean(),
+        failoverPriority: t.Number(),
+        isNoFailover: t.Boolean(),
+        isNoSync: t.Boolean(),
+        isCloneSource: t.Boolean(),
+        zone: orNull(t.String()),
+        ...BALANCING_TAGS,
+      }),
+    ),
+  },
+  { title: "Topology" },
+);
+
+export type TopologyDocument = Static<typeof TopologySchema>;
+
+/** By the follower's name. */
+export const upstreamsOf = <S extends TSchema>(upstream: S) =>
+  t.Record(t.String({ maxLength: 100 }), upstream, {
+    maxProperties: 1_000,
+    description:
+      "Members that follow another member instead of the primary, by their names: `nearest` (a member in the same zone), or a member's name",
+  });
+
+export const upstreamName = t.String({ minLength: 1, maxLength: 100 });
+
+export const TopologyChangeSchema = t.Object(
+  {
+    upstreams: t.Optional(upstreamsOf(orNull(upstreamName))),
+    delays: t.Optional(delaysOf(orNull(DelaySchema))),
+    cloneRateMax: t.Optional(orNull(cloneRateMax)),
+    memberSlots: t.Optional(memberSlots),
+    durability: t.Optional(DurabilityChangeSchema),
+    failover: t.Optional(t.Partial(FailoverPolicySchema, { ...closed, minProperties: 1 })),
+    timing: t.Optional(
+      t.Union([
+        t.Object(
+          {
+            profile: t.Union([t.Literal("lan-fast"), t.Literal("lan"), t.Literal("wan")], {
+              description: "Sets all times together",
+            }),
+          },
+          closed,
+        ),
+        t.Partial(TimingSchema, { ...closed, minProperties: 1 }),
+      ]),
+    ),
+  },
+  {
+    ...closed,
+    minProperties: 1,
+    title: "TopologyChange",
+    examples: [
+      { durability: { mode: "quorum", synchronousStandbys: 2, onQuorumLoss: "degrade" } },
+      { durability: { mode: "quorum", acrossZones: true } },
+      { durability: { mode: "async" }, timing: { profile: "lan-fast" } },
+      { durability: { mode: "async", maxLagBytes: 16_777_216 } },
+      { upstreams: { m4: "m3", m5: "nearest", m6: null } },
+      { delays: { m4: { ms: 14_400_000 } } },
+    ],
+  },
+);
+
+export type TopologyChange = Static<typeof TopologyChangeSchema>;
+
+export const reasonText = t.String({
+  minLength: 1,
+  maxLength: 200,
+  pattern: ONE_LINE,
+  description: "The reason, shown to people. The same text ends the pause",
+});
+
+export const PauseRequestSchema = t.Object(
+  { reason: reasonText },
+  { ...closed, title: "PauseRequest", examples: [{ reason: "moving the storage of m2" }] },
+);
+
+export const PausesSchema = t.Array(
+  t.Object({ reason: t.String(), by: t.String(), since: instant }, { title: "Pause" }),
+);
+
+export type PausesDocument = Static<typeof PausesSchema>;

@@ -1,0 +1,165 @@
+import type { MemberId } from "../../base/ids.ts";
+import { comparePositions } from "../../base/lsn.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import { whyOutside } from "../../cluster/failover/outside-cohort.ts";
+import type { Member } from "../../cluster/member.ts";
+import { positionOf, replayObjection } from "../../cluster/observation.ts";
+import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
+import type { Reign } from "../../cluster/state.ts";
+import { sortsOtherwise, whyUnfit } from "../../cluster/status/fitness.ts";
+import {
+  type ClusterSnapshot,
+  isUnreachable,
+  readSnapshot,
+  requireReign,
+  statusOf,
+} from "../http/cluster-snapshot.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { ApiProblem } from "../http/problem.ts";
+import { namedMember } from "../status/cluster-routes.ts";
+
+/** How long to wait for obstacles that end by themselves, for example a standby that is just coming back. */
+export const PATIENCE_MS = 2_000;
+export const POLL_MS = 20;
+
+export interface Target {
+  /** The snapshot of the decision, and the epoch that will end. */
+  readonly snapshot: ClusterSnapshot;
+  readonly reign: Reign;
+  readonly targetId: MemberId;
+}
+
+/**
+ * The member that takes over now: the named one, or the best standby.
+ *
+ * @throws {ApiProblem} 404 `member-unknown`; 409 `not-initialized`, or `member-unsuitable` with the reason.
+ */
+export async function awaitTarget(ports: ApiPorts, name: string | undefined): Promise<Target> {
+  const untilMs = ports.clock.nowMs() + PATIENCE_MS;
+  // A tag may have been set through another member just now. Without a leader, the next step reports that.
+  await ports.consensus()?.barrier(PATIENCE_MS);
+  for (;;) {
+    const snapshot = readSnapshot(ports);
+    const reign = requireReign(snapshot, "to change");
+    const found = name === undefined ? bestTarget(snapshot, reign) : namedTarget(snapshot, reign, name);
+    const mayImprove = found.ok
+      ? name === undefined && isPreferredComing(snapshot, reign, found.value)
+      : found.error.mayPass;
+    if (!mayImprove || ports.clock.nowMs() >= untilMs) {
+      if (!found.ok) throw found.error.problem;
+      return { snapshot, reign, targetId: found.value.id };
+    }
+    await ports.clock.sleep(POLL_MS);
+  }
+}
+
+const WHAT_IT_WAITS_FOR =
+  "'guacamole status' shows what it waits for. A standby that streams becomes synchronous by itself.";
+
+export function unsuitable({ name }: Member, objection: string, hint = WHAT_IT_WAITS_FOR): ApiProblem {
+  return new ApiProblem({
+    status: 409,
+    code: "member-unsuitable",
+    detail: `${name} ${objection}, so it cannot take over now.`,
+    hint,
+  });
+}
+
+interface NoTarget {
+  readonly problem: ApiProblem;
+  readonly mayPass: boolean;
+}
+
+interface Objection {
+  /** The end of a sentence that starts with the member's name. */
+  readonly why: string;
+  readonly mayPass: boolean;
+}
+
+/** Why a standby cannot take over now; null: it can. */
+function objectionTo(
+  snapshot: ClusterSnapshot,
+  { cohort, pendingCohort, primaryId }: Reign,
+  member: Member,
+): Objection | null {
+  const stays = (why: string) => ({ why, mayPass: false });
+  const passes = (why: string) => ({ why, mayPass: true });
+  const never =
+    whyNeverPrimary(snapshot.state.spec, member) ?? whyUnfit(snapshot, statusOf(snapshot, member.id));
+  if (never !== null) return stays(never);
+  if (member.isLeaving) return stays("is being removed");
+  if (member.stopped !== undefined) return stays("was stopped by an operator");
+  const rules = [cohort, pendingCohort ?? cohort];
+  if (rules.some(({ isLeased, standbyIds }) => isLeased !== true && !standbyIds.includes(member.id)))
+    return passes(whyOutside(snapshot.state, primaryId, member) ?? "is not a synchronous standby");
+  if (isUnreachable(snapshot, member.id)) return passes("cannot be reached");
+  const postgres = statusOf(snapshot, member.id)?.postgres;
+  if (postgres?.kind !== "standby" || postgres.walReceiver?.status !== "streaming")
+    return passes("does not stream");
+  const replay = replayObjection(postgres);
+  return replay === null ? null : passes(replay);
+}
+
+/** Why a member is no target, whatever its state is. Null: it may be one. */
+export function neverTarget(member: Member, { primaryId }: Reign): ApiProblem | null {
+  if (member.id === primaryId) return unsuitable(member, "is the primary already", ROLES);
+  return member.kind === "witness" ? unsuitable(member, "has no PostgreSQL", ROLES) : null;
+}
+
+const ROLES = "'guacamole status' shows the roles.";
+
+/** The named member, unless it could not be promoted. */
+function namedTarget(snapshot: ClusterSnapshot, reign: Reign, name: string): Result<Member, NoTarget> {
+  const member = namedMember(snapshot.state, name);
+  const never = neverTarget(member, reign);
+  if (never !== null) return err({ problem: never, mayPass: false });
+  const objection = objectionTo(snapshot, reign, member);
+  if (objection === null) return ok(member);
+  const { why, mayPass } = objection;
+  return err({ problem: unsuitable(member, why), mayPass });
+}
+
+/** A standby with a higher priority cannot take over now, but may in a moment: for example, it has just come back. */
+function isPreferredComing(snapshot: ClusterSnapshot, reign: Reign, { tags }: Member): boolean {
+  return snapshot.state.members.some(
+    (member) =>
+      member.tags.failoverPriority > tags.failoverPriority &&
+      neverTarget(member, reign) === null &&
+      objectionTo(snapshot, reign, member)?.mayPass === true,
+  );
+}
+
+/** The best standby: highest priority, then most WAL. The error lists why each one is unsuitable. */
+function bestTarget(snapshot: ClusterSnapshot, reign: Reign): Result<Member, NoTarget> {
+  const others = snapshot.state.members.filter(
+    ({ id, kind }) => kind !== "witness" && id !== reign.primaryId,
+  );
+  const looked = others.map((member) => {
+    const postgres = statusOf(snapshot, member.id)?.postgres;
+    return {
+      member,
+      position: postgres === undefined ? null : positionOf(postgres),
+      objection: objectionTo(snapshot, reign, member),
+    };
+  });
+  const isLast = ({ id }: Member) => Number(sortsOtherwise(snapshot, statusOf(snapshot, id)));
+  const [best] = looked
+    .flatMap(({ member, position, objection }) =>
+      objection === null && position !== null ? [{ member, position }] : [],
+    )
+    .toSorted(
+      (a, b) =>
+        isLast(a.member) - isLast(b.member) ||
+        b.member.tags.failoverPriority - a.member.tags.failoverPriority ||
+        comparePositions(b.position, a.position),
+    );
+  if (best !== undefined) return ok(best.member);
+  const reasons = looked.map(({ member, objection }) => `${member.name} ${objection?.why}`);
+  const problem = new ApiProblem({
+    status: 409,
+    code: "member-unsuitable",
+    detail: "No standby can take over now.",
+    hint: reasons.length === 0 ? "There is no other member with PostgreSQL." : `${reasons.join("; ")}.`,
+  });
+  return err({ problem, mayPass: looked.some(({ objection }) => objection?.mayPass === true) });
+}

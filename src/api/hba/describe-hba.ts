@@ -1,0 +1,102 @@
+/** The rules for connections as a document. */
+
+import { letInOtherwise } from "../../cluster/hba/access-trust.ts";
+import { lintRules } from "../../cluster/hba/hba-lint.ts";
+import { accessInForce, givenAccess, ownRules } from "../../cluster/hba/hba-own.ts";
+import { type HbaRule, SECRET_OPTIONS } from "../../cluster/hba/hba-rule.ts";
+import { renderHbaText, renderIdentLine, renderRuleLine } from "../../cluster/hba/hba-text.ts";
+import { isPasswordAsked } from "../../cluster/identity/own-tls.ts";
+import type { Member } from "../../cluster/member.ts";
+import { MASK } from "../../cluster/spec/secrets.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { type Caller, mayDo } from "../http/access.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import type { HbaDocument } from "./access-documents.ts";
+
+/** Secrets are shown to callers who can change them. */
+export function describeHba(snapshot: ClusterSnapshot, caller: Caller): HbaDocument {
+  const { state } = snapshot;
+  const { access } = state.spec;
+  const maySee = mayDo(caller.scopes, "access");
+  const agreed = accessInForce(state).hba;
+  const rules = maySee ? agreed : agreed.map(masked);
+  return {
+    generation: state.generation,
+    isDefault: access === undefined,
+    ownRules: numbered(ownRules(isPasswordAsked(state))),
+    rules: numbered(rules),
+    identMaps: (access?.identMaps ?? []).map((entry, index) => ({
+      number: index + 1,
+      ...entry,
+      text: renderIdentLine(entry),
+    })),
+    text: renderHbaText(rules),
+    warnings: [...lintRules(agreed, oldestMajor(snapshot)), ...trustWarnings(state)].map((warning) => ({
+      ...warning,
+    })),
+    members: state.members
+      .filter(({ kind }) => kind === "data")
+      .map((member) => ({ name: member.name, ...whereInForce(snapshot, member) })),
+    tried: [],
+  };
+}
+
+/** Rules that let superusers in without a password that PostgreSQL checks. */
+function trustWarnings({ spec, powerfulRoles = null }: ClusterState): HbaDocument["warnings"] {
+  if (spec.access === undefined || powerfulRoles === null) return [];
+  return letInOtherwise(spec.access, powerfulRoles).map(({ index, names, isApart }) => {
+    const who = `${names.slice(0, 3).join(", ")}${names.length > 3 ? ", …" : ""}`;
+    return {
+      rule: index + 1,
+      code: isApart ? "password-for-superusers" : "open-to-superusers",
+      message: isApart
+        ? `superusers and similar roles (${who}) need their PostgreSQL password here, because the rule was set without the scope 'admin'. To change that, remove the rule and add it again with that scope`
+        : `superusers or similar roles (${who}) can log in here without their PostgreSQL password`,
+    };
+  });
+}
+
+function whereInForce(
+  snapshot: ClusterSnapshot,
+  { id }: Member,
+): Pick<HbaDocument["members"][number], "state" | "problem"> {
+  const status = statusOf(snapshot, id);
+  if (status === null || isUnreachable(snapshot, id))
+    return { state: "unknown", problem: "the member does not answer" };
+  if (status.postgres.kind === "unknown") return { state: "unknown", problem: status.postgres.detail };
+  const wanted = givenAccess(snapshot.state)?.revision ?? null;
+  const { revision = null, problem = null, askedRevision = wanted } = status.access ?? {};
+  // The error belongs to earlier rules.
+  if (askedRevision !== wanted) return { state: "pending", problem: null };
+  if (problem !== null) return { state: "refused", problem };
+  return { state: revision === wanted ? "in-force" : "pending", problem: null };
+}
+
+/** Of the members that report their version. Null: none does. */
+function oldestMajor(snapshot: ClusterSnapshot): number | null {
+  const majors = snapshot.state.members.flatMap(({ id }) => statusOf(snapshot, id)?.postgresMajor ?? []);
+  return majors.length === 0 ? null : Math.min(...majors);
+}
+
+function numbered(rules: readonly HbaRule[]): HbaDocument["rules"] {
+  return rules.map(({ databases, users, roles, members, options, ...rest }, index) => ({
+    number: index + 1,
+    ...rest,
+    databases: [...databases],
+    users: [...users],
+    ...(options === undefined ? {} : { options: { ...options } }),
+    ...(roles === undefined ? {} : { roles: [...roles] }),
+    ...(members === undefined ? {} : { members: [...members] }),
+    text: renderRuleLine({ ...rest, databases, users, ...(options === undefined ? {} : { options }) }),
+  }));
+}
+
+/** Without secrets. */
+export function masked(rule: HbaRule): HbaRule {
+  if (rule.options === undefined) return rule;
+  const options = Object.entries(rule.options).map(([name, value]) => [
+    name,
+    SECRET_OPTIONS.has(name) ? MASK : value,
+  ]);
+  return { ...rule, options: Object.fromEntries(options) };
+}

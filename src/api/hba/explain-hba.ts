@@ -1,0 +1,139 @@
+import { formatIpNetwork, parseClientAddress } from "../../base/ip-network.ts";
+import { matchRule, mayBeUser } from "../../cluster/hba/hba-match.ts";
+import { accessInForce, ownRules, rulesFor } from "../../cluster/hba/hba-own.ts";
+import type { HbaRole, HbaRule } from "../../cluster/hba/hba-rule.ts";
+import { renderRuleLine } from "../../cluster/hba/hba-text.ts";
+import { memberById, memberName } from "../../cluster/state.ts";
+import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import { ApiProblem } from "../http/problem.ts";
+import type { HbaExplainRequest, HbaExplanationDocument } from "./access-documents.ts";
+import { masked } from "./describe-hba.ts";
+
+type Placed = NonNullable<HbaExplanationDocument["rule"]>;
+
+/**
+ * Says which rule a connection would match on a member, by default on the primary.
+ *
+ * @param requested rules to check instead of the present ones, or null.
+ */
+export function explainHba(
+  snapshot: ClusterSnapshot,
+  request: HbaExplainRequest,
+  requested: readonly HbaRule[] | null,
+): HbaExplanationDocument {
+  const { user, database = user, isReplication = false, encryption = "none", memberOf } = request;
+  const address = request.address === undefined ? undefined : addressOf(request.address);
+  if (address === undefined && encryption !== "none")
+    throw invalid("encryption", "a connection over the Unix socket has none: send an address");
+  const { member, role, major } = placeOf(snapshot, request.member);
+  const powerful = snapshot.state.powerfulRoles ?? null;
+  const said = requested === null ? accessInForce(snapshot.state) : { revision: 0, hba: requested };
+  // The cluster state has the memberships of superusers and roles like them.
+  const groups = memberOf ?? powerful?.[user] ?? [];
+  const inForce = rulesFor(said, { role, name: member ?? "" }, powerful).flatMap((each) => {
+    if (!each.isApart) return [each];
+    return mayBeUser(each.rule, user, groups) ? [{ ...each, rule: { ...each.rule, users: [user] } }] : [];
+  });
+  const own = ownRules(
+    snapshot.state.members.some(({ name, asksPassword }) => name === member && asksPassword === true),
+  );
+  const placed: readonly Placed[] = [
+    ...own.map((rule, index) => place(rule, index + 1, "guacamole")),
+    ...inForce.map(({ rule, index }) => place(rule, index + 1, "cluster")),
+  ];
+  const network = address === undefined ? null : { address, encryption };
+  const match = matchRule(
+    [...own, ...inForce.map(({ rule }) => rule)],
+    { user, database, isReplication, network },
+    { major, memberOf: memberOf ?? null },
+  );
+  const rule = match.index === null ? null : (placed[match.index] ?? null);
+  const open = match.open.flatMap(({ index, unknown }) => {
+    const each = placed[index];
+    return each === undefined ? [] : [{ rule: each, unknown }];
+  });
+  const outcome = open.length > 0 ? "depends" : rule === null ? "no-rule" : "rule";
+  const isInClear = network?.encryption === "none" && !isLoopback(network.address);
+  const sentence = `${sentenceOf(rule, open)}${isInClear && open.length === 0 ? tlsAdvice(rule) : ""}`;
+  return { outcome, sentence, rule, open, member, role };
+}
+
+/** The address as PostgreSQL sees it. @throws {ApiProblem} 422 */
+function addressOf(text: string): string {
+  const address = parseClientAddress(text);
+  if (address === null) throw invalid("address", "must be an IP address");
+  return formatIpNetwork(address).replace(/\/.*/, "");
+}
+
+/** The member, its role and the version of its PostgreSQL. */
+function placeOf(
+  snapshot: ClusterSnapshot,
+  name: string | undefined,
+): { readonly member: string | null; readonly role: HbaRole; readonly major: number | null } {
+  const { state } = snapshot;
+  const primaryId = state.reign?.primaryId ?? null;
+  const member =
+    name === undefined
+      ? primaryId === null
+        ? undefined
+        : memberById(state, primaryId)
+      : state.members.find((each) => each.name === name);
+  if (name !== undefined && member === undefined)
+    throw new ApiProblem({ status: 404, code: "member-unknown", detail: `There is no member '${name}'.` });
+  if (member !== undefined && member.kind !== "data")
+    throw new ApiProblem({
+      status: 409,
+      code: "member-unsuitable",
+      detail: `${member.name} has no PostgreSQL.`,
+    });
+  return {
+    member: member === undefined ? null : memberName(state, member.id),
+    role: member === undefined || member.id === primaryId ? "primary" : "standby",
+    major: member === undefined ? null : (statusOf(snapshot, member.id)?.postgresMajor ?? null),
+  };
+}
+
+function place(rule: HbaRule, number: number, origin: Placed["origin"]): Placed {
+  return { number, origin, method: rule.method, text: renderRuleLine(masked(rule)) };
+}
+
+function sentenceOf(rule: Placed | null, open: HbaExplanationDocument["open"]): string {
+  const otherwise =
+    rule === null
+      ? "No rule matches: the connection is refused"
+      : `It matches ${nameOf(rule)}: ${outcomeOf(rule)}`;
+  if (open.length === 0) return `${otherwise}.`;
+  const may = open
+    .map((each) => `${nameOf(each.rule)} (${outcomeOf(each.rule)}): ${each.unknown}`)
+    .join("; ");
+  return `It depends on something that only the server knows. It may match ${may}. Otherwise: ${otherwise}.`;
+}
+
+/** How to refuse such a client without TLS, if the rule lets it in. */
+function tlsAdvice(rule: Placed | null): string {
+  if (rule === null || rule.origin === "guacamole" || rule.method === "reject") return "";
+  const line = rule.text.replace(/^\S+/, "hostssl").replace(/\s+/g, " ");
+  const isPlain = /^[\w ,.:/-]+$/.test(line) && !rule.text.startsWith("hostnossl");
+  const command = isPlain
+    ? `'guacamole hba change ${rule.number} ${line}'`
+    : "the type hostssl for this rule";
+  return ` Its data is not encrypted; ${command} requires TLS.`;
+}
+
+function isLoopback(address: string): boolean {
+  return address === "::1" || address.startsWith("127.");
+}
+
+function nameOf({ number, origin }: Placed): string {
+  return origin === "guacamole" ? `guacamole's own rule ${number}` : `rule ${number}`;
+}
+
+function outcomeOf({ method }: Placed): string {
+  if (method === "reject") return "it is refused";
+  if (method === "trust") return "everybody can connect without authentication";
+  return `${method} decides`;
+}
+
+function invalid(field: string, message: string): ApiProblem {
+  return new ApiProblem({ status: 422, code: "invalid-request", detail: `${field}: ${message}.` });
+}

@@ -1,0 +1,34 @@
+import { defaultPosition } from "../../cluster/hba/hba-lint.ts";
+import { accessInForce } from "../../cluster/hba/hba-own.ts";
+import type { HbaRule } from "../../cluster/hba/hba-rule.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { HbaRuleAdditionSchema, HbaRuleChangeSchema, HbaRuleShownSchema } from "./access-documents.ts";
+import { type AccessItems, accessItemRoutes } from "./access-item-routes.ts";
+import { checkUnmasked } from "./requested-rules.ts";
+import { accessOf } from "./validate-rules.ts";
+
+const RULES: AccessItems<HbaRule> = {
+  list: {
+    noun: "rule",
+    word: "rule",
+    itemsOf: (state) => accessInForce(state).hba,
+    accessWith: (state, rules) => accessOf(state, rules, state.spec.access?.identMaps ?? []),
+    check: checkUnmasked,
+    indexFor: defaultPosition,
+  },
+  path: "rules",
+  listKey: "rules",
+  itemKey: "rule",
+  example: "sales-app",
+  schemas: { shown: HbaRuleShownSchema, addition: HbaRuleAdditionSchema, change: HbaRuleChangeSchema },
+  texts: {
+    show: ["Show a rule of pg_hba.conf"],
+    add: ["Add a rule to pg_hba.conf"],
+    change: ["Change a rule of pg_hba.conf, or move it"],
+    remove: ["Remove a rule from pg_hba.conf"],
+  },
+};
+
+export function hbaRuleRoutes(ports: ApiPorts) {
+  return accessItemRoutes(ports, RULES);
+}

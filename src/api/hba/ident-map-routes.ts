@@ -1,0 +1,32 @@
+import { accessInForce } from "../../cluster/hba/hba-own.ts";
+import { checkIdentMap, type IdentMap } from "../../cluster/hba/hba-rule.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { IdentMapAdditionSchema, IdentMapChangeSchema, IdentMapShownSchema } from "./access-documents.ts";
+import { type AccessItems, accessItemRoutes } from "./access-item-routes.ts";
+import { accessOf } from "./validate-rules.ts";
+
+const ENTRIES: AccessItems<IdentMap> = {
+  list: {
+    noun: "entry",
+    word: "ident-map",
+    itemsOf: ({ spec }) => spec.access?.identMaps ?? [],
+    accessWith: (state, entries) => accessOf(state, accessInForce(state).hba, entries),
+    check: checkIdentMap,
+    indexFor: (entries) => entries.length,
+  },
+  path: "ident-maps",
+  listKey: "identMaps",
+  itemKey: "identMap",
+  example: "staff",
+  schemas: { shown: IdentMapShownSchema, addition: IdentMapAdditionSchema, change: IdentMapChangeSchema },
+  texts: {
+    show: ["Show an entry of pg_ident.conf"],
+    add: ["Add an entry to pg_ident.conf", "It applies to connections whose rule has the option `map`."],
+    change: ["Change an entry of pg_ident.conf, or move it"],
+    remove: ["Remove an entry from pg_ident.conf"],
+  },
+};
+
+export function identMapRoutes(ports: ApiPorts) {
+  return accessItemRoutes(ports, ENTRIES);
+}

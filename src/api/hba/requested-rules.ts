@@ -1,0 +1,103 @@
+/** Reads and checks rules for connections from a request. */
+import { err, type Result } from "../../base/result.ts";
+import { accessInForce } from "../../cluster/hba/hba-own.ts";
+import {
+  type AccessSpec,
+  checkIdentMap,
+  checkRule,
+  type HbaRule,
+  type IdentMap,
+  SECRET_OPTIONS,
+} from "../../cluster/hba/hba-rule.ts";
+import { parseHba, parseIdent } from "../../cluster/hba/hba-text.ts";
+import { MASK } from "../../cluster/spec/secrets.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import type { HbaRequest } from "./access-documents.ts";
+import { accessOf, type FieldError, invalidRules } from "./validate-rules.ts";
+
+/** In canonical form. @throws {ApiProblem} 422 that lists the errors by rule or by line. */
+export function requestedAccess(state: ClusterState, request: HbaRequest): AccessSpec {
+  const { rules, text, identMaps, identText } = request;
+  const before = state.spec.access;
+  const isSame = rules === undefined && text === undefined;
+  const hba = isSame ? accessInForce(state).hba : requestedRules(request);
+  const maps =
+    identMaps === undefined && identText === undefined ? (before?.identMaps ?? []) : requestedMaps(request);
+  return accessOf(state, hba, maps);
+}
+
+/** @throws {ApiProblem} 422 that lists the errors by rule or by line. */
+export function requestedRules({ rules, text }: Pick<HbaRequest, "rules" | "text">): readonly HbaRule[] {
+  if (rules !== undefined && text !== undefined)
+    throw invalidRules([{ field: "text", message: "cannot be combined with rules" }]);
+  if (text !== undefined) return requireSome(fromText(parseHba(text), "text"), text);
+  return canonicalRules(rules ?? [], "rules", checkUnmasked);
+}
+
+/** Refuses an empty file: it is usually the output of a command that failed. @throws {ApiProblem} 422 */
+function requireSome(rules: readonly HbaRule[], text: string): readonly HbaRule[] {
+  if (rules.length > 0) return rules;
+  const what = text.trim() === "" ? "it is empty" : "it contains only comments";
+  throw invalidRules([
+    { field: "text", message: `${what}. To let no application connect, send an empty list of rules` },
+  ]);
+}
+
+/** In canonical form. Refuses masked secrets. */
+export function checkUnmasked(rule: HbaRule): Result<HbaRule, string> {
+  const masked = Object.entries(rule.options ?? {}).find(
+    ([name, value]) => SECRET_OPTIONS.has(name) && value === MASK,
+  );
+  return masked === undefined
+    ? checkRule(rule)
+    : err(`the value of ${masked[0]} is masked; send the secret itself`);
+}
+
+/** @throws {ApiProblem} 422 that lists all errors by rule, under the field's name. */
+export function canonicalRules(
+  rules: readonly HbaRule[],
+  field: string,
+  check: (rule: HbaRule) => Result<HbaRule, string> = checkRule,
+): readonly HbaRule[] {
+  return fromList(rules, field, check);
+}
+
+/** @throws {ApiProblem} 422 as for rules. */
+export function canonicalMaps(maps: readonly IdentMap[], field: string): readonly IdentMap[] {
+  return fromList(maps, field, checkIdentMap);
+}
+
+function requestedMaps({ identMaps, identText }: HbaRequest): readonly IdentMap[] {
+  if (identMaps !== undefined && identText !== undefined)
+    throw invalidRules([{ field: "identText", message: "cannot be combined with identMaps" }]);
+  if (identText === undefined) return canonicalMaps(identMaps ?? [], "identMaps");
+  // initdb writes a file with comments only, which is accepted. An empty file is not.
+  if (identText.trim() === "")
+    throw invalidRules([
+      { field: "identText", message: "it is empty. To remove all maps, send an empty list" },
+    ]);
+  return fromText(parseIdent(identText), "identText");
+}
+
+function fromText<T>(
+  parsed: Result<readonly T[], readonly { readonly line: number; readonly message: string }[]>,
+  field: string,
+): readonly T[] {
+  if (parsed.ok) return parsed.value;
+  throw invalidRules(parsed.error.map(({ line, message }) => ({ field: `${field}:${line}`, message })));
+}
+
+function fromList<I, O>(
+  items: readonly I[],
+  field: string,
+  check: (item: I) => Result<O, string>,
+): readonly O[] {
+  const errors: FieldError[] = [];
+  const checked = items.flatMap((item, index) => {
+    const result = check(item);
+    if (!result.ok) errors.push({ field: `${field}.${index + 1}`, message: result.error });
+    return result.ok ? [result.value] : [];
+  });
+  if (errors.length > 0) throw invalidRules(errors);
+  return checked;
+}

@@ -1,0 +1,151 @@
+/** Checks rules for connections before they are committed, also by PostgreSQL itself. */
+
+import { type AccessTrial, describeFault } from "../../cluster/hba/access-trial.ts";
+import {
+  type AccessSpec,
+  type HbaRule,
+  IDENT_MAPS_MAX,
+  type IdentMap,
+  RULES_MAX,
+} from "../../cluster/hba/hba-rule.ts";
+import { renderIdentLine, renderRuleLine } from "../../cluster/hba/hba-text.ts";
+import { type ListItem, sameName } from "../../cluster/hba/list-edit.ts";
+import type { AccessLines } from "../../cluster/managed-settings.ts";
+import type { Member } from "../../cluster/member.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { type ClusterSnapshot, isUnreachable } from "../http/cluster-snapshot.ts";
+import { firstStep } from "../http/first-step.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { ApiProblem } from "../http/problem.ts";
+import type { HbaDocument } from "./access-documents.ts";
+
+/**
+ * The new rules and maps. @throws {ApiProblem} 422 if a rule names an unknown member, or two items have the same
+ * name.
+ */
+export function accessOf(
+  state: ClusterState,
+  hba: readonly HbaRule[],
+  maps: readonly IdentMap[],
+): AccessSpec {
+  const known = new Set(state.members.map(({ name }) => name));
+  const strangers = hba.flatMap((rule, index) =>
+    (rule.members ?? [])
+      .filter((name) => !known.has(name))
+      .map((name) => ({ field: `rules.${index + 1}`, message: `there is no member '${name}'` })),
+  );
+  if (strangers.length > 0) throw invalidRules(strangers);
+  requireList("rules", hba, RULES_MAX);
+  requireList("identMaps", maps, IDENT_MAPS_MAX);
+  return { revision: state.generation + 1, hba, ...(maps.length === 0 ? {} : { identMaps: maps }) };
+}
+
+/** @throws {ApiProblem} 422 for too many items, or two with the same name. */
+function requireList(field: string, items: readonly ListItem[], countMax: number): void {
+  const same = sameName(items);
+  if (same !== null)
+    throw invalidRules([
+      {
+        field: `${field}.${same.second}`,
+        message: `number ${same.first} already has the name '${same.name}'`,
+      },
+    ]);
+  if (items.length > countMax) throw invalidRules([{ field, message: `there are more than ${countMax}` }]);
+}
+
+/**
+ * Lets the PostgreSQL of each reachable member check all rules, including those for other members and roles: the
+ * meaning of a line does not depend on where it applies.
+ *
+ * @throws {ApiProblem} 422 if one of them rejects the rules, 503 if none could check them.
+ */
+export async function proveRules(
+  ports: ApiPorts,
+  snapshot: ClusterSnapshot,
+  access: AccessSpec,
+): Promise<HbaDocument["tried"]> {
+  const { state } = snapshot;
+  if (state.systemIdentifier === null) {
+    throw new ApiProblem({
+      status: 409,
+      code: "not-initialized",
+      detail: "PostgreSQL is not initialized yet, so it cannot check the rules. Nothing was changed.",
+      hint: `${firstStep(snapshot)}.`,
+    });
+  }
+  const lines: AccessLines = {
+    revision: access.revision,
+    hba: access.hba.map(renderRuleLine),
+    identMaps: (access.identMaps ?? []).map(renderIdentLine),
+  };
+  const asked = state.members.filter(({ kind, isLeaving }) => kind === "data" && isLeaving !== true);
+  const trials = await Promise.all(
+    asked.map(async (member) => ({ member, trial: await tryOn(ports, snapshot, member, lines) })),
+  );
+  const errors = trials.flatMap(({ member, trial }) => refusals(member, trial, lines));
+  if (errors.length > 0) {
+    const [first] = errors;
+    throw new ApiProblem({
+      status: 422,
+      code: "hba-refused",
+      detail: `${first?.field}: ${first?.message}. Nothing was changed.`,
+      hint: "PostgreSQL rejected them. Correct the rules and send them again.",
+      errors,
+    });
+  }
+  const tried = trials.map(({ member, trial }) => ({
+    member: member.name,
+    isGood: trial.kind === "good",
+    detail: trial.kind === "untried" ? trial.why : `PostgreSQL ${trial.version} accepts them`,
+  }));
+  if (tried.some(({ isGood }) => isGood)) return tried;
+  throw new ApiProblem({
+    status: 503,
+    code: "hba-untried",
+    detail: `No PostgreSQL could check the rules (${tried.map(({ member, detail }) => `${member}: ${detail}`).join("; ")}). Nothing was changed.`,
+    hint: "Try again once a member with PostgreSQL is up: 'guacamole status' shows them.",
+    headers: { "retry-after": "1" },
+  });
+}
+
+async function tryOn(
+  ports: ApiPorts,
+  snapshot: ClusterSnapshot,
+  member: Member,
+  lines: AccessLines,
+): Promise<AccessTrial> {
+  if (isUnreachable(snapshot, member.id)) return { kind: "untried", why: "it cannot be reached" };
+  const tried = await ports.tryAccess(member.id, lines);
+  return tried.ok ? tried.value : { kind: "untried", why: tried.error };
+}
+
+function refusals(
+  member: Member,
+  trial: AccessTrial,
+  { hba, identMaps }: AccessLines,
+): readonly FieldError[] {
+  if (trial.kind !== "bad") return [];
+  return trial.faults.map((fault) => {
+    const rule = hba.indexOf(fault.line ?? "");
+    const map = identMaps.indexOf(fault.line ?? "");
+    const field = rule !== -1 ? `rules.${rule + 1}` : map !== -1 ? `identMaps.${map + 1}` : "rules";
+    return { field, message: `PostgreSQL ${trial.version} of ${member.name} says: ${describeFault(fault)}` };
+  });
+}
+
+export interface FieldError {
+  readonly field: string;
+  readonly message: string;
+}
+
+/** The 422 that lists the errors by field. Returned, not thrown. */
+export function invalidRules(errors: readonly FieldError[]): ApiProblem {
+  const [first] = errors;
+  const more = errors.length > 1 ? `; and ${errors.length - 1} more` : "";
+  return new ApiProblem({
+    status: 422,
+    code: "invalid-request",
+    detail: `${first?.field}: ${first?.message}${more}. Nothing was changed.`,
+    errors,
+  });
+}

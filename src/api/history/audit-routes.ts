@@ -1,0 +1,130 @@
+import { Elysia, t } from "elysia";
+import type { StoredEvent } from "../../cluster/consensus.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { ConsistencySchema, readSnapshotWith } from "../http/consistency.ts";
+import { parseInstantOrDay } from "../http/instant.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { ApiProblem, notReadyProblem } from "../http/problem.ts";
+import { describeRoute } from "../http/route-context.ts";
+import { type Author, authorOf, describeAttempt, describeChange } from "./describe-audit.ts";
+import { type AuditPageDocument, AuditPageSchema, type AuditRecordDocument } from "./event-documents.ts";
+import { readWanted } from "./event-pages.ts";
+import type { RememberedAttempt, RememberedAttempts } from "./remembered-attempts.ts";
+
+const RECORDS_PER_PAGE_MAX = 1000;
+
+/** The audit trail: changes and refusals. */
+export function auditRoutes(ports: ApiPorts, remembered: RememberedAttempts) {
+  return new Elysia({ normalize: false }).get(
+    "/v1/audit",
+    async ({ query }) => {
+      const consensus = ports.consensus();
+      if (consensus === null) throw notReadyProblem(ports);
+      if (query.consistency === "linearizable") await readSnapshotWith(ports, query);
+      const { after = "0.0", limit = 100, by, since } = query;
+      const filter = filterOf(by, since);
+      const [changedAfter = 0, refusedAfter = 0] = after.split(".").map(Number);
+      const changed = await readWanted(
+        consensus,
+        changedAfter,
+        limit,
+        (event) => event.audit !== undefined && filter(authorOf(event), event.atMs),
+      );
+      const attempts = remembered.after(refusedAfter);
+      const { records, nextChanged, nextRefused } = merge(
+        changed.events,
+        attempts.filter((attempt) => filter(attempt, attempt.atMs)),
+        limit,
+        { state: consensus.state, answeredBy: ports.name },
+      );
+      const page: AuditPageDocument = {
+        records,
+        // The next page starts after the entries that the filter left out.
+        next: `${nextChanged ?? changed.next}.${nextRefused ?? attempts.at(-1)?.id ?? refusedAfter}`,
+        answeredBy: ports.name,
+      };
+      return page;
+    },
+    {
+      query: t.Object({
+        after: t.Optional(
+          t.String({ pattern: "^[0-9]{1,15}\\.[0-9]{1,15}$", description: "`next` of the previous page" }),
+        ),
+        limit: t.Optional(t.Integer({ minimum: 1, maximum: RECORDS_PER_PAGE_MAX, default: 100 })),
+        by: t.Optional(
+          t.String({
+            maxLength: 500,
+            description: "A token's id or name, `issuer#subject` of an identity provider, or `local`",
+          }),
+        ),
+        since: t.Optional(
+          t.String({ maxLength: 40, description: "ISO 8601: only entries from this time on" }),
+        ),
+        consistency: ConsistencySchema,
+      }),
+      response: { 200: AuditPageSchema },
+      detail: describeRoute(
+        "admin",
+        "operations",
+        "Show who changed what, and which requests were refused, oldest first",
+        "Every member has the same changes, as far back as `/v1/events`. Refusals (401, 403, rejected changes and client certificates) and backups are those of the answering member: the latest thousand since its start. Its log has them all. `next` is the cursor of the next page; a page that is not full is the last one for now.",
+      ),
+    },
+  );
+}
+
+/** @throws {ApiProblem} 422 for an invalid time. */
+function filterOf(
+  by: string | undefined,
+  since: string | undefined,
+): (author: Author, atMs: number) => boolean {
+  const sinceMs = since === undefined ? 0 : startOf(since);
+  return (author, atMs) => atMs >= sinceMs && (by === undefined || author.by === by || author.byName === by);
+}
+
+/**
+ * A time without a zone is read as UTC, like every time in the API's answers. @throws {ApiProblem} 422 for an invalid
+ * time.
+ */
+function startOf(since: string): number {
+  const isLocal = /^\d{4}-\d{2}-\d{2}[T ][\d:.]+$/i.test(since);
+  const at = parseInstantOrDay(isLocal ? `${since}Z` : since);
+  if (at.ok) return at.value;
+  throw new ApiProblem({ status: 422, code: "invalid-request", detail: `since (query): ${at.error}` });
+}
+
+/** Merges both lists by time, up to `limit`. `next…` is null if all entries of that list are on the page. */
+function merge(
+  changed: readonly StoredEvent[],
+  attempts: readonly RememberedAttempt[],
+  limit: number,
+  { state, answeredBy }: { readonly state: ClusterState; readonly answeredBy: string },
+): {
+  readonly records: AuditRecordDocument[];
+  readonly nextChanged: number | null;
+  readonly nextRefused: number | null;
+} {
+  const records: AuditRecordDocument[] = [];
+  let [atChanged, atRefused] = [0, 0];
+  while (records.length < limit) {
+    const [event, attempt] = [changed[atChanged], attempts[atRefused]];
+    if (event === undefined && attempt === undefined) break;
+    if (attempt === undefined || (event !== undefined && event.atMs <= attempt.atMs)) {
+      if (event !== undefined) records.push(describeChange(event, state));
+      atChanged += 1;
+    } else {
+      records.push(describeAttempt(attempt, answeredBy));
+      atRefused += 1;
+    }
+  }
+  return {
+    records,
+    nextChanged: atChanged === changed.length ? null : lastBefore(changed, atChanged),
+    nextRefused: atRefused === attempts.length ? null : lastBefore(attempts, atRefused),
+  };
+}
+
+/** The id before the first entry that is left. Ids in between belong to entries that the filter left out. */
+function lastBefore(list: readonly { readonly id: number }[], at: number): number {
+  return (list[at]?.id ?? 1) - 1;
+}

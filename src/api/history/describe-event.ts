@@ -1,0 +1,40 @@
+/** Events as the API shows them. */
+
+import type { ClusterEvent } from "../../cluster/command.ts";
+import type { StoredEvent } from "../../cluster/consensus.ts";
+import type { EventFields, EventName } from "../../cluster/history/event-fields.ts";
+import { toInstant } from "../http/instant.ts";
+import { codeText, cohortText, listText, lookUp, targetText } from "../http/words.ts";
+import type { EventDocument } from "./event-documents.ts";
+import { EVENT_SENTENCES } from "./event-sentences.ts";
+
+type Fields = ClusterEvent["fields"];
+
+export function describeEvent(event: StoredEvent): EventDocument {
+  const { id, name, atMs, fields } = event;
+  return { id, name, at: toInstant(atMs), message: eventText(event), fields: shownFields(event, fields) };
+}
+
+/** The event as a sentence. An event that an older release stored has its own. */
+export function eventText({ name, message, fields }: ClusterEvent): string {
+  return message ?? lookUp<string>(EVENT_SENTENCES, name, fields) ?? codeText(name, fields);
+}
+
+function shownFields({ name, message }: ClusterEvent, fields: Fields): Fields {
+  return message === undefined ? { ...fields, ...lookUp<Fields>(FIELDS_IN_WORDS, name, fields) } : fields;
+}
+
+const cohort = (fields: EventFields["cohort.changed"]): Fields => ({ cohort: cohortText(fields) });
+const target = ({ to }: EventFields["switchover.scheduled"]): Fields => ({ to: targetText(to) });
+
+/** Fields that the API shows as words instead of codes, like release 0.2.0. */
+const FIELDS_IN_WORDS: { readonly [Name in EventName]?: (fields: EventFields[Name]) => Fields } = {
+  "primary.appointed": cohort,
+  "cohort.changing": cohort,
+  "cohort.changed": cohort,
+  "switchover.scheduled": target,
+  "switchover.unscheduled": target,
+  "switchover.not-done": target,
+  "spec.changed": ({ changed = "", unnamed = 0 }) => ({ changed: listText(changed, unnamed) }),
+  "role.certificate-revoked": ({ role, unnamed }) => ({ role: listText(role, unnamed) }),
+};

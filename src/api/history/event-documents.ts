@@ -1,0 +1,115 @@
+/** Schemas of events, the audit trail and operations. */
+
+import type { Static } from "@sinclair/typebox";
+import { t } from "elysia";
+import { instant, orNull } from "../http/schema.ts";
+import { WorkSchema } from "../members/member-documents.ts";
+
+export const OperationSchema = t.Object(
+  {
+    id: t.String(),
+    kind: t.String(),
+    member: t.String({ description: "The member that the operation is about" }),
+    status: t.Union([t.Literal("running"), t.Literal("succeeded"), t.Literal("failed")]),
+    phase: t.String(),
+    by: t.String(),
+    startedAt: instant,
+    finishedAt: orNull(instant),
+    log: t.Array(t.Object({ at: instant, message: t.String() })),
+    restart: t.Optional(
+      t.Object(
+        {
+          strategy: t.String(),
+          isPaused: t.Boolean(),
+          members: t.Array(
+            t.Object({
+              member: t.String(),
+              state: t.Union([t.Literal("waiting"), t.Literal("restarting"), t.Literal("restarted")]),
+            }),
+          ),
+        },
+        { description: "Of a rolling restart: the progress of each member" },
+      ),
+    ),
+    work: t.Array(t.Object({ member: t.String(), work: WorkSchema }), {
+      description: "What members are doing for it at this moment",
+    }),
+  },
+  { title: "Operation" },
+);
+
+export type OperationDocument = Static<typeof OperationSchema>;
+
+export const EventSchema = t.Object(
+  {
+    id: t.Number(),
+    name: t.String(),
+    at: instant,
+    message: t.String(),
+    fields: t.Record(t.String(), t.Union([t.String(), t.Number(), t.Boolean(), t.Null()])),
+  },
+  { title: "Event" },
+);
+
+export type EventDocument = Static<typeof EventSchema>;
+
+export const EventPageSchema = t.Object(
+  { events: t.Array(EventSchema), next: t.Number({ description: "Send it as ?after= for the next page" }) },
+  { title: "EventPage" },
+);
+
+export type EventPageDocument = Static<typeof EventPageSchema>;
+
+export const AuditRecordSchema = t.Object(
+  {
+    id: t.String({ description: "Unique. The same entry has the same id on every member" }),
+    at: instant,
+    outcome: t.Union([t.Literal("changed"), t.Literal("refused"), t.Literal("read")], {
+      description:
+        "`changed`: every member has this entry. `refused`, and `read` (a backup, which contains secrets): only the answering member has it",
+    }),
+    by: orNull(
+      t.String({
+        description:
+          "A token's id, `issuer#subject` of an identity provider, `local` for a Unix socket, or null if unknown",
+      }),
+    ),
+    byName: orNull(t.String({ description: "Name of the token, or the name from the identity provider" })),
+    address: orNull(t.String({ description: "IP address; null over a Unix socket" })),
+    member: orNull(t.String({ description: "The member that got the request. Null: unknown" })),
+    request: t.String({
+      description: "Method and path, or `TLS handshake` for a rejected client certificate",
+    }),
+    named: t.Array(t.String(), {
+      description: "The keys in the body of a refused change, without the values: `cluster.work_mem`",
+    }),
+    reason: orNull(t.String({ description: "The reason from the header `X-Reason`" })),
+    status: orNull(t.Number({ description: "The HTTP status of the refusal, if it had one" })),
+    code: orNull(t.String({ description: "The code of the refusal" })),
+    why: orNull(t.String({ description: "More details than the client received" })),
+    kind: orNull(t.String({ description: "The type of the change" })),
+    values: t.Array(
+      t.Object({
+        path: t.String(),
+        before: orNull(t.String({ description: "JSON. Null: it did not exist" })),
+        after: orNull(t.String({ description: "JSON. Null: it no longer exists" })),
+      }),
+      { description: "Values before and after. Secrets are masked, and long values are cut" },
+    ),
+    untold: t.Number({ description: "How many more values changed" }),
+  },
+  { title: "AuditRecord" },
+);
+
+export type AuditRecordDocument = Static<typeof AuditRecordSchema>;
+
+export const AuditPageSchema = t.Object(
+  {
+    records: t.Array(AuditRecordSchema),
+    next: t.String({ description: "Send it as ?after= for the next page" }),
+    answeredBy: t.String({ description: "The member whose refusals are shown" }),
+  },
+  { title: "AuditPage" },
+);
+
+export type AuditPageDocument = Static<typeof AuditPageSchema>;

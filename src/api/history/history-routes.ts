@@ -1,0 +1,180 @@
+import { Elysia, t } from "elysia";
+import type { Clock } from "../../base/clock.ts";
+import type { Consensus } from "../../cluster/consensus.ts";
+import { ConsistencySchema, consistencyQuery, readSnapshotWith } from "../http/consistency.ts";
+import { describeOperation } from "../http/describe-operation.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { ApiProblem, notReadyProblem } from "../http/problem.ts";
+import { describeRoute, describeShared } from "../http/route-context.ts";
+import { describeEvent } from "./describe-event.ts";
+import { type EventPageDocument, EventPageSchema, OperationSchema } from "./event-documents.ts";
+import { isForEverybody, readWanted } from "./event-pages.ts";
+
+const EVENTS_PER_PAGE_MAX = 1000;
+/** After this time without an event a comment line is sent, so that proxies keep the stream open. */
+const KEEP_ALIVE_MS = 15_000;
+
+export function historyRoutes(ports: ApiPorts) {
+  return new Elysia({ normalize: false })
+    .get(
+      "/v1/operations",
+      async ({ query }) => {
+        const snapshot = await readSnapshotWith(ports, query);
+        return snapshot.state.operations
+          .toReversed()
+          .map((operation) => describeOperation(snapshot, operation));
+      },
+      {
+        query: consistencyQuery,
+        response: { 200: t.Array(OperationSchema) },
+        detail: describeShared("viewer", "operations", "List long-running operations, newest first"),
+      },
+    )
+    .get(
+      "/v1/operations/:id",
+      async ({ params, query }) => {
+        const snapshot = await readSnapshotWith(ports, query);
+        const operation = snapshot.state.operations.find(({ id }) => id === params.id);
+        if (operation === undefined) {
+          throw new ApiProblem({
+            status: 404,
+            code: "operation-unknown",
+            detail: "No operation has this id, or it is no longer stored.",
+            hint: "'guacamole operation list' shows the stored ones.",
+          });
+        }
+        return describeOperation(snapshot, operation);
+      },
+      {
+        params: t.Object({ id: t.String() }),
+        query: consistencyQuery,
+        response: { 200: OperationSchema },
+        detail: describeShared("viewer", "operations", "Show an operation: phase, progress and log"),
+      },
+    )
+    .get(
+      "/v1/events",
+      async ({ query, request, headers }) => {
+        const consensus = ports.consensus();
+        if (consensus === null) throw notReadyProblem(ports);
+        const lastSeen = headers["last-event-id"];
+        const after = lastSeen === undefined ? (query.after ?? 0) : Number(lastSeen);
+        if (!Number.isSafeInteger(after) || after < 0) {
+          throw new ApiProblem({
+            status: 422,
+            code: "invalid-request",
+            detail: "The header Last-Event-ID must be the id of an event, which is a whole number.",
+          });
+        }
+        if (query.consistency === "linearizable") await readSnapshotWith(ports, query);
+        if ((request.headers.get("accept") ?? "").includes("text/event-stream")) {
+          return new Response(streamEvents(consensus, ports.clock, after), {
+            headers: { "content-type": "text/event-stream", "x-accel-buffering": "no" },
+          });
+        }
+        const { events, next } = await readWanted(consensus, after, query.limit ?? 100, isForEverybody);
+        const page: EventPageDocument = { events: events.map(describeEvent), next };
+        return Response.json(page);
+      },
+      {
+        query: t.Object({
+          after: t.Optional(t.Integer({ minimum: 0, default: 0, description: "Events with a greater id" })),
+          limit: t.Optional(t.Integer({ minimum: 1, maximum: EVENTS_PER_PAGE_MAX, default: 100 })),
+          consistency: ConsistencySchema,
+        }),
+        headers: t.Object({
+          "last-event-id": t.Optional(t.String({ description: "Resume a stream after this event" })),
+        }),
+        response: { 200: EventPageSchema },
+        detail: describeRoute(
+          "viewer",
+          "operations",
+          "List events, oldest first",
+          "With `Accept: text/event-stream` new events follow as Server-Sent Events.",
+        ),
+      },
+    );
+}
+
+/** Events after `after` as Server-Sent Events, until the client disconnects. */
+export function streamEvents(consensus: Consensus, clock: Clock, after: number): ReadableStream<Uint8Array> {
+  const encoder = new TextEncoder();
+  const stopped = new AbortController();
+  let last = after;
+  let isGreeted = false;
+  return new ReadableStream<Uint8Array>({
+    async pull(controller) {
+      if (!isGreeted) {
+        isGreeted = true;
+        controller.enqueue(encoder.encode("retry: 1000\n\n"));
+        return;
+      }
+      while (!stopped.signal.aborted) {
+        // Subscribed before the read, so that no event in between is missed.
+        const change = awaitApplied(consensus, stopped.signal);
+        const events = await consensus.readEvents(last, EVENTS_PER_PAGE_MAX);
+        const newest = events.at(-1);
+        if (newest !== undefined) {
+          change.cancel();
+          last = newest.id;
+          const shown = events.filter(isForEverybody);
+          if (shown.length === 0) continue;
+          if (!stopped.signal.aborted)
+            controller.enqueue(encoder.encode(shown.map(describeEvent).map(formatEvent).join("")));
+          return;
+        }
+        const woke = await raceKeepAlive(change.promise, clock, stopped.signal);
+        change.cancel();
+        if (woke === "keep-alive" && !stopped.signal.aborted) {
+          controller.enqueue(encoder.encode(": keep-alive\n\n"));
+          return;
+        }
+      }
+    },
+    cancel() {
+      stopped.abort();
+    },
+  });
+}
+
+function formatEvent(event: ReturnType<typeof describeEvent>): string {
+  return `id: ${event.id}\nevent: ${event.name}\ndata: ${JSON.stringify(event)}\n\n`;
+}
+
+/** Resolves when another log entry has been applied, or when the stream ends. */
+function awaitApplied(
+  consensus: Consensus,
+  signal: AbortSignal,
+): { promise: Promise<void>; cancel: () => void } {
+  const { promise, resolve } = Promise.withResolvers<void>();
+  const appliedBefore = consensus.appliedIndex;
+  const unsubscribe = consensus.onChange(() => {
+    if (consensus.appliedIndex !== appliedBefore) resolve();
+  });
+  const onAbort = () => resolve();
+  signal.addEventListener("abort", onAbort);
+  return {
+    promise,
+    cancel: () => {
+      unsubscribe();
+      signal.removeEventListener("abort", onAbort);
+      resolve();
+    },
+  };
+}
+
+async function raceKeepAlive(
+  change: Promise<void>,
+  clock: Clock,
+  signal: AbortSignal,
+): Promise<"change" | "keep-alive"> {
+  const timer = new AbortController();
+  const sleep = clock.sleep(KEEP_ALIVE_MS, AbortSignal.any([timer.signal, signal])).then(
+    () => "keep-alive" as const,
+    // The sleep only rejects if it was aborted above.
+    () => "change" as const,
+  );
+  const woke = await Promise.race([change.then(() => "change" as const), sleep]);
+  timer.abort();
+  return woke;
+}

@@ -1,0 +1,164 @@
+import { isExpired } from "../../cluster/identity/apply-tokens.ts";
+import type { Scope } from "../../cluster/identity/identity.ts";
+import { isCertificateAuthor } from "../../cluster/identity/identity.ts";
+import type { ApiToken } from "../../cluster/state.ts";
+import { parseToken, secretMatches } from "./credential.ts";
+import { ApiProblem } from "./problem.ts";
+
+/**
+ * Where a request arrived. `local`: the Unix socket, which only the member's owner can open (mode 0600). `in-clear`:
+ * without TLS, so a token in the request is no longer secret.
+ */
+export type Origin = "local" | "network" | "in-clear";
+
+/** Who sent a request, and with which scopes. */
+export interface Caller {
+  /** A token's id, `issuer#subject` of an identity provider, `x509:subject<issuer` of a certificate, or `local`. */
+  readonly by: string;
+  /** A caller may do what any of these scopes allows. */
+  readonly scopes: readonly Scope[];
+  /** The person's name, from the identity provider. Absent: unknown. */
+  readonly name?: string;
+}
+
+/** What a route requires: nothing, the Unix socket, or a token whose scopes include this one. */
+export type Need = "none" | "local" | Scope;
+
+/**
+ * The scopes that each scope includes. `operator` (the cluster) and `access` (who may connect to PostgreSQL, and as
+ * whom) do not include each other.
+ */
+const INCLUDED: Readonly<Record<Scope, readonly Scope[]>> = {
+  health: ["health"],
+  viewer: ["health", "viewer"],
+  operator: ["health", "viewer", "operator"],
+  access: ["health", "viewer", "access"],
+  dba: ["health", "viewer", "operator", "access", "dba"],
+  admin: ["health", "viewer", "operator", "access", "dba", "admin"],
+};
+
+/** Whether one of these scopes includes the required one. */
+export function mayDo(scopes: readonly Scope[], need: Scope): boolean {
+  // An older release does not know scopes that were added later. They allow nothing there.
+  return scopes.some((scope) => (INCLUDED[scope] ?? []).includes(need));
+}
+
+/** The caller's scopes, for refusals. */
+export function scopesText({ scopes }: Caller): string {
+  return scopes.length === 0 ? "none" : scopes.map((scope) => `'${scope}'`).join(" and ");
+}
+
+/** The caller of routes that need no token. */
+export const NOBODY: Caller = { by: "anonymous", scopes: [] };
+
+const LOCAL: Caller = { by: "local", scopes: ["admin"] };
+
+/**
+ * Authenticates and authorizes a request.
+ *
+ * @param tokens null before the cluster is formed: only the Unix socket is accepted then.
+ * @param wallMs this member's wall clock, for the expiry of tokens.
+ * @param known the caller that an identity provider or a client certificate proves; null: only guacamole's own tokens
+ *   count.
+ * @throws {ApiProblem} 401 without a valid token, 403 if its scopes do not include `need`.
+ */
+export function authorize(
+  need: Need,
+  origin: Origin,
+  authorization: string | null,
+  tokens: readonly ApiToken[] | null,
+  wallMs: number,
+  known: Caller | null = null,
+): Caller {
+  if (origin === "local") return LOCAL;
+  if (need === "none") return NOBODY;
+  if (need === "local") {
+    throw new ApiProblem({
+      status: 403,
+      code: "local-only",
+      detail: "This request is accepted only over the Unix socket on the member's own host.",
+      hint: "Run the command there, as the user that runs guacamole.",
+    });
+  }
+  const caller = known ?? identify(authorization, tokens, wallMs);
+  if (!mayDo(caller.scopes, need)) {
+    throw new ApiProblem({
+      status: 403,
+      code: "scope-insufficient",
+      detail: `This needs ${isCertificateAuthor(caller.by) ? "a certificate" : "a token"} of scope '${need}'; this one has ${scopesText(caller)}.`,
+      by: caller.by,
+    });
+  }
+  return caller;
+}
+
+function identify(authorization: string | null, tokens: readonly ApiToken[] | null, wallMs: number): Caller {
+  if (authorization === null || authorization === "") {
+    throw unauthorized(
+      "token-missing",
+      "This needs a token, and the request has none.",
+      tokens === null
+        ? "This member belongs to no cluster yet, so no token exists: use its Unix socket on its own host."
+        : "Send 'Authorization: Bearer gcm_…' (the option --token, or GUACAMOLE_TOKEN).",
+    );
+  }
+  const bearer = bearerIn(authorization);
+  const parsed = bearer === null ? null : parseToken(bearer);
+  if (parsed?.ok === true) {
+    const token = tokens?.find(({ id }) => id === parsed.value.id);
+    if (token !== undefined && secretMatches(parsed.value.secret, token.secretHash)) {
+      if (isExpired(token, wallMs)) {
+        throw expiredToken(
+          token.id,
+          "An admin token, or the Unix socket of a member, creates another one: 'guacamole token create'.",
+        );
+      }
+      return { by: token.id, scopes: [token.scope] };
+    }
+  }
+  throw invalidToken();
+}
+
+/** The text after `Bearer`, or null. */
+export function bearerIn(authorization: string | null): string | null {
+  return /^Bearer +(\S+)$/i.exec(authorization ?? "")?.[1] ?? null;
+}
+
+/** The same answer for every fault, so that nobody can guess ids or the form of an issuer's tokens from it. */
+export function invalidToken(by: string | null = null, why: string | null = null): ApiProblem {
+  const detail = "The token is not valid here.";
+  return unauthorized(
+    "token-invalid",
+    detail,
+    "Check that it is complete, and that it belongs to this cluster.",
+    by,
+    why,
+  );
+}
+
+/**
+ * For genuine tokens only.
+ *
+ * @param hint how to get another one.
+ */
+export function expiredToken(by: string | null, hint: string, why: string | null = null): ApiProblem {
+  return unauthorized("token-expired", "The token has expired.", hint, by, why);
+}
+
+function unauthorized(
+  code: string,
+  detail: string,
+  hint: string,
+  by: string | null = null,
+  why: string | null = null,
+): ApiProblem {
+  return new ApiProblem({
+    status: 401,
+    code,
+    detail,
+    hint,
+    by,
+    why,
+    headers: { "www-authenticate": 'Bearer realm="guacamole"' },
+  });
+}

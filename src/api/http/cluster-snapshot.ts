@@ -1,0 +1,183 @@
+import type { MemberId } from "../../base/ids.ts";
+import type { RaftStatus } from "../../cluster/consensus.ts";
+import { whyOutside } from "../../cluster/failover/outside-cohort.ts";
+import {
+  type MemberStatus,
+  type Observation,
+  type PrimaryStatus,
+  servedAs,
+} from "../../cluster/observation.ts";
+import type { ClusterState, Reign } from "../../cluster/state.ts";
+import { memberName } from "../../cluster/state.ts";
+import { whyUnfit } from "../../cluster/status/fitness.ts";
+import { stopsWrites } from "../../cluster/status/obstacles.ts";
+import { keepsAllOut } from "../../cluster/status/refusal.ts";
+import { cohortInForce, isReigning, isWritable, streamingOf } from "../../cluster/status/writable.ts";
+import { firstStep } from "./first-step.ts";
+import type { ApiPorts } from "./ports.ts";
+import { ApiProblem, notReadyProblem } from "./problem.ts";
+
+/** The cluster state and the members' reports at one moment. Every read of the API is a pure function of it. */
+export interface ClusterSnapshot {
+  readonly selfId: MemberId;
+  readonly selfStatus: MemberStatus | null;
+  readonly state: ClusterState;
+  readonly raft: RaftStatus;
+  readonly appliedIndex: number;
+  readonly observations: ReadonlyMap<MemberId, Observation>;
+  readonly nowMs: number;
+  /** As in `ApiPorts`. Absent: null there. */
+  readonly founding?: string;
+}
+
+/** Null before this member formed or joined. */
+export function tryReadSnapshot(ports: ApiPorts): ClusterSnapshot | null {
+  const consensus = ports.consensus();
+  const selfId = ports.memberId();
+  if (consensus === null || selfId === null) return null;
+  const founding = ports.founding();
+  return {
+    ...(founding === null ? {} : { founding }),
+    selfId,
+    selfStatus: ports.localStatus(),
+    state: consensus.state,
+    raft: consensus.raft,
+    appliedIndex: consensus.appliedIndex,
+    observations: consensus.observations,
+    nowMs: ports.clock.nowMs(),
+  };
+}
+
+/** @throws {ApiProblem} 409 `not-formed`; 503 `starting` until this member's control plane runs. */
+export function readSnapshot(ports: ApiPorts): ClusterSnapshot {
+  const snapshot = tryReadSnapshot(ports);
+  if (snapshot === null) throw notReadyProblem(ports);
+  return snapshot;
+}
+
+/** @throws {ApiProblem} 409 `not-initialized`; `purpose` ends the sentence. */
+export function requireReign(snapshot: ClusterSnapshot, purpose: string): Reign {
+  const { reign } = snapshot.state;
+  if (reign !== null) return reign;
+  throw new ApiProblem({
+    status: 409,
+    code: "not-initialized",
+    detail: `There is no primary ${purpose}: PostgreSQL is not initialized.`,
+    hint: `${firstStep(snapshot)}.`,
+  });
+}
+
+/** The latest status of a member; for this member its own. */
+export function statusOf(snapshot: ClusterSnapshot, id: MemberId): MemberStatus | null {
+  if (id === snapshot.selfId && snapshot.selfStatus !== null) return snapshot.selfStatus;
+  return snapshot.observations.get(id)?.status ?? null;
+}
+
+/** Whether the last status of a member may be outdated, because the member cannot be reached. */
+export function isUnreachable(snapshot: ClusterSnapshot, id: MemberId): boolean {
+  if (id === snapshot.selfId) return false;
+  const observation = snapshot.observations.get(id);
+  return observation !== undefined && (!observation.isConnected || observation.isPast === true);
+}
+
+/** The appointed primary's status; null unless its PostgreSQL has left recovery. */
+export function seenPrimary(snapshot: ClusterSnapshot): PrimaryStatus | null {
+  const { reign } = snapshot.state;
+  if (reign === null || isUnreachable(snapshot, reign.primaryId)) return null;
+  const status = statusOf(snapshot, reign.primaryId);
+  const postgres = status === null ? null : servedAs(status.postgres);
+  return postgres?.kind === "primary" ? postgres : null;
+}
+
+/** The standbys that stream, and acknowledge commits or would if another one went: one that is unfit is left out only while others are there. */
+export function ableToAcknowledge(
+  snapshot: ClusterSnapshot,
+  { cohort, primaryId }: Reign,
+  primary: PrimaryStatus,
+): readonly MemberId[] {
+  const { state } = snapshot;
+  const able = state.members.filter((member) => {
+    const isSpare =
+      whyUnfit(snapshot, statusOf(snapshot, member.id)) !== null &&
+      whyOutside(state, primaryId, member) === null;
+    return isSpare || cohort.standbyIds.includes(member.id);
+  });
+  return streamingOf(state, { ...cohort, standbyIds: able.map(({ id }) => id) }, primary);
+}
+
+/** The standbys of the cohort that say themselves that they receive from the primary. */
+function streamingFrom(snapshot: ClusterSnapshot, { epoch, cohort }: Reign): readonly MemberId[] {
+  return cohort.standbyIds.filter((id) => {
+    const status = isUnreachable(snapshot, id) ? null : statusOf(snapshot, id);
+    if (status?.postgres.kind !== "standby" || status.promises.walEpoch !== epoch) return false;
+    const { walReceiver } = status.postgres;
+    const isHeard = walReceiver?.status === "streaming" && walReceiver.silentMs === undefined;
+    return isHeard && status.promises.pledgedEpoch < epoch;
+  });
+}
+
+/** Whether a write would be accepted and acknowledged now, and why or why not. */
+export function writability(snapshot: ClusterSnapshot): {
+  readonly isWritable: boolean;
+  readonly reason: string;
+} {
+  const no = (reason: string) => ({ isWritable: false, reason });
+  const { state } = snapshot;
+  const { reign } = state;
+  if (state.initialization === null) return no(`not initialized: ${firstStep(snapshot)}`);
+  if (reign === null) return no("being initialized: no primary has been appointed yet");
+  const name = memberName(state, reign.primaryId);
+  if (reign.fence !== null) return no(`a failover is running: ${name} is being replaced`);
+  const status = statusOf(snapshot, reign.primaryId);
+  if (status === null) return no(`the primary ${name} has not reported yet`);
+  if (isUnreachable(snapshot, reign.primaryId)) {
+    const standbys = streamingFrom(snapshot, reign);
+    if (standbys.length === 0 || standbys.length < reign.cohort.k)
+      return no(`the primary ${name} cannot be reached`);
+    const names = standbys.map((id) => memberName(state, id)).join(" and ");
+    const reason = `${name} takes writes: ${names} ${standbys.length > 1 ? "stream" : "streams"} from it. guacamole does not answer there`;
+    return { isWritable: true, reason };
+  }
+  const postgres = servedAs(status.postgres);
+  if (postgres.kind === "standby") return no(`${name} is being promoted`);
+  const refusal = status.checks?.refusal;
+  if (keepsAllOut(refusal)) return no(`PostgreSQL on ${name} refuses new sessions: ${refusal.why}`);
+  if (postgres.kind !== "primary")
+    return no(`PostgreSQL on ${name} does not accept connections (${postgres.kind})`);
+  if (!isReigning(reign, status)) return no(`${name} has given up its role as primary`);
+  if (stopsWrites(status.obstacles?.wraparound))
+    return no(`PostgreSQL on ${name} assigns no more transaction IDs, to prevent a wraparound`);
+  const cohort = cohortInForce(state, reign, postgres);
+  const streaming = streamingOf(state, cohort, postgres).length;
+  const { k } = cohort;
+  if (!isWritable(state, reign.primaryId, postgres)) {
+    return no(
+      streaming < k
+        ? `a commit needs ${k} ${k === 1 ? "standby" : "standbys"}, and ${streaming === 0 ? "none streams" : `only ${streaming} stream`} from ${name}`
+        : `${name} is primary, and waits for its standbys to receive its first WAL`,
+    );
+  }
+  return {
+    isWritable: true,
+    reason: `${name} accepts writes, and ${streaming} synchronous ${streaming === 1 ? "standby streams" : "standbys stream"}`,
+  };
+}
+
+/** How many bytes of the primary's WAL a standby is missing; null if one position is unknown. */
+export function lagOf(
+  snapshot: ClusterSnapshot,
+  status: MemberStatus | null,
+): { readonly receivedBytes: number; readonly replayedBytes: number } | null {
+  const primary = seenPrimary(snapshot);
+  if (primary === null || status === null || status.postgres.kind !== "standby") return null;
+  return {
+    receivedBytes: Math.max(0, primary.writtenLsn - status.postgres.receivedLsn),
+    replayedBytes: Math.max(0, primary.writtenLsn - status.postgres.replayedLsn),
+  };
+}
+
+/** What the Raft leader reports about its decisions. Null: unknown here. */
+export function leadingOf(snapshot: ClusterSnapshot): MemberStatus["leading"] {
+  const { leaderId } = snapshot.raft;
+  return leaderId === null ? null : (statusOf(snapshot, leaderId)?.leading ?? null);
+}

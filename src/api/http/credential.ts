@@ -1,0 +1,66 @@
+import { createHash, timingSafeEqual } from "node:crypto";
+import { err, ok, type Result } from "../../base/result.ts";
+
+/** A token as its owner has it. The cluster stores only the id and the secret's hash. */
+export interface TokenParts {
+  readonly id: string;
+  readonly secret: string;
+}
+
+export interface JoinTokenParts extends TokenParts {
+  /** SHA-256 of the cluster CA's certificate (DER), hexadecimal. The joining member trusts only this CA. */
+  readonly caFingerprint: string;
+}
+
+const TOKEN = /^gcm_([A-Za-z0-9-]{1,64})_([A-Za-z0-9-]{16,128})$/;
+const JOIN_TOKEN = /^gcm_join\.([A-Za-z0-9-]{1,64})\.([A-Za-z0-9-]{16,128})\.([0-9a-f]{64})$/;
+
+export function formatToken({ id, secret }: TokenParts): string {
+  return `gcm_${id}_${secret}`;
+}
+
+/** The error never contains the text, which may be a mistyped secret. */
+export function parseToken(text: string): Result<TokenParts, string> {
+  const match = TOKEN.exec(text);
+  if (match === null) return err("this is not a token (tokens look like gcm_ID_SECRET)");
+  return ok({ id: match[1] ?? "", secret: match[2] ?? "" });
+}
+
+export function formatJoinToken({ id, secret, caFingerprint }: JoinTokenParts): string {
+  return `gcm_join.${id}.${secret}.${caFingerprint}`;
+}
+
+/** The error never contains the text. */
+export function parseJoinToken(text: string): Result<JoinTokenParts, string> {
+  const match = JOIN_TOKEN.exec(text);
+  if (match === null) {
+    return err(
+      "this is not a join token (they look like gcm_join.ID.SECRET.FINGERPRINT); 'guacamole member add' creates one",
+    );
+  }
+  return ok({ id: match[1] ?? "", secret: match[2] ?? "", caFingerprint: match[3] ?? "" });
+}
+
+/** SHA-256, hexadecimal, as it is stored. Secrets are long and random, so they need neither salt nor stretching. */
+export function hashSecret(secret: string): string {
+  return createHash("sha256").update(secret).digest("hex");
+}
+
+/** Compares in constant time. */
+export function secretMatches(secret: string, secretHash: string): boolean {
+  const given = Bun.SHA256.hash(secret, new Uint8Array(32));
+  const kept = Buffer.from(secretHash, "hex");
+  return given.length === kept.length && timingSafeEqual(given, kept);
+}
+
+/**
+ * For this server name (SNI) the API shows a certificate of the cluster's own CA, even if it has another one for
+ * clients: a joining member trusts only that CA. No resolver answers for this name (RFC 6761, RFC 9476).
+ */
+export const CLUSTER_SERVER_NAME = "member.guacamole.internal";
+
+/** SHA-256 of a certificate (DER), hexadecimal: `openssl x509 -fingerprint -sha256` without the colons. */
+export function certificateFingerprint(pem: string): string {
+  const base64 = pem.replace(/-----[A-Z ]+-----/g, "").replace(/\s+/g, "");
+  return createHash("sha256").update(Buffer.from(base64, "base64")).digest("hex");
+}

@@ -1,0 +1,60 @@
+/** Reads times as people write them: RFC 3339, and PostgreSQL's output. */
+import { err, ok, type Result } from "../../base/result.ts";
+
+const DAY = /^\d{4}-\d{2}-\d{2}$/;
+const INSTANT =
+  /^(\d{4}-\d{2}-\d{2})[Tt ](\d{2}:\d{2})(:\d{2})?(\.\d{1,9})?(?: ?(Z|UTC|GMT)|([+-](?:[01]\d|2[0-3])):?([0-5]\d)?)?$/i;
+const EXAMPLE = "write it like 2027-01-31T03:00:00+01:00 or 2027-01-31T02:00:00Z";
+
+/**
+ * Reads a time with a zone, which means the same on every host. Seconds are optional. The error ends a sentence that
+ * starts with the field's name.
+ *
+ * @returns milliseconds of the wall clock.
+ */
+export function parseInstant(text: string): Result<number, string> {
+  const plain = text.trim();
+  const [, date, minutes, seconds = ":00", fraction = "", zulu, hours, zoneMinutes = "00"] =
+    INSTANT.exec(plain) ?? [];
+  if (date === undefined || minutes === undefined) return err(whyNone(plain));
+  if (zulu === undefined && hours === undefined)
+    return err(`has no time zone, so hosts could read it differently: ${EXAMPLE}`);
+  const zone = hours === undefined ? "Z" : `${hours}:${zoneMinutes}`;
+  const wallMs = Date.parse(`${date}T${minutes}${seconds}${fraction.slice(0, 4)}${zone}`);
+  return isDay(date) && !Number.isNaN(wallMs) ? ok(wallMs) : err(`is not a valid time: ${EXAMPLE}`);
+}
+
+/** The same, or a date, which stands for its beginning in UTC. */
+export function parseInstantOrDay(text: string): Result<number, string> {
+  const plain = text.trim();
+  return DAY.test(plain) && isDay(plain) ? ok(Date.parse(`${plain}T00:00:00Z`)) : parseInstant(plain);
+}
+
+/** Excludes dates such as 31 February, which JavaScript moves into the next month. */
+function isDay(date: string): boolean {
+  const day = new Date(`${date}T00:00:00Z`);
+  return !Number.isNaN(day.getTime()) && day.toISOString().startsWith(date);
+}
+
+const MONTHS = [
+  ...["January", "February", "March", "April", "May", "June", "July"],
+  ...["August", "September", "October", "November", "December"],
+];
+
+/** For dates like 01/03/2027 the error names both meanings. */
+function whyNone(text: string): string {
+  const [, first = "", second = "", year = ""] = /^(\d{1,2})[./-](\d{1,2})[./-](\d{4})/.exec(text) ?? [];
+  const [dayFirst, monthFirst] = [
+    { day: Number(first), month: MONTHS[Number(second) - 1] },
+    { day: Number(second), month: MONTHS[Number(first) - 1] },
+  ];
+  const isBoth = dayFirst.month !== undefined && monthFirst.month !== undefined && first !== second;
+  if (isBoth)
+    return `could be ${dayFirst.day} ${dayFirst.month} or ${monthFirst.day} ${monthFirst.month} ${year}: ${EXAMPLE}`;
+  if (!DAY.test(text)) return `is not a time: ${EXAMPLE}`;
+  return isDay(text) ? `has no time of day: ${EXAMPLE}` : "is not a valid date";
+}
+
+export function toInstant(wallMs: number): string {
+  return new Date(wallMs).toISOString();
+}

@@ -1,0 +1,71 @@
+/** Sentences for the lines in the log of an operation. */
+import type { LineCode, LineFields, OperationLine } from "../../cluster/history/operation-lines.ts";
+import { authorityText, codeText, lookUp, targetText } from "./words.ts";
+
+const HOST_WORK = {
+  backup: "makes a backup",
+  restore: "recovers a backup",
+  "restore-adopt": "is to become primary with restored data",
+  "restore-forget": "removes what a restore has kept",
+} as const;
+
+export const LINE_SENTENCES: { readonly [Code in LineCode]: (fields: LineFields[Code]) => string } = {
+  "initialize.begun": ({ member }) => `building a new PostgreSQL cluster, first on ${member}`,
+  "take-over.begun": ({ member }) => `taking over the PostgreSQL on ${member}`,
+  "reinitialize.begun": ({ member }) => `rebuilding ${member} from the primary`,
+  "switchover.begun": ({ from, to }) => `handing over from ${from} to ${to}`,
+  "switchover.due": ({ from, to }) => `the scheduled switchover from ${from} to ${targetText(to)} is due`,
+  "switchover.not-done": ({ reason }) => `the switchover was not done: ${reason}`,
+  "switchover.appointed": ({ member }) => `${member} is appointed primary`,
+  "switchover.other-appointed": ({ member }) =>
+    `${member} is appointed primary instead: the target was behind, or had not pledged in time`,
+  "member.removing": ({ member }) =>
+    `${member} is being removed: commits stop waiting for it first, then it leaves the Raft group`,
+  "member.removed": ({ member }) => `${member} is removed`,
+  "member.needed-as-primary": ({ member }) =>
+    `${member} stays: it had to become primary, because no other member had every acknowledged commit`,
+  "member.stopping": ({ member }) => `PostgreSQL on ${member} is to be stopped, once no commit relies on it`,
+  "member.starting": ({ member }) => `PostgreSQL on ${member} is being started`,
+  "member.otherwise": ({ by }) => `${by} has asked for the opposite`,
+  "host-operation.begun": ({ member, kind, detail }) =>
+    `${member} ${HOST_WORK[kind]}${detail === "" ? "" : `: ${detail}`}`,
+  "restart.planned": ({ members }) => `PostgreSQL is to be restarted on ${members}`,
+  "restart.member": ({ member, method }) =>
+    `PostgreSQL of ${member} is being restarted${method === "in-place" ? " in place" : ""}`,
+  "restart.paused": ({ by }) => `${by} paused the restart: it begins with no further member`,
+  "restart.resumed": ({ by }) => `${by} resumed the restart`,
+  "restart.cancelled": ({ by, waitsFor }) =>
+    `${by} cancelled the restart${waitsFor === null ? "" : `; ${waitsFor}, which is being restarted, comes back first`}`,
+  "authority.replacing": ({ fingerprint, isHeld }) =>
+    `CA ${authorityText(fingerprint)} was created: every member will trust it beside the old one${isHeld ? ", and it signs nothing before 'guacamole certificates resume'" : ""}`,
+  "authority.signing": ({ fingerprint, endedJoinTokens }) =>
+    `every member trusts both CAs: ${authorityText(fingerprint)} signs certificates from now on${endedTokens(endedJoinTokens)}`,
+  "authority.replaced": ({ fingerprint, cancelledBy }) =>
+    `${cancelledBy === null ? "" : `${cancelledBy} cancelled the replacement; `}no certificate of CA ${authorityText(fingerprint)} is in use: it is not trusted from now on`,
+  "authority.held": ({ by }) => `${by} paused the replacement of the CA: no further step begins`,
+  "authority.resumed": ({ by }) => `${by} resumed the replacement of the CA`,
+  "authority.cancelled": ({ by, wasSigning, endedJoinTokens }) =>
+    wasSigning
+      ? `${by} cancelled the replacement of the CA: the old one signs certificates again${endedTokens(endedJoinTokens)}`
+      : `${by} cancelled the replacement of the CA: the new one has signed nothing`,
+  "cluster.recovering": ({ member, clusterId, was }) =>
+    `${member} continues alone as cluster ${clusterId}, formerly ${was}`,
+  "cluster.member-lost": ({ member }) => `${member} is no longer a member`,
+  "cluster.recovered": ({ member, isAbandoned }) =>
+    isAbandoned
+      ? "the primary was another member, or was being replaced: nothing is promoted until an operator chooses"
+      : `${member} is the only member`,
+  "operation.left-behind": () => "the cluster was recovered from one member, without this operation",
+};
+
+function endedTokens(count: number): string {
+  if (count === 0) return "";
+  const expired = count === 1 ? "a join token has" : `${count} join tokens have`;
+  return `; ${expired} expired with the old CA: 'guacamole member add' creates another`;
+}
+
+/** A line that came with its own text, for example from an older release, keeps it. */
+export function lineText(line: OperationLine): string {
+  if (line.message !== undefined) return line.message;
+  return lookUp<string>(LINE_SENTENCES, line.code, line.fields) ?? codeText(line.code, line.fields);
+}

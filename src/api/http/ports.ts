@@ -1,0 +1,220 @@
+import type { Clock } from "../../base/clock.ts";
+import type { ClusterId, LogIndex, MemberId } from "../../base/ids.ts";
+import type { Log } from "../../base/log.ts";
+import type { Result } from "../../base/result.ts";
+import type { BackupReport, Preparation, WalEnd } from "../../cluster/backup/backup.ts";
+import type { RestoreQuestion, RestoreReport } from "../../cluster/backup/restore.ts";
+import type { RequestOrigin } from "../../cluster/command.ts";
+import type { Consensus } from "../../cluster/consensus.ts";
+import type { ExplainedLoss } from "../../cluster/failover/explained-loss.ts";
+import type { Fork } from "../../cluster/failover/fork.ts";
+import type { UnloggedTables } from "../../cluster/failover/unlogged-tables.ts";
+import type { AccessTrial } from "../../cluster/hba/access-trial.ts";
+import type { CertificateAuthority } from "../../cluster/identity/authority-change.ts";
+import type { AccessLines } from "../../cluster/managed-settings.ts";
+import type { Member, MemberTags } from "../../cluster/member.ts";
+import type { MemberStatus } from "../../cluster/observation.ts";
+import type { MachineFacts } from "../../cluster/parameters/machine-facts.ts";
+import type { Parameters } from "../../cluster/parameters/parameters.ts";
+import type { ServerSettings, TriedParameters } from "../../cluster/parameters/server-settings.ts";
+import type { ReplicationReport } from "../../cluster/replication/logical-replication.ts";
+import type { DeclaredReport } from "../../cluster/roles/catalog.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import type { Balancing } from "../../cluster/status/balancing.ts";
+import type { HostFacts, Needs } from "../../cluster/takeover/host.ts";
+import type { AuditRecordDocument } from "../history/event-documents.ts";
+
+/**
+ * Everything that the API needs from the rest of the member. `main` supplies it, so the API does not depend on Raft,
+ * PostgreSQL or certificates, and tests can supply their own.
+ */
+export interface ApiPorts {
+  /** This member's name, from its configuration file. */
+  readonly name: string;
+  /** This host's tags for health checks, from its configuration file. */
+  readonly balancing: Balancing;
+  /** Version of the binary. */
+  readonly version: string;
+  readonly clock: Clock;
+  readonly log: Log;
+  /** Null until this member formed or joined. */
+  memberId(): MemberId | null;
+  /** Null until this member formed or joined. */
+  consensus(): Consensus | null;
+  /** This member's status; null before its first report. */
+  localStatus(): MemberStatus | null;
+  /** Why this process should be restarted; null while its loops run. For `/liveness`. */
+  stalledReason(): string | null;
+  /** Why `form` or `join` stopped halfway. Null: neither did. */
+  startFailure(): Refusal | null;
+  /** With `init = "auto"`: what this host waits for, as a clause. Null: people form and initialize the cluster. */
+  founding(): string | null;
+  /** Starts a new cluster with this member as its first voter. Only over the Unix socket. */
+  form(request: FormRequest): Promise<Result<Formed, Refusal>>;
+  /** Joins an existing cluster. Only over the Unix socket. */
+  join(request: JoinRequest): Promise<Result<Joined, Refusal>>;
+  /**
+   * The existing member's side of `join`: adds the new member, and signs its certificate. The secret has been
+   * checked.
+   */
+  admit(request: AdmitRequest): Promise<Result<Admission, Refusal>>;
+  /**
+   * Answers an encrypted question from a host that looks for its cluster. Null: the secrets differ, or there is none
+   * here.
+   */
+  meet(question: string): Promise<string | null>;
+  /** Creates a CA that can replace the present one. */
+  succeedAuthority(state: ClusterState): Promise<CertificateAuthority>;
+  /**
+   * What would happen if these members were lost now; with an empty set, the present situation. Null until this
+   * member formed or joined.
+   */
+  explain(lostIds: ReadonlySet<MemberId>): ExplainedLoss | null;
+  /** The sentence for a reason code, and what a person can do. Null: unknown code. `hasOffer`: a loss could be accepted. */
+  reasonOf(
+    reason: string,
+    hasOffer?: boolean,
+  ): { readonly text: string; readonly wayOut: string | null } | null;
+  /** WAL that a former primary wrote after its successor's history had started. The error says why it is unknown. */
+  forks(memberId: MemberId): Promise<Result<readonly Fork[], string>>;
+  /** The unlogged tables on a member's PostgreSQL. The error says why they are unknown. */
+  unloggedTables(memberId: MemberId): Promise<Result<UnloggedTables, string>>;
+  /** The hardware of a member's host. The error says why it is unknown. */
+  machine(memberId: MemberId): Promise<Result<MachineFacts, string>>;
+  /** What a member's host says for the plan of a takeover. The error says why it is unknown. */
+  hostFacts(memberId: MemberId, needs: Needs): Promise<Result<HostFacts, string>>;
+  /** Keeps a member's PostgreSQL from being started as before its takeover. The error says what stays open. */
+  closeFormerWays(memberId: MemberId): Promise<Result<unknown, string>>;
+  /** Reloads a member's PostgreSQL. The error says why that was not possible. */
+  reload(memberId: MemberId): Promise<Result<null, string>>;
+  /**
+   * Lets a member's PostgreSQL check rules for connections, without using them. The error says why that was not
+   * possible.
+   */
+  tryAccess(memberId: MemberId, lines: AccessLines): Promise<Result<AccessTrial, string>>;
+  /** Runs the hook `before-switchover` on the primary's host. The error says why it refuses. */
+  mayHandOver(primaryId: MemberId, to: string): Promise<Result<null, string>>;
+  /** What a member's server reports about these parameters (null: all). The error says why it is unknown. */
+  serverSettings(
+    memberId: MemberId,
+    names: readonly string[] | null,
+  ): Promise<Result<ServerSettings, string>>;
+  /** Whether a member's PostgreSQL would start with these parameters. */
+  tryParameters(memberId: MemberId, parameters: Parameters, major?: number): Promise<TriedParameters>;
+  /** The backups that a member sees; with `isNew` it begins another. Null: its host has no place for any. */
+  backups(
+    memberId: MemberId,
+    isNew: boolean,
+    operation?: { readonly operationId?: string },
+  ): Promise<Result<BackupReport | null, string>>;
+  /** Null: there was nothing to do. The error says why the primary has not done it. */
+  prepare(primaryId: MemberId, what: Preparation): Promise<Result<WalEnd | null, string>>;
+  /** Has a member recover a backup, and says what became of it. Null: it restored nothing. The error says why it was not asked. */
+  restore(memberId: MemberId, question: RestoreQuestion): Promise<Result<RestoreReport | null, string>>;
+  /** Whether a member has the declared roles and databases. The error says why it is unknown. */
+  declaredReport(memberId: MemberId): Promise<Result<DeclaredReport, string>>;
+  /** What logical replication does on the primary. The error says why it is unknown. */
+  replicationReport(memberId: MemberId): Promise<Result<ReplicationReport, string>>;
+  /** Called for refusals and reads of secrets, which only this member records. */
+  onAttempt?(record: AuditRecordDocument): void;
+  /** The port for client certificates; null: none. A problem: why the member does not listen. */
+  certificateListener(): { readonly port: number | null; readonly problem: string | null };
+  /** Signs a client certificate for a PostgreSQL role. The error says what is wrong with the request. */
+  signRole(request: SignRoleRequest): Promise<Result<SignedRole, string>>;
+  /** A new UUID. */
+  newId(): string;
+  /** A new secret of at least 128 random bits, from A-Z, a-z, 0-9 and `-`. */
+  newSecret(): string;
+  /** Random bytes. */
+  newSalt(bytes: number): Uint8Array;
+}
+
+export interface FormRequest {
+  /** The name that people see. */
+  readonly clusterName: string;
+  /** By the default rules, clients on other hosts need TLS. */
+  readonly requiresTls: boolean;
+  readonly asked: RequestOrigin;
+}
+
+export interface Formed {
+  readonly clusterId: ClusterId;
+  readonly memberId: MemberId;
+  /** The first admin token (`gcm_<id>_<secret>`). It is shown once and not stored. */
+  readonly token: string;
+  readonly caPem: string;
+}
+
+export interface JoinRequest {
+  /** host:port of the API of any member. */
+  readonly address: string;
+  /** Text for `parseJoinToken`. */
+  readonly token: string;
+  /** If given, the cluster must have this name. */
+  readonly expectedName: string | null;
+}
+
+export interface Joined {
+  readonly clusterId: ClusterId;
+  readonly clusterName: string;
+  readonly memberId: MemberId;
+}
+
+export interface AdmitRequest {
+  /** The join token's id. `add-member` marks it as used. */
+  readonly tokenId: string;
+  readonly secret: string;
+  readonly csrPem: string;
+  readonly name: string;
+  /** Host names and addresses for the certificate. */
+  readonly hosts: readonly string[];
+  readonly addresses: { readonly api: string; readonly peer: string; readonly postgres: string };
+  readonly kind: Member["kind"];
+  readonly tags: MemberTags;
+  readonly asked: RequestOrigin;
+}
+
+export interface SignRoleRequest {
+  readonly csrPem: string;
+  readonly role: string;
+  /** The certificate expires earlier if the CA does. */
+  readonly expiresAtMs: number;
+}
+
+export interface SignedRole {
+  readonly certificatePem: string;
+  /** Hexadecimal. */
+  readonly serial: string;
+  /** SHA-256 of the signing CA's certificate, hexadecimal. */
+  readonly authority: string;
+  readonly expiresAtMs: number;
+}
+
+export interface Admission {
+  readonly clusterId: ClusterId;
+  readonly clusterName: string;
+  readonly memberId: MemberId;
+  /** The CA that signed the member's certificate. */
+  readonly caPem: string;
+  /** All CAs that the member trusts. */
+  readonly trustedPem: string;
+  readonly certificatePem: string;
+  readonly peers: readonly { readonly id: MemberId; readonly name: string; readonly address: string }[];
+  /** The new member may not stand for election before it has this committed entry. */
+  readonly promotableFrom: LogIndex;
+  /**
+   * How often the group was recovered from one survivor. Members with different numbers do not talk to each other.
+   */
+  readonly recoveryEpoch: number;
+}
+
+/**
+ * Why a request was refused. `code` is a RefusalCode or another stable word. `status` is the HTTP status: 409 unless
+ * the fault lies elsewhere (422 bad input, 500 this host, 502 the other member, 503 no leader, 504 unknown result).
+ */
+export interface Refusal {
+  readonly code: string;
+  readonly message: string;
+  readonly hint: string | null;
+  readonly status: 401 | 403 | 409 | 422 | 500 | 502 | 503 | 504;
+}

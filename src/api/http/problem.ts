@@ -1,0 +1,161 @@
+import { shortened } from "../../base/shortened.ts";
+import type { LossOfferDocument } from "../failover/failover-documents.ts";
+import type { ApiPorts, Refusal } from "./ports.ts";
+import { type RefusedOutcome, refusalText } from "./refusal-sentences.ts";
+
+/** The body of an error, `application/problem+json` (RFC 9457). `code` is stable, for scripts. */
+export interface ProblemDocument {
+  readonly type: string;
+  readonly title: string;
+  readonly status: number;
+  readonly code: string;
+  readonly detail: string;
+  readonly hint?: string;
+  /** For 422: one sentence for each field, without the value. */
+  readonly errors?: readonly { readonly field: string; readonly message: string }[];
+  /** The loss that a person could accept to get the refused failover; `GET /v1/explain` shows the same. */
+  readonly lossOffer?: LossOfferDocument;
+  /** An earlier step of the request was carried out, and stays. */
+  readonly isPartlyDone?: true;
+}
+
+const TITLES: Readonly<Record<number, string>> = {
+  400: "The request cannot be read",
+  401: "A token is needed",
+  403: "This token may not do that",
+  404: "Not found",
+  405: "Method not allowed",
+  408: "The request took too long",
+  409: "Refused",
+  413: "The body is too large",
+  415: "The body must be JSON",
+  422: "The request is not valid",
+  429: "Too many attempts",
+  500: "Internal error",
+  502: "Another member or service failed",
+  503: "Not available now",
+  504: "The result is unknown",
+};
+
+interface ProblemParts {
+  readonly status: number;
+  readonly code: string;
+  readonly detail: string;
+  readonly hint?: string | null;
+  readonly errors?: ProblemDocument["errors"];
+  readonly lossOffer?: LossOfferDocument;
+  readonly isPartlyDone?: true;
+  readonly headers?: Readonly<Record<string, string>>;
+  /** The proven identity. Only for the audit trail, not for the client. */
+  readonly by?: string | null;
+  /** Details for the audit trail and the log, not for the client. */
+  readonly why?: string | null;
+}
+
+/** Any error answer. Handlers throw it, and one place turns it into a problem document. */
+export class ApiProblem extends Error {
+  override readonly name = "ApiProblem";
+  readonly parts: ProblemParts;
+
+  constructor(parts: ProblemParts) {
+    super(parts.detail);
+    this.parts = parts;
+  }
+
+  toDocument(): ProblemDocument {
+    const { status, code, detail, hint, errors, lossOffer, isPartlyDone } = this.parts;
+    return {
+      type: `urn:guacamole:problem:${code}`,
+      title: TITLES[status] ?? "Problem",
+      status,
+      code,
+      detail: shortened(detail),
+      ...(hint == null ? {} : { hint: shortened(hint) }),
+      ...(errors === undefined
+        ? {}
+        : {
+            errors: errors.map(({ field, message }) => ({
+              field: shortened(field),
+              message: shortened(message),
+            })),
+          }),
+      ...(lossOffer === undefined ? {} : { lossOffer }),
+      ...(isPartlyDone === undefined ? {} : { isPartlyDone }),
+    };
+  }
+
+  toResponse(): Response {
+    return new Response(`${JSON.stringify(this.toDocument())}\n`, {
+      status: this.parts.status,
+      headers: { ...this.parts.headers, "content-type": "application/problem+json" },
+    });
+  }
+}
+
+/** For a request with several steps. `steps` calls its argument after a change, and each later problem says so. */
+export async function inSteps<T>(steps: (onChange: () => void) => Promise<T>): Promise<T> {
+  let hasChanged = false;
+  try {
+    return await steps(() => {
+      hasChanged = true;
+    });
+  } catch (error) {
+    if (!hasChanged || !(error instanceof ApiProblem)) throw error;
+    throw new ApiProblem({ ...error.parts, isPartlyDone: true });
+  }
+}
+
+export function refusalProblem(refusal: Refusal): ApiProblem {
+  return new ApiProblem({
+    status: refusal.status,
+    code: refusal.code,
+    detail: refusal.message,
+    hint: refusal.hint,
+  });
+}
+
+/** A command that `apply()` refused: 409 with its stable code, or 500 if the command failed. */
+export function outcomeProblem(outcome: RefusedOutcome): ApiProblem {
+  const { message, hint } = refusalText(outcome);
+  const status = outcome.code === "command-failed" ? 500 : 409;
+  return new ApiProblem({ status, code: outcome.code, detail: message, hint });
+}
+
+function notFormedProblem(founding: string | null): ApiProblem {
+  return new ApiProblem({
+    status: 409,
+    code: "not-formed",
+    detail: "This member belongs to no cluster yet.",
+    hint:
+      founding !== null
+        ? `init = "auto" forms or joins it by itself: ${founding}.`
+        : "On this host, 'guacamole form' starts a new cluster, and 'guacamole join ADDRESS --token TOKEN' joins an existing one.",
+  });
+}
+
+/** This member belongs to no cluster yet, is still starting, or could not start. */
+export function notReadyProblem(ports: Pick<ApiPorts, "memberId" | "startFailure" | "founding">): ApiProblem {
+  const failure = ports.startFailure();
+  if (failure !== null) return refusalProblem({ ...failure, status: 503 });
+  return ports.memberId() === null ? notFormedProblem(ports.founding()) : startingProblem();
+}
+
+/** Names no cause, so it also suits a client whose token cannot be checked yet. */
+export function startingProblem(): ApiProblem {
+  return new ApiProblem({
+    status: 503,
+    code: "starting",
+    detail: "This member is starting, and does not know the cluster state yet. Nothing was done.",
+    hint: "Try again in a moment, or ask another member.",
+  });
+}
+
+/** For requests without TLS, except health checks. */
+export function tlsRequired(): ApiProblem {
+  return new ApiProblem({
+    status: 403,
+    code: "tls-required",
+    detail: "This port has no TLS, and only answers health checks.",
+    hint: "Use the HTTPS port ([api] listen) for everything else. If you sent a token to this port, revoke it: it was not encrypted.",
+  });
+}

@@ -1,0 +1,217 @@
+/** The message and the hint for each refusal. */
+import type { Outcome, RefusalCode } from "../../cluster/command.ts";
+
+interface Said {
+  readonly message: string;
+  readonly hint: string | null;
+}
+
+export type RefusedOutcome = Extract<Outcome, { ok: false }>;
+
+export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
+  "already-formed": {
+    message: "This member belongs to a cluster already.",
+    hint: "To start a new cluster, use a member with an empty data-dir.",
+  },
+  "not-formed": {
+    message: "This member belongs to no cluster yet.",
+    hint: "Start one with 'guacamole form', or join one with 'guacamole join'.",
+  },
+  "name-taken": {
+    message: "Another member has this name.",
+    hint: "Choose another `name` in guacamole.toml; a name is unique in the cluster.",
+  },
+  "join-token-unknown": {
+    message: "This join token is unknown.",
+    hint: "Create one with 'guacamole member add' on a member of the cluster.",
+  },
+  "join-token-used": {
+    message: "This join token was used already. Each is valid for one member.",
+    hint: "Create a new one with 'guacamole member add'. If this host used it and 'guacamole member list' shows it, use 'guacamole member replace NAME'.",
+  },
+  "join-token-expired": {
+    message: "This join token has expired.",
+    hint: "Create a new one with 'guacamole member add'.",
+  },
+  "already-initialized": {
+    message: "PostgreSQL is initialized already; nothing was changed.",
+    hint: "See 'guacamole status'. 'guacamole member reinit NAME' rebuilds one standby.",
+  },
+  "not-initialized": {
+    message: "PostgreSQL is not initialized yet.",
+    hint: "'guacamole status' says what to do first.",
+  },
+  "member-unknown": {
+    message: "No member has this name.",
+    hint: "See 'guacamole member list'.",
+  },
+  "member-unsuitable": {
+    message:
+      "This is impossible on this member: it is the primary, has no PostgreSQL, or is no synchronous standby.",
+    hint: "See 'guacamole status' for the roles.",
+  },
+  "stale-epoch": {
+    message: "The primary is changing, or has just changed; nothing was done.",
+    hint: "Check 'guacamole status', and try again.",
+  },
+  "stale-generation": {
+    message: "Somebody else changed the settings; nothing was done.",
+    hint: "Read them again, and repeat your change.",
+  },
+  "too-many-declared": {
+    message: "The maximum number of roles and databases that guacamole manages is reached.",
+    hint: "Stop managing some of them with 'guacamole role forget'; they stay on the server.",
+  },
+  "stale-loss": {
+    message: "The loss that you accepted has changed, or was shown too long ago; nothing was done.",
+    hint: "Check 'guacamole explain', and decide again.",
+  },
+  "paused-already": {
+    message: "Automatic failover is already paused for this reason.",
+    hint: "'guacamole resume' resumes it.",
+  },
+  "not-paused": {
+    message: "Automatic failover is not paused for this reason.",
+    hint: "'guacamole status' shows the reasons.",
+  },
+  paused: {
+    message: "Automatic failover is paused: a switchover cannot be scheduled.",
+    hint: "'guacamole resume' resumes it. A switchover without --at works during the pause.",
+  },
+  "scheduled-already": {
+    message: "A switchover is scheduled already.",
+    hint: "'guacamole switchover --list' shows it, 'guacamole switchover --cancel' cancels it.",
+  },
+  "not-scheduled": {
+    message: "No such switchover is scheduled.",
+    hint: "'guacamole switchover --list' shows the scheduled one.",
+  },
+  "time-passed": {
+    message: "The time of the switchover is in the past; nothing was scheduled.",
+    hint: "Choose a later time, or leave --at out to switch over now.",
+  },
+  "stale-operation": {
+    message: "This operation has ended.",
+    hint: null,
+  },
+  "not-steerable": {
+    message: "This operation cannot be paused or cancelled.",
+    hint: "A rolling restart and the replacement of the CA can ('guacamole certificates'), and a switchover can be cancelled until its primary shuts down. Others end by themselves when they make no progress.",
+  },
+  "operation-running": {
+    message: "Another operation of this kind is running.",
+    hint: "See 'guacamole operation list'.",
+  },
+  "feature-level-low": {
+    message: "A member runs an older release without this feature; nothing was done.",
+    hint: "Upgrade every member: 'guacamole member list' shows the versions.",
+  },
+  "feature-level-reached": {
+    message: "The cluster has this feature level already.",
+    hint: null,
+  },
+  "last-member": {
+    message: "This is the last member.",
+    hint: "Add another member first, with 'guacamole member add'.",
+  },
+  "last-voter": {
+    message: "This is the last member that can vote.",
+    hint: "Give another member a vote first, with 'guacamole member promote-voter'.",
+  },
+  "member-is-primary": {
+    message: "This member is the primary.",
+    hint: "Make another member primary first, with 'guacamole switchover'.",
+  },
+  "member-leaving": {
+    message: "This member is being removed.",
+    hint: "'guacamole member list' shows the progress.",
+  },
+  "member-needed": {
+    message: "The member cannot be removed yet, or its removal was not requested.",
+    hint: "'guacamole member remove NAME' removes it safely.",
+  },
+  "member-stopped": {
+    message: "An operator stopped PostgreSQL on this member.",
+    hint: "'guacamole member start NAME' starts it.",
+  },
+  "member-not-stopped": {
+    message: "No operator stopped PostgreSQL on this member.",
+    hint: "If it does not run, 'guacamole status' says what it waits for.",
+  },
+  "stop-would-block": {
+    message: "Too few members would be left running: commits would wait. Nothing was stopped.",
+    hint: "Add or start another member first, or let commits continue with fewer copies: 'guacamole topology set --on-quorum-loss degrade'.",
+  },
+  "name-bound": {
+    message: "This join token is for a member with another name.",
+    hint: "It replaces a lost member: set `name` in guacamole.toml to that member's name.",
+  },
+  "too-many-voters": {
+    message: "The maximum number of voters is reached.",
+    hint: "Take the vote from another member first, with 'guacamole member demote-voter'.",
+  },
+  "token-unknown": {
+    message: "No token has this id.",
+    hint: "See 'guacamole token list'.",
+  },
+  "token-name-taken": {
+    message: "Another token has this name.",
+    hint: "Choose another name, or revoke that one with 'guacamole token revoke NAME'.",
+  },
+  "too-many-tokens": {
+    message: "The maximum number of tokens is reached.",
+    hint: "Revoke unused ones: 'guacamole token list' shows the last use of each.",
+  },
+  "too-many-break-glass": {
+    message: "The maximum number of break-glass requests is reached.",
+    hint: "Revoke one: 'guacamole break-glass list' shows them.",
+  },
+  "break-glass-unknown": {
+    message: "No break-glass access has this id.",
+    hint: "See 'guacamole break-glass list'.",
+  },
+  "break-glass-ended": {
+    message: "This break-glass access has expired.",
+    hint: "Request it again: 'guacamole break-glass request'.",
+  },
+  "break-glass-open": {
+    message: "This break-glass access is approved already.",
+    hint: null,
+  },
+  "break-glass-not-approved": {
+    message: "This break-glass access is not approved yet.",
+    hint: "Somebody else must approve it: 'guacamole break-glass approve'.",
+  },
+  "break-glass-same-asker": {
+    message:
+      "This token cannot approve it. The token that made the request cannot, nor one created by it or since; and no token approves twice. Logins of an identity provider cannot if the providers were changed since.",
+    hint: "Somebody else must approve it, with an admin token of their own.",
+  },
+  "noted-already": {
+    message: "This is recorded already.",
+    hint: null,
+  },
+  "role-certificate-unknown": {
+    message: "The certificate does not exist, or has expired.",
+    hint: "See 'guacamole role certificate list'.",
+  },
+  "too-many-role-certificates": {
+    message: "The maximum number of role certificates is reached.",
+    hint: "Wait until some expire ('guacamole role certificate list'), and issue shorter ones with --for.",
+  },
+  "break-glass-too-long": {
+    message: "The policy does not allow so long a time.",
+    hint: "'guacamole break-glass policy' shows the maximum, extensions included.",
+  },
+  "command-failed": {
+    message: "The change failed on every member; nothing was done.",
+    hint: "This is a bug in guacamole: each member's log has the details ('consensus.command-failed').",
+  },
+};
+
+/** A refusal that an older release stored has its own text. One of a newer release is shown by its code. */
+export function refusalText({ code, message, hint }: RefusedOutcome): Said {
+  if (message !== undefined) return { message, hint: hint ?? null };
+  if (Object.hasOwn(REFUSAL_SENTENCES, code)) return REFUSAL_SENTENCES[code];
+  return { message: `It was refused: ${code}.`, hint: null };
+}

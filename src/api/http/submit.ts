@@ -1,0 +1,147 @@
+import { unreachable } from "../../base/assert.ts";
+import type { Change, Command, Outcome } from "../../cluster/command.ts";
+import type { Consensus } from "../../cluster/consensus.ts";
+import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { hashSecret } from "./credential.ts";
+import type { ApiPorts } from "./ports.ts";
+import { ApiProblem, notReadyProblem, outcomeProblem } from "./problem.ts";
+import type { RequestCaller } from "./route-context.ts";
+
+/** After this time the client gets an answer, even if the result is unknown. */
+export const PROPOSE_DEADLINE_MS = 10_000;
+
+/** A change that a client requests. */
+export interface ChangeRequest {
+  /** A repeated request with the same Idempotency-Key has the same id, so `apply()` runs it once. */
+  readonly commandId: string;
+  readonly caller: RequestCaller;
+  /** The caller sent a key, so this may be a repetition. */
+  readonly isRepeatable: boolean;
+}
+
+const KEY = /^[\x21-\x7e]{1,200}$/;
+
+/**
+ * @param key the Idempotency-Key header, if any. It counts only for the same caller and route.
+ * @throws {ApiProblem} 422 for a key that is not 1 to 200 printable characters.
+ */
+export function changeRequestOf(
+  ports: ApiPorts,
+  caller: RequestCaller,
+  route: string,
+  key: string | null,
+): ChangeRequest {
+  if (key === null) return { commandId: ports.newId(), caller, isRepeatable: false };
+  if (!KEY.test(key)) {
+    throw new ApiProblem({
+      status: 422,
+      code: "invalid-request",
+      detail: "The header Idempotency-Key must be 1 to 200 printable characters without spaces.",
+    });
+  }
+  return {
+    commandId: `key-${hashSecret(`${caller.by}\n${route}\n${key}`).slice(0, 40)}`,
+    caller,
+    isRepeatable: true,
+  };
+}
+
+/** How long to wait for the leader to find an earlier request with the same key. */
+const REPEAT_DEADLINE_MS = 2_000;
+
+/**
+ * Whether the same request, by its Idempotency-Key, was committed before. Then it gets the same answer again, even if
+ * it would be refused now.
+ *
+ * @throws {ApiProblem} 409 if it was refused then, with the same code.
+ */
+export async function wasAgreedBefore(ports: ApiPorts, changeRequest: ChangeRequest): Promise<boolean> {
+  const outcome = await outcomeBefore(ports, changeRequest);
+  if (outcome?.ok === false) throw outcomeProblem(outcome);
+  return outcome !== null;
+}
+
+/** The result of an earlier request with the same Idempotency-Key. Null: none is known. */
+export async function outcomeBefore(
+  ports: ApiPorts,
+  { commandId, isRepeatable }: ChangeRequest,
+): Promise<Outcome | null> {
+  const consensus = ports.consensus();
+  if (consensus === null || !isRepeatable) return null;
+  const known = await consensus.outcomeOf(commandId);
+  if (known !== null) return known;
+  // Another member may have received the first request, so this one must catch up first. If that fails, the next step
+  // reports the missing leader.
+  const { kind } = await consensus.barrier(REPEAT_DEADLINE_MS);
+  return kind === "reached" ? await consensus.outcomeOf(commandId) : null;
+}
+
+/**
+ * Commits a change, and returns once this member has applied it.
+ *
+ * @throws {ApiProblem} 409 refused (with the RefusalCode), 503 `no-leader`, 504 `unknown-outcome`, 409 `not-formed`.
+ */
+export async function submit(ports: ApiPorts, changeRequest: ChangeRequest, change: Change): Promise<void> {
+  const consensus = ports.consensus();
+  if (consensus === null) throw notReadyProblem(ports);
+  const command: Command = {
+    id: changeRequest.commandId,
+    atMs: ports.clock.wallMs(),
+    by: changeRequest.caller.by,
+    change: withoutUnchangedRoles(consensus.state, change),
+    asked: changeRequest.caller.asked,
+  };
+  requireUnderstood(consensus.state, change);
+  await propose(consensus, command);
+}
+
+/** Leaves out unchanged declarations: there may be thousands of roles. */
+export function withoutUnchangedRoles({ spec: present }: ClusterState, change: Change): Change {
+  if (change.kind !== "change-spec" || present.declared === undefined) return change;
+  const { declared, ...spec } = change.spec;
+  return declared === present.declared ? { ...change, spec, keepsDeclared: true } : change;
+}
+
+/**
+ * An older member could not apply the change, so it must not get into the log. @throws {ApiProblem} 409
+ * `feature-level-low`.
+ */
+export function requireUnderstood(state: ClusterState, change: Change): void {
+  if (isUnderstoodByAll(state, change)) return;
+  throw outcomeProblem({ ok: false, code: "feature-level-low" });
+}
+
+async function propose(consensus: Consensus, command: Command): Promise<void> {
+  const result = await consensus.propose(command, PROPOSE_DEADLINE_MS);
+  switch (result.kind) {
+    case "applied":
+      if (!result.outcome.ok) throw outcomeProblem(result.outcome);
+      return;
+    case "not-proposed":
+      throw new ApiProblem({
+        status: 503,
+        code: "no-leader",
+        detail: `Nothing was changed: there is no Raft leader (${result.reason}).`,
+        hint: "A majority of members must be up and reach each other. Try again in a moment.",
+        headers: { "retry-after": "1" },
+      });
+    case "overloaded":
+      throw new ApiProblem({
+        status: 503,
+        code: "overloaded",
+        detail: `Nothing was changed: too many changes are waiting to be committed (${result.reason}).`,
+        hint: "Try again in a moment, with fewer requests at a time.",
+        headers: { "retry-after": "1" },
+      });
+    case "unknown":
+      throw new ApiProblem({
+        status: 504,
+        code: "unknown-outcome",
+        detail: `The result is unknown: the change may be committed now or later (${result.reason}).`,
+        hint: "Check before you repeat it, or repeat it with the same Idempotency-Key: then it takes effect at most once.",
+      });
+    default:
+      unreachable(result);
+  }
+}

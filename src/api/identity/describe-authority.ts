@@ -1,0 +1,121 @@
+/** The cluster's certificate authority, and the progress of its replacement. */
+
+import { X509Certificate } from "node:crypto";
+import { type AuthorityChange, authorityPhase } from "../../cluster/identity/authority-change.ts";
+import {
+  type AuthorityWait,
+  trustedAuthorities,
+  whyAuthorityWaits,
+} from "../../cluster/identity/trusted-authorities.ts";
+import type { CertificatesStatus } from "../../cluster/observation.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import { certificateFingerprint } from "../http/credential.ts";
+import type { ClusterDocument } from "../status/cluster-documents.ts";
+import type { AuthorityDocument } from "./authority-documents.ts";
+
+const WAITS: Readonly<Record<AuthorityWait, string>> = {
+  silent: "it does not answer",
+  "old-release": "it has not reported yet which authorities it trusts",
+  trust: "it does not trust both authorities yet",
+  certificate: "it still has a certificate of the other authority",
+};
+
+/** @param wallMs role certificates that have expired by then are left out. */
+export function describeAuthority(snapshot: ClusterSnapshot, wallMs: number): AuthorityDocument {
+  const { state } = snapshot;
+  const trusted = trustedAuthorities(state).map(({ certificatePem }, at) => ({
+    fingerprint: certificateFingerprint(certificatePem),
+    isSigning: at === 0,
+    endsAt: endOf(certificatePem),
+    certificatePem,
+  }));
+  const change = state.authorityChange ?? null;
+  return {
+    fingerprint: certificateFingerprint(state.authority.certificatePem),
+    trusted,
+    change:
+      change === null
+        ? null
+        : {
+            ...describeChange(snapshot, change),
+            endingRoleCertificates: endingWith(snapshot, change, wallMs),
+          },
+  };
+}
+
+/**
+ * Role certificates of the CA that will be removed. Members renew their certificates, the owners of these must ask
+ * for new ones.
+ */
+function endingWith({ state }: ClusterSnapshot, change: AuthorityChange, wallMs: number) {
+  const goes = change.step === "trust" ? change.fingerprint : change.otherFingerprint;
+  return (state.roleCertificates ?? [])
+    .filter(
+      ({ authority, expiresAtMs, revoked }) =>
+        authority === goes && expiresAtMs > wallMs && revoked === undefined,
+    )
+    .map(({ role, serial, expiresAtMs }) => ({
+      role,
+      serial,
+      expiresAt: new Date(expiresAtMs).toISOString(),
+    }));
+}
+
+type Change = NonNullable<AuthorityDocument["change"]>;
+
+function describeChange(
+  snapshot: ClusterSnapshot,
+  change: AuthorityChange,
+): Omit<Change, "endingRoleCertificates"> {
+  return {
+    operation: change.operationId,
+    step: change.step,
+    isHeld: change.isHeld === true,
+    isGoingBack: change.cancelledBy !== undefined,
+    members: snapshot.state.members.map(({ id, name }) => {
+      const certificates = certificatesOf(snapshot, id);
+      const why = whyAuthorityWaits(change, certificates);
+      return {
+        member: name,
+        trusted: [...(certificates?.trusted ?? [])],
+        issuer: certificates?.issuer ?? null,
+        waitsFor: why === null ? null : WAITS[why],
+      };
+    }),
+  };
+}
+
+/** Null: the member does not report. */
+function certificatesOf(
+  snapshot: ClusterSnapshot,
+  id: ClusterSnapshot["selfId"],
+): CertificatesStatus | null | undefined {
+  const status = statusOf(snapshot, id);
+  return status === null || isUnreachable(snapshot, id) ? null : status.certificates;
+}
+
+/** The progress of a replacement, and the members that it waits for. */
+export function describeAuthorityChange(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+  const change = snapshot.state.authorityChange;
+  if (change == null) return [];
+  const waits = describeChange(snapshot, change).members.flatMap(({ member, waitsFor }) =>
+    waitsFor === null ? [] : [`${member} (${waitsFor})`],
+  );
+  const who = waits.length === 0 ? "" : `; it waits for ${waits.join(", ")}`;
+  return [
+    {
+      code: "authority-changing",
+      text: `The cluster's certificate authority is being replaced, ${authorityPhase(change)}${who}`,
+      hint: "'guacamole certificates show' shows each member. A member that stays down blocks the next step until it is removed.",
+    },
+  ];
+}
+
+/** Null: the certificate cannot be read. */
+function endOf(certificatePem: string): string | null {
+  try {
+    return new Date(new X509Certificate(certificatePem).validTo).toISOString();
+  } catch {
+    return null;
+  }
+}

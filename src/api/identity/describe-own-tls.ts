@@ -1,0 +1,90 @@
+/** The owner's certificates on PostgreSQL's port, across the hosts. */
+import { NO_OWN_TLS, type OwnTlsInUse } from "../../cluster/identity/own-tls.ts";
+import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import type { ClusterDocument } from "../status/cluster-documents.ts";
+
+interface Host extends OwnTlsInUse {
+  readonly name: string;
+}
+
+/** The members with PostgreSQL that have reported their certificates. */
+function hostsOf(snapshot: ClusterSnapshot): readonly Host[] {
+  return snapshot.state.members.flatMap(({ id, name, kind, asksPassword }) => {
+    const certificates = statusOf(snapshot, id)?.certificates;
+    const inUse = certificates?.postgres ?? (asksPassword === true ? undefined : NO_OWN_TLS);
+    return kind !== "data" || certificates === undefined || inUse === undefined ? [] : [{ name, ...inUse }];
+  });
+}
+
+const namesOf = (hosts: readonly Host[]): string => hosts.map(({ name }) => name).join(", ");
+
+/** What works with one primary would not with the next. */
+export function describeDifferentTls(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+  const hosts = hostsOf(snapshot);
+  const warn = (those: readonly Host[], among: readonly Host[], text: string, key: string) =>
+    those.length === 0 || those.length === among.length
+      ? []
+      : [
+          {
+            code: "certificate" as const,
+            text: `${namesOf(those)}: ${text}`,
+            hint: `Set [postgres] ${key} alike on all hosts.`,
+          },
+        ];
+  const all = new Set(
+    hosts.flatMap(({ clientAuthorities }) => clientAuthorities.map(({ sha256 }) => sha256)),
+  );
+  const lacking = hosts.filter(
+    ({ clientAuthorities }) => new Set(clientAuthorities.map(({ sha256 }) => sha256)).size < all.size,
+  );
+  const trusting = hosts.filter(({ clientAuthorities }) => clientAuthorities.length > 0);
+  return [
+    ...warn(
+      hosts.filter(({ shown }) => shown === null),
+      hosts,
+      "PostgreSQL shows the cluster's certificate, and on other hosts your own. A failover would lock out clients that verify the server",
+      "certificate-file and key-file",
+    ),
+    ...describeDifferentRoots(hosts),
+    // Each may lack what another has.
+    ...warn(
+      lacking,
+      [],
+      "PostgreSQL does not trust a CA that other hosts trust. A failover would lock out clients with certificates of that CA",
+      "client-ca-file",
+    ),
+    ...warn(
+      trusting.filter(({ hasClientRevocations }) => !hasClientRevocations),
+      trusting,
+      "PostgreSQL has no revocation lists of your CAs, and other hosts have. It accepts certificates that they refuse",
+      "client-crl-file",
+    ),
+  ];
+}
+
+/** Different intermediate CAs below one root are the same to a client. */
+export function describeDifferentRoots(
+  hosts: readonly Pick<Host, "name" | "shown">[],
+): ClusterDocument["warnings"] {
+  const roots = hosts.flatMap(({ name, shown }) =>
+    shown?.path === undefined ? [] : [{ host: name, ...shown.path.root }],
+  );
+  const hasOneName = new Set(roots.map(({ name }) => name)).size <= 1;
+  if (hasOneName && new Set(roots.flatMap(({ keyId }) => keyId ?? [])).size <= 1) return [];
+  const each = roots.map(
+    ({ host, name, keyId }) =>
+      `${host}: ${name}${hasOneName && keyId !== null ? ` with key ${keyId.slice(0, 8)}` : ""}`,
+  );
+  return [
+    {
+      code: "certificate",
+      text: `PostgreSQL's certificates lead to different CAs (${each.join("; ")}). A failover would lock out clients that trust only one of them`,
+      hint: "Give all hosts certificates below one root, each with its intermediate CAs in [postgres] certificate-file.",
+    },
+  ];
+}
+
+/** Who has signed the certificates that PostgreSQL shows instead of the cluster's. Empty: no host does. */
+export function ownIssuers(snapshot: ClusterSnapshot): readonly string[] {
+  return [...new Set(hostsOf(snapshot).flatMap(({ shown }) => shown?.issuer ?? []))];
+}

@@ -1,0 +1,75 @@
+import type { Result } from "../../base/result.ts";
+import { type IdentityProvider, providersOf } from "../../cluster/identity/identity.ts";
+import { bearerIn, type Caller, expiredToken, invalidToken } from "../http/access.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { ApiProblem } from "../http/problem.ts";
+import { type Identified, identify, isSignedToken, type NotIdentified } from "./identity-token.ts";
+import { IssuerKeys } from "./issuer-keys.ts";
+import { callerByCertificate, type ShownCertificate } from "./shown-certificate.ts";
+
+/**
+ * Authenticates callers by a token of an identity provider, or by a client certificate (`roadmap/0014-identity.md`).
+ */
+export class IdentityGate {
+  readonly #ports: ApiPorts;
+  readonly keys: IssuerKeys;
+  #known: readonly IdentityProvider[] = [];
+
+  constructor(ports: ApiPorts) {
+    this.#ports = ports;
+    this.keys = new IssuerKeys(ports.clock, ports.log);
+  }
+
+  /**
+   * The caller that the request's token names, or without a token the connection's certificate. Null: the request has
+   * neither.
+   *
+   * @param shown the connection's verified client certificate.
+   * @throws {ApiProblem} (as a rejection) 401 for an invalid or expired token, 503 if the provider's keys are
+   *   missing.
+   */
+  callerIn(authorization: string | null, shown: ShownCertificate | null): Promise<Caller> | null {
+    if (shown !== null && (authorization === null || authorization === "")) return this.#callerBy(shown);
+    const bearer = bearerIn(authorization);
+    return bearer === null || !isSignedToken(bearer) ? null : this.#callerOf(bearer);
+  }
+
+  async #callerOf(token: string): Promise<Caller> {
+    const identified = await this.check(token);
+    if (!identified.ok) throw problemOf(identified.error);
+    const { by, name, scopes } = identified.value;
+    return { by, scopes, ...(name === null ? {} : { name }) };
+  }
+
+  async #callerBy(shown: ShownCertificate): Promise<Caller> {
+    const { consensus, clock } = this.#ports;
+    return callerByCertificate(shown, consensus()?.state.spec.identity, clock.wallMs());
+  }
+
+  /** Checks a token against the configured providers. */
+  check(token: string): Promise<Result<Identified, NotIdentified>> {
+    return identify(token, this.#providers(), this.keys, this.#ports.clock.wallMs());
+  }
+
+  #providers(): readonly IdentityProvider[] {
+    const state = this.#ports.consensus()?.state;
+    const providers = state === undefined ? [] : providersOf(state.spec);
+    if (providers !== this.#known) this.keys.keepOnly(providers);
+    this.#known = providers;
+    return providers;
+  }
+}
+
+function problemOf({ kind, why, by }: NotIdentified): ApiProblem {
+  if (kind === "invalid") return invalidToken(by, why);
+  if (kind === "expired") return expiredToken(by, "Get a new one from its identity provider.", why);
+  return new ApiProblem({
+    status: 503,
+    code: "identity-provider-unavailable",
+    detail: "This token cannot be checked now: its issuer's keys could not be loaded.",
+    hint: "Try again in half a minute, use a token of guacamole's own, or the Unix socket on a member's host.",
+    headers: { "retry-after": "30" },
+    by,
+    why,
+  });
+}

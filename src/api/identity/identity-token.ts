@@ -1,0 +1,172 @@
+/** Verifies a token of an identity provider with `jose`, and applies the configured rules. */
+
+import {
+  decodeJwt,
+  decodeProtectedHeader,
+  errors,
+  type JWTPayload,
+  type JWTVerifyGetKey,
+  jwtVerify,
+  type ProtectedHeaderParameters,
+} from "jose";
+import { requireShallowJson, TOO_DEEP, TooDeepError } from "../../base/nesting.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import type { Scope } from "../../cluster/identity/identity.ts";
+import { authorOf, type IdentityProvider } from "../../cluster/identity/identity.ts";
+import { nameOf, scopesOf } from "./claim-scopes.ts";
+import type { IssuerKeys } from "./issuer-keys.ts";
+
+export interface Identified {
+  readonly provider: string;
+  /** `issuer#subject`. */
+  readonly by: string;
+  readonly name: string | null;
+  /** Empty if no rule matches. */
+  readonly scopes: readonly Scope[];
+}
+
+/** Why a token is refused. */
+export interface NotIdentified {
+  /** `expired`: the token was valid. `no-keys`: it cannot be checked now. `invalid`: any other reason. */
+  readonly kind: "expired" | "no-keys" | "invalid";
+  /** For the log, in a sentence. It contains nothing of the token except its issuer. */
+  readonly why: string;
+  /** Set once the signature was verified. */
+  readonly by: string | null;
+}
+
+/** A signed JWT: three parts in base64url. Guacamole's own tokens look different. */
+const COMPACT = /^[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+$/;
+
+/** Whether a bearer token is from an identity provider. */
+export function isSignedToken(bearer: string): boolean {
+  return COMPACT.test(bearer);
+}
+
+/**
+ * An ID token, or an access token of RFC 9068. Providers sign other tokens with the same keys, for example logout
+ * tokens.
+ */
+const TYPES: ReadonlySet<string> = new Set(["jwt", "at+jwt", "application/at+jwt"]);
+/** OpenID Connect Core 1.0, §2: at most 255 ASCII characters. */
+const SUBJECT = /^[\x20-\x7e]{1,255}$/;
+
+/**
+ * @param wallMs this member's wall clock.
+ * @param keys fetches the issuer's keys if they are missing or too old.
+ */
+export async function identify(
+  jwt: string,
+  providers: readonly IdentityProvider[],
+  keys: IssuerKeys,
+  wallMs: number,
+): Promise<Result<Identified, NotIdentified>> {
+  const read = readUnverified(jwt);
+  if (!read.ok) return refuse(read.error);
+  const { header, issuer } = read.value;
+  const provider = providers.find((each) => each.issuer === issuer);
+  if (provider === undefined) return refuse(`its issuer is not trusted: ${shown(issuer)}`);
+  const flaw = validateHeader(header, provider);
+  if (flaw !== null) return refuse(`${flaw} (${provider.name})`);
+  const verifier = await keys.verifierFor(provider, header.kid);
+  if (!verifier.ok) return refuse(`the keys of ${provider.name} are missing: ${verifier.error}`, "no-keys");
+  return verify(jwt, provider, verifier.value, wallMs);
+}
+
+async function verify(
+  jwt: string,
+  provider: IdentityProvider,
+  getKey: JWTVerifyGetKey,
+  wallMs: number,
+): Promise<Result<Identified, NotIdentified>> {
+  const { name, issuer } = provider;
+  let claims: JWTPayload;
+  try {
+    const verified = await jwtVerify(jwt, getKey, {
+      issuer,
+      audience: [...provider.audiences],
+      algorithms: [...provider.algorithms],
+      clockTolerance: provider.clockToleranceSeconds,
+      maxTokenAge: provider.maxAgeSeconds,
+      requiredClaims: ["sub", "exp"],
+      currentDate: new Date(wallMs),
+    });
+    claims = verified.payload;
+  } catch (error) {
+    return explain(error, provider);
+  }
+  const { sub } = claims;
+  if (typeof sub !== "string" || !SUBJECT.test(sub))
+    return refuse(`its subject is not 1 to 255 characters of ASCII (${name})`);
+  const by = authorOf(issuer, sub);
+  if (provider.blockedSubjects?.includes(sub) === true)
+    return refuse(`its subject is blocked (${name})`, "invalid", by);
+  return ok({ provider: name, by, name: nameOf(provider, claims), scopes: scopesOf(provider, claims) });
+}
+
+function readUnverified(
+  jwt: string,
+): Result<{ readonly header: ProtectedHeaderParameters; readonly issuer: string | undefined }, string> {
+  try {
+    for (const part of jwt.split(".", 2)) requireShallowJson(Buffer.from(part, "base64url").toString());
+    const header = decodeProtectedHeader(jwt);
+    const { iss } = decodeJwt(jwt);
+    return ok({ header, issuer: typeof iss === "string" ? iss : undefined });
+  } catch (error) {
+    // Nothing in an unverified token can be trusted.
+    return err(error instanceof TooDeepError ? `it ${TOO_DEEP}` : "it cannot be read as a signed token");
+  }
+}
+
+function validateHeader({ alg, typ }: ProtectedHeaderParameters, provider: IdentityProvider): string | null {
+  if (!provider.algorithms.some((allowed) => allowed === alg)) return "its algorithm is not allowed";
+  const isKnown = typ === undefined || (typeof typ === "string" && TYPES.has(typ.toLowerCase()));
+  return isKnown ? null : "it is neither an ID token nor an access token (typ)";
+}
+
+/** Puts errors of `jose` into plain words. Claims are checked only after the signature. */
+function explain(error: unknown, provider: IdentityProvider): Result<Identified, NotIdentified> {
+  const { name, issuer } = provider;
+  if (error instanceof errors.JWTExpired) {
+    const isTooOld = error.claim === "iat";
+    const why = isTooOld ? `issued more than ${provider.maxAgeSeconds} s ago` : "token expired";
+    return refuse(`${why} (${name})`, "expired", signedBy(error.payload, issuer));
+  }
+  if (error instanceof errors.JWTClaimValidationFailed) {
+    const why =
+      error.claim === "aud" && error.reason !== "missing"
+        ? "wrong audience"
+        : error.reason === "missing"
+          ? `the claim ${error.claim} is missing`
+          : error.claim === "nbf" || error.claim === "iat"
+            ? "it is not valid yet: is a clock wrong?"
+            : `the claim ${error.claim} has an unexpected value`;
+    return refuse(`${why} (${name})`, "invalid", signedBy(error.payload, issuer));
+  }
+  if (error instanceof errors.JWSSignatureVerificationFailed)
+    return refuse(`its signature is wrong (${name})`);
+  if (error instanceof errors.JWKSNoMatchingKey) return refuse(`it was not signed with a key of ${name}`);
+  if (error instanceof errors.JWKSMultipleMatchingKeys)
+    return refuse(`it does not name its key, and ${name} has several that fit`);
+  if (error instanceof errors.JOSEError) return refuse(`it is invalid: ${error.code} (${name})`);
+  // For instance because the runtime does not support the key.
+  return refuse(`it cannot be verified (${name})`);
+}
+
+function signedBy({ sub }: JWTPayload, issuer: string): string | null {
+  return typeof sub === "string" && SUBJECT.test(sub) ? authorOf(issuer, sub) : null;
+}
+
+function refuse(
+  why: string,
+  kind: NotIdentified["kind"] = "invalid",
+  by: string | null = null,
+): { readonly ok: false; readonly error: NotIdentified } {
+  return err({ kind, why, by });
+}
+
+const SHOWN_MAX = 100;
+
+function shown(issuer: string | undefined): string {
+  return issuer === undefined ? "none" : issuer.replace(/\p{Cc}/gu, "?").slice(0, SHOWN_MAX);
+}

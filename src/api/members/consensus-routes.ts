@@ -1,0 +1,82 @@
+import { createReadStream, fstatSync, openSync, unlinkSync } from "node:fs";
+import { Readable } from "node:stream";
+import { Elysia } from "elysia";
+import { messageOf } from "../../base/message-of.ts";
+import type { StateBackup } from "../../cluster/consensus.ts";
+import { consistencyQuery, readSnapshotWith } from "../http/consistency.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { ApiProblem, notReadyProblem } from "../http/problem.ts";
+import { describeRoute, describeShared } from "../http/route-context.ts";
+import { ConsensusSchema } from "./consensus-documents.ts";
+import { describeConsensus } from "./describe-consensus.ts";
+
+/** The state of the Raft group, and a backup of the cluster state. */
+export function consensusRoutes(ports: ApiPorts) {
+  return new Elysia({ normalize: false })
+    .get(
+      "/v1/consensus",
+      async ({ query }) =>
+        describeConsensus(await readSnapshotWith(ports, query), ports.name, query.consistency ?? "local"),
+      {
+        query: consistencyQuery,
+        response: { 200: ConsensusSchema },
+        detail: describeShared(
+          "viewer",
+          "cluster",
+          "Show the Raft group: leader, log, voters, learners",
+          "As the answering member knows it. Only the leader knows how far the others have caught up.",
+        ),
+      },
+    )
+    .get(
+      "/v1/backup",
+      async () => {
+        const consensus = ports.consensus();
+        if (consensus === null) throw notReadyProblem(ports);
+        return sendBackup(ports, await writeBackup(ports, consensus));
+      },
+      {
+        detail: describeRoute(
+          "admin",
+          "cluster",
+          "Back up the cluster state as one file",
+          "The header X-Guacamole-Index has its position in the log. The file contains the key of the cluster's certificate authority: keep it secret. 'guacamole recover restore' reads it.",
+        ),
+      },
+    );
+}
+
+async function writeBackup(
+  ports: ApiPorts,
+  consensus: { backup(): Promise<StateBackup> },
+): Promise<StateBackup> {
+  try {
+    return await consensus.backup();
+  } catch (error) {
+    ports.log.error("api.backup-failed", { error: messageOf(error) });
+    throw new ApiProblem({
+      status: 503,
+      code: "backup-failed",
+      detail: "The backup could not be written; nothing was changed.",
+      hint: "Check the free space in this member's data directory, and its log. Or ask another member.",
+    });
+  }
+}
+
+/** The file is deleted at once, while it is still open: so nothing stays behind, however the transfer ends. */
+function sendBackup(ports: ApiPorts, { path, term, index }: StateBackup): Response {
+  const file = openSync(path, "r");
+  unlinkSync(path);
+  const { size } = fstatSync(file);
+  const stream = Readable.toWeb(createReadStream("", { fd: file, autoClose: true }));
+  const name = `${ports.consensus()?.state.name ?? "cluster"}-${index}.backup`;
+  return new Response(stream as unknown as ReadableStream<Uint8Array>, {
+    headers: {
+      "content-type": "application/octet-stream",
+      "content-length": String(size),
+      "content-disposition": `attachment; filename="${name}"`,
+      "x-guacamole-term": String(term),
+      "x-guacamole-index": String(index),
+    },
+  });
+}

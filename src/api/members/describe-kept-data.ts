@@ -1,0 +1,67 @@
+/** Warnings about data that stays in its place until an operator decides (`decision/failover/data-gate.ts`). */
+
+import type { FoundRestore } from "../../cluster/backup/restore.ts";
+import { doubtOf } from "../../cluster/failover/known-data.ts";
+import type { Member } from "../../cluster/member.ts";
+import type { MemberStatus } from "../../cluster/observation.ts";
+import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import type { ClusterDocument } from "../status/cluster-documents.ts";
+
+type Warning = ClusterDocument["warnings"][number];
+
+export function describeKeptData(snapshot: ClusterSnapshot): Warning[] {
+  return snapshot.state.members.flatMap((member) => {
+    const status = statusOf(snapshot, member.id);
+    if (status === null || member.data === "replace") return [];
+    if (status.reason === "delayed-data-kept") return [describeDelayed(member, status)];
+    const found = status.foundRestore ?? foundByLog(snapshot, member, status);
+    return found === null ? [] : [describeOther(snapshot, member, found)];
+  });
+}
+
+function foundByLog(snapshot: ClusterSnapshot, member: Member, status: MemberStatus): FoundRestore | null {
+  // A status from before the latest note may show less than the note.
+  const isLater = (status.logIndex ?? 0) > (member.logIndex ?? 0);
+  const doubt = isLater ? doubtOf(snapshot, status) : null;
+  return doubt?.kind === "other"
+    ? { foundBy: doubt.why, phase: "in-place", reached: null, problem: null }
+    : null;
+}
+
+const FOUND_STATES: Readonly<Partial<Record<FoundRestore["phase"], string>>> = {
+  recovering: "It is being recovered",
+  failed: "It could not be recovered",
+};
+
+function describeOther(
+  { state: { reign } }: ClusterSnapshot,
+  { id, name }: Member,
+  found: FoundRestore,
+): Warning {
+  const { phase, foundBy, reached, problem } = found;
+  const state = FOUND_STATES[phase] ?? "It waits for your decision";
+  const ended = reached === null ? "" : ` Recovery ended: ${reached}.`;
+  const failed = problem === null ? "" : ` ${problem}.`;
+  const hints = [
+    phase === "in-place"
+      ? "If that is a mistake, put the right data back: it is tested again at each start."
+      : null,
+    reign !== null && reign.primaryId !== id
+      ? `'guacamole member reinit ${name}' gives it up, and clones ${name} from the primary.`
+      : null,
+    `'guacamole restore adopt ${name}' makes it the cluster's data: everything that was written since is lost.`,
+  ];
+  return {
+    code: "restored-by-hand",
+    text: `Somebody has put other data in the data directory of ${name}: ${foundBy}. ${state}.${ended}${failed}`,
+    hint: hints.filter((hint) => hint !== null).join(" "),
+  };
+}
+
+function describeDelayed({ name }: Member, { detail }: MemberStatus): Warning {
+  return {
+    code: "delayed-data-kept",
+    text: `${name} cannot follow the primary any more: ${detail}. It is a delayed standby, so its older data stays in its data directory, and gets no more changes.`,
+    hint: `Read what you need from it. Then 'guacamole member reinit ${name}' gives it up, and clones ${name} again.`,
+  };
+}

@@ -1,0 +1,209 @@
+/** One member as the API shows it. */
+
+import { nothingLeft, unreachable } from "../../base/assert.ts";
+import { formatPosition } from "../../base/lsn.ts";
+import { isSameAddress } from "../../base/same-address.ts";
+import type { Member, MemberTags } from "../../cluster/member.ts";
+import { type HookResult, type MemberStatus, positionOf } from "../../cluster/observation.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { isReigning } from "../../cluster/status/writable.ts";
+import { type ClusterSnapshot, isUnreachable, lagOf, statusOf } from "../http/cluster-snapshot.ts";
+import { toInstant } from "../http/instant.ts";
+import type { HooksDocument, MemberDocument } from "./member-documents.ts";
+
+export function roleOf(snapshot: ClusterSnapshot, member: Member): MemberDocument["role"] {
+  if (member.kind === "witness") return "witness";
+  if (snapshot.state.reign?.primaryId === member.id) return "primary";
+  return snapshot.state.initialization === null ? "none" : "standby";
+}
+
+export function describeMember(snapshot: ClusterSnapshot, member: Member): MemberDocument {
+  const { state } = snapshot;
+  const status = statusOf(snapshot, member.id);
+  const observation = snapshot.observations.get(member.id);
+  const isSelf = member.id === snapshot.selfId;
+  const postgres = status?.postgres;
+  const hasTimeline =
+    postgres?.kind === "primary" || postgres?.kind === "standby" || postgres?.kind === "stopped";
+  const position = postgres === undefined ? null : positionOf(postgres);
+  const upstream = postgres?.kind === "standby" ? (postgres.walReceiver?.upstream ?? null) : null;
+  const lag = isUnreachable(snapshot, member.id) ? null : lagOf(snapshot, status);
+  return {
+    id: member.id,
+    name: member.name,
+    kind: member.kind,
+    role: roleOf(snapshot, member),
+    state: stateOf(snapshot, member, status),
+    timeline: hasTimeline ? postgres.timeline : null,
+    position: position === null ? null : formatPosition(position),
+    lagBytes: lag?.receivedBytes ?? null,
+    replayLagBytes: lag?.replayedBytes ?? null,
+    upstream,
+    follows: state.members.find((each) => isSameAddress(each.postgresAddress, upstream ?? ""))?.name ?? null,
+    reason: status?.reason ?? null,
+    detail: status?.detail ?? null,
+    isLeader: snapshot.raft.leaderId === member.id,
+    isVoter: snapshot.raft.voterIds.includes(member.id),
+    ...describeVote(snapshot, member),
+    stopped: describeStop(snapshot.state, member),
+    isConnected: isSelf ? true : (observation?.isConnected ?? null),
+    isInCohort: snapshot.state.reign?.cohort.standbyIds.includes(member.id) ?? false,
+    seenAgoMs: isSelf
+      ? 0
+      : observation === undefined
+        ? null
+        : Math.max(0, Math.round(snapshot.nowMs - observation.statusAtMs)),
+    pledgedEpoch: status?.promises.pledgedEpoch ?? null,
+    apiAddress: member.apiAddress,
+    peerAddress: member.peerAddress,
+    postgresAddress: member.postgresAddress,
+    tags: describeTags(member.tags),
+    data: member.data,
+    hooks: describeHooks(status),
+    work: status?.work ?? null,
+    pendingRestart: [...(status?.pendingRestart ?? [])],
+    certificates: describeCertificates(status),
+    syslog: status?.syslog === undefined ? null : { ...status.syslog },
+    version: status?.version ?? null,
+    release: status?.release ?? null,
+    supervisor:
+      status?.supervisor === undefined
+        ? null
+        : { release: status.supervisor.release, whyKept: status.supervisor.whyKept ?? null },
+  };
+}
+
+/** Who stopped its PostgreSQL, by the token's name if it has one. */
+export function describeStop({ tokens }: ClusterState, { stopped }: Member): MemberDocument["stopped"] {
+  if (stopped === undefined) return null;
+  const { by, atMs, reason = null, isHostAway = false } = stopped;
+  return {
+    by: tokens.find(({ id }) => id === by)?.name ?? by,
+    at: toInstant(atMs),
+    reason,
+    isHostAway,
+  };
+}
+
+function describeCertificates(status: MemberStatus | null): MemberDocument["certificates"] {
+  const certificates = status?.certificates;
+  if (certificates === undefined) return null;
+  return {
+    memberEndsAt: toInstant(certificates.memberEndsAtMs),
+    apiEndsAt: toInstant(certificates.apiEndsAtMs),
+    postgresEndsAt: toInstant(certificates.postgres?.shown?.endsAtMs ?? certificates.memberEndsAtMs),
+    authorityEndsAt: toInstant(certificates.authorityEndsAtMs),
+    problems: [...certificates.problems],
+    issuer: certificates.issuer ?? null,
+    trusted: [...(certificates.trusted ?? [])],
+  };
+}
+
+function describeHooks(status: MemberStatus | null): MemberDocument["hooks"] {
+  const hooks = status?.hooks;
+  if (hooks === undefined) return null;
+  const { guardsSwitchover, last } = hooks;
+  return { guardsSwitchover, last: last === null ? null : describeHookResult(last) };
+}
+
+function describeHookResult({ hook, isOk, attempts = 1, detail, atMs }: HookResult) {
+  return { hook, isOk, attempts, detail, at: toInstant(atMs) };
+}
+
+/** The hooks of all members, in the order in which they run. Members that report none are left out. */
+export function describeAllHooks(snapshot: ClusterSnapshot): HooksDocument {
+  return snapshot.state.members.flatMap(({ id, name }) => {
+    const { named = [], results = [] } = statusOf(snapshot, id)?.hooks ?? {};
+    return named.map((each) => {
+      const last = results.find(({ hook }) => hook === each.hook);
+      return { member: name, ...each, last: last === undefined ? null : describeHookResult(last) };
+    });
+  });
+}
+
+/** Tags with their defaults. */
+export function describeTags({
+  failoverPriority,
+  isNoFailover,
+  isNoSync,
+  isCloneSource,
+  zone,
+  isNoLoadBalance,
+  custom = {},
+  ...rest
+}: MemberTags) {
+  nothingLeft(rest);
+  return {
+    failoverPriority,
+    isNoFailover,
+    isNoSync: isNoSync ?? false,
+    isCloneSource: isCloneSource ?? false,
+    zone: zone ?? null,
+    ...(isNoLoadBalance === true ? { isNoLoadBalance } : {}),
+    ...(Object.keys(custom).length === 0 ? {} : { custom: { ...custom } }),
+  };
+}
+
+type Vote = Pick<MemberDocument, "vote" | "voting" | "isLeaving" | "isCaughtUp" | "matchLag">;
+
+/** A member's role in the Raft group. Only the leader knows how far it has caught up. */
+function describeVote({ raft, selfId }: ClusterSnapshot, { id, voting, isLeaving }: Member): Vote {
+  const isLearner = [...raft.config.learners, ...raft.config.learnersNext].includes(id);
+  const isLeaderHere = raft.role === "leader" && id === selfId;
+  const follower = raft.followers.find((each) => each.id === id);
+  return {
+    vote: raft.voterIds.includes(id) ? "voter" : isLearner ? "learner" : "none",
+    voting: voting ?? "auto",
+    isLeaving: isLeaving ?? false,
+    isCaughtUp: isLeaderHere ? true : (follower?.isCaughtUp ?? null),
+    matchLag: isLeaderHere
+      ? 0
+      : follower === undefined
+        ? null
+        : Math.max(0, raft.lastIndex - follower.matchIndex),
+  };
+}
+
+const WORK_STATES = {
+  initdb: "initializing",
+  "taking-over": "initializing",
+  clone: "cloning",
+  rewind: "rewinding",
+  start: "starting",
+  stop: "stopping",
+} as const;
+
+/** A member's state in one word. */
+export function stateOf(snapshot: ClusterSnapshot, member: Member, status: MemberStatus | null): string {
+  if (status === null) return "unknown";
+  if (isUnreachable(snapshot, member.id)) return "unreachable";
+  if (status.work !== null) return WORK_STATES[status.work.kind];
+  const { postgres } = status;
+  const { reign } = snapshot.state;
+  const isAppointed = reign?.primaryId === member.id;
+  switch (postgres.kind) {
+    case "unknown":
+      return "unknown";
+    case "witness":
+      return "voting";
+    case "absent":
+      return "empty";
+    case "foreign":
+      return "foreign-data";
+    case "stopped":
+      return "stopped";
+    case "starting":
+      return "starting";
+    case "unresponsive":
+      return "unresponsive";
+    case "standby":
+      if (isAppointed && reign?.fence === null) return "promoting";
+      if (postgres.late !== undefined && postgres.walReceiver?.status !== "streaming") return "delayed";
+      return postgres.walReceiver?.status ?? "not-streaming";
+    case "primary":
+      if (!isAppointed) return "superseded";
+      return isReigning(reign, status) ? "running" : "fenced";
+    default:
+      return unreachable(postgres);
+  }
+}

@@ -1,0 +1,48 @@
+/** An upgrade that is not finished: members, or a member and its supervisor, run different releases. */
+
+import type { MemberId } from "../../base/ids.ts";
+import { type PendingUpgrade, pendingUpgrade } from "../../cluster/members/upgrade.ts";
+import type { MemberStatus } from "../../cluster/observation.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import type { ClusterDocument } from "../status/cluster-documents.ts";
+
+/** Null: not every member is upgraded yet, or no upgrade is pending. */
+export function upgradeOf(snapshot: ClusterSnapshot): PendingUpgrade | null {
+  return pendingUpgrade(snapshot.state, (id) => heardStatusOf(snapshot, id));
+}
+
+/** Null: the member cannot be reached, and may run another release by now. */
+export function heardStatusOf(snapshot: ClusterSnapshot, id: MemberId): MemberStatus | null {
+  return isUnreachable(snapshot, id) ? null : statusOf(snapshot, id);
+}
+
+export function describeReleases(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+  return [...describeMembers(snapshot), ...describeSupervisors(snapshot)];
+}
+
+function describeMembers(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+  const namesByRelease = new Map<string, string[]>();
+  for (const { id, name } of snapshot.state.members) {
+    const status = statusOf(snapshot, id);
+    if (status === null) continue;
+    // Older releases report only their version.
+    const release = status.release ?? status.version;
+    namesByRelease.set(release, [...(namesByRelease.get(release) ?? []), name]);
+  }
+  if (namesByRelease.size < 2) return [];
+  const all = [...namesByRelease].map(([release, names]) => `${names.join(", ")} ${release}`).join("; ");
+  const hint =
+    "Run the same release on all members. 'guacamole upgrade' shows until when a downgrade is possible.";
+  return [{ code: "releases-differ", text: `Members run different releases: ${all}.`, hint }];
+}
+
+function describeSupervisors(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+  return snapshot.state.members.flatMap(({ id, name }) => {
+    const status = statusOf(snapshot, id);
+    const { release, whyKept } = status?.supervisor ?? {};
+    if (whyKept === undefined || release === status?.release) return [];
+    const text = `${name}: its supervisor runs release ${release}, the member ${status?.release ?? status?.version}: ${whyKept}.`;
+    const hint = `Until then the supervisor of ${name} lacks the fixes of the newer release.`;
+    return [{ code: "releases-differ", text, hint }];
+  });
+}

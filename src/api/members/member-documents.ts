@@ -1,0 +1,304 @@
+/** Schemas of a member: its state, and what can be changed. */
+
+import type { Static, TSchema } from "@sinclair/typebox";
+import { t } from "elysia";
+import { type MemberTags, ZONE } from "../../cluster/member.ts";
+import { closed, instant, ONE_LINE, orNull } from "../http/schema.ts";
+
+export const WorkSchema = t.Object(
+  {
+    kind: t.String({ description: "initdb, clone, rewind, start or stop" }),
+    phase: t.String(),
+    doneBytes: orNull(t.Number()),
+    totalBytes: orNull(t.Number()),
+    copyingMs: t.Optional(t.Number({ description: "For how long it has been copying" })),
+  },
+  { title: "Work", description: "Long work in progress on a member" },
+);
+
+export const HookResultSchema = t.Object(
+  {
+    hook: t.String(),
+    isOk: t.Boolean(),
+    attempts: t.Integer({ description: "The number of attempts" }),
+    detail: t.String({ description: "The reason of a failure, or the output" }),
+    at: instant,
+  },
+  { title: "HookResult" },
+);
+
+export const HooksSchema = t.Array(
+  t.Object(
+    {
+      member: t.String(),
+      hook: t.String({
+        description: "before-switchover, on-role-change, after-switchover or after-failover",
+      }),
+      program: t.String({ description: "The program in that host's guacamole.toml" }),
+      timeoutMs: t.Number({ description: "The time limit of each attempt" }),
+      attempts: t.Integer({ description: "The maximum number of attempts" }),
+      last: orNull(HookResultSchema),
+    },
+    { title: "Hook" },
+  ),
+);
+
+export type HooksDocument = Static<typeof HooksSchema>;
+
+/** They count beside those of the member's guacamole.toml. */
+export const BALANCING_TAGS = {
+  isNoLoadBalance: t.Optional(t.Boolean({ description: "Health checks send readers to other standbys" })),
+  custom: t.Optional(
+    t.Record(t.String({ pattern: "^[\\w.-]{1,60}$" }), t.String({ pattern: "^[\\w.:-]{1,60}$" }), {
+      ...closed,
+      maxProperties: 100,
+      description: "Tags of your own, for `?tag_NAME=VALUE` of health checks. A change replaces all of them",
+      examples: [{ dc: "ams" }],
+    }),
+  ),
+};
+
+export const MemberSchema = t.Object(
+  {
+    id: t.String(),
+    name: t.String(),
+    kind: t.Union([t.Literal("data"), t.Literal("witness")]),
+    role: t.Union([t.Literal("primary"), t.Literal("standby"), t.Literal("witness"), t.Literal("none")], {
+      description: "Whether the member has the cluster's data. `none`: the cluster is not initialized yet",
+    }),
+    state: t.String({
+      description:
+        "The member's present state: running, streaming, delayed, promoting, starting, stopped, empty, foreign-data, unresponsive, superseded, fenced, not-streaming, initializing, cloning, rewinding, stopping, voting, unreachable, unknown",
+    }),
+    timeline: orNull(t.Number()),
+    position: orNull(t.String({ description: "How far its WAL reaches, as timeline:lsn" })),
+    lagBytes: orNull(t.Number({ description: "WAL that the primary has and this standby has not received" })),
+    replayLagBytes: orNull(
+      t.Number({ description: "WAL that the primary has and this standby has not replayed" }),
+    ),
+    upstream: orNull(t.String({ description: "host:port that it streams from" })),
+    follows: orNull(t.String({ description: "The member that it streams from. Null: none, or unknown" })),
+    reason: orNull(t.String({ description: "What the member does or waits for" })),
+    detail: orNull(t.String()),
+    isLeader: t.Boolean({ description: "The member is the leader of the control plane (Raft)" }),
+    isVoter: t.Boolean(),
+    vote: t.Union([t.Literal("voter"), t.Literal("learner"), t.Literal("none")], {
+      description: "Its present role in the Raft group. `none`: it is not in the group yet, or no longer",
+    }),
+    voting: t.Union([t.Literal("auto"), t.Literal("voter"), t.Literal("learner")], {
+      description: "The configured vote",
+    }),
+    isLeaving: t.Boolean({ description: "The member is being removed" }),
+    stopped: orNull(
+      t.Object(
+        {
+          by: t.String({ description: "A token's id or name, or `local`" }),
+          at: instant,
+          reason: orNull(t.String()),
+          isHostAway: t.Boolean({ description: "The whole host is under maintenance" }),
+        },
+        {
+          description:
+            "An operator stopped its PostgreSQL, which stays stopped until it is started. Null: it runs",
+        },
+      ),
+    ),
+    isCaughtUp: orNull(
+      t.Boolean({
+        description: "Its log is complete, or nearly. Null: the answering member does not know",
+      }),
+    ),
+    matchLag: orNull(
+      t.Number({
+        description: "How many log entries it is missing, as the leader knows. Null on other members",
+      }),
+    ),
+    isConnected: orNull(t.Boolean({ description: "The answering member has a working connection to it" })),
+    isInCohort: t.Boolean({
+      description: "The member is a synchronous standby: its acknowledgements count for commits",
+    }),
+    seenAgoMs: orNull(t.Number({ description: "The age of this information" })),
+    pledgedEpoch: orNull(t.Number()),
+    apiAddress: t.String(),
+    peerAddress: t.String(),
+    postgresAddress: t.String(),
+    tags: t.Object({
+      failoverPriority: t.Number(),
+      isNoFailover: t.Boolean(),
+      isNoSync: t.Boolean(),
+      isCloneSource: t.Boolean(),
+      zone: orNull(t.String()),
+      ...BALANCING_TAGS,
+    }),
+    data: t.Union([t.Literal("none"), t.Literal("ready"), t.Literal("replace")]),
+    hooks: orNull(
+      t.Object(
+        {
+          guardsSwitchover: t.Boolean({
+            description: "A program runs before this member hands over in a switchover, and can refuse it",
+          }),
+          last: orNull(HookResultSchema),
+        },
+        {
+          description:
+            "The host owner's programs, which run when the member's role or the primary changes. Null: there are none",
+        },
+      ),
+    ),
+    work: orNull(WorkSchema),
+    pendingRestart: t.Array(t.String(), {
+      description: "Parameters with a pending restart",
+    }),
+    certificates: orNull(
+      t.Object(
+        {
+          memberEndsAt: t.String({
+            description: "Expiry of the certificate for other members",
+          }),
+          apiEndsAt: t.String({ description: "Expiry of the API's certificate" }),
+          postgresEndsAt: t.Optional(
+            t.String({ description: "Expiry of the certificate that PostgreSQL shows" }),
+          ),
+          authorityEndsAt: t.String(),
+          problems: t.Array(t.String(), { description: "Problems that need attention" }),
+          issuer: orNull(
+            t.String({
+              description: "SHA-256 of the authority that signed the member's certificate. Null: unknown",
+            }),
+          ),
+          trusted: t.Array(t.String(), {
+            description: "SHA-256 of the trusted authorities: two during a replacement",
+          }),
+        },
+        { description: "The member's certificates. Null: unknown" },
+      ),
+    ),
+    syslog: orNull(
+      t.Object(
+        {
+          target: t.String(),
+          problem: orNull(t.String({ description: "Why nothing can be sent now" })),
+          waiting: t.Number(),
+          lost: t.Number({
+            description: "The maximum number of entries that were never sent, since the member started",
+          }),
+        },
+        { description: "How the audit trail is sent to the host's syslog daemon. Null: none is configured" },
+      ),
+    ),
+    version: orNull(t.String()),
+    release: orNull(
+      t.String({
+        description:
+          "Version and commit of the member's binary. Null: unknown, or a release without this field",
+      }),
+    ),
+    supervisor: orNull(
+      t.Object(
+        {
+          release: t.String({ description: "Version and commit of the supervisor's binary, if known" }),
+          whyKept: orNull(
+            t.String({
+              description:
+                "Why the supervisor still runs another release than the member, and what to do. Null: it runs the same release, or is being replaced",
+            }),
+          ),
+        },
+        {
+          description:
+            "The process that runs PostgreSQL and continues when the member restarts. Null: none, or unknown",
+        },
+      ),
+    ),
+  },
+  { title: "Member" },
+);
+
+export type MemberDocument = Static<typeof MemberSchema>;
+
+export const MemberChangeSchema = t.Object(
+  {
+    failoverPriority: t.Optional(
+      t.Integer({
+        minimum: -1_000_000,
+        maximum: 1_000_000,
+        description: "Among standbys with the same WAL, the one with the highest priority is promoted",
+      }),
+    ),
+    isNoFailover: t.Optional(t.Boolean({ description: "The member is never promoted" })),
+    isNoSync: t.Optional(t.Boolean({ description: "The member is never a synchronous standby" })),
+    isCloneSource: t.Optional(
+      t.Boolean({ description: "New members are cloned from this one instead of the primary" }),
+    ),
+    zone: t.Optional(
+      orNull(
+        t.String({
+          pattern: ZONE.source,
+          description: "A part that can fail as a whole: a rack, a data centre. Null: none",
+        }),
+      ),
+    ),
+    ...BALANCING_TAGS,
+    voting: t.Optional(
+      t.Union([t.Literal("auto"), t.Literal("voter"), t.Literal("learner")], {
+        description: "The configured vote",
+      }),
+    ),
+  } satisfies Record<keyof MemberTags | "voting", TSchema>,
+  { ...closed, minProperties: 1, title: "MemberChange", examples: [{ zone: "a", isNoSync: true }] },
+);
+
+export const ForkSchema = t.Object(
+  {
+    timeline: t.Number(),
+    forkedAt: t.String({ description: "Where the member's WAL left the cluster's history" }),
+    keptAt: instant,
+    bytes: t.Number({ description: "The size of the kept WAL" }),
+    transactionCount: t.Number(),
+    transactions: t.Array(
+      t.Object({
+        transactionId: t.Number(),
+        kind: t.Union([t.Literal("commit"), t.Literal("prepare")]),
+        at: t.String({ description: "The commit time in PostgreSQL's WAL" }),
+        lsn: t.String(),
+      }),
+      { description: "Transactions in doubt: committed on this member only. The first thousand" },
+    ),
+    problem: orNull(t.String({ description: "Why the WAL could not be read to its end" })),
+  },
+  {
+    title: "Fork",
+    description: "WAL that a former primary wrote after the new primary's history had started",
+  },
+);
+
+export type ForkDocument = Static<typeof ForkSchema>;
+
+export const StopRequestSchema = t.Object(
+  {
+    reason: t.Optional(
+      t.String({
+        minLength: 1,
+        maxLength: 200,
+        pattern: ONE_LINE,
+        description: "The reason, shown in `status`",
+      }),
+    ),
+    isHostAway: t.Optional(
+      t.Boolean({
+        description:
+          "The whole host goes out of service: another member also leads the Raft group, and votes in its place if one is free",
+      }),
+    ),
+  },
+  { ...closed, title: "StopRequest", examples: [{}, { reason: "more memory", isHostAway: true }] },
+);
+
+export const VotingRequestSchema = t.Object(
+  {
+    voting: t.Union([t.Literal("auto"), t.Literal("voter"), t.Literal("learner")], {
+      description: "`auto`: the member votes if that makes the group safer",
+    }),
+  },
+  { ...closed, title: "VotingRequest", examples: [{ voting: "auto" }] },
+);

@@ -1,0 +1,167 @@
+import { messageOf } from "../../base/message-of.ts";
+import { parseJson } from "../../base/nesting.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import { FEATURE_LEVEL } from "../../cluster/feature-level.ts";
+import { memberIdOf } from "../../cluster/identity/common-name.ts";
+import { askWhenAwake } from "../http/away.ts";
+import { CLUSTER_SERVER_NAME, certificateFingerprint, type JoinTokenParts } from "../http/credential.ts";
+import type { Refusal } from "../http/ports.ts";
+import type { ProblemDocument } from "../http/problem.ts";
+import type { AdmissionDocument, AdmitRequestDocument } from "./setup-documents.ts";
+
+/** The feature level of the joining member. */
+export const FEATURE_LEVEL_HEADER = "x-guacamole-feature-level";
+
+const CA_DEADLINE_MS = 5_000;
+const JOIN_DEADLINE_MS = 30_000;
+/** A member that is busy may be silent for a while. */
+const AWAY_MS = 10_000;
+
+export interface AdmissionRequest {
+  /** host:port of the API of any member. */
+  readonly address: string;
+  readonly token: JoinTokenParts;
+  /** If given, the cluster must have this name. Checked before the token is used. */
+  readonly expectedName: string | null;
+  readonly joiner: Omit<AdmitRequestDocument, "tokenId" | "secret">;
+}
+
+/**
+ * The joining member's side of `join`. It fetches the CA's certificate from a member that it does not trust yet,
+ * compares it with the fingerprint in the join token, and sends the secret only over a connection that this CA
+ * proves.
+ *
+ * `caPem` in the result is the compared certificate, not the one in the answer.
+ */
+export async function requestAdmission(
+  request: AdmissionRequest,
+): Promise<Result<AdmissionDocument, Refusal>> {
+  const { address, token, expectedName, joiner } = request;
+  const ca = await fetchCa(address);
+  if (!ca.ok) return ca;
+  const { caPem, clusterName } = ca.value;
+  if (certificateFingerprint(caPem) !== token.caFingerprint) {
+    return refuse(
+      403,
+      "ca-fingerprint-mismatch",
+      `The member at ${address} does not belong to the join token's cluster; nothing was sent to it.`,
+      "Check the address. If the cluster's certificate authority was replaced since the token was created, create another one with 'guacamole member add'. Otherwise somebody may intercept the connection: do not continue before you know the cause.",
+    );
+  }
+  if (expectedName !== null && clusterName !== expectedName) {
+    return refuse(
+      409,
+      "cluster-name-mismatch",
+      "The cluster there has another name than the one you gave.",
+      null,
+    );
+  }
+  const body: AdmitRequestDocument = { ...joiner, tokenId: token.id, secret: token.secret };
+  try {
+    const join = () =>
+      fetch(`https://${address}/v1/members/join`, {
+        method: "POST",
+        headers: { "content-type": "application/json", [FEATURE_LEVEL_HEADER]: String(FEATURE_LEVEL) },
+        body: JSON.stringify(body),
+        // Any member can admit, and its address proves nothing.
+        tls: { ca: caPem, serverName: CLUSTER_SERVER_NAME, checkServerIdentity: whyNoMember },
+        redirect: "error",
+        // A new connection: the one that fetched the CA was not verified.
+        keepalive: false,
+        signal: AbortSignal.timeout(JOIN_DEADLINE_MS),
+      });
+    const response = await askWhenAwake(join, AWAY_MS);
+    if (!response.ok) return err(await readRefusal(response, address));
+    return ok({ ...(parseJson(await response.text()) as AdmissionDocument), caPem });
+  } catch (error) {
+    if (isUntrusted(error)) {
+      return refuse(
+        403,
+        "certificate-untrusted",
+        `The member at ${address} cannot prove that it belongs to the cluster; the join token was not sent to it.`,
+        "Check the address: 'guacamole member add' prints the right one. If it is right, somebody may intercept the connection.",
+      );
+    }
+    return refuse(
+      504,
+      "unknown-outcome",
+      `The result is unknown: the member at ${address} may have admitted this one (${describe(error)}).`,
+      "Check with 'guacamole member list' there. If this member is missing, join again; if the token is used, create a new one.",
+    );
+  }
+}
+
+async function fetchCa(address: string): Promise<Result<{ caPem: string; clusterName: string }, Refusal>> {
+  try {
+    const ask = () =>
+      fetch(`https://${address}/v1/ca`, {
+        // Not verified yet: the caller compares the CA with the join token.
+        tls: { rejectUnauthorized: false },
+        redirect: "error",
+        keepalive: false,
+        signal: AbortSignal.timeout(CA_DEADLINE_MS),
+      });
+    const response = await askWhenAwake(ask, AWAY_MS);
+    if (!response.ok) return err(await readRefusal(response, address));
+    const clusterName = decodeURIComponent(response.headers.get("x-guacamole-cluster") ?? "");
+    return ok({ caPem: await response.text(), clusterName });
+  } catch (error) {
+    return refuse(
+      502,
+      "peer-unreachable",
+      `Nothing answers at ${address} (${describe(error)}); nothing was changed.`,
+      "Give the host and port of a member's API. The default port is 8008.",
+    );
+  }
+}
+
+/** The other member's refusal, if it was guacamole that answered. */
+async function readRefusal(response: Response, address: string): Promise<Refusal> {
+  const text = await response.text();
+  try {
+    const problem = parseJson(text) as ProblemDocument;
+    const status = ([401, 403, 409, 422, 503, 504] as const).find((each) => each === response.status) ?? 502;
+    // The log with the details is on the other host.
+    const message =
+      response.status === 500 ? `The member at ${address} failed: ${problem.detail}` : problem.detail;
+    return { status, code: problem.code, message, hint: problem.hint ?? null };
+  } catch {
+    return {
+      status: 502,
+      code: "peer-unreachable",
+      message: `What answers at ${address} is not guacamole (HTTP ${response.status}).`,
+      hint: null,
+    };
+  }
+}
+
+function refuse(
+  status: Refusal["status"],
+  code: string,
+  message: string,
+  hint: string | null,
+): { readonly ok: false; readonly error: Refusal } {
+  return err({ status, code, message, hint });
+}
+
+/** The CA also signs certificates for roles. Only a member's certificate counts here. */
+function whyNoMember(
+  _host: string,
+  { subject }: { readonly subject?: { readonly CN?: unknown } },
+): Error | undefined {
+  const name = memberIdOf(String(subject?.CN));
+  return name.ok ? undefined : Object.assign(new Error(name.error), { code: "ERR_TLS_NO_MEMBER" });
+}
+
+const UNTRUSTED = /^(DEPTH_ZERO|UNABLE_TO|SELF_SIGNED|CERT_|ERR_TLS)/;
+
+/** The TLS handshake failed because of the certificate, so the request was never sent. */
+function isUntrusted(error: unknown): boolean {
+  return error instanceof Error && "code" in error && UNTRUSTED.test(String(error.code));
+}
+
+/** The code of the error if it has one, because the runtime's messages talk about URLs. */
+function describe(error: unknown): string {
+  if (error instanceof Error && "code" in error && typeof error.code === "string") return error.code;
+  return messageOf(error);
+}

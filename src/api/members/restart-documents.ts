@@ -1,0 +1,54 @@
+/** Schemas of planned restarts. */
+
+import { t } from "elysia";
+import { closed, memberName } from "../http/schema.ts";
+
+const strategy = t.Union([t.Literal("auto"), t.Literal("in-place"), t.Literal("switchover")], {
+  description:
+    "How the primary is restarted: `auto` by a switchover if a standby can take over and no shared limit is lowered, otherwise in place",
+});
+const shared = {
+  onlyIfPending: t.Optional(
+    t.Boolean({ description: "Only members with a pending restart. If there are none: 409 `not-pending`" }),
+  ),
+  allowStall: t.Optional(
+    t.Boolean({ description: "Continue even if commits must wait while a standby restarts" }),
+  ),
+  timeoutSeconds: t.Optional(
+    t.Integer({
+      minimum: 5,
+      maximum: 86_400,
+      default: 120,
+      description: "The time limit for each member's restart",
+    }),
+  ),
+};
+
+export const RestartRequestSchema = t.Object(
+  {
+    members: t.Optional(
+      t.Array(memberName, {
+        minItems: 1,
+        maxItems: 100,
+        uniqueItems: true,
+        description: "Absent: all members",
+      }),
+    ),
+    strategy: t.Optional(strategy),
+    ...shared,
+  },
+  { ...closed, title: "RestartRequest", examples: [{ onlyIfPending: true }, { members: ["m2", "m3"] }] },
+);
+
+export const MemberRestartRequestSchema = t.Object(
+  {
+    strategy: t.Optional(t.Union([t.Literal("in-place"), t.Literal("switchover")])),
+    ifRole: t.Optional(
+      t.Union([t.Literal("primary"), t.Literal("standby")], {
+        description: "Only if the member has this role. Otherwise: 409 `condition-not-met`",
+      }),
+    ),
+    ...shared,
+  },
+  { ...closed, title: "MemberRestartRequest", examples: [{}, { onlyIfPending: true, ifRole: "standby" }] },
+);

@@ -1,0 +1,308 @@
+import { Elysia, t } from "elysia";
+import type { Change } from "../../cluster/command.ts";
+import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
+import { type Member, shouldRun } from "../../cluster/member.ts";
+import type { RestartStrategy } from "../../cluster/members/restart.ts";
+import { whyInVain } from "../../cluster/parameters/values-in-force.ts";
+import { preferredUpstreams } from "../../cluster/replication/upstreams.ts";
+import type { Reign } from "../../cluster/state.ts";
+import { OperationSchema } from "../history/event-documents.ts";
+import {
+  ableToAcknowledge,
+  type ClusterSnapshot,
+  isUnreachable,
+  readSnapshot,
+  requireReign,
+  seenPrimary,
+  statusOf,
+} from "../http/cluster-snapshot.ts";
+import { describeOperation } from "../http/describe-operation.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { ApiProblem } from "../http/problem.ts";
+import { callerOf, describeRoute } from "../http/route-context.ts";
+import { type ChangeRequest, changeRequestOf, submit, wasAgreedBefore } from "../http/submit.ts";
+import { EmptyRequestSchema } from "../status/cluster-documents.ts";
+import {
+  acceptedOperation,
+  begunBy,
+  idempotent,
+  namedMember,
+  type Settable,
+} from "../status/cluster-routes.ts";
+import { describeMember } from "./describe-member.ts";
+import { MemberSchema } from "./member-documents.ts";
+import { MemberRestartRequestSchema, RestartRequestSchema } from "./restart-documents.ts";
+
+const nameParam = t.Object({ name: t.String({ description: "The member's name", examples: ["m2"] }) });
+const idParam = t.Object({ id: t.String({ description: "The operation's id" }) });
+const TIMEOUT_SECONDS = 120;
+
+/** Planned restarts of PostgreSQL, on one member or rolling (`roadmap/0011-planned-restarts.md`). */
+export function restartRoutes(ports: ApiPorts) {
+  const steer = async (id: string, request: Request, key: string | null, wish: Steering) => {
+    const command = changeRequestOf(ports, callerOf(request), `${wish} ${id}`, key);
+    await submit(ports, command, steering(readSnapshot(ports), id, wish, command));
+    const snapshot = readSnapshot(ports);
+    const operation = snapshot.state.operations.find((each) => each.id === id);
+    if (operation === undefined)
+      throw new ApiProblem({ status: 404, code: "operation-unknown", detail: "No operation has this id." });
+    return describeOperation(snapshot, operation);
+  };
+  const routes = new Elysia({ normalize: false })
+    .post(
+      "/v1/restart",
+      async ({ body, request, headers, set }) => {
+        const changeRequest = changeRequestOf(
+          ports,
+          callerOf(request),
+          "restart",
+          headers["idempotency-key"] ?? null,
+        );
+        const { state } = readSnapshot(ports);
+        const members =
+          body.members === undefined
+            ? state.members.filter((member) => member.kind === "data" && shouldRun(member))
+            : body.members.map((name) => namedMember(state, name));
+        return plan(ports, changeRequest, set, { ...body, members, strategy: body.strategy ?? "auto" });
+      },
+      {
+        body: RestartRequestSchema,
+        headers: idempotent,
+        response: { 202: OperationSchema },
+        detail: describeRoute(
+          "operator",
+          "postgres",
+          "Rolling restart of PostgreSQL",
+          "Standbys first, one at a time: each must stream again before the next. The primary comes last, after a switchover if another member can take over. If a limit that standbys share is lowered, the primary comes first. A member that is sick comes first. Otherwise it waits while the cluster is unhealthy, for at most `timeoutSeconds`, and stops at the first member that does not come back. It fails if a value is not in force afterwards. Refused if commits would have to wait.",
+        ),
+      },
+    )
+    .post(
+      "/v1/members/:name/restart",
+      async ({ params, body, request, headers, set }) => {
+        const route = `restart ${params.name}`;
+        const changeRequest = changeRequestOf(
+          ports,
+          callerOf(request),
+          route,
+          headers["idempotency-key"] ?? null,
+        );
+        const snapshot = readSnapshot(ports);
+        const member = namedMember(snapshot.state, params.name);
+        if (begunBy(snapshot.state, changeRequest) === null) requireRole(snapshot, member, body.ifRole);
+        return plan(ports, changeRequest, set, { strategy: "in-place", ...body, members: [member] });
+      },
+      {
+        params: nameParam,
+        body: MemberRestartRequestSchema,
+        headers: idempotent,
+        response: { 202: OperationSchema },
+        detail: describeRoute(
+          "operator",
+          "members",
+          "Restart a member's PostgreSQL",
+          "The primary shuts down cleanly and comes back as primary. If that takes more than half a minute, a failover may follow. With the strategy `switchover` another member becomes primary first.",
+        ),
+      },
+    )
+    .post(
+      "/v1/members/:name/reload",
+      async ({ params }) => {
+        const snapshot = readSnapshot(ports);
+        const member = namedMember(snapshot.state, params.name);
+        if (member.kind === "witness") throw unsuitable(`${member.name} has no PostgreSQL`);
+        const reloaded = await ports.reload(member.id);
+        if (reloaded.ok) return describeMember(readSnapshot(ports), member);
+        throw new ApiProblem({
+          status: 503,
+          code: "member-unreachable",
+          detail: `The PostgreSQL of ${member.name} was not reloaded: ${reloaded.error}.`,
+          hint: "'guacamole status' shows its state.",
+        });
+      },
+      {
+        params: nameParam,
+        body: EmptyRequestSchema,
+        response: { 200: MemberSchema },
+        detail: describeRoute(
+          "operator",
+          "members",
+          "Reload a member's PostgreSQL",
+          "For files that you edited, and that postgresql.conf includes. Changes made with guacamole are reloaded by themselves.",
+        ),
+      },
+    );
+  for (const [word, [summary, description]] of Object.entries(STEERING) as [
+    Steering,
+    (typeof STEERING)[Steering],
+  ][])
+    routes.post(
+      `/v1/operations/:id/${word}`,
+      ({ params, request, headers }) => steer(params.id, request, headers["idempotency-key"] ?? null, word),
+      {
+        params: idParam,
+        body: EmptyRequestSchema,
+        headers: idempotent,
+        response: { 200: OperationSchema },
+        detail: describeRoute("operator", "operations", summary, description),
+      },
+    );
+  return routes;
+}
+
+type Steering = "pause" | "resume" | "cancel";
+const STEERING: Readonly<Record<Steering, readonly [summary: string, description?: string]>> = {
+  pause: [
+    "Pause a rolling restart: no further member is restarted",
+    "The member that is restarting comes back first.",
+  ],
+  resume: ["Resume a paused rolling restart"],
+  cancel: [
+    "Cancel a rolling restart, or a switchover",
+    "The member that is restarting comes back first. Members that were restarted stay so. A switchover can be cancelled until its primary begins to shut down.",
+  ],
+};
+
+/**
+ * A switchover can be taken back while its primary has not begun to shut down. If that begins just now, a failover follows, so not where a
+ * failover may lose commits.
+ */
+function steering(
+  snapshot: ClusterSnapshot,
+  operationId: string,
+  wish: Steering,
+  { caller }: ChangeRequest,
+): Change {
+  const { switchover, reign } = snapshot.state;
+  const by = caller.name ?? snapshot.state.tokens.find(({ id }) => id === caller.by)?.name ?? caller.by;
+  const isLossless = reign?.cohort.isLeased !== true && reign?.pendingCohort?.isLeased !== true;
+  const isEarly =
+    switchover?.operationId === operationId && reign?.fence === null && seenPrimary(snapshot) !== null;
+  return wish === "cancel" && isEarly && isLossless
+    ? { kind: "abort-switchover", operationId, reason: `${by} cancelled it` }
+    : { kind: "steer-restart", operationId, wish };
+}
+
+interface Planned {
+  readonly members: readonly Member[];
+  readonly strategy: RestartStrategy;
+  readonly onlyIfPending?: boolean;
+  readonly allowStall?: boolean;
+  readonly timeoutSeconds?: number;
+}
+
+/** Checks everything that can be known before the restart starts. */
+async function plan(ports: ApiPorts, changeRequest: ChangeRequest, set: Settable, planned: Planned) {
+  const isRepeat =
+    begunBy(readSnapshot(ports).state, changeRequest) !== null ||
+    (await wasAgreedBefore(ports, changeRequest));
+  if (isRepeat) return acceptedOperation(ports, changeRequest, set);
+  const snapshot = readSnapshot(ports);
+  const reign = requireReign(snapshot, "to restart");
+  const { strategy, onlyIfPending = false, allowStall = false, timeoutSeconds = TIMEOUT_SECONDS } = planned;
+  const { members } = planned;
+  const waiting = onlyIfPending ? members.filter((each) => isWaiting(snapshot, each)) : members;
+  if (waiting.length === 0) throw nothingWaits();
+  if (onlyIfPending) requireEffect(snapshot, reign, waiting);
+  // Includes members without a pending restart: they may not have noticed it yet, and are checked again when their
+  // turn comes.
+  const targets = members.map((member) => ({ memberId: member.id, instance: instanceOf(snapshot, member) }));
+  if (!allowStall) for (const member of waiting) requireOthers(snapshot, reign, member);
+  await submit(ports, changeRequest, {
+    kind: "plan-restart",
+    operationId: changeRequest.commandId,
+    strategy,
+    isPendingOnly: onlyIfPending,
+    mayStall: allowStall,
+    timeoutMs: timeoutSeconds * 1000,
+    targets,
+  });
+  return acceptedOperation(ports, changeRequest, set);
+}
+
+function isWaiting(snapshot: ClusterSnapshot, { id }: Member): boolean {
+  return (statusOf(snapshot, id)?.pendingRestart ?? []).length > 0;
+}
+
+/** @throws {ApiProblem} 409 */
+function instanceOf(snapshot: ClusterSnapshot, member: Member): string {
+  if (member.kind === "witness") throw unsuitable(`${member.name} has no PostgreSQL`);
+  if (member.isLeaving) throw unsuitable(`${member.name} is being removed`);
+  if (member.stopped !== undefined) throw unsuitable(`An operator stopped PostgreSQL on ${member.name}`);
+  const instance = isUnreachable(snapshot, member.id) ? undefined : statusOf(snapshot, member.id)?.instance;
+  if (instance !== undefined) return instance;
+  throw unsuitable(`PostgreSQL on ${member.name} does not run, or the member does not answer`);
+}
+
+function unsuitable(why: string): ApiProblem {
+  return new ApiProblem({
+    status: 409,
+    code: "member-unsuitable",
+    detail: `${why}. Nothing was restarted.`,
+    hint: "'guacamole status' shows the state of each member.",
+  });
+}
+
+function nothingWaits(): ApiProblem {
+  return new ApiProblem({
+    status: 409,
+    code: "not-pending",
+    detail: "No restart is pending. Nothing was restarted.",
+    hint: "Members report a new one within seconds: 'guacamole config diff'.",
+  });
+}
+
+/** @throws {ApiProblem} 409 `condition-not-met`. */
+function requireEffect(snapshot: ClusterSnapshot, { primaryId }: Reign, members: readonly Member[]): void {
+  const why = whyInVain(
+    statusOf(snapshot, primaryId),
+    members.map(({ id }) => statusOf(snapshot, id)),
+  );
+  if (why !== null)
+    throw new ApiProblem({
+      status: 409,
+      code: "condition-not-met",
+      detail: `${why}. Nothing was restarted.`,
+    });
+}
+
+/** Enough standbys must remain for commits while one restarts. @throws {ApiProblem} 409 `restart-would-stall`. */
+function requireOthers(snapshot: ClusterSnapshot, reign: Reign, { id, name }: Member): void {
+  const { cohort, primaryId } = reign;
+  const primary = seenPrimary(snapshot);
+  if (id === primaryId || cohort.k === 0 || primary === null) return;
+  const { state } = snapshot;
+  const acknowledging = ableToAcknowledge(snapshot, reign, primary);
+  // Commits wait already, or not for this one.
+  if (!acknowledging.includes(id) || acknowledging.length < cohort.k) return;
+  // Its followers go to the primary first.
+  const followers = state.members.filter((each) => {
+    const [upstreamId, other] = preferredUpstreams(state, primaryId, each);
+    const mayStepIn =
+      shouldRun(each) && !isNeverSynchronous(state, each) && !isUnreachable(snapshot, each.id);
+    return upstreamId === id && other === undefined && mayStepIn && !acknowledging.includes(each.id);
+  });
+  const left = acknowledging.length - 1 + (state.featureLevel < 6 ? 0 : followers.length);
+  if (left >= cohort.k) return;
+  throw new ApiProblem({
+    status: 409,
+    code: "restart-would-stall",
+    detail: `A commit needs ${cohort.k} ${cohort.k === 1 ? "standby" : "standbys"}, and without ${name} ${left === 0 ? "none is" : `only ${left} ${left === 1 ? "is" : "are"}`} left: commits would wait until it is back. Nothing was restarted.`,
+    hint: "Add a standby first, require fewer ('guacamole topology set --synchronous-standbys'), or accept the wait ('guacamole restart --allow-stall').",
+  });
+}
+
+/** @throws {ApiProblem} 409 `condition-not-met`. */
+function requireRole(
+  snapshot: ClusterSnapshot,
+  { id, name }: Member,
+  role: "primary" | "standby" | undefined,
+): void {
+  const present = snapshot.state.reign?.primaryId === id ? "primary" : "standby";
+  if (role === undefined || role === present) return;
+  throw new ApiProblem({
+    status: 409,
+    code: "condition-not-met",
+    detail: `${name} is ${present}, not ${role}: it was not restarted.`,
+  });
+}

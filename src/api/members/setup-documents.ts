@@ -1,0 +1,152 @@
+/** Schemas of forming and joining a cluster. */
+
+import type { Static } from "@sinclair/typebox";
+import { t } from "elysia";
+import { ZONE } from "../../cluster/member.ts";
+import { closed, instant, memberName } from "../http/schema.ts";
+
+export const JoinTokenRequestSchema = t.Object(
+  {
+    ttlSeconds: t.Optional(
+      t.Integer({
+        minimum: 60,
+        maximum: 7 * 24 * 3600,
+        default: 3600,
+        description: "How long it may be used",
+      }),
+    ),
+    replaces: t.Optional(
+      t.String({
+        maxLength: 60,
+        description:
+          "Name of a member. The new member takes this name under a new id, and the old one is removed",
+      }),
+    ),
+  },
+  { ...closed, title: "JoinTokenRequest", examples: [{}, { replaces: "m3" }] },
+);
+
+export const JoinTokenSchema = t.Object(
+  {
+    id: t.String(),
+    token: t.String({ description: "Shown once, kept nowhere" }),
+    expiresAt: instant,
+    command: t.String({ description: "What to run on the new member's host" }),
+  },
+  { title: "JoinToken" },
+);
+
+export type JoinTokenDocument = Static<typeof JoinTokenSchema>;
+
+export const FormRequestSchema = t.Object(
+  {
+    name: t.Optional(
+      t.String({
+        pattern: "^[A-Za-z][A-Za-z0-9_.-]{0,62}$",
+        description: "Name of the cluster",
+        default: "main",
+      }),
+    ),
+    requireTls: t.Optional(
+      t.Boolean({
+        description:
+          "Whether clients on other hosts need TLS to connect to PostgreSQL, until other rules are set",
+        default: false,
+      }),
+    ),
+  },
+  { ...closed, title: "FormRequest", examples: [{ name: "orders", requireTls: true }] },
+);
+
+export const FormedSchema = t.Object(
+  {
+    clusterId: t.String(),
+    memberId: t.String(),
+    token: t.String({ description: "The first admin token. Shown once, kept nowhere" }),
+    caPem: t.String(),
+    advice: t.Optional(
+      t.Array(t.Object({ text: t.String(), hint: t.String() }), {
+        description: "What could be safer, as in the cluster's status",
+      }),
+    ),
+  },
+  { title: "Formed" },
+);
+
+export type FormedDocument = Static<typeof FormedSchema>;
+
+export const address = t.String({
+  pattern: "^(\\[[0-9A-Fa-f:.]+\\]|[A-Za-z0-9._-]+):[0-9]{1,5}$",
+  maxLength: 300,
+  description: "host:port",
+});
+
+export const JoinRequestSchema = t.Object(
+  {
+    address,
+    token: t.String({ maxLength: 400, description: "The join token" }),
+    expectedName: t.Optional(
+      t.String({ maxLength: 63, description: "If given, the cluster must have this name" }),
+    ),
+  },
+  { ...closed, title: "JoinRequest", examples: [{ address: "10.0.0.1:8008", token: "…" }] },
+);
+
+export const JoinedSchema = t.Object(
+  { clusterId: t.String(), clusterName: t.String(), memberId: t.String() },
+  { title: "Joined" },
+);
+
+export type JoinedDocument = Static<typeof JoinedSchema>;
+
+export const AdmitRequestSchema = t.Object(
+  {
+    tokenId: t.String({ maxLength: 64 }),
+    secret: t.String({ maxLength: 128 }),
+    csrPem: t.String({ maxLength: 20_000 }),
+    name: memberName,
+    hosts: t.Array(t.String({ pattern: "^[A-Za-z0-9.:_-]{1,255}$" }), { maxItems: 32 }),
+    addresses: t.Object({ api: address, peer: address, postgres: t.Union([address, t.Literal("")]) }, closed),
+    kind: t.Union([t.Literal("data"), t.Literal("witness")]),
+    tags: t.Object(
+      {
+        failoverPriority: t.Integer(),
+        isNoFailover: t.Boolean(),
+        isNoSync: t.Optional(t.Boolean()),
+        isCloneSource: t.Optional(t.Boolean()),
+        zone: t.Optional(t.String({ pattern: ZONE.source })),
+      },
+      closed,
+    ),
+  },
+  { ...closed, title: "AdmitRequest" },
+);
+
+export type AdmitRequestDocument = Static<typeof AdmitRequestSchema>;
+
+export const MeetingQuery = t.Object({ question: t.String({ maxLength: 2_000, description: "Sealed" }) });
+
+export const MeetingSchema = t.Object({ answer: t.String({ description: "Sealed" }) }, { title: "Meeting" });
+
+export const AdmissionSchema = t.Object(
+  {
+    clusterId: t.String(),
+    clusterName: t.String(),
+    memberId: t.String(),
+    caPem: t.String(),
+    trustedPem: t.Optional(
+      t.String({
+        description: "The certificates of all authorities that it should trust. Default: `caPem` alone",
+      }),
+    ),
+    certificatePem: t.String(),
+    peers: t.Array(t.Object({ id: t.String(), name: t.String(), address: t.String() })),
+    promotableFrom: t.Number(),
+    recoveryEpoch: t.Optional(
+      t.Number({ description: "How often the group was recovered from one survivor. Absent: never" }),
+    ),
+  },
+  { title: "Admission" },
+);
+
+export type AdmissionDocument = Static<typeof AdmissionSchema>;

@@ -1,0 +1,144 @@
+import { Elysia, t } from "elysia";
+import type { MemberId } from "../../base/ids.ts";
+import { whyOutside } from "../../cluster/failover/outside-cohort.ts";
+import type { Member } from "../../cluster/member.ts";
+import { mayDegrade } from "../../cluster/spec/spec.ts";
+import { awaitTarget, PATIENCE_MS, POLL_MS } from "../failover/switchover-target.ts";
+import { OperationSchema } from "../history/event-documents.ts";
+import {
+  ableToAcknowledge,
+  type ClusterSnapshot,
+  readSnapshot,
+  requireReign,
+  seenPrimary,
+} from "../http/cluster-snapshot.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { ApiProblem } from "../http/problem.ts";
+import { callerOf, describeRoute } from "../http/route-context.ts";
+import { changeRequestOf, submit, wasAgreedBefore } from "../http/submit.ts";
+import { EmptyRequestSchema } from "../status/cluster-documents.ts";
+import { acceptedOperation, idempotent, namedMember } from "../status/cluster-routes.ts";
+import { StopRequestSchema } from "./member-documents.ts";
+
+const nameParam = t.Object({ name: t.String({ description: "Name of a member", examples: ["m2"] }) });
+
+/** Stopping PostgreSQL on one member, and starting it again (`roadmap/0017-upstreams.md`). */
+export function stopRoutes(ports: ApiPorts) {
+  return new Elysia({ normalize: false })
+    .post(
+      "/v1/members/:name/stop",
+      async ({ params, body, request, headers, set }) => {
+        const route = `stop ${params.name}`;
+        const key = headers["idempotency-key"] ?? null;
+        const changeRequest = changeRequestOf(ports, callerOf(request), route, key);
+        // A repeated request gets the first answer, even if the situation has changed.
+        if (!(await wasAgreedBefore(ports, changeRequest))) {
+          const member = namedMember(readSnapshot(ports).state, params.name);
+          await requireOthers(ports, member);
+          const { reason, isHostAway } = body;
+          await submit(ports, changeRequest, {
+            kind: "stop-member",
+            memberId: member.id,
+            operationId: changeRequest.commandId,
+            ...(reason === undefined ? {} : { reason }),
+            ...(isHostAway === true ? { isHostAway } : {}),
+          });
+        }
+        return acceptedOperation(ports, changeRequest, set);
+      },
+      {
+        params: nameParam,
+        body: StopRequestSchema,
+        headers: idempotent,
+        response: { 202: OperationSchema },
+        detail: describeRoute(
+          "operator",
+          "members",
+          "Stop a member's PostgreSQL",
+          "It stays stopped until `start`, also after a reboot. A primary hands over first. PostgreSQL stops once no commit relies on this member; the request is refused if commits would have to wait.",
+        ),
+      },
+    )
+    .post(
+      "/v1/members/:name/start",
+      async ({ params, request, headers, set }) => {
+        const route = `start ${params.name}`;
+        const key = headers["idempotency-key"] ?? null;
+        const changeRequest = changeRequestOf(ports, callerOf(request), route, key);
+        await submit(ports, changeRequest, {
+          kind: "start-member",
+          memberId: namedMember(readSnapshot(ports).state, params.name).id,
+          operationId: changeRequest.commandId,
+        });
+        return acceptedOperation(ports, changeRequest, set);
+      },
+      {
+        params: nameParam,
+        body: EmptyRequestSchema,
+        headers: idempotent,
+        response: { 202: OperationSchema },
+        detail: describeRoute(
+          "operator",
+          "members",
+          "Start a member's PostgreSQL that was stopped with `stop`",
+          "It comes back as a standby, and becomes synchronous by itself. This also cancels a stop that has not ended yet.",
+        ),
+      },
+    );
+}
+
+/**
+ * What can be known before anything starts: a primary needs a successor, and commits need enough standbys that stream now.
+ *
+ * @throws {ApiProblem} 409
+ */
+async function requireOthers(ports: ApiPorts, member: Member): Promise<void> {
+  const { name, id, kind, stopped } = member;
+  if (kind === "witness")
+    throw new ApiProblem({
+      status: 409,
+      code: "member-unsuitable",
+      detail: `${name} has no PostgreSQL. Its host can be switched off while most members run.`,
+    });
+  const reign = requireReign(readSnapshot(ports), "to stop");
+  if (reign.primaryId === id && stopped === undefined) await awaitTarget(ports, undefined);
+  const untilMs = ports.clock.nowMs() + PATIENCE_MS;
+  let lack = lackWithout(readSnapshot(ports), id);
+  while (lack?.mayPass === true && ports.clock.nowMs() < untilMs) {
+    await ports.clock.sleep(POLL_MS);
+    lack = lackWithout(readSnapshot(ports), id);
+  }
+  if (lack === null) return;
+  throw new ApiProblem({
+    status: 409,
+    code: "stop-would-block",
+    detail: `Commits need ${lack.k} synchronous ${lack.k === 1 ? "standby" : "standbys"}, and without ${name} too few would be left: commits would wait. Nothing was stopped.`,
+    hint: "Add or start another member first, or let commits continue with fewer copies: 'guacamole topology set --on-quorum-loss degrade'.",
+  });
+}
+
+/**
+ * Null: commits go on without this member.
+ *
+ * `mayPass`: another one may be about to become synchronous, as the former primary is just after a switchover.
+ */
+function lackWithout(
+  snapshot: ClusterSnapshot,
+  id: MemberId,
+): { readonly k: number; readonly mayPass: boolean } | null {
+  const { state } = snapshot;
+  const [reign, primary] = [state.reign, seenPrimary(snapshot)];
+  if (reign === null || primary === null || mayDegrade(state.spec)) return null;
+  const { primaryId, cohort } = reign;
+  if (primaryId !== id && !cohort.standbyIds.includes(id)) return null;
+  const left = ableToAcknowledge(snapshot, reign, primary).filter((each) => each !== id);
+  // One of them becomes primary.
+  if (left.length - (primaryId === id ? 1 : 0) >= cohort.k) return null;
+  const mayPass = state.members.some(
+    (other) =>
+      other.kind === "data" &&
+      ![id, primaryId, ...left].includes(other.id) &&
+      whyOutside(state, primaryId, other) === null,
+  );
+  return { k: cohort.k, mayPass };
+}

@@ -1,0 +1,96 @@
+import { Elysia, type Static, t } from "elysia";
+import type { PendingUpgrade } from "../../cluster/members/upgrade.ts";
+import { type ClusterSnapshot, readSnapshot } from "../http/cluster-snapshot.ts";
+import { consistencyQuery, readSnapshotWith } from "../http/consistency.ts";
+import { toInstant } from "../http/instant.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { ApiProblem } from "../http/problem.ts";
+import { callerOf, describeRoute } from "../http/route-context.ts";
+import { changeRequestOf, submit } from "../http/submit.ts";
+import { idempotent } from "../status/cluster-routes.ts";
+import { heardStatusOf, upgradeOf } from "./describe-releases.ts";
+
+const UpgradeSchema = t.Object(
+  {
+    members: t.Array(
+      t.Object({
+        name: t.String(),
+        release: t.Union([t.String(), t.Null()], { description: "Null: the member does not answer" }),
+      }),
+    ),
+    featureLevel: t.Number({ description: "The feature level of the log entries that members may write" }),
+    finishesAt: t.Union([t.String({ format: "date-time" }), t.Null()], {
+      description:
+        "When the upgrade finishes: every member is upgraded, and a downgrade is possible until then. Null: no upgrade is pending, or not every member is upgraded",
+    }),
+  },
+  { title: "Upgrade" },
+);
+export type UpgradeDocument = Static<typeof UpgradeSchema>;
+
+/** Shows an upgrade, and finishes it. After that no downgrade is possible. */
+export function upgradeRoutes(ports: ApiPorts) {
+  return new Elysia({ normalize: false })
+    .get("/v1/upgrade", async ({ query }) => describeUpgrade(await readSnapshotWith(ports, query)), {
+      query: consistencyQuery,
+      response: { 200: UpgradeSchema },
+      detail: describeRoute(
+        "viewer",
+        "members",
+        "Show the release of each member, and until when a downgrade is possible",
+      ),
+    })
+    .post(
+      "/v1/upgrade/finish",
+      async ({ request, headers }) => {
+        const changeRequest = changeRequestOf(
+          ports,
+          callerOf(request),
+          "upgrade-finish",
+          headers["idempotency-key"] ?? null,
+        );
+        const { level } = requirePending(readSnapshot(ports));
+        await submit(ports, changeRequest, { kind: "raise-feature-level", level });
+        return describeUpgrade(readSnapshot(ports));
+      },
+      {
+        headers: idempotent,
+        response: { 200: UpgradeSchema },
+        detail: describeRoute(
+          "operator",
+          "members",
+          "Finish an upgrade now",
+          "Otherwise it finishes a day after the last member was upgraded. Afterwards members use new features, and the old release cannot open their data directories.",
+        ),
+      },
+    );
+}
+
+function describeUpgrade(snapshot: ClusterSnapshot): UpgradeDocument {
+  const upgrade = upgradeOf(snapshot);
+  return {
+    members: snapshot.state.members.map(({ id, name }) => {
+      const status = heardStatusOf(snapshot, id);
+      return { name, release: status === null ? null : (status.release ?? status.version) };
+    }),
+    featureLevel: snapshot.state.featureLevel,
+    finishesAt: upgrade === null ? null : toInstant(upgrade.finishesAtMs),
+  };
+}
+
+/** @throws {ApiProblem} 409 `upgrade-not-pending` */
+function requirePending(snapshot: ClusterSnapshot): PendingUpgrade {
+  const upgrade = upgradeOf(snapshot);
+  if (upgrade !== null) return upgrade;
+  const silent = snapshot.state.members.filter(({ id }) => heardStatusOf(snapshot, id) === null);
+  const names = silent.map(({ name }) => name).join(", ");
+  throw new ApiProblem({
+    status: 409,
+    code: "upgrade-not-pending",
+    detail:
+      silent.length === 0
+        ? "There is no upgrade to finish: it is finished, or a member still runs the old release."
+        : `The upgrade cannot be finished while the release of these members is unknown: ${names}.`,
+    hint: "'guacamole upgrade' shows the release of each member.",
+  });
+}

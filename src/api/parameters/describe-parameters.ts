@@ -1,0 +1,253 @@
+/** Configured and active values of PostgreSQL's parameters. */
+import type { MemberId } from "../../base/ids.ts";
+import type { Result } from "../../base/result.ts";
+import type { Member } from "../../cluster/member.ts";
+import { isInEffect, settingNamed } from "../../cluster/parameters/check-parameters.ts";
+import { isGuarded, ownerOf } from "../../cluster/parameters/parameter-rules.ts";
+import { normalizeValue, rangeOf, showValue } from "../../cluster/parameters/parameter-value.ts";
+import {
+  type DesiredParameter,
+  desiredParameters,
+  namesOf,
+  type ParameterLayers,
+  type ParameterRole,
+} from "../../cluster/parameters/parameters.ts";
+import type {
+  ParameterOverrides,
+  ServerSetting,
+  ServerSettings,
+} from "../../cluster/parameters/server-settings.ts";
+import { isSameValue } from "../../cluster/parameters/shown-value.ts";
+import { type Hides, MASK } from "../../cluster/spec/secrets.ts";
+import { type ClusterState, memberName } from "../../cluster/state.ts";
+import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import type { ParametersDocument } from "./parameter-documents.ts";
+
+type ParameterDocument = ParametersDocument["parameters"][number];
+export type Answers = ReadonlyMap<MemberId, Result<ServerSettings, string>>;
+
+export interface ParametersView {
+  readonly state: ClusterState;
+  readonly answers: Answers;
+  /** Only these; null: those that are configured or differ from PostgreSQL's defaults. */
+  readonly names: readonly string[] | null;
+  readonly notices: readonly string[];
+  readonly unapplied?: ParametersDocument["unapplied"];
+  /** Which values the caller may not see. */
+  readonly hides: Hides;
+}
+
+export function describeParameters(view: ParametersView): ParametersDocument {
+  const { state, answers, names, notices, hides, unapplied = [] } = view;
+  const layers = state.spec.postgres?.parameters ?? {};
+  const asked = [...answers].flatMap(([id, answer]) => (answer.ok ? [{ id, said: answer.value }] : []));
+  const of = (name: string) => asked.flatMap(({ said }) => settingNamed(said, name) ?? [])[0] ?? null;
+  const perMember = (list: (said: ServerSettings) => readonly string[]) =>
+    asked.flatMap(({ id, said }) => {
+      const found = [...list(said)];
+      return found.length === 0 ? [] : [{ member: memberName(state, id), names: found }];
+    });
+  return {
+    generation: state.generation,
+    desired: hiddenLayers(describeLayers(state, layers), hides),
+    drift: state.spec.postgres?.drift ?? "correct",
+    parameters: shownNames(layers, asked, names).map((name) => ({
+      ...describeKind(name, of(name)),
+      overrides: describeOverrides(name, overridesOf(asked[0]?.said, name), hides),
+      members: dataMembers(state).map((member) => {
+        const answer = answers.get(member.id);
+        const setting = answer?.ok === true ? settingNamed(answer.value, name) : null;
+        const role = roleIn(state, member.id);
+        const desired = desiredParameters(layers, member.id, role).get(name) ?? null;
+        const altered =
+          answer?.ok === true ? answer.value.altered?.find((each) => each.name === name) : undefined;
+        const value = describeValue(desired, setting, altered?.value);
+        const { desired: wanted, effective } = value;
+        return {
+          member: member.name,
+          role,
+          ...value,
+          desired: shown(name, wanted, hides),
+          effective: shown(name, effective, hides),
+        };
+      }),
+    })),
+    pendingRestart: perMember(({ settings }) =>
+      settings.filter(({ pendingRestart }) => pendingRestart).map(({ name }) => name),
+    ),
+    alterSystem: asked.flatMap(({ id, said }) =>
+      alteredOn(said).map(({ name, value }) => ({
+        member: memberName(state, id),
+        name,
+        value: shown(name, value, hides) ?? "",
+      })),
+    ),
+    takenOut: perMember(({ takenOut }) => takenOut),
+    rewritten: perMember(({ rewritten = [] }) => rewritten),
+    fileErrors: asked.flatMap(({ id, said }) =>
+      said.fileErrors.map((each) => ({ member: memberName(state, id), ...each })),
+    ),
+    unseen: [...answers].flatMap(([id, answer]) =>
+      answer.ok ? [] : [{ member: memberName(state, id), why: answer.error }],
+    ),
+    ...(unapplied.length === 0 ? {} : { unapplied }),
+    notices: [...notices],
+  };
+}
+
+/** Members that have not reported the present settings as applied. */
+export function describeUnapplied(snapshot: ClusterSnapshot): ParametersDocument["unapplied"] {
+  return dataMembers(snapshot.state).flatMap(({ id, name }) => {
+    const status = statusOf(snapshot, id);
+    if (status === null || (status.spec?.generation ?? 0) >= snapshot.state.generation) return [];
+    return [
+      { member: name, why: status.detail === null ? status.reason : `${status.reason}: ${status.detail}` },
+    ];
+  });
+}
+
+/** A member of an older release tells only of those that are in effect. */
+function alteredOn({ altered, settings }: ServerSettings): NonNullable<ServerSettings["altered"]> {
+  return (
+    altered ??
+    settings
+      .filter((setting) => sourceOf(setting, null) === "alter-system")
+      .map((setting) => ({ name: setting.name.toLowerCase(), value: showValue(setting) }))
+  );
+}
+
+/** The name comes from the request, and may be `constructor`. */
+function overridesOf(said: ServerSettings | undefined, name: string): ParameterOverrides | undefined {
+  const overrides = said?.overrides ?? {};
+  const key = name.toLowerCase();
+  return Object.hasOwn(overrides, key) ? overrides[key] : undefined;
+}
+
+/** The value, or a mask if the caller may not see it. */
+function shown(name: string, value: string | null, hides: Hides): string | null {
+  if (value === null || value === "" || !hides(name)) return value;
+  return MASK;
+}
+
+function hiddenLayers(
+  { cluster, primary, standby, members }: ParametersDocument["desired"],
+  hides: Hides,
+): ParametersDocument["desired"] {
+  const of = (values: Record<string, string>) =>
+    Object.fromEntries(
+      Object.entries(values).map(([name, value]) => [name, shown(name, value, hides) ?? value] as const),
+    );
+  return {
+    cluster: of(cluster),
+    primary: of(primary),
+    standby: of(standby),
+    members: Object.fromEntries(Object.entries(members).map(([name, values]) => [name, of(values)] as const)),
+  };
+}
+
+/** Members with PostgreSQL that are not being removed. */
+export function dataMembers({ members }: ClusterState): readonly Member[] {
+  return members.filter(({ kind, isLeaving }) => kind === "data" && isLeaving !== true);
+}
+
+export function roleIn({ reign }: ClusterState, id: MemberId): ParameterRole {
+  return reign?.primaryId === id ? "primary" : "standby";
+}
+
+/** With the members' names instead of their ids. */
+export function describeLayers(state: ClusterState, layers: ParameterLayers): ParametersDocument["desired"] {
+  const members = Object.entries(layers.members ?? {}).flatMap(([id, values]) => {
+    const member = state.members.find((each) => each.id === id);
+    return member === undefined ? [] : [[member.name, { ...values }] as const];
+  });
+  return {
+    cluster: { ...layers.cluster },
+    primary: { ...layers.primary },
+    standby: { ...layers.standby },
+    members: Object.fromEntries(members),
+  };
+}
+
+function shownNames(
+  layers: ParameterLayers,
+  asked: readonly { readonly said: ServerSettings }[],
+  names: readonly string[] | null,
+): readonly string[] {
+  if (names !== null) return [...new Set(names)].sort();
+  const said = asked.flatMap(({ said: { settings } }) => settings.map(({ name }) => name.toLowerCase()));
+  return [...new Set([...namesOf(layers), ...said])].sort();
+}
+
+function describeKind(
+  name: string,
+  setting: ServerSetting | null,
+): Omit<ParameterDocument, "members" | "overrides"> {
+  return {
+    name: setting?.name ?? name,
+    description: setting?.description ?? "",
+    unit: setting?.unit ?? null,
+    allowed: setting === null ? "" : rangeOf(setting),
+    takesEffect: setting === null ? "restart" : takesEffect(setting),
+    needs: ownerOf(name) !== null ? "nobody" : isGuarded(name) ? "admin" : "operator",
+  };
+}
+
+/** The catalogs are the same on every member. */
+function describeOverrides(
+  name: string,
+  { count, first }: ParameterOverrides = { count: 0, first: [] },
+  hides: Hides,
+): ParameterDocument["overrides"] {
+  return { count, first: first.map((each) => ({ ...each, value: shown(name, each.value, hides) ?? "" })) };
+}
+
+function takesEffect({ context }: ServerSetting): ParameterDocument["takesEffect"] {
+  if (context === "internal") return "never";
+  if (context === "postmaster") return "restart";
+  return context === "backend" || context === "superuser-backend" ? "new-connections" : "reload";
+}
+
+type MemberParameter = ParameterDocument["members"][number];
+
+/** @param altered the value of ALTER SYSTEM, which is the one that a restart brings. */
+function describeValue(
+  desired: DesiredParameter | null,
+  setting: ServerSetting | null,
+  altered: string | undefined,
+): Omit<MemberParameter, "member" | "role"> {
+  const isAsWanted = desired === null || setting === null ? null : isInEffect(desired, setting);
+  const pendingRestart = setting?.pendingRestart ?? false;
+  const isOverridden =
+    desired !== null &&
+    setting !== null &&
+    altered !== undefined &&
+    !meansSame(desired.value, altered, setting);
+  return {
+    desired: desired?.value ?? null,
+    desiredFrom: desired?.from ?? null,
+    effective: setting === null ? null : showValue(setting),
+    source: setting === null ? null : sourceOf(setting, isAsWanted === true ? desired : null),
+    pendingRestart,
+    isDrifting: isAsWanted === false && (!pendingRestart || isOverridden),
+  };
+}
+
+function meansSame(one: string, other: string, setting: ServerSetting): boolean {
+  const [first, second] = [normalizeValue(one, setting), normalizeValue(other, setting)];
+  return first.ok && second.ok && isSameValue(first.value, { ...setting, setting: second.value });
+}
+
+function sourceOf({ source, sourceFile }: ServerSetting, wanted: DesiredParameter | null): string {
+  if (source === "command line") return "command-line";
+  // The session that asked has its own value here, which hides where the server's value comes from.
+  if (source === "session") return wanted?.from ?? "unknown";
+  if (source !== "configuration file") return source;
+  const file = sourceOfFile(sourceFile ?? "");
+  return file === "guacamole" ? (wanted?.from ?? file) : file;
+}
+
+/** Who writes a configuration file. */
+export function sourceOfFile(path: string): "alter-system" | "guacamole" | "base-file" {
+  if (path.endsWith("/postgresql.auto.conf")) return "alter-system";
+  return path.endsWith(".guacamole/postgresql.conf") ? "guacamole" : "base-file";
+}

@@ -1,0 +1,55 @@
+import { textOfValue } from "../../cluster/parameters/parameter-value.ts";
+import {
+  type ParameterChanges,
+  type ParameterLayersChange,
+  parseParameterName,
+} from "../../cluster/parameters/parameters.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { ApiProblem } from "../http/problem.ts";
+import { namedMember } from "../status/cluster-routes.ts";
+import type { ParametersChange } from "./parameter-documents.ts";
+
+/** Names in lower case. @throws {ApiProblem} 422 */
+export function parseNames(text: string): readonly string[] {
+  return text.split(",").map((each) => requireName(each));
+}
+
+function requireName(text: string): string {
+  const name = parseParameterName(text);
+  if (name !== null) return name;
+  throw new ApiProblem({
+    status: 422,
+    code: "invalid-request",
+    detail:
+      "The name of a parameter has letters, digits and underscores, and a dot after the name of an extension. Nothing was changed.",
+  });
+}
+
+/** @throws {ApiProblem} 422 for an invalid name, 409 for an unknown member or a witness. */
+export function parseChange(state: ClusterState, body: ParametersChange): ParameterLayersChange {
+  const { cluster, primary, standby, members } = body;
+  const byId = Object.entries(members ?? {}).map(([name, changes]) => {
+    const member = namedMember(state, name);
+    if (member.kind === "data") return [member.id, parseChanges(changes)] as const;
+    throw new ApiProblem({
+      status: 409,
+      code: "member-unsuitable",
+      detail: `${member.name} has no PostgreSQL. Nothing was changed.`,
+    });
+  });
+  return {
+    ...(cluster === undefined ? {} : { cluster: parseChanges(cluster) }),
+    ...(primary === undefined ? {} : { primary: parseChanges(primary) }),
+    ...(standby === undefined ? {} : { standby: parseChanges(standby) }),
+    ...(members === undefined ? {} : { members: Object.fromEntries(byId) }),
+  };
+}
+
+function parseChanges(changes: NonNullable<ParametersChange["cluster"]>): ParameterChanges {
+  return Object.fromEntries(
+    Object.entries(changes).map(([name, value]) => [
+      requireName(name),
+      value === null ? null : textOfValue(value),
+    ]),
+  );
+}

@@ -1,0 +1,161 @@
+import type { Static } from "@sinclair/typebox";
+import { Elysia, t } from "elysia";
+import type { Member } from "../../cluster/member.ts";
+import { isInEffect, settingNamed } from "../../cluster/parameters/check-parameters.ts";
+import type { MachineFacts } from "../../cluster/parameters/machine-facts.ts";
+import { isStandbyLimit } from "../../cluster/parameters/parameter-rules.ts";
+import { showValue } from "../../cluster/parameters/parameter-value.ts";
+import { desiredParameters } from "../../cluster/parameters/parameters.ts";
+import type { ServerSettings } from "../../cluster/parameters/server-settings.ts";
+import {
+  CONNECTIONS,
+  type Suggestion,
+  suggestParameters,
+  weakestOf,
+} from "../../cluster/parameters/suggest-parameters.ts";
+import { type ClusterSnapshot, requireReign } from "../http/cluster-snapshot.ts";
+import { consistencyQuery, readSnapshotWith } from "../http/consistency.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { ApiProblem } from "../http/problem.ts";
+import { describeRoute } from "../http/route-context.ts";
+import { orNull } from "../http/schema.ts";
+import { namedMember } from "../status/cluster-routes.ts";
+import { dataMembers, roleIn } from "./describe-parameters.ts";
+
+const workload = t.Union([t.Literal("web"), t.Literal("oltp"), t.Literal("analytics"), t.Literal("mixed")], {
+  default: "mixed",
+});
+
+const SuggestionsSchema = t.Object(
+  {
+    for: t.String({ description: "`cluster`: for the weakest member. Otherwise the member's name" }),
+    workload,
+    connections: t.Number(),
+    machines: t.Array(
+      t.Object({
+        member: t.String(),
+        memoryBytes: t.Number(),
+        isMemoryLimited: t.Boolean({
+          description: "A container limits the memory to less than the machine has",
+        }),
+        cores: t.Number(),
+        disk: t.Union([t.Literal("ssd"), t.Literal("rotating"), t.Literal("unknown")]),
+        diskBytes: t.Number(),
+      }),
+    ),
+    suggestions: t.Array(
+      t.Object({
+        name: t.String(),
+        value: t.String(),
+        desired: orNull(t.String({ description: "The configured value. Null: none" })),
+        effective: orNull(t.String()),
+        isDifferent: t.Boolean(),
+        needsRestart: t.Boolean(),
+        reason: t.String(),
+      }),
+    ),
+    unseen: t.Array(t.Object({ member: t.String(), why: t.String() })),
+  },
+  { title: "Suggestions" },
+);
+export type SuggestionsDocument = Static<typeof SuggestionsSchema>;
+
+/** Suggests starting values for parameters, by the members' hardware. Changes nothing. */
+export function suggestRoutes(ports: ApiPorts) {
+  return new Elysia({ normalize: false }).get(
+    "/v1/parameters/suggest",
+    async ({ query }) => {
+      const snapshot = await readSnapshotWith(ports, query);
+      const { workload: kind = "mixed", connections = CONNECTIONS[kind] } = query;
+      const one = query.member === undefined ? null : namedMember(snapshot.state, query.member);
+      const { facts, machines, unseen } = await machinesOf(
+        ports,
+        one === null ? dataMembers(snapshot.state) : [one],
+      );
+      const [asked] = one === null ? primaryOf(snapshot) : [one];
+      // Standbys depend on these limits, so they must be the same on all members.
+      const suggested = suggestParameters(facts, kind, connections).filter(
+        ({ name }) => one === null || !isStandbyLimit(name),
+      );
+      const names = suggested.map(({ name }) => name);
+      const answer = asked === undefined ? null : await ports.serverSettings(asked.id, names);
+      return {
+        for: one?.name ?? "cluster",
+        workload: kind,
+        connections,
+        machines,
+        suggestions: suggested.map((each) =>
+          beside(snapshot, asked ?? null, answer?.ok === true ? answer.value : null, each),
+        ),
+        unseen,
+      };
+    },
+    {
+      query: t.Composite([
+        consistencyQuery,
+        t.Object({
+          member: t.Optional(
+            t.String({ description: "For this member only. Absent: for the weakest member" }),
+          ),
+          workload: t.Optional(workload),
+          connections: t.Optional(t.Integer({ minimum: 10, maximum: 10_000 })),
+        }),
+      ]),
+      response: { 200: SuggestionsSchema },
+      detail: describeRoute(
+        "viewer",
+        "postgres",
+        "Suggest values for PostgreSQL's parameters, by the members' memory, cores and disks",
+        "Rules of thumb, each with its reason, beside the configured and active values. Nothing changes: use `PATCH /v1/parameters` to set them.",
+      ),
+    },
+  );
+}
+
+/** @throws {ApiProblem} 503 if no member reports its hardware. */
+async function machinesOf(ports: ApiPorts, members: readonly Member[]) {
+  const answers = await Promise.all(
+    members.map(async ({ id, name }) => ({ member: name, answer: await ports.machine(id) })),
+  );
+  const seen = answers.flatMap(({ member, answer }) => (answer.ok ? [{ member, facts: answer.value }] : []));
+  const unseen = answers.flatMap(({ member, answer }) => (answer.ok ? [] : [{ member, why: answer.error }]));
+  const [first, ...others] = seen.map(({ facts }) => facts);
+  if (first === undefined)
+    throw new ApiProblem({
+      status: 503,
+      code: "member-unreachable",
+      detail: `No member reports its hardware: ${unseen.map(({ member, why }) => `${member}: ${why}`).join("; ")}.`,
+      hint: "Try again when a member runs: 'guacamole status' shows their state.",
+    });
+  const facts: MachineFacts = others.reduce(weakestOf, first);
+  return { facts, machines: seen.map((each) => ({ member: each.member, ...each.facts })), unseen };
+}
+
+function primaryOf(snapshot: ClusterSnapshot): readonly Member[] {
+  const { primaryId } = requireReign(snapshot, "to compare with");
+  return snapshot.state.members.filter(({ id }) => id === primaryId);
+}
+
+function beside(
+  { state }: ClusterSnapshot,
+  member: Member | null,
+  server: ServerSettings | null,
+  { name, value, reason }: Suggestion,
+): SuggestionsDocument["suggestions"][number] {
+  const layers = state.spec.postgres?.parameters ?? {};
+  const desired =
+    member === null
+      ? null
+      : (desiredParameters(layers, member.id, roleIn(state, member.id)).get(name) ?? null);
+  const setting = server === null ? null : settingNamed(server, name);
+  const isSame = setting !== null && isInEffect({ value, from: "cluster" }, setting) === true;
+  return {
+    name,
+    value,
+    desired: desired?.value ?? null,
+    effective: setting === null ? null : showValue(setting),
+    isDifferent: !isSame && desired?.value !== value,
+    needsRestart: setting?.context === "postmaster" && !isSame,
+    reason,
+  };
+}

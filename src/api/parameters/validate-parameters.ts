@@ -1,0 +1,258 @@
+/** Checks a change of parameters with the servers that it is for, before it is proposed. */
+
+import { err } from "../../base/result.ts";
+import type { Member } from "../../cluster/member.ts";
+import {
+  checkAgainstServers,
+  checkNames,
+  noticesOf,
+  type ParameterIssue,
+  type ServerAnswer,
+  settingNamed,
+} from "../../cluster/parameters/check-parameters.ts";
+import { isGuarded } from "../../cluster/parameters/parameter-rules.ts";
+import {
+  changedLayers,
+  namesOf,
+  type ParameterLayers,
+  type ParameterLayersChange,
+  type ParameterRole,
+  parametersOf,
+} from "../../cluster/parameters/parameters.ts";
+import { PREPARED_LIMIT, whyTooFewPrepared } from "../../cluster/parameters/values-in-force.ts";
+import { MASK, mayCarrySecret } from "../../cluster/spec/secrets.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { type Caller, mayDo, scopesText } from "../http/access.ts";
+import { type ClusterSnapshot, isUnreachable } from "../http/cluster-snapshot.ts";
+import { firstStep } from "../http/first-step.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { ApiProblem } from "../http/problem.ts";
+import { type Answers, dataMembers, roleIn } from "./describe-parameters.ts";
+
+/**
+ * Checks a change of parameters: the servers are asked, and try to start with it in a scratch directory. Changes
+ * nothing.
+ *
+ * @param declares a parameter of an unknown library is a setting of an application, and no typing error. That is also
+ *   true for those that are configured already.
+ * @throws {ApiProblem} 403, 409, 422 or 503 with the reason.
+ */
+export async function proveParameters(
+  ports: ApiPorts,
+  snapshot: ClusterSnapshot,
+  caller: Caller,
+  change: ParameterLayersChange,
+  declares = false,
+): Promise<{ readonly after: ParameterLayers; readonly notices: readonly string[] }> {
+  const { state } = snapshot;
+  refuseMasks(change);
+  refuseUnlessAllowed(caller, change);
+  refuseIssues(checkNames(change));
+  if (state.reign === null) throw notInitialized(snapshot);
+  const ids = state.members.map(({ id }) => id);
+  const after = changedLayers(state.spec.postgres?.parameters ?? {}, change, ids);
+  const answers = await askAll(ports, snapshot, [...namesOf(change), "shared_preload_libraries"]);
+  const servers = serversThatAnswered(state, answers);
+  const isSet = wantsSomething(change);
+  if (isSet) requireServers(state, change, servers, answers);
+  const present = new Set(namesOf(state.spec.postgres?.parameters ?? {}));
+  refuseIssues(checkAgainstServers(change, after, servers, (name) => declares || present.has(name)));
+  refuseTooFewPrepared(change, after, servers);
+  const untried = isSet ? await tryEverywhere(ports, state, after, servers) : [];
+  const notices = [
+    ...noticesOf(change, servers, state.spec.postgres?.drift === "report"),
+    ...unaskedNotices(state, answers),
+    ...untried.map(
+      ({ member, why }) =>
+        `${member}: it was not checked whether PostgreSQL starts with these parameters (${why}).`,
+    ),
+  ];
+  return { after, notices };
+}
+
+function valuesIn({ cluster, primary, standby, members }: ParameterLayersChange) {
+  const layers = [cluster, primary, standby, ...Object.values(members ?? {})];
+  return layers.flatMap((layer) => Object.entries(layer ?? {}));
+}
+
+/** Refuses values that were masked in an answer and sent back. @throws {ApiProblem} 422 */
+function refuseMasks(change: ParameterLayersChange): void {
+  const hidden = valuesIn(change).find(([name, value]) => value === MASK && mayCarrySecret(name));
+  if (hidden === undefined) return;
+  throw new ApiProblem({
+    status: 422,
+    code: "invalid-request",
+    detail: `${hidden[0]}: '${MASK}' stands for a hidden value, and cannot be set. Nothing was changed.`,
+    hint: "Send the value itself, or leave it out.",
+  });
+}
+
+/** @throws {ApiProblem} 403 */
+function refuseUnlessAllowed(caller: Caller, change: ParameterLayersChange): void {
+  const guarded = [
+    ...new Set(valuesIn(change).flatMap(([name, value]) => (isGuarded(name, value) ? [name] : []))),
+  ];
+  if (guarded.length === 0 || mayDo(caller.scopes, "admin")) return;
+  throw new ApiProblem({
+    status: 403,
+    code: "scope-insufficient",
+    detail: `${guarded.join(", ")}: this can run programs, load code, write files or hide damaged data. It needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,
+  });
+}
+
+/** @throws {ApiProblem} 422 that lists all of them. */
+function refuseIssues(issues: readonly ParameterIssue[]): void {
+  const [first] = issues;
+  if (first === undefined) return;
+  throw new ApiProblem({
+    status: 422,
+    code: first.code,
+    detail: `${issues.map(({ message }) => message).join(" ")} Nothing was changed.`,
+    errors: issues.map(({ name, message }) => ({ field: name, message })),
+    hint: `'guacamole config show ${first.name}' shows the active value and the possible ones.`,
+  });
+}
+
+/** The trial start knows only of prepared transactions that a checkpoint has seen. @throws {ApiProblem} 422 */
+function refuseTooFewPrepared(
+  change: ParameterLayersChange,
+  after: ParameterLayers,
+  servers: readonly ServerAnswer[],
+): void {
+  if (!namesOf(change).includes(PREPARED_LIMIT)) return;
+  for (const { memberId, isPrimary, answer } of servers) {
+    const wanted = Number(parametersOf(after, memberId, isPrimary ? "primary" : "standby")?.[PREPARED_LIMIT]);
+    const why = whyTooFewPrepared(wanted, settingNamed(answer, PREPARED_LIMIT)?.inUse);
+    if (why !== null)
+      throw new ApiProblem({
+        status: 422,
+        code: "parameter-refused",
+        detail: `${why}. Nothing was changed.`,
+      });
+  }
+}
+
+function notInitialized(snapshot: ClusterSnapshot): ApiProblem {
+  return new ApiProblem({
+    status: 409,
+    code: "not-initialized",
+    detail: "PostgreSQL is not initialized yet, so it cannot check the parameters. Nothing was changed.",
+    hint: `${firstStep(snapshot)}.`,
+  });
+}
+
+/** Asks the servers of all data members at the same time. */
+export async function askAll(
+  ports: ApiPorts,
+  snapshot: ClusterSnapshot,
+  names: readonly string[] | null,
+): Promise<Answers> {
+  const answers = await Promise.all(
+    dataMembers(snapshot.state).map(async ({ id }) => {
+      const answer = isUnreachable(snapshot, id)
+        ? err("it cannot be reached")
+        : await ports.serverSettings(id, names);
+      return [id, answer] as const;
+    }),
+  );
+  return new Map(answers);
+}
+
+function serversThatAnswered(state: ClusterState, answers: Answers): readonly ServerAnswer[] {
+  return dataMembers(state).flatMap(({ id, name }) => {
+    const answer = answers.get(id);
+    if (answer?.ok !== true) return [];
+    return [
+      { memberId: id, memberName: name, isPrimary: state.reign?.primaryId === id, answer: answer.value },
+    ];
+  });
+}
+
+function wantsSomething({ cluster, primary, standby, members }: ParameterLayersChange): boolean {
+  const layers = [cluster, primary, standby, ...Object.values(members ?? {})];
+  return layers.some((layer) => Object.values(layer ?? {}).some((value) => value !== null));
+}
+
+/**
+ * A change needs the answer of each server concerned: for the cluster the primary's, for a member its own.
+ *
+ * @throws {ApiProblem} 503
+ */
+function requireServers(
+  state: ClusterState,
+  { cluster, primary, standby, members }: ParameterLayersChange,
+  servers: readonly ServerAnswer[],
+  answers: Answers,
+): void {
+  const isForAll = cluster !== undefined || primary !== undefined || standby !== undefined;
+  const needed = dataMembers(state).filter(
+    ({ id }) => (isForAll && state.reign?.primaryId === id) || members?.[id] !== undefined,
+  );
+  const missing = needed.find(({ id }) => !servers.some(({ memberId }) => memberId === id));
+  if (missing === undefined) return;
+  throw new ApiProblem({
+    status: 503,
+    code: "member-unreachable",
+    detail: `PostgreSQL on ${missing.name} cannot check the parameters now (${whyNot(answers, missing)}). Nothing was changed.`,
+    hint: "Try again when it runs: 'guacamole status' shows its state.",
+    headers: { "retry-after": "1" },
+  });
+}
+
+function whyNot(answers: Answers, { id }: Member): string {
+  const answer = answers.get(id);
+  return answer === undefined || answer.ok ? "it was not asked" : answer.error;
+}
+
+function unaskedNotices(state: ClusterState, answers: Answers): readonly string[] {
+  return dataMembers(state).flatMap((member) =>
+    answers.get(member.id)?.ok === true
+      ? []
+      : [
+          `${member.name}: its PostgreSQL has not checked the parameters (${whyNot(answers, member)}). It gets them when it is back.`,
+        ],
+  );
+}
+
+/**
+ * Lets each server try the new parameters, both as a standby, which is how it starts, and as a primary.
+ *
+ * @returns the members that could not try them.
+ * @throws {ApiProblem} 422 with PostgreSQL's message.
+ */
+async function tryEverywhere(
+  ports: ApiPorts,
+  state: ClusterState,
+  after: ParameterLayers,
+  servers: readonly ServerAnswer[],
+): Promise<readonly { readonly member: string; readonly why: string }[]> {
+  const tried = await Promise.all(
+    servers.map(async ({ memberId, memberName }) => {
+      const roles: readonly ParameterRole[] = ["standby", "primary"];
+      const wanted = roles.map((role) => parametersOf(after, memberId, role) ?? {});
+      const different = [...new Map(wanted.map((each) => [JSON.stringify(each), each])).values()];
+      const results = await Promise.all(different.map((each) => ports.tryParameters(memberId, each)));
+      return results.map((result) => ({ memberId, member: memberName, result }));
+    }),
+  );
+  const results = tried.flat();
+  for (const { member, result } of results) {
+    if (result.kind !== "refused") continue;
+    throw new ApiProblem({
+      status: 422,
+      code: "parameter-refused",
+      detail: `PostgreSQL on ${member} would not start with these parameters: ${result.why}. Nothing was changed.`,
+    });
+  }
+  const unknown = results.flatMap(({ memberId, member, result }) =>
+    result.kind === "unknown" ? [{ memberId, member, why: result.why }] : [],
+  );
+  const primary = unknown.find(({ memberId }) => roleIn(state, memberId) === "primary");
+  if (primary === undefined) return unknown;
+  throw new ApiProblem({
+    status: 503,
+    code: "member-unreachable",
+    detail: `It could not be checked whether PostgreSQL on ${primary.member} starts with these parameters: ${primary.why}. Nothing was changed.`,
+    hint: "Try again in a moment. If the supervisor runs an older release, 'guacamole status' says how to replace it.",
+  });
+}

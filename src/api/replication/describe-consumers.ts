@@ -1,0 +1,74 @@
+/** Consumers of logical replication, by their slots on the primary, and where each could go on. */
+
+import type { Member } from "../../cluster/member.ts";
+import { isLogical, type LogicalSlot } from "../../cluster/replication/logical-slots.ts";
+import { declaredLogicalSlots } from "../../cluster/roles/declared.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import type { ConsumerDocument } from "./logical-documents.ts";
+
+export function describeConsumers(snapshot: ClusterSnapshot): ConsumerDocument[] {
+  const { reign, members, spec } = snapshot.state;
+  const primary = reign === null ? null : statusOf(snapshot, reign.primaryId);
+  const slots = primary?.logical?.slots ?? [];
+  const standbys = members.filter(({ id, kind }) => kind === "data" && id !== reign?.primaryId);
+  const declared = declaredLogicalSlots(spec.declared);
+  const there = slots.map((slot): ConsumerDocument => {
+    const places = standbys.map((member) => ({
+      member: member.name,
+      canContinue: !slot.isLost && canContinue(snapshot, member, slot.name),
+    }));
+    return {
+      slot: slot.name,
+      database: slot.database,
+      isDeclared: declared.some(({ name, database }) => name === slot.name && database === slot.database),
+      isActive: slot.isActive,
+      members: places,
+      problem: problemOf(slot, primary?.logical?.problem ?? null),
+    };
+  });
+  const gone = declared.filter(
+    ({ name, database }) => !slots.some((slot) => slot.name === name && slot.database === database),
+  );
+  return [
+    ...there,
+    ...gone.map(({ name, database }) => ({
+      slot: name,
+      database,
+      isDeclared: true,
+      isActive: false,
+      members: [],
+      problem: isLogical(spec)
+        ? "the primary does not have it: 'guacamole database show' says why"
+        : "wal_level is not logical: 'guacamole config set wal_level=logical --restart'",
+    })),
+  ];
+}
+
+/** Of a slot that PostgreSQL has invalidated. */
+export const LOST = "PostgreSQL has removed what it needs, so its consumer has to copy everything anew";
+
+function problemOf({ isLost, isKept }: LogicalSlot, whyNoCopies: string | null): string | null {
+  if (isLost) return LOST;
+  if (whyNoCopies !== null) return `it is lost when the primary changes: ${whyNoCopies}`;
+  return isKept ? null : "it is lost when the primary changes: it was created without failover = true";
+}
+
+function canContinue(snapshot: ClusterSnapshot, { id }: Member, slot: string): boolean {
+  if (isUnreachable(snapshot, id)) return false;
+  const copies = statusOf(snapshot, id)?.logical?.slots ?? [];
+  return copies.some((copy) => copy.name === slot && copy.isKept);
+}
+
+/** The consumers that could not go on after a change of the primary, for each standby that has some. */
+export function describeStranded(
+  snapshot: ClusterSnapshot,
+): { readonly member: string; readonly slots: string[] }[] {
+  const consumers = describeConsumers(snapshot).filter(({ members }) => members.length > 0);
+  const names = consumers[0]?.members.map(({ member }) => member) ?? [];
+  return names.flatMap((member) => {
+    const slots = consumers
+      .filter(({ members }) => members.some((each) => each.member === member && !each.canContinue))
+      .map(({ slot }) => slot);
+    return slots.length === 0 ? [] : [{ member, slots }];
+  });
+}

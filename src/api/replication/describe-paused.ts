@@ -1,0 +1,47 @@
+/** Subscriptions that a restore has paused: why, and the ways out. */
+import { isAmong, type SubscriptionPlace } from "../../cluster/replication/paused-subscriptions.ts";
+import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import type { ClusterDocument } from "../status/cluster-documents.ts";
+
+const NAMED_MAX = 10;
+const WHY = "what the publisher sent between the restored moment and the restore does not come again";
+
+/** Declared or not. */
+export function pausedSubscriptions(snapshot: ClusterSnapshot): readonly SubscriptionPlace[] {
+  const { reign, restorePause } = snapshot.state;
+  const declared = restorePause?.declared ?? [];
+  const marked = reign === null ? [] : statusOf(snapshot, reign.primaryId)?.declared?.pausedSubscriptions;
+  return [...declared, ...(marked ?? []).filter((place) => !isAmong(declared, place))];
+}
+
+/** The `reason` of one of them. */
+export function whyPaused(snapshot: ClusterSnapshot, place: SubscriptionPlace): string {
+  return `Paused by a restore: ${WHY}. ${waysOut(snapshot, place)}`;
+}
+
+/** One warning for those that guacamole resumes, and one for those that SQL does. */
+export function describePausedSubscriptions(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+  const groups = Map.groupBy(pausedSubscriptions(snapshot), (place) => isInState(snapshot, place));
+  return [...groups.values()].flatMap((places) => {
+    const [first] = places;
+    if (first === undefined) return [];
+    const names = places.slice(0, NAMED_MAX).map(({ database, name }) => `${name} in ${database}`);
+    const more = places.length > NAMED_MAX ? ` and ${places.length - NAMED_MAX} more` : "";
+    return {
+      code: "subscriptions-paused" as const,
+      text: `A restore has paused these subscriptions: ${names.join(", ")}${more}. The reason: ${WHY}. Publishers keep WAL for them meanwhile.`,
+      hint: waysOut(snapshot, first),
+    };
+  });
+}
+
+function isInState({ state }: ClusterSnapshot, place: SubscriptionPlace): boolean {
+  return isAmong(state.restorePause?.declared ?? [], place);
+}
+
+function waysOut(snapshot: ClusterSnapshot, place: SubscriptionPlace): string {
+  const { database, name } = place;
+  return isInState(snapshot, place)
+    ? `For a new copy: 'guacamole subscription drop ${database} ${name}', wait until it is gone, empty its tables, and set it again. To go on without these changes: 'guacamole subscription resume ${database} ${name}'.`
+    : `For a new copy: drop it, empty its tables, and create it again. To go on without these changes, in ${database}: ALTER SUBSCRIPTION "${name.replaceAll('"', '""')}" ENABLE.`;
+}

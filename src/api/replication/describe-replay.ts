@@ -1,0 +1,58 @@
+/** Warnings about standbys whose replay stands still. */
+import type { MemberStatus, StandbyStatus } from "../../cluster/observation.ts";
+import { STANDBY_LIMITS } from "../../cluster/parameters/parameter-rules.ts";
+import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import type { ClusterDocument } from "../status/cluster-documents.ts";
+
+/** What replay was paused for may be forgotten. A query that holds it up is no news while WAL arrives. */
+export function describeHeldReplay(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+  const { members, reign } = snapshot.state;
+  const primary = reign === null ? null : statusOf(snapshot, reign.primaryId);
+  return members.flatMap(({ id, name }): ClusterDocument["warnings"] => {
+    const status = statusOf(snapshot, id);
+    const postgres = status?.postgres;
+    // An operator wants it so.
+    if (status === null || postgres?.kind !== "standby" || postgres.late?.untilMs != null) return [];
+    if (postgres.isPaused === true) return [describePause(name, postgres, lowerLimit(status, primary))];
+    if (postgres.isHeldUp !== true || isReceiving(postgres) || postgres.late !== undefined) return [];
+    return [
+      {
+        code: "replay-held-up",
+        text: `${name} receives no WAL, because a query holds up replay there. ${WHEN_NEEDED}`,
+        hint: `It connects when that query has ended; pg_stat_activity on ${name} lists the sessions.`,
+      },
+    ];
+  });
+}
+
+const WHEN_NEEDED = "guacamole ends that only if commits need this standby.";
+
+function isReceiving({ walReceiver }: StandbyStatus): boolean {
+  return walReceiver?.status === "streaming";
+}
+
+/** PostgreSQL pauses by itself at WAL of a primary that has more of one of these. */
+function lowerLimit({ limits }: MemberStatus, primary: MemberStatus | null): string | undefined {
+  const theirs = primary?.limits;
+  if (limits === undefined || theirs === undefined) return undefined;
+  return STANDBY_LIMITS.find((limit) => limits[limit].running < theirs[limit].running);
+}
+
+function describePause(
+  name: string,
+  postgres: StandbyStatus,
+  limit: string | undefined,
+): ClusterDocument["warnings"][number] {
+  const paused =
+    isReceiving(postgres) || postgres.late !== undefined
+      ? `${name} ${isReceiving(postgres) ? "receives WAL" : "runs"}, but replay is paused there: it shows the data of that moment.`
+      : `${name} receives no WAL, because replay is paused there: it shows the data of that moment. ${WHEN_NEEDED}`;
+  return {
+    code: "replay-paused",
+    text: limit === undefined ? paused : `${paused} Its ${limit} is lower than the primary's.`,
+    hint:
+      limit === undefined
+        ? `SELECT pg_wal_replay_resume() on ${name} continues it.`
+        : `'guacamole member restart ${name}' continues it.`,
+  };
+}

@@ -1,0 +1,68 @@
+/** Declared replication slots and those for members, with their state on each member. */
+import { formatLsn } from "../../base/lsn.ts";
+import type { Member } from "../../cluster/member.ts";
+import { declaredSlots, isAwaited, type SlotStatus } from "../../cluster/replication/replication-slots.ts";
+import { neededFrom, retainingMembers, retentionSlotOf } from "../../cluster/replication/retention-slots.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import type { SlotsDocument } from "./slot-documents.ts";
+
+export function describeSlots(snapshot: ClusterSnapshot): SlotsDocument {
+  const { members, spec, reign, droppedSlots = [] } = snapshot.state;
+  const data = members.filter(({ kind }) => kind === "data");
+  const names = [
+    ...declaredSlots(spec).map((name) => ({ name, isDeclared: true })),
+    ...droppedSlots
+      .filter((slot) => !isAwaited(snapshot.state, slot))
+      .map(({ name }) => ({ name, isDeclared: false })),
+  ];
+  const forOthers = names.map(({ name, isDeclared }) => {
+    const neededLsn = reign === null ? null : (slotOn(snapshot, reign.primaryId, name)?.restartLsn ?? null);
+    return {
+      name,
+      owner: null,
+      isDeclared,
+      members: data.map((member) => describeOn(snapshot, member, name, neededLsn)),
+    };
+  });
+  return [...forOthers, ...describeRetention(snapshot)];
+}
+
+/** A slot is never moved past its member, but one that was made while the member was away may begin too late. */
+function describeRetention(snapshot: ClusterSnapshot): SlotsDocument {
+  const members = retainingMembers(snapshot.state);
+  return members.map((owner) => {
+    const name = retentionSlotOf(owner.id);
+    const neededLsn = neededFrom(snapshot.state, statusOf(snapshot, owner.id) ?? undefined);
+    const others = members.filter((member) => member !== owner);
+    return {
+      name,
+      owner: owner.name,
+      isDeclared: true,
+      members: others.map((member) => describeOn(snapshot, member, name, neededLsn)),
+    };
+  });
+}
+
+/** @param neededLsn from where on the slot's user needs WAL. Null: unknown. */
+function describeOn(
+  snapshot: ClusterSnapshot,
+  { id, name }: Member,
+  slot: string,
+  neededLsn: number | null,
+): SlotsDocument[number]["members"][number] {
+  const seen = slotOn(snapshot, id, slot);
+  const restartLsn = seen?.restartLsn ?? null;
+  return {
+    member: name,
+    position: restartLsn === null ? null : formatLsn(restartLsn),
+    keptBytes: seen?.keptBytes ?? null,
+    isActive: seen?.isActive ?? false,
+    isReady: restartLsn !== null && neededLsn !== null && restartLsn <= neededLsn,
+    problem: seen?.problem ?? null,
+  };
+}
+
+function slotOn(snapshot: ClusterSnapshot, id: Member["id"], name: string): SlotStatus | undefined {
+  if (isUnreachable(snapshot, id)) return undefined;
+  return statusOf(snapshot, id)?.slots?.slots.find((slot) => slot.name === name);
+}

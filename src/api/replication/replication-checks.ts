@@ -1,0 +1,133 @@
+/** Checks who follows whom, and how late, for all routes that set it. */
+import type { Static } from "elysia";
+import { isCascaded, isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
+import { delayOf, hasPassed, whyNotDelays } from "../../cluster/replication/delays.ts";
+import { isMemberSlot, MEMBER_SLOT_PREFIX } from "../../cluster/replication/logical-slots.ts";
+import { whyNotUpstreams } from "../../cluster/replication/upstreams.ts";
+import {
+  type ClusterSpec,
+  type Delay,
+  type Delays,
+  type ReplicationSpec,
+  synchronousStandbysOf,
+} from "../../cluster/spec/spec.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { contradiction } from "../failover/policy-checks.ts";
+import type { DelaySchema, TopologyChange } from "../failover/policy-documents.ts";
+import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import { parseInstant, toInstant } from "../http/instant.ts";
+
+type Changes<T> = Readonly<Record<string, T | null>>;
+
+/** Null removes an entry. */
+export function changedReplication(
+  { spec: { replication = {} }, members }: ClusterState,
+  change: Pick<TopologyChange, "upstreams" | "delays" | "cloneRateMax" | "memberSlots">,
+): ReplicationSpec {
+  const { cloneRateMax: present, ...others } = replication;
+  const cloneRateMax = change.cloneRateMax === undefined ? present : change.cloneRateMax;
+  const merged = <T>(present: Readonly<Record<string, T>> = {}, changes: Changes<T> = {}) => {
+    const isKnown = (name: string) =>
+      Object.hasOwn(changes, name) || members.some((each) => each.name === name);
+    const entries: readonly (readonly [string, T | null])[] = Object.entries({ ...present, ...changes });
+    return Object.fromEntries(
+      entries.filter((entry): entry is readonly [string, T] => entry[1] !== null && isKnown(entry[0])),
+    );
+  };
+  return {
+    ...others,
+    ...(cloneRateMax == null ? {} : { cloneRateMax }),
+    ...(change.memberSlots === undefined ? {} : { memberSlots: change.memberSlots }),
+    upstreams: merged(replication.upstreams, change.upstreams),
+    delays: merged(replication.delays, requestedDelays(change.delays)),
+  };
+}
+
+type DelayRequest = Static<typeof DelaySchema>;
+
+/** @throws {ApiProblem} 422 if a moment cannot be read. */
+export function requestedDelays<T extends DelayRequest | null>(
+  delays: Readonly<Record<string, T>> = {},
+): Readonly<Record<string, Delay | Extract<T, null>>> {
+  return Object.fromEntries(
+    Object.entries(delays).map(([name, delay]) => {
+      if (delay === null) return [name, delay as Extract<T, null>];
+      const { ms, until } = delay;
+      if (until === undefined) return [name, { ms }];
+      const wallMs = parseInstant(until);
+      if (!wallMs.ok) throw contradiction(`delays.${name}.until`, `it ${wallMs.error}`);
+      return [name, { ms, untilMs: wallMs.value }];
+    }),
+  );
+}
+
+export function describeDelays(delays: Delays = {}): Record<string, DelayRequest> {
+  return Object.fromEntries(
+    Object.entries(delays).map(([name, { ms, untilMs }]) => [
+      name,
+      { ms, ...(untilMs === undefined ? {} : { until: toInstant(untilMs) }) },
+    ]),
+  );
+}
+
+/** @throws {ApiProblem} 422 if members cannot follow each other like this, or if commits would have to wait for one that does not acknowledge. */
+export function requireReplication(snapshot: ClusterSnapshot, wanted: ClusterSpec): void {
+  const { state } = snapshot;
+  const { upstreams = {} } = wanted.replication ?? {};
+  const after = { ...state, spec: wanted };
+  const [whyNoDelays, whyNoUpstreams] = [whyNotDelays(state, wanted), whyNotUpstreams(after, upstreams)];
+  if (whyNoDelays !== null) throw contradiction("delays", whyNoDelays);
+  if (whyNoUpstreams !== null) throw contradiction("upstreams", whyNoUpstreams);
+  requireAcknowledging(after, Object.keys(upstreams).length > 0 ? "upstreams" : "delays");
+  requireMomentsAhead(snapshot, wanted);
+}
+
+/** A standby that does not say how far it is gets the moment. If it turns out to be past it, it stays where it is. */
+function requireMomentsAhead(snapshot: ClusterSnapshot, wanted: ClusterSpec): void {
+  for (const { id, name } of snapshot.state.members) {
+    const untilMs = delayOf(wanted, name)?.untilMs;
+    if (untilMs === undefined || untilMs === delayOf(snapshot.state.spec, name)?.untilMs) continue;
+    const postgres = statusOf(snapshot, id)?.postgres;
+    const late = postgres?.kind === "standby" ? postgres.late : undefined;
+    if (late?.replayedAtMs == null || !hasPassed(late, untilMs)) continue;
+    throw contradiction(
+      `delays.${name}.until`,
+      `${name} has replayed up to ${toInstant(late.replayedAtMs)} already, and cannot go back. Choose a later moment, or restore a backup (docs/backup-and-restore.md)`,
+    );
+  }
+}
+
+/** @throws {ApiProblem} 422 if commits are to wait for more standbys than before, and delays or upstreams leave too few. */
+export function requireRaisedQuorum(state: ClusterState, wanted: ClusterSpec): void {
+  const { upstreams, delays } = wanted.replication ?? {};
+  const isRaised = synchronousStandbysOf(wanted) > synchronousStandbysOf(state.spec);
+  if (isRaised && Object.keys({ ...upstreams, ...delays }).length > 0)
+    requireAcknowledging({ ...state, spec: wanted }, "durability.synchronousStandbys");
+}
+
+/** @throws {ApiProblem} 422 if members would take one of these slots for their own, and drop it. */
+export function requireFreeSlotNames(names: readonly string[]): void {
+  const taken = names.find(isMemberSlot);
+  if (taken !== undefined)
+    throw contradiction(
+      `slots.${taken}`,
+      `names that begin with '${MEMBER_SLOT_PREFIX}' are those of members: choose another one`,
+    );
+}
+
+function requireAcknowledging(after: ClusterState, field: string): void {
+  const { reign, members, spec } = after;
+  if (reign === null) return;
+  const standbys = members.filter(
+    (each) => each.kind === "data" && each.isLeaving !== true && each.id !== reign.primaryId,
+  );
+  const able = standbys.filter(
+    (each) => !isCascaded(after, reign.primaryId, each) && !isNeverSynchronous(after, each),
+  );
+  const needed = synchronousStandbysOf(spec);
+  if (able.length >= Math.min(needed, standbys.length)) return;
+  throw contradiction(
+    field,
+    `a commit waits for ${needed} ${needed === 1 ? "standby" : "standbys"}, and only ${able.length} would follow the primary at once. Add a standby, or require fewer ('guacamole topology set --synchronous-standbys')`,
+  );
+}

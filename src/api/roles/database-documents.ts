@@ -1,0 +1,194 @@
+import type { Static, TSchema } from "@sinclair/typebox";
+import { t } from "elysia";
+import { type DatabaseField, DECLARED_MAX } from "../../cluster/roles/declared.ts";
+import {
+  COLUMN_PRIVILEGES,
+  FUNCTION_PRIVILEGES,
+  type ObjectPrivilege,
+  SEQUENCE_PRIVILEGES,
+  TABLE_PRIVILEGES,
+  TYPE_PRIVILEGES,
+} from "../../cluster/roles/grants.ts";
+import { closed } from "../http/schema.ts";
+import { logicalFields } from "../replication/logical-documents.ts";
+import { DeclaredStateSchema, SettingsSchema } from "./role-documents.ts";
+
+/** Schemas of declared databases. */
+
+const name = (description: string) => t.Optional(t.String({ minLength: 1, maxLength: 200, description }));
+
+const ExtensionSpecSchema = t.Object(
+  {
+    schema: name("The schema of its objects"),
+    version: name("Absent: the host's default version. An installed extension keeps its version"),
+  },
+  { ...closed, title: "ExtensionWish" },
+);
+
+/** Privileges by role. The role's name is checked with the whole declaration. */
+const grantsOf = (privileges: readonly ObjectPrivilege[]) =>
+  t.Record(
+    t.String(),
+    t.Array(t.Union(privileges.map((each) => t.Literal(each))), { maxItems: privileges.length }),
+    { description: "By role (`public`: every role). Each role gets exactly these privileges" },
+  );
+
+const GRANTS = {
+  tables: grantsOf(TABLE_PRIVILEGES),
+  sequences: grantsOf(SEQUENCE_PRIVILEGES),
+  functions: grantsOf(FUNCTION_PRIVILEGES),
+  types: grantsOf(TYPE_PRIVILEGES),
+  columns: grantsOf(COLUMN_PRIVILEGES),
+} as const;
+
+const named = (what: string) =>
+  `By the name of ${what}. *: every one, present and future, except for roles that are listed under its name`;
+
+const defaultsField = (where: string) =>
+  t.Optional(
+    t.Record(
+      t.String(),
+      t.Object(
+        {
+          tables: t.Optional(GRANTS.tables),
+          sequences: t.Optional(GRANTS.sequences),
+          functions: t.Optional(GRANTS.functions),
+          types: t.Optional(GRANTS.types),
+        },
+        { ...closed, title: "DefaultPrivileges" },
+      ),
+      { description: `Default privileges for new objects ${where}, by the role that creates them` },
+    ),
+  );
+
+const SchemaSpecSchema = t.Object(
+  {
+    owner: name("A role"),
+    privileges: t.Optional(
+      t.Record(t.String(), t.Array(t.Union([t.Literal("usage"), t.Literal("create")]), { maxItems: 2 }), {
+        description: "By role (`public`: every role). Each role gets exactly these privileges",
+      }),
+    ),
+    tables: t.Optional(
+      t.Record(t.String(), GRANTS.tables, {
+        description: `${named("a table")}. This includes views and foreign tables. The privilege maintain needs PostgreSQL 17`,
+      }),
+    ),
+    sequences: t.Optional(t.Record(t.String(), GRANTS.sequences, { description: named("a sequence") })),
+    functions: t.Optional(
+      t.Record(t.String(), GRANTS.functions, {
+        description: `${named("a function, with its types if others have the same name: total(integer, text)")}. This includes procedures and aggregates`,
+      }),
+    ),
+    types: t.Optional(
+      t.Record(t.String(), GRANTS.types, {
+        description: `${named("a type")}. This includes domains, enumerations and ranges, but not the row types of tables`,
+      }),
+    ),
+    columns: t.Optional(
+      t.Record(t.String(), GRANTS.columns, {
+        description: `${named("a column, with its table: orders(total)")}. orders: every column of that table. A role with the privilege on the whole table does not need it here`,
+      }),
+    ),
+    defaultPrivileges: defaultsField("in this schema, in addition to those for all schemas"),
+  },
+  { ...closed, title: "SchemaWish" },
+);
+
+const databaseFields = {
+  state: t.Optional(
+    t.Union([t.Literal("present"), t.Literal("absent")], {
+      description: "absent: the database is dropped, and no other field may be sent. Default: present",
+    }),
+  ),
+  owner: name("A role"),
+  template: name("The template database, used when the database is created"),
+  encoding: name("Used when the database is created; it cannot be changed later"),
+  locale: name("Used when the database is created; it cannot be changed later"),
+  connectionLimit: t.Optional(t.Integer({ minimum: -1, maximum: 262_143, description: "-1: no limit" })),
+  settings: t.Optional(SettingsSchema),
+  extensions: t.Optional(
+    t.Record(t.String(), t.Union([ExtensionSpecSchema, t.Null()]), {
+      description:
+        "By name. Null: the extension is dropped. Extensions that PostgreSQL does not mark as trusted need the scope admin",
+    }),
+  ),
+  schemas: t.Optional(
+    t.Record(t.String(), t.Union([SchemaSpecSchema, t.Null()]), {
+      description: "By name. Null: the schema is dropped once it is empty",
+    }),
+  ),
+  privileges: t.Optional(
+    t.Record(
+      t.String(),
+      t.Array(t.Union([t.Literal("connect"), t.Literal("create"), t.Literal("temporary")]), { maxItems: 3 }),
+      { description: "By role (`public`: every role). Each role gets exactly these privileges" },
+    ),
+  ),
+  defaultPrivileges: defaultsField("in all schemas"),
+  ...logicalFields,
+} satisfies Record<"state" | DatabaseField, TSchema>;
+
+export const DatabaseRequestSchema = t.Object(databaseFields, {
+  ...closed,
+  title: "DatabaseRequest",
+  description: "Fields that are not sent stay as they are on the server.",
+  examples: [
+    {
+      owner: "sales",
+      privileges: { public: [], app: ["connect"] },
+      extensions: { hstore: { schema: "public" } },
+      schemas: {
+        reports: {
+          owner: "sales",
+          privileges: { app: ["usage"] },
+          tables: { "*": { app: ["select"] }, orders: { app: ["select", "insert"] } },
+          sequences: { "*": { app: ["usage"] } },
+          functions: { "total(integer)": { public: [], app: ["execute"] } },
+          types: { mood: { public: [], app: ["usage"] } },
+          columns: { "people(name)": { support: ["select"] } },
+          defaultPrivileges: { sales: { tables: { app: ["select"] } } },
+        },
+      },
+      defaultPrivileges: { sales: { functions: { public: [] } } },
+      settings: { statement_timeout: "30s" },
+    },
+  ],
+});
+
+export const DatabasesRequestSchema = t.Object(
+  {
+    databases: t.Record(t.String(), t.Union([DatabaseRequestSchema, t.Null()]), {
+      description: "By name. Null: the database is no longer declared, and stays as it is on the server",
+    }),
+  },
+  { ...closed, title: "DatabasesRequest", examples: [{ databases: { sales: { owner: "sales" } } }] },
+);
+
+export const DatabaseSchema = t.Object(
+  {
+    name: t.String(),
+    state: DeclaredStateSchema,
+    reason: t.Union([t.String(), t.Null()]),
+    generation: t.Number({ description: "The version of the configuration that last changed it" }),
+    wish: t.Object(databaseFields),
+  },
+  { title: "Database" },
+);
+
+export const DatabasesSchema = t.Object(
+  {
+    generation: t.Number(),
+    drift: t.Union([t.Literal("correct"), t.Literal("report")]),
+    detail: t.Union([t.String(), t.Null()], { description: "Why the state on the primary is unknown" }),
+    databases: t.Array(DatabaseSchema, { maxItems: DECLARED_MAX }),
+    corrected: t.Array(t.Object({ name: t.String(), what: t.String(), at: t.String() }), {
+      description: "Manual changes that were reverted since this server became primary",
+    }),
+  },
+  { title: "Databases" },
+);
+
+export type DatabaseRequest = Static<typeof DatabaseRequestSchema>;
+export type DatabaseDocument = Static<typeof DatabaseSchema>;
+export type DatabasesDocument = Static<typeof DatabasesSchema>;

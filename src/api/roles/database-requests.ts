@@ -1,0 +1,90 @@
+/** Checks a request for a database, and merges it with the present declaration. */
+
+import { namedTables } from "../../cluster/replication/publications.ts";
+import {
+  guardedDatabaseParts,
+  mergedDatabase,
+  mergedPasswords,
+  validateDatabase,
+  validateDatabaseName,
+} from "../../cluster/roles/check-database.ts";
+import { hasControls } from "../../cluster/roles/check-role.ts";
+import { type DatabaseSpec, databaseSpecOf } from "../../cluster/roles/declared.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { type Caller, mayDo } from "../http/access.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import type { DatabaseRequest } from "./database-documents.ts";
+import { invalidSpec, textsOf, tooPowerful } from "./declare.ts";
+
+type DatabaseFields = Omit<DatabaseSpec, "since">;
+
+export async function requestedDatabases(
+  _ports: ApiPorts,
+  caller: Caller,
+  state: ClusterState,
+  requests: Readonly<Record<string, DatabaseRequest | null>>,
+  isReplaced: boolean,
+): Promise<Readonly<Record<string, DatabaseFields | null>>> {
+  const specs = Object.entries(requests).map(
+    ([name, request]) => [name, requestedDatabase(caller, state, isReplaced, name, request)] as const,
+  );
+  return Object.fromEntries(specs);
+}
+
+/** @param isReplaced fields that the request does not name have no value any more. */
+function requestedDatabase(
+  caller: Caller,
+  state: ClusterState,
+  isReplaced: boolean,
+  name: string,
+  request: DatabaseRequest | null,
+): DatabaseFields | null {
+  const badName = validateDatabaseName(name);
+  if (badName !== null) throw invalidSpec("database", name, badName);
+  if (request === null) return null;
+  const present = databaseSpecOf(state.spec.declared, name);
+  const fields = databaseFieldsOf(request);
+  const { subscriptions } = fields;
+  const known = {
+    ...fields,
+    ...(subscriptions === undefined
+      ? {}
+      : { subscriptions: mergedPasswords(present?.subscriptions, subscriptions) }),
+  };
+  const { since: _, ...spec } = mergedDatabase(isReplaced ? null : present, known) as DatabaseSpec;
+  requireDatabase(caller, state, name, spec);
+  return mayDo(caller.scopes, "admin") ? { ...spec, isTrusted: true } : spec;
+}
+
+export function databaseFieldsOf({ state, settings, ...rest }: DatabaseRequest): DatabaseFields {
+  return {
+    ...rest,
+    ...(state === "absent" ? { isAbsent: true } : {}),
+    ...(settings === undefined ? {} : { settings: textsOf(settings) }),
+  };
+}
+
+/** @throws {ApiProblem} 422 if PostgreSQL cannot have such a database, 403 if the change needs `admin`. */
+export function requireDatabase(
+  caller: Caller,
+  state: ClusterState,
+  name: string,
+  database: DatabaseFields,
+): void {
+  const flaw = validateDatabaseName(name) ?? validateDatabase(name, database);
+  if (flaw !== null) throw invalidSpec("database", name, flaw);
+  // A member of 0.3.0 would refuse every later change of this database.
+  if (state.featureLevel < 6 && hasFilterOfLines(database))
+    throw invalidSpec(
+      "database",
+      name,
+      "until the upgrade is finished, a row filter is one line without tabs",
+    );
+  const guarded = guardedDatabaseParts(name, database, databaseSpecOf(state.spec.declared, name));
+  if (guarded.length > 0 && !mayDo(caller.scopes, "admin")) throw tooPowerful(name, guarded, caller);
+}
+
+function hasFilterOfLines({ publications = {} }: DatabaseFields): boolean {
+  const tables = Object.values(publications).flatMap((spec) => namedTables(spec ?? {}));
+  return tables.some(({ where = "" }) => hasControls(where));
+}

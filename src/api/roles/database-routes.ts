@@ -1,0 +1,65 @@
+import type { DatabaseSpec } from "../../cluster/roles/declared.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import {
+  type DatabaseDocument,
+  type DatabaseRequest,
+  DatabaseRequestSchema,
+  DatabaseSchema,
+  DatabasesRequestSchema,
+  DatabasesSchema,
+} from "./database-documents.ts";
+import { requestedDatabases } from "./database-requests.ts";
+import { type DeclaredKind, declaredRoutes } from "./declared-routes.ts";
+import type { ItemState } from "./declared-state.ts";
+import { describeDatabaseSpec } from "./describe-declared.ts";
+
+const DATABASES: DeclaredKind<"databases", DatabaseRequest, DatabaseDocument> = {
+  noun: "database",
+  key: "databases",
+  example: "sales",
+  schemas: {
+    request: DatabaseRequestSchema,
+    manyRequest: DatabasesRequestSchema,
+    one: DatabaseSchema,
+    many: DatabasesSchema,
+  },
+  texts: {
+    list: [
+      "List the declared databases, and whether the primary matches",
+      "Databases that are not declared are not shown, and never changed.",
+    ],
+    patchMany: [
+      "Change several declared databases at once",
+      "The fields that are sent replace those before; maps are merged entry by entry. Null stops declaring a database.",
+    ],
+    putMany: [
+      "Declare exactly these databases",
+      "Databases that are missing from the request are no longer declared, and stay as they are on the server.",
+    ],
+    show: ["Show a declared database, and whether the primary matches"],
+    put: [
+      "Declare a database, replacing its declaration",
+      "The database is created if it is missing. What is not declared stays as it is on the server.",
+    ],
+    patch: [
+      "Change the declaration of a database",
+      "The fields that are sent replace those before; maps are merged entry by entry. The databases postgres and template1, and extensions that are not trusted, need the scope `admin`.",
+    ],
+    delete: [
+      "Stop declaring a database, or drop it",
+      "Without `drop` the database stays as it is on the server. A drop ends no session: it waits until nobody is connected, and its `reason` says so.",
+    ],
+  },
+  dropText: "Drop the database with everything in it, once nobody is connected: it is declared to be absent",
+  specsOf: requestedDatabases,
+  describe: describeDatabase,
+};
+
+export function databaseRoutes(ports: ApiPorts) {
+  return declaredRoutes(ports, DATABASES);
+}
+
+function describeDatabase(name: string, database: DatabaseSpec, state: ItemState): DatabaseDocument {
+  const wish = { state: "present" as const, ...describeDatabaseSpec(database) };
+  return { name, ...state, generation: database.since, wish };
+}

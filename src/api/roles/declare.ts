@@ -1,0 +1,93 @@
+/** Shared by the routes of declared roles and of declared databases. */
+
+import { textOfValue } from "../../cluster/parameters/parameter-value.ts";
+import {
+  changedDeclaration,
+  type DeclaredChanges,
+  type DeclaredSpec,
+  type RoleSettings,
+} from "../../cluster/roles/declared.ts";
+import { validateLoginNames } from "../../cluster/roles/login-pair.ts";
+import { newSessionSettings, validateSessionSetting } from "../../cluster/roles/session-settings.ts";
+import { type Caller, scopesText } from "../http/access.ts";
+import { changeSpec, type RequestedChange } from "../http/change-spec.ts";
+import { type ClusterSnapshot, isUnreachable } from "../http/cluster-snapshot.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { ApiProblem } from "../http/problem.ts";
+
+/**
+ * Commits the declaration that `changesOf` makes from the present state.
+ *
+ * @throws {ApiProblem} whatever `changesOf` and `changeSpec` throw.
+ */
+export async function declare(
+  ports: ApiPorts,
+  requested: RequestedChange,
+  changesOf: (snapshot: ClusterSnapshot) => Promise<DeclaredChanges>,
+): Promise<void> {
+  await changeSpec(ports, requested, async (snapshot, generation) => {
+    const changes = await changesOf(snapshot);
+    requireOwnLogins(changedDeclaration(snapshot.state.spec.declared, changes, generation + 1));
+    await requireSettings(ports, snapshot, changes);
+    return { change: { kind: "declare", generation, changes }, told: null };
+  });
+}
+
+/** @throws {ApiProblem} 422 if a declared role has the name of another role's login. */
+export function requireOwnLogins(declared: DeclaredSpec | null): void {
+  const flaw = validateLoginNames(declared);
+  if (flaw === null) return;
+  throw new ApiProblem({
+    status: 422,
+    code: "invalid-request",
+    detail: `${flaw}. Nothing was changed.`,
+  });
+}
+
+/**
+ * Asks the primary's PostgreSQL whether sessions can start with the new settings. If it does not answer, the
+ * declaration is committed all the same, and its state shows the error later.
+ *
+ * @throws {ApiProblem} 422 with the parameter, the reason and the accepted values.
+ */
+export async function requireSettings(
+  ports: ApiPorts,
+  snapshot: ClusterSnapshot,
+  changes: DeclaredChanges | null,
+): Promise<void> {
+  const { reign, spec } = snapshot.state;
+  const wanted = changes === null ? [] : newSessionSettings(spec.declared, changes);
+  if (wanted.length === 0 || reign === null || isUnreachable(snapshot, reign.primaryId)) return;
+  const answer = await ports.serverSettings(reign.primaryId, [...new Set(wanted.map(({ name }) => name))]);
+  if (!answer.ok) return;
+  for (const setting of wanted) {
+    const flaw = validateSessionSetting(setting, answer.value);
+    if (flaw !== null) throw invalidSpec(setting.kind, setting.owner, `settings: ${setting.name} ${flaw}`);
+  }
+}
+
+/** Settings in the form of PostgreSQL's catalogs. */
+export function textsOf(settings: Readonly<Record<string, string | number | boolean | null>>): RoleSettings {
+  return Object.fromEntries(
+    Object.entries(settings).map(([name, value]) => [name, value === null ? null : textOfValue(value)]),
+  );
+}
+
+/** PostgreSQL cannot have such a role or database. */
+export function invalidSpec(kind: "role" | "database", name: string, flaw: string): ApiProblem {
+  return new ApiProblem({
+    status: 422,
+    code: "invalid-request",
+    detail: `The ${kind} '${name.slice(0, 80)}' cannot be declared: ${flaw}. Nothing was changed.`,
+    errors: [{ field: name.slice(0, 80), message: flaw }],
+  });
+}
+
+/** The change gives rights like a superuser's, which needs `admin`. */
+export function tooPowerful(name: string, guarded: readonly string[], caller: Caller): ApiProblem {
+  return new ApiProblem({
+    status: 403,
+    code: "scope-insufficient",
+    detail: `${name}: ${guarded.join(", ")} can give the rights of a superuser. That needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,
+  });
+}

@@ -1,0 +1,47 @@
+import { err, type Result } from "../../base/result.ts";
+import type { DeclaredItem, DeclaredReport } from "../../cluster/roles/catalog.ts";
+import { memberName } from "../../cluster/state.ts";
+import { type ClusterSnapshot, isUnreachable } from "../http/cluster-snapshot.ts";
+import { firstStep } from "../http/first-step.ts";
+import type { ApiPorts } from "../http/ports.ts";
+
+/** Whether declarations are in effect, as the primary's member reports. */
+
+export interface ItemState {
+  readonly state: "in-force" | "pending" | "impossible" | "drift" | "unknown";
+  readonly reason: string | null;
+}
+
+/** Asks the primary's member. The error says why the state is unknown. */
+export async function askReport(
+  ports: ApiPorts,
+  snapshot: ClusterSnapshot,
+): Promise<Result<DeclaredReport, string>> {
+  const { state } = snapshot;
+  const { reign } = state;
+  if (reign === null) return err(`there is no primary: ${firstStep(snapshot)}`);
+  const { primaryId } = reign;
+  const name = memberName(state, primaryId);
+  if (isUnreachable(snapshot, primaryId)) return err(`the primary ${name} cannot be reached`);
+  const report = await ports.declaredReport(primaryId);
+  return report.ok ? report : err(`the primary ${name} does not report it: ${report.error}`);
+}
+
+/** Looks up the state of single items. */
+export function statesIn(
+  report: Result<DeclaredReport, string>,
+): (item: DeclaredItem, since: number) => ItemState {
+  if (!report.ok) return () => ({ state: "unknown", reason: report.error });
+  const { revision, problems } = report.value;
+  const found = new Map<string, ItemState>();
+  for (const { kind, name, state, reason } of problems) {
+    const key = `${kind} ${name}`;
+    const before = found.get(key);
+    if (before === undefined) found.set(key, { state, reason });
+    else if (before.state === state) found.set(key, { state, reason: `${before.reason} ${reason}` });
+  }
+  return ({ kind, name }, since) => {
+    if (revision === null || since > revision) return { state: "pending", reason: null };
+    return found.get(`${kind} ${name}`) ?? { state: "in-force", reason: null };
+  };
+}

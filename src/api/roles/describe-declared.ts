@@ -1,0 +1,49 @@
+/** Declared roles and databases in the form of a request, with masked secrets. */
+import type { DatabaseSpec, RoleSettings, RoleSpec } from "../../cluster/roles/declared.ts";
+import { type Hides, MASK, masked, SETTINGS_PLACE } from "../../cluster/spec/secrets.ts";
+import type { DatabaseRequest } from "./database-documents.ts";
+import type { RoleRequest } from "./role-documents.ts";
+
+export function describeRoleSpec(
+  { since: _, isTrusted: __, isAbsent, ...fields }: RoleSpec,
+  hides?: Hides,
+): RoleRequest {
+  const { password, memberOf, settings, databaseSettings, rotation, logins: ___, ...rest } = fields;
+  const databases = Object.entries(databaseSettings ?? {}).map(
+    ([database, each]) => [database, maskedValues(each, hides)] as const,
+  );
+  return {
+    ...(isAbsent === true ? { state: "absent" as const } : {}),
+    ...rest,
+    ...(password === undefined ? {} : { password: password === null ? null : MASK }),
+    ...(memberOf === undefined ? {} : { memberOf: { ...memberOf } }),
+    ...(rotation === undefined ? {} : { rotation: { ...rotation } }),
+    ...(settings === undefined ? {} : { settings: maskedValues(settings, hides) }),
+    ...(databaseSettings === undefined ? {} : { databaseSettings: Object.fromEntries(databases) }),
+  };
+}
+
+export function describeDatabaseSpec(
+  { since: _, isTrusted: __, isAbsent, ...fields }: DatabaseSpec,
+  hides?: Hides,
+): DatabaseRequest {
+  const { settings, subscriptions, ...rest } = fields;
+  const shown = Object.entries(subscriptions ?? {}).map(([name, each]) => [
+    name,
+    each?.password === undefined ? structuredClone(each) : { ...structuredClone(each), password: MASK },
+  ]);
+  return {
+    ...(isAbsent === true ? { state: "absent" as const } : {}),
+    // A copy, because the cluster state must not be modified.
+    ...(structuredClone(rest) as DatabaseRequest),
+    ...(subscriptions === undefined ? {} : { subscriptions: Object.fromEntries(shown) }),
+    ...(settings === undefined ? {} : { settings: maskedValues(settings, hides) }),
+  };
+}
+
+export function maskedValues<V extends RoleSettings[string]>(
+  values: Readonly<Record<string, V>>,
+  hides: Hides | undefined,
+): Record<string, V> {
+  return masked(values, SETTINGS_PLACE, hides) as Record<string, V>;
+}

@@ -1,0 +1,281 @@
+import { Elysia, t } from "elysia";
+import { trustedAuthorities } from "../../cluster/identity/trusted-authorities.ts";
+import { validateRoleName } from "../../cluster/roles/check-role.ts";
+import { roleSpecOf } from "../../cluster/roles/declared.ts";
+import type { RoleCertificate } from "../../cluster/roles/role-certificate.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { type Caller, mayDo, scopesText } from "../http/access.ts";
+import { type ClusterSnapshot, readSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import { consistencyQuery, readSnapshotWith } from "../http/consistency.ts";
+import { toInstant } from "../http/instant.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { ApiProblem } from "../http/problem.ts";
+import { callerOf, describeRoute, type RequestCaller } from "../http/route-context.ts";
+import { changeRequestOf, submit } from "../http/submit.ts";
+import { ownIssuers } from "../identity/describe-own-tls.ts";
+import { idempotent } from "../status/cluster-routes.ts";
+import { invalidSpec } from "./declare.ts";
+import { notDeclared } from "./declared-routes.ts";
+import { askReport, statesIn } from "./declared-state.ts";
+import {
+  CERTIFICATE_SECONDS_DEFAULT,
+  RoleCertificateRequestSchema,
+  RoleCertificateSchema,
+  type RoleCertificatesDocument,
+  RoleCertificatesSchema,
+} from "./role-certificate-documents.ts";
+import { requireRole } from "./role-requests.ts";
+
+const PATH = "/v1/access/roles/:name/certificate";
+const roleName = t.Object({ name: t.String({ minLength: 1, maxLength: 200, examples: ["app"] }) });
+
+/** Client certificates for PostgreSQL's roles, signed by the cluster's CA (`roadmap/0014-identity.md`). */
+export function roleCertificateRoutes(ports: ApiPorts) {
+  return new Elysia({ normalize: false }).use(issuingRoutes(ports)).use(revocationRoutes(ports));
+}
+
+function issuingRoutes(ports: ApiPorts) {
+  return new Elysia({ normalize: false })
+    .get(
+      PATH,
+      async ({ params: { name }, query }) => describeOf(await readSnapshotWith(ports, query), ports, name),
+      {
+        params: roleName,
+        query: consistencyQuery,
+        response: { 200: RoleCertificatesSchema },
+        detail: describeRoute(
+          "viewer",
+          "roles",
+          "List a role's client certificates that have not expired",
+          "Revoked ones are listed until they expire.",
+        ),
+      },
+    )
+    .post(
+      PATH,
+      async ({ params: { name }, body, request, set }) => {
+        const caller = callerOf(request);
+        const snapshot = readSnapshot(ports);
+        await requireMayIssue(ports, snapshot, caller, name);
+        const seconds = body.forSeconds ?? CERTIFICATE_SECONDS_DEFAULT;
+        const signed = await ports.signRole({
+          csrPem: body.csrPem,
+          role: name,
+          expiresAtMs: ports.clock.wallMs() + seconds * 1_000,
+        });
+        if (!signed.ok) {
+          throw new ApiProblem({
+            status: 422,
+            code: "invalid-request",
+            detail: `csrPem: ${signed.error}. Nothing was issued.`,
+            errors: [{ field: "csrPem", message: signed.error }],
+          });
+        }
+        const { certificatePem, serial, authority, expiresAtMs } = signed.value;
+        // Returned only after it is recorded. Without the caller's Idempotency-Key: the first certificate is not
+        // stored, so a repeated request needs a new one.
+        const changeRequest = changeRequestOf(ports, caller, "role-certificate", null);
+        await submit(ports, changeRequest, {
+          kind: "note-role-certificate",
+          role: name,
+          serial,
+          authority,
+          expiresAtMs,
+        });
+        const after = readSnapshot(ports);
+        const { state } = after;
+        const serverIssuers = [...ownIssuers(after)];
+        set.status = 201;
+        return {
+          role: name,
+          serial,
+          expiresAt: toInstant(expiresAtMs),
+          certificatePem,
+          caPem: trustedAuthorities(state)
+            .map((each) => each.certificatePem)
+            .join(""),
+          ...(serverIssuers.length === 0 ? {} : { serverIssuers }),
+          notices: notices(name, state),
+        };
+      },
+      {
+        params: roleName,
+        body: RoleCertificateRequestSchema,
+        response: { 201: RoleCertificateSchema },
+        detail: describeRoute(
+          "access",
+          "roles",
+          "Issue a client certificate for a PostgreSQL role",
+          "The request contains a PKCS #10 certificate request, of which only the public key is used; the private key stays with the client. PostgreSQL accepts the certificate if a rule has the method `cert` or `clientcert=verify-full`. Roles with the power of a superuser need the scope `admin`.",
+        ),
+      },
+    );
+}
+
+/** Lists and revokes certificates. */
+function revocationRoutes(ports: ApiPorts) {
+  return new Elysia({ normalize: false })
+    .get(
+      "/v1/access/role-certificates",
+      async ({ query }) => describeOf(await readSnapshotWith(ports, query), ports, null),
+      {
+        query: consistencyQuery,
+        response: { 200: RoleCertificatesSchema },
+        detail: describeRoute(
+          "viewer",
+          "roles",
+          "List the client certificates of all roles that have not expired",
+          "Revoked ones are listed until they expire.",
+        ),
+      },
+    )
+    .delete(
+      PATH,
+      async ({ params: { name }, request, headers }) => revoke(callerOf(request), headers, name, null),
+      {
+        params: roleName,
+        headers: idempotent,
+        response: { 200: RoleCertificatesSchema },
+        detail: describeRoute(
+          "access",
+          "roles",
+          "Revoke every certificate of a role",
+          `${REVOKED} Dropping a role revokes its certificates too.`,
+        ),
+      },
+    )
+    .delete(
+      `${PATH}/:serial`,
+      async ({ params: { name, serial }, request, headers }) =>
+        revoke(callerOf(request), headers, name, serial),
+      {
+        params: t.Object({
+          name: roleName.properties.name,
+          serial: t.String({
+            maxLength: 64,
+            description: "The serial number in hexadecimal, as in the certificate",
+            examples: ["4d2f7c0b9a6e41d38c5512f0a7be9d01"],
+          }),
+        }),
+        headers: idempotent,
+        response: { 200: RoleCertificatesSchema },
+        detail: describeRoute("access", "roles", "Revoke one certificate of a role", REVOKED),
+      },
+    );
+
+  async function revoke(
+    caller: RequestCaller,
+    headers: { readonly "idempotency-key"?: string | undefined },
+    role: string,
+    serial: string | null,
+  ): Promise<RoleCertificatesDocument> {
+    const route = `revoke-role-certificate ${role} ${serial}`;
+    const changeRequest = changeRequestOf(ports, caller, route, headers["idempotency-key"] ?? null);
+    await submit(ports, changeRequest, { kind: "revoke-role-certificates", role, serial });
+    return describeOf(readSnapshot(ports), ports, role);
+  }
+}
+
+const REVOKED =
+  "Each member's PostgreSQL refuses it within seconds, without a restart; `pendingOn` names members that may still accept it. This is final: issue a new one if needed.";
+
+/** @param name null: all roles. */
+function describeOf(
+  snapshot: ClusterSnapshot,
+  { clock }: ApiPorts,
+  name: string | null,
+): RoleCertificatesDocument {
+  const wallMs = clock.wallMs();
+  const servers = snapshot.state.members.filter(({ kind }) => kind === "data");
+  const refused = servers.map((member) => ({
+    name: member.name,
+    count: statusOf(snapshot, member.id)?.certificates?.revocations ?? 0,
+  }));
+  const describe = ({ role, serial, by, atMs, expiresAtMs, revoked }: RoleCertificate) => ({
+    role,
+    serial,
+    by,
+    issuedAt: toInstant(atMs),
+    expiresAt: toInstant(expiresAtMs),
+    revoked:
+      revoked === undefined
+        ? null
+        : {
+            by: revoked.by,
+            at: toInstant(revoked.atMs),
+            pendingOn: refused.flatMap((each) => (each.count < revoked.number ? [each.name] : [])),
+          },
+  });
+  const standing = (snapshot.state.roleCertificates ?? []).filter(
+    ({ role, expiresAtMs }) => (name === null || role === name) && expiresAtMs > wallMs,
+  );
+  return { certificates: standing.map(describe) };
+}
+
+/**
+ * A certificate is as good as a password, so it needs the same scope as setting the role's password.
+ *
+ * @throws {ApiProblem} 422 for an invalid name, 404 for a role that is not declared, 403, and 409 if the role's
+ *   rights are unknown.
+ */
+async function requireMayIssue(
+  ports: ApiPorts,
+  snapshot: ClusterSnapshot,
+  caller: Caller,
+  name: string,
+): Promise<void> {
+  const flaw = validateRoleName(name);
+  if (flaw !== null) throw invalidSpec("role", name, flaw);
+  const role = roleSpecOf(snapshot.state.spec.declared, name);
+  if (role?.isAbsent === true) throw notDeclared("role", name);
+  if (mayDo(caller.scopes, "admin")) return;
+  if (role === null) throw notDeclared("role", name);
+  requireRole(caller, name, role);
+  if (role.isTrusted === true) {
+    throw new ApiProblem({
+      status: 403,
+      code: "scope-insufficient",
+      detail: `The role ${name.slice(0, 80)} was declared with the scope 'admin', so it may have the rights of a superuser. Its certificates need a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was issued.`,
+      hint: "Use a token of scope 'admin', or declare the role again with yours: 'guacamole role set NAME'.",
+    });
+  }
+  const { state, reason } = statesIn(await askReport(ports, snapshot))({ kind: "role", name }, role.since);
+  if (state === "in-force") return;
+  throw new ApiProblem({
+    status: 409,
+    code: "role-not-in-force",
+    detail: `${name.slice(0, 80)} is ${state}${reason === null ? "" : `: ${reason}`} Until it exists on the server, its power is unknown. Nothing was issued.`,
+    hint: "'guacamole role show NAME' says why. With a token of scope 'admin' this is not checked.",
+  });
+}
+
+/** Reasons why PostgreSQL may not accept the certificate yet. */
+function notices(name: string, { spec, authorityChange }: ClusterState): string[] {
+  const role = roleSpecOf(spec.declared, name);
+  const rules = spec.access?.hba ?? [];
+  const isAsked = rules.some(
+    ({ type, method, options, users }) =>
+      type.startsWith("hostssl") &&
+      (method === "cert" || options?.["clientcert"] === "verify-full") &&
+      // A group or a regular expression may include the role.
+      users.some((user) => user === name || user === `"${name}"` || /^(?:all$|[+/])/.test(user)),
+  );
+  return [
+    ...(authorityChange == null
+      ? []
+      : ["The cluster's certificate authority is being replaced: renew this certificate afterwards."]),
+    ...(isAsked
+      ? []
+      : [
+          `No rule for connections accepts this certificate. Add one: 'guacamole hba add hostssl all ${name} all cert --before 1'.`,
+        ]),
+    ...(role?.login === false
+      ? [`${name} cannot log in: 'guacamole role set ${name} --login' changes that.`]
+      : []),
+    ...(role?.logins === undefined
+      ? []
+      : [
+          `The password of ${name} is rotated between two logins. When ${name} itself is locked, this certificate stops working.`,
+        ]),
+  ];
+}

@@ -1,0 +1,234 @@
+import type { Static, TSchema } from "@sinclair/typebox";
+import { t } from "elysia";
+import { DECLARED_MAX, type ROLE_FLAGS, type RoleField } from "../../cluster/roles/declared.ts";
+import { OVERLAP_SECONDS_DEFAULT, OVERLAP_SECONDS_MAX } from "../../cluster/roles/login-pair.ts";
+import { closed } from "../http/schema.ts";
+
+/** Schemas of declared roles. */
+
+const nullable = <T extends Parameters<typeof t.Union>[0][number]>(schema: T, description: string) =>
+  t.Optional(t.Union([schema, t.Null()], { description }));
+
+const flags: Readonly<Record<(typeof ROLE_FLAGS)[number], string>> = {
+  login: "The role can log in",
+  superuser:
+    "The role is a superuser. This field, createrole, replication and bypassrls need the scope admin",
+  createdb: "The role can create databases",
+  createrole: "The role can create and change roles",
+  replication: "The role can replicate",
+  bypassrls: "The role bypasses row-level security",
+  inherit: "The role has the privileges of the roles that it is a member of, without SET ROLE",
+};
+
+export const SettingsSchema = t.Record(t.String(), t.Union([t.String(), t.Number(), t.Boolean(), t.Null()]), {
+  description: "By parameter. Null: no value of its own",
+});
+
+const roleFields = {
+  state: t.Optional(
+    t.Union([t.Literal("present"), t.Literal("absent")], {
+      description: "absent: the role is dropped, and no other field may be sent. Default: present",
+    }),
+  ),
+  login: flag("login"),
+  superuser: flag("superuser"),
+  createdb: flag("createdb"),
+  createrole: flag("createrole"),
+  replication: flag("replication"),
+  bypassrls: flag("bypassrls"),
+  inherit: flag("inherit"),
+  connectionLimit: t.Optional(t.Integer({ minimum: -1, maximum: 262_143, description: "-1: no limit" })),
+  validUntil: nullable(
+    t.String({ maxLength: 40 }),
+    "When its password expires: ISO 8601 with a time zone. Null: never",
+  ),
+  memberOf: t.Optional(
+    t.Record(t.String(), t.Union([t.Literal("member"), t.Literal("admin"), t.Literal("none")]), {
+      description: "By the other role's name. `admin`: it can also add members. `none`: it is not a member",
+    }),
+  ),
+  settings: t.Optional(SettingsSchema),
+  databaseSettings: t.Optional(
+    t.Record(t.String(), SettingsSchema, {
+      description: "Settings of this role in single databases, by the database's name",
+    }),
+  ),
+  rotation: t.Optional(
+    t.Object(
+      {
+        overlapSeconds: t.Integer({
+          minimum: 0,
+          maximum: OVERLAP_SECONDS_MAX,
+          description: "How long the previous password keeps working after a rotation",
+        }),
+      },
+      {
+        ...closed,
+        description:
+          "Set by the first password rotation: the role has two logins, which take turns. If a complete declaration leaves this out, rotation ends and the logins stay on the server",
+      },
+    ),
+  ),
+} satisfies Record<"state" | Exclude<RoleField, "password">, TSchema>;
+
+function flag(name: (typeof ROLE_FLAGS)[number]) {
+  return t.Optional(t.Boolean({ description: flags[name] }));
+}
+
+export const RoleRequestSchema = t.Object(
+  {
+    ...roleFields,
+    password: nullable(
+      t.String({ minLength: 1, maxLength: 1_000 }),
+      "A password, or its SCRAM-SHA-256 verifier. Only the verifier is stored. Null: the role has no password",
+    ),
+  },
+  {
+    ...closed,
+    title: "RoleRequest",
+    description: "Fields that are not sent stay as they are on the server.",
+    examples: [
+      {
+        login: true,
+        password: "a long one of your own",
+        connectionLimit: 50,
+        memberOf: { sales_read: "member" },
+        settings: { statement_timeout: "30s" },
+      },
+    ],
+  },
+);
+
+export const RolesRequestSchema = t.Object(
+  {
+    drift: t.Optional(
+      t.Union([t.Literal("correct"), t.Literal("report")], {
+        description: "What happens to manual changes of declared roles and databases",
+      }),
+    ),
+    roles: t.Optional(
+      t.Record(t.String(), t.Union([RoleRequestSchema, t.Null()]), {
+        description: "By name. Null: the role is no longer declared, and stays as it is on the server",
+      }),
+    ),
+  },
+  {
+    ...closed,
+    title: "RolesRequest",
+    minProperties: 1,
+    examples: [{ roles: { app: { login: true, memberOf: { sales_read: "member" } }, sales_read: {} } }],
+  },
+);
+
+export const DeclaredStateSchema = t.Union(
+  [
+    t.Literal("in-force"),
+    t.Literal("pending"),
+    t.Literal("impossible"),
+    t.Literal("drift"),
+    t.Literal("unknown"),
+  ],
+  {
+    description:
+      "impossible: PostgreSQL refuses it, and `reason` says what to do. drift: it was changed manually, which is only reported",
+  },
+);
+
+const LoginsSchema = t.Object(
+  {
+    newest: t.String({ description: "The login with the newest password" }),
+    previous: t.Object({
+      login: t.String({ description: "The previous login. Before the first rotation: the role itself" }),
+      until: t.String({ format: "date-time", description: "When its password stops working" }),
+      state: t.Union([t.Literal("overlapping"), t.Literal("ended")]),
+    }),
+  },
+  { title: "Logins", description: "The two logins of a role with password rotation, which take turns" },
+);
+
+export const RoleSchema = t.Object(
+  {
+    name: t.String(),
+    state: DeclaredStateSchema,
+    reason: t.Union([t.String(), t.Null()]),
+    generation: t.Number({ description: "The version of the configuration that last changed it" }),
+    wish: t.Object({
+      ...roleFields,
+      password: t.Optional(
+        t.Union([t.Literal("scram-sha-256"), t.Literal("none")], {
+          description: "The stored verifier is never shown",
+        }),
+      ),
+    }),
+    logins: t.Optional(LoginsSchema),
+  },
+  { title: "Role" },
+);
+
+export const RolesSchema = t.Object(
+  {
+    generation: t.Number(),
+    drift: t.Union([t.Literal("correct"), t.Literal("report")]),
+    detail: t.Union([t.String(), t.Null()], { description: "Why the state on the primary is unknown" }),
+    roles: t.Array(RoleSchema, { maxItems: DECLARED_MAX }),
+    corrected: t.Array(t.Object({ name: t.String(), what: t.String(), at: t.String() }), {
+      description: "Manual changes that were reverted since this server became primary",
+    }),
+  },
+  { title: "Roles" },
+);
+
+const passwordField = t.String({
+  minLength: 1,
+  maxLength: 1_000,
+  description: "A password, or its SCRAM-SHA-256 verifier. Only the verifier is stored",
+});
+
+export const RotationRequestSchema = t.Object(
+  {
+    password: passwordField,
+    overlapSeconds: t.Optional(
+      t.Integer({
+        minimum: 0,
+        maximum: OVERLAP_SECONDS_MAX,
+        description: `How long the previous password keeps working. 0: it ends at once. Absent: as declared, or ${OVERLAP_SECONDS_DEFAULT}`,
+      }),
+    ),
+    replacesNewest: t.Optional(
+      t.Boolean({
+        description:
+          "The newest password was lost. The same login gets this one, and the previous password keeps its time",
+      }),
+    ),
+  },
+  {
+    ...closed,
+    title: "RotationRequest",
+    examples: [{ password: "a long one of your own", overlapSeconds: OVERLAP_SECONDS_DEFAULT }],
+  },
+);
+
+export const OverlapRequestSchema = t.Object(
+  {
+    overlapSeconds: t.Integer({
+      minimum: 0,
+      maximum: OVERLAP_SECONDS_MAX,
+      description: "From now on. 0: the previous password ends at once",
+    }),
+  },
+  { ...closed, title: "OverlapRequest", examples: [{ overlapSeconds: 43_200 }] },
+);
+
+export const RotatedSchema = t.Object(
+  {
+    login: t.String({ description: "The login with the new password" }),
+    role: RoleSchema,
+    notices: t.Array(t.String(), { description: "What must be done elsewhere, one sentence each" }),
+  },
+  { title: "Rotated" },
+);
+
+export type RotatedDocument = Static<typeof RotatedSchema>;
+export type RoleRequest = Static<typeof RoleRequestSchema>;
+export type RoleDocument = Static<typeof RoleSchema>;
+export type RolesDocument = Static<typeof RolesSchema>;

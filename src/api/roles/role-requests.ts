@@ -1,0 +1,112 @@
+/** Checks a request for a role, merges it with the present declaration, and replaces the password by its verifier. */
+import { isScramVerifier, SCRAM_ITERATIONS, SCRAM_SALT_BYTES, scramVerifier } from "../../base/scram.ts";
+import { guardedParts, mergedRole, validateRole, validateRoleName } from "../../cluster/roles/check-role.ts";
+import { type RoleSpec, roleSpecOf } from "../../cluster/roles/declared.ts";
+import { validateRotation, withLogins } from "../../cluster/roles/login-pair.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { type Caller, mayDo } from "../http/access.ts";
+import { parseInstant } from "../http/instant.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { invalidSpec, textsOf, tooPowerful } from "./declare.ts";
+import type { RoleRequest } from "./role-documents.ts";
+
+type RoleFields = Omit<RoleSpec, "since">;
+
+export async function requestedRoles(
+  ports: ApiPorts,
+  caller: Caller,
+  state: ClusterState,
+  requests: Readonly<Record<string, RoleRequest | null>>,
+  isReplaced: boolean,
+): Promise<Readonly<Record<string, RoleFields | null>>> {
+  const entries = Object.entries(requests);
+  const isHashing = entries.some(([, each]) => isPlain(each?.password));
+  const iterations = isHashing ? await scramIterations(ports, state) : SCRAM_ITERATIONS;
+  const specs: (readonly [string, RoleFields | null])[] = [];
+  for (const [name, request] of entries) {
+    const badName = validateRoleName(name);
+    if (badName !== null) throw invalidSpec("role", name, `${badName}`);
+    if (request === null) {
+      specs.push([name, null]);
+      continue;
+    }
+    const { password } = request;
+    const verifier =
+      password === undefined ? {} : { password: await asVerifier(ports, name, password, iterations) };
+    const change = { ...roleFieldsOf(name, request), ...verifier };
+    const present = roleSpecOf(state.spec.declared, name);
+    const merged = withLogins(present, mergedRole(isReplaced ? null : present, change));
+    requireRole(caller, name, merged);
+    specs.push([name, mayDo(caller.scopes, "admin") ? { ...merged, isTrusted: true } : merged]);
+  }
+  return Object.fromEntries(specs);
+}
+
+/** @throws {ApiProblem} 422 if PostgreSQL cannot have such a role, 403 if the change needs `admin`. */
+export function requireRole(caller: Caller, name: string, role: RoleFields): void {
+  const flaw = validateRoleName(name) ?? validateRole(role) ?? validateRotation(name, role);
+  if (flaw !== null) throw invalidSpec("role", name, flaw);
+  const guarded = guardedParts(role);
+  if (guarded.length > 0 && !mayDo(caller.scopes, "admin")) throw tooPowerful(name, guarded, caller);
+}
+
+function isPlain(password: string | null | undefined): password is string {
+  return typeof password === "string" && !isScramVerifier(password);
+}
+
+/** The request without its password. @throws {ApiProblem} 422 for an invalid time. */
+export function roleFieldsOf(name: string, request: RoleRequest): RoleFields {
+  const { state, validUntil, password: _, settings, databaseSettings, ...rest } = request;
+  const databases = Object.entries(databaseSettings ?? {}).map(
+    ([database, each]) => [database, textsOf(each)] as const,
+  );
+  return {
+    ...rest,
+    ...(state === "absent" ? { isAbsent: true } : {}),
+    ...(validUntil === undefined
+      ? {}
+      : { validUntil: validUntil === null ? null : instant(name, validUntil) }),
+    ...(settings === undefined ? {} : { settings: textsOf(settings) }),
+    ...(databaseSettings === undefined ? {} : { databaseSettings: Object.fromEntries(databases) }),
+  };
+}
+
+/** The verifier that is stored. @throws {ApiProblem} 422 for a password that no client can send. */
+export async function verifierOf(ports: ApiPorts, state: ClusterState, name: string, password: string) {
+  const iterations = isPlain(password) ? await scramIterations(ports, state) : SCRAM_ITERATIONS;
+  return asVerifier(ports, name, password, iterations);
+}
+
+async function asVerifier<P extends string | null>(
+  ports: ApiPorts,
+  name: string,
+  password: P,
+  iterations: number,
+): Promise<P | string> {
+  if (!isPlain(password)) return password;
+  if (/^md5[0-9a-f]{32}$/.test(password))
+    throw invalidSpec(
+      "role",
+      name,
+      "this is an MD5 hash, from which no SCRAM verifier can be computed: send the password, or a verifier (SCRAM-SHA-256$…)",
+    );
+  if (password.includes("\u0000"))
+    throw invalidSpec("role", name, "no client can send a password with a NUL in it");
+  return scramVerifier(password, ports.newSalt(SCRAM_SALT_BYTES), iterations);
+}
+
+/** The iterations that the server uses; PostgreSQL's default if it does not answer. */
+async function scramIterations(ports: ApiPorts, { reign }: ClusterState): Promise<number> {
+  if (reign === null) return SCRAM_ITERATIONS;
+  const answer = await ports.serverSettings(reign.primaryId, ["scram_iterations"]);
+  const setting = answer.ok
+    ? answer.value.settings.find(({ name }) => name === "scram_iterations")
+    : undefined;
+  return setting === undefined ? SCRAM_ITERATIONS : Number(setting.setting);
+}
+
+function instant(name: string, text: string): string {
+  const at = parseInstant(text);
+  if (!at.ok) throw invalidSpec("role", name, `validUntil ${at.error}`);
+  return new Date(at.value).toISOString();
+}

@@ -1,0 +1,89 @@
+import type { LoginPair, RoleSpec } from "../../cluster/roles/declared.ts";
+import { loginName, previousState } from "../../cluster/roles/login-pair.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { type DeclaredKind, declaredRoutes } from "./declared-routes.ts";
+import type { ItemState } from "./declared-state.ts";
+import { describeRoleSpec } from "./describe-declared.ts";
+import {
+  type RoleDocument,
+  type RoleRequest,
+  RoleRequestSchema,
+  RoleSchema,
+  RolesRequestSchema,
+  RolesSchema,
+} from "./role-documents.ts";
+import { requestedRoles } from "./role-requests.ts";
+
+export const ROLES: DeclaredKind<"roles", RoleRequest, RoleDocument> = {
+  noun: "role",
+  key: "roles",
+  example: "app",
+  schemas: {
+    request: RoleRequestSchema,
+    manyRequest: RolesRequestSchema,
+    one: RoleSchema,
+    many: RolesSchema,
+  },
+  texts: {
+    list: [
+      "List the declared roles, and whether the primary matches",
+      "Roles that are not declared are not shown, and never changed. Passwords are never shown, only whether there is one.",
+    ],
+    patchMany: [
+      "Change several declared roles at once",
+      "The fields that are sent replace those before; maps are merged entry by entry. Null stops declaring a role.",
+    ],
+    putMany: [
+      "Declare exactly these roles",
+      "Roles that are missing from the request are no longer declared, and stay as they are on the server.",
+    ],
+    show: ["Show a declared role, and whether the primary matches"],
+    put: [
+      "Declare a role, replacing its declaration",
+      "The role is created if it is missing. Attributes that are not declared stay as they are on the server, the password too.",
+    ],
+    patch: [
+      "Change the declaration of a role",
+      "The fields that are sent replace those before; maps are merged entry by entry. Attributes that make a role as powerful as a superuser need the scope `admin`.",
+    ],
+    delete: [
+      "Stop declaring a role, or drop it",
+      "Without `drop` the role stays as it is on the server. A role that owns objects is not dropped: its `reason` says what to do.",
+    ],
+  },
+  dropText: "Drop the role, and drop it again should somebody create it: it is declared to be absent",
+  specsOf: requestedRoles,
+  describe: describeRole,
+};
+
+export function roleRoutes(ports: ApiPorts) {
+  return declaredRoutes(ports, ROLES);
+}
+
+function describeRole(name: string, role: RoleSpec, state: ItemState, now: string): RoleDocument {
+  const { logins, isAbsent, password } = role;
+  const { password: _, ...fields } = describeRoleSpec(role);
+  return {
+    name,
+    ...state,
+    generation: role.since,
+    wish: {
+      state: "present",
+      ...fields,
+      ...(password === undefined ? {} : { password: password === null ? "none" : "scram-sha-256" }),
+    },
+    ...(logins === undefined || isAbsent === true ? {} : { logins: describeLogins(name, logins, now) }),
+  };
+}
+
+function describeLogins(role: string, logins: LoginPair, now: string): NonNullable<RoleDocument["logins"]> {
+  const { newest, previous } = logins;
+  return {
+    newest: loginName(role, newest),
+    previous: {
+      login: loginName(role, previous.login),
+      until: previous.until,
+      state: previousState(logins, now),
+    },
+  };
+}

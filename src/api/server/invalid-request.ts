@@ -1,0 +1,184 @@
+import type { Log } from "../../base/log.ts";
+import { ApiProblem } from "../http/problem.ts";
+import { ONE_LINE } from "../http/schema.ts";
+
+/** The router's error for a request that does not match its schema. */
+interface Invalid {
+  readonly type: string;
+  readonly all: readonly unknown[];
+}
+
+/** A body can have a wrong value in every second byte. */
+const ERRORS_MAX = 1_000;
+
+/** If an answer does not match its schema, that is a bug: the client gets 500, and the log has the field. */
+export function explainInvalid(error: unknown, log: Log): ApiProblem {
+  const { type, all } = error as Invalid;
+  if (type !== "response") return invalidRequest(type, all);
+  log.error("api.answer-invalid", { errors: dedupe(explainSome(all)) });
+  return new ApiProblem({
+    status: 500,
+    code: "internal-error",
+    detail: "Internal error. The member's log has the details.",
+  });
+}
+
+/**
+ * Names the invalid fields and their errors. Never repeats a value: it may be a secret in the wrong field.
+ *
+ * @param type the part of the request, like `body` or `query`.
+ * @param all the validator's errors.
+ */
+export function invalidRequest(type: string, all: Iterable<unknown>): ApiProblem {
+  const found = explainSome(all);
+  const errors = dedupe(found);
+  const atLeast = found.length === ERRORS_MAX ? "at least " : "";
+  const place = type === "body" ? "" : ` (${type})`;
+  const first = errors[0];
+  const more = errors.length > 1 ? `; and ${atLeast}${errors.length - 1} more` : "";
+  return new ApiProblem({
+    status: 422,
+    code: "invalid-request",
+    detail:
+      first === undefined ? "The request is not valid." : `${first.field}${place}: ${first.message}${more}`,
+    hint: "/openapi.json describes the expected request.",
+    errors,
+  });
+}
+
+interface FieldError {
+  readonly field: string;
+  readonly message: string;
+}
+
+function explainSome(all: Iterable<unknown>): readonly FieldError[] {
+  return Iterator.from(all).flatMap(explainOne).take(ERRORS_MAX).toArray();
+}
+
+function explainOne(each: unknown): Iterable<FieldError> {
+  const { path, schema, message } = each as {
+    path?: unknown;
+    schema?: Readonly<Record<string, unknown>>;
+    message?: unknown;
+  };
+  if (typeof path !== "string") return [];
+  // The field's name comes from the request, too, so only its beginning is shown.
+  const field = path.replace(/^\//, "").replaceAll("/", ".").slice(0, 60) || "body";
+  const inside = insideOf(each);
+  if (inside !== null) return Iterator.from(inside).flatMap(explainOne);
+  const missed = kindMissed(each);
+  if (missed !== null)
+    return [{ field: `${field}.${missed.name}`, message: `must be one of ${missed.kinds.join(", ")}` }];
+  if (message === "Unexpected property") return [{ field, message: "there is no such field" }];
+  if (message === "Expected required property") return [{ field, message: "is missing" }];
+  return [{ field, message: expectation(schema, typeof message === "string" ? message : "is not valid") }];
+}
+
+interface Option {
+  readonly type?: unknown;
+  readonly required?: readonly string[];
+  readonly properties?: Readonly<Record<string, { readonly const?: unknown }>>;
+}
+
+/**
+ * The errors inside an object of several kinds (or null), for the kind that the client meant. A constant identifies
+ * the kind, like `mode` for durability. Null: no one kind was meant.
+ */
+function insideOf(each: unknown): Iterable<unknown> | null {
+  const { value, errors } = each as { value?: unknown; errors?: readonly Iterable<unknown>[] };
+  if (typeof value !== "object" || value === null || !Array.isArray(errors)) return null;
+  const sent = value as Readonly<Record<string, unknown>>;
+  const possible = optionsOf(each).flatMap((option, index) =>
+    option.type === "object" && constantsOf(option).every(([name, constant]) => sent[name] === constant)
+      ? [{ option, index }]
+      : [],
+  );
+  const fitting = possible.filter(({ option }) => hasFieldsOf(option, sent));
+  const [only, ...others] = fitting.length > 0 ? fitting : possible;
+  return only === undefined || others.length > 0 ? null : (errors[only.index] ?? null);
+}
+
+/** Whether exactly this kind's fields were sent, and none of the required ones is missing. */
+function hasFieldsOf({ properties = {}, required = [] }: Option, sent: Readonly<Record<string, unknown>>) {
+  return Object.keys(sent).every((name) => name in properties) && required.every((name) => name in sent);
+}
+
+/** The constant that identifies the kind, if its value matches none of them. */
+function kindMissed(each: unknown): { readonly name: string; readonly kinds: readonly unknown[] } | null {
+  const { value } = each as { value?: unknown };
+  const options = optionsOf(each).filter(({ type }) => type === "object");
+  const [first] = options;
+  if (typeof value !== "object" || first === undefined || options.length < 2) return null;
+  const name = constantsOf(first)
+    .map(([each]) => each)
+    .find((common) => options.every((option) => option.properties?.[common]?.const !== undefined));
+  if (name === undefined) return null;
+  return { name, kinds: options.map(({ properties }) => properties?.[name]?.const) };
+}
+
+function optionsOf(each: unknown): readonly Option[] {
+  const { schema } = each as { schema?: { anyOf?: readonly Option[] } };
+  return schema?.anyOf ?? [];
+}
+
+function constantsOf({ properties = {} }: Option): readonly (readonly [string, unknown])[] {
+  return Object.entries(properties).flatMap(([name, { const: constant }]) =>
+    constant === undefined ? [] : [[name, constant] as const],
+  );
+}
+
+/** A plain message if there is one, otherwise the validator's, which names types and never values. */
+function expectation(schema: Readonly<Record<string, unknown>> | undefined, message: string): string {
+  const description = typeof schema?.["description"] === "string" ? ` (${schema["description"]})` : "";
+  const anyOf = schema?.["anyOf"];
+  if (Array.isArray(anyOf)) {
+    const constants = anyOf
+      .map((option: { const?: unknown }) => option.const)
+      .filter((value) => typeof value === "string");
+    if (constants.length > 0) return `must be one of ${constants.join(", ")}`;
+    // A number in a query may also arrive as text. That is no help in a message.
+    const plain = anyOf.filter((option: { format?: unknown }) => !NUMBERS.has(option.format));
+    const shapes = plain.map(shapeOf);
+    if (!shapes.includes(null)) return `must be ${shapes.join(" or ")}${description}`;
+  }
+  const pattern = schema?.["pattern"];
+  if (typeof pattern === "string" && message === `Expected string to match '${pattern}'`)
+    return `${pattern === ONE_LINE ? "must be a single line" : `must match ${pattern}`}${description}`;
+  const [words] = WORDS.flatMap(([validators, ours]) =>
+    validators.test(message) ? [message.replace(validators, ours)] : [],
+  );
+  return `${words ?? message.replace(/^Expected /, "must be ")}${description}`;
+}
+
+const NUMBERS: ReadonlySet<unknown> = new Set(["integer", "numeric"]);
+
+/** A simple type with its range; null for any other type. */
+function shapeOf({ type, minimum, maximum }: Readonly<Record<string, unknown>>): string | null {
+  if (type === "null") return "null";
+  if (type === "boolean") return "true or false";
+  if (type !== "integer" && type !== "number") return null;
+  const range = minimum === undefined || maximum === undefined ? "" : ` from ${minimum} to ${maximum}`;
+  return `${type === "integer" ? "an integer" : "a number"}${range}`;
+}
+
+/** The validator's messages, each with a plain one. */
+const WORDS: readonly (readonly [RegExp, string])[] = [
+  [/^Expected union value$/, "is of another type or out of range"],
+  [/^Expected (?:string length|array length to be) greater or equal to 1$/, "must not be empty"],
+  [/^Expected string length greater or equal to (\d+)$/, "must have at least $1 characters"],
+  [/^Expected string length less or equal to (\d+)$/, "must have at most $1 characters"],
+  [/^Expected array length to be greater or equal to (\d+)$/, "must have at least $1 entries"],
+  [/^Expected array length to be less or equal to (\d+)$/, "must have at most $1 entries"],
+  [/^Expected (?:integer|number) to be greater or equal to (\S+)$/, "must be at least $1"],
+  [/^Expected (?:integer|number) to be less or equal to (\S+)$/, "must be at most $1"],
+  [/^Expected object to have (.+)$/, "must have $1"],
+  [/^Expected (array|integer|object)$/, "must be an $1"],
+  [/^Expected (boolean|number|string)$/, "must be a $1"],
+];
+
+/** Only the first error of each field: a missing field causes a second one for its type. */
+function dedupe(errors: readonly FieldError[]): readonly FieldError[] {
+  const byField = new Map<string, FieldError>();
+  for (const error of errors) if (!byField.has(error.field)) byField.set(error.field, error);
+  return [...byField.values()];
+}

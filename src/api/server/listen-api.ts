@@ -1,0 +1,362 @@
+import { chmod, mkdtemp, rename, rm, stat } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { setTimeout } from "node:timers/promises";
+import { messageOf } from "../../base/message-of.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import type { HealthPlace, PortCertificate } from "../../cluster/status/health-notice.ts";
+import type { Origin } from "../http/access.ts";
+import { CLUSTER_SERVER_NAME } from "../http/credential.ts";
+import { SPEC_BYTES_MAX } from "../http/spec-size.ts";
+import type { ShownCertificate } from "../identity/shown-certificate.ts";
+import { AwaitedPort, type PortClaim } from "./awaited-port.ts";
+import type { Api } from "./create-api.ts";
+
+export interface TlsMaterial {
+  readonly cert: string;
+  readonly key: string;
+  /** For clients that ask for `CLUSTER_SERVER_NAME`, if `cert` was not signed by the cluster's CA. */
+  readonly ofCluster?: { readonly cert: string; readonly key: string };
+}
+
+export interface ListenOptions {
+  /** HTTPS. Null: only the Unix socket. */
+  readonly tcp: { readonly hostname: string; readonly port: number; readonly tls: TlsMaterial } | null;
+  /** Health checks without TLS. Null or absent: no such port. */
+  readonly health?: { readonly hostname: string; readonly port: number } | null;
+  /** That port is another program's for now. Absent: it is opened at once. */
+  readonly healthClaim?: PortClaim;
+  readonly unixPath: string;
+  /** Ports on which the supervisor answers while this member does not run. Absent: none. */
+  readonly shared?: SharedPorts;
+}
+
+export interface SharedPorts {
+  readonly ports: readonly number[];
+  /** Opens a listener so that the supervisor can share its port. */
+  readonly open: <Opened>(open: () => Opened) => Opened;
+  /** Makes the supervisor close its ports, if they cannot be shared. */
+  readonly free: () => Promise<void>;
+}
+
+export interface ApiListener {
+  /** The bound port, also if 0 was configured. Null without TCP. */
+  readonly port: number | null;
+  /**
+   * Changes the certificate on the same port. Open connections keep the old one. If the new one cannot be used, the
+   * old one stays.
+   */
+  renewTls(tls: TlsMaterial): Promise<Result<void, string>>;
+  /** The ports for health checks, with their certificates. */
+  readonly place: Pick<HealthPlace, "secure" | "plain">;
+  /** Closes all listeners. Running requests get a moment to finish. */
+  stop(): Promise<void>;
+}
+
+type Server = ReturnType<typeof Bun.serve>;
+
+/** HTTPS with one certificate. */
+interface SecureServer {
+  readonly port: number | null;
+  /** From then on each answer closes its connection. */
+  sendAway(): void;
+  stop(isAbrupt: boolean): Promise<void>;
+}
+
+/**
+ * Seconds without a byte before a connection is closed. No answer may take longer. Bun's types know the option only for TCP. But on a Unix socket
+ * nothing else has an effect, `server.timeout()` neither, and the default is ten.
+ */
+const IDLE: object = { idleTimeout: 60 };
+/** How long an old listener still answers after its replacement. */
+const FAREWELL_MS = 100;
+/** Higher than the limit of `readJsonBody`, so that the client gets that function's explanation. */
+const TRANSPORT_BODY_BYTES_MAX = 2 * SPEC_BYTES_MAX;
+/** For all listeners. `development` would show source code in error pages. */
+const COMMON = { maxRequestBodySize: TRANSPORT_BODY_BYTES_MAX, development: false, ...IDLE } as const;
+
+const NOT_SHARED: SharedPorts = { ports: [], open: (open) => open(), free: async () => undefined };
+
+/**
+ * Opens the API on HTTPS and on a Unix socket (mode 0600), where no token is needed.
+ *
+ * @returns why it cannot listen. For a port in use the sentence names the configuration key.
+ */
+export async function listenApi(api: Api, options: ListenOptions): Promise<Result<ApiListener, string>> {
+  const local = await listenUnix(api, options.unixPath);
+  if (!local.ok) return local;
+  const { tcp, health = null, healthClaim, shared = NOT_SHARED } = options;
+  const openHealth = ({ hostname, port }: NonNullable<HealthPlace["plain"]>) =>
+    listenFirst({ hostname, port, key: "health-listen" }, shared, () =>
+      shared.open(() => listenInClear(api, hostname, port)),
+    );
+  const awaited =
+    health === null || healthClaim === undefined
+      ? null
+      : new AwaitedPort(healthClaim, () => openHealth(health));
+  const plain = () => (awaited === null || awaited.isOurs ? health : null);
+  const inClear = health === null || awaited !== null ? ok(null) : await openHealth(health);
+  if (!inClear.ok) {
+    await local.value.stop();
+    return inClear;
+  }
+  const others: Stoppable = {
+    async stop() {
+      await awaited?.stop();
+      await inClear.value?.stop(true);
+      await local.value.stop();
+    },
+  };
+  if (tcp === null) return ok(listener(api, null, others, null, plain, shared));
+  const server = await listenFirst({ ...tcp, key: "listen" }, shared, () =>
+    shared.open(() => listenTcp(api, tcp.hostname, tcp.port, tcp.tls)),
+  );
+  if (!server.ok) {
+    await others.stop();
+    return server;
+  }
+  return ok(listener(api, server.value, others, tcp, plain, shared));
+}
+
+function listener(
+  api: Api,
+  first: SecureServer | null,
+  local: Stoppable,
+  tcp: ListenOptions["tcp"],
+  plain: () => HealthPlace["plain"],
+  shared: SharedPorts,
+): ApiListener {
+  const hostname = tcp?.hostname ?? null;
+  let server = first;
+  let shown = tcp?.tls ?? null;
+  let isStopped = false;
+  const port = first?.port ?? null;
+  /** Old listeners, which may still have open connections. */
+  const retired: SecureServer[] = [];
+  return {
+    port,
+    get place() {
+      if (hostname === null || port === null || shown === null) return { secure: null, plain: plain() };
+      return { secure: { hostname, port, certificates: certificatesOf(shown) }, plain: plain() };
+    },
+    async renewTls(tls) {
+      if (hostname === null || port === null || isStopped) return ok(undefined);
+      // The runtime's reload() keeps the old certificate, so a second listener shares the port for a moment.
+      const next = shared.open(() => listenTcp(api, hostname, port, tls));
+      if (!next.ok) return next;
+      const former = server;
+      server = next.value;
+      if (former !== null) {
+        retired.push(former);
+        former.sendAway();
+        // Clients that send a request in this time get an answer. Idle connections are closed.
+        await setTimeout(FAREWELL_MS);
+        // Not awaited: its promise waits for the last connection, which may be an endless stream.
+        void former.stop(false);
+      }
+      // The supervisor opens its own listener again when it learns of this. If it did so earlier, the kernel would
+      // give it the connections of the listener that closes.
+      shown = tls;
+      return ok(undefined);
+    },
+    async stop() {
+      isStopped = true;
+      const all = server === null ? retired : [...retired, server];
+      server = null;
+      // From here on the supervisor answers. Running requests get a moment to finish.
+      for (const each of all) void each.stop(false);
+      if (all.length > 0) await setTimeout(FAREWELL_MS);
+      await Promise.all(all.splice(0).map((each) => each.stop(true)));
+      await local.stop();
+    },
+  };
+}
+
+/**
+ * Makes sure that only the supervisor shares the port. Listeners that share a port do not notice each other, so the
+ * first one checks for other programs.
+ */
+async function listenFirst<Listening>(
+  { hostname, port, key }: { readonly hostname: string; readonly port: number; readonly key: ListenKey },
+  { ports, free }: SharedPorts,
+  listen: () => Result<Listening, string>,
+): Promise<Result<Listening, string>> {
+  if (ports.includes(port)) {
+    const joined = listen();
+    if (joined.ok) return joined;
+    await free();
+  }
+  try {
+    void Bun.serve({ hostname, port, reusePort: false, fetch: () => new Response() }).stop(true);
+  } catch (error) {
+    return err(explainListen(error, hostname, port, key));
+  }
+  return listen();
+}
+
+function certificatesOf(tls: TlsMaterial): readonly PortCertificate[] {
+  const own = { cert: tls.cert, key: tls.key };
+  return tls.ofCluster === undefined ? [own] : [own, { ...tls.ofCluster, serverName: CLUSTER_SERVER_NAME }];
+}
+
+function listenTcp(api: Api, hostname: string, port: number, tls: TlsMaterial): Result<SecureServer, string> {
+  let isSendingAway = false;
+  try {
+    const server = Bun.serve({
+      hostname,
+      port,
+      tls: [...certificatesOf(tls)],
+      ...COMMON,
+      reusePort: true,
+      async fetch(request, self) {
+        const response = await serve(api, request, self, "network");
+        if (isSendingAway) response.headers.set("connection", "close");
+        return response;
+      },
+    });
+    return ok({
+      port: server.port ?? null,
+      sendAway() {
+        isSendingAway = true;
+      },
+      stop: (isAbrupt) => server.stop(isAbrupt),
+    });
+  } catch (error) {
+    return err(explainListen(error, hostname, port, "listen"));
+  }
+}
+
+function listenInClear(api: Api, hostname: string, port: number): Result<Server, string> {
+  try {
+    return ok(
+      Bun.serve({
+        hostname,
+        port,
+        ...COMMON,
+        reusePort: true,
+        fetch: (request, server) => serve(api, request, server, "in-clear"),
+      }),
+    );
+  } catch (error) {
+    return err(explainListen(error, hostname, port, "health-listen"));
+  }
+}
+
+function serve(api: Api, request: Request, server: Server, origin: Origin): Promise<Response> {
+  keepStreams(request, server);
+  const addressOf = () => (origin === "local" ? null : (server.requestIP(request)?.address ?? null));
+  return api.handle(request, origin, addressOf);
+}
+
+function keepStreams(request: Request, server: Server): void {
+  if ((request.headers.get("accept") ?? "").includes("text/event-stream")) server.timeout(request, 0);
+}
+
+/** The client behind a connection that was accepted elsewhere. */
+export interface Behind {
+  readonly address: string;
+  readonly shown: ShownCertificate;
+}
+
+/**
+ * Serves the API without TLS for a single connection, whose TLS ended elsewhere in this process. The runtime does not
+ * tell a handler which connection a request uses; here there is only one.
+ *
+ * @param path of a Unix socket, in a directory that only this user can enter.
+ * @returns ends the connection and its running requests.
+ */
+export function serveBehind(api: Api, path: string, { address, shown }: Behind): () => Promise<void> {
+  const server = Bun.serve({
+    unix: path,
+    ...COMMON,
+    fetch: (request) => api.handle(request, "network", () => address, shown),
+  });
+  return () => server.stop(true);
+}
+
+/** Patroni has the same default port. */
+export const BESIDE_PATRONI =
+  'If it is Patroni, let it run: give [api] listen and advertise the port 8018, and set health-listen = "0.0.0.0:8008" (docs/existing-databases.md)';
+
+type ListenKey = "listen" | "health-listen";
+
+function explainListen(error: unknown, hostname: string, port: number, key: ListenKey): string {
+  const variable = `GUACAMOLE_API_${key.replace("-", "_").toUpperCase()}`;
+  const code = codeOf(error);
+  if (code === "EADDRINUSE") {
+    return `port ${port} on ${hostname} is in use by another program: stop it, or give [api] ${key} in guacamole.toml (${variable}) another port${key === "listen" && port === 8008 ? `. ${BESIDE_PATRONI}` : ""}`;
+  }
+  if (code === "EACCES") {
+    return `port ${port} needs root: give [api] ${key} in guacamole.toml (${variable}) a port above 1023`;
+  }
+  if (code === "EADDRNOTAVAIL") {
+    return `${hostname} is not an address of this host: correct [api] ${key} in guacamole.toml (${variable})`;
+  }
+  return `cannot listen on ${hostname}:${port} ([api] ${key} in guacamole.toml): ${messageOf(error)}`;
+}
+
+interface Stoppable {
+  stop(): Promise<void>;
+}
+
+/** The kernel's limit for a socket's path, minus the temporary directory's name. */
+const UNIX_PATH_BYTES_MAX = 107 - "/.api-XXXXXX".length;
+
+/**
+ * Creates the socket in a private directory, and then moves it into place. So nobody can open it before it has the
+ * right mode, and it replaces the socket of a killed process atomically.
+ */
+async function listenUnix(api: Api, path: string): Promise<Result<Stoppable, string>> {
+  if (Buffer.byteLength(path) > UNIX_PATH_BYTES_MAX) {
+    return err(
+      `the path of the Unix socket ${path} is too long: at most ${UNIX_PATH_BYTES_MAX} bytes; use a shorter data-dir`,
+    );
+  }
+  const found = await stat(path).catch(() => null);
+  if (found !== null && !found.isSocket()) {
+    return err(`${path} exists and is not a socket: remove it, or use another data-dir`);
+  }
+  if (found !== null && (await isAnswered(path))) {
+    return err(`another guacamole answers on ${path}: two members cannot share a data-dir`);
+  }
+  let privateDirectory: string;
+  try {
+    privateDirectory = await mkdtemp(join(dirname(path), ".api-"));
+  } catch (error) {
+    return err(`cannot make the Unix socket ${path}: ${messageOf(error)}`);
+  }
+  try {
+    const temporary = join(privateDirectory, "s");
+    const server = Bun.serve({
+      unix: temporary,
+      ...COMMON,
+      fetch: (request, self) => serve(api, request, self, "local"),
+    });
+    await chmod(temporary, 0o600);
+    await rename(temporary, path);
+    return ok({
+      async stop() {
+        await server.stop(true);
+        await rm(path, { force: true });
+      },
+    });
+  } catch (error) {
+    return err(`cannot make the Unix socket ${path}: ${messageOf(error)}`);
+  } finally {
+    await rm(privateDirectory, { recursive: true, force: true });
+  }
+}
+
+/** True if a process listens there. The socket of a killed process refuses connections. */
+async function isAnswered(path: string): Promise<boolean> {
+  try {
+    const socket = await Bun.connect({ unix: path, socket: { data: () => undefined } });
+    socket.end();
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function codeOf(error: unknown): string | null {
+  return error instanceof Error && "code" in error && typeof error.code === "string" ? error.code : null;
+}

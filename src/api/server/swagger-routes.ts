@@ -1,0 +1,78 @@
+import { Elysia } from "elysia";
+import swaggerStyle from "swagger-ui-dist/swagger-ui.css" with { type: "file" };
+import swaggerScript from "swagger-ui-dist/swagger-ui-bundle.js" with { type: "file" };
+import { page } from "../http/page.ts";
+import { describeRoute } from "../http/route-context.ts";
+
+const PAGE = `<!doctype html>
+<html lang="en">
+<head>
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<title>guacamole API</title>
+<link rel="icon" href="/swagger/icon.svg">
+<link rel="stylesheet" href="/swagger/swagger-ui.css">
+<style>
+.swagger-ui .info { margin: 30px 0 20px; }
+.swagger-ui .scheme-container { padding: 15px 0; }
+.swagger-ui .response-col_links { display: none; }
+</style>
+</head>
+<body>
+<div id="swagger-ui"></div>
+<script src="/swagger/swagger-ui-bundle.js"></script>
+<script src="/swagger/start.js"></script>
+</body>
+</html>
+`;
+
+/** Shows requests by example, and answers by their fields and descriptions. */
+const START = `SwaggerUIBundle({
+  url: "/openapi.json",
+  dom_id: "#swagger-ui",
+  deepLinking: true,
+  docExpansion: "none",
+  filter: true,
+  defaultModelsExpandDepth: 0,
+  displayRequestDuration: true,
+  persistAuthorization: false,
+  validatorUrl: null,
+  plugins: [
+    {
+      wrapComponents: {
+        response: (Response, { React }) => (props) =>
+          React.createElement(Response, {
+            ...props,
+            getConfigs: () => ({ ...props.getConfigs(), defaultModelRendering: "model", defaultModelExpandDepth: 2 }),
+          }),
+      },
+    },
+  ],
+});
+`;
+
+const ICON = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32">
+<path d="M16 1c-4 0-5 4-7 9s-5 6-5 11a12 10 0 0 0 24 0c0-5-3-6-5-11s-3-9-7-9z" fill="#3d6b21"/>
+<path d="M16 4c-3 0-4 4-5 7s-5 6-5 10a10 8 0 0 0 20 0c0-4-4-7-5-10s-2-7-5-7z" fill="#cfe08a"/>
+<circle cx="16" cy="21" r="5" fill="#7a4a21"/>
+</svg>
+`;
+
+/** Swagger UI, served from the binary: no request leaves the host. The page needs no token, its requests do. */
+export function swaggerRoutes() {
+  const file = (summary: string) => ({ detail: describeRoute("none", null, summary) });
+  return new Elysia({ normalize: false })
+    .get("/swagger", () => page(PAGE, "text/html; charset=utf-8"), file("Swagger UI"))
+    .get("/swagger/start.js", () => page(START, "text/javascript; charset=utf-8"), file("Its start"))
+    .get("/swagger/icon.svg", () => page(ICON, "image/svg+xml"), file("Its icon"))
+    .get(
+      "/swagger/swagger-ui-bundle.js",
+      () => page(Bun.file(swaggerScript), "text/javascript; charset=utf-8"),
+      file("Its script"),
+    )
+    .get(
+      "/swagger/swagger-ui.css",
+      () => page(Bun.file(swaggerStyle), "text/css; charset=utf-8"),
+      file("Its style"),
+    );
+}

@@ -1,0 +1,120 @@
+/** Versions of the cluster's settings. */
+
+import { type Hides, masked, placeAt, SPEC_PLACE } from "../../cluster/spec/secrets.ts";
+import { blame, leavesOf } from "../../cluster/spec/spec-history.ts";
+import type { SpecChange, SpecVersion } from "../../cluster/spec/spec-version.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { toInstant } from "../http/instant.ts";
+import type { SpecBlameDocument, SpecChangeDocument, SpecVersionDocument } from "./spec-documents.ts";
+
+const BLAMED_MAX = 2_000;
+
+/** One version, with masked secrets. */
+export function describeVersion(
+  state: ClusterState,
+  version: SpecVersion,
+  hides: Hides,
+): SpecVersionDocument {
+  const { generation, checksum, parent, by, byName, reason, request, atMs, changes } = version;
+  const at = toInstant(atMs);
+  return {
+    generation,
+    checksum,
+    parent,
+    at,
+    by,
+    byName,
+    reason,
+    request,
+    changes: describeChanges(state, changes, hides),
+  };
+}
+
+/** The changes of a version, with masked secrets. Guacamole's own notes are left out. */
+export function describeChanges(
+  state: ClusterState,
+  changes: readonly SpecChange[],
+  hides: Hides,
+): SpecChangeDocument[] {
+  return changes
+    .flatMap((change) => describeChange(change, hides))
+    .filter(({ path }) => !isBookkeeping(path))
+    .map(({ path, ...rest }) => ({ ...rest, path: pathText(named(state, path)) }));
+}
+
+/** Fields that guacamole adds itself: the generation and the scope of a change. */
+function isBookkeeping([section, part, , last]: readonly string[]): boolean {
+  if (section !== "access" && section !== "declared") return false;
+  return part === "revision" || part === "untrusted" || last === "since" || last === "isTrusted";
+}
+
+/** With the members' names instead of their ids. */
+function named({ members }: ClusterState, path: readonly string[]): readonly string[] {
+  const isOfMember = path.slice(0, 3).join(".") === "postgres.parameters.members";
+  if (!isOfMember) return path;
+  return path.map((key, at) => (at === 3 ? (members.find(({ id }) => id === key)?.name ?? key) : key));
+}
+
+interface Told extends Omit<SpecChangeDocument, "path"> {
+  readonly path: readonly string[];
+}
+
+/** Lists what was added or removed value by value. */
+function describeChange({ path, at, before, after }: SpecChange, hides: Hides): readonly Told[] {
+  const described = (of: readonly string[], from: number | null, was: unknown, is: unknown): Told => {
+    const place = placeAt(SPEC_PLACE, of, hides);
+    return { path: of, at: from, before: masked(was, place, hides), after: masked(is, place, hides) };
+  };
+  if (before === undefined)
+    return shownLeaves(after, path).map((leaf) => described(leaf.path, null, undefined, leaf.value));
+  if (after === undefined)
+    return shownLeaves(before, path).map((leaf) => described(leaf.path, null, leaf.value, undefined));
+  return [described(path, at ?? null, before, after)];
+}
+
+/** Each value with its path. A role or database without attributes counts as a value. */
+function shownLeaves(value: unknown, path: readonly string[]) {
+  return leavesOf(withoutBookkeeping(value, path), path).filter(
+    (leaf) => leaf.path.length > 2 || !isEmptyObject(leaf.value),
+  );
+}
+
+function withoutBookkeeping(value: unknown, path: readonly string[]): unknown {
+  if (typeof value !== "object" || value === null || Array.isArray(value)) return value;
+  const parts = Object.entries(value).flatMap(([key, part]) => {
+    const at = [...path, key];
+    return isBookkeeping(at) ? [] : [[key, withoutBookkeeping(part, at)] as const];
+  });
+  return Object.fromEntries(parts);
+}
+
+function isEmptyObject(value: unknown): boolean {
+  return (
+    typeof value === "object" && value !== null && Object.keys(value).length === 0 && !Array.isArray(value)
+  );
+}
+
+/** The author of each value whose path starts with `prefix`. */
+export function describeBlame(state: ClusterState, prefix: string, hides: Hides): SpecBlameDocument {
+  const all = blame(state)
+    .filter(({ path }) => !isBookkeeping(path))
+    .map((each) => ({
+      ...each,
+      place: placeAt(SPEC_PLACE, each.path, hides),
+      path: pathText(named(state, each.path)),
+    }))
+    .filter(({ path }) => path.startsWith(prefix));
+  const values = all.slice(0, BLAMED_MAX).map(({ path, place, value, version }) => ({
+    path,
+    value: masked(value, place, hides),
+    generation: version?.generation ?? null,
+    at: version === null ? null : toInstant(version.atMs),
+    by: version === null ? null : (version.byName ?? version.by),
+    reason: version?.reason ?? null,
+  }));
+  return { generation: state.generation, values, untold: all.length - values.length };
+}
+
+function pathText(path: readonly string[]): string {
+  return path.map((key) => (/^[^."]+$/.test(key) ? key : JSON.stringify(key))).join(".");
+}

@@ -1,0 +1,216 @@
+/** Schemas of the cluster as a whole, its initialization and its switchovers. */
+
+import type { Static } from "@sinclair/typebox";
+import { t } from "elysia";
+import { ArchiveSchema } from "../backup/archive-documents.ts";
+import { CohortSchema, DurabilitySchema } from "../failover/policy-documents.ts";
+import { closed, instant, memberName, orNull } from "../http/schema.ts";
+import { MemberSchema } from "../members/member-documents.ts";
+
+export const FreshnessSchema = t.Object(
+  {
+    consistency: t.Union([t.Literal("local"), t.Literal("linearizable")]),
+    index: t.Number({ description: "The log index of the cluster state" }),
+    answeredBy: t.String({ description: "Name of the member that answered" }),
+  },
+  { title: "Freshness" },
+);
+
+export const ReignSchema = t.Object(
+  {
+    epoch: t.Number(),
+    primary: t.String(),
+    since: instant,
+    reason: t.String(),
+    timeline: orNull(t.Number()),
+    cohort: CohortSchema,
+    pendingCohort: orNull(CohortSchema),
+    fence: orNull(t.Object({ reason: t.String(), since: instant })),
+  },
+  { title: "Reign", description: "The time of one primary" },
+);
+
+export const WarningSchema = t.Object(
+  {
+    code: t.Union([
+      t.Literal("majority-lost"),
+      t.Literal("disk-full"),
+      t.Literal("disk-low"),
+      t.Literal("commits-unguarded"),
+      t.Literal("read-only-by-default"),
+      t.Literal("name-unresolved"),
+      t.Literal("primary-unreachable"),
+      t.Literal("wraparound"),
+      t.Literal("standby-name-shared"),
+      t.Literal("declared-otherwise"),
+      t.Literal("subscriptions-paused"),
+      t.Literal("subscription-stalled"),
+      t.Literal("subscription-unmet"),
+      t.Literal("subscription-unsafe"),
+      t.Literal("passwords-overlap"),
+      t.Literal("start-refused"),
+      t.Literal("superuser-locked-out"),
+      t.Literal("sessions-refused"),
+      t.Literal("server-full"),
+      t.Literal("database-unusable"),
+      t.Literal("collation-differs"),
+      t.Literal("replay-paused"),
+      t.Literal("replay-held-up"),
+      t.Literal("slot-unused"),
+      t.Literal("slot-lost"),
+      t.Literal("slot-behind"),
+      t.Literal("member-stopped"),
+      t.Literal("archive-failing"),
+      t.Literal("archive-differs"),
+      t.Literal("archive-unreadable"),
+      t.Literal("restored-by-hand"),
+      t.Literal("delayed-data-kept"),
+      t.Literal("certificate"),
+      t.Literal("audit-syslog"),
+      t.Literal("postgres-untested"),
+      t.Literal("releases-differ"),
+      t.Literal("authority-changing"),
+      t.Literal("break-glass-open"),
+      t.Literal("break-glass-waiting"),
+    ]),
+    text: t.String(),
+    hint: t.String({ description: "What to do about it" }),
+  },
+  { title: "Warning" },
+);
+
+export const ScheduledSwitchoverSchema = t.Object(
+  {
+    id: t.String({ description: "Of the operation that it becomes" }),
+    at: t.String({ format: "date-time", description: "When, by the leader's clock" }),
+    from: t.String({ description: "The primary that is to hand over" }),
+    to: orNull(t.String({ description: "Null: the best standby at that time" })),
+    by: t.String({ description: "Who asked for it" }),
+    askedAt: instant,
+  },
+  { title: "ScheduledSwitchover", description: "Done once, or given up with a reason; never tried for ever" },
+);
+
+export type ScheduledSwitchoverDocument = Static<typeof ScheduledSwitchoverSchema>;
+
+export const ClusterSchema = t.Object(
+  {
+    clusterId: t.String(),
+    name: t.String(),
+    generation: t.Number(),
+    isInitialized: t.Boolean(),
+    systemIdentifier: orNull(t.String()),
+    isWritable: t.Boolean({
+      description: "The primary is out of recovery, not fenced, and k standbys stream",
+    }),
+    writableReason: t.String({ description: "Why it is or is not" }),
+    reign: orNull(ReignSchema),
+    durability: DurabilitySchema,
+    raft: t.Object(
+      {
+        leader: orNull(t.String()),
+        role: t.String(),
+        term: t.Number(),
+        commitIndex: t.Number(),
+        voters: t.Array(t.String()),
+        learners: t.Array(t.String()),
+      },
+      { title: "Raft" },
+    ),
+    decision: orNull(
+      t.Object(
+        {
+          by: t.String(),
+          reason: t.String(),
+          text: t.String(),
+          wayOut: orNull(t.String({ description: "What can be done about it; null: nothing needs to be" })),
+          voters: t.Optional(t.Object({ reason: t.String(), text: t.String() })),
+        },
+        { title: "Decision", description: "What the leader does or waits for, and why" },
+      ),
+    ),
+    members: t.Array(MemberSchema),
+    switchover: orNull(t.Object({ operationId: t.String(), to: t.String(), phase: t.String() })),
+    scheduledSwitchover: orNull(ScheduledSwitchoverSchema),
+    pauses: t.Array(t.String(), { description: "List the reasons why automatic failover is paused" }),
+    archive: orNull(ArchiveSchema),
+    warnings: t.Array(WarningSchema, { description: "What is not as safe as it could be" }),
+    advice: t.Array(t.Object({ text: t.String(), hint: t.String() }), {
+      description: "What could be safer, and stays as it is until somebody changes it",
+    }),
+    upgradeFinishesAt: orNull(
+      t.String({ format: "date-time", description: "As `finishesAt` of GET /v1/upgrade" }),
+    ),
+    runningOperations: t.Array(t.String()),
+    failoverCount: t.Number(),
+    switchoverCount: t.Number(),
+    freshness: FreshnessSchema,
+  },
+  { title: "Cluster" },
+);
+
+export type ClusterDocument = Static<typeof ClusterSchema>;
+
+/** The values that `initdb --wal-segsize` accepts. */
+export const WAL_SEGMENT_SIZES_MB = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024] as const;
+
+/**
+ * A quarter of PostgreSQL's default: the longest part of a failover is one WAL file that is copied and sent again.
+ */
+export const DEFAULT_WAL_SEGMENT_MB = 4;
+
+export const EmptyUnloggedSchema = t.Boolean({
+  description: "For a takeover: the contents of unlogged tables may be lost",
+});
+
+export const DurabilityChoiceSchema = t.Union([t.Literal("quorum"), t.Literal("async")], {
+  description:
+    "For a takeover: what commits wait for afterwards. Left out: as on the server now, if that has standbys; else as the cluster has it",
+});
+
+export const InitializeRequestSchema = t.Object(
+  {
+    method: t.Optional(
+      t.Union([t.Literal("new"), t.Literal("existing")], {
+        default: "new",
+        description:
+          "`new`: initdb on one member. `existing`: that member takes over the PostgreSQL that runs in its data directory, with its settings and rules. The others clone it",
+      }),
+    ),
+    primary: t.Optional(memberName),
+    durability: t.Optional(DurabilityChoiceSchema),
+    emptyUnlogged: t.Optional(EmptyUnloggedSchema),
+    encoding: t.Optional(t.String({ pattern: "^[A-Za-z0-9_-]{1,32}$", default: "UTF8" })),
+    locale: t.Optional(t.String({ pattern: "^[A-Za-z0-9_.@-]{1,64}$", default: "C.UTF-8" })),
+    walSegmentMb: t.Optional(
+      t.Union(
+        WAL_SEGMENT_SIZES_MB.map((size) => t.Literal(size)),
+        {
+          default: DEFAULT_WAL_SEGMENT_MB,
+          description:
+            "Size of a WAL file in MB. A promotion copies one, and standbys receive it again: smaller ones make a failover faster, larger ones are fewer to archive",
+        },
+      ),
+    ),
+  },
+  { ...closed, title: "InitializeRequest", examples: [{}, { primary: "m1", locale: "en_US.UTF-8" }] },
+);
+
+export const SwitchoverRequestSchema = t.Object(
+  {
+    to: t.Optional(memberName),
+    at: t.Optional(
+      t.String({
+        maxLength: 60,
+        description: "When, as in RFC 3339 with a zone; left out: now",
+      }),
+    ),
+  },
+  {
+    ...closed,
+    title: "SwitchoverRequest",
+    examples: [{ to: "m2" }, { to: "m2", at: "2027-01-31T03:00:00+01:00" }],
+  },
+);
+
+export const EmptyRequestSchema = t.Object({}, { ...closed, title: "EmptyRequest", examples: [{}] });

@@ -1,0 +1,158 @@
+import type { MemberId } from "../../base/ids.ts";
+import { formatLsn } from "../../base/lsn.ts";
+import type { Member } from "../../cluster/member.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { type ClusterSnapshot, lagOf, statusOf } from "../http/cluster-snapshot.ts";
+import { stateOf } from "../members/describe-member.ts";
+import { describeScheduled } from "./describe-cluster.ts";
+
+/** `/patroni`, `/cluster` and `/history`, with Patroni's field names, for existing monitoring. */
+
+/** Monitoring programs choose by this version how they read the other fields. */
+export const PATRONI_VERSION = "4.1.0";
+
+export function describeForMonitoring(
+  snapshot: ClusterSnapshot | null,
+  name: string,
+  version: string,
+  wallMs: number,
+): Record<string, unknown> {
+  const scope = snapshot === null ? {} : { scope: snapshot.state.name };
+  const products = { patroni: { version: PATRONI_VERSION, name, ...scope }, guacamole: { version } };
+  const status = snapshot?.selfStatus ?? null;
+  if (snapshot === null || status === null)
+    return { state: "uninitialized", role: "uninitialized", ...products };
+  const { postgres } = status;
+  const startedAtMs = "startedAtMs" in postgres ? postgres.startedAtMs : undefined;
+  const common = {
+    state: postgres.kind === "primary" || postgres.kind === "standby" ? "running" : postgres.kind,
+    role: postgres.kind === "primary" ? "primary" : "replica",
+    cluster_unlocked: snapshot.state.reign === null || snapshot.state.reign.fence !== null,
+    database_system_identifier: snapshot.state.systemIdentifier,
+    tags: compatibleTags(snapshot.state.members.find(({ id }) => id === snapshot.selfId)),
+    ...(startedAtMs === undefined ? {} : { postmaster_start_time: compatibleTime(startedAtMs) }),
+    ...(status.postgresMajor === undefined ? {} : { server_version: status.postgresMajor * 10_000 }),
+    ...((status.pendingRestart ?? []).length === 0 ? {} : { pending_restart: true }),
+    ...((snapshot.state.pauses ?? []).length === 0 ? {} : { pause: true }),
+    // Without a leader the field is absent. In the metrics that is 0, which alerts compare with the time.
+    ...(snapshot.raft.leaderId === null ? {} : { dcs_last_seen: Math.floor(wallMs / 1_000) }),
+    ...products,
+  };
+  if (postgres.kind === "primary") {
+    return {
+      ...common,
+      timeline: postgres.timeline,
+      xlog: { location: postgres.writtenLsn },
+      replication: postgres.standbys.map((standby) => ({
+        application_name: standby.name,
+        state: standby.state,
+        sync_state: standby.syncState,
+      })),
+    };
+  }
+  if (postgres.kind === "standby") {
+    return {
+      ...common,
+      timeline: postgres.timeline,
+      xlog: {
+        received_location: postgres.receivedLsn,
+        replayed_location: postgres.replayedLsn,
+        paused: postgres.isPaused === true,
+      },
+      ...(postgres.walReceiver === null ? {} : { replication_state: postgres.walReceiver.status }),
+      ...(isInCohort(snapshot, status.memberId) ? { quorum_standby: true } : {}),
+    };
+  }
+  return common;
+}
+
+/** As PostgreSQL writes it in UTC: with a blank, and the zone as a number. */
+function compatibleTime(ms: number): string {
+  return new Date(ms).toISOString().replace("T", " ").replace("Z", "+00:00");
+}
+
+/**
+ * Without settings: whoever asks needs no token. Programs compare this document with the one before, to tell that somebody changed the
+ * configuration.
+ */
+export function describeConfigForMonitoring(snapshot: ClusterSnapshot | null): Record<string, unknown> {
+  return snapshot === null ? {} : { generation: snapshot.state.generation };
+}
+
+export function describeClusterForMonitoring(snapshot: ClusterSnapshot | null): Record<string, unknown> {
+  if (snapshot === null) return { members: [], scope: "" };
+  const { state } = snapshot;
+  return {
+    members: state.members
+      .filter(({ kind }) => kind === "data")
+      .map((member) => compatibleMember(snapshot, member)),
+    pause: (state.pauses ?? []).length > 0,
+    scope: state.name,
+    ...compatibleSchedule(state),
+  };
+}
+
+/** In Patroni's form: the zone as a number, and no fraction of a second unless there is one. */
+function compatibleSchedule(state: ClusterState): Record<string, unknown> {
+  const scheduled = describeScheduled(state);
+  if (scheduled === null) return {};
+  const { at, from, to } = scheduled;
+  const when = at.replace(/(\.000)?Z$/, "+00:00");
+  return { scheduled_switchover: { at: when, from, ...(to === null ? {} : { to }) } };
+}
+
+function compatibleMember(snapshot: ClusterSnapshot, member: Member): Record<string, unknown> {
+  const status = statusOf(snapshot, member.id);
+  const postgres = status?.postgres;
+  const lag = lagOf(snapshot, status);
+  const split = member.postgresAddress.lastIndexOf(":");
+  const isPrimary = snapshot.state.reign?.primaryId === member.id;
+  return {
+    name: member.name,
+    role: isPrimary ? "leader" : isInCohort(snapshot, member.id) ? "quorum_standby" : "replica",
+    state: stateOf(snapshot, member, status),
+    api_url: `https://${member.apiAddress}/patroni`,
+    host: member.postgresAddress.slice(0, split),
+    port: Number(member.postgresAddress.slice(split + 1)),
+    ...(postgres !== undefined && "timeline" in postgres ? { timeline: postgres.timeline } : {}),
+    ...(postgres?.kind === "primary" ? { lsn: formatLsn(postgres.writtenLsn) } : {}),
+    ...(isPrimary
+      ? {}
+      : {
+          lag: lag?.replayedBytes ?? "unknown",
+          receive_lag: lag?.receivedBytes ?? "unknown",
+          replay_lag: lag?.replayedBytes ?? "unknown",
+        }),
+    tags: compatibleTags(member),
+  };
+}
+
+/** Whether commits may wait for this member. */
+function isInCohort({ state }: ClusterSnapshot, memberId: MemberId): boolean {
+  return state.reign?.cohort.standbyIds.includes(memberId) ?? false;
+}
+
+function compatibleTags(member: Member | undefined): Record<string, unknown> {
+  if (member === undefined) return {};
+  return {
+    ...member.tags.custom,
+    ...(member.tags.isNoLoadBalance === true ? { noloadbalance: true } : {}),
+    ...(member.tags.isNoFailover ? { nofailover: true } : {}),
+    ...(member.tags.isNoSync === true ? { nosync: true } : {}),
+    ...(member.tags.isCloneSource === true ? { clonefrom: true } : {}),
+    ...(member.tags.zone === undefined ? {} : { zone: member.tags.zone }),
+    ...(member.tags.failoverPriority === 0 ? {} : { failover_priority: member.tags.failoverPriority }),
+  };
+}
+
+/** Each earlier timeline with its last position, and with its epoch if that is known. */
+export function describeHistoryForMonitoring(
+  snapshot: ClusterSnapshot | null,
+): readonly (readonly [number, number, string])[] {
+  const reign = snapshot?.state.reign ?? null;
+  if (reign === null) return [];
+  return (reign.lineage?.ancestors ?? []).map(({ timeline, endLsn }) => {
+    const epoch = reign.timelines.find((each) => each.timeline === timeline)?.epoch;
+    return [timeline, endLsn, epoch === undefined ? "left" : `end of epoch ${epoch}`];
+  });
+}

@@ -1,0 +1,125 @@
+/** The document of `GET /v1/cluster`. */
+
+import { type ClusterState, type Cohort, memberName } from "../../cluster/state.ts";
+import { describeArchive } from "../backup/describe-archive.ts";
+import { type ClusterSnapshot, leadingOf, writability } from "../http/cluster-snapshot.ts";
+import { firstStep } from "../http/first-step.ts";
+import { toInstant } from "../http/instant.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { describeMember } from "../members/describe-member.ts";
+import { upgradeOf } from "../members/describe-releases.ts";
+import type { ClusterDocument, ScheduledSwitchoverDocument } from "./cluster-documents.ts";
+import { wayPastObstacles } from "./describe-obstacles.ts";
+import { describeAdvice, describeWarnings } from "./warnings.ts";
+
+export function describeCluster(
+  snapshot: ClusterSnapshot,
+  { name: answeredBy, reasonOf, explain, clock }: Pick<ApiPorts, "name" | "reasonOf" | "explain" | "clock">,
+  consistency: "local" | "linearizable",
+): ClusterDocument {
+  const { state, raft } = snapshot;
+  const { reign, switchover } = state;
+  const { isWritable, reason } = writability(snapshot);
+  const upgrade = upgradeOf(snapshot);
+  return {
+    clusterId: state.clusterId,
+    name: state.name,
+    generation: state.generation,
+    isInitialized: state.initialization !== null,
+    systemIdentifier: state.systemIdentifier,
+    isWritable,
+    writableReason: reason,
+    reign:
+      reign === null
+        ? null
+        : {
+            epoch: reign.epoch,
+            primary: memberName(state, reign.primaryId),
+            since: toInstant(reign.appointedAtWallMs),
+            reason: reign.reason,
+            timeline: reign.lineage?.timeline ?? null,
+            cohort: describeCohort(snapshot, reign.cohort),
+            pendingCohort:
+              reign.pendingCohort === null ? null : describeCohort(snapshot, reign.pendingCohort),
+            fence:
+              reign.fence === null
+                ? null
+                : { reason: reign.fence.reason, since: toInstant(reign.fence.fencedAtWallMs) },
+          },
+    durability: { ...state.spec.durability },
+    raft: {
+      leader: raft.leaderId === null ? null : memberName(state, raft.leaderId),
+      role: raft.role,
+      term: raft.term,
+      commitIndex: raft.commitIndex,
+      voters: raft.voterIds.map((id) => memberName(state, id)),
+      learners: raft.config.learners.map((id) => memberName(state, id)),
+    },
+    decision: describeDecision(snapshot, { reasonOf, explain }),
+    members: state.members.map((member) => describeMember(snapshot, member)),
+    switchover:
+      switchover === null
+        ? null
+        : {
+            operationId: switchover.operationId,
+            to: memberName(state, switchover.targetId),
+            phase: reign?.fence == null ? "stop" : "appoint",
+          },
+    scheduledSwitchover: describeScheduled(state),
+    pauses: (state.pauses ?? []).map(({ reason }) => reason),
+    archive: describeArchive(snapshot),
+    warnings: describeWarnings(snapshot, toInstant(clock.wallMs())),
+    advice: describeAdvice(snapshot),
+    upgradeFinishesAt: upgrade === null ? null : toInstant(upgrade.finishesAtMs),
+    runningOperations: state.operations.filter(({ status }) => status === "running").map(({ id }) => id),
+    failoverCount: state.failoverCount,
+    switchoverCount: state.switchoverCount,
+    freshness: { consistency, index: snapshot.appliedIndex, answeredBy },
+  };
+}
+
+/** Null: no switchover is scheduled. */
+export function describeScheduled(state: ClusterState): ScheduledSwitchoverDocument | null {
+  const scheduled = state.scheduledSwitchover;
+  if (scheduled == null) return null;
+  const { id, primaryId, targetId, dueAtMs, by, atMs } = scheduled;
+  return {
+    id,
+    at: toInstant(dueAtMs),
+    from: memberName(state, primaryId),
+    to: targetId === null ? null : memberName(state, targetId),
+    by,
+    askedAt: toInstant(atMs),
+  };
+}
+
+/** An ordinary failover is over by then: whoever followed advice meanwhile would only be in its way. */
+const ADVICE_AFTER_MS = 5_000;
+
+/** What the leader reports, and what a person can do about it. */
+function describeDecision(
+  snapshot: ClusterSnapshot,
+  ports: Pick<ApiPorts, "reasonOf" | "explain">,
+): ClusterDocument["decision"] {
+  const { leaderId } = snapshot.raft;
+  const leading = leadingOf(snapshot);
+  if (leaderId === null || leading === null) return null;
+  const { heldMs = Number.POSITIVE_INFINITY, ...said } = leading;
+  const wayOut = heldMs < ADVICE_AFTER_MS ? null : presentWayOut(ports, snapshot, leading.reason);
+  return { by: memberName(snapshot.state, leaderId), ...said, wayOut };
+}
+
+/** The way out of the leader's hold, by the same explanation that `guacamole failover --accept-loss` asks for. */
+export function presentWayOut(
+  ports: Pick<ApiPorts, "reasonOf" | "explain">,
+  snapshot: ClusterSnapshot,
+  reason: string,
+): string | null {
+  if (reason === "not-initialized") return `${firstStep(snapshot)}.`;
+  const hasOffer = ports.reasonOf(reason)?.wayOut != null && ports.explain(new Set())?.offer != null;
+  return wayPastObstacles(snapshot, reason, ports.reasonOf(reason, hasOffer)?.wayOut ?? null);
+}
+
+export function describeCohort(snapshot: ClusterSnapshot, cohort: Cohort): { standbys: string[]; k: number } {
+  return { standbys: cohort.standbyIds.map((id) => memberName(snapshot.state, id)).sort(), k: cohort.k };
+}

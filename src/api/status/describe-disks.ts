@@ -1,0 +1,149 @@
+/** Warnings about disks that are full, or nearly so: one for each file system of each member. */
+import { renderBytes } from "../../base/byte-size.ts";
+import type { MemberStatus } from "../../cluster/observation.ts";
+import {
+  type DiskPlace,
+  isFull,
+  type LowDisk,
+  type RoomTaker,
+  type Taken,
+} from "../../cluster/status/disk-room.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import type { ClusterDocument } from "./cluster-documents.ts";
+
+type Warning = ClusterDocument["warnings"][number];
+
+const PLACES: Readonly<Record<DiskPlace, string>> = {
+  data: "PostgreSQL's data",
+  wal: "WAL",
+  tablespace: "a tablespace",
+  state: "guacamole's own files",
+  member: "guacamole's own files",
+  backups: "backups",
+};
+
+/** What happens when the disk is full. */
+const HARMS: Readonly<Record<DiskPlace, string>> = {
+  data: "PostgreSQL cannot write there",
+  wal: "PostgreSQL cannot write there",
+  tablespace: "PostgreSQL cannot write there",
+  state: "guacamole cannot change PostgreSQL's configuration there",
+  member: "guacamole ends there once its reserve is used up, and failovers need a majority of the members",
+  backups: "backups fail",
+};
+
+const TAKERS: Readonly<Record<RoomTaker, string>> = {
+  tables: "tables and indexes",
+  temporary: "temporary files of queries",
+  wal: "WAL",
+  logs: "logs",
+  kept: "data kept from clones, rewinds and restores",
+  backups: "backups",
+  own: "files in guacamole's directories",
+  other: "other files",
+};
+
+const TAKERS_TOLD = 4;
+/** Of what is used. Less is not worth a word. */
+const SHARE_TOLD = 1 / 50;
+
+export function describeDisks(snapshot: ClusterSnapshot): Warning[] {
+  return snapshot.state.members.flatMap(({ id, name }) => {
+    const status = statusOf(snapshot, id);
+    const isPast = isUnreachable(snapshot, id);
+    return status?.lowDisks?.map((disk) => describeDisk(name, status, disk, isPast)) ?? [];
+  });
+}
+
+/** The members that do not answer, and whose own disk had little room at their last report. */
+export function goneWithLowDisk(snapshot: ClusterSnapshot): readonly string[] {
+  return snapshot.state.members
+    .filter(({ id }) => isUnreachable(snapshot, id))
+    .filter(({ id }) => statusOf(snapshot, id)?.lowDisks?.some(isOwnUsedUp))
+    .map(({ name }) => name);
+}
+
+/** Whether a disk that PostgreSQL needs to start is full, by the member's report or by what its start has said. */
+export function lacksRoomToStart({ lowDisks = [], startProblem = "" }: MemberStatus): boolean {
+  const isNeeded = (place: DiskPlace) => place !== "member" && place !== "backups";
+  return (
+    /No space left on device|Disk quota exceeded/.test(startProblem) ||
+    lowDisks.some((disk) => isFull(disk) && disk.places.some(isNeeded))
+  );
+}
+
+/** A member of an earlier release frees its reserve on a full disk, which shows as room for a while. */
+function isOwnUsedUp(disk: LowDisk): boolean {
+  return disk.places.includes("member") && (isFull(disk) || disk.freeBytes < 8 * 2 ** 20);
+}
+
+function describeDisk(name: string, status: MemberStatus, disk: LowDisk, isPast: boolean): Warning {
+  const { path, places, lacks, freeBytes, usedBytes, freeInodes, totalInodes } = disk;
+  const state = `${isPast ? "was" : "is"} ${isFull(disk) ? "full" : "nearly full"}${isPast ? " at its last report" : ""}`;
+  const left =
+    lacks === "bytes"
+      ? `${renderBytes(freeBytes)} of ${renderBytes(freeBytes + usedBytes)} free`
+      : `${freeInodes} of ${totalInodes} inodes free`;
+  const takers = takersTold(disk);
+  const taken = takers.map(
+    ({ by, amount }) => `${TAKERS[by] ?? by} ${lacks === "bytes" ? renderBytes(amount) : amount}`,
+  );
+  const sentences = [
+    `The disk of ${name} with ${listed(places, PLACES, ", ")} (${path}) ${state}: ${left}.`,
+    ...(taken.length === 0 ? [] : [`Taken by: ${taken.join(", ")}.`]),
+    `${isFull(disk) ? "Until it has room" : "When it is full"}, ${listed(places, HARMS, "; ")}.`,
+  ];
+  const remedies = takers.flatMap((each) => remedyFor(each, disk, status) ?? []);
+  return {
+    code: isFull(disk) ? "disk-full" : "disk-low",
+    text: sentences.join(" "),
+    hint: ["Enlarge the disk, or free space on it.", ...remedies].join(" "),
+  };
+}
+
+/** A newer release may report places that this one has no words for. */
+function listed(places: readonly DiskPlace[], words: typeof PLACES, separator: string): string {
+  return [...new Set(places.flatMap((place) => words[place] ?? []))].join(separator);
+}
+
+function takersTold({ takers = [] }: LowDisk): readonly Taken[] {
+  const all = takers.reduce((sum, { amount }) => sum + amount, 0);
+  return takers.filter(({ amount }) => amount >= SHARE_TOLD * all).slice(0, TAKERS_TOLD);
+}
+
+function remedyFor({ by, path }: Taken, disk: LowDisk, status: MemberStatus): string | null {
+  switch (by) {
+    case "wal":
+      return `Never delete files in pg_wal: ${whyWalIsKept(status)}.`;
+    case "temporary":
+      return "temp_file_limit limits temporary files.";
+    case "logs":
+      return `The largest log is ${path}.`;
+    case "kept":
+      return `Most of the kept data is in ${path}: see docs/install.md before you remove any.`;
+    case "backups":
+      return `guacamole deletes no backups: remove old ones in ${path}.`;
+    case "own":
+      return `Remove only what others have put into ${path}.`;
+    case "other":
+      return `'du -x${disk.lacks === "inodes" ? " --inodes" : ""}' finds the other files.`;
+    default:
+      return null;
+  }
+}
+
+function whyWalIsKept({ archiveFailure, idleSlots = [], slots }: MemberStatus): string {
+  const [slot] = [...idleSlots, ...(slots?.slots ?? [])]
+    .filter(({ keptBytes }) => keptBytes >= SLOT_BYTES_TOLD)
+    .sort((one, other) => other.keptBytes - one.keptBytes);
+  const reasons = [
+    ...(archiveFailure === undefined ? [] : ["WAL is kept until the archive accepts it again"]),
+    ...(slot === undefined ? [] : [`the replication slot ${slot.name} keeps ${renderBytes(slot.keptBytes)}`]),
+  ];
+  return reasons.length > 0
+    ? reasons.join(", and ")
+    : "max_wal_size, wal_keep_size and replication slots ('guacamole slot list') say how much is kept";
+}
+
+/** A slot in use is always a little behind. */
+const SLOT_BYTES_TOLD = 16 * 2 ** 20;

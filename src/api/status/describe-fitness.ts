@@ -1,0 +1,111 @@
+/** Warnings of servers that refuse sessions, and of databases that cannot be used on some host. */
+import type { MemberId } from "../../base/ids.ts";
+import type { DatabaseTrouble } from "../../cluster/status/database-troubles.ts";
+import { whyUnfit } from "../../cluster/status/fitness.ts";
+import type { RefusalCause } from "../../cluster/status/refusal.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import type { ClusterDocument } from "./cluster-documents.ts";
+import { lacksRoomToStart } from "./describe-disks.ts";
+
+type Warnings = ClusterDocument["warnings"];
+
+const byItself = (name: string) =>
+  `guacamole restarts or replaces it within seconds where that is safe. Otherwise run 'guacamole member restart ${name}', which also ends a pause of replay`;
+
+const HINTS: Readonly<Record<RefusalCause, (name: string) => string>> = {
+  memory: (name) =>
+    `${byItself(name)}. Something removes its files in /dev/shm: 'guacamole doctor' on that host tells whether systemd's RemoveIPC does.`,
+  socket: (name) => `${byItself(name)}. Keep cleaners of temporary files out of [postgres] socket-dir.`,
+  "socket-directory": () =>
+    "Make that directory, owned by PostgreSQL's user. Then guacamole restarts or replaces the server.",
+  fault: (name) =>
+    `PostgreSQL's log on that host says more: postgresql.log in <data-dir>.guacamole. Repair the host and run 'guacamole member restart ${name}'. If files of a standby's data are damaged: 'guacamole member reinit ${name}'.`,
+  full: () =>
+    "A failover would not help. End sessions that are not needed (pg_stat_activity), use a pooler, or raise the limit that is named.",
+  stopping: (name) =>
+    `Somebody began a shutdown there, which waits for the open sessions. 'guacamole member restart ${name}' ends them.`,
+};
+
+const FREE_SPACE = "A disk of that host is full: free space on it.";
+
+/** A new session may have to write a file, and PostgreSQL reports that failure like a damaged one. */
+function lacksRoom(snapshot: ClusterSnapshot, id: MemberId): boolean {
+  const status = statusOf(snapshot, id);
+  return status !== null && lacksRoomToStart(status);
+}
+
+/** A server that ends, as in a restart, refuses sessions for a moment. */
+const TOLD_AFTER_MS = 1_000;
+
+export function describeRefusals(snapshot: ClusterSnapshot): Warnings {
+  return snapshot.state.members.flatMap(({ id, name }) => {
+    const refusal = isUnreachable(snapshot, id) ? undefined : statusOf(snapshot, id)?.checks?.refusal;
+    if (refusal === undefined || refusal.forMs < TOLD_AFTER_MS) return [];
+    const { cause, why } = refusal;
+    const whom =
+      cause === "socket" || cause === "socket-directory"
+        ? "local sessions, also guacamole's"
+        : "new sessions";
+    return [
+      {
+        code: cause === "full" ? "server-full" : "sessions-refused",
+        text: `PostgreSQL on ${name} refuses ${whom}: ${why}.`,
+        hint: cause === "fault" && lacksRoom(snapshot, id) ? FREE_SPACE : HINTS[cause](name),
+      },
+    ];
+  });
+}
+
+const TROUBLES_TOLD = 5;
+
+/** A trouble that several members have is shown once. */
+export function describeDatabaseTroubles(snapshot: ClusterSnapshot): Warnings {
+  const { reign } = snapshot.state;
+  const members = snapshot.state.members.filter(({ kind }) => kind === "data");
+  const found = members.flatMap(({ id, name: member }) => {
+    const status = statusOf(snapshot, id);
+    const isUnfit = whyUnfit(snapshot, status) !== null;
+    return (status?.databases?.troubles ?? []).map((trouble) => ({ ...trouble, id, member, isUnfit }));
+  });
+  const groups = [...Map.groupBy(found, ({ kind, why }) => `${kind} ${why}`).values()];
+  return groups.slice(0, TROUBLES_TOLD).flatMap((same): Warnings => {
+    const [first] = same;
+    if (first === undefined) return [];
+    const databases = [...new Set(same.map(({ database }) => database))];
+    const what = `${databases.length > 1 ? "The databases" : "The database"} ${databases.join(", ")}`;
+    const where = [...new Set(same.map(({ member }) => member))].join(", ");
+    if (first.kind === "version")
+      return [
+        {
+          code: "collation-differs",
+          text: `${what} on ${where}: ${first.why}. Indexes on text may give wrong results there.`,
+          hint: `Give all hosts the same C library and ICU. If that is the new version, run REINDEX DATABASE on the primary, and then ${refreshOf(first)}.`,
+        },
+      ];
+    const isOfPrimaryAlone = members.length > 1 && same.every(({ id }) => id === reign?.primaryId);
+    const unfit = [...new Set(same.filter(({ isUnfit }) => isUnfit).map(({ member }) => member))];
+    const consequence =
+      unfit.length === 0
+        ? ""
+        : ` Until that is repaired, ${unfit.join(" and ")} will get no readers and not take over.`;
+    return [
+      {
+        code: "database-unusable",
+        text: `${what} cannot be ${first.kind === "login" ? "used" : "fully used"} on ${where}: ${first.why}.${consequence}`,
+        hint: `${first.kind === "login" && lacksRoom(snapshot, first.id) ? FREE_SPACE : REMEDIES[first.kind]}${isOfPrimaryAlone ? " Meanwhile 'guacamole switchover' moves the primary to another host." : ""}`,
+      },
+    ];
+  });
+}
+
+const REMEDIES = {
+  login:
+    "If that host lacks a locale, install it and run 'guacamole member restart NAME'. Otherwise PostgreSQL's log there says more: postgresql.log in <data-dir>.guacamole.",
+  library:
+    "Install its package on that host, or drop the extension or the setting session_preload_libraries that needs it.",
+  collation: "Install its locale on that host and run 'guacamole member restart NAME'.",
+} as const;
+
+function refreshOf({ name }: DatabaseTrouble): string {
+  return name === "" ? "ALTER DATABASE … REFRESH COLLATION VERSION" : "ALTER COLLATION … REFRESH VERSION";
+}

@@ -1,0 +1,171 @@
+/** Warnings of what members have found in the way of applications (`cluster/status/obstacles.ts`). */
+import type { MemberStatus } from "../../cluster/observation.ts";
+import { memberName } from "../../cluster/state.ts";
+import { type Holder, type Obstacles, stopsWrites, type Wraparound } from "../../cluster/status/obstacles.ts";
+import { type ClusterSnapshot, isUnreachable, seenPrimary, statusOf } from "../http/cluster-snapshot.ts";
+import type { ClusterDocument } from "./cluster-documents.ts";
+import { lacksRoomToStart } from "./describe-disks.ts";
+
+type Warnings = ClusterDocument["warnings"];
+
+export function describeObstacles(snapshot: ClusterSnapshot): Warnings {
+  return [...describeNames(snapshot), ...describeUpstreams(snapshot), ...describeWraparound(snapshot)];
+}
+
+/** Of the members whose reports are present. */
+function foundBy(snapshot: ClusterSnapshot): readonly (Obstacles & { readonly member: string })[] {
+  return snapshot.state.members
+    .filter(({ id }) => !isUnreachable(snapshot, id))
+    .map(({ id, name }) => ({ member: name, ...statusOf(snapshot, id)?.obstacles }));
+}
+
+const NAMES_HINT =
+  "Repair DNS on these hosts, or put the names into /etc/hosts: the rest happens by itself. A name that exists only while its container runs comes back with it.";
+
+function describeNames(snapshot: ClusterSnapshot): Warnings {
+  const told = foundBy(snapshot).flatMap(({ member, names = [] }) =>
+    names.length === 0
+      ? []
+      : [`${member} cannot resolve ${names.map(({ host }) => host).join(", ")} (${names[0]?.why})`],
+  );
+  if (told.length === 0) return [];
+  const text = `${told.join("; ")}. Open connections go on, but a failover or a restart needs new ones.`;
+  return [{ code: "name-unresolved", text, hint: NAMES_HINT }];
+}
+
+/** A primary that does not run refuses everybody, and that is said elsewhere. */
+function describeUpstreams(snapshot: ClusterSnapshot): Warnings {
+  const { reign } = snapshot.state;
+  if (reign === null || seenPrimary(snapshot) === null) return [];
+  const primary = memberName(snapshot.state, reign.primaryId);
+  return foundBy(snapshot).flatMap(({ member, upstream, names = [] }) => {
+    if (upstream === undefined || names.some(({ host }) => upstream.address.startsWith(`${host}:`)))
+      return [];
+    return [
+      {
+        code: "primary-unreachable",
+        text: `${member} gets no WAL, because it cannot connect to PostgreSQL on ${primary}: ${upstream.why}`,
+        hint: `Repair what this message names. ${member} keeps trying, and streams again by itself.`,
+      },
+    ];
+  });
+}
+
+const WAITS_FOR_STANDBYS: readonly string[] = ["quorum-lost", "commits-stalled", "cohort-settling"];
+
+/**
+ * The way out of a hold of the leader that waits for members, if it is known what keeps them.
+ *
+ * @param usual the way out by the reason alone.
+ */
+export function wayPastObstacles(
+  snapshot: ClusterSnapshot,
+  reason: string,
+  usual: string | null,
+): string | null {
+  const isForStandbys = WAITS_FOR_STANDBYS.includes(reason);
+  if (!isForStandbys && reason !== "waiting-for-pledges") return usual;
+  const way = isForStandbys ? wayToPrimary(snapshot) : null;
+  return way ?? wayToRoom(snapshot, usual) ?? wayThroughRecovery(snapshot, usual);
+}
+
+/** The usual way out stays, for a disk that cannot get room soon. */
+function wayToRoom(snapshot: ClusterSnapshot, usual: string | null): string | null {
+  const names = snapshot.state.members
+    .filter(({ id, kind }) => {
+      const status = statusOf(snapshot, id);
+      return kind === "data" && !isUnreachable(snapshot, id) && status != null && lacksRoomToStart(status);
+    })
+    .map(({ name }) => name);
+  if (names.length === 0) return null;
+  return `Enlarge the full disk of ${names.join(", ")}, or free space on it.${usual === null ? "" : ` Otherwise: ${usual}`}`;
+}
+
+function wayToPrimary(snapshot: ClusterSnapshot): string | null {
+  const primary = snapshot.state.members.find(({ id }) => id === snapshot.state.reign?.primaryId);
+  if (primary === undefined) return null;
+  const isUnresolved = foundBy(snapshot).some(
+    ({ member, names = [] }) =>
+      member !== primary.name && names.some(({ host }) => primary.postgresAddress.startsWith(`${host}:`)),
+  );
+  if (isUnresolved) return `Make the host name of ${primary.name} resolve on its standbys: see the warning.`;
+  return describeUpstreams(snapshot).length === 0
+    ? null
+    : `Let the standbys connect to ${primary.name}: the warning says why they cannot.`;
+}
+
+/** The usual way out stays: a server that waits for WAL which no other has looks the same. */
+function wayThroughRecovery(snapshot: ClusterSnapshot, usual: string | null): string | null {
+  const names = snapshot.state.members
+    .filter(({ id }) => !isUnreachable(snapshot, id) && isRecovering(statusOf(snapshot, id)))
+    .map(({ name }) => name);
+  if (names.length === 0 || usual === null) return usual;
+  return `Wait: PostgreSQL on ${names.join(", ")} is starting and replays its WAL. After a crash that can take long, and a restart only delays it. Otherwise: ${usual}`;
+}
+
+/** Not a replay that is delayed or held up: waiting does not end that. */
+function isRecovering(status: MemberStatus | null): boolean {
+  if (status === null || status.work !== null) return false;
+  const { postgres } = status;
+  if (postgres.kind !== "standby") return postgres.kind === "starting";
+  const { isReplayingOwnWal, late, isPaused, isHeldUp } = postgres;
+  return isReplayingOwnWal === true && late === undefined && isPaused !== true && isHeldUp !== true;
+}
+
+/** What to say first about a lost majority. Empty: this member resolves all names. */
+export function namesBeforeMajority({ selfStatus }: ClusterSnapshot): string {
+  return selfStatus?.obstacles?.names === undefined
+    ? ""
+    : "First make the names of the other members resolve on this host. If that is not enough: ";
+}
+
+function describeWraparound(snapshot: ClusterSnapshot): Warnings {
+  const { reign } = snapshot.state;
+  const wraparound = reign === null ? undefined : statusOf(snapshot, reign.primaryId)?.obstacles?.wraparound;
+  if (reign === null || wraparound === undefined) return [];
+  const { kind, database, left, holder } = wraparound;
+  const primary = memberName(snapshot.state, reign.primaryId);
+  const refused = kind === "transaction" ? "all writes" : "locks that transactions share";
+  const when = left === 0 ? `refuses ${refused}` : `will refuse ${refused} after ${left} more ${kind} IDs`;
+  const [cause, remedy] = holder === null ? ["", ""] : describeHolder(holder);
+  return [
+    {
+      code: "wraparound",
+      text: `PostgreSQL ${when}, to prevent a wraparound: VACUUM has not frozen the old rows of database ${database}${cause}. A failover does not help.`,
+      hint: `On ${primary}: ${remedy}${vacuumAdvice(wraparound)}`,
+    },
+  ];
+}
+
+/** `vacuumdb` cannot connect to `template0`. */
+function vacuumAdvice(wraparound: Wraparound): string {
+  const what = stopsWrites(wraparound) ? "Writes go on" : "The warning ends";
+  return `run 'vacuumdb --all' as superuser, without --full, --freeze or --analyze. ${what} when autovacuum has done template0, too.`;
+}
+
+/** The end of the warning's sentence, and the beginning of the hint. */
+function describeHolder({ kind, name, database }: Holder): readonly [cause: string, remedy: string] {
+  const literal = `'${name.replaceAll("'", "''")}'`;
+  switch (kind) {
+    case "prepared":
+      return [
+        `, and cannot while the prepared transaction ${literal} is open`,
+        `in database ${database}, COMMIT PREPARED ${literal} or ROLLBACK PREPARED ${literal}, as its transaction manager has decided. Then `,
+      ];
+    case "slot":
+      return [
+        `, and cannot while the replication slot ${name} needs them`,
+        `let the slot's user catch up, or give it up with SELECT pg_drop_replication_slot(${literal}). Then `,
+      ];
+    case "session":
+      return [
+        `, and cannot while the transaction of process ${name} is open`,
+        `end it with SELECT pg_terminate_backend(${name}). Then `,
+      ];
+    case "standby":
+      return [
+        `, and cannot while a transaction on the standby ${name} needs them`,
+        `when the oldest transaction on ${name} has been ended, `,
+      ];
+  }
+}

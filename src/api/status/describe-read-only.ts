@@ -1,0 +1,98 @@
+/** `default_transaction_read_only` makes a server refuse its clients' writes while every check says that it is writable. */
+
+import type { Member } from "../../cluster/member.ts";
+import { isOn } from "../../cluster/parameters/check-parameters.ts";
+import { desiredParameters } from "../../cluster/parameters/parameters.ts";
+import { shellWord } from "../../cluster/replication/slot-advice.ts";
+import { READ_ONLY, type ReadOnlyDefaults } from "../../cluster/status/read-only.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import { sourceOfFile } from "../parameters/describe-parameters.ts";
+import type { ClusterDocument } from "./cluster-documents.ts";
+
+type Told = ClusterDocument["advice"];
+type Override = ReadOnlyDefaults["overrides"][number];
+
+const UNLESS = "unless a session turns that off";
+const OPEN_SESSIONS = "Open sessions keep the old value until they reconnect.";
+const NAMES_TOLD = 5;
+
+export function describeReadOnly(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+  return [
+    ...snapshot.state.members.flatMap((member) => describeServer(snapshot, member)),
+    ...describeOverrides(overridesOf(snapshot).filter((each) => !mayBeMeant(snapshot, each))),
+  ].map((warning) => ({ code: "read-only-by-default", ...warning }));
+}
+
+/** What is often read-only on purpose. */
+export function adviceOnReadOnly(snapshot: ClusterSnapshot): Told {
+  const meant = overridesOf(snapshot).filter((each) => mayBeMeant(snapshot, each));
+  if (meant.length === 0) return [];
+  return [
+    {
+      text: `${READ_ONLY} is on for ${listOf(meant)}: writes are refused there, ${UNLESS}.`,
+      hint: `If that is not meant, take it out of the declaration, or else run ALTER ROLE … RESET ${READ_ONLY}. ${OPEN_SESSIONS}`,
+    },
+  ];
+}
+
+function describeServer(snapshot: ClusterSnapshot, { id, name }: Member): Told {
+  const { reign, spec } = snapshot.state;
+  const file = statusOf(snapshot, id)?.readOnly?.file ?? null;
+  if (file === null || isUnreachable(snapshot, id)) return [];
+  const isPrimary = id === reign?.primaryId;
+  const effect = isPrimary ? "the primary refuses writes" : "if it becomes primary, it refuses writes";
+  const told = (who: string, hint: string) => [
+    { text: `${who} has turned ${READ_ONLY} on for ${name}: ${effect}, ${UNLESS}.`, hint },
+  ];
+  const reload = `'guacamole member reload ${name}'`;
+  const source = sourceOfFile(file);
+  if (source === "alter-system")
+    return told("ALTER SYSTEM", `On ${name}, run ALTER SYSTEM RESET ${READ_ONLY}, and then ${reload}.`);
+  if (source === "base-file")
+    return told(file || "PostgreSQL's environment", `Remove it there, and then run ${reload}.`);
+  const desired = desiredParameters(spec.postgres?.parameters ?? {}, id, "primary").get(READ_ONLY);
+  // Otherwise it is for standbys only, or the primary is cut off, which its reason says.
+  if (desired === undefined || !isOn(desired.value)) return [];
+  // What holds for every member is told once.
+  if (!isPrimary && desired.from !== "member") return [];
+  const layer = { cluster: "", role: " --role primary", member: ` --member ${name}` }[desired.from];
+  return told("The configuration", `'guacamole config reset ${READ_ONLY}${layer}' ends that.`);
+}
+
+function overridesOf(snapshot: ClusterSnapshot): readonly Override[] {
+  const { reign } = snapshot.state;
+  return reign === null ? [] : (statusOf(snapshot, reign.primaryId)?.readOnly?.overrides ?? []);
+}
+
+/** A role that only reads is usual. A whole database that does is taken for meant if it is declared so. */
+function mayBeMeant({ state }: ClusterSnapshot, { role, database }: Override): boolean {
+  if (role !== null) return true;
+  const declared = Object.entries(state.spec.declared?.databases ?? {}).find(([name]) => name === database);
+  return isOn(String(declared?.[1].settings?.[READ_ONLY] ?? "off"));
+}
+
+function describeOverrides(overrides: readonly Override[]): Told {
+  const [first] = overrides;
+  if (first === undefined) return [];
+  const { database } = first;
+  const target = database === null ? "ROLE ALL" : `DATABASE "${database.replaceAll('"', '""')}"`;
+  const meant =
+    database === null
+      ? ""
+      : ` If it is meant, declare it, which ends this warning: 'guacamole database set ${shellWord(database)} --set ${READ_ONLY}=on'.`;
+  return [
+    {
+      text: `${READ_ONLY} is on for ${listOf(overrides)}: the primary refuses writes there, ${UNLESS}.`,
+      hint: `On the primary, run ALTER ${target} RESET ${READ_ONLY}, after SET ${READ_ONLY} = off. ${OPEN_SESSIONS}${meant}`,
+    },
+  ];
+}
+
+function listOf(overrides: readonly Override[]): string {
+  const names = overrides.map(
+    ({ role, database }) =>
+      [role && `role ${role}`, database && `database ${database}`].filter(Boolean).join(" in ") ||
+      "all roles",
+  );
+  return `${names.slice(0, NAMES_TOLD).join(", ")}${names.length > NAMES_TOLD ? ", and more" : ""}`;
+}

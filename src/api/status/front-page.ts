@@ -1,0 +1,68 @@
+import type { Verdict } from "../../cluster/status/health.ts";
+import type { ClusterSnapshot } from "../http/cluster-snapshot.ts";
+import { page } from "../http/page.ts";
+import { describeMember } from "../members/describe-member.ts";
+
+/** Browsers ask for HTML. Load balancers send no `accept`, and curl accepts anything. */
+export function wantsPage(request: Request): boolean {
+  return (request.headers.get("accept") ?? "").includes("text/html");
+}
+
+interface Told {
+  readonly member: string;
+  /** Null: the member belongs to no cluster yet. */
+  readonly snapshot: ClusterSnapshot | null;
+  readonly verdict: Verdict;
+  /** The same status that programs get, for monitoring that looks like a browser. */
+  readonly status: number;
+}
+
+/** How often the page reloads. */
+const REFRESH_SECONDS = 5;
+
+/** The page at a member's address: the state of the cluster, and links. */
+export function frontPage({ member, snapshot, verdict, status }: Told): Response {
+  const name = Bun.escapeHTML(member);
+  const whose = snapshot === null ? "" : ` of the cluster <b>${Bun.escapeHTML(snapshot.state.name)}</b>`;
+  const html = `<!doctype html>
+<html lang="en">
+<head>
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<meta http-equiv="refresh" content="${REFRESH_SECONDS}">
+<title>${name} · guacamole</title>
+<link rel="icon" href="/swagger/icon.svg">
+<style>
+body { font: 16px/1.5 system-ui, sans-serif; max-width: 40em; margin: 4em auto; padding: 0 1em; color: #3b4151; }
+dt { margin-top: 1em; } dd { margin: 0; }
+table { border-collapse: collapse; margin: 2em 0; } th, td { padding: .3em 1.5em .3em 0; text-align: left; border-bottom: 1px solid #ddd; }
+</style>
+</head>
+<body>
+<h1>guacamole</h1>
+<p>This is <b>${name}</b>${whose}. Does it take writes? <b>${verdict.isOk ? "Yes" : "No"}</b>: ${Bun.escapeHTML(verdict.reason)}.</p>
+${snapshot === null ? "" : membersTable(snapshot)}<dl>
+<dt><a href="/swagger">/swagger</a></dt><dd>The whole API, to read and to try out</dd>
+<dt><a href="/cluster">/cluster</a></dt><dd>The same for programs (JSON)</dd>
+<dt><a href="/openapi.json">/openapi.json</a></dt><dd>The API's description, for programs</dd>
+</dl>
+<p>On a member's host, <code>guacamole status</code> says more.</p>
+</body>
+</html>
+`;
+  return page(html, "text/html; charset=utf-8", status);
+}
+
+/** Only what `/cluster` shows without a token, too. */
+function membersTable(snapshot: ClusterSnapshot): string {
+  const rows = snapshot.state.members.map((each) => {
+    const { name, role, state, lagBytes, postgresAddress } = describeMember(snapshot, each);
+    const lag = lagBytes === null ? "" : `${lagBytes} bytes`;
+    return `<tr>${[name, role, state, lag, postgresAddress ?? ""].map((text) => `<td>${Bun.escapeHTML(text)}</td>`).join("")}</tr>`;
+  });
+  return `<table>
+<tr><th>Member</th><th>Role</th><th>State</th><th>Lag</th><th>Address</th></tr>
+${rows.join("\n")}
+</table>
+`;
+}

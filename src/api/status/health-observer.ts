@@ -1,0 +1,48 @@
+import type { Lsn } from "../../base/lsn.ts";
+import { doubtOf } from "../../cluster/failover/known-data.ts";
+import { memberById } from "../../cluster/state.ts";
+import { balancingOf } from "../../cluster/status/balancing.ts";
+import { whyUnfit } from "../../cluster/status/fitness.ts";
+import { type HealthView, healthStateOf } from "../../cluster/status/health.ts";
+import { keepsAllOut } from "../../cluster/status/refusal.ts";
+import { seenPrimary, tryReadSnapshot } from "../http/cluster-snapshot.ts";
+import type { ApiPorts } from "../http/ports.ts";
+
+/**
+ * The input of all health checks. It keeps the last primary's WAL position, because standbys are compared with it
+ * while there is no primary.
+ */
+export class HealthObserver {
+  readonly #ports: ApiPorts;
+  #primaryLsn: Lsn | null = null;
+
+  constructor(ports: ApiPorts) {
+    this.#ports = ports;
+  }
+
+  /** Null before this member formed or joined. */
+  view(): HealthView | null {
+    const snapshot = tryReadSnapshot(this.#ports);
+    if (snapshot === null) return null;
+    const primary = seenPrimary(snapshot);
+    if (primary !== null) this.#primaryLsn = primary.writtenLsn;
+    const { selfId, selfStatus, state } = snapshot;
+    const self =
+      selfStatus === null
+        ? null
+        : { memberId: selfId, postgres: selfStatus.postgres, promises: selfStatus.promises };
+    const existing = self?.postgres.kind === "foreign" ? self.postgres.existing : undefined;
+    return {
+      selfId,
+      self,
+      state: healthStateOf(state),
+      primaryLsn: this.#primaryLsn,
+      isPrimarySeen: primary !== null,
+      ...(selfStatus?.reason === "cut-off" ? { isCutOff: true } : {}),
+      ...(selfStatus !== null && doubtOf(snapshot, selfStatus) !== null ? { isUnknown: true } : {}),
+      ...(keepsAllOut(selfStatus?.checks?.refusal) ? { isRefusing: true } : {}),
+      ...(whyUnfit(snapshot, selfStatus) === null ? {} : { isUnfit: true }),
+      balancing: balancingOf(this.#ports.balancing, memberById(state, selfId)?.tags, existing?.balancing),
+    };
+  }
+}

@@ -1,0 +1,115 @@
+/** The metrics that dashboards and alerts for Patroni use, with Patroni's names. */
+import type { ClusterSnapshot } from "../http/cluster-snapshot.ts";
+import { describeForMonitoring, PATRONI_VERSION } from "./compatible-reads.ts";
+
+/** The path on the API's port. No token is needed. */
+export const PATRONI_METRICS_PATH = "/metrics/patroni";
+
+type Figure = readonly [name: string, type: "gauge" | "counter", help: string, value: number];
+
+/** Prometheus text. As in Patroni, unknown numbers are 0. */
+export function renderPatroniMetrics(
+  snapshot: ClusterSnapshot | null,
+  name: string,
+  version: string,
+  wallMs: number,
+): string {
+  const status = describeForMonitoring(snapshot, name, version, wallMs);
+  const xlog = (status["xlog"] ?? {}) as Readonly<Record<string, unknown>>;
+  const [isPrimary, isReplica] = ["primary", "replica"].map((role) => status["role"] === role);
+  const count = (value: unknown) => (typeof value === "number" ? value : Number(value === true));
+  const figures: readonly Figure[] = [
+    ["patroni_version", "gauge", "Version of Patroni whose interface this is, without periods.", semver()],
+    ["patroni_postgres_running", "gauge", "1 if PostgreSQL runs here.", count(status["state"] === "running")],
+    [
+      "patroni_postmaster_start_time",
+      "gauge",
+      "When PostgreSQL started, in seconds since 1970, 0 if unknown.",
+      Date.parse(String(status["postmaster_start_time"])) / 1_000 || 0,
+    ],
+    ["patroni_primary", "gauge", "1 if this member is the primary.", count(isPrimary)],
+    ["patroni_master", "gauge", "1 if this member is the primary.", count(isPrimary)],
+    ["patroni_replica", "gauge", "1 if this member is a standby.", count(isReplica)],
+    ["patroni_standby_leader", "gauge", "Always 0: there are no standby clusters.", 0],
+    ["patroni_sync_standby", "gauge", "Always 0: synchronous standbys are a quorum.", 0],
+    [
+      "patroni_quorum_standby",
+      "gauge",
+      "1 if commits wait for this member or others.",
+      count(status["quorum_standby"]),
+    ],
+    [
+      "patroni_xlog_location",
+      "counter",
+      "WAL position of the primary, 0 elsewhere.",
+      count(xlog["location"]),
+    ],
+    [
+      "patroni_xlog_received_location",
+      "counter",
+      "WAL received by a standby.",
+      count(xlog["received_location"]),
+    ],
+    [
+      "patroni_xlog_replayed_location",
+      "counter",
+      "WAL replayed by a standby.",
+      count(xlog["replayed_location"]),
+    ],
+    ["patroni_xlog_paused", "gauge", "1 if replay is paused on a standby.", count(xlog["paused"])],
+    [
+      "patroni_postgres_streaming",
+      "gauge",
+      "1 if this standby streams.",
+      count(status["replication_state"] === "streaming"),
+    ],
+    [
+      "patroni_postgres_server_version",
+      "gauge",
+      "Version of PostgreSQL, 0 if unknown.",
+      count(status["server_version"]),
+    ],
+    [
+      "patroni_postgres_timeline",
+      "counter",
+      "Timeline of PostgreSQL, 0 if unknown.",
+      count(status["timeline"]),
+    ],
+    [
+      "patroni_cluster_unlocked",
+      "gauge",
+      "1 if the cluster has no primary.",
+      count(status["cluster_unlocked"]),
+    ],
+    ["patroni_failsafe_mode_is_active", "gauge", "Always 0: there is no such mode.", 0],
+    [
+      "patroni_dcs_last_seen",
+      "gauge",
+      "When a Raft leader was known, in seconds since 1970.",
+      count(status["dcs_last_seen"]),
+    ],
+    [
+      "patroni_pending_restart",
+      "gauge",
+      "1 if PostgreSQL needs a restart here.",
+      count(status["pending_restart"]),
+    ],
+    ["patroni_is_paused", "gauge", "1 if automatic failover is paused.", count(status["pause"])],
+  ];
+  const labels = `{scope="${escapeLabel(snapshot?.state.name ?? "")}",name="${escapeLabel(name)}"}`;
+  return figures
+    .map(
+      ([figure, type, help, value]) =>
+        `# HELP ${figure} ${help}\n# TYPE ${figure} ${type}\n${figure}${labels} ${value}\n`,
+    )
+    .join("");
+}
+
+/** 4.1.0 is 40100. */
+function semver(): number {
+  return PATRONI_VERSION.split(".").reduce((sum, part) => sum * 100 + Number(part), 0);
+}
+
+function escapeLabel(value: string): string {
+  return value.replaceAll(/["\\]/g, "\\$&").replaceAll("\n", "\\n");
+}

@@ -1,0 +1,404 @@
+/** The warnings in `status`, each with a code, a sentence and a hint. */
+
+import { isMemberSlot } from "../../cluster/replication/logical-slots.ts";
+import { dropSlotsSql, type NamedSlot, slotAddCommand } from "../../cluster/replication/slot-advice.ts";
+import { expiresAtMs } from "../../cluster/roles/break-glass.ts";
+import { declaredLogicalSlots } from "../../cluster/roles/declared.ts";
+import { loginName, previousState } from "../../cluster/roles/login-pair.ts";
+import { type ClusterState, memberName, standbyNameOf } from "../../cluster/state.ts";
+import { describeForeignTimeline } from "../backup/describe-archive.ts";
+import { describeUnreturnedWal } from "../backup/describe-restorable.ts";
+import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import { toInstant } from "../http/instant.ts";
+import { describeAuthorityChange } from "../identity/describe-authority.ts";
+import { describeDifferentTls } from "../identity/describe-own-tls.ts";
+import { describeKeptData } from "../members/describe-kept-data.ts";
+import { describeStop } from "../members/describe-member.ts";
+import { describeReleases } from "../members/describe-releases.ts";
+import { describeConsumers, LOST } from "../replication/describe-consumers.ts";
+import { describeLostSlots } from "../replication/describe-lost-slots.ts";
+import { describePausedSubscriptions } from "../replication/describe-paused.ts";
+import { describeHeldReplay } from "../replication/describe-replay.ts";
+import { describeSlots } from "../replication/describe-slots.ts";
+import { describeSubscriptionTroubles } from "../replication/describe-subscriptions.ts";
+import type { ClusterDocument } from "./cluster-documents.ts";
+import { describeDisks, goneWithLowDisk, lacksRoomToStart } from "./describe-disks.ts";
+import { describeDatabaseTroubles, describeRefusals } from "./describe-fitness.ts";
+import { describeUntestedMajors } from "./describe-majors.ts";
+import { describeObstacles, namesBeforeMajority } from "./describe-obstacles.ts";
+import { adviceOnReadOnly, describeReadOnly } from "./describe-read-only.ts";
+
+/** Everything that a person should know or repair. */
+export function describeWarnings(snapshot: ClusterSnapshot, now: string): ClusterDocument["warnings"] {
+  return [
+    ...describeLostMajority(snapshot),
+    ...describeDisks(snapshot),
+    ...describeUnguarded(snapshot),
+    ...describeReadOnly(snapshot),
+    ...describeObstacles(snapshot),
+    ...describeRivals(snapshot),
+    ...describeDeclared(snapshot),
+    ...describePausedSubscriptions(snapshot),
+    ...describeSubscriptionTroubles(snapshot),
+    ...describeOverlaps(snapshot.state, now),
+    ...describeBreakGlass(snapshot.state),
+    ...describeStartProblems(snapshot),
+    ...describeEntryProblems(snapshot),
+    ...describeRefusals(snapshot),
+    ...describeDatabaseTroubles(snapshot),
+    ...describeStopped(snapshot),
+    ...describeHeldReplay(snapshot),
+    ...describeIdleSlots(snapshot),
+    ...describeLostSlots(snapshot),
+    ...describeDeclaredSlots(snapshot),
+    ...describeArchiveFailure(snapshot),
+    ...describeArchiveConflicts(snapshot),
+    ...describeForeignTimeline(snapshot),
+    ...describeUnreturnedWal(snapshot),
+    ...describeKeptData(snapshot),
+    ...describeCertificateProblems(snapshot),
+    ...describeDifferentTls(snapshot),
+    ...describeSyslogProblems(snapshot),
+    ...describeUntestedMajors(snapshot),
+    ...describeReleases(snapshot),
+    ...describeAuthorityChange(snapshot),
+  ];
+}
+
+/**
+ * Only the answering member can report this. If a majority is connected, an election is running, which needs no
+ * warning.
+ */
+function describeLostMajority(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+  const { state, raft, selfId, observations } = snapshot;
+  const others = state.members.filter(({ id }) => id !== selfId);
+  const heard = raft.voterIds.filter((id) => id === selfId || observations.get(id)?.isConnected === true);
+  if (raft.leaderId !== null || 2 * heard.length > raft.voterIds.length) return [];
+  const known = others.map(({ name, peerAddress }) => `${name} at ${peerAddress}`).join(", ");
+  const moved = state.members.map(({ name }) => `${name}=ADDRESS`).join(" ");
+  const full = goneWithLowDisk(snapshot).join(", ");
+  const cause = full === "" ? "" : ` The likely cause: guacamole's own disk had no room left on ${full}.`;
+  const first =
+    full === "" ? "Start the other members." : `Free space on ${full}, and start guacamole there.`;
+  return [
+    {
+      code: "majority-lost",
+      text: `There is no majority: this member reaches too few others, so there is no failover and no change of settings. It expects ${known}.${cause}`,
+      hint: `${namesBeforeMajority(snapshot)}${first} If the addresses are wrong, stop guacamole on all hosts, run 'guacamole recover set-address ${moved}' on each, and start it again. If most members are lost for good, see 'guacamole recover --help'.`,
+    },
+  ];
+}
+
+/** Not among the warnings: programs may wait until there are none. */
+export function describeAdvice(snapshot: ClusterSnapshot): ClusterDocument["advice"] {
+  return [...adviceOnTls(snapshot.state), ...adviceOnConsumers(snapshot), ...adviceOnReadOnly(snapshot)];
+}
+
+function adviceOnConsumers(snapshot: ClusterSnapshot): ClusterDocument["advice"] {
+  return describeConsumers(snapshot).flatMap(({ slot, problem }) =>
+    // A lost slot is a warning.
+    problem === null || problem === LOST
+      ? []
+      : [
+          {
+            text: `The logical replication slot ${slot}: ${problem}.`,
+            hint: "'guacamole slot list' shows all consumers; docs/replication.md says how they go on after a failover.",
+          },
+        ],
+  );
+}
+
+/** For a cluster with the default rules that was formed without `--require-tls`. */
+export const TLS_ADVICE = {
+  text: "Clients on other hosts can connect to PostgreSQL without TLS, and then send their data in clear.",
+  hint: "'guacamole hba change 3 hostssl all all all scram-sha-256' requires TLS. If clients on a member's host use none, first run 'guacamole hba add host all all samehost scram-sha-256', and change rule 4 instead.",
+};
+
+function adviceOnTls({ spec, initialization, requiresTls }: ClusterState): ClusterDocument["advice"] {
+  return requiresTls === true || spec.access !== undefined || initialization === null ? [] : [TLS_ADVICE];
+}
+
+function describeBreakGlass({ breakGlass = [], tokens }: ClusterState): ClusterDocument["warnings"] {
+  return breakGlass
+    .filter(({ ended }) => ended === null)
+    .map((grant) => {
+      const who = tokens.find(({ id }) => id === grant.by)?.name ?? grant.by;
+      const what = `for ${who} from ${grant.address}`;
+      const until = expiresAtMs(grant);
+      return until === null
+        ? {
+            code: "break-glass-waiting",
+            text: `Break-glass access ${what} waits for an approval: ${grant.reason}`,
+            hint: `Somebody else can approve it: 'guacamole break-glass approve ${grant.id}'.`,
+          }
+        : {
+            code: "break-glass-open",
+            text: `Break-glass access is open ${what} until ${toInstant(until)}: ${grant.reason}`,
+            hint: `'guacamole break-glass revoke ${grant.id}' ends it.`,
+          };
+    });
+}
+
+function describeUnguarded(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+  const { reign, spec } = snapshot.state;
+  const postgres = reign === null ? undefined : statusOf(snapshot, reign.primaryId)?.postgres;
+  const unguarded = postgres?.kind === "primary" ? (postgres.unguarded ?? []) : [];
+  if (unguarded.length === 0 || spec.durability.mode === "async") return [];
+  return [
+    {
+      code: "commits-unguarded",
+      text: `Commits of ${unguarded.join(", ")} wait for no standby: a setting there lowers synchronous_commit. A failover may lose them.`,
+      hint: "Run ALTER ROLE or ALTER DATABASE … RESET synchronous_commit. Open sessions keep the old value until they reconnect.",
+    },
+  ];
+}
+
+function describeRivals(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+  const { state } = snapshot;
+  const postgres = state.reign === null ? undefined : statusOf(snapshot, state.reign.primaryId)?.postgres;
+  if (postgres?.kind !== "primary") return [];
+  return state.members.flatMap(({ id, name }) => {
+    const standbyName = standbyNameOf(state, id).toLowerCase();
+    const rivals = postgres.standbys.find(
+      (each) => each.name.toLowerCase() === standbyName && each.rivals,
+    )?.rivals;
+    if (rivals === undefined) return [];
+    return [
+      {
+        code: "standby-name-shared",
+        text: `More than one server receives WAL under the name of ${name} (${rivals.join("; ")}). Commits do not wait for ${name} until only one does.`,
+        hint: `If the host of ${name} was copied, stop guacamole and PostgreSQL on the copy. If it is another program, give it another application_name.`,
+      },
+    ];
+  });
+}
+
+function describeDeclared(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+  const { reign } = snapshot.state;
+  const declared = reign === null ? undefined : statusOf(snapshot, reign.primaryId)?.declared;
+  const { impossible = 0, drift = 0 } = declared ?? {};
+  if (impossible + drift === 0) return [];
+  return [
+    {
+      code: "declared-otherwise",
+      text: `Some roles, databases, publications, subscriptions or slots on the primary are not as declared: ${impossible} could not be applied, ${drift} were changed manually.`,
+      hint: "'guacamole role list', 'guacamole database list', 'guacamole publication list', 'guacamole subscription list' and 'guacamole slot list' show which, and why.",
+    },
+  ];
+}
+
+const OVERLAPS_TOLD = 5;
+
+function describeOverlaps({ spec }: ClusterState, now: string): ClusterDocument["warnings"] {
+  const told = Object.entries(spec.declared?.roles ?? {}).flatMap(([role, { logins, isAbsent }]) => {
+    if (logins === undefined || isAbsent === true || previousState(logins, now) === "ended") return [];
+    const { newest, previous } = logins;
+    return [
+      `${role} until ${previous.until} (login ${loginName(role, previous.login)}; the new one is ${loginName(role, newest)})`,
+    ];
+  });
+  if (told.length === 0) return [];
+  const more = told.length > OVERLAPS_TOLD ? `; and ${told.length - OVERLAPS_TOLD} more` : "";
+  return [
+    {
+      code: "passwords-overlap",
+      text: `The previous password still works for ${told.slice(0, OVERLAPS_TOLD).join("; ")}${more}.`,
+      hint: "'guacamole role overlap' ends or extends that time.",
+    },
+  ];
+}
+
+function describeStartProblems(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+  return snapshot.state.members.flatMap(({ id, name }) => {
+    const status = statusOf(snapshot, id);
+    const why = status?.startProblem;
+    if (status == null || why === undefined) return [];
+    // A clone has that file from its source, whose PostgreSQL may be a later minor version with more parameters.
+    const ofParameter = why.includes("postgresql.auto.conf")
+      ? `Remove that line from the file on ${name}: PostgreSQL then starts by itself. If the primary has it too, run ALTER SYSTEM RESET there, or install its version of PostgreSQL on ${name}.`
+      : "Correct the parameter ('guacamole config show'), then run 'guacamole restart --pending-only'.";
+    const hint = lacksRoomToStart(status)
+      ? `Enlarge the full disk of ${name}, or free space on it: PostgreSQL then starts by itself.`
+      : ofParameter;
+    return [{ code: "start-refused", text: `${name}: ${why}.`, hint }];
+  });
+}
+
+/** Roles and databases are replicated, so most members report the same problem. It is shown once. */
+function describeEntryProblems(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+  const problems = snapshot.state.members.flatMap(({ id, name }) => {
+    const entry = statusOf(snapshot, id)?.entry;
+    return entry === undefined ? [] : [{ name, ...entry }];
+  });
+  return [...Map.groupBy(problems, ({ why }) => why).values()].map((same) => {
+    const [{ why, remedy } = { why: "", remedy: "" }] = same;
+    return {
+      code: "superuser-locked-out",
+      text: `guacamole cannot log in to PostgreSQL as superuser on ${same.map(({ name }) => name).join(", ")}: ${why}. Failover works; declared roles and break-glass access do not.`,
+      hint: `As another superuser, on the primary: ${remedy}.`,
+    };
+  });
+}
+
+/** It may be forgotten, and the cluster survives one failure fewer meanwhile. */
+function describeStopped(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+  return snapshot.state.members.flatMap((member) => {
+    const { name } = member;
+    const stopped = describeStop(snapshot.state, member);
+    if (stopped === null) return [];
+    const { by, at, reason, isHostAway } = stopped;
+    const what = isHostAway ? `The host of ${name} is out of service` : `PostgreSQL on ${name} is stopped`;
+    const command = isHostAway ? "maintenance off" : "member start";
+    return [
+      {
+        code: "member-stopped",
+        text: `${what}, by ${by} since ${at}${reason === null ? "" : `: ${reason}`}.`,
+        hint: `'guacamole ${command} ${name}' brings it back.`,
+      },
+    ];
+  });
+}
+
+/** On the primary a slot's user may come back soon, so a slot is reported only if it keeps this much WAL. */
+const KEPT_BYTES_TOLD = 2 ** 30;
+
+/**
+ * Slots are not copied to other members. After a change of the primary they stay on the old one, and keep WAL until
+ * its disk is full.
+ */
+function describeIdleSlots(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+  const { members, reign } = snapshot.state;
+  const ours = describeSlots(snapshot).map(({ name }) => name);
+  const isOurs = (name: string) => ours.includes(name) || isMemberSlot(name);
+  return members.flatMap(({ id, name }) => {
+    const isPrimary = reign?.primaryId === id;
+    const told = (statusOf(snapshot, id)?.idleSlots ?? []).filter(
+      (slot) => !isOurs(slot.name) && (!isPrimary || slot.keptBytes >= KEPT_BYTES_TOLD),
+    );
+    const [first] = told;
+    if (first === undefined) return [];
+    const slots = told.map(({ name, keptBytes }) => `${name} (${Math.round(keptBytes / 2 ** 20)} MB)`);
+    const where = isPrimary ? `${name}, the primary,` : `${name}, a standby,`;
+    return [
+      {
+        code: "slot-unused",
+        text: `${where} keeps WAL for replication slots that nothing uses: ${slots.join(", ")}. Slots stay behind at a failover or switchover.`,
+        hint: idleSlotHint(snapshot.state, first, name, isPrimary),
+      },
+    ];
+  });
+}
+
+function idleSlotHint({ spec }: ClusterState, slot: NamedSlot, member: string, isPrimary: boolean): string {
+  const drop = `If it is not needed there: ${dropSlotsSql([slot.name])} on ${member}.`;
+  if (!declaredLogicalSlots(spec.declared).some(({ name }) => name === slot.name))
+    return `${drop} Whatever uses it needs a slot on each primary: '${slotAddCommand(slot)}'.`;
+  // On the primary a declared slot that is dropped by SQL is made anew.
+  return isPrimary
+    ? `Start its consumer. If nothing needs it: 'guacamole slot remove ${slot.name}'.`
+    : `${drop} It is declared, so each primary gets its own.`;
+}
+
+/** A declared slot that keeps much WAL on the primary, or that a member does not have as declared. */
+function describeDeclaredSlots(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+  const { reign } = snapshot.state;
+  const primary = reign === null ? null : memberName(snapshot.state, reign.primaryId);
+  return describeSlots(snapshot).flatMap(({ name, owner, isDeclared, members }) => {
+    const problem = members.find((each) => isDeclared && each.problem !== null);
+    const kept = members.find((each) => each.member === primary)?.keptBytes ?? 0;
+    const slot = owner === null ? name : `for ${owner}`;
+    const remove =
+      owner === null ? `'guacamole slot remove ${name}'` : "'guacamole topology set --member-slots no'";
+    const warnings = [
+      ...(problem === undefined
+        ? []
+        : [
+            {
+              text: `The replication slot ${slot} is missing on ${problem.member}: ${problem.problem}.`,
+              hint: `It is tried again by itself. ${remove} gives it up.`,
+            },
+          ]),
+      ...(kept < KEPT_BYTES_TOLD
+        ? []
+        : [
+            {
+              text: `The replication slot ${slot} keeps ${Math.round(kept / 2 ** 20)} MB of WAL on the primary ${primary}: ${owner ?? "whatever uses it"} is behind, or away.`,
+              hint: `If nothing needs it: ${remove}. PostgreSQL keeps at most max_slot_wal_keep_size ('guacamole config show').`,
+            },
+          ]),
+    ];
+    return warnings.map((warning) => ({ code: "slot-behind" as const, ...warning }));
+  });
+}
+
+/** Only the primary archives WAL. Its disk keeps WAL until the archive accepts it. */
+function describeArchiveFailure({ state, ...others }: ClusterSnapshot): ClusterDocument["warnings"] {
+  const { reign } = state;
+  const failure =
+    reign === null ? undefined : statusOf({ state, ...others }, reign.primaryId)?.archiveFailure;
+  if (reign === null || failure === undefined) return [];
+  const { wal, lastTakenAt } = failure;
+  const last =
+    lastTakenAt === null
+      ? "nothing was archived yet"
+      : `the last success was at ${toInstant(lastTakenAt * 1_000)}`;
+  return [
+    {
+      code: "archive-failing",
+      text: `${memberName(state, reign.primaryId)} cannot archive WAL: ${wal} was refused, and ${last}. Until that is repaired, WAL fills its disk.`,
+      hint: "PostgreSQL's log on that host says why: postgresql.log in <data-dir>.guacamole. 'guacamole config show archive_command' shows the command.",
+    },
+  ];
+}
+
+/** Two histories in one archive, or a copy that was cut short when the old primary died. */
+function describeArchiveConflicts(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+  const { reign } = snapshot.state;
+  const conflicts =
+    (reign === null ? undefined : statusOf(snapshot, reign.primaryId)?.archive?.conflicts) ?? [];
+  if (conflicts.length === 0) return [];
+  return [
+    {
+      code: "archive-differs",
+      text: `The archive has other contents than the cluster under these names: ${conflicts.join(", ")}. Nothing was overwritten, and a restore fails there.`,
+      hint: "If the archive belongs to this cluster alone, move these files out of it. The right ones are then archived.",
+    },
+  ];
+}
+
+function describeCertificateProblems(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+  return snapshot.state.members.flatMap(({ id, name }) =>
+    (statusOf(snapshot, id)?.certificates?.problems ?? []).map((problem) => ({
+      code: "certificate",
+      text: `${name}: ${problem}`,
+      hint: `'guacamole member list' shows when certificates expire; the log of ${name} has the details.`,
+    })),
+  );
+}
+
+/** The audit trail itself is complete. Only the copy in syslog lacks entries. */
+function describeSyslogProblems(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+  return snapshot.state.members.flatMap(({ id, name }) => {
+    const syslog = statusOf(snapshot, id)?.syslog;
+    if (syslog === undefined) return [];
+    const { target, problem, lost } = syslog;
+    return [
+      ...(problem === null
+        ? []
+        : [{ text: `${name}: the audit trail is not sent to ${target}: ${problem}`, hint: SYSLOG_HINT }]),
+      ...(lost === 0
+        ? []
+        : [
+            {
+              text: `${name}: up to ${lost} entries of the audit trail did not reach ${target}`,
+              hint: LOST_HINT,
+            },
+          ]),
+    ].map((warning) => ({ code: "audit-syslog", ...warning }));
+  });
+}
+
+const SYSLOG_HINT = "It continues by itself when the daemon answers. Nothing else waits for it.";
+
+const LOST_HINT =
+  "'guacamole audit' has all changes, and each member's log has its refusals (audit.refused).";

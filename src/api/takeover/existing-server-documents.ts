@@ -1,0 +1,77 @@
+import { type Static, t } from "elysia";
+import { orNull } from "../http/schema.ts";
+
+const setting = { name: t.String({ examples: ["work_mem"] }), value: t.String({ examples: ["64MB"] }) };
+
+const changes = t.Array(
+  t.Object({
+    member: orNull(t.String({ description: "null: all members, or the cluster" })),
+    subject: t.String({
+      description: "A parameter, a file, a slot, a rule",
+      examples: ["wal_log_hints"],
+    }),
+    before: t.String(),
+    after: t.String(),
+    why: t.String(),
+  }),
+  { description: "Everything that is different after the takeover" },
+);
+
+export const ExistingServerSchema = t.Object(
+  {
+    version: t.String({ examples: ["17.5"] }),
+    service: t.Union([t.String(), t.Null()], {
+      description: "The systemd service that started it; null: none, or that is not known",
+      examples: ["postgresql@17-main.service"],
+    }),
+    databases: t.Array(t.Object({ name: t.String(), bytes: t.Number() })),
+    tablespaces: t.Array(t.String()),
+    slots: t.Array(
+      t.Object({
+        name: t.String(),
+        isLogical: t.Boolean(),
+        usedBy: orNull(t.String({ description: "The `application_name` of the connection that uses it" })),
+      }),
+      { description: "Replication slots" },
+    ),
+    standbys: t.Array(
+      t.Object({
+        name: t.String({ description: "Its `application_name`" }),
+        address: orNull(t.String({ description: "null: it is on the same host" })),
+        state: t.String({ examples: ["streaming"] }),
+      }),
+      { description: "What receives WAL from it" },
+    ),
+    extensions: t.Array(t.String(), {
+      description: "Of all databases. Their packages are needed on all hosts",
+    }),
+    refusedWal: orNull(
+      t.String({
+        description: "The WAL file that its archive refuses; null: it takes all, or there is none",
+      }),
+    ),
+    kept: t.Array(t.Object(setting), { description: "Settings that go on as they are" }),
+    replaced: t.Array(t.Object({ ...setting, by: t.String() }), {
+      description: "Settings that guacamole sets itself; `by`: what decides them then",
+    }),
+    others: t.Array(t.String(), { description: "What becomes of the other members" }),
+    changes,
+    warnings: t.Array(t.String(), { description: "What to know beforehand" }),
+    toDo: t.Array(t.String(), { description: "What is left to do by hand" }),
+    obstacles: t.Array(t.String(), { description: "Why it cannot be taken over as it is; empty: it can" }),
+  },
+  { title: "ExistingServer" },
+);
+
+export type ExistingServerDocument = Static<typeof ExistingServerSchema>;
+
+export const TakeoverCompletionSchema = t.Object(
+  {
+    changes,
+    warnings: t.Array(t.String(), { description: "What guacamole cannot mend by itself" }),
+    obstacles: t.Array(t.String(), { description: "What is in the way, or stays undone; empty: nothing" }),
+  },
+  { title: "TakeoverCompletion" },
+);
+
+export type TakeoverCompletionDocument = Static<typeof TakeoverCompletionSchema>;

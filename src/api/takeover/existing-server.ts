@@ -1,0 +1,122 @@
+/** The first steps of a takeover of a running PostgreSQL: all hosts are asked, and what the plan adopts is committed. */
+import { isSameJson } from "../../base/json-hash.ts";
+import type { Member } from "../../cluster/member.ts";
+import { parametersOf } from "../../cluster/parameters/parameters.ts";
+import type { ClusterSpec } from "../../cluster/spec/spec.ts";
+import { needsOf } from "../../cluster/takeover/equipment.ts";
+import type { HostFacts, Takeover, TakeoverChoices, TakeoverHost } from "../../cluster/takeover/host.ts";
+import { planTakeover, type TakeoverPlan } from "../../cluster/takeover/plan.ts";
+import { changeSpec } from "../http/change-spec.ts";
+import { readSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { ApiProblem } from "../http/problem.ts";
+import type { RequestCaller } from "../http/route-context.ts";
+import { changeRequestOf, submit } from "../http/submit.ts";
+
+export interface PlannedTakeover {
+  readonly takeover: Takeover;
+  readonly plan: TakeoverPlan;
+}
+
+/** @throws {ApiProblem} 409 if the server on `member` cannot be read, with the reason. */
+export async function lookAtHosts(
+  ports: ApiPorts,
+  member: Member,
+  choices: TakeoverChoices,
+): Promise<{ readonly takeover: Takeover; readonly silent: readonly string[] }> {
+  const own = await ports.hostFacts(member.id, { major: null, directories: [] });
+  if (!own.ok) throw notTakenOver(member, own.error);
+  const { server } = own.value;
+  if (!server.ok) throw notTakenOver(member, server.error);
+  const needs = needsOf(server.value);
+  const answers = await Promise.all(
+    readSnapshot(ports)
+      .state.members.filter(({ id, kind }) => kind === "data" && id !== member.id)
+      .map(async (other) => ({ other, answer: await ports.hostFacts(other.id, needs) })),
+  );
+  const snapshot = readSnapshot(ports);
+  const hostOf = (each: Member, facts: HostFacts): TakeoverHost => {
+    const postgres = statusOf(snapshot, each.id)?.postgres;
+    return { member: each, data: postgres?.kind === "foreign" ? postgres.existing : null, facts };
+  };
+  const others = answers.flatMap(({ other, answer }) => (answer.ok ? [hostOf(other, answer.value)] : []));
+  const silent = answers.flatMap(({ other, answer }) =>
+    answer.ok
+      ? []
+      : [`${other.name} does not say what is on its host: ${answer.error}. Repair or remove it.`],
+  );
+  const primary = hostOf(member, own.value);
+  return { takeover: { state: snapshot.state, primary, server: server.value, others, choices }, silent };
+}
+
+/** @throws {ApiProblem} as `lookAtHosts`. */
+export async function lookAndPlan(
+  ports: ApiPorts,
+  member: Member,
+  choices: TakeoverChoices,
+): Promise<PlannedTakeover> {
+  const { takeover, silent } = await lookAtHosts(ports, member, choices);
+  const plan = planTakeover(takeover, { obstacles: silent });
+  const unfit = await tryOnHosts(ports, takeover, plan.spec(takeover.state.spec));
+  return { takeover, plan: { ...plan, obstacles: [...plan.obstacles, ...unfit] } };
+}
+
+/** Each host may become the primary's, so each needs the libraries, locales, directories and memory that the parameters name. */
+async function tryOnHosts(
+  ports: ApiPorts,
+  { primary, others, server }: Takeover,
+  { postgres }: ClusterSpec,
+): Promise<readonly string[]> {
+  const major = Number.parseInt(server.version, 10);
+  const hosts = [primary, ...others].filter(({ facts }) => facts.equipment.whyNoPrograms === null);
+  const tried = hosts.map(async ({ member: { id, name } }) => {
+    const result = await ports.tryParameters(
+      id,
+      parametersOf(postgres?.parameters, id, "primary") ?? {},
+      major,
+    );
+    if (result.kind === "fits") return [];
+    return result.kind === "refused"
+      ? [
+          `PostgreSQL on ${name} would not start with these settings: ${result.why}. Give that host what they need, or change them.`,
+        ]
+      : [
+          `It is not known whether PostgreSQL on ${name} starts with these settings: ${result.why}. Try again.`,
+        ];
+  });
+  return (await Promise.all(tried)).flat();
+}
+
+/**
+ * Commits what the plan adopts, so that the server has it from its first start in the cluster.
+ *
+ * @throws {ApiProblem} 409 with the plan's obstacles.
+ */
+export async function prepareTakeover(
+  ports: ApiPorts,
+  caller: RequestCaller,
+  member: Member,
+  choices: TakeoverChoices,
+): Promise<TakeoverPlan> {
+  const { plan } = await lookAndPlan(ports, member, choices);
+  if (plan.obstacles.length > 0) throw notTakenOver(member, plan.obstacles.join(" "));
+  await changeSpec(ports, { caller, route: "takeover", headers: {} }, async ({ state }, generation) => {
+    const spec = plan.spec(state.spec);
+    const isSame = isSameJson(spec, state.spec);
+    return { change: isSame ? null : { kind: "change-spec", generation, spec }, told: null };
+  });
+  for (const { memberId, tags } of plan.tags) {
+    const changeRequest = changeRequestOf(ports, caller, `takeover tags ${memberId}`, null);
+    await submit(ports, changeRequest, { kind: "set-member-tags", memberId, tags });
+  }
+  return plan;
+}
+
+function notTakenOver({ name }: Member, why: string): ApiProblem {
+  return new ApiProblem({
+    status: 409,
+    code: "existing-server-unsuitable",
+    detail: `The PostgreSQL on ${name} cannot be taken over: ${why}`,
+    hint: "Nothing was changed.",
+  });
+}

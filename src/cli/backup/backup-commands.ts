@@ -1,0 +1,95 @@
+import { Command } from "@commander-js/extra-typings";
+import type { BackupsDocument, BegunBackupDocument } from "../../api/backup/backup-documents.ts";
+import type { OperationDocument } from "../../api/history/event-documents.ts";
+import { renderBytes } from "../../base/byte-size.ts";
+import type { ApiClient } from "../client/client.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import { followOperation, pause } from "../client/follow-operation.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { renderTable } from "../client/render-table.ts";
+import { renderRestorable } from "../status/render-status.ts";
+
+const POLL_MS = 500;
+/** The primary may have to write a checkpoint first. */
+const BEGIN_DEADLINE_MS = 70_000;
+
+/** `guacamole backup` */
+export function backupCommand(ports: CliPorts) {
+  return new Command("backup")
+    .summary("make and list full backups of PostgreSQL's data")
+    .description(
+      "Makes full backups with pg_basebackup, in the directory that 'backup-dir' names in the section [postgres] of guacamole.toml.",
+    )
+    .addCommand(createCommand(ports), { isDefault: true })
+    .addCommand(listCommand(ports));
+}
+
+function createCommand(ports: CliPorts) {
+  return clientCommand("create")
+    .summary("make a full backup from a standby, and check it")
+    .description("Makes a full backup from a standby, and checks every file of it with pg_verifybackup.")
+    .option("--member <member>", "the member whose PostgreSQL is copied (default: a standby)")
+    .option("--no-wait", "return once it has begun")
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const body = options.member === undefined ? {} : { member: options.member };
+      const begun = await client.post<BegunBackupDocument>("/v1/backups", body, {
+        idempotencyKey: ports.newId(),
+        deadlineMs: BEGIN_DEADLINE_MS,
+      });
+      const backups = options.wait ? await untilMade(ports, client, begun) : begun;
+      printResult(ports, options.output, backups, renderBackups);
+    });
+}
+
+async function untilMade(
+  ports: CliPorts,
+  client: ApiClient,
+  begun: BegunBackupDocument,
+): Promise<BackupsDocument> {
+  if (begun.operation !== undefined) {
+    const path = `/v1/operations/${encodeURIComponent(begun.operation)}`;
+    await followOperation(ports, client, await client.get<OperationDocument>(path));
+    return client.get<BackupsDocument>("/v1/backups");
+  }
+  // A member of 0.3.0 names only the backups that are running.
+  const { name = begun.running.at(-1)?.name } = begun;
+  let backups: BackupsDocument = begun;
+  while (backups.running.some((each) => each.name === name)) {
+    if (!(await pause(ports, POLL_MS)))
+      throw new CliError(EXIT.unknown, "The backup goes on.", "'guacamole backup list' shows it.");
+    backups = await client.get<BackupsDocument>("/v1/backups");
+  }
+  if (backups.backups.some((each) => each.name === name)) return backups;
+  const problems = backups.problems.map(({ member, problem }) => `${member}: ${problem}`);
+  throw new CliError(EXIT.failed, `The backup failed: ${problems.join("; ") || "it was interrupted"}`);
+}
+
+function listCommand(ports: CliPorts) {
+  return clientCommand("list")
+    .summary("list backups, and from when to when everything can be restored")
+    .description("Lists backups, and from when to when everything can be restored.")
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      printResult(ports, options.output, await client.get<BackupsDocument>("/v1/backups"), renderBackups);
+    });
+}
+
+function renderBackups({ backups, running, problems, ...known }: BackupsDocument): string {
+  const rows = backups.map(({ name, endedAt, bytes, isVerified, path }) => [
+    name,
+    endedAt,
+    renderBytes(bytes),
+    isVerified ? "yes" : "no",
+    path,
+  ]);
+  const notes = [
+    renderRestorable(known),
+    ...running.map(({ member, name }) => `${member} is making ${name}.`),
+    ...problems.map(({ member, problem }) => `${member}: ${problem}`),
+  ];
+  const table =
+    rows.length === 0 ? "" : `${renderTable(["backup", "ended", "size", "checked", "path"], rows)}\n`;
+  return `${table}${notes.join("\n")}\n`;
+}

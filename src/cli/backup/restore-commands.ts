@@ -1,0 +1,275 @@
+import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
+import type { RestoreDocument } from "../../api/backup/restore-documents.ts";
+import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type { ApiClient } from "../client/client.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import { pause } from "../client/follow-operation.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { renderTable, withoutControls } from "../client/render-table.ts";
+import { warnFirst, YES } from "../client/warn-first.ts";
+
+const POLL_MS = 500;
+/** Members archive WAL, start PostgreSQL or remove data before they answer. */
+const WRITE_DEADLINE_MS = 200_000;
+const PROGRESS_MS = 5_000;
+const SILENCE_MS_MAX = 60_000;
+
+const writeOptions = (ports: CliPorts) => ({ idempotencyKey: ports.newId(), deadlineMs: WRITE_DEADLINE_MS });
+
+/** `guacamole restore` */
+export function restoreCommand(ports: CliPorts) {
+  return new Command("restore")
+    .summary("bring PostgreSQL's data back to an earlier time")
+    .description(
+      "Brings PostgreSQL's data back to an earlier time, from a base backup and the WAL archive. The cluster, its members and settings stay.",
+    )
+    .addCommand(beginCommand(ports), { isDefault: true })
+    .addCommand(adoptCommand(ports))
+    .addCommand(listCommand(ports))
+    .addCommand(forgetCommand(ports));
+}
+
+function beginCommand(ports: CliPorts) {
+  return clientCommand("begin")
+    .summary("restore a backup, and make it the cluster's data")
+    .description(
+      "Recovers a backup beside the data of one standby, and shows where recovery ended. Until then the cluster works as before. Then that member becomes primary, and the others are cloned from it: ALL THAT WAS WRITTEN AFTER THE TARGET IS LOST. The standby's data from before is kept until 'guacamole restore forget'.",
+    )
+    .option("--to <time>", "go back to this time: '2027-01-31 14:03', UTC unless it names a zone")
+    .option("--to-lsn <lsn>", "go back to this WAL position")
+    .option("--to-name <name>", "go back to this restore point")
+    .option("--latest", "restore all that the archive has")
+    .option(
+      "--timeline <number>",
+      "follow this timeline (default: the cluster's at the target time, or else the present one)",
+      parseTimeline,
+    )
+    .option("--accept-shorter", "go on if the WAL ends before the target, or its end is not known")
+    .option(
+      "--from <directory>",
+      "the base backup, on the standby's host (default: guacamole chooses one of its own)",
+    )
+    .option("--command <command>", "a command that brings a base backup to the directory %p")
+    .option("--member <member>", "the standby to restore first (default: guacamole chooses)")
+    .option("--only-recover", "stop once the backup is recovered, and change nothing")
+    .option(...YES)
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole restore begin --to '2027-01-31 14:03'\n  guacamole restore begin --latest --command 'pgbackrest --stanza=orders --pg1-path=%p --type=none restore'",
+    )
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const { to, toLsn, toName, latest, timeline, acceptShorter, from, command, member } = options;
+      const wanted = { to, toLsn, toName, latest, timeline, acceptShorter, from, command, member };
+      const body = Object.fromEntries(Object.entries(wanted).filter(([, value]) => value !== undefined));
+      const begun = await client.post<RestoreDocument>("/v1/restore", body, writeOptions(ports));
+      if (from === undefined && begun.backup !== undefined)
+        say(ports, `${begun.member} restores ${begun.backup}`);
+      const ready = await untilRecovered(ports, client, begun);
+      sayRecovered(ports, ready);
+      if (options.onlyRecover !== true) await adopt(ports, options, client, ready.member);
+      const all = await client.get<RestoreDocument[]>("/v1/restore");
+      printResult(ports, options.output, all, renderRestores);
+    });
+}
+
+function adoptCommand(ports: CliPorts) {
+  return clientCommand("adopt")
+    .summary("make a member's restored data the cluster's")
+    .description(
+      "Makes data that a member has restored the cluster's: after 'restore begin --only-recover', or after somebody has restored a backup in the member's data directory. That member becomes primary, and the others are cloned from it, whatever data they have: ALL THAT WAS WRITTEN SINCE IS LOST.",
+    )
+    .argument("<member>", "name of the member")
+    .option(...YES)
+    .action(async (member, options) => {
+      const client = await openClient(ports, options);
+      const known = await client.get<RestoreDocument[]>("/v1/restore");
+      const ready = known.find((each) => each.member === member);
+      if (ready?.reached != null && ready.phase !== "failed") sayRecovered(ports, ready);
+      else
+        say(
+          ports,
+          `${member} has no recovered backup. This is about the data in its data directory, if that is unknown or restored`,
+        );
+      await adopt(ports, options, client, member);
+      const all = await client.get<RestoreDocument[]>("/v1/restore");
+      printResult(ports, options.output, all, renderRestores);
+    });
+}
+
+async function adopt(
+  ports: CliPorts,
+  options: Parameters<typeof warnFirst>[1],
+  client: ApiClient,
+  member: string,
+): Promise<void> {
+  await warnFirst(
+    ports,
+    options,
+    "All that was written after that is lost. Every session ends, and writes wait until another member is cloned.",
+  );
+  const { reign } = await client.get<ClusterDocument>("/v1/cluster");
+  await client.post<RestoreDocument>("/v1/restore/adopt", { member }, writeOptions(ports));
+  await untilWritable(ports, client, member, reign?.epoch);
+}
+
+function parseTimeline(text: string): number {
+  if (/^[1-9]\d{0,9}$/.test(text)) return Number(text);
+  throw new InvalidArgumentError("A timeline is a decimal number from 1, as 'guacamole status' shows it.");
+}
+
+function say({ terminal }: CliPorts, line: string): void {
+  terminal.err(`${withoutControls(line)}\n`);
+}
+
+function sayRecovered(ports: CliPorts, { member, reached, timeline, missing }: RestoreDocument): void {
+  say(
+    ports,
+    `${member} has recovered the backup${timeline === undefined ? "" : ` along timeline ${timeline}`}: ${reached}`,
+  );
+  if (missing !== undefined) say(ports, `Data may be missing: ${missing}.`);
+}
+
+function listCommand(ports: CliPorts) {
+  return clientCommand("status")
+    .summary("show restores, and the data that they have kept")
+    .description("Shows the restore of each member, where it ended, and where the data from before is kept.")
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      printResult(ports, options.output, await client.get<RestoreDocument[]>("/v1/restore"), renderRestores);
+    });
+}
+
+function forgetCommand(ports: CliPorts) {
+  return clientCommand("forget")
+    .summary("remove the data from before a restore")
+    .description(
+      "Removes the data that a member had before a restore, or data that was recovered and not used.",
+    )
+    .argument("<member>", "name of the member")
+    .option(...YES)
+    .action(async (member, options) => {
+      const client = await openClient(ports, options);
+      await warnFirst(
+        ports,
+        options,
+        `This removes the data that ${member} had before the restore, for good.`,
+      );
+      const left = await client.delete<RestoreDocument[]>(
+        `/v1/restore/${encodeURIComponent(member)}`,
+        writeOptions(ports),
+      );
+      printResult(ports, options.output, left, renderRestores);
+    });
+}
+
+async function untilRecovered(
+  ports: CliPorts,
+  client: ApiClient,
+  begun: RestoreDocument,
+): Promise<RestoreDocument> {
+  const { member, operation } = begun;
+  let shown = { phase: "", line: "", atMs: 0 };
+  let heardAtMs = ports.clock.nowMs();
+  while (true) {
+    const all = await client.get<RestoreDocument[]>("/v1/restore");
+    const restore = all.find((each) => each.member === member && each.operation === operation);
+    if (restore?.phase === "failed") throw failureOf(restore);
+    if (restore !== undefined && restore.phase !== "copying" && restore.phase !== "recovering")
+      return restore;
+    const nowMs = ports.clock.nowMs();
+    if (restore !== undefined) heardAtMs = nowMs;
+    const { phase = "does not answer, or has no such restore any more", progress } = restore ?? {};
+    const line = `${member}: ${phase}${progress === undefined ? "" : ` (${progress})`}`;
+    if (nowMs - heardAtMs > SILENCE_MS_MAX)
+      throw new CliError(
+        EXIT.unknown,
+        `${line}; the cluster is unchanged.`,
+        "'guacamole operation list' shows the result.",
+      );
+    if (phase !== shown.phase || (line !== shown.line && nowMs - shown.atMs >= PROGRESS_MS)) {
+      say(ports, line);
+      shown = { phase, line, atMs: nowMs };
+    }
+    if (!(await pause(ports, POLL_MS)))
+      throw new CliError(
+        EXIT.unknown,
+        "The backup is still being recovered; the cluster is unchanged.",
+        `'guacamole restore status' shows the result, and 'guacamole restore forget ${member}' ends it.`,
+      );
+  }
+}
+
+function failureOf({ member, problem, output, copyIn }: RestoreDocument): CliError {
+  return new CliError(
+    EXIT.failed,
+    `${member} could not recover the backup: ${problem}`,
+    `The cluster is unchanged.${copyIn === undefined ? "" : ` 'guacamole restore forget ${member}' removes ${copyIn}.`}`,
+    null,
+    (output?.trim().split("\n") ?? []).map((line) => `the command said: ${line}`),
+  );
+}
+
+/** @param formerEpoch the member that is asked may not know yet that it has ended. */
+async function untilWritable(
+  ports: CliPorts,
+  client: ApiClient,
+  member: string,
+  formerEpoch: number | undefined,
+): Promise<void> {
+  say(ports, `${member} becomes primary, and the others are cloned from it`);
+  let shown = { why: "", atMs: ports.clock.nowMs() };
+  while (true) {
+    const cluster = await client.get<ClusterDocument>("/v1/cluster").catch(messageOf);
+    const isKnown = typeof cluster !== "string";
+    const primary =
+      isKnown && cluster.isWritable && cluster.reign?.epoch !== formerEpoch
+        ? cluster.reign?.primary
+        : undefined;
+    if (primary === member) return;
+    if (primary !== undefined)
+      throw new CliError(
+        EXIT.unknown,
+        `${primary} is primary now, not ${member}.`,
+        `'guacamole history list' shows whether it took over from ${member}, and so has the restored data.`,
+      );
+    const why = isKnown ? waitsOf(cluster) : cluster;
+    if (why !== shown.why && ports.clock.nowMs() - shown.atMs >= PROGRESS_MS) {
+      say(ports, `not writable yet: ${why}`);
+      shown = { why, atMs: ports.clock.nowMs() };
+    }
+    if (!(await pause(ports, POLL_MS)))
+      throw new CliError(
+        EXIT.unknown,
+        "The restored data is becoming the cluster's, but this command no longer follows it.",
+        "'guacamole status' shows it.",
+      );
+  }
+}
+
+function waitsOf({ writableReason, members, decision }: ClusterDocument): string {
+  const waits = members.flatMap(({ name, reason, detail }) =>
+    (detail ?? reason) === null ? [] : [`${name}: ${detail ?? reason}`],
+  );
+  return [
+    writableReason,
+    ...(decision?.wayOut == null ? [] : [`${decision.text} ${decision.wayOut}`]),
+    ...waits,
+  ].join("; ");
+}
+
+function renderRestores(restores: readonly RestoreDocument[]): string {
+  if (restores.length === 0) return "Nothing was restored, and nothing is kept.\n";
+  const rows = restores.map(({ member, phase, target }) => [member, phase, target]);
+  // Sentences and paths would make every row hundreds of columns wide.
+  const notes = restores.flatMap(({ member, reached, problem, progress, keptIn, missing, copyIn }) => [
+    ...((problem ?? progress ?? reached) == null ? [] : [`${member}: ${problem ?? progress ?? reached}`]),
+    ...(missing === undefined ? [] : [`Data of ${member} may be missing: ${missing}.`]),
+    ...(keptIn == null ? [] : [`The data that ${member} had before is in ${keptIn}.`]),
+    ...(copyIn === undefined ? [] : [`The copy of the backup on ${member} is ${copyIn}.`]),
+  ]);
+  const table = renderTable(["member", "state", "target"], rows);
+  return `${table}${notes.map((note) => `${withoutControls(note)}\n`).join("")}`;
+}

@@ -1,0 +1,156 @@
+import { existsSync } from "node:fs";
+import { hiddenCharacter, plainValue } from "../../base/plain-text.ts";
+import { CliError, EXIT } from "./exit-code.ts";
+import { namedCluster } from "./named-cluster.ts";
+import type { CliPorts } from "./ports.ts";
+import { readCertificates, readText } from "./read-text.ts";
+
+/** A Unix socket, or an HTTPS address with the CA to trust. */
+export type Target =
+  | { readonly kind: "unix"; readonly path: string }
+  | {
+      readonly kind: "https";
+      readonly origin: string;
+      readonly caPem: string | null;
+      /** The client certificate (PEM). Absent: none. */
+      readonly shown?: { readonly cert: string; readonly key: string };
+    };
+
+export interface Connection {
+  /** Tried in this order. Never empty. */
+  readonly targets: readonly Target[];
+  readonly token: string | null;
+  /** The reason for changes (GUACAMOLE_REASON). Absent: none. */
+  readonly reason?: string;
+}
+
+export interface ConnectionOptions {
+  readonly cluster?: string | undefined;
+  readonly endpoint?: readonly string[] | undefined;
+  readonly token?: string | undefined;
+  readonly ca?: string | undefined;
+  readonly clientCert?: string | undefined;
+  readonly clientKey?: string | undefined;
+  readonly socket?: string | undefined;
+  readonly config?: string | undefined;
+}
+
+const USUAL_SOCKETS = ["/run/guacamole/api.sock", "/var/lib/guacamole/api.sock"] as const;
+
+/**
+ * Chooses the members to connect to: `--endpoint`, or else a socket on this host.
+ *
+ * @throws {CliError} for an endpoint, a CA file or a configuration that cannot be used.
+ */
+export async function resolveConnection(ports: CliPorts, given: ConnectionOptions): Promise<Connection> {
+  const env = plainEnvironment(ports.env);
+  const options = await withCluster(ports, given, env["GUACAMOLE_CLUSTER"]);
+  const token = plainToken(options.token ?? env["GUACAMOLE_TOKEN"] ?? null);
+  const said = env["GUACAMOLE_REASON"]?.trim() ?? "";
+  const asked = { token, ...(said === "" ? {} : { reason: said }) };
+  const isSocketMeant = options.socket !== undefined || options.config !== undefined;
+  const fromEnv = isSocketMeant
+    ? []
+    : (env["GUACAMOLE_ENDPOINT"] ?? "").split(",").filter((each) => each.trim() !== "");
+  const endpoints = options.endpoint ?? fromEnv;
+  if (endpoints.length > 0) {
+    const caPath = options.ca ?? env["GUACAMOLE_CA"];
+    const caPem = caPath === undefined ? null : await readCertificates(caPath);
+    const shown = await clientCertificate(
+      options.clientCert ?? env["GUACAMOLE_CLIENT_CERTIFICATE"],
+      options.clientKey ?? env["GUACAMOLE_CLIENT_KEY"],
+    );
+    return {
+      ...asked,
+      targets: endpoints.map((each) => ({
+        kind: "https",
+        origin: parseEndpoint(each),
+        caPem,
+        ...(shown === null ? {} : { shown }),
+      })),
+    };
+  }
+  return { ...asked, targets: [{ kind: "unix", path: await findSocket(ports, options) }] };
+}
+
+/** Takes missing options from the cluster's entry in clusters.toml. @throws {CliError} */
+async function withCluster(
+  ports: CliPorts,
+  options: ConnectionOptions,
+  usual: string | undefined,
+): Promise<ConnectionOptions> {
+  const isSocketMeant = options.socket !== undefined || options.config !== undefined;
+  if (options.cluster !== undefined && isSocketMeant)
+    throw new CliError(EXIT.usage, "--cluster cannot be combined with --socket or --config");
+  const isElsewhere = isSocketMeant || options.endpoint !== undefined;
+  const name = options.cluster ?? (isElsewhere || usual === "" ? undefined : usual);
+  if (name === undefined) return options;
+  const said = Object.entries(options).filter(([, value]) => value !== undefined);
+  return { ...(await namedCluster(ports, name)), ...Object.fromEntries(said) };
+}
+
+async function findSocket(ports: CliPorts, options: ConnectionOptions): Promise<string> {
+  if (options.socket !== undefined) return options.socket;
+  if (options.config !== undefined) {
+    const path = await ports.socketPathOf(options.config);
+    if (!path.ok) throw new CliError(EXIT.usage, path.error);
+    return path.value;
+  }
+  const fromEnv = plainEnvironment(ports.env)["GUACAMOLE_SOCKET"];
+  if (fromEnv !== undefined && fromEnv !== "") return fromEnv;
+  const [first] = USUAL_SOCKETS;
+  return USUAL_SOCKETS.find((path) => existsSync(path)) ?? first;
+}
+
+/** Removes the line ends that an environment file from Windows adds. */
+function plainEnvironment(env: CliPorts["env"]): CliPorts["env"] {
+  const ours = Object.entries(env).filter(([name]) => name.startsWith("GUACAMOLE_"));
+  return Object.fromEntries(ours.map(([name, text]) => [name, text && plainValue(text)]));
+}
+
+/** Removes what was copied along with the token. @throws {CliError} for characters that no token has. */
+export function plainToken(text: string | null): string | null {
+  if (text === null) return null;
+  const token = plainValue(text);
+  const strange = /[^\x21-\x7e]/u.exec(token);
+  if (strange === null) return token;
+  const what = hiddenCharacter(strange[0]) ?? `'${strange[0]}'`;
+  throw new CliError(
+    EXIT.usage,
+    `character ${strange.index + 1} of the token is ${what}, which no token contains`,
+    "Copy the token again.",
+  );
+}
+
+/** Null: no client certificate was given. */
+async function clientCertificate(
+  certificateFile: string | undefined,
+  keyFile: string | undefined,
+): Promise<{ readonly cert: string; readonly key: string } | null> {
+  if (certificateFile === undefined && keyFile === undefined) return null;
+  if (certificateFile === undefined || keyFile === undefined)
+    throw new CliError(EXIT.usage, "--client-cert and --client-key need each other");
+  return {
+    cert: await readCertificates(certificateFile),
+    key: await readText(keyFile),
+  };
+}
+
+/** `host:port`, `host` (port 8008) or `https://host:port`. Never `http`, which would send the token in clear. */
+export function parseEndpoint(said: string): string {
+  const text = plainValue(said);
+  const withScheme = text.includes("://") ? text : `https://${text}`;
+  const bad = () =>
+    new CliError(EXIT.usage, `'${text}' is not an endpoint, like 10.0.0.1:8008 or https://m1.example:8008`);
+  if (!URL.canParse(withScheme)) throw bad();
+  const url = new URL(withScheme);
+  if (url.protocol !== "https:" || url.pathname !== "/" || url.search !== "" || url.username !== "")
+    throw bad();
+  const isPortGiven = /:[0-9]+\/?$/.test(withScheme);
+  return `https://${url.hostname}:${isPortGiven ? url.port || "443" : "8008"}`;
+}
+
+/** The target's name in messages. */
+export function targetName(target: Target): string {
+  return target.kind === "unix" ? target.path : target.origin;
+}

@@ -1,0 +1,44 @@
+import { shortened } from "../../base/shortened.ts";
+
+/** The exit codes. `guacamole --help` documents them, so scripts rely on them. */
+export const EXIT = {
+  ok: 0,
+  usage: 2,
+  refused: 3,
+  unreachable: 4,
+  failed: 5,
+  unknown: 6,
+  differs: 7,
+} as const;
+
+export type ExitCode = (typeof EXIT)[keyof typeof EXIT];
+
+/** Ends a command with a message on stderr and an exit code. */
+export class CliError extends Error {
+  override readonly name = "CliError";
+  readonly exitCode: ExitCode;
+  readonly hint: string | null;
+  /** The API's problem document, if there is one. */
+  readonly problem: unknown;
+  /** Further errors, one line each. The message has the first. */
+  readonly others: readonly string[];
+
+  constructor(
+    exitCode: ExitCode,
+    message: string,
+    hint: string | null = null,
+    problem: unknown = null,
+    others: readonly string[] = [],
+  ) {
+    super(shortened(message));
+    this.others = others;
+    this.exitCode = exitCode;
+    this.hint = hint === null ? null : shortened(hint);
+    this.problem = problem;
+  }
+}
+
+/** Whether a member has answered with the problem that has this code. */
+export function isProblem(error: unknown, code: string): boolean {
+  return error instanceof CliError && (error.problem as { readonly code?: string } | null)?.code === code;
+}

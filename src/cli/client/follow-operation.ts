@@ -1,0 +1,113 @@
+import type { OperationDocument } from "../../api/history/event-documents.ts";
+import { renderOperationProgress } from "../status/render-status.ts";
+import type { ApiClient } from "./client.ts";
+import { CliError, EXIT } from "./exit-code.ts";
+import { nameOfOperation } from "./operation-words.ts";
+import type { CliPorts } from "./ports.ts";
+
+const POLL_MS = 250;
+/** Longer than an election or the restart of a member takes. */
+const SILENCE_MS_MAX = 30_000;
+
+/**
+ * Follows an operation to its end: on a terminal with one changing line, otherwise with one line per step. Ctrl-C
+ * ends only the output, not the operation.
+ *
+ * @throws {CliError} `failed` if the operation failed, `unknown` if its end was not seen.
+ */
+export async function followOperation(
+  ports: CliPorts,
+  client: ApiClient,
+  first: OperationDocument,
+): Promise<OperationDocument> {
+  const progress = createProgress(ports);
+  let operation = first;
+  let silentSinceMs: number | null = null;
+  while (true) {
+    progress.show(operation);
+    if (operation.status !== "running") break;
+    if (!(await pause(ports, POLL_MS))) throw stopped(operation, "interrupted");
+    try {
+      operation = await client.get<OperationDocument>(`/v1/operations/${encodeURIComponent(operation.id)}`);
+      silentSinceMs = null;
+    } catch (error) {
+      if (!(error instanceof CliError) || error.exitCode !== EXIT.unreachable) throw error;
+      silentSinceMs ??= ports.clock.nowMs();
+      if (ports.clock.nowMs() - silentSinceMs > SILENCE_MS_MAX) throw stopped(operation, error.message);
+    }
+  }
+  progress.end();
+  if (operation.status === "failed") {
+    const last = operation.log.at(-1)?.message ?? operation.phase;
+    throw new CliError(
+      EXIT.failed,
+      `The ${nameOfOperation(operation)} failed: ${last}`,
+      `'guacamole operation show ${operation.id}' has its log.`,
+    );
+  }
+  return operation;
+}
+
+function stopped(operation: OperationDocument, reason: string): CliError {
+  return new CliError(
+    EXIT.unknown,
+    `The ${nameOfOperation(operation)} continues, but this command no longer follows it (${reason}).`,
+    `'guacamole operation show ${operation.id}' shows the result.`,
+  );
+}
+
+/** For commands that print until they are stopped: they also end when their reader does. */
+export function untilNobodyReads(ports: CliPorts): CliPorts {
+  return { ...ports, interrupted: AbortSignal.any([ports.interrupted, ports.readerGone()]) };
+}
+
+/** Returns false after Ctrl-C. */
+export async function pause(ports: CliPorts, durationMs: number): Promise<boolean> {
+  if (ports.interrupted.aborted) return false;
+  try {
+    await ports.clock.sleep(durationMs, ports.interrupted);
+    return !ports.interrupted.aborted;
+  } catch (error) {
+    if (ports.interrupted.aborted) return false;
+    throw error;
+  }
+}
+
+const SPINNER = ["⠋", "⠙", "⠹", "⠸", "⠼", "⠴", "⠦", "⠧", "⠇", "⠏"] as const;
+const CLEAR_LINE = "\r\u001b[K";
+
+function createProgress({ terminal }: CliPorts): { show(operation: OperationDocument): void; end(): void } {
+  let shown = 0;
+  let frame = 0;
+  let lastLine = "";
+  const showLog = (operation: OperationDocument) => {
+    const news = operation.log.slice(shown);
+    for (const { message } of news) terminal.err(`${message}\n`);
+    shown = operation.log.length;
+    return news.length > 0;
+  };
+  if (terminal.isInteractive) {
+    return {
+      show(operation) {
+        terminal.err(CLEAR_LINE);
+        showLog(operation);
+        if (operation.status !== "running") return;
+        frame += 1;
+        terminal.err(`${SPINNER[frame % SPINNER.length] ?? ""} ${renderOperationProgress(operation)}`);
+      },
+      end: () => terminal.err(CLEAR_LINE),
+    };
+  }
+  return {
+    show(operation) {
+      // A new line in the log is more precise than the phase.
+      const isTold = showLog(operation);
+      const line = operation.status === "running" ? operation.phase : lastLine;
+      if (line !== lastLine && !isTold) terminal.err(`${line}\n`);
+      lastLine = line;
+    },
+    end() {
+      // Every line has been printed already.
+    },
+  };
+}

@@ -1,0 +1,85 @@
+/** Reads the files and the standard input that people give to a command. */
+
+import { closeSync, openSync, readSync } from "node:fs";
+import { messageOf } from "../../base/message-of.ts";
+import { certificatesIn } from "../../base/pem.ts";
+import { decodeText } from "../../base/plain-text.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import { CliError, EXIT } from "./exit-code.ts";
+
+/** Far more than any configuration, list of rules or bundle of certificates needs. */
+export const TEXT_BYTES_MAX = 1024 * 1024;
+
+const PIPE = "standard input";
+const CHUNK_BYTES = 64 * 1024;
+
+/** The error is a sentence that starts with the file's name. */
+export function readTextFile(path: string, bytesMax = TEXT_BYTES_MAX): Result<string, string> {
+  const bytes = readBytes(path, bytesMax);
+  return bytes.ok ? decoded(bytes.value, path) : bytes;
+}
+
+/** Reads a file, or standard input for '-'. @throws {CliError} */
+export async function readText(file: string, bytesMax = TEXT_BYTES_MAX): Promise<string> {
+  const text = file === "-" ? await readPipe(bytesMax) : readTextFile(file, bytesMax);
+  if (!text.ok) throw new CliError(EXIT.usage, text.error);
+  return text.value;
+}
+
+/** The certificates in a PEM file, without anything else. @throws {CliError} */
+export async function readCertificates(file: string): Promise<string> {
+  const certificates = certificatesIn(await readText(file));
+  if (!certificates.ok) throw new CliError(EXIT.usage, `${nameOfFile(file)} ${certificates.error}`);
+  return certificates.value.join("");
+}
+
+/** The first line of standard input: a password or a token from another program. @throws {CliError} */
+export async function readPipedLine(): Promise<string> {
+  return (await readText("-")).split("\n")[0] ?? "";
+}
+
+/** The file's name in messages. */
+export function nameOfFile(file: string): string {
+  return file === "-" ? PIPE : file;
+}
+
+async function readPipe(bytesMax: number): Promise<Result<string, string>> {
+  const chunks: Uint8Array[] = [];
+  let length = 0;
+  for await (const chunk of Bun.stdin.stream()) {
+    chunks.push(chunk);
+    length += chunk.length;
+    if (length > bytesMax) return err(tooLarge(PIPE, bytesMax));
+  }
+  return decoded(Buffer.concat(chunks), PIPE);
+}
+
+/** Reads in parts, because the size of a pipe or device is unknown. */
+function readBytes(path: string, bytesMax: number): Result<Uint8Array, string> {
+  const chunks: Uint8Array[] = [];
+  let [file, length]: [number | null, number] = [null, 0];
+  try {
+    file = openSync(path, "r");
+    for (;;) {
+      const chunk = new Uint8Array(CHUNK_BYTES);
+      const count = readSync(file, chunk);
+      if (count === 0) return ok(Buffer.concat(chunks));
+      chunks.push(chunk.subarray(0, count));
+      length += count;
+      if (length > bytesMax) return err(tooLarge(path, bytesMax));
+    }
+  } catch (error) {
+    return err(`${path} cannot be read: ${messageOf(error)}`);
+  } finally {
+    if (file !== null) closeSync(file);
+  }
+}
+
+function decoded(bytes: Uint8Array, name: string): Result<string, string> {
+  const text = decodeText(bytes);
+  return text.ok ? text : err(`${name} ${text.error}`);
+}
+
+function tooLarge(name: string, bytesMax: number): string {
+  return `${name} is larger than ${bytesMax / 1024 / 1024} MiB, which is the limit`;
+}

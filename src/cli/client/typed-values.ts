@@ -1,0 +1,100 @@
+/** Parsers for the values of options. Each error is shown with the option's name. */
+import { InvalidArgumentError } from "@commander-js/extra-typings";
+import { parseByteSize } from "../../base/byte-size.ts";
+import { parseDuration } from "../../base/duration.ts";
+import type { Result } from "../../base/result.ts";
+import { CliError, EXIT } from "./exit-code.ts";
+
+/** Whole seconds. @throws {InvalidArgumentError} */
+export function seconds(text: string): number {
+  const durationMs = orInvalid(parseDuration(text));
+  if (durationMs % 1_000 !== 0) throw new InvalidArgumentError("Must be whole seconds.");
+  return durationMs / 1_000;
+}
+
+/**
+ * The same, but a number without a unit counts as seconds, because the option's name says so. @throws
+ * {InvalidArgumentError}
+ */
+export function secondsOrCount(text: string): number {
+  return /^\d{1,7}$/.test(text) ? Number(text) : seconds(text);
+}
+
+/** From this number on a value without a unit counts as milliseconds, as in release 0.2.0. */
+const PLAINLY_MS = 500;
+
+/**
+ * Milliseconds, also without a unit. Small numbers need a unit, because they were probably meant as seconds.
+ *
+ * @throws {InvalidArgumentError}
+ */
+export function milliseconds(text: string): number {
+  const plain = text.trim();
+  if (!/^\d{1,9}$/.test(plain)) return orInvalid(parseDuration(plain));
+  const count = Number(plain);
+  if (count === 0 || count >= PLAINLY_MS) return count;
+  throw new InvalidArgumentError(`The unit is missing: ${count}s is in seconds, ${count}ms in milliseconds.`);
+}
+
+/** @throws {InvalidArgumentError} */
+export function bytes(text: string): number {
+  return orInvalid(parseByteSize(text));
+}
+
+/** @throws {InvalidArgumentError} */
+export function wholeNumber(text: string): number {
+  if (!/^-?\d{1,7}$/.test(text)) throw new InvalidArgumentError("Must be a whole number.");
+  return Number(text);
+}
+
+/** Names separated by commas. */
+export function list(text: string): readonly string[] {
+  return text.split(",").filter((name) => name !== "");
+}
+
+/**
+ * Names with values.
+ *
+ * @param missing the value if none is given; without it each name needs one.
+ * @throws {CliError}
+ */
+export function pairs(
+  texts: readonly string[] = [],
+  separator = "=",
+  missing?: string,
+): Readonly<Record<string, string>> {
+  const entries = texts.map((text) => {
+    const at = text.indexOf(separator);
+    if (at === -1 && missing !== undefined) return [text, missing] as const;
+    if (at < 1) throw new CliError(EXIT.usage, `'${text}' is not name${separator}value`);
+    return [text.slice(0, at).trim(), text.slice(at + 1).trim()] as const;
+  });
+  return Object.fromEntries(entries);
+}
+
+export function each<T>(names: readonly string[] = [], value: T): Readonly<Record<string, T>> {
+  return Object.fromEntries(names.map((name) => [name, value]));
+}
+
+/** Parameters by name, in lower case like in PostgreSQL. @throws {CliError} */
+export function settings(
+  set: readonly string[] | undefined,
+  reset: readonly string[] | undefined,
+): Readonly<Record<string, string | null>> {
+  const entries = Object.entries(pairs(set)).map(([name, value]) => [name.toLowerCase(), value] as const);
+  return { ...Object.fromEntries(entries), ...each(reset, null) };
+}
+
+/** The fields that were given: without undefined ones and without empty maps. */
+export function given<T extends object>(fields: T): { [K in keyof T]?: Exclude<T[K], undefined> } {
+  const isGiven = (value: unknown) =>
+    value !== undefined && !(value?.constructor === Object && Object.keys(value).length === 0);
+  return Object.fromEntries(Object.entries(fields).filter(([, value]) => isGiven(value))) as {
+    [K in keyof T]?: Exclude<T[K], undefined>;
+  };
+}
+
+function orInvalid<T>(parsed: Result<T, string>): T {
+  if (parsed.ok) return parsed.value;
+  throw new InvalidArgumentError(`${parsed.error.charAt(0).toUpperCase()}${parsed.error.slice(1)}.`);
+}

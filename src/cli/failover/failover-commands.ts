@@ -1,0 +1,191 @@
+import { Command } from "@commander-js/extra-typings";
+import type { ExplanationDocument, FailoverDocument } from "../../api/failover/failover-documents.ts";
+import type { ProblemDocument } from "../../api/http/problem.ts";
+import type { ApiClient } from "../client/client.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { warnFirst, YES } from "../client/warn-first.ts";
+import { renderExplanation, renderLossOffer } from "./render-explanation.ts";
+import { renderFailover, renderFailovers } from "./render-history.ts";
+import { oneName } from "./switchover-commands.ts";
+
+/** `guacamole history` */
+export function historyCommand(ports: CliPorts) {
+  const list = clientCommand("list")
+    .summary("list failovers and switchovers, newest first")
+    .description("Lists failovers and switchovers, newest first.")
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const failovers = await client.get<FailoverDocument[]>("/v1/history");
+      const widthMax = ports.terminal.widthMax();
+      printResult(ports, options.output, failovers, (all) => renderFailovers(all, widthMax));
+    });
+  const show = clientCommand("show")
+    .summary("show one of them as a timeline, with its evidence")
+    .description(
+      "Shows one failover or switchover as a timeline: the evidence, the time of each phase, how far each standby was, and why the others were not chosen.",
+    )
+    .argument("<number>", "its number in 'guacamole history list'")
+    .addHelpText("after", "\nExample:\n  guacamole history show 3")
+    .action(async (number, options) => {
+      const client = await openClient(ports, options);
+      const failover = await client.get<FailoverDocument>(`/v1/history/${encodeURIComponent(number)}`);
+      printResult(ports, options.output, failover, renderFailover);
+    });
+  return new Command("history")
+    .summary("list failovers and switchovers, with their phases")
+    .description(
+      "Shows failovers and switchovers: why they happened, the evidence, and the time of each phase.",
+    )
+    .addCommand(list, { isDefault: true })
+    .addCommand(show);
+}
+
+/** `guacamole explain` */
+export function explainCommand(ports: CliPorts) {
+  return clientCommand("explain")
+    .summary("show what prevents a failover now, or what would happen if members were lost")
+    .description(
+      "Shows the state of the cluster with its reasons, or predicts the loss of hosts: whether a failover would happen, to which member, how fast, and what might be lost. If no failover is possible, it says why and what to do.",
+    )
+    .option("--if <words>", "the loss to predict: 'm1,m2 lost' or 'zone=a lost'")
+    .option("--lost <members>", "the lost members: m1,m2")
+    .option("--zone <name>", "predict the loss of all members of this zone")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole explain\n  guacamole explain --if 'm1,m2 lost'\n  guacamole explain --zone a",
+    )
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const query = new URLSearchParams(hypothesisOf(options));
+      const path = query.size === 0 ? "/v1/explain" : `/v1/explain?${query}`;
+      printResult(ports, options.output, await client.get<ExplanationDocument>(path), renderExplanation);
+    });
+}
+
+interface Hypothesis {
+  readonly if?: string | undefined;
+  readonly lost?: string | undefined;
+  readonly zone?: string | undefined;
+}
+
+/** The members whose loss is explained, from all options. @throws {CliError} if the options contradict each other. */
+function hypothesisOf(options: Hypothesis): Record<string, string> {
+  const words = (options.if ?? "").trim().replace(/(^|[\s,])(are |is |were |was )?lost$/, "");
+  const parts = words
+    .replaceAll(/\bzone(\s*=\s*|\s+)/g, "zone=")
+    .split(/[\s,]+/)
+    .filter((word) => word !== "" && word !== "and");
+  if (options.if !== undefined && parts.length === 0)
+    throw new CliError(
+      EXIT.usage,
+      "--if names no member",
+      "Examples: --if 'm1,m2 lost', --if 'zone=a lost'.",
+    );
+  const isZone = (part: string) => part.startsWith("zone=");
+  const zones = [...(options.zone === undefined ? [] : [options.zone]), ...parts.filter(isZone).map(zoneOf)];
+  const [zone, other] = [...new Set(zones)];
+  if (other !== undefined)
+    throw new CliError(
+      EXIT.usage,
+      "only one zone can be named",
+      "Name the members of the other zone: --lost m1,m2.",
+    );
+  const lost = [...(options.lost ?? "").split(","), ...parts.filter((part) => !isZone(part))]
+    .map((name) => name.trim())
+    .filter((name) => name !== "");
+  return {
+    ...(lost.length === 0 ? {} : { lost: [...new Set(lost)].join(",") }),
+    ...(zone === undefined ? {} : { zone }),
+  };
+}
+
+function zoneOf(part: string): string {
+  return part.slice("zone=".length);
+}
+
+/** `guacamole failover` */
+export function failoverCommand(ports: CliPorts) {
+  return clientCommand("failover")
+    .summary("replace the primary by hand")
+    .description(
+      "Replaces a primary that does not work. If it works, use 'guacamole switchover'. No acknowledged commit is lost. If that is impossible, --accept-loss shows which commits would be lost, and continues without them.",
+    )
+    .argument("[member]", "the member to prefer, the same as --to")
+    .option("--to <member>", "prefer this member, if it has every acknowledged commit")
+    .option(
+      "--accept-loss [token]",
+      "accept lost commits: asks on a terminal, or takes the token from 'guacamole explain'",
+    )
+    .option(...YES)
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole failover m2\n  guacamole explain --output json | jq -r .lossOffer.token\n  guacamole failover --accept-loss TOKEN",
+    )
+    .action(async (member, options) => {
+      const to = oneName(member, options.to);
+      const client = await openClient(ports, options);
+      const { acceptLoss } = options;
+      // A person who typed a member's name needs no extra question.
+      const token = acceptLoss === true ? await confirmedLoss(ports, client) : acceptLoss;
+      if (acceptLoss !== true)
+        await warnFirst(
+          ports,
+          options,
+          "This replaces the primary. Its sessions end, and writes wait for the new primary.",
+        );
+      const body = {
+        ...(to === undefined ? {} : { to }),
+        ...(token === undefined ? {} : { acceptLoss: token }),
+      };
+      const answer = await client
+        .post<ExplanationDocument>("/v1/failover", body, { idempotencyKey: ports.newId() })
+        .catch((error: unknown) => {
+          throw withOffer(error);
+        });
+      printResult(
+        ports,
+        options.output,
+        answer,
+        () =>
+          "The primary is being replaced. 'guacamole status --watch' shows the new one; 'guacamole history' shows the details.\n",
+      );
+    });
+}
+
+/** Adds the loss that a person could accept to the refusal's text. */
+function withOffer(error: unknown): unknown {
+  if (!(error instanceof CliError)) return error;
+  const { exitCode, message, hint, problem } = error;
+  const { lossOffer = null } = (problem ?? {}) as Partial<ProblemDocument>;
+  if (lossOffer === null) return error;
+  const hints = [...(hint === null ? [] : [hint]), ...renderLossOffer(lossOffer)];
+  return new CliError(exitCode, message, hints.join("\n  "), problem);
+}
+
+/**
+ * Shows which commits would be lost, and asks for confirmation. @throws {CliError} if no loss can be accepted, or
+ * there is no terminal.
+ */
+async function confirmedLoss(ports: CliPorts, client: ApiClient): Promise<string> {
+  const { lossOffer, sentence, wayOut } = await client.get<ExplanationDocument>("/v1/explain");
+  if (lossOffer === null) {
+    throw new CliError(
+      EXIT.refused,
+      `There is no loss to accept. ${sentence}`,
+      wayOut ?? "'guacamole failover' without --accept-loss loses no acknowledged commit.",
+    );
+  }
+  const { member, position, wouldLose, token } = lossOffer;
+  if (!ports.terminal.isInteractive) {
+    throw new CliError(
+      EXIT.usage,
+      `${member} would become primary at ${position}, and this would be lost: ${wouldLose}. Nothing was changed.`,
+      `To accept it, add --accept-loss ${token} (valid until ${lossOffer.expiresAt}).`,
+    );
+  }
+  const question = `${sentence}\n${member} would become primary at ${position}. This would be lost: ${wouldLose}.\nTo accept that, type the member's name: `;
+  if ((await ports.readLine(question)) !== member) throw new CliError(EXIT.refused, "Nothing was changed.");
+  return token;
+}

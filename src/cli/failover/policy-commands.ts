@@ -1,0 +1,438 @@
+import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import type {
+  PausesDocument,
+  TopologyChange,
+  TopologyDocument,
+} from "../../api/failover/policy-documents.ts";
+import { renderBytes } from "../../base/byte-size.ts";
+import { formatDuration, parseDuration } from "../../base/duration.ts";
+import type { ApiClient } from "../client/client.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import { pause } from "../client/follow-operation.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { renderTable, withoutControls } from "../client/render-table.ts";
+import { bytes, milliseconds } from "../client/typed-values.ts";
+import { renderTags } from "../members/render-members.ts";
+
+/** `guacamole topology` */
+export function topologyCommand(ports: CliPorts) {
+  // The group has no options, because it would take those of its subcommands.
+  return new Command("topology")
+    .summary("show and change replication, durability and failover settings")
+    .description("Shows and changes how many standbys a commit waits for, and when a failover happens.")
+    .addCommand(showCommand(ports), { isDefault: true })
+    .addCommand(setCommand(ports));
+}
+
+function showCommand(ports: CliPorts) {
+  return clientCommand("show")
+    .summary("show the topology and its settings")
+    .description("Shows which standby follows which server, and all settings with their defaults.")
+    .addHelpText("after", "\nExample:\n  guacamole topology show --output yaml")
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      printResult(ports, options.output, await client.get<TopologyDocument>("/v1/topology"), renderTopology);
+    });
+}
+
+function setCommand(ports: CliPorts) {
+  return clientCommand("set")
+    .summary("change settings")
+    .description(
+      "Changes durability and failover settings. The options that are given change, the rest stays. With 'quorum' no acknowledged commit is lost. With 'async' a failover can lose the latest commits.",
+    )
+    .addOption(
+      new Option("--durability <mode>", "quorum: commits wait for standbys; async: they do not").choices([
+        "quorum",
+        "async",
+      ] as const),
+    )
+    .option("--synchronous-standbys <k>", "quorum: how many standbys must have a commit", whole)
+    .addOption(
+      new Option(
+        "--on-quorum-loss <policy>",
+        "quorum: block commits when too few standbys are left, or degrade to fewer",
+      ).choices(["block", "degrade"] as const),
+    )
+    .addOption(
+      new Option(
+        "--stale-reads <policy>",
+        "quorum: allow or refuse reads on a primary that is cut off",
+      ).choices(["allow", "refuse"] as const),
+    )
+    .addOption(
+      new Option(
+        "--across-zones <yes|no>",
+        "quorum: prefer standbys in other zones than the primary's",
+      ).choices(["yes", "no"] as const),
+    )
+    .option("--max-lag <size>", "async: a standby that is further behind is not promoted: 16MB, 1GB", bytes)
+    .addOption(
+      new Option("--on-crash <policy>", "when PostgreSQL crashes: restart it, or fail over").choices([
+        "auto",
+        "failover",
+        "restart",
+      ] as const),
+    )
+    .option(
+      "--restart-max <duration>",
+      "how long to wait for a crashed primary to restart before a failover",
+      milliseconds,
+    )
+    .option(
+      "--calm <duration>",
+      "for this long after a failover, wait twice as long before the next one",
+      milliseconds,
+    )
+    .option(
+      "--crash-loop-count <n>",
+      "stop failing over after this many primaries have crashed in a row",
+      whole,
+    )
+    .option(
+      "--crash-loop <duration>",
+      "a primary that crashes within this time counts for --crash-loop-count",
+      milliseconds,
+    )
+    .option(
+      "--disk-stall <duration>",
+      "a disk that needs longer for a small sync is considered stalled",
+      milliseconds,
+    )
+    .addOption(
+      new Option("--timing <profile>", "timeouts for this kind of network").choices([
+        "lan-fast",
+        "lan",
+        "wan",
+      ] as const),
+    )
+    .option(
+      "--lease <duration>",
+      "async: how long a primary runs without contact to the Raft leader; at least twice the suspicion that 'guacamole topology show' prints",
+      milliseconds,
+    )
+    .option(
+      "--upstream <standby=upstream>",
+      "which server a standby follows: a member's name, nearest (in its zone) or primary; can be repeated",
+      upstream,
+    )
+    .option(
+      "--apply-delay <standby=duration>",
+      "replay WAL late on a standby, so that deleted data is still there: m4=4h; m4=0 ends it; can be repeated",
+      applyDelay,
+    )
+    .option(
+      "--clone-rate-max <size>",
+      "how much a second a clone copies at most, to spare the network: 50MB; 0 for no limit",
+      bytes,
+    )
+    .addOption(
+      new Option(
+        "--member-slots <choice>",
+        "keep WAL for members that are away, up to max_slot_wal_keep_size, so that they need no clone",
+      ).choices(["yes", "no"] as const),
+    )
+    .option("--yes", "do not ask for confirmation")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole topology set --synchronous-standbys 2\n  guacamole topology set --on-quorum-loss degrade\n  guacamole topology set --durability async --max-lag 16MB\n  guacamole topology set --on-crash restart --restart-max 20s\n  guacamole topology set --crash-loop-count 3 --crash-loop 10s\n  guacamole topology set --upstream m4=m3 --upstream m5=nearest\n  guacamole topology set --apply-delay m4=4h\n\nDurations: 500ms, 10s, 2m; a number without a unit is in milliseconds. 'guacamole topology show' shows the current settings.",
+    )
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const present = await client.get<TopologyDocument>("/v1/topology");
+      const change = changeOf(options, present);
+      const isLosing = change.durability?.mode === "async" && present.durability.mode === "quorum";
+      if (isLosing && options.yes !== true) await confirmLoss(ports);
+      const changed = await client.patch<TopologyDocument>("/v1/topology", change, {
+        idempotencyKey: ports.newId(),
+      });
+      const isSafer = copiesOf(changed) > copiesOf(present);
+      const shown = isSafer ? await untilCommitsWait(ports, client, changed) : changed;
+      printResult(ports, options.output, shown, renderTopology);
+    });
+}
+
+const IN_FORCE_MS_MAX = 20_000;
+const POLL_MS = 250;
+
+function copiesOf({ durability }: TopologyDocument): number {
+  return durability.mode === "async" ? 0 : durability.synchronousStandbys;
+}
+
+/**
+ * Until commits wait for as many standbys as are wanted and stream. Before that a failover may lose them, and the primary may still hold a lease.
+ *
+ * @throws {CliError} `unknown` if they do not in time.
+ */
+async function untilCommitsWait(
+  ports: CliPorts,
+  client: ApiClient,
+  changed: TopologyDocument,
+): Promise<TopologyDocument> {
+  const untilMs = ports.clock.nowMs() + IN_FORCE_MS_MAX;
+  for (let seen = changed; ; seen = await client.get<TopologyDocument>("/v1/topology")) {
+    const { primary, cohort, members, durability, isChanging } = seen;
+    const able = members.filter(
+      ({ follows, isNoSync, delay }) => follows === primary && !isNoSync && delay === null,
+    );
+    const mayDegrade = durability.mode === "quorum" && durability.onQuorumLoss === "degrade";
+    if (cohort === null) return seen;
+    const isMet = isChanging !== true && cohort.k >= Math.min(copiesOf(seen), able.length);
+    // A slow standby is rightly not waited for then, and the answer shows that.
+    if (isMet || (mayDegrade && isChanging !== true && ports.clock.nowMs() >= untilMs)) return seen;
+    if (ports.clock.nowMs() >= untilMs || !(await pause(ports, POLL_MS)))
+      throw new CliError(
+        EXIT.unknown,
+        `The change is committed, but commits still wait for ${cohort.k} of the standbys, not for ${copiesOf(seen)}.`,
+        "It comes into force by itself. 'guacamole status' shows what the cluster waits for.",
+      );
+  }
+}
+
+type DurabilityChange = NonNullable<TopologyChange["durability"]>;
+
+interface Wanted {
+  readonly durability?: "quorum" | "async" | undefined;
+  readonly synchronousStandbys?: number | undefined;
+  readonly onQuorumLoss?: "block" | "degrade" | undefined;
+  readonly staleReads?: "allow" | "refuse" | undefined;
+  readonly acrossZones?: "yes" | "no" | undefined;
+  readonly maxLag?: number | undefined;
+  readonly onCrash?: "auto" | "failover" | "restart" | undefined;
+  readonly restartMax?: number | undefined;
+  readonly calm?: number | undefined;
+  readonly crashLoopCount?: number | undefined;
+  readonly crashLoop?: number | undefined;
+  readonly diskStall?: number | undefined;
+  readonly timing?: "lan-fast" | "lan" | "wan" | undefined;
+  readonly lease?: number | undefined;
+  readonly upstream?: Readonly<Record<string, string | null>> | undefined;
+  readonly applyDelay?: Delays | undefined;
+  readonly memberSlots?: "yes" | "no" | undefined;
+  readonly cloneRateMax?: number | undefined;
+}
+
+type Delays = NonNullable<TopologyChange["delays"]>;
+
+/** `m4=4h`, added to those before it. */
+function applyDelay(text: string, before: Delays = {}): Delays {
+  const [, standby, duration = ""] = /^([^=]+)=([^=]+)$/.exec(text) ?? [];
+  if (standby === undefined) throw new InvalidArgumentError("Must be STANDBY=DURATION, such as m4=4h.");
+  if (duration === "0") return { ...before, [standby]: null };
+  const ms = parseDuration(duration);
+  if (!ms.ok) throw new InvalidArgumentError(`${ms.error}.`);
+  return { ...before, [standby]: { ms: ms.value } };
+}
+
+/** `m4=m3`, added to those before it. */
+function upstream(text: string, before: Record<string, string | null> = {}): Record<string, string | null> {
+  const [, standby, followed] = /^([^=]+)=([^=]+)$/.exec(text) ?? [];
+  if (standby === undefined || followed === undefined)
+    throw new InvalidArgumentError("Must be STANDBY=UPSTREAM, such as m4=m3.");
+  return { ...before, [standby]: followed === "primary" ? null : followed };
+}
+
+function changeOf(wanted: Wanted, { durability }: TopologyDocument): TopologyChange {
+  const { maxLag } = wanted;
+  const ofQuorum = asQuorum(wanted);
+  const isOfQuorum = Object.keys(ofQuorum).length > 1;
+  const mode = wanted.durability ?? durability.mode;
+  if (mode === "async" && isOfQuorum)
+    throw new CliError(
+      EXIT.usage,
+      "--synchronous-standbys, --on-quorum-loss, --stale-reads and --across-zones belong to --durability quorum",
+    );
+  if (mode === "quorum" && maxLag !== undefined)
+    throw new CliError(EXIT.usage, "--max-lag belongs to --durability async");
+  if (wanted.timing !== undefined && wanted.lease !== undefined)
+    throw new CliError(
+      EXIT.usage,
+      "--timing and --lease cannot be combined, because --timing sets a lease",
+      "Set --timing first, then --lease with a second command.",
+    );
+  const isNamed = wanted.durability !== undefined || isOfQuorum || maxLag !== undefined;
+  const failover = failoverChange(wanted);
+  const change: TopologyChange = {
+    ...(isNamed ? { durability: mode === "async" ? asAsync(wanted) : ofQuorum } : {}),
+    ...(Object.keys(failover).length === 0 ? {} : { failover }),
+    ...(wanted.timing === undefined ? {} : { timing: { profile: wanted.timing } }),
+    ...(wanted.lease === undefined ? {} : { timing: { leaseMs: wanted.lease } }),
+    ...(wanted.upstream === undefined ? {} : { upstreams: wanted.upstream }),
+    ...(wanted.applyDelay === undefined ? {} : { delays: wanted.applyDelay }),
+    ...(wanted.cloneRateMax === undefined ? {} : { cloneRateMax: wanted.cloneRateMax || null }),
+    ...(wanted.memberSlots === undefined ? {} : { memberSlots: wanted.memberSlots === "yes" }),
+  };
+  if (Object.keys(change).length === 0)
+    throw new CliError(EXIT.usage, "name something to change", "See 'guacamole topology set --help'.");
+  return change;
+}
+
+function failoverChange(wanted: Wanted): NonNullable<TopologyChange["failover"]> {
+  const { onCrash, restartMax, calm, crashLoopCount, crashLoop, diskStall } = wanted;
+  return {
+    ...(onCrash === undefined ? {} : { onCrash }),
+    ...(restartMax === undefined ? {} : { restartMsMax: restartMax }),
+    ...(calm === undefined ? {} : { calmMs: calm }),
+    ...(crashLoopCount === undefined ? {} : { crashLoopCount }),
+    ...(crashLoop === undefined ? {} : { crashLoopMs: crashLoop }),
+    ...(diskStall === undefined ? {} : { diskStallMs: diskStall }),
+  };
+}
+
+function asAsync({ maxLag }: Wanted): DurabilityChange {
+  return { mode: "async", ...(maxLag === undefined ? {} : { maxLagBytes: maxLag }) };
+}
+
+function asQuorum({ synchronousStandbys, onQuorumLoss, staleReads, acrossZones }: Wanted): DurabilityChange {
+  return {
+    mode: "quorum",
+    ...(synchronousStandbys === undefined ? {} : { synchronousStandbys }),
+    ...(onQuorumLoss === undefined ? {} : { onQuorumLoss }),
+    ...(staleReads === undefined ? {} : { staleReads }),
+    ...(acrossZones === undefined ? {} : { acrossZones: acrossZones === "yes" }),
+  };
+}
+
+async function confirmLoss(ports: CliPorts): Promise<void> {
+  const { terminal } = ports;
+  const why = "with async durability a failover may lose acknowledged commits";
+  if (!terminal.isInteractive)
+    throw new CliError(EXIT.usage, `${why}; nothing was changed`, "Add --yes if you want that.");
+  const answer = await ports.readLine(`Careful: ${why}.\nType 'async' to continue: `);
+  if (answer !== "async") throw new CliError(EXIT.refused, "Nothing was changed.");
+}
+
+function renderTopology(topology: TopologyDocument): string {
+  const { durability, failover, timing, notice } = topology;
+  const commits =
+    durability.mode === "async"
+      ? `asynchronous; a standby that is more than ${renderBytes(durability.maxLagBytes)} behind is not promoted`
+      : [
+          `synchronous: acknowledged when ${durability.synchronousStandbys} standby${durability.synchronousStandbys === 1 ? " has" : "s have"} them`,
+          durability.onQuorumLoss === "block"
+            ? "with too few standbys they wait"
+            : "with too few standbys they continue with fewer copies",
+          ...(durability.staleReads === "refuse" ? ["a primary that is cut off stops"] : []),
+          ...(durability.acrossZones === true ? ["standbys in other zones first"] : []),
+        ].join("; ");
+  const isRestarted =
+    failover.onCrash === "restart" || (failover.onCrash === "auto" && durability.mode === "async");
+  const onCrash = isRestarted
+    ? `PostgreSQL is restarted; failover if that takes more than ${renderDuration(failover.restartMsMax)}`
+    : "failover";
+  const lines = [
+    `commits    ${commits}`,
+    `on crash   ${onCrash} (${failover.onCrash})`,
+    `failovers  for ${renderDuration(failover.calmMs)} after one, the next waits twice as long; none if ${failover.crashLoopCount} primaries in a row crash within ${renderDuration(failover.crashLoopMs)}`,
+    `disks      stalled if a small sync takes ${renderDuration(failover.diskStallMs)}`,
+    `timing     heartbeat ${timing.heartbeatMs} ms, suspicion ${timing.suspectMs} ms, election ${timing.electionMsMin} to ${timing.electionMsMax} ms, lease ${timing.leaseMs} ms`,
+    // Absent in the answer of an older release.
+    ...(topology.cloneRateMax == null
+      ? []
+      : [`clones     at most ${renderBytes(topology.cloneRateMax)} a second`]),
+    ...(topology.memberSlots
+      ? ["slots      keep WAL for members that are away, up to max_slot_wal_keep_size"]
+      : []),
+    ...(notice === null ? [] : ["", notice]),
+  ];
+  const table = renderTable(
+    ["member", "role", "follows", "synchronous", "priority", "tags"],
+    inTree(topology.members).map(({ member, depth }) => [
+      `${"  ".repeat(depth)}${member.name}`,
+      member.role,
+      renderUpstream(member),
+      member.isInCohort ? "yes" : "",
+      String(member.failoverPriority),
+      renderTags(member).join(", "),
+    ]),
+  );
+  return `${lines.map(withoutControls).join("\n")}\n\n${table}`;
+}
+
+type ShownMember = TopologyDocument["members"][number];
+
+/** Each member below the one that it follows. */
+function inTree(
+  members: readonly ShownMember[],
+): readonly { readonly member: ShownMember; readonly depth: number }[] {
+  const isBelow = (member: ShownMember, name: string | null) =>
+    (members.some((each) => each.name === member.follows) ? member.follows : null) === name;
+  const below = (name: string | null, depth: number): readonly { member: ShownMember; depth: number }[] =>
+    depth > members.length
+      ? []
+      : members
+          .filter((member) => isBelow(member, name))
+          .flatMap((member) => [{ member, depth }, ...below(member.name, depth + 1)]);
+  const shown = below(null, 0);
+  // For a moment two members can follow each other.
+  const left = members.filter((member) => !shown.some((each) => each.member === member));
+  return [...shown, ...left.map((member) => ({ member, depth: 0 }))];
+}
+
+/** Whom it follows now, and whom it should follow if that is another one. Members of older releases do not say it. */
+function renderUpstream({
+  follows,
+  upstream,
+  configuredUpstream = "primary",
+  delay = null,
+}: ShownMember): string {
+  if (delay !== null)
+    return delay.until === undefined ? `${formatDuration(delay.ms)} late` : `until ${delay.until}`;
+  const now = follows ?? upstream ?? "-";
+  const isOther = configuredUpstream !== "primary" && configuredUpstream !== now;
+  return isOther ? `${now} (${configuredUpstream})` : now;
+}
+
+/** `guacamole pause` */
+export function pauseCommand(ports: CliPorts) {
+  return clientCommand("pause")
+    .summary("pause automatic failover")
+    .description(
+      "Pauses automatic failover until 'guacamole resume'. If it is paused for several reasons, it stays paused until all are removed. 'guacamole switchover' and 'guacamole failover' still work.",
+    )
+    .requiredOption("--reason <text>", "the reason, shown in 'guacamole status'")
+    .addHelpText("after", '\nExample:\n  guacamole pause --reason "moving the storage of m2"')
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const body = { reason: options.reason };
+      const pauses = await client.post<PausesDocument>("/v1/pause", body, { idempotencyKey: ports.newId() });
+      printResult(ports, options.output, pauses, renderPauses);
+    });
+}
+
+/** `guacamole resume` */
+export function resumeCommand(ports: CliPorts) {
+  return clientCommand("resume")
+    .summary("resume automatic failover")
+    .description(
+      "Resumes automatic failover. With --reason only that reason is removed: failover stays paused if there are others.",
+    )
+    .option("--reason <text>", "only this reason")
+    .addHelpText("after", '\nExample:\n  guacamole resume --reason "moving the storage of m2"')
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const query = options.reason === undefined ? "" : `?reason=${encodeURIComponent(options.reason)}`;
+      const pauses = await client.delete<PausesDocument>(`/v1/pause${query}`, {
+        idempotencyKey: ports.newId(),
+      });
+      printResult(ports, options.output, pauses, renderPauses);
+    });
+}
+
+function renderPauses(pauses: PausesDocument): string {
+  if (pauses.length === 0) return "Automatic failover is on.\n";
+  const rows = pauses.map(({ reason, by, since }) => [reason, by, since]);
+  return `Automatic failover is paused:\n\n${renderTable(["reason", "by", "since"], rows)}`;
+}
+
+function whole(text: string): number {
+  const value = Number(text);
+  if (!/^\d+$/.test(text) || !Number.isSafeInteger(value))
+    throw new InvalidArgumentError("Must be a whole number.");
+  return value;
+}
+
+function renderDuration(durationMs: number): string {
+  return durationMs % 1_000 === 0 ? `${durationMs / 1_000} s` : `${durationMs} ms`;
+}

@@ -1,0 +1,62 @@
+import type { ExplanationDocument, LossOfferDocument } from "../../api/failover/failover-documents.ts";
+import { renderTable, withoutControls } from "../client/render-table.ts";
+
+const NO_MAJORITY =
+  "There is no majority, so no failover and no change of settings is possible: start members until more than half of the voters run.";
+
+/** The answer first, then the reason, then what can be done. */
+export function renderExplanation(explanation: ExplanationDocument): string {
+  const { lost, sentence, wayOut, passedOver, cohort, successor, leader, lossOffer } = explanation;
+  const isAsked = lost.length > 0;
+  const lines = [
+    ...(isAsked ? [`If ${lost.join(" and ")} ${lost.length === 1 ? "was" : "were"} lost now:`] : []),
+    sentence,
+    ...(wayOut === null ? [] : [`What to do: ${wayOut}`]),
+    ...(successor === null || cohort === null
+      ? []
+      : [`Commits would then wait for any ${cohort.k} of ${cohort.standbys.join(", ") || "nobody"}.`]),
+    ...passedOver.map(({ member, reason }) => `Not ${member}: ${reason}.`),
+    ...(explanation.isMajorityLeft
+      ? []
+      : [isAsked ? "Too few voters would be left for a majority." : NO_MAJORITY]),
+    ...(isAsked || leader === null ? [] : ["", `The leader ${leader.by}: ${leader.text}`]),
+    ...(isAsked || leader?.wayOut == null ? [] : [`What to do: ${leader.wayOut}`]),
+    ...(isAsked || explanation.archive == null ? [] : [explanation.archive]),
+    ...renderUnlogged(explanation),
+    // A member of an older release says nothing of them.
+    ...(explanation.consumersLost ?? []).map(
+      ({ member, slots }) =>
+        `If ${member} became primary, these consumers of logical replication would have to copy everything anew: ${slots.join(", ")}.`,
+    ),
+    ...(lossOffer === null ? [] : ["", ...renderLossOffer(lossOffer)]),
+  ];
+  const text = `${lines.map(withoutControls).join("\n")}\n`;
+  if (explanation.ifLost.length === 0) return text;
+  const rows = explanation.ifLost.map((each) => [each.member, each.sentence]);
+  return `${text}\n${renderTable(["if lost", "then"], rows)}`;
+}
+
+function renderUnlogged({ unlogged }: ExplanationDocument): readonly string[] {
+  if (unlogged === undefined) return [];
+  if (unlogged === null)
+    return ["A change of the primary empties unlogged tables. It is not known whether there are any."];
+  const { count, first, unreadDatabases } = unlogged;
+  const more = count > first.length ? `, and ${count - first.length} more` : "";
+  return [
+    ...(count === 0
+      ? []
+      : [`A change of the primary empties these unlogged tables: ${first.join(", ")}${more}.`]),
+    ...(unreadDatabases === 0
+      ? []
+      : [`Databases that were not searched for unlogged tables: ${unreadDatabases}.`]),
+  ];
+}
+
+/** The loss that a person could accept, and the command for it. */
+export function renderLossOffer(offer: LossOfferDocument): readonly string[] {
+  const { member, position, wouldLose, token, expiresAt } = offer;
+  return [
+    `You can accept a loss: ${member} would become primary at ${position}, without ${wouldLose}.`,
+    `  guacamole failover --accept-loss ${token}   (until ${expiresAt})`,
+  ];
+}

@@ -1,0 +1,136 @@
+import type { OperationDocument } from "../../api/history/event-documents.ts";
+import type { HooksDocument } from "../../api/members/member-documents.ts";
+import type { ClusterDocument, ScheduledSwitchoverDocument } from "../../api/status/cluster-documents.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { renderTable, withoutControls } from "../client/render-table.ts";
+import { warnFirst, YES } from "../client/warn-first.ts";
+import { strandedConsumers } from "../replication/warn-of-consumers.ts";
+import { finish } from "../status/cluster-commands.ts";
+import { renderScheduled } from "../status/render-status.ts";
+
+/** A hook on the primary's host may take its time before the switchover starts. */
+const HOOKED_DEADLINE_MS = 40_000;
+
+/** `guacamole switchover` */
+export function switchoverCommand(ports: CliPorts) {
+  return clientCommand("switchover")
+    .summary("make another member primary, now or at a given time")
+    .description(
+      "Makes another member primary. The old primary shuts down cleanly and comes back as a standby. Clients wait for a moment, and no acknowledged commit is lost.\n\nWith --at the switchover is scheduled. At that time it is checked again, and run once. If it is impossible then (the primary has changed, automatic failover is paused, the target does not stream, the cluster has had no Raft leader for five minutes) it is cancelled, and 'guacamole operation list' says why.",
+    )
+    .argument("[member]", "the new primary, the same as --to")
+    .option("--to <member>", "the new primary (default: the standby with the highest priority)")
+    .option("--at <time>", "time with a zone: 2027-01-31T03:00:00+01:00 (default: now)")
+    .option("--if-here", "only if the member that answers is the primary; for scripts that stop its host")
+    .option("--list", "show the scheduled switchover")
+    .option("--cancel", "cancel the scheduled switchover")
+    .option("--wait", "wait until it has finished (not with --at)", true)
+    .option("--no-wait", "return once it has started")
+    .option(...YES)
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole switchover m2\n  guacamole switchover --to m2 --at 2027-01-31T03:00:00+01:00\n  guacamole switchover --cancel",
+    )
+    .action(async (member, options) => {
+      const to = oneName(member, options.to);
+      requireOneAction({ ...options, to });
+      const client = await openClient(ports, options);
+      const path = "/v1/switchover";
+      if (options.list === true || options.cancel === true) {
+        const idempotencyKey = ports.newId();
+        const scheduled =
+          options.cancel === true
+            ? await client.delete<ScheduledSwitchoverDocument[]>(path, { idempotencyKey })
+            : await client.get<ScheduledSwitchoverDocument[]>(path);
+        printResult(ports, options.output, scheduled, renderSchedule);
+        return;
+      }
+      if (options.ifHere === true) {
+        const { reign, freshness } = await client.get<ClusterDocument>("/v1/cluster");
+        if (reign?.primary !== freshness.answeredBy) {
+          const found = { primary: reign?.primary ?? null };
+          const said = `${freshness.answeredBy} is not the primary. Nothing was changed.\n`;
+          printResult(ports, options.output, found, () => said);
+          return;
+        }
+      }
+      const { at } = options;
+      if (at === undefined)
+        await warnFirst(
+          ports,
+          options,
+          `This makes ${to ?? "another member"} primary. Sessions on the old primary end, and writes wait for a moment.`,
+          await strandedConsumers(client, to),
+        );
+      const body = { ...(to === undefined ? {} : { to }), ...(at === undefined ? {} : { at }) };
+      const answer = await client.post<OperationDocument | ScheduledSwitchoverDocument>(path, body, {
+        idempotencyKey: ports.newId(),
+        deadlineMs: HOOKED_DEADLINE_MS,
+      });
+      if ("status" in answer) await finish(ports, client, answer, options);
+      else printResult(ports, options.output, answer, (scheduled) => renderSchedule([scheduled]));
+    });
+}
+
+/** The new primary, from the argument or the option. @throws {CliError} if they name two. */
+export function oneName(argument: string | undefined, option: string | undefined): string | undefined {
+  if (argument !== undefined && option !== undefined && argument !== option)
+    throw new CliError(EXIT.usage, `Two members are named, ${argument} and ${option}. Name one.`);
+  return argument ?? option;
+}
+
+/** @throws {CliError} if the options contradict each other. */
+function requireOneAction(wanted: {
+  readonly to?: string | undefined;
+  readonly at?: string | undefined;
+  readonly ifHere?: true | undefined;
+  readonly list?: true | undefined;
+  readonly cancel?: true | undefined;
+}): void {
+  const isNamed = wanted.to !== undefined || wanted.at !== undefined || wanted.ifHere === true;
+  const wishes = [isNamed, wanted.list === true, wanted.cancel === true].filter(Boolean).length;
+  if (wishes <= 1) return;
+  throw new CliError(
+    EXIT.usage,
+    "--list and --cancel cannot be combined with other options",
+    "See 'guacamole switchover --help'.",
+  );
+}
+
+function renderSchedule(scheduled: readonly ScheduledSwitchoverDocument[]): string {
+  if (scheduled.length === 0) return "No switchover is scheduled.\n";
+  return scheduled
+    .map((each) => `${withoutControls(`${renderScheduled(each)} (operation ${each.id})`)}\n`)
+    .join("");
+}
+
+/** `guacamole hooks` */
+export function hooksCommand(ports: CliPorts) {
+  return clientCommand("hooks")
+    .summary("show the hook programs that run at a switchover or failover, and their results")
+    .description(
+      "Lists the hook programs of all hosts, with their latest results. Each host names them in its guacamole.toml under [hooks]: before-switchover, on-role-change, after-switchover, after-failover, timeout-seconds, attempts.",
+    )
+    .addHelpText("after", "\nExample:\n  guacamole hooks --output json")
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      printResult(ports, options.output, await client.get<HooksDocument>("/v1/hooks"), renderHooks);
+    });
+}
+
+function renderHooks(hooks: HooksDocument): string {
+  if (hooks.length === 0) return "No reachable member has hooks.\n";
+  return renderTable(
+    ["member", "hook", "program", "last", "at", "detail"],
+    hooks.map(({ member, hook, program, last }) => [
+      member,
+      hook,
+      program,
+      last === null ? "-" : last.isOk ? "ran" : `FAILED (${last.attempts} times)`,
+      last === null ? "-" : last.at,
+      last?.detail ?? "",
+    ]),
+  );
+}

@@ -1,0 +1,131 @@
+import type { AuditPageDocument, AuditRecordDocument } from "../../api/history/event-documents.ts";
+import { parseInstantOrDay } from "../../api/http/instant.ts";
+import { parseDuration } from "../../base/duration.ts";
+import { ok, type Result } from "../../base/result.ts";
+import type { ApiClient } from "../client/client.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import { pause, untilNobodyReads } from "../client/follow-operation.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { withoutControls } from "../client/render-table.ts";
+
+const PAGE_RECORDS = 500;
+const LOOK_EVERY_MS = 1_000;
+
+/** `guacamole audit` */
+export function auditCommand(ports: CliPorts) {
+  const command = clientCommand("audit")
+    .summary("show who changed what, and which requests were refused")
+    .description(
+      `Prints the audit trail, oldest first: changes with the values before and after, and refused requests. Changes are the same on every member. Refused requests are those of the member that answers, since it started. The members' logs have everything (events audit.change and audit.refused), and so has syslog if [audit] syslog is set. --output jsonl prints one JSON object per line.`,
+    )
+    .option("-f, --follow", "wait for new entries and print them, until Ctrl-C")
+    .option(
+      "--by <author>",
+      "a token's name or id, ISSUER#SUBJECT, a name from an identity provider, or local",
+    )
+    .option("--since <time>", "only entries since then: 24h or 7d ago, or an ISO 8601 time")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole audit --since 24h\n  guacamole audit --by ann --output jsonl > ann.jsonl\n  guacamole audit --follow",
+    )
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const format: string = options.output;
+      const query = {
+        ...(options.by === undefined ? {} : { by: options.by }),
+        ...(options.since === undefined ? {} : { since: sinceOf(options.since, ports.clock.wallMs()) }),
+      };
+      const print = (records: readonly AuditRecordDocument[]) => {
+        const isLines = format === "jsonl" || (format === "json" && options.follow === true);
+        if (isLines) ports.terminal.out(records.map((record) => `${JSON.stringify(record)}\n`).join(""));
+        else printResult(ports, options.output, records, renderRecords);
+      };
+      if (options.follow === true) await follow(untilNobodyReads(ports), client, query, print);
+      else print((await readAll(client, query, "0.0")).records);
+    });
+  command.options
+    .find((option) => option.attributeName() === "output")
+    ?.choices(["table", "json", "yaml", "jsonl"]);
+  return command;
+}
+
+type Query = Readonly<Record<string, string>>;
+
+async function readAll(client: ApiClient, query: Query, after: string) {
+  const records: AuditRecordDocument[] = [];
+  let next = after;
+  while (true) {
+    const parameters = new URLSearchParams({ ...query, after: next, limit: String(PAGE_RECORDS) });
+    const page = await client.get<AuditPageDocument>(`/v1/audit?${parameters}`);
+    records.push(...page.records);
+    next = page.next;
+    if (page.records.length < PAGE_RECORDS) return { records, next };
+  }
+}
+
+/** Continues after the last record when a connection ends. */
+async function follow(
+  ports: CliPorts,
+  client: ApiClient,
+  query: Query,
+  print: (records: readonly AuditRecordDocument[]) => void,
+): Promise<void> {
+  let next = "0.0";
+  let isFirst = true;
+  let isAway = false;
+  do {
+    try {
+      const page = await readAll(client, query, next);
+      next = page.next;
+      [isFirst, isAway] = [false, false];
+      if (page.records.length > 0) print(page.records);
+    } catch (error) {
+      if (isFirst || !(error instanceof CliError) || error.exitCode !== EXIT.unreachable) throw error;
+      if (!isAway) ports.terminal.err("The connection ended; trying again.\n");
+      isAway = true;
+    }
+  } while (await pause(ports, LOOK_EVERY_MS));
+}
+
+function renderRecords(records: readonly AuditRecordDocument[]): string {
+  return records.map(renderRecord).join("");
+}
+
+function renderRecord(record: AuditRecordDocument): string {
+  const { at, by, byName, address, request, reason, outcome, status, code, why, values, untold } = record;
+  const { named = [] } = record;
+  const who = byName ?? by ?? "nobody known";
+  const head = [
+    at,
+    (outcome === "refused" ? `${status ?? "-"} ${code}` : outcome).padEnd(24),
+    request,
+    `by ${who}`,
+    ...(address === null ? [] : [`from ${address}`]),
+    ...(reason === null ? [] : [`because: ${reason}`]),
+    ...(why === null ? [] : [`(${why})`]),
+  ].join("  ");
+  const lines = values.map(({ path, before, after }) => `    ${path}: ${before ?? "-"} -> ${after ?? "-"}`);
+  const more = untold === 0 ? [] : [`    and ${untold} more`];
+  const wanted = named.length === 0 ? [] : [`    would have changed ${named.join(", ")}`];
+  return [head, ...wanted, ...lines, ...more].map((line) => `${withoutControls(line)}\n`).join("");
+}
+
+const WITHOUT_ZONE = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d)?$/;
+
+/** A duration ago, or a time. Without a zone it is read by this host's clock. @throws {CliError} */
+function sinceOf(text: string, wallMs: number): string {
+  const durationMs = parseDuration(text);
+  const atMs = durationMs.ok ? ok(wallMs - durationMs.value) : parseMoment(text.trim());
+  if (atMs.ok) return new Date(Math.max(0, atMs.value)).toISOString();
+  const isNumber = /^\s*\d+\s*$/.test(text);
+  const why = isNumber && !durationMs.ok ? durationMs.error : `'${text}' ${atMs.error}`;
+  throw new CliError(EXIT.usage, `--since: ${why}; or how long ago: 2h, 7d`);
+}
+
+function parseMoment(text: string): Result<number, string> {
+  if (!WITHOUT_ZONE.test(text)) return parseInstantOrDay(text);
+  // Checks the date first: the result does not depend on the zone.
+  const held = parseInstantOrDay(`${text}Z`);
+  return held.ok ? ok(Date.parse(text.replace(" ", "T"))) : held;
+}

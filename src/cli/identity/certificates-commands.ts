@@ -1,0 +1,122 @@
+import { Command } from "@commander-js/extra-typings";
+import type { OperationDocument } from "../../api/history/event-documents.ts";
+import type { AuthorityDocument } from "../../api/identity/authority-documents.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { followOperation } from "../client/follow-operation.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { renderOperation } from "../status/render-status.ts";
+import { renderAuthority } from "./render-authority.ts";
+
+const PATH = "/v1/certificates/authority";
+
+/** `guacamole certificates …` */
+export function certificatesCommand(ports: CliPorts) {
+  return new Command("certificates")
+    .summary("show the cluster's certificate authority, or replace it without a restart")
+    .description(
+      `The cluster has its own certificate authority (CA). It signs the certificates that members use among themselves, for the API and for PostgreSQL. Members renew their certificates by themselves. You can replace the CA:
+
+  trusting   a new CA exists, and every member trusts both
+  signing    members get certificates of the new CA, within seconds
+  succeeded  no certificate of the old CA is in use: it is no longer trusted
+
+Connections, replication and sessions stay open. 'guacamole certificates show' says which member a step waits for. A step waits for members that are down until they are back or removed.`,
+    )
+    .addCommand(showCommand(ports))
+    .addCommand(caCommand(ports))
+    .addCommand(rotateCommand(ports))
+    .addCommand(steerCommand(ports, "hold"))
+    .addCommand(steerCommand(ports, "resume"))
+    .addCommand(steerCommand(ports, "cancel"));
+}
+
+function showCommand(ports: CliPorts) {
+  return clientCommand("show")
+    .summary("show the certificate authority, and the progress of its replacement")
+    .description("Shows the certificate authority, and the progress of its replacement.")
+    .addHelpText("after", "\nExample:\n  guacamole certificates show")
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      printResult(ports, options.output, await client.get<AuthorityDocument>(PATH), renderAuthority);
+    });
+}
+
+function caCommand(ports: CliPorts) {
+  return clientCommand("ca")
+    .summary("print the CA certificates (PEM), for --ca, sslrootcert and browsers")
+    .description(
+      "Prints the CA certificates that clients should trust: --ca here, sslrootcert in PostgreSQL's clients (unless [postgres] certificate-file names a certificate of your own). While the CA is being replaced there are two; clients with both keep working.",
+    )
+    .addHelpText("after", "\nExample:\n  guacamole certificates ca > ca.crt")
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const { trusted } = await client.get<AuthorityDocument>(PATH);
+      const shown = trusted.map(({ certificatePem }) => certificatePem);
+      printResult(ports, options.output, shown, (pems) => pems.join(""));
+    });
+}
+
+function rotateCommand(ports: CliPorts) {
+  return clientCommand("rotate-authority")
+    .summary("replace the certificate authority, without a restart")
+    .description(
+      `Creates a new certificate authority (CA) and replaces the old one, step by step on every member.
+
+Clients that trust the old CA (--ca, sslrootcert) need the new certificate before members use it:
+
+  guacamole certificates rotate-authority --hold   members trust both CAs
+  guacamole certificates ca > ca.crt               copy both to every client
+  guacamole certificates resume                    members use the new CA
+
+Unused join tokens expire when the new CA starts to sign. If the key of the old CA was stolen, remove members that are down instead of waiting for them: the old CA is trusted until the end.`,
+    )
+    .option("--hold", "do not use the new CA before 'guacamole certificates resume'")
+    .option("--wait", "wait until it has finished (with --hold, see 'guacamole certificates show')", true)
+    .option("--no-wait", "return once it has started")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole certificates rotate-authority\n  guacamole certificates rotate-authority --hold",
+    )
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const body = options.hold === true ? { hold: true } : {};
+      const begun = await client.post<OperationDocument>(PATH, body, { idempotencyKey: ports.newId() });
+      // A replacement that is on hold does not end by itself.
+      const isFollowed = options.wait && options.hold !== true;
+      const operation = isFollowed ? await followOperation(ports, client, begun) : begun;
+      printResult(ports, options.output, operation, (shown) =>
+        isFollowed ? "The cluster's certificate authority has been replaced.\n" : renderOperation(shown),
+      );
+    });
+}
+
+const STEERING = {
+  hold: {
+    summary: "hold the replacement: no further step begins",
+    description:
+      "Holds the replacement of the certificate authority: no further step begins. Both CAs stay trusted meanwhile.",
+  },
+  resume: {
+    summary: "continue the replacement after 'hold'",
+    description:
+      "Continues the replacement of the certificate authority after 'guacamole certificates hold'.",
+  },
+  cancel: {
+    summary: "cancel the replacement: the old CA stays",
+    description:
+      "Cancels the replacement of the certificate authority. Members get certificates of the old CA again, and the new CA is removed once it is unused.",
+  },
+} as const;
+
+function steerCommand(ports: CliPorts, wish: keyof typeof STEERING) {
+  return clientCommand(wish)
+    .summary(STEERING[wish].summary)
+    .description(STEERING[wish].description)
+    .addHelpText("after", `\nExample:\n  guacamole certificates ${wish}`)
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const key = { idempotencyKey: ports.newId() };
+      const steered = await client.post<AuthorityDocument>(`${PATH}/${wish}`, {}, key);
+      printResult(ports, options.output, steered, renderAuthority);
+    });
+}

@@ -1,0 +1,142 @@
+import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
+import type {
+  ClientCertificatesDocument,
+  ClientCertificatesRequest,
+} from "../../api/identity/client-certificate-documents.ts";
+import { CERTIFICATE_ATTRIBUTES } from "../../cluster/identity/identity.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { readCertificates } from "../client/read-text.ts";
+import { renderTable, withoutControls } from "../client/render-table.ts";
+
+const PATH = "/v1/access/client-certificates";
+
+/** `guacamole client-certificate …` */
+export function clientCertificateCommand(ports: CliPorts) {
+  return new Command("client-certificate")
+    .summary("let people and programs in by TLS client certificates of your own CA")
+    .description(
+      `Sets which client certificates are accepted instead of tokens, and with which scopes. Members accept them on a separate port, set in their file ([api] certificate-listen = "0.0.0.0:8010"): 'guacamole status --client-cert FILE --client-key FILE --endpoint HOST:8010', or 'curl --cert FILE --key FILE'. Tokens keep working.`,
+    )
+    .addCommand(showCommand(ports), { isDefault: true })
+    .addCommand(setCommand(ports))
+    .addCommand(removeCommand(ports));
+}
+
+function showCommand(ports: CliPorts) {
+  return clientCommand("show")
+    .summary("show the accepted CAs and their rules")
+    .description("Shows the accepted CAs and rules, and the port where this member accepts certificates.")
+    .addHelpText("after", "\nExample:\n  guacamole client-certificate show")
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      printResult(ports, options.output, await client.get<ClientCertificatesDocument>(PATH), render);
+    });
+}
+
+const collect = (value: string, previous: readonly string[] | undefined): readonly string[] => [
+  ...(previous ?? []),
+  value,
+];
+
+function setCommand(ports: CliPorts) {
+  return clientCommand("set")
+    .summary("accept client certificates, or change the rules")
+    .description(
+      `Sets the accepted CAs and the rules. The options that are given replace what was set, the rest stays. A certificate gets the scopes of all rules that match it, and no access if none does. Attributes: ${CERTIFICATE_ATTRIBUTES.join(", ")}. 'guacamole token --help' describes the scopes. '--block' refuses a single certificate before it expires.`,
+    )
+    .option("--ca-file <file>", "PEM file with all accepted CAs")
+    .option(
+      "--map <attribute=value:scope>",
+      "a certificate with this value gets this scope; can be repeated, and replaces all rules",
+      rule,
+    )
+    .option("--block <sha256>", "refuse this certificate from now on; can be repeated", collect)
+    .option("--unblock <sha256>", "accept it again; can be repeated", collect)
+    .addHelpText(
+      "after",
+      `
+Examples:
+  guacamole client-certificate set --ca-file corp-ca.pem --map ou=dba:admin --map uri=spiffe://example.org/ci:operator
+  guacamole client-certificate set --block "$(openssl x509 -in ann.crt -outform der | sha256sum | cut -d' ' -f1)"`,
+    )
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const said = options.caFile === undefined ? undefined : await readCertificates(options.caFile);
+      const { generation, wanted } = await client.get<ClientCertificatesDocument>(PATH);
+      const authorities = said ?? wanted?.authorities;
+      if (authorities === undefined)
+        throw new CliError(EXIT.usage, "no certificates are accepted yet: add --ca-file");
+      const unblocked = new Set((options.unblock ?? []).map(plainDigest));
+      const blocked = [...(wanted?.blocked ?? []), ...(options.block ?? []).map(plainDigest)].filter(
+        (each) => !unblocked.has(each),
+      );
+      const body: ClientCertificatesRequest = {
+        authorities,
+        scopes: [...(options.map ?? wanted?.scopes ?? [])],
+        blocked,
+      };
+      const made = await client.put<ClientCertificatesDocument>(PATH, body, {
+        ifMatch: `"${generation}"`,
+        idempotencyKey: ports.newId(),
+      });
+      printResult(ports, options.output, made, render);
+    });
+}
+
+function removeCommand(ports: CliPorts) {
+  return clientCommand("remove")
+    .summary("accept no client certificates")
+    .description("Removes the CAs and the rules. Every member ends connections that were let in by them.")
+    .addHelpText("after", "\nExample:\n  guacamole client-certificate remove")
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const made = await client.delete<ClientCertificatesDocument>(PATH, { idempotencyKey: ports.newId() });
+      printResult(ports, options.output, made, render);
+    });
+}
+
+function render({ wanted, authorities, port, problem, answeredBy }: ClientCertificatesDocument): string {
+  if (wanted === null) return "No client certificates are accepted.\n";
+  const where =
+    port === null
+      ? `${answeredBy} accepts none: [api] certificate-listen is missing in its guacamole.toml`
+      : `${answeredBy} accepts them on port ${port}${problem === null ? "" : `, or should: it ${problem}`}`;
+  const lines = [
+    where,
+    ...authorities.map(({ subject, expiresAt }) => `authority: ${subject}, until ${expiresAt}`),
+    ...(wanted.blocked ?? []).map((each) => `refused: ${each}`),
+  ].map((line) => `${withoutControls(line)}\n`);
+  const rules =
+    wanted.scopes.length === 0
+      ? "no rule gives a scope\n"
+      : renderTable(
+          ["attribute", "value", "scope"],
+          wanted.scopes.map(({ attribute, value, scope }) => [attribute, withoutControls(value), scope]),
+        );
+  return `${lines.join("")}${rules}`;
+}
+
+/** Accepts colons and capitals, as other programs print them. */
+function plainDigest(text: string): string {
+  const digest = text.replaceAll(":", "").toLowerCase();
+  if (!/^[0-9a-f]{64}$/.test(digest))
+    throw new CliError(EXIT.usage, `'${text}' is not a SHA-256 fingerprint, which has 64 hexadecimal digits`);
+  return digest;
+}
+
+type CertificateRule = ClientCertificatesRequest["scopes"][number];
+
+const RULE = /^([a-z0-9]+)=(.+):(health|viewer|operator|access|admin)$/;
+
+/** Values may contain a colon, so the first `=` and the last `:` count. */
+function rule(text: string, previous: readonly CertificateRule[] | undefined): readonly CertificateRule[] {
+  const [, name, value, scope] = RULE.exec(text) ?? [];
+  const attribute = CERTIFICATE_ATTRIBUTES.find((each) => each === name);
+  if (attribute === undefined || value === undefined || scope === undefined)
+    throw new InvalidArgumentError(
+      `Must be attribute=value:scope, with one of ${CERTIFICATE_ATTRIBUTES.join(", ")}: ou=dba:admin.`,
+    );
+  return [...(previous ?? []), { attribute, value, scope: scope as CertificateRule["scope"] }];
+}

@@ -1,0 +1,217 @@
+import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
+import type {
+  IdentityDocument,
+  ProviderRequest,
+  TokenExplanationDocument,
+} from "../../api/identity/identity-documents.ts";
+import type { ApiClient } from "../client/client.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { readCertificates, readPipedLine } from "../client/read-text.ts";
+import { renderTable, withoutControls } from "../client/render-table.ts";
+import { secondsOrCount } from "../client/typed-values.ts";
+
+const PATH = "/v1/access/identity-providers";
+
+/** `guacamole identity-provider …` */
+export function identityProviderCommand(ports: CliPorts) {
+  return new Command("identity-provider")
+    .summary("let people in by single sign-on (OpenID Connect)")
+    .description(
+      `Sets which OpenID Connect issuers are trusted, and which scopes their tokens get. Clients send such a token like one of guacamole's own: with --token, GUACAMOLE_TOKEN, or 'Authorization: Bearer eyJ…'. If an issuer is down, guacamole's own tokens and the Unix sockets keep working.`,
+    )
+    .addCommand(listCommand(ports), { isDefault: true })
+    .addCommand(setCommand(ports))
+    .addCommand(removeCommand(ports))
+    .addCommand(explainCommand(ports));
+}
+
+function listCommand(ports: CliPorts) {
+  return clientCommand("list")
+    .summary("list the trusted issuers, and whether their keys could be loaded")
+    .description(
+      "Lists the issuers with their rules, and the state of their keys on the member that answers.",
+    )
+    .addHelpText("after", "\nExample:\n  guacamole identity-provider list")
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      printResult(ports, options.output, await client.get<IdentityDocument>(PATH), renderIdentity);
+    });
+}
+
+const collect = (value: string, previous: readonly string[] | undefined): readonly string[] => [
+  ...(previous ?? []),
+  value,
+];
+
+function setCommand(ports: CliPorts) {
+  return clientCommand("set")
+    .summary("trust an issuer, or change its settings")
+    .description(
+      `Trusts an issuer, or changes its settings. The options that are given replace what was set, the rest stays. A token gets the scopes of all rules that match it, and no access if none does. 'guacamole token --help' describes the scopes.`,
+    )
+    .argument("<name>", "a name for it: a-z, 0-9 and -")
+    .option("--issuer <url>", "the issuer (iss), exactly as in its tokens")
+    .option("--audience <audience>", "accepted audience (aud); can be repeated", collect)
+    .option(
+      "--map <claim=value:scope>",
+      "a token with this value in this claim gets this scope; can be repeated, and replaces all rules",
+      rule,
+    )
+    .option("--name-claim <claim>", "the claim with the person's name, for the audit trail")
+    .option("--jwks-uri <url>", "URL of its keys (default: from its discovery document)")
+    .option("--ca-file <file>", "PEM file with the CA of its servers (default: the host's CAs)")
+    .option("--algorithm <name>", "accepted signature algorithm; can be repeated", collect)
+    .option("--clock-tolerance <seconds>", "tolerated clock difference: 30, 30s", secondsOrCount)
+    .option("--max-age <seconds>", "maximum age of a token: 3600, 1h", secondsOrCount)
+    .option("--block <subject>", "refuse this subject's tokens from now on; can be repeated", collect)
+    .option("--unblock <subject>", "accept it again; can be repeated", collect)
+    .addHelpText(
+      "after",
+      `
+Examples:
+  guacamole identity-provider set corp --issuer https://id.example.org/realms/main --audience guacamole \\
+    --map groups=dba:admin --map groups=on-call:operator --name-claim preferred_username
+  guacamole identity-provider set corp --block 8f14e45f-ceea-467f-a0e6-bf5a4c2d7b11`,
+    )
+    .action(async (name, options) => {
+      const client = await openClient(ports, options);
+      const caCertificate = options.caFile === undefined ? undefined : await readCertificates(options.caFile);
+      await change(ports, client, options, (providers) => {
+        const present = providers.find((each) => each.name === name);
+        const { issuer = present?.issuer, audience = present?.audiences } = options;
+        if (issuer === undefined || audience === undefined)
+          throw new CliError(EXIT.usage, `'${name}' is new: add --issuer and --audience`);
+        const { map, nameClaim, jwksUri, algorithm, clockTolerance, maxAge } = options;
+        const blocked = [...(present?.blockedSubjects ?? []), ...(options.block ?? [])].filter(
+          (subject) => options.unblock?.includes(subject) !== true,
+        );
+        const wanted: ProviderRequest = {
+          ...present,
+          name,
+          issuer,
+          audiences: [...audience],
+          scopes: [...(map ?? present?.scopes ?? [])],
+          blockedSubjects: blocked,
+          ...(nameClaim === undefined ? {} : { nameClaim }),
+          ...(jwksUri === undefined ? {} : { jwksUri }),
+          ...(caCertificate === undefined ? {} : { caCertificate }),
+          ...(clockTolerance === undefined ? {} : { clockToleranceSeconds: clockTolerance }),
+          ...(maxAge === undefined ? {} : { maxAgeSeconds: maxAge }),
+          // The API has the list of valid values.
+          ...(algorithm === undefined
+            ? {}
+            : { algorithms: [...algorithm] as NonNullable<ProviderRequest["algorithms"]> }),
+        };
+        return present === undefined
+          ? [...providers, wanted]
+          : providers.map((each) => (each.name === name ? wanted : each));
+      });
+    });
+}
+
+function removeCommand(ports: CliPorts) {
+  return clientCommand("remove")
+    .summary("remove an issuer: its tokens are refused")
+    .description("Removes an issuer. Every member refuses its tokens within seconds.")
+    .argument("<name>", "name of the identity provider")
+    .addHelpText("after", "\nExample:\n  guacamole identity-provider remove corp")
+    .action(async (name, options) => {
+      const client = await openClient(ports, options);
+      await change(ports, client, options, (providers) => {
+        if (!providers.some((each) => each.name === name))
+          throw new CliError(
+            EXIT.refused,
+            "No identity provider has this name; nothing was changed.",
+            "See 'guacamole identity-provider list'.",
+          );
+        return providers.filter((each) => each.name !== name);
+      });
+    });
+}
+
+function explainCommand(ports: CliPorts) {
+  return clientCommand("explain")
+    .summary("show why a token is accepted or refused, and its scopes")
+    .description(
+      "Reads a token from standard input, or asks for it. Shows whom it names, which scopes it has, or why it is refused. API clients get a shorter answer. It needs a token of scope admin.",
+    )
+    .option("--stdin", "read the token from standard input, its first line")
+    .addHelpText(
+      "after",
+      "\nExample:\n  oidc-token corp | guacamole identity-provider explain --stdin --output yaml",
+    )
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const isStdin = options.stdin === true;
+      const typed = isStdin ? await readPipedLine() : await ports.readSecret("Token: ");
+      const token = typed?.trim() ?? "";
+      if (token === "") throw new CliError(EXIT.usage, "the token is empty");
+      const found = await client.post<TokenExplanationDocument>(`${PATH}/explain`, { token });
+      printResult(ports, options.output, found, renderExplanation);
+    });
+}
+
+/** Reads, changes and writes the list. The write is refused if somebody else changed it meanwhile. */
+async function change(
+  ports: CliPorts,
+  client: ApiClient,
+  options: { readonly output: "table" | "json" | "yaml" },
+  changed: (providers: readonly ProviderRequest[]) => readonly ProviderRequest[],
+): Promise<void> {
+  const { generation, providers } = await client.get<IdentityDocument>(PATH);
+  const wanted = changed(providers.map(({ keys: _, ...provider }) => provider));
+  const made = await client.put<IdentityDocument>(
+    PATH,
+    { providers: wanted },
+    { ifMatch: `"${generation}"`, idempotencyKey: ports.newId() },
+  );
+  printResult(ports, options.output, made, renderIdentity);
+}
+
+function renderIdentity({ providers, answeredBy }: IdentityDocument): string {
+  if (providers.length === 0) return "No identity provider is trusted: only guacamole's own tokens work.\n";
+  return providers
+    .map((provider) => {
+      const { name, issuer, audiences, scopes, keys, blockedSubjects = [] } = provider;
+      const known = keys.count === 0 ? "no keys yet" : `${keys.count} keys, as of ${keys.fetchedAt}`;
+      const lines = [
+        `${name}: ${issuer}, for ${audiences.join(", ")}`,
+        `  on ${answeredBy}: ${known}${keys.problem === null ? "" : `; ${keys.problem}`}`,
+        ...(blockedSubjects.length === 0 ? [] : [`  refused: ${blockedSubjects.join(", ")}`]),
+      ].map((line) => `${withoutControls(line)}\n`);
+      const rules =
+        scopes.length === 0
+          ? "  no rule gives a scope\n"
+          : renderTable(
+              ["claim", "value", "scope"],
+              scopes.map(({ claim, value, scope }) => [claim, withoutControls(value), scope]),
+            );
+      return `${lines.join("")}${rules}`;
+    })
+    .join("\n");
+}
+
+function renderExplanation({ isGood, provider, by, name, scopes, why }: TokenExplanationDocument): string {
+  const lines = [
+    isGood
+      ? `The token is accepted, with the scope ${scopes.join(", ")}`
+      : `The token is refused: ${why ?? "the reason is unknown"}`,
+    ...(by === null ? [] : [`  names     ${by}${name === null ? "" : ` (${name})`}`]),
+    ...(provider === null ? [] : [`  provider  ${provider}`]),
+  ];
+  return lines.map((line) => `${withoutControls(line)}\n`).join("");
+}
+
+type ScopeRule = ProviderRequest["scopes"][number];
+
+const RULE = /^([^=]+)=(.+):(health|viewer|operator|access|admin)$/;
+
+/** Values may contain a colon, and claims may be URLs, so the first `=` and the last `:` count. */
+function rule(text: string, previous: readonly ScopeRule[] | undefined): readonly ScopeRule[] {
+  const [, claim, value, scope] = RULE.exec(text) ?? [];
+  if (claim === undefined || value === undefined || scope === undefined)
+    throw new InvalidArgumentError("Must be claim=value:scope: groups=dba:admin.");
+  return [...(previous ?? []), { claim, value, scope: scope as ScopeRule["scope"] }];
+}

@@ -1,0 +1,119 @@
+import { Command, Option } from "@commander-js/extra-typings";
+import type { NewTokenDocument, TokenDocument } from "../../api/identity/token-documents.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { renderTable } from "../client/render-table.ts";
+import { seconds } from "../client/typed-values.ts";
+
+const SCOPES = ["health", "viewer", "operator", "access", "dba", "admin"] as const;
+
+/** `guacamole token …` */
+export function tokenCommand(ports: CliPorts) {
+  return new Command("token")
+    .summary("create, list and revoke API tokens")
+    .description(
+      `Creates, lists and revokes API tokens. The scopes:
+
+  health     metrics
+  viewer     reads everything except tokens and the audit trail
+  operator   as viewer; switchovers, restarts, parameters, members
+  access     as viewer; PostgreSQL's roles, databases, pg_hba.conf
+  dba        as operator and access
+  admin      everything`,
+    )
+    .addCommand(createCommand(ports))
+    .addCommand(listCommand(ports))
+    .addCommand(revokeCommand(ports));
+}
+
+function createCommand(ports: CliPorts) {
+  return clientCommand("create")
+    .summary("create a token; it is shown once")
+    .description("Creates a token and prints it. It is shown once and never stored.")
+    .argument("<name>", "a unique name: the person or program that uses it")
+    .addOption(
+      new Option("--scope <scope>", "what it may do, see 'guacamole token --help'")
+        .choices(SCOPES)
+        .makeOptionMandatory(),
+    )
+    .option("--expires <duration>", "how long it is valid: 12h, 90d (default: until it is revoked)", seconds)
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole token create grafana --scope health\n  guacamole token create ann --scope operator --expires 90d --output json | jq -r .token",
+    )
+    .action(async (name, options) => {
+      const client = await openClient(ports, options);
+      const made = await client.post<NewTokenDocument>("/v1/tokens", {
+        name,
+        scope: options.scope,
+        ...(options.expires === undefined ? {} : { expiresIn: options.expires }),
+      });
+      printResult(ports, options.output, made, ({ token, scope, expiresAt }) =>
+        [
+          `  token     ${token}`,
+          "            keep it: it is shown only now (GUACAMOLE_TOKEN)",
+          `  scope     ${scope}`,
+          `  expires   ${expiresAt ?? "never"}`,
+          "",
+        ].join("\n"),
+      );
+    });
+}
+
+function listCommand(ports: CliPorts) {
+  return clientCommand("list")
+    .summary("list the tokens")
+    .description(
+      "Lists the tokens, without their secrets. The last use on other members is shown to the hour.",
+    )
+    .addHelpText("after", "\nExample:\n  guacamole token list")
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      printResult(ports, options.output, await client.get<TokenDocument[]>("/v1/tokens"), renderTokens);
+    });
+}
+
+function revokeCommand(ports: CliPorts) {
+  return clientCommand("revoke")
+    .summary("revoke a token")
+    .description(
+      "Revokes a token. Even the last one can be revoked: on a member's own host no token is needed.",
+    )
+    .argument("<name>", "its name or id")
+    .addHelpText("after", "\nExample:\n  guacamole token revoke grafana")
+    .action(async (name, options) => {
+      const client = await openClient(ports, options);
+      const id = idOf(name, await client.get<TokenDocument[]>("/v1/tokens"));
+      const left = await client.delete<TokenDocument[]>(`/v1/tokens/${encodeURIComponent(id)}`, {
+        idempotencyKey: ports.newId(),
+      });
+      printResult(ports, options.output, left, renderTokens);
+    });
+}
+
+/** @throws {CliError} if no token has this id or name. */
+function idOf(name: string, tokens: readonly TokenDocument[]): string {
+  const meant = tokens.find((token) => token.id === name) ?? tokens.find((token) => token.name === name);
+  if (meant !== undefined) return meant.id;
+  throw new CliError(
+    EXIT.refused,
+    "No token has this name or id; nothing was changed.",
+    "See 'guacamole token list'.",
+  );
+}
+
+function renderTokens(tokens: readonly TokenDocument[]): string {
+  return renderTable(
+    ["name", "scope", "id", "made", "by", "expires", "last used"],
+    tokens.map((token) => [
+      token.name ?? "-",
+      token.scope,
+      token.id,
+      token.createdAt,
+      token.by ?? "-",
+      token.isExpired ? "expired" : (token.expiresAt ?? "never"),
+      token.lastUsedAt ?? "-",
+    ]),
+  );
+}

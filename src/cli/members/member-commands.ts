@@ -1,0 +1,172 @@
+import { Command, Option } from "@commander-js/extra-typings";
+import type { OperationDocument } from "../../api/history/event-documents.ts";
+import type { ForkDocument, MemberDocument } from "../../api/members/member-documents.ts";
+import type { JoinTokenDocument } from "../../api/members/setup-documents.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { seconds } from "../client/typed-values.ts";
+import { warnFirst, YES } from "../client/warn-first.ts";
+import { replayCommand } from "../replication/replay-command.ts";
+import { finish } from "../status/cluster-commands.ts";
+import { changeCommand, demoteCommand, promoteCommand } from "./member-change-commands.ts";
+import { renderForks, renderMemberList } from "./render-members.ts";
+import { memberReloadCommand, memberRestartCommand } from "./restart-commands.ts";
+import { memberStartCommand, memberStopCommand } from "./stop-commands.ts";
+
+/** `guacamole member …` */
+export function memberCommand(ports: CliPorts) {
+  return new Command("member")
+    .summary("list, add, remove, replace, restart, stop and rebuild members")
+    .description(
+      "Lists, adds, removes, replaces, restarts, stops and rebuilds members, and changes their settings.",
+    )
+    .addCommand(listCommand(ports))
+    .addCommand(addCommand(ports))
+    .addCommand(removeCommand(ports))
+    .addCommand(replaceCommand(ports))
+    .addCommand(promoteCommand(ports))
+    .addCommand(demoteCommand(ports))
+    .addCommand(changeCommand(ports))
+    .addCommand(memberRestartCommand(ports))
+    .addCommand(memberReloadCommand(ports))
+    .addCommand(memberStopCommand(ports))
+    .addCommand(memberStartCommand(ports))
+    .addCommand(replayCommand(ports))
+    .addCommand(reinitCommand(ports))
+    .addCommand(forksCommand(ports));
+}
+
+const ttlOption = () =>
+  new Option("--ttl <duration>", "how long it is valid: 30m, 2h, 7d").argParser(seconds).default(3600, "1h");
+
+function forksCommand(ports: CliPorts) {
+  return clientCommand("forks")
+    .summary("list transactions that only a former primary had")
+    .description(
+      "Lists transactions that a former primary had committed, but that the new primary never received. They are kept (the last three times) before the data directory is rewound. None of them was acknowledged, unless an operator accepted a loss ('guacamole history').",
+    )
+    .argument("<member>", "name of the member")
+    .addHelpText("after", "\nExample:\n  guacamole member forks m1 --output json")
+    .action(async (name, options) => {
+      const client = await openClient(ports, options);
+      const path = `/v1/members/${encodeURIComponent(name)}/forks`;
+      printResult(ports, options.output, await client.get<ForkDocument[]>(path), renderForks);
+    });
+}
+
+function listCommand(ports: CliPorts) {
+  return clientCommand("list")
+    .summary("list the members, with release, certificates and vote")
+    .description(
+      "Lists the members with their place in the Raft group: voter, learner, or leaving. Only the Raft leader knows how far the others have caught up.",
+    )
+    .option("--linearizable", "wait until this member knows every committed change")
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const path = options.linearizable === true ? "/v1/members?consistency=linearizable" : "/v1/members";
+      printResult(ports, options.output, await client.get<MemberDocument[]>(path), renderMemberList);
+    });
+}
+
+function addCommand(ports: CliPorts) {
+  return clientCommand("add")
+    .summary("create a join token for one new member")
+    .description("Creates a join token for one new member, and prints the command to run on its host.")
+    .addOption(ttlOption())
+    .addHelpText("after", "\nExample:\n  guacamole member add --ttl 10m")
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const made = await client.post<JoinTokenDocument>("/v1/members", { ttlSeconds: options.ttl });
+      printResult(ports, options.output, made, () =>
+        [
+          "Run this on the new member's host, where guacamole must be running:",
+          "",
+          `  ${joinCommandOf(made)}`,
+          "",
+          `The token is valid for one member, until ${made.expiresAt}.`,
+          "",
+        ].join("\n"),
+      );
+    });
+}
+
+/** The token is in a variable, because every user of a host can see the arguments of its processes. */
+function joinCommandOf({ command, token }: JoinTokenDocument): string {
+  return `GUACAMOLE_JOIN_TOKEN=${token} ${command.replace(` --token ${token}`, "")}`;
+}
+
+/** With the CA's key anybody can sign a member's certificate. */
+const KEY_LEFT = `Its disk still has the cluster's CA key. Wipe the disk. If somebody else may have read it, replace the CA:
+  guacamole certificates rotate-authority
+`;
+
+function removeCommand(ports: CliPorts) {
+  return clientCommand("remove")
+    .summary("remove a member, running or lost")
+    .description(
+      "Removes a member, running or lost. Commits stop waiting for it first, then it leaves the Raft group. Its PostgreSQL is stopped, and its data stays. The primary cannot be removed: use 'guacamole switchover' first.",
+    )
+    .argument("<member>", "name of the member")
+    .option("--wait", "wait until it has finished", true)
+    .option("--no-wait", "return once it has started")
+    .option(...YES)
+    .addHelpText(
+      "after",
+      "\nExample:\n  guacamole switchover --to m2 && guacamole member remove m1\n\nTo come back, the member needs an empty data-dir and a new join token. Its old disk still has the cluster's CA key: if somebody else may have read it, run 'guacamole certificates rotate-authority'.",
+    )
+    .action(async (name, options) => {
+      const client = await openClient(ports, options);
+      await warnFirst(ports, options, `This removes ${name} from the cluster and stops its PostgreSQL.`);
+      const begun = await client.delete<OperationDocument>(`/v1/members/${encodeURIComponent(name)}`, {
+        idempotencyKey: ports.newId(),
+      });
+      await finish(ports, client, begun, options);
+      if (options.output === "table") ports.terminal.out(`\n${KEY_LEFT}`);
+    });
+}
+
+function replaceCommand(ports: CliPorts) {
+  return clientCommand("replace")
+    .summary("create a join token for the replacement of a lost member")
+    .description(
+      "Creates a join token for the replacement of a lost member: after a wiped disk, or for a new machine. The new host gets the same name. When it joins, the old member is removed.",
+    )
+    .argument("<member>", "the member to replace")
+    .addOption(ttlOption())
+    .addHelpText("after", "\nExample:\n  guacamole member replace m2 --ttl 30m")
+    .action(async (name, options) => {
+      const client = await openClient(ports, options);
+      const body = { replaces: name, ttlSeconds: options.ttl };
+      const made = await client.post<JoinTokenDocument>("/v1/members", body);
+      printResult(ports, options.output, made, () =>
+        [
+          `On the host that becomes ${name}, with an empty data-dir and name = "${name}" in guacamole.toml,`,
+          "start guacamole, and run:",
+          "",
+          `  ${joinCommandOf(made)}`,
+          "",
+          `The token is valid once, until ${made.expiresAt}. Nothing changes before it is used.`,
+          "",
+        ].join("\n"),
+      );
+    });
+}
+
+function reinitCommand(ports: CliPorts) {
+  return clientCommand("reinit")
+    .summary("replace a standby's data with a new copy")
+    .description("Rebuilds a standby as a new clone. The contents of its data directory are replaced.")
+    .argument("<member>", "name of the member")
+    .option("--wait", "wait until it has finished", true)
+    .option("--no-wait", "return once it has started")
+    .option(...YES)
+    .addHelpText("after", "\nExample:\n  guacamole member reinit m3")
+    .action(async (name, options) => {
+      const client = await openClient(ports, options);
+      const what = `This stops PostgreSQL on ${name} and replaces its data with a new copy of the primary's.`;
+      await warnFirst(ports, options, what);
+      const path = `/v1/members/${encodeURIComponent(name)}/reinitialize`;
+      const begun = await client.post<OperationDocument>(path, {}, { idempotencyKey: ports.newId() });
+      await finish(ports, client, begun, options);
+    });
+}

@@ -1,0 +1,262 @@
+import { Command, Option } from "@commander-js/extra-typings";
+import { messageOf } from "../../base/message-of.ts";
+import { parseJson } from "../../base/nesting.ts";
+import type { Result } from "../../base/result.ts";
+import { type OutputFormat, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { readText } from "../client/read-text.ts";
+import type { Inspection, MovedMember, NewGroup, NewGroupPlan, NewGroupRequest } from "./recover-ports.ts";
+import { compareInspections, renderComparison, renderInspection, renderPlan } from "./render-recovery.ts";
+
+const USUAL_DATA_DIR = "/var/lib/guacamole";
+
+const STEPS = `
+When most members are lost for good:
+  1. stop guacamole on each host that is left
+  2. guacamole recover inspect --output json > m1.json     on each of them
+  3. guacamole recover compare m1.json m3.json             anywhere: says which member has the newest state
+  4. guacamole recover force-new-group --dry-run           on that member: shows what is kept and what is lost
+  5. guacamole recover force-new-group                     on that member; then start guacamole there
+  6. on the others: move guacamole's data-dir away (not PostgreSQL's), and run 'guacamole join'
+If a majority of the members can come back, wait for them instead: then nothing is lost.
+If all hosts got new addresses, nothing is lost either: see 'guacamole recover set-address --help'.
+`;
+
+/** `guacamole recover …` */
+export function recoverCommand(ports: CliPorts) {
+  return new Command("recover")
+    .summary("recover a cluster that has lost most of its hosts for good")
+    .description(
+      "Recovers a cluster that has lost most of its members for good. These commands work on the files of this host; guacamole must be stopped here.",
+    )
+    .addHelpText("after", STEPS)
+    .addCommand(inspectCommand(ports))
+    .addCommand(compareCommand(ports))
+    .addCommand(forceCommand(ports))
+    .addCommand(restoreCommand(ports))
+    .addCommand(setAddressCommand(ports));
+}
+
+/** A command that works on this host's files, so it has no endpoint and no token. */
+function offlineCommand(name: string) {
+  return new Command(name).addOption(
+    new Option("-o, --output <format>", "output format")
+      .choices(["table", "json", "yaml"] as const)
+      .default("table" as const),
+  );
+}
+
+/** One that works on a member's data-dir. */
+function memberCommand(name: string) {
+  return offlineCommand(name)
+    .option("--data-dir <dir>", "the member's data-dir", USUAL_DATA_DIR)
+    .addOption(
+      new Option(
+        "--config <file>",
+        "the member's configuration file, to find its data-dir and PostgreSQL's",
+      ).conflicts("dataDir"),
+    );
+}
+
+/** @throws {CliError} if the configuration file cannot be used. */
+async function dataDirOf(
+  ports: CliPorts,
+  { dataDir, config }: { readonly dataDir: string; readonly config?: string },
+): Promise<string> {
+  if (config === undefined) return dataDir;
+  const named = await ports.recover.dataDirOf(config);
+  if (!named.ok) throw new CliError(EXIT.usage, named.error);
+  return named.value;
+}
+
+function configOf({ config }: { readonly config?: string }): Pick<NewGroupRequest, "configPath"> {
+  return config === undefined ? {} : { configPath: config };
+}
+
+function inspectCommand(ports: CliPorts) {
+  return memberCommand("inspect")
+    .summary("check the log of a stopped member")
+    .description(
+      "Checks the log of a stopped member, and shows how much it contains. Changes nothing. Exit code 5 means that something is damaged.",
+    )
+    .addHelpText(
+      "after",
+      "\nExample:\n  guacamole recover inspect --data-dir /var/lib/guacamole --output json",
+    )
+    .action(async ({ output, ...place }) => {
+      const dataDir = await dataDirOf(ports, place);
+      const inspection = unwrap(await ports.recover.inspect(dataDir));
+      printResult(ports, output, inspection, renderInspection);
+      if (inspection.flaws.length > 0) {
+        throw new CliError(
+          EXIT.failed,
+          `the log of ${inspection.memberName} is broken`,
+          "Recover from another member if there is one. This one cannot be used: remove it, move its own data-dir (not PostgreSQL's) away, and let it join again.",
+        );
+      }
+    });
+}
+
+function compareCommand(ports: CliPorts) {
+  return offlineCommand("compare")
+    .summary("find the member with the newest state")
+    .description(
+      "Compares the output of 'recover inspect --output json' from several members, to find the member with the newest state.",
+    )
+    .argument("<files...>", "the saved JSON of each member")
+    .addHelpText("after", "\nExample:\n  guacamole recover compare m1.json m3.json")
+    .action(async (files, { output }) => {
+      const inspections = await Promise.all(files.map(readInspection));
+      const comparison = compareInspections(inspections);
+      printResult(ports, output, comparison, renderComparison);
+      if (comparison.best === null) throw new CliError(EXIT.refused, comparison.advice);
+    });
+}
+
+function forceCommand(ports: CliPorts) {
+  return memberCommand("force-new-group")
+    .summary("make the member on this host a new cluster of one")
+    .description(
+      "Makes the stopped member on this host a new cluster of one, with everything in its log. All other members are removed, and must never run again with their old data. Asks for the cluster's name first.",
+    )
+    .option(
+      "--dry-run",
+      "show what would be kept and lost, and what to do on the other hosts; change nothing",
+    )
+    .option("--make-primary", "promote its PostgreSQL; commits that it has not received are lost")
+    .option("--yes-i-lose-the-others <cluster>", "the cluster's name, for scripts, instead of the question")
+    .addHelpText("after", "\nExample:\n  guacamole recover force-new-group --dry-run")
+    .action(async ({ dryRun, makePrimary, yesILoseTheOthers, output, ...place }) => {
+      const dataDir = await dataDirOf(ports, place);
+      const request = { dataDir, ...configOf(place), makePrimary: makePrimary === true };
+      const plan = unwrap(await ports.recover.plan(request));
+      if (dryRun === true) {
+        printResult(ports, output, plan, renderPlan);
+        return;
+      }
+      await confirm(ports, plan, yesILoseTheOthers, output);
+      const made = unwrap(await ports.recover.forceNewGroup(request, ports.onChange));
+      printResult(ports, output, made, renderNewGroup);
+    });
+}
+
+function restoreCommand(ports: CliPorts) {
+  return memberCommand("restore")
+    .summary("the same, from a file of 'guacamole backup-state'")
+    .description(
+      "Makes this host a new cluster of one, from a file of 'guacamole backup-state' and with an empty data-dir. Changes since the backup are lost. Use it only if no member's data-dir is left.",
+    )
+    .argument("<file>", "the backup file")
+    .requiredOption("--member <name>", "the member of the backup that this host becomes")
+    .option("--make-primary", "promote its PostgreSQL; commits that it has not received are lost")
+    .addHelpText("after", "\nExample:\n  guacamole recover restore /backup/guacamole.state --member m1")
+    .action(async (file, { member, makePrimary, output, ...place }) => {
+      const dataDir = await dataDirOf(ports, place);
+      const request = {
+        file,
+        dataDir,
+        ...configOf(place),
+        memberName: member,
+        makePrimary: makePrimary === true,
+      };
+      printResult(
+        ports,
+        output,
+        unwrap(await ports.recover.restore(request, ports.onChange)),
+        renderNewGroup,
+      );
+    });
+}
+
+function setAddressCommand(ports: CliPorts) {
+  return memberCommand("set-address")
+    .summary("tell a stopped member the new addresses of the others")
+    .description(
+      "Tells the stopped member on this host where the other members are, after several hosts got new addresses at once. Correct 'advertise' in guacamole.toml on each host, stop guacamole on all of them, run the same command on each, and start them again. Nothing is lost.",
+    )
+    .argument(
+      "<member=address...>",
+      "new address of each member that moved; with the port, if that changed, too",
+    )
+    .addHelpText(
+      "after",
+      "\nExample:\n  guacamole recover set-address m1=10.0.1.1 m2=10.0.1.2 m3=10.0.1.3:8009",
+    )
+    .action(async (given, { output, ...place }) => {
+      const dataDir = await dataDirOf(ports, place);
+      const addresses = new Map(given.map(readMoved));
+      const moved = unwrap(await ports.recover.setAddresses({ dataDir, addresses }));
+      printResult(ports, output, moved, renderMoved);
+    });
+}
+
+function readMoved(text: string): readonly [string, string] {
+  const [name = "", address = "", ...rest] = text.split("=");
+  if (name !== "" && address !== "" && rest.length === 0) return [name, address];
+  throw new CliError(EXIT.usage, `'${text}' must be MEMBER=ADDRESS, for instance m2=10.0.1.2`);
+}
+
+/** Asks for the cluster's name, so that nobody confirms without reading. */
+async function confirm(
+  ports: CliPorts,
+  plan: NewGroupPlan,
+  given: string | undefined,
+  output: OutputFormat,
+): Promise<void> {
+  if (given !== undefined && given === plan.clusterName) return;
+  if (given !== undefined || !ports.terminal.isInteractive || output !== "table") {
+    throw new CliError(
+      EXIT.usage,
+      given === undefined
+        ? "this needs a terminal, to type the cluster's name"
+        : `this is not the name of the cluster: ${plan.memberName} belongs to '${plan.clusterName}'`,
+      "In a script: --yes-i-lose-the-others NAME, after --dry-run.",
+    );
+  }
+  ports.terminal.err(`${renderPlan(plan)}\n`);
+  const typed = await ports.readLine(`Type the cluster's name (${plan.clusterName}) to continue: `);
+  if (typed?.trim() === plan.clusterName) return;
+  throw new CliError(EXIT.refused, "this is not the cluster's name; nothing was changed");
+}
+
+function renderNewGroup(made: NewGroup): string {
+  return [
+    `${made.memberName} is now a cluster of its own: '${made.clusterName}' (${made.newClusterId}).`,
+    ...made.kept.map((each) => `  Kept: ${each}`),
+    ...made.elsewhere.map((each) => `  ${each}`),
+    "Start guacamole on this host; 'guacamole status' shows the rest.",
+    "",
+  ].join("\n");
+}
+
+function renderMoved(moved: readonly MovedMember[]): string {
+  if (moved.length === 0) return "No address differs: nothing was changed.\n";
+  return [
+    ...moved.map(({ name, address, insteadOf }) =>
+      address === null
+        ? `${name}: not a member that this host knows. Check the name, unless the member has just joined.`
+        : `${name}: ${address} instead of ${insteadOf}.`,
+    ),
+    "Run the same command on the other hosts, then start guacamole on all of them.",
+    "",
+  ].join("\n");
+}
+
+async function readInspection(path: string): Promise<Inspection> {
+  const text = await readText(path);
+  try {
+    const value = parseJson(text);
+    const isOne = typeof value === "object" && value !== null && "lastTerm" in value && "lastIndex" in value;
+    if (isOne) return value as Inspection;
+  } catch (error) {
+    throw new CliError(EXIT.usage, `${path} cannot be read: ${messageOf(error)}`);
+  }
+  throw new CliError(EXIT.usage, `${path} is not the output of 'guacamole recover inspect --output json'`);
+}
+
+/** @throws {CliError} `refused`: the obstacle is on this host, and nothing was changed. */
+function unwrap<T>(result: Result<T, string>): T {
+  if (result.ok) return result.value;
+  throw new CliError(EXIT.refused, result.error);
+}

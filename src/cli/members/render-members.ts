@@ -1,0 +1,142 @@
+import type { ConsensusDocument } from "../../api/members/consensus-documents.ts";
+import type { ForkDocument, MemberDocument } from "../../api/members/member-documents.ts";
+import { renderBytes } from "../../base/byte-size.ts";
+import { renderTable, withoutControls } from "../client/render-table.ts";
+
+/** One row per member, with its role in the Raft group. Below are supervisors of another release. */
+export function renderMemberList(members: readonly MemberDocument[]): string {
+  const tagsOf = ({ tags }: MemberDocument) =>
+    [...renderTags(tags), ...(tags.failoverPriority === 0 ? [] : [`priority ${tags.failoverPriority}`])].join(
+      ", ",
+    );
+  const hasTags = members.some((member) => tagsOf(member) !== "");
+  const table = renderTable(
+    [
+      "member",
+      "role",
+      "state",
+      "vote",
+      "caught up",
+      "leader",
+      "version",
+      "certificates until",
+      "ca",
+      "api",
+      hasTags ? "tags" : "",
+    ],
+    members.map((member) => [
+      member.name,
+      member.role,
+      member.state,
+      renderVote(member),
+      renderCaughtUp(member),
+      member.isLeader ? "*" : "",
+      member.version ?? "-",
+      renderCertificates(member),
+      renderIssuer(member),
+      member.apiAddress,
+      tagsOf(member),
+    ]),
+  );
+  const notes = members.flatMap(renderOtherSupervisor);
+  return notes.length === 0
+    ? table
+    : `${table}\n${notes.map((note) => `${withoutControls(note)}\n`).join("")}`;
+}
+
+/** The tags that are set, without the priority. */
+export function renderTags(tags: Omit<MemberDocument["tags"], "failoverPriority">): readonly string[] {
+  return [
+    tags.isNoFailover ? "no-failover" : "",
+    tags.isNoSync ? "no-sync" : "",
+    tags.isCloneSource ? "clone-source" : "",
+    tags.zone === null ? "" : `zone ${tags.zone}`,
+    tags.isNoLoadBalance === true ? "no-load-balance" : "",
+    ...Object.entries(tags.custom ?? {}).map(([name, value]) => `${name}=${value}`),
+  ].filter((tag) => tag !== "");
+}
+
+/** Members of older releases do not report their supervisor. */
+function renderOtherSupervisor({ name, release, version, supervisor }: MemberDocument): readonly string[] {
+  if (supervisor == null || supervisor.whyKept === null || supervisor.release === release) return [];
+  const { release: other, whyKept } = supervisor;
+  return [`${name}: its supervisor runs release ${other}, the member ${release ?? version}: ${whyKept}`];
+}
+
+/** `voter` or `learner`, and the configured vote if it differs. */
+function renderVote({ vote, voting, isLeaving }: MemberDocument): string {
+  if (isLeaving) return "leaving";
+  const present = vote === "none" ? "-" : vote;
+  return voting === "auto" || voting === vote ? present : `${present} (configured: ${voting})`;
+}
+
+/** The day on which the first certificate expires. */
+function renderCertificates({ certificates }: MemberDocument): string {
+  if (certificates == null) return "-";
+  const { memberEndsAt, apiEndsAt, postgresEndsAt = memberEndsAt, authorityEndsAt } = certificates;
+  const [first = "-"] = [memberEndsAt, apiEndsAt, postgresEndsAt, authorityEndsAt].toSorted();
+  return first.slice(0, "2026-01-01".length);
+}
+
+/** The beginning of the CA's fingerprint. During a replacement of the CA also whether the member trusts both. */
+function renderIssuer({ certificates }: MemberDocument): string {
+  const issuer = certificates?.issuer;
+  if (issuer == null) return "-";
+  return `${issuer.slice(0, 8)}${(certificates?.trusted ?? []).length > 1 ? ", trusts both" : ""}`;
+}
+
+function renderCaughtUp({ isCaughtUp, matchLag }: MemberDocument): string {
+  if (isCaughtUp === null) return "-";
+  return isCaughtUp ? "yes" : `${matchLag ?? "?"} entries behind`;
+}
+
+/** `guacamole member forks` */
+export function renderForks(forks: readonly ForkDocument[]): string {
+  if (forks.length === 0) return "There are none: this member was never rewound.\n";
+  return forks.map(renderFork).join("\n");
+}
+
+function renderFork(fork: ForkDocument): string {
+  const { timeline, forkedAt, keptAt, bytes, transactionCount, transactions, problem } = fork;
+  const more = transactionCount - transactions.length;
+  const head = [
+    `timeline ${timeline} after ${forkedAt} · saved ${keptAt} · ${renderBytes(bytes)} · ${transactionCount} transactions in doubt`,
+    ...(problem === null ? [] : [`not read completely: ${problem}`]),
+  ];
+  const rows = transactions.map(({ transactionId, kind, at, lsn }) => [String(transactionId), kind, at, lsn]);
+  const table = rows.length === 0 ? "" : `\n${renderTable(["transaction", "", "at", "lsn"], rows)}`;
+  return `${head.map(withoutControls).join("\n")}\n${table}${more > 0 ? `and ${more} more\n` : ""}`;
+}
+
+/** `guacamole consensus` */
+export function renderConsensus(consensus: ConsensusDocument): string {
+  const { group } = consensus;
+  const lines = [
+    `leader ${consensus.leader ?? "none"} · term ${consensus.term} · committed ${consensus.commitIndex} · applied ${consensus.appliedIndex} · log ${consensus.floorIndex + 1} to ${consensus.lastIndex} · feature level ${consensus.featureLevel}`,
+    `voters   ${list(group.voters)}`,
+    ...(group.outgoing.length === 0 ? [] : [`outgoing ${list(group.outgoing)}`]),
+    `learners ${list([...group.learners, ...group.learnersNext])}`,
+    ...(consensus.stateHash === null
+      ? []
+      : [`state    ${consensus.stateHash.hash} at ${consensus.stateHash.index}`]),
+    ...(consensus.refusal === null ? [] : [`waiting: ${consensus.refusal}`]),
+    ...(consensus.reason === null ? [] : [consensus.reason]),
+  ];
+  const head = `${lines.map(withoutControls).join("\n")}\n`;
+  if (consensus.followers.length === 0) return head;
+  const table = renderTable(
+    ["member", "has", "lacks", "heard", "caught up"],
+    consensus.followers.map(({ name, matchIndex, lag, isActive, isCaughtUp }) => [
+      name,
+      String(matchIndex),
+      String(lag),
+      isActive ? "yes" : "NO",
+      isCaughtUp ? "yes" : "no",
+    ]),
+  );
+  return `${head}\n${table}`;
+}
+
+function list(names: readonly string[]): string {
+  return names.length === 0 ? "none" : names.join(", ");
+}

@@ -1,0 +1,193 @@
+import { Option } from "@commander-js/extra-typings";
+import type { OperationDocument } from "../../api/history/event-documents.ts";
+import type { MemberDocument } from "../../api/members/member-documents.ts";
+import type { ApiClient } from "../client/client.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { seconds } from "../client/typed-values.ts";
+import { warnFirst, YES } from "../client/warn-first.ts";
+import { wholeId } from "../client/whole-id.ts";
+import { strandedConsumers } from "../replication/warn-of-consumers.ts";
+import { finish } from "../status/cluster-commands.ts";
+import { renderOperation } from "../status/render-status.ts";
+import { renderMemberList } from "./render-members.ts";
+
+const strategyOption = () =>
+  new Option("--strategy <how>", "how the primary is restarted").choices([
+    "auto",
+    "in-place",
+    "switchover",
+  ] as const);
+
+/** `guacamole restart` */
+export function restartCommand(ports: CliPorts) {
+  return clientCommand("restart")
+    .summary("rolling restart of PostgreSQL")
+    .description(
+      "Restarts PostgreSQL on all members, one after another: standbys first, and the primary last, after a switchover if another member can take over. Each member must be back and streaming before the next. If max_connections or a similar limit is lowered, the primary comes first.\n\nA member that is sick comes first. Otherwise it waits while the cluster is unhealthy, for at most --timeout, and stops at the first member that does not come back. It fails if a value is not in force afterwards. It continues without this command: 'guacamole operation pause|resume|cancel ID' controls it.",
+    )
+    .argument("[members...]", "only these members (default: all)")
+    .option("--pending-only", "only members with a pending restart ('guacamole config diff')")
+    .option("--members <members>", "the same as the argument: m2,m3", parseNames)
+    .addOption(strategyOption().default("auto" as const))
+    .option("--timeout <duration>", "how long a member may take to come back: 30s, 5m, 1h", seconds)
+    .option("--allow-stall", "restart even if commits have to wait meanwhile")
+    .option("--wait", "wait until it has finished", true)
+    .option("--no-wait", "return once it has started")
+    .option(...YES)
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole restart --pending-only\n  guacamole restart m2 m3\n  guacamole config set max_connections=300 --restart",
+    )
+    .action(async (names, options) => {
+      const client = await openClient(ports, options);
+      const { pendingOnly, strategy, timeout, allowStall } = options;
+      const named = [...names.flatMap(parseNames), ...(options.members ?? [])];
+      const members = named.length === 0 ? undefined : named;
+      const which = members?.join(", ") ?? "all members";
+      const whose = pendingOnly === true ? `${which}, where a restart is pending` : which;
+      await warnFirst(
+        ports,
+        options,
+        `This restarts PostgreSQL on ${whose}, one after another. ${SESSIONS_END}`,
+        strategy === "in-place" ? "" : await strandedConsumers(client, undefined),
+      );
+      if (pendingOnly === true) await untilPending(ports, client);
+      const begun = await beginRestart(ports, client, {
+        strategy,
+        ...(pendingOnly === true ? { onlyIfPending: true } : {}),
+        ...(members === undefined ? {} : { members }),
+        ...(timeout === undefined ? {} : { timeoutSeconds: timeout }),
+        ...(allowStall === true ? { allowStall: true } : {}),
+      });
+      await finish(ports, client, begun, options);
+    });
+}
+
+/** What a restart means for clients. */
+export const SESSIONS_END = "The sessions on each restarted member end.";
+
+/** Servers report a pending restart within seconds. */
+const PENDING_MS_MAX = 10_000;
+const PENDING_LOOK_MS = 250;
+/** They report at different times, and the restart includes the later ones. */
+const PENDING_SPREAD_MS = 3_000;
+
+/** Waits for a pending restart to be reported, so that the command also works right after a change of parameters. */
+export async function untilPending(ports: CliPorts, client: ApiClient): Promise<void> {
+  const untilMs = ports.clock.nowMs() + PENDING_MS_MAX;
+  while (ports.clock.nowMs() < untilMs) {
+    const members = await client.get<MemberDocument[]>("/v1/members");
+    if (members.some(({ pendingRestart }) => pendingRestart.length > 0))
+      return ports.clock.sleep(PENDING_SPREAD_MS);
+    await ports.clock.sleep(PENDING_LOOK_MS);
+  }
+}
+
+/** Starts a planned restart. */
+export function beginRestart(ports: CliPorts, client: ApiClient, body: object): Promise<OperationDocument> {
+  return client.post<OperationDocument>("/v1/restart", body, { idempotencyKey: ports.newId() });
+}
+
+/** `guacamole member restart` */
+export function memberRestartCommand(ports: CliPorts) {
+  return clientCommand("restart")
+    .summary("restart a member's PostgreSQL; the primary's without a failover")
+    .description(
+      "Restarts a member's PostgreSQL. The primary shuts down cleanly and comes back as primary. If that takes more than half a minute, a failover may follow.",
+    )
+    .argument("<member>", "name of the member")
+    .option("--pending-only", "only if a restart is pending")
+    .addOption(
+      new Option("--if-role <role>", "only if it has this role").choices(["primary", "standby"] as const),
+    )
+    .addOption(
+      new Option("--strategy <how>", "how the primary is restarted").choices([
+        "in-place",
+        "switchover",
+      ] as const),
+    )
+    .option("--timeout <duration>", "how long it may take to come back: 30s, 5m, 1h", seconds)
+    .option("--allow-stall", "restart even if commits have to wait meanwhile")
+    .option("--wait", "wait until it has finished", true)
+    .option("--no-wait", "return once it has started")
+    .option(...YES)
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole member restart m2\n  guacamole member restart m1 --if-role primary",
+    )
+    .action(async (name, options) => {
+      const client = await openClient(ports, options);
+      const { pendingOnly, ifRole, strategy, timeout, allowStall } = options;
+      await warnFirst(ports, options, `This restarts PostgreSQL on ${name}: its sessions end.`);
+      const body = {
+        ...(pendingOnly === true ? { onlyIfPending: true } : {}),
+        ...(ifRole === undefined ? {} : { ifRole }),
+        ...(strategy === undefined ? {} : { strategy }),
+        ...(timeout === undefined ? {} : { timeoutSeconds: timeout }),
+        ...(allowStall === true ? { allowStall: true } : {}),
+      };
+      if (pendingOnly === true) await untilPending(ports, client);
+      const path = `/v1/members/${encodeURIComponent(name)}/restart`;
+      const begun = await client.post<OperationDocument>(path, body, { idempotencyKey: ports.newId() });
+      await finish(ports, client, begun, options);
+    });
+}
+
+/** `guacamole member reload` */
+export function memberReloadCommand(ports: CliPorts) {
+  return clientCommand("reload")
+    .summary("reload the configuration files of a member's PostgreSQL")
+    .description(
+      "Reloads a member's PostgreSQL, for files that you edited and that postgresql.conf includes. Changes made with guacamole are reloaded by themselves.",
+    )
+    .argument("<member>", "name of the member")
+    .addHelpText("after", "\nExample:\n  guacamole member reload m2")
+    .action(async (name, options) => {
+      const client = await openClient(ports, options);
+      const member = await client.post<MemberDocument>(`/v1/members/${encodeURIComponent(name)}/reload`, {});
+      printResult(ports, options.output, member, (shown) => renderMemberList([shown]));
+    });
+}
+
+const STEERING = {
+  pause: {
+    summary: "pause a rolling restart",
+    description:
+      "Pauses a rolling restart: no further member is restarted. The member that is restarting comes back first.",
+  },
+  resume: {
+    summary: "continue a paused rolling restart",
+    description: "Continues a rolling restart after 'guacamole operation pause'.",
+  },
+  cancel: {
+    summary: "cancel a rolling restart, or a switchover",
+    description:
+      "Cancels a rolling restart. The member that is restarting comes back first, and no further member is restarted. A switchover can be cancelled until its primary begins to shut down.",
+  },
+} as const;
+
+/** The path of the operation whose id starts like this. @throws {CliError} for none, and for more than one. */
+export async function operationPath(client: ApiClient, id: string): Promise<string> {
+  const ids = (await client.get<OperationDocument[]>("/v1/operations")).map((operation) => operation.id);
+  return `/v1/operations/${encodeURIComponent(wholeId(id, ids, "guacamole operation list"))}`;
+}
+
+/** `guacamole operation pause|resume|cancel` */
+export function steerCommand(ports: CliPorts, wish: keyof typeof STEERING) {
+  return clientCommand(wish)
+    .summary(STEERING[wish].summary)
+    .description(STEERING[wish].description)
+    .argument("<id>", "id of the operation; its beginning is enough")
+    .addHelpText("after", `\nExample:\n  guacamole operation ${wish} 6f0c…`)
+    .action(async (id, options) => {
+      const client = await openClient(ports, options);
+      const path = `${await operationPath(client, id)}/${wish}`;
+      const steered = await client.post<OperationDocument>(path, {}, { idempotencyKey: ports.newId() });
+      printResult(ports, options.output, steered, renderOperation);
+    });
+}
+
+function parseNames(text: string): string[] {
+  return text.split(",").map((name) => name.trim());
+}

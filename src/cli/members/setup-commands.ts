@@ -1,0 +1,84 @@
+import type { FormedDocument, JoinedDocument } from "../../api/members/setup-documents.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { parseEndpoint, plainToken } from "../client/connection.ts";
+import type { CliPorts } from "../client/ports.ts";
+
+/** Longer than for other writes: the member gets its certificate and the log. */
+const JOIN_DEADLINE_MS = 60_000;
+
+/** `guacamole form` */
+export function formCommand(ports: CliPorts) {
+  return clientCommand("form")
+    .summary("start a new cluster on this host")
+    .description(
+      "Starts a new cluster. This host is its first member. PostgreSQL is not touched. Prints the first admin token, which is shown once and never stored.",
+    )
+    .option("--name <cluster>", "name of the cluster", "main")
+    .option("--require-tls", "clients on other hosts need TLS to connect to PostgreSQL")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole form --name orders --require-tls\n  guacamole form --output json | jq -r .token",
+    )
+    .action(async (options) => {
+      const { name, requireTls = false } = options;
+      const client = await openClient(ports, options);
+      const formed = await client.post<FormedDocument>(
+        "/v1/form",
+        { name, ...(requireTls ? { requireTls } : {}) },
+        { deadlineMs: JOIN_DEADLINE_MS },
+      );
+      printResult(ports, options.output, formed, () =>
+        [
+          `The cluster '${options.name}' is formed.`,
+          "",
+          `  admin token   ${formed.token}`,
+          "                keep it: it is shown only now (GUACAMOLE_TOKEN)",
+          "",
+          "Next: 'guacamole member add' here prints the join command for another host.",
+          "When all hosts have joined, 'guacamole init' creates PostgreSQL.",
+          ...(formed.advice ?? []).flatMap(({ text, hint }) => [
+            "",
+            `advice: ${text}`,
+            `  After 'init': ${hint}`,
+          ]),
+          "",
+        ].join("\n"),
+      );
+    });
+}
+
+/** `guacamole join` */
+export function joinCommand(ports: CliPorts) {
+  const command = clientCommand("join")
+    .summary("add this host to an existing cluster")
+    .description(
+      "Adds this host to the cluster of the member at ADDRESS. 'guacamole member add' on that member prints the whole command, with a join token for one host. The token also proves that ADDRESS belongs to the cluster.",
+    )
+    .argument("<address>", "host:port of any member's API; the default port is 8008")
+    .option("--name <cluster>", "only if the cluster has this name")
+    .addHelpText("after", "\nExample:\n  guacamole join 10.0.0.1:8008 --token gcm_join.…")
+    .action(async (address, options) => {
+      const { token, ...rest } = options;
+      const joinToken = plainToken(token ?? ports.env["GUACAMOLE_JOIN_TOKEN"] ?? "");
+      const client = await openClient(ports, rest);
+      const joined = await client.post<JoinedDocument>(
+        "/v1/join",
+        {
+          address: parseEndpoint(address).replace("https://", ""),
+          token: joinToken,
+          ...(options.name === undefined ? {} : { expectedName: options.name }),
+        },
+        { deadlineMs: JOIN_DEADLINE_MS },
+      );
+      printResult(
+        ports,
+        options.output,
+        joined,
+        () => `This member has joined the cluster '${joined.clusterName}'. 'guacamole status' shows it.\n`,
+      );
+    });
+  // The Unix socket, over which this command runs, needs no API token.
+  const token = command.options.find((option) => option.attributeName() === "token");
+  if (token !== undefined) token.helpGroup("Options:").description = "the join token (GUACAMOLE_JOIN_TOKEN)";
+  return command;
+}

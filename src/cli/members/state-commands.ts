@@ -1,0 +1,104 @@
+import { constants } from "node:fs";
+import { type FileHandle, open, rename, rm } from "node:fs/promises";
+import { dirname } from "node:path";
+import type { ConsensusDocument } from "../../api/members/consensus-documents.ts";
+import { renderBytes } from "../../base/byte-size.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { renderConsensus } from "./render-members.ts";
+
+/** `guacamole consensus` */
+export function consensusCommand(ports: CliPorts) {
+  return clientCommand("consensus")
+    .summary("show the Raft group: leader, log, voters, learners")
+    .description(
+      "Shows the Raft group as one member sees it. Only the Raft leader knows how far the others have caught up.",
+    )
+    .option("--linearizable", "wait until this member knows every committed change")
+    .addHelpText("after", "\nExample:\n  guacamole consensus --output json | jq .group.voters")
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const path = options.linearizable === true ? "/v1/consensus?consistency=linearizable" : "/v1/consensus";
+      printResult(ports, options.output, await client.get<ConsensusDocument>(path), renderConsensus);
+    });
+}
+
+interface BackupResult {
+  readonly file: string;
+  readonly index: number;
+  readonly bytes: number;
+}
+
+/** `guacamole backup-state` */
+export function backupStateCommand(ports: CliPorts) {
+  return clientCommand("backup-state")
+    .summary("back up the cluster state to a file")
+    .description(
+      "Writes the cluster state to a file: members, settings, the primary, hashes of tokens. It does not contain PostgreSQL's data. It contains the key of the cluster's CA: keep the file secret.",
+    )
+    .argument("<file>", "the file to write; only its owner can read it")
+    .option("--force", "replace an existing file")
+    .addHelpText(
+      "after",
+      "\nExample:\n  guacamole backup-state /backup/guacamole-$(date +%F).state\n\nIf every member's data-dir is lost, 'guacamole recover restore' makes a new cluster from this file.",
+    )
+    .action(async (file, options) => {
+      const client = await openClient(ports, options);
+      // An unpredictable name, because the file contains the CA's private key.
+      const partial = `${file}.${ports.newId()}.partial`;
+      // Created before the transfer, so that a directory without write permission is reported at once.
+      const handle = await create(partial, file, options.force === true);
+      let written: BackupResult;
+      try {
+        const { body, headers } = await client.download("/v1/backup", ports.interrupted);
+        const bytes = await copy(body, handle);
+        written = { file, index: Number(headers.get("x-guacamole-index") ?? 0), bytes };
+        await handle.sync();
+        await handle.close();
+        await rename(partial, file);
+        await syncDirectory(dirname(file));
+      } catch (error) {
+        await handle.close();
+        await rm(partial, { force: true });
+        throw error;
+      }
+      printResult(
+        ports,
+        options.output,
+        written,
+        ({ index, bytes }) => `${file}: the cluster state up to entry ${index}, ${renderBytes(bytes)}.\n`,
+      );
+    });
+}
+
+async function create(partial: string, file: string, isForced: boolean): Promise<FileHandle> {
+  try {
+    if (!isForced && (await Bun.file(file).exists())) {
+      throw new CliError(EXIT.usage, `${file} already exists`, "Choose another file, or add --force.");
+    }
+    return await open(partial, constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL, 0o600);
+  } catch (error) {
+    if (error instanceof CliError) throw error;
+    throw new CliError(EXIT.usage, `${file} cannot be written: ${messageOf(error)}`);
+  }
+}
+
+async function copy(body: ReadableStream<Uint8Array>, to: FileHandle): Promise<number> {
+  let bytes = 0;
+  for await (const chunk of body) {
+    await to.writeFile(chunk);
+    bytes += chunk.byteLength;
+  }
+  return bytes;
+}
+
+async function syncDirectory(path: string): Promise<void> {
+  const directory = await open(path, "r");
+  try {
+    await directory.sync();
+  } finally {
+    await directory.close();
+  }
+}

@@ -1,0 +1,47 @@
+import { Command } from "@commander-js/extra-typings";
+import type { UpgradeDocument } from "../../api/members/upgrade-routes.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { renderTable, withoutControls } from "../client/render-table.ts";
+import { warnFirst, YES } from "../client/warn-first.ts";
+
+/** `guacamole upgrade` */
+export function upgradeCommand(ports: CliPorts) {
+  const show = clientCommand("show")
+    .summary("show the release of each member")
+    .description("Shows the release of each member, and until when a downgrade is possible.")
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const upgrade = await client.get<UpgradeDocument>("/v1/upgrade");
+      printResult(ports, options.output, upgrade, renderUpgrade);
+    });
+  const finish = clientCommand("finish")
+    .summary("finish an upgrade now; a downgrade is impossible afterwards")
+    .description(
+      "Finishes an upgrade now, instead of a day after the last member was upgraded. After that, a downgrade is impossible.",
+    )
+    .option(...YES)
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      await warnFirst(ports, options, "This finishes the upgrade: a downgrade is impossible afterwards.");
+      const idempotencyKey = ports.newId();
+      const upgrade = await client.post<UpgradeDocument>("/v1/upgrade/finish", {}, { idempotencyKey });
+      printResult(ports, options.output, upgrade, renderUpgrade);
+    });
+  return new Command("upgrade")
+    .summary("show the release of each member, and finish an upgrade")
+    .description(
+      "To upgrade, replace the binary and restart guacamole on one host after another. PostgreSQL is not restarted. For a day, the same steps with the old binary are a downgrade.",
+    )
+    .addCommand(show, { isDefault: true })
+    .addCommand(finish);
+}
+
+function renderUpgrade({ members, finishesAt }: UpgradeDocument): string {
+  const rows = members.map(({ name, release }) => [name, release ?? "not known"]);
+  const note =
+    finishesAt === null
+      ? ""
+      : `\nA downgrade is possible until ${finishesAt}. 'guacamole upgrade finish' ends that now.\n`;
+  return `${renderTable(["member", "release"], rows)}${withoutControls(note)}`;
+}

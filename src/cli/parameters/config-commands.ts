@@ -1,0 +1,341 @@
+import { Argument, Command, Option } from "@commander-js/extra-typings";
+import type { ParametersChange, ParametersDocument } from "../../api/parameters/parameter-documents.ts";
+import type { SpecAtDocument, SpecHistoryDocument } from "../../api/spec/spec-documents.ts";
+import type { ApiClient } from "../client/client.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT, isProblem } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { withoutControls } from "../client/render-table.ts";
+import { warnFirst, YES } from "../client/warn-first.ts";
+import { beginRestart, SESSIONS_END, untilPending } from "../members/restart-commands.ts";
+import { strandedConsumers } from "../replication/warn-of-consumers.ts";
+import { editCommand, wantAgain } from "../spec/apply-command.ts";
+import { renderHistory } from "../spec/render-spec.ts";
+import { whole } from "../spec/spec-commands.ts";
+import { finish } from "../status/cluster-commands.ts";
+import { type Layer, notInForce } from "./not-in-force.ts";
+import { renderParameters } from "./render-parameters.ts";
+import { suggestCommand } from "./suggest-command.ts";
+
+/** `guacamole config` */
+export function configCommand(ports: CliPorts) {
+  return new Command("config")
+    .summary("show and change PostgreSQL's parameters")
+    .description(
+      "Shows and changes PostgreSQL's parameters: for the cluster, for a role (primary or standby), or for one member. If a parameter is set in several places, the first of these applies: member, role, cluster, postgresql.conf.",
+    )
+    .addCommand(showCommand(ports), { isDefault: true })
+    .addCommand(setCommand(ports))
+    .addCommand(resetCommand(ports))
+    .addCommand(diffCommand(ports))
+    .addCommand(driftCommand(ports))
+    .addCommand(editCommand(ports, ["postgres"]))
+    .addCommand(historyCommand(ports))
+    .addCommand(rollbackCommand(ports))
+    .addCommand(suggestCommand(ports));
+}
+
+function historyCommand(ports: CliPorts) {
+  return clientCommand("history")
+    .summary("list changes of parameters: who, when and why")
+    .description(
+      "Lists the versions that changed parameters, newest first. 'guacamole spec history' lists all versions with all their changes.",
+    )
+    .option("--limit <count>", "how many at most", whole, 20)
+    .addHelpText("after", "\nExample:\n  guacamole config history --limit 5")
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const history = await client.get<SpecHistoryDocument>("/v1/spec/history?limit=200");
+      const versions = history.versions.flatMap(({ changes, ...version }) => {
+        const told = changes.filter(({ path }) => path.startsWith("postgres."));
+        return told.length === 0 ? [] : [{ ...version, changes: told }];
+      });
+      const shown = { ...history, versions: versions.slice(0, options.limit) };
+      printResult(ports, options.output, shown, renderHistory);
+    });
+}
+
+function rollbackCommand(ports: CliPorts) {
+  return clientCommand("rollback")
+    .summary("restore the parameters of an earlier version")
+    .description(
+      "Restores the parameters of an earlier version, checked like 'guacamole config set'. Everything else stays: 'guacamole spec rollback' restores the whole spec.",
+    )
+    .argument("<generation>", "the version to restore", whole)
+    .option("--reason <text>", "the reason, for the history and the audit trail")
+    .addHelpText("after", '\nExample:\n  guacamole config rollback 11 --reason "INC-4711"')
+    .action(async (generation, options) => {
+      const client = await openClient(ports, options);
+      const { spec } = await client.get<SpecAtDocument>(`/v1/spec/history/${generation}`);
+      const { reason = `parameters back to generation ${generation}` } = options;
+      await wantAgain(ports, client, { postgres: spec.postgres ?? null }, { ...options, reason });
+    });
+}
+
+function showCommand(ports: CliPorts) {
+  return clientCommand("show")
+    .summary("show configured and active values, on each member")
+    .description(
+      "Shows the parameters that are configured, and those that differ from PostgreSQL's defaults. For parameters that you name, it also shows which values are possible.",
+    )
+    .argument("[parameters...]", "only these parameters")
+    .option("--all", "all parameters")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole config show\n  guacamole config show work_mem max_connections\n  guacamole config show --all --output json",
+    )
+    .action(async (names, options) => {
+      const client = await openClient(ports, options);
+      const query =
+        names.length > 0
+          ? `?name=${encodeURIComponent(names.join(","))}`
+          : options.all === true
+            ? "?all=true"
+            : "";
+      const seen = await client.get<ParametersDocument>(`/v1/parameters${query}`, READ_DEADLINE_MS);
+      const isDetailed = names.length > 0;
+      const unknown = isDetailed ? unknownIn(seen) : [];
+      if (unknown.length > 0)
+        throw new CliError(
+          EXIT.refused,
+          `${unknown.join(", ")}: unknown parameter`,
+          "'guacamole config show --all' lists all of them. Those of an extension appear when its library is loaded.",
+        );
+      const widthMax = ports.terminal.widthMax();
+      printResult(ports, options.output, seen, (shown) => renderParameters(shown, { isDetailed, widthMax }));
+    });
+}
+
+/** Names that no server knows, and that are not configured. */
+function unknownIn({ parameters, unseen }: ParametersDocument): readonly string[] {
+  const silent = new Set(unseen.map(({ member }) => member));
+  return parameters.flatMap(({ name, members }) => {
+    const asked = members.filter(({ member }) => !silent.has(member));
+    const isUnknown = asked.length > 0 && asked.every(({ effective }) => effective === null);
+    return isUnknown && members.every(({ desired }) => desired === null) ? [name] : [];
+  });
+}
+
+function setCommand(ports: CliPorts) {
+  return clientCommand("set")
+    .summary("set parameters: for the cluster, or with --role or --member for a part of it")
+    .description(
+      "Sets parameters. Every reachable member checks name and value first, and whether PostgreSQL would start with them; otherwise nothing changes. Most changes are active at once. The answer names those that need a restart. It fails if another value stays in force on a member that runs, and then restarts nothing.",
+    )
+    .argument("<values...>", "name=value, as in postgresql.conf")
+    .addOption(roleOption())
+    .addOption(memberOption())
+    .option("--declare", "also accept custom parameters, such as app.tenant")
+    .option(
+      "--restart",
+      "then restart PostgreSQL where that is needed, like 'guacamole restart --pending-only'",
+    )
+    .option(...YES)
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole config set work_mem=64MB log_min_duration_statement=1s\n  guacamole config set max_standby_streaming_delay=5min --role standby\n  guacamole config set effective_cache_size=12GB --member m2\n  guacamole config set app.tenant=1 --declare\n\nParameters that run programs or load code (archive_command, shared_preload_libraries, …) need a token of scope admin.",
+    )
+    .action(async (values, options) => {
+      const changes = Object.fromEntries(values.map(parseAssignment));
+      const declared = options.declare === true ? { declare: true } : {};
+      if (options.restart === true)
+        await warnFirst(
+          ports,
+          options,
+          `If a restart is needed, this does a rolling restart. ${SESSIONS_END}`,
+          await strandedConsumers(await openClient(ports, options), undefined),
+        );
+      await change(ports, options, { ...inLayer(options, changes), ...declared }, options.restart === true);
+    });
+}
+
+function resetCommand(ports: CliPorts) {
+  return clientCommand("reset")
+    .summary("remove values that were set")
+    .description(
+      "Removes the values that were set for the cluster, or with --role or --member for a part of it. What is left applies: the value of the role, of the cluster, or of postgresql.conf.",
+    )
+    .argument("<parameters...>", "names of parameters")
+    .addOption(roleOption())
+    .addOption(memberOption())
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole config reset work_mem\n  guacamole config reset work_mem --member m2",
+    )
+    .action(async (names, options) => {
+      const changes = Object.fromEntries(names.map((name) => [name, null]));
+      await change(ports, options, inLayer(options, changes));
+    });
+}
+
+function diffCommand(ports: CliPorts) {
+  return clientCommand("diff")
+    .summary("show pending restarts, and values that differ from the configuration")
+    .description(
+      "Shows parameters that need a restart, values that differ from the configuration, every value that ALTER SYSTEM has set on a member, those that were reverted, repaired files, and lines of configuration files that PostgreSQL rejects.",
+    )
+    .addHelpText("after", "\nExample:\n  guacamole config diff --output json")
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const seen = await client.get<ParametersDocument>("/v1/parameters", READ_DEADLINE_MS);
+      const isOff = ({
+        pendingRestart,
+        isDrifting,
+      }: ParametersDocument["parameters"][number]["members"][number]) => pendingRestart || isDrifting;
+      const differing = seen.parameters
+        .map((parameter) => ({ ...parameter, members: parameter.members.filter(isOff) }))
+        .filter(({ members }) => members.length > 0);
+      printResult(ports, options.output, { ...seen, parameters: differing }, (shown) =>
+        renderParameters(shown, {
+          isDetailed: false,
+          none: (seen.alterSystem ?? []).length > 0 ? "" : "All parameters are active as configured.\n",
+          withAlterSystem: true,
+          widthMax: ports.terminal.widthMax(),
+        }),
+      );
+    });
+}
+
+function driftCommand(ports: CliPorts) {
+  return clientCommand("drift")
+    .summary("choose what happens to ALTER SYSTEM changes of configured parameters")
+    .description(
+      "'report' keeps ALTER SYSTEM changes and reports them in 'guacamole config diff'. 'correct' (default) reverts them within a second. Parameters that guacamole manages itself are always reverted; parameters that are not configured never are.",
+    )
+    .addArgument(
+      new Argument("<policy>", "correct (revert) or report (keep)").choices(["correct", "report"] as const),
+    )
+    .addHelpText("after", "\nExample:\n  guacamole config drift report")
+    .action(async (drift, options) => {
+      const client = await openClient(ports, options);
+      const changed = await client.patch<ParametersDocument>(
+        "/v1/parameters",
+        { drift },
+        { idempotencyKey: ports.newId(), deadlineMs: CHANGE_DEADLINE_MS },
+      );
+      printResult(ports, options.output, changed, (seen) =>
+        seen.drift === "report"
+          ? "ALTER SYSTEM changes are kept, and reported.\n"
+          : "ALTER SYSTEM changes of configured parameters are reverted.\n",
+      );
+    });
+}
+
+/** Every member's PostgreSQL tries the new settings, which takes time. */
+const READ_DEADLINE_MS = 10_000;
+const CHANGE_DEADLINE_MS = 45_000;
+
+const roleOption = () =>
+  new Option("--role <role>", "for members with this role")
+    .choices(["primary", "standby"] as const)
+    .conflicts("member");
+const memberOption = () => new Option("--member <member>", "for this member");
+
+function inLayer(
+  { role, member }: Layer,
+  changes: NonNullable<ParametersChange["cluster"]>,
+): ParametersChange {
+  if (member !== undefined) return { members: { [member]: changes } };
+  return { [role ?? "cluster"]: changes };
+}
+
+function parseAssignment(text: string): readonly [string, string] {
+  const at = text.indexOf("=");
+  if (at > 0) return [text.slice(0, at).trim(), text.slice(at + 1).trim()];
+  throw new CliError(
+    EXIT.usage,
+    `'${text}' is not name=value`,
+    "Example: guacamole config set work_mem=64MB",
+  );
+}
+
+async function change(
+  ports: CliPorts,
+  options: Parameters<typeof openClient>[1] & Layer & { readonly output: Parameters<typeof printResult>[1] },
+  body: ParametersChange,
+  restarts = false,
+): Promise<void> {
+  const client = await openClient(ports, options);
+  const changed = await client.patch<ParametersDocument>("/v1/parameters", body, {
+    idempotencyKey: ports.newId(),
+    deadlineMs: CHANGE_DEADLINE_MS,
+  });
+  const shown = await untilInEffect(ports, client, changed, options);
+  const widthMax = ports.terminal.widthMax();
+  const print = (document: ParametersDocument) =>
+    printResult(ports, options.output, document, (seen) =>
+      renderParameters(seen, { isDetailed: false, widthMax }),
+    );
+  const hindrance = notInForce(shown, options);
+  // People see the values after the restart, which are the result. Programs get the change first, and then the operation.
+  const isShownLater =
+    restarts && options.output === "table" && shown.pendingRestart.length > 0 && hindrance === null;
+  if (!isShownLater) print(shown);
+  else for (const notice of shown.notices) ports.terminal.out(`${withoutControls(notice)}\n`);
+  if (hindrance !== null) {
+    if (restarts && options.output === "table") ports.terminal.err("Nothing is restarted.\n");
+    throw hindrance;
+  }
+  if (!restarts) return;
+  await restartWhatWaits(ports, options);
+  const now = await untilInEffect(ports, client, await readAgain(client, shown), options);
+  if (isShownLater) print(now);
+  const left = notInForce(now, options);
+  if (left !== null) throw left;
+}
+
+function readAgain(client: ApiClient, { parameters }: ParametersDocument): Promise<ParametersDocument> {
+  const names = encodeURIComponent(parameters.map(({ name }) => name).join(","));
+  return client.get<ParametersDocument>(`/v1/parameters?name=${names}`, READ_DEADLINE_MS);
+}
+
+/** Restarts PostgreSQL where a restart is pending, or says that none is. */
+async function restartWhatWaits(
+  ports: CliPorts,
+  options: Parameters<typeof openClient>[1] & { readonly output: "table" | "json" | "yaml" },
+): Promise<void> {
+  const client = await openClient(ports, options);
+  await untilPending(ports, client);
+  const begun = await beginRestart(ports, client, { onlyIfPending: true }).catch(async (error: unknown) => {
+    if (!isProblem(error, "not-pending")) throw error;
+    // The members' reports may be late. The servers themselves know.
+    const { pendingRestart } = await client.get<ParametersDocument>("/v1/parameters", READ_DEADLINE_MS);
+    if (pendingRestart.length > 0) throw error;
+    return null;
+  });
+  if (begun === null) return ports.terminal.err("No restart is needed.\n");
+  await finish(ports, client, begun, { ...options, wait: true });
+}
+
+const RELOAD_MS_MAX = 5_000;
+/** For a member that says it has not applied the change. */
+const APPLY_MS_MAX = 20_000;
+const RELOAD_LOOK_MS = 250;
+
+/**
+ * Waits until the reload has taken effect, so that the output shows the new values. Values that need a restart are
+ * not waited for.
+ */
+async function untilInEffect(
+  ports: CliPorts,
+  client: ApiClient,
+  changed: ParametersDocument,
+  layer: Layer,
+): Promise<ParametersDocument> {
+  const sinceMs = ports.clock.nowMs();
+  const isWorthWaiting = (document: ParametersDocument) => {
+    const waitedMs = ports.clock.nowMs() - sinceMs;
+    if (waitedMs < RELOAD_MS_MAX && isDrifting(document)) return true;
+    return waitedMs < APPLY_MS_MAX && notInForce(document, layer)?.exitCode === EXIT.unknown;
+  };
+  let seen = changed;
+  while (isWorthWaiting(seen)) {
+    await ports.clock.sleep(RELOAD_LOOK_MS);
+    seen = { ...(await readAgain(client, changed)), notices: changed.notices };
+  }
+  return seen;
+}
+
+function isDrifting({ parameters }: ParametersDocument): boolean {
+  return parameters.some(({ members }) => members.some((each) => each.isDrifting));
+}

@@ -1,0 +1,75 @@
+/** Whether a change of parameters has come into force on the members that run and answer. */
+import type { ParametersDocument } from "../../api/parameters/parameter-documents.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+
+type MemberParameter = ParametersDocument["parameters"][number]["members"][number];
+
+/** The members that a change is for. Neither: all. */
+export interface Layer {
+  readonly role?: "primary" | "standby" | undefined;
+  readonly member?: string | undefined;
+}
+
+interface Hindrance {
+  readonly name: string;
+  readonly member: string;
+  /** Waiting does not end it. */
+  readonly isLasting: boolean;
+  readonly why: string;
+  readonly hint: string;
+}
+
+/**
+ * The error that says why not: `failed` if somebody has to act, `unknown` if the values may still come. Null: each value is in force, or
+ * only waits for a restart.
+ */
+export function notInForce(seen: ParametersDocument, layer: Layer): CliError | null {
+  const all = seen.parameters.flatMap(({ name, members }) =>
+    members
+      .filter(({ member, role }) => (layer.member ?? member) === member && (layer.role ?? role) === role)
+      .flatMap((value) => {
+        const found = hindranceOf(seen, name.toLowerCase(), value);
+        return found === null ? [] : [{ name, member: value.member, ...found }];
+      }),
+  );
+  const first = all.find(({ isLasting }) => isLasting) ?? all[0];
+  if (first === undefined) return null;
+  const told = [...Map.groupBy(all, ({ name, why }) => `${name} ${why}`).values()].map(sentenceOf);
+  const message = `The change is committed, but ${told.join("; ")}.`;
+  return new CliError(first.isLasting ? EXIT.failed : EXIT.unknown, message, first.hint);
+}
+
+function sentenceOf(same: readonly Hindrance[]): string {
+  return `${same[0]?.name} is not in force on ${same.map(({ member }) => member).join(", ")}: ${same[0]?.why}`;
+}
+
+function hindranceOf(
+  { drift, alterSystem = [], fileErrors, unapplied = [] }: ParametersDocument,
+  name: string,
+  { member, desired, source, pendingRestart, isDrifting }: MemberParameter,
+): Omit<Hindrance, "name" | "member"> | null {
+  const isLeftOver = desired === null && source === "guacamole" && !pendingRestart;
+  if (!isDrifting && !isLeftOver) return null;
+  const isAltered =
+    source === "alter-system" || alterSystem.some((each) => each.member === member && each.name === name);
+  if (isDrifting && isAltered && drift === "report")
+    return {
+      isLasting: true,
+      why: "ALTER SYSTEM overrides it, also after a restart",
+      hint: `Run ALTER SYSTEM RESET ${name} there, and then 'guacamole member reload ${member}'. Or have all such values reverted: 'guacamole config drift correct'.`,
+    };
+  const hint =
+    "It comes into force by itself when that is over. 'guacamole status' shows what members wait for.";
+  const behind = unapplied.find((each) => each.member === member);
+  if (behind !== undefined) return { isLasting: false, why: `it is not applied yet (${behind.why})`, hint };
+  if (!isDrifting) return null;
+  if (isAltered) return { isLasting: false, why: "the value of ALTER SYSTEM is not reverted yet", hint };
+  const rejected = fileErrors.find((each) => each.member === member);
+  // Otherwise PostgreSQL has read the value, and shows what it makes of it: a size for `wal_buffers = -1`.
+  if (rejected === undefined) return null;
+  return {
+    isLasting: true,
+    why: `PostgreSQL rejects ${rejected.file}:${rejected.line} (${rejected.error})`,
+    hint: `Correct that line, and then run 'guacamole member reload ${member}'.`,
+  };
+}

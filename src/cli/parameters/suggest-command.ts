@@ -1,0 +1,85 @@
+import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import type { ParametersDocument } from "../../api/parameters/parameter-documents.ts";
+import type { SuggestionsDocument } from "../../api/parameters/suggest-routes.ts";
+import { renderBytes } from "../../base/byte-size.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { renderTable, withoutControls } from "../client/render-table.ts";
+import { renderParameters } from "./render-parameters.ts";
+
+const READ_DEADLINE_MS = 10_000;
+const CHANGE_DEADLINE_MS = 45_000;
+
+/** `guacamole config suggest` */
+export function suggestCommand(ports: CliPorts) {
+  return clientCommand("suggest")
+    .summary("suggest parameters for the members' memory, cores and disks")
+    .description(
+      "Suggests starting values, each with its reason, beside the active ones. They fit the weakest member, since each can become primary; with --member they fit that one. They are a start: measure, and adjust. Nothing changes without --apply.",
+    )
+    .option("--member <member>", "for this member only, without parameters that must be equal on all")
+    .addOption(
+      new Option("--workload <kind>", "kind of load")
+        .choices(["web", "oltp", "analytics", "mixed"] as const)
+        .default("mixed" as const),
+    )
+    .option("--connections <number>", "expected number of connections", parseConnections)
+    .option("--apply", "set the suggested values, checked like 'guacamole config set'")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole config suggest --workload oltp --connections 200\n  guacamole config suggest --apply && guacamole restart --pending-only",
+    )
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const { member, workload, connections, apply } = options;
+      const query = new URLSearchParams({
+        workload,
+        ...(member === undefined ? {} : { member }),
+        ...(connections === undefined ? {} : { connections: `${connections}` }),
+      });
+      const path = `/v1/parameters/suggest?${query.toString()}`;
+      const suggested = await client.get<SuggestionsDocument>(path, READ_DEADLINE_MS);
+      const different = suggested.suggestions.filter(({ isDifferent }) => isDifferent);
+      if (apply !== true || different.length === 0) {
+        printResult(ports, options.output, suggested, renderSuggestions);
+        return;
+      }
+      const changes = Object.fromEntries(different.map(({ name, value }) => [name, value]));
+      const body = member === undefined ? { cluster: changes } : { members: { [member]: changes } };
+      const changed = await client.patch<ParametersDocument>("/v1/parameters", body, {
+        idempotencyKey: ports.newId(),
+        deadlineMs: CHANGE_DEADLINE_MS,
+      });
+      const widthMax = ports.terminal.widthMax();
+      printResult(ports, options.output, changed, (seen) =>
+        renderParameters(seen, { isDetailed: false, widthMax }),
+      );
+    });
+}
+
+/** Differences first, then values that are already in effect. */
+export function renderSuggestions(document: SuggestionsDocument): string {
+  const sorted = document.suggestions.toSorted((a, b) => Number(b.isDifferent) - Number(a.isDifferent));
+  const machines = document.machines.map(
+    ({ member, memoryBytes, isMemoryLimited, cores, disk, diskBytes }) =>
+      `${member}: ${renderBytes(memoryBytes)} memory${isMemoryLimited ? " (limited)" : ""}, ${cores} cores, ${renderBytes(diskBytes)} ${disk === "unknown" ? "disk of unknown kind" : disk}`,
+  );
+  const head = `for ${document.for === "cluster" ? "the cluster" : document.for}, ${document.workload}, ${document.connections} connections`;
+  const unseen = document.unseen.map(({ member, why }) => `${member} did not report its hardware: ${why}`);
+  const table = renderTable(
+    ["parameter", "in effect", "suggested", "", "because"],
+    sorted.map(({ name, effective, value, isDifferent, needsRestart, reason }) => [
+      name,
+      effective ?? "-",
+      isDifferent ? value : "active",
+      isDifferent && needsRestart ? "after a restart" : "",
+      reason,
+    ]),
+  );
+  return `${[head, ...machines, ...unseen].map((line) => `${withoutControls(line)}\n`).join("")}\n${table}`;
+}
+
+function parseConnections(text: string): number {
+  if (!/^[0-9]{2,5}$/.test(text)) throw new InvalidArgumentError("Must be a number from 10 to 10000.");
+  return Number(text);
+}

@@ -1,0 +1,80 @@
+import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
+import type { CliPorts } from "../client/ports.ts";
+
+/** Called with the process's exit code. */
+type Finish = (exitCode: number) => void;
+
+/** `guacamole run` */
+export function runCommand(ports: CliPorts, finish: Finish) {
+  return new Command("run")
+    .summary("run guacamole on this host, beside its PostgreSQL")
+    .description(
+      "Runs guacamole on this host until SIGTERM or SIGINT. PostgreSQL keeps running afterwards. On a new host it waits for 'guacamole form' or 'guacamole join', and does not touch PostgreSQL.",
+    )
+    .option(
+      "--config <file>",
+      "the member's configuration file (default: /etc/guacamole/guacamole.toml if it exists)",
+    )
+    .addHelpText(
+      "after",
+      "\nEvery key of the file is also an environment variable: data-dir of [postgres] is GUACAMOLE_POSTGRES_DATA_DIR.\n\nExamples:\n  guacamole run --config guacamole.toml\n  GUACAMOLE_NAME=m1 GUACAMOLE_POSTGRES_DATA_DIR=/data guacamole run",
+    )
+    .action(async (options) => finish(await ports.run({ configPath: options.config ?? null })));
+}
+
+/** `guacamole supervise` */
+export function superviseCommand(ports: CliPorts, finish: Finish) {
+  return new Command("supervise")
+    .summary("run the small process that controls PostgreSQL ('run' starts it by itself)")
+    .description(
+      "Runs PostgreSQL for a member, which controls it over a Unix socket. 'guacamole run' starts it by itself. Only in containers it is started separately, in that of PostgreSQL.",
+    )
+    .requiredOption("--socket <path>", "the Unix socket to listen on")
+    .requiredOption("--data-dir <dir>", "PostgreSQL's data directory")
+    .option("--bin-dir <dir>", "directory of PostgreSQL's programs (default: found by itself)")
+    .option("--container", "stop PostgreSQL when this process stops (default for process 1)")
+    .option("--watchdog <mode>", "watchdog for a primary with a lease: off, automatic, required", "off")
+    .option("--watchdog-device <path>", "the watchdog device", "/dev/watchdog")
+    .option("--replace", "replace a running supervisor of another release; PostgreSQL keeps running")
+    .action(async ({ socket, dataDir, binDir, container, watchdog, watchdogDevice, replace }) =>
+      finish(
+        await ports.supervise({
+          socketPath: socket,
+          dataDir,
+          binDir: binDir ?? null,
+          isContainer: container === true,
+          watchdog: { mode: watchdog, device: watchdogDevice },
+          isReplacement: replace === true,
+        }),
+      ),
+    );
+}
+
+/** `guacamole demo` */
+export function demoCommand(ports: CliPorts, finish: Finish) {
+  return new Command("demo")
+    .summary("try a whole cluster on this machine: two failures, nothing lost")
+    .description(
+      "Starts three members in a temporary directory, writes to them, kills the primary and then a whole member, and checks every acknowledged row. It needs only PostgreSQL's programs, and removes everything at the end.",
+    )
+    .option("--keep", "keep the cluster running, and print how to connect")
+    .option("--plain", "plain lines instead of a live table")
+    .option("--seconds <number>", "how long to write around each failure", parseSeconds, 5)
+    .option("--bin-dir <dir>", "directory of PostgreSQL's programs (default: found by itself)")
+    .action(async ({ keep, plain, seconds, binDir }) =>
+      finish(
+        await ports.demo({
+          isKept: keep === true,
+          isPlain: plain === true,
+          seconds,
+          binDir: binDir ?? null,
+        }),
+      ),
+    );
+}
+
+function parseSeconds(text: string): number {
+  const seconds = /^[0-9]{1,5}$/.test(text) ? Number(text) : 0;
+  if (seconds < 1) throw new InvalidArgumentError("Must be a whole number of seconds, from 1 to 99999.");
+  return seconds;
+}

@@ -1,0 +1,157 @@
+import { Argument, Command, type CommandUnknownOpts } from "@commander-js/extra-typings";
+import { backupCommand } from "../backup/backup-commands.ts";
+import { restoreCommand } from "../backup/restore-commands.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { explainCommand, failoverCommand, historyCommand } from "../failover/failover-commands.ts";
+import { pauseCommand, resumeCommand, topologyCommand } from "../failover/policy-commands.ts";
+import { hooksCommand, switchoverCommand } from "../failover/switchover-commands.ts";
+import { hbaCommand } from "../hba/hba-commands.ts";
+import { auditCommand } from "../history/audit-command.ts";
+import { eventsCommand, operationCommand } from "../history/operation-commands.ts";
+import { certificatesCommand } from "../identity/certificates-commands.ts";
+import { clientCertificateCommand } from "../identity/client-certificate-commands.ts";
+import { identityProviderCommand } from "../identity/identity-commands.ts";
+import { tokenCommand } from "../identity/token-commands.ts";
+import { doctorCommand } from "../members/doctor-command.ts";
+import { memberCommand } from "../members/member-commands.ts";
+import { recoverCommand } from "../members/recover-commands.ts";
+import { restartCommand } from "../members/restart-commands.ts";
+import { formCommand, joinCommand } from "../members/setup-commands.ts";
+import { backupStateCommand, consensusCommand } from "../members/state-commands.ts";
+import { maintenanceCommand } from "../members/stop-commands.ts";
+import { upgradeCommand } from "../members/upgrade-commands.ts";
+import { configCommand } from "../parameters/config-commands.ts";
+import { publicationCommand } from "../replication/publication-commands.ts";
+import { slotCommand } from "../replication/slot-commands.ts";
+import { subscriptionCommand } from "../replication/subscription-commands.ts";
+import { breakGlassCommand } from "../roles/break-glass-commands.ts";
+import { databaseCommand } from "../roles/database-commands.ts";
+import { roleCommand } from "../roles/role-commands.ts";
+import { applyCommand } from "../spec/apply-command.ts";
+import { specCommand } from "../spec/spec-commands.ts";
+import { initCommand, statusCommand } from "../status/cluster-commands.ts";
+import { dsnCommand } from "../status/dsn-command.ts";
+import { adoptCommand } from "../takeover/adopt-command.ts";
+import { releaseCommand } from "../takeover/release-command.ts";
+import { renderCompletion } from "./completion.ts";
+import { completionsOf } from "./completion-tree.ts";
+import { completeCommand } from "./completion-values.ts";
+import { explainWords } from "./other-words.ts";
+import { demoCommand, runCommand, superviseCommand } from "./process-commands.ts";
+import { runCommandLine, settle } from "./run-command-line.ts";
+import { versionCommand } from "./version-command.ts";
+
+const FIRST_MINUTES = `
+The first five minutes, on three hosts:
+  guacamole doctor --config guacamole.toml    on each: check the host, change nothing
+  guacamole run --config guacamole.toml       on each: start the member; PostgreSQL is not touched
+  guacamole form --name orders --require-tls  on the first: start the cluster; prints the admin token
+  guacamole member add                        on the first, for each other host: prints its join command
+  guacamole join 10.0.0.1:8008 …              on the others: run the printed command
+  guacamole init                              on any: create PostgreSQL on one host, clone it to the others
+  guacamole status --watch                    show primary, standbys (replicas) and lag
+
+To try it on this machine: 'guacamole demo'. It removes everything at the end.
+
+On a member's own host no token is needed. From elsewhere:
+  export GUACAMOLE_ENDPOINT=10.0.0.1:8008,10.0.0.2:8008 GUACAMOLE_TOKEN=gcm_… GUACAMOLE_CA=ca.crt
+
+Exit codes:
+  0  done
+  2  wrong command line or configuration
+  3  refused; nothing was changed
+  4  unreachable: no member answers, or the cluster has no Raft leader; nothing was changed
+  5  failed: it started, and did not succeed; a part may be done
+  6  unknown: it may have happened; check before you repeat it
+  7  a dry run of 'guacamole apply' would change something
+`;
+
+/**
+ * Defines the command line. `finish` gets the exit code of the commands that run a process.
+ *
+ * Parsing throws (`CommanderError`, `CliError`) and never ends the process. `runProgram` turns errors into an exit
+ * code.
+ */
+export function createProgram(
+  ports: CliPorts,
+  finish: (exitCode: number) => void,
+  argv: readonly string[] = [],
+): CommandUnknownOpts {
+  const program = new Command("guacamole")
+    .description(
+      "High availability for PostgreSQL: automatic failover, configuration and access through one API.",
+    )
+    .version(ports.version, "-V, --version", "print the version")
+    .helpOption("-h, --help", "show this, or the help of a command")
+    .addHelpText("after", FIRST_MINUTES)
+    .showSuggestionAfterError()
+    .commandsGroup("Commands:\n\nSee the cluster")
+    .addCommand(statusCommand(ports))
+    .addCommand(dsnCommand(ports))
+    .addCommand(explainCommand(ports))
+    .addCommand(historyCommand(ports))
+    .addCommand(eventsCommand(ports))
+    .addCommand(operationCommand(ports))
+    .addCommand(auditCommand(ports))
+    .addCommand(consensusCommand(ports))
+    .addCommand(hooksCommand(ports))
+    .commandsGroup("Change the primary, restart PostgreSQL")
+    .addCommand(switchoverCommand(ports))
+    .addCommand(failoverCommand(ports))
+    .addCommand(restartCommand(ports))
+    .addCommand(maintenanceCommand(ports))
+    .addCommand(pauseCommand(ports))
+    .addCommand(resumeCommand(ports))
+    .commandsGroup("Configure PostgreSQL and the cluster")
+    .addCommand(configCommand(ports))
+    .addCommand(hbaCommand(ports))
+    .addCommand(roleCommand(ports))
+    .addCommand(databaseCommand(ports))
+    .addCommand(topologyCommand(ports))
+    .addCommand(memberCommand(ports))
+    .addCommand(slotCommand(ports))
+    .addCommand(publicationCommand(ports))
+    .addCommand(subscriptionCommand(ports))
+    .addCommand(specCommand(ports))
+    .addCommand(applyCommand(ports, finish))
+    .commandsGroup("Set up a cluster, upgrade it")
+    .addCommand(doctorCommand(ports))
+    .addCommand(runCommand(ports, finish))
+    .addCommand(formCommand(ports))
+    .addCommand(joinCommand(ports))
+    .addCommand(initCommand(ports))
+    .addCommand(adoptCommand(ports))
+    .addCommand(releaseCommand(ports))
+    .addCommand(upgradeCommand(ports))
+    .addCommand(demoCommand(ports, finish))
+    .commandsGroup("Decide who may use guacamole's API")
+    .addCommand(tokenCommand(ports))
+    .addCommand(identityProviderCommand(ports))
+    .addCommand(clientCertificateCommand(ports))
+    .addCommand(certificatesCommand(ports))
+    .commandsGroup("Be ready for emergencies")
+    .addCommand(breakGlassCommand(ports, finish))
+    .addCommand(backupCommand(ports))
+    .addCommand(restoreCommand(ports))
+    .addCommand(backupStateCommand(ports))
+    .addCommand(recoverCommand(ports))
+    .commandsGroup("Other commands")
+    .helpCommand("help [command]", "show the help of a command")
+    .addCommand(superviseCommand(ports, finish))
+    .addCommand(versionCommand(ports));
+  program.addCommand(
+    new Command("completion")
+      .summary("print a completion script for a shell")
+      .description("Prints a script that lets a shell complete commands, options and values with TAB.")
+      .addArgument(new Argument("<shell>").choices(["bash", "zsh", "fish"] as const))
+      .addHelpText("after", '\nExample:\n  eval "$(guacamole completion bash)"')
+      .action((shell) => ports.terminal.out(renderCompletion(shell, completionsOf(program)))),
+  );
+  program.addCommand(completeCommand(ports), { hidden: true });
+  return settle(program, ports, () => explainWords(program, argv));
+}
+
+/** Runs one command line (without the program's name), and returns the exit code. */
+export function runProgram(ports: CliPorts, argv: readonly string[]): Promise<number> {
+  return runCommandLine(ports, argv, (own, finish) => createProgram(own, finish, argv));
+}

@@ -1,0 +1,84 @@
+/** Runs a command line and returns its exit code. Errors go to standard error, as text or as JSON. */
+import { CommanderError, type CommandUnknownOpts } from "@commander-js/extra-typings";
+import { afterChange } from "../client/after-change.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { withoutControls } from "../client/render-table.ts";
+
+/**
+ * Runs one command line (without the program's name), and returns the exit code.
+ *
+ * @param create defines the program. `finish` takes the exit code of the commands that run a process.
+ */
+export async function runCommandLine(
+  ports: CliPorts,
+  argv: readonly string[],
+  create: (ports: CliPorts, finish: (exitCode: number) => void) => CommandUnknownOpts,
+): Promise<number> {
+  let exitCode: number = EXIT.ok;
+  let hasChanged = false;
+  const onChange = () => {
+    hasChanged = true;
+  };
+  const program = create({ ...ports, onChange }, (code) => {
+    exitCode = code;
+  });
+  try {
+    await program.parseAsync([...argv], { from: "user" });
+    return exitCode;
+  } catch (error) {
+    if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
+    if (!(error instanceof CliError)) throw error;
+    const told = hasChanged ? afterChange(error) : error;
+    explain(ports, told, isJsonWanted(argv));
+    return told.exitCode;
+  }
+}
+
+function explain({ terminal }: CliPorts, error: CliError, isJson: boolean): void {
+  if (isJson) {
+    const problem = error.problem ?? {
+      detail: error.message,
+      ...(error.hint === null ? {} : { hint: error.hint }),
+    };
+    terminal.err(`${JSON.stringify(problem)}\n`);
+    return;
+  }
+  terminal.err(`guacamole: ${error.message}\n`);
+  for (const line of error.others) terminal.err(`  ${withoutControls(line)}\n`);
+  if (error.hint !== null) terminal.err(`  ${error.hint}\n`);
+}
+
+function isJsonWanted(argv: readonly string[]): boolean {
+  return argv.some(
+    (each, at) =>
+      each === "--output=json" || (each === "json" && ["--output", "-o"].includes(argv[at - 1] ?? "")),
+  );
+}
+
+/**
+ * Sets how subcommands exit and where they write, which they do not inherit.
+ *
+ * @param explain a better message for an unknown command; null: there is none.
+ */
+export function settle(
+  command: CommandUnknownOpts,
+  ports: CliPorts,
+  explain: () => string | null = () => null,
+): CommandUnknownOpts {
+  command
+    .exitOverride()
+    // Descriptions of commands are wrapped also beside the longest commands.
+    .configureHelp({ minWidthToWrap: 30 })
+    .configureOutput({
+      writeOut: (text) => ports.terminal.out(text),
+      writeErr: (text) => ports.terminal.err(text),
+      outputError: (text, write) => {
+        const isOfWords = /^error: (unknown command|too many arguments)/.test(text);
+        const said = (isOfWords ? explain() : null) ?? text.replace(/^error: /, "");
+        write(`guacamole: ${said}`);
+      },
+    });
+  for (const each of command.commands) settle(each, ports, explain);
+  return command;
+}

@@ -1,0 +1,142 @@
+import { Command } from "@commander-js/extra-typings";
+import type { PublicationDocument, PublicationRequest } from "../../api/replication/logical-documents.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { list } from "../client/typed-values.ts";
+import { changing } from "../roles/declared-commands.ts";
+import { dropEntry, renderEntries, saveEntry } from "./replicated-entry.ts";
+
+const PATH = "/v1/replication/publications";
+
+/** `guacamole publication` */
+export function publicationCommand(ports: CliPorts) {
+  return new Command("publication")
+    .summary("publish tables for other databases and servers")
+    .description(
+      "Publishes tables by logical replication. Other databases and servers receive their changes with a subscription.",
+    )
+    .addCommand(listCommand(ports), { isDefault: true })
+    .addCommand(setCommand(ports))
+    .addCommand(dropCommand(ports));
+}
+
+function listCommand(ports: CliPorts) {
+  return clientCommand("list")
+    .summary("list the publications")
+    .description("Lists the publications that were set with guacamole, and whether the primary has them.")
+    .addHelpText("after", "\nExample:\n  guacamole publication list")
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      printResult(ports, options.output, await client.get<PublicationDocument[]>(PATH), render);
+    });
+}
+
+function setCommand(ports: CliPorts) {
+  return changing("set")
+    .summary("create or change a publication")
+    .description("Creates a publication, or replaces what it contains.")
+    .argument("<database>", "the database")
+    .argument("<publication>", "its name")
+    .option("--all-tables", "every table, present and future")
+    .option("--schema <names...>", "every table of these schemas, present and future")
+    .option(
+      "--table <tables...>",
+      `these tables; 'orders(id, total)': only these columns; 'orders where total > 0': only these rows; '"Order Items"': a name as in SQL`,
+    )
+    .option("--operations <list>", "only these: insert,update,delete,truncate", list)
+    .option("--via-root", "publish changes of partitions as changes of the partitioned table")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole publication set sales orders --table orders 'customers(id, name)'\n  guacamole publication set sales dutch --table \"customers where country = 'NL'\"\n  guacamole publication set sales everything --all-tables",
+    )
+    .action(async (database, name, options) => {
+      const { allTables, schema, table, operations, viaRoot } = options;
+      if (allTables !== true && schema === undefined && table === undefined)
+        throw new CliError(EXIT.usage, "name what to publish: --table, --schema or --all-tables");
+      const wish: PublicationRequest = {
+        ...(allTables === true ? { allTables } : {}),
+        ...(schema === undefined ? {} : { schemas: schema.map(nameOf) }),
+        ...(table === undefined ? {} : { tables: tablesOf(table) }),
+        ...(operations === undefined
+          ? {}
+          : { operations: operations as NonNullable<PublicationRequest["operations"]> }),
+        ...(viaRoot === true ? { viaRoot } : {}),
+      };
+      await saveEntry<PublicationDocument>(
+        ports,
+        options,
+        "publication",
+        { path: PATH, database, name },
+        wish,
+        (one) => render([one]),
+      );
+    });
+}
+
+function dropCommand(ports: CliPorts) {
+  return clientCommand("drop")
+    .summary("drop a publication, and keep it dropped")
+    .description("Drops a publication. Subscriptions to it receive nothing any more.")
+    .argument("<database>", "the database")
+    .argument("<publication>", "its name")
+    .addHelpText("after", "\nExample:\n  guacamole publication drop sales orders")
+    .action((database, name, options) =>
+      dropEntry<PublicationDocument>(ports, options, { path: PATH, database, name }, render),
+    );
+}
+
+const QUOTED = '"(?:[^"]|"")+"';
+const NAME = String.raw`${QUOTED}|[^".(\s][^.(\s]*`;
+const COLUMN = String.raw`\s*(?:${QUOTED}\s*|[^",)\s][^,)]*)`;
+const TABLE = new RegExp(
+  String.raw`^\s*(?:(?<schema>${NAME})\.)?(?<table>${NAME})\s*(?:\((?<columns>${COLUMN}(?:,${COLUMN})*)\)\s*)?(?:where\s+(?<where>.+))?$`,
+  "is",
+);
+
+/** A name in double quotes is taken as SQL takes it. Any other stays as it is, with its case. */
+function nameOf(text: string): string {
+  const name = text.trim();
+  return new RegExp(`^${QUOTED}$`).test(name) ? name.slice(1, -1).replaceAll('""', '"') : name;
+}
+
+/** `shop.orders(id, total) where total > 0`. Without a schema: public. */
+export function tablesOf(texts: readonly string[]): NonNullable<PublicationRequest["tables"]> {
+  const tables: NonNullable<PublicationRequest["tables"]> = {};
+  for (const text of texts) {
+    const { schema = "public", table, columns, where } = TABLE.exec(text)?.groups ?? {};
+    if (table === undefined)
+      throw new CliError(
+        EXIT.usage,
+        `'${text}' is not a table, with columns or a condition: 'orders(id) where id > 9'`,
+      );
+    const named = columns?.match(new RegExp(COLUMN, "g"))?.map(nameOf);
+    tables[nameOf(schema)] = {
+      ...tables[nameOf(schema)],
+      [nameOf(table)]: {
+        ...(named === undefined ? {} : { columns: named }),
+        ...(where === undefined ? {} : { where }),
+      },
+    };
+  }
+  return tables;
+}
+
+function contentsOf({ wish }: PublicationDocument): string {
+  if (wish === null) return "is dropped";
+  const tables = Object.entries(wish.tables ?? {}).flatMap(([schema, each]) =>
+    Object.entries(each).map(([table, { columns, where }]) => {
+      const only = columns === undefined ? "" : `(${columns.join(", ")})`;
+      return `${schema === "public" ? "" : `${schema}.`}${table}${only}${where === undefined ? "" : ` where ${where}`}`;
+    }),
+  );
+  const schemas = (wish.schemas ?? []).map((schema) => `schema ${schema}`);
+  const operations = wish.operations === undefined ? [] : [`only ${wish.operations.join(", ")}`];
+  return [...(wish.allTables === true ? ["all tables"] : []), ...tables, ...schemas, ...operations].join(
+    "; ",
+  );
+}
+
+function render(publications: readonly PublicationDocument[]): string {
+  return renderEntries("publication", ["publishes"], publications, (one) => [contentsOf(one)]);
+}

@@ -1,0 +1,56 @@
+import type { TopologyChange, TopologyDocument } from "../../api/failover/policy-documents.ts";
+import { parseInstant, toInstant } from "../../api/http/instant.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+
+/** `guacamole member replay` */
+export function replayCommand(ports: CliPorts) {
+  return clientCommand("replay")
+    .summary("show the data of an earlier moment on a delayed standby")
+    .description(
+      "Moves a delayed standby (see 'guacamole topology set --apply-delay') to a moment, and holds it there. So you can copy data that was deleted after it. Its PostgreSQL restarts. With --continue it replays on, with its delay.",
+    )
+    .argument("<member>", "name of the delayed standby")
+    .option("--until <time>", "the moment: '2027-01-31 14:03', UTC unless it names a zone")
+    .option("--continue", "replay on")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole member replay m4 --until '2027-01-31 14:03'\n  guacamole member replay m4 --continue\n\nIt can only move forward, to moments that the archive has. Choose one some seconds before the mistake: during a DROP the table is locked.",
+    )
+    .action(async (name, options) => {
+      const isHeld = options.until !== undefined;
+      if (isHeld === (options.continue === true))
+        throw new CliError(
+          EXIT.usage,
+          "name either --until or --continue",
+          "See 'guacamole member replay --help'.",
+        );
+      const until = options.until === undefined ? {} : { until: inUtc(options.until) };
+      const client = await openClient(ports, options);
+      const { members } = await client.get<TopologyDocument>("/v1/topology");
+      const delay = members.find((member) => member.name === name)?.delay;
+      if (delay == null)
+        throw new CliError(
+          EXIT.refused,
+          `${name} is no delayed standby`,
+          `'guacamole topology set --apply-delay ${name}=4h' makes it one, for later.`,
+        );
+      const change: TopologyChange = { delays: { [name]: { ms: delay.ms, ...until } } };
+      const changed = await client.patch<TopologyDocument>("/v1/topology", change, {
+        idempotencyKey: ports.newId(),
+      });
+      const told = isHeld
+        ? `${name} replays up to ${until.until}, and stays there. 'guacamole status' says when it has arrived.\n`
+        : `${name} replays on, with its delay.\n`;
+      printResult(ports, options.output, changed, () => told);
+    });
+}
+
+/** @throws {CliError} if it is no time. */
+function inUtc(text: string): string {
+  const named = parseInstant(text);
+  const read = named.ok ? named : parseInstant(`${text}Z`);
+  if (!read.ok) throw new CliError(EXIT.usage, `--until ${named.ok ? "" : named.error}`);
+  return toInstant(read.value);
+}

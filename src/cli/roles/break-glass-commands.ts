@@ -1,0 +1,204 @@
+import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
+import type {
+  BreakGlassDocument,
+  BreakGlassPolicyChange,
+  BreakGlassPolicyDocument,
+} from "../../api/roles/break-glass-documents.ts";
+import type { ApiClient } from "../client/client.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { renderTable, withoutControls } from "../client/render-table.ts";
+import { seconds } from "../client/typed-values.ts";
+import { wholeId } from "../client/whole-id.ts";
+import { requestCommand } from "./break-glass-request.ts";
+
+const PATH = "/v1/access/break-glass";
+
+/** `guacamole break-glass …` */
+export function breakGlassCommand(ports: CliPorts, finish: (exitCode: number) => void) {
+  return new Command("break-glass")
+    .summary("emergency superuser access that expires by itself")
+    .description(
+      `Gives a person a PostgreSQL superuser: for a reason, for a limited time, from one address, over TLS. Each request creates a role of its own. It expires on every member by that member's own clock, even if the leader or the network is down: its sessions are ended, its rule leaves pg_hba.conf, and the role is dropped.`,
+    )
+    .addCommand(requestCommand(ports))
+    .addCommand(listCommand(ports))
+    .addCommand(approveCommand(ports))
+    .addCommand(extendCommand(ports))
+    .addCommand(revokeCommand(ports))
+    .addCommand(policyCommand(ports))
+    .addCommand(localCommand(ports, finish));
+}
+
+function listCommand(ports: CliPorts) {
+  return clientCommand("list")
+    .summary("list current and recently expired access")
+    .description("Lists break-glass access: who, why, from where, until when, and on which members.")
+    .addHelpText("after", "\nExample:\n  guacamole break-glass list")
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      printResult(ports, options.output, await client.get<BreakGlassDocument[]>(PATH), renderGrants);
+    });
+}
+
+function approveCommand(ports: CliPorts) {
+  return clientCommand("approve")
+    .summary("approve somebody else's request")
+    .description(
+      "Approves a request. It needs an admin token of your own: neither the one that requested it, nor one created by that token or since.",
+    )
+    .argument("<id>", "id of the request; its beginning is enough")
+    .addHelpText("after", "\nExample:\n  guacamole break-glass approve 3f2a")
+    .action(async (id, options) => {
+      const client = await openClient(ports, options);
+      const path = `${await pathOf(client, id)}/approve`;
+      const grant = await client.post<BreakGlassDocument>(path, {}, { idempotencyKey: ports.newId() });
+      printResult(ports, options.output, grant, (each) => renderGrants([each]));
+    });
+}
+
+function extendCommand(ports: CliPorts) {
+  return clientCommand("extend")
+    .summary("extend the time")
+    .description("Extends the time, up to the policy's maximum. Expired access stays expired.")
+    .argument("<id>", "id of the request; its beginning is enough")
+    .requiredOption("--by <duration>", "how much longer: 90s, 30m, 2h", seconds)
+    .addHelpText("after", "\nExample:\n  guacamole break-glass extend 3f2a --by 30m")
+    .action(async (id, options) => {
+      const client = await openClient(ports, options);
+      const path = `${await pathOf(client, id)}/extend`;
+      const body = { durationSeconds: options.by };
+      const grant = await client.post<BreakGlassDocument>(path, body, { idempotencyKey: ports.newId() });
+      printResult(ports, options.output, grant, (each) => renderGrants([each]));
+    });
+}
+
+function revokeCommand(ports: CliPorts) {
+  return clientCommand("revoke")
+    .summary("end the access now")
+    .description(
+      "Ends sessions, rule and role now. A member that is cut off ends them when the time expires, at the latest.",
+    )
+    .argument("<id>", "id of the request; its beginning is enough")
+    .addHelpText("after", "\nExample:\n  guacamole break-glass revoke 3f2a")
+    .action(async (id, options) => {
+      const client = await openClient(ports, options);
+      const path = await pathOf(client, id);
+      const grant = await client.delete<BreakGlassDocument>(path, { idempotencyKey: ports.newId() });
+      printResult(ports, options.output, grant, (each) => renderGrants([each]));
+    });
+}
+
+function policyCommand(ports: CliPorts) {
+  return clientCommand("policy")
+    .summary("show or change the maximum time and the required approvals")
+    .description("Shows the policy for break-glass access, or changes it for later requests.")
+    .option("--approvals <n>", "how many others must approve: 0 to 3", whole)
+    .option("--default <duration>", "the time if a request names none", seconds)
+    .option("--max <duration>", "the maximum time, extensions included", seconds)
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole break-glass policy\n  guacamole break-glass policy --approvals 1 --max 4h",
+    )
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const { approvals, default: defaultSeconds, max: maxSeconds } = options;
+      const change: BreakGlassPolicyChange = {
+        ...(approvals === undefined ? {} : { approvals }),
+        ...(defaultSeconds === undefined ? {} : { defaultSeconds }),
+        ...(maxSeconds === undefined ? {} : { maxSeconds }),
+      };
+      const path = `${PATH}/policy`;
+      const policy =
+        Object.keys(change).length === 0
+          ? await client.get<BreakGlassPolicyDocument>(path)
+          : await client.patch<BreakGlassPolicyDocument>(path, change, { idempotencyKey: ports.newId() });
+      printResult(ports, options.output, policy, (each) =>
+        [
+          `  approvals  ${each.approvals}`,
+          `  default    ${durationText(each.defaultSeconds)}`,
+          `  max        ${durationText(each.maxSeconds)}`,
+          "",
+        ].join("\n"),
+      );
+    });
+}
+
+function localCommand(ports: CliPorts, finish: (exitCode: number) => void) {
+  return new Command("local")
+    .summary("psql as superuser on this host, without contacting any member")
+    .description(
+      `Runs psql as PostgreSQL's superuser over this host's Unix socket, for the day when no member answers. Run it as root or as PostgreSQL's system user. A file in <data directory>.guacamole/local-access/ records who came, why, and when they left; the member adds it to the audit trail later. Statements are logged.`,
+    )
+    .requiredOption("--reason <text>", "the reason, for the audit trail")
+    .option("--who <name>", "who you are (default: the user who ran sudo, or the system user)")
+    .option("--start", "if PostgreSQL is down, start it as a read-only standby")
+    .option("--config <file>", "this host's guacamole.toml (default: /etc/guacamole/guacamole.toml)")
+    .argument("[psql-arguments...]", "arguments for psql, after --")
+    .addHelpText(
+      "after",
+      '\nExamples:\n  sudo -u postgres guacamole break-glass local --reason "INC-4711: no leader"\n  sudo guacamole break-glass local --reason INC-4711 --start -- -c "SELECT pg_last_wal_replay_lsn()"\n\nIt never promotes PostgreSQL. If most members are lost for good, use \'guacamole recover\'.',
+    )
+    .action(async (parameters, { reason, who, start, config }) => {
+      const fault =
+        reason.trim().length < 3 ||
+        reason.length > 500 ||
+        withoutControls(reason + (who ?? "")) !== reason + (who ?? "");
+      if (fault)
+        throw new CliError(
+          EXIT.usage,
+          "--reason is one line of 3 to 500 characters, --who one of at most 100.",
+        );
+      finish(
+        await ports.accessLocally({
+          configPath: config ?? null,
+          reason: reason.trim(),
+          who: who?.slice(0, 100) ?? null,
+          mayStart: start === true,
+          arguments: parameters,
+        }),
+      );
+    });
+}
+
+async function pathOf(client: ApiClient, id: string): Promise<string> {
+  const ids = (await client.get<BreakGlassDocument[]>(PATH)).map((grant) => grant.id);
+  return `${PATH}/${encodeURIComponent(wholeId(id, ids, "guacamole break-glass list"))}`;
+}
+
+function renderGrants(grants: readonly BreakGlassDocument[]): string {
+  if (grants.length === 0) return "There is no break-glass access, current or recent.\n";
+  return renderTable(
+    ["id", "state", "who", "from", "until", "members", "reason"],
+    grants.map((grant) => [
+      grant.id,
+      grant.ended === null ? grant.state : `${grant.state}: ${grant.ended.why}`,
+      withoutControls(grant.byName ?? grant.by),
+      grant.address,
+      grant.ended?.at ?? grant.expiresAt ?? `${grant.approvals.length} of ${grant.approvalsNeeded} approvals`,
+      grant.members.map(renderMember).join(", "),
+      withoutControls(grant.reason),
+    ]),
+  );
+}
+
+function renderMember({
+  name,
+  state,
+  remainingSeconds,
+  problem,
+}: BreakGlassDocument["members"][number]): string {
+  const left = remainingSeconds === null ? "" : ` ${durationText(remainingSeconds)}`;
+  return withoutControls(`${name} ${state}${left}${problem === null ? "" : ` (${problem})`}`);
+}
+
+function durationText(seconds: number): string {
+  if (seconds % 3_600 === 0) return `${seconds / 3_600}h`;
+  return seconds % 60 === 0 ? `${seconds / 60}m` : `${seconds}s`;
+}
+
+function whole(text: string): number {
+  if (!/^[0-9]{1,2}$/.test(text)) throw new InvalidArgumentError("Must be a whole number.");
+  return Number(text);
+}

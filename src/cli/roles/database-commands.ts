@@ -1,0 +1,134 @@
+import { Command } from "@commander-js/extra-typings";
+import type {
+  DatabaseDocument,
+  DatabaseRequest,
+  DatabasesDocument,
+} from "../../api/roles/database-documents.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { withoutControls } from "../client/render-table.ts";
+import { each, given, list, pairs, settings, wholeNumber } from "../client/typed-values.ts";
+import { ABSENT, changing, declaredCommands } from "./declared-commands.ts";
+import { grantCommand, grantPhrases } from "./grant-command.ts";
+
+/** `guacamole database` */
+export function databaseCommand(ports: CliPorts) {
+  const databases = declaredCommands<DatabaseDocument, DatabasesDocument>(ports, {
+    noun: "database",
+    example: "sales",
+    dropText:
+      "Drops a database with everything in it, and drops it again if somebody creates it. It ends no session: it waits until nobody is connected.",
+    dropWarning: (name) => `This drops the database ${name} with everything in it.`,
+    itemsOf: (document) => document.databases,
+    summaryOf,
+  });
+  return new Command("database")
+    .summary("create, change and drop databases, with extensions, schemas and privileges")
+    .description(
+      "Creates, changes and drops databases, and reverts manual changes to what you set here. Everything else stays as it is: attributes that you did not set, and databases that you created with SQL.",
+    )
+    .addCommand(databases.list, { isDefault: true })
+    .addCommand(databases.show)
+    .addCommand(setOptions().action((name, options) => databases.change(name, options, requestOf(options))))
+    .addCommand(grantCommand(ports, databases.pathOf, databases.render))
+    .addCommand(databases.drop)
+    .addCommand(databases.forget);
+}
+
+/** `set` with its options, whose types `requestOf` uses. */
+function setOptions() {
+  return changing("set")
+    .summary("create or change a database")
+    .description(
+      "Creates a database, or changes it. The options that are given replace what was set, the rest stays. Extensions that PostgreSQL does not call trusted need a token of scope admin.",
+    )
+    .argument("<database>", "the database's name")
+    .option("--owner <role>", "the owner")
+    .option("--encoding <name>", "used when the database is created")
+    .option("--locale <name>", "used when the database is created")
+    .option("--template <name>", "the template database, used when the database is created")
+    .option("--connection-limit <count>", "maximum number of connections; -1: no limit", wholeNumber)
+    .option("--set <name=value...>", "set a parameter for new sessions")
+    .option("--reset <names>", "remove these parameters", list)
+    .option("--extension <names...>", "install these extensions; name:schema chooses the schema")
+    .option("--without-extensions <names>", "drop these extensions", list)
+    .option("--schema <names...>", "create these schemas; name:owner sets the owner")
+    .option("--without-schemas <names>", "drop these schemas, once they are empty", list)
+    .option(
+      "--grant <role=privileges...>",
+      "exactly these privileges (connect, create, temporary); the role public means everybody",
+    )
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole database set sales --owner sales --extension hstore --schema reports:sales\n  guacamole database set sales --grant public= app=connect,temporary\n  guacamole database set sales --set 'search_path=reports, public'",
+    );
+}
+
+type SetOptions = ReturnType<ReturnType<typeof setOptions>["opts"]>;
+type Privilege = NonNullable<DatabaseRequest["privileges"]>[string][number];
+
+/**
+ * A new field of a database needs an option here, or an entry in the list of those without one. Otherwise this does
+ * not compile.
+ */
+function requestOf(options: SetOptions): DatabaseRequest {
+  const { owner, encoding, locale, template, connectionLimit } = options;
+  return given({
+    owner,
+    encoding,
+    locale,
+    template,
+    connectionLimit,
+    settings: settings(options.set, options.reset),
+    extensions: {
+      ...mapped(pairs(options.extension, ":", ""), (schema) => (schema === "" ? {} : { schema })),
+      ...each(options.withoutExtensions, null),
+    },
+    schemas: {
+      ...mapped(pairs(options.schema, ":", ""), (role) => (role === "" ? {} : { owner: role })),
+      ...each(options.withoutSchemas, null),
+    },
+    privileges: mapped(pairs(options.grant), (text) => list(text) as Privilege[]),
+    // Others are set by `database grant`, `publication`, `subscription` and `slot`.
+  } satisfies Record<
+    Exclude<
+      keyof DatabaseRequest,
+      "state" | "defaultPrivileges" | "publications" | "subscriptions" | "logicalSlots"
+    >,
+    unknown
+  >);
+}
+
+function mapped<T>(
+  entries: Readonly<Record<string, string>>,
+  to: (text: string) => T,
+): Readonly<Record<string, T>> {
+  return Object.fromEntries(Object.entries(entries).map(([name, text]) => [name, to(text)]));
+}
+
+/** The declaration in one line. */
+function summaryOf({ wish }: DatabaseDocument): string {
+  const { state, settings = {}, extensions = {}, schemas = {}, privileges = {}, ...others } = wish;
+  const { defaultPrivileges: _, publications = {}, subscriptions = {}, logicalSlots = {}, ...rest } = others;
+  const replicated = { publication: publications, subscription: subscriptions, "logical slot": logicalSlots };
+  if (state === ABSENT) return ABSENT;
+  const words = [
+    ...Object.entries(rest).map(([name, value]) => `${name} ${value}`),
+    ...Object.entries(settings).map(([name, value]) => `${name}=${value}`),
+    ...Object.entries(extensions).map(([name, each]) =>
+      each === null ? `no extension ${name}` : `extension ${name}`,
+    ),
+    ...Object.entries(schemas).map(([name, each]) =>
+      each === null ? `no schema ${name}` : `schema ${name}`,
+    ),
+    ...Object.entries(privileges).map(
+      ([role, each]) => `${role}: ${each.length === 0 ? "nothing" : each.join(" ")}`,
+    ),
+    ...grantPhrases(wish),
+    ...Object.entries(replicated).flatMap(([noun, entries]) =>
+      Object.entries(entries).map(([name, each]) =>
+        each === null ? `no ${noun} ${name}` : `${noun} ${name}`,
+      ),
+    ),
+  ];
+  return withoutControls(words.join(", "));
+}

@@ -1,0 +1,155 @@
+/** Shared by `guacamole role` and `guacamole database`: list, show, drop and forget, and the sending of changes. */
+
+import type { ApiClient } from "../client/client.ts";
+import { clientCommand, type OutputFormat, openClient, printResult } from "../client/client-command.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { renderTable, withoutControls } from "../client/render-table.ts";
+import { warnFirst, YES } from "../client/warn-first.ts";
+import { awaitDeclared, type DeclaredDocument } from "./await-declared.ts";
+
+interface Item extends DeclaredDocument {
+  readonly name: string;
+}
+
+interface Items {
+  readonly drift: "correct" | "report";
+  readonly detail: string | null;
+  readonly corrected: readonly { readonly name: string; readonly what: string; readonly at: string }[];
+}
+
+/** What `summaryOf` returns for a role or database that is to be dropped. */
+export const ABSENT = "absent";
+
+export interface DeclaredNoun<One extends Item, Many extends Items> {
+  readonly noun: "role" | "database";
+  readonly example: string;
+  /** The help of `drop`. */
+  readonly dropText: string;
+  /** The warning before a drop. */
+  readonly dropWarning: (name: string) => string;
+  readonly itemsOf: (many: Many) => readonly One[];
+  /** The declaration in one line. */
+  readonly summaryOf: (one: One) => string;
+  /** Further lines for `show`. */
+  readonly detailsOf?: (one: One) => string;
+  readonly afterForget?: (client: ApiClient, name: string) => Promise<void>;
+}
+
+export function declaredCommands<One extends Item, Many extends Items>(
+  ports: CliPorts,
+  kind: DeclaredNoun<One, Many>,
+) {
+  const { noun, example } = kind;
+  const path = `/v1/access/${noun}s`;
+  const pathOf = (name: string) => `${path}/${encodeURIComponent(name)}`;
+  const render = (one: One) => renderOne(kind, one);
+
+  /** Sends a change, waits for it unless `--no-wait` was given, and prints the result. */
+  const change = async (
+    name: string,
+    options: Parameters<typeof openClient>[1] & { readonly wait: boolean; readonly output: OutputFormat },
+    body: object,
+  ) => {
+    const client = await openClient(ports, options);
+    const declared = await client.patch<One>(pathOf(name), body, { idempotencyKey: ports.newId() });
+    const shown = options.wait ? await awaitDeclared<One>(ports, client, pathOf(name), noun) : declared;
+    printResult(ports, options.output, shown, render);
+  };
+
+  const list = clientCommand("list")
+    .summary(`list the ${noun}s that guacamole manages, and whether the primary has them`)
+    .description(
+      `Lists the ${noun}s that were set with guacamole: their settings, whether the primary has them, and manual changes that were reverted.`,
+    )
+    .addHelpText("after", `\nExample:\n  guacamole ${noun} list`)
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      printResult(ports, options.output, await client.get<Many>(path), (many) => renderMany(kind, many));
+    });
+
+  const show = clientCommand("show")
+    .summary(`show the settings of a ${noun} that guacamole manages`)
+    .description(
+      `Shows what was set for a ${noun}, and whether the primary has it. Passwords are never shown.`,
+    )
+    .argument(`<${noun}>`, `the ${noun}'s name`)
+    .addHelpText("after", `\nExample:\n  guacamole ${noun} show ${example} --output yaml`)
+    .action(async (name, options) => {
+      const client = await openClient(ports, options);
+      printResult(ports, options.output, await client.get<One>(pathOf(name)), render);
+    });
+
+  const drop = changing("drop")
+    .summary(`drop a ${noun}, and keep it dropped`)
+    .description(kind.dropText)
+    .argument(`<${noun}>`, `the ${noun}'s name`)
+    .option(...YES)
+    .addHelpText("after", `\nExample:\n  guacamole ${noun} drop old_${example}`)
+    .action(async (name, options) => {
+      const client = await openClient(ports, options);
+      await warnFirst(ports, options, kind.dropWarning(name));
+      await client.delete<Many>(`${pathOf(name)}?drop=true`, { idempotencyKey: ports.newId() });
+      const shown = options.wait
+        ? await awaitDeclared<One>(ports, client, pathOf(name), noun)
+        : await client.get<One>(pathOf(name));
+      printResult(ports, options.output, shown, render);
+    });
+
+  const forget = clientCommand("forget")
+    .summary(`stop managing a ${noun}, without dropping it`)
+    .description(
+      `Stops managing a ${noun}. It stays as it is on the server, and manual changes are not reverted.`,
+    )
+    .argument(`<${noun}>`, `the ${noun}'s name`)
+    .addHelpText("after", `\nExample:\n  guacamole ${noun} forget ${example}`)
+    .action(async (name, options) => {
+      const client = await openClient(ports, options);
+      const left = await client.delete<Many>(pathOf(name), { idempotencyKey: ports.newId() });
+      printResult(ports, options.output, left, (many) => renderMany(kind, many));
+      await kind.afterForget?.(client, name);
+    });
+
+  return { pathOf, render, change, list, show, drop, forget };
+}
+
+/** The options of every change. */
+export function changing(name: string) {
+  return clientCommand(name)
+    .option("--wait", "wait until the primary has the change", true)
+    .option("--no-wait", "return once the change is committed");
+}
+
+const ON_PRIMARY: Readonly<Record<DeclaredDocument["state"], string>> = {
+  "in-force": "is up to date on the primary",
+  pending: "is not applied yet",
+  impossible: "cannot be applied",
+  drift: "was changed manually",
+  unknown: "may not be applied yet",
+};
+
+function renderOne<One extends Item, Many extends Items>(kind: DeclaredNoun<One, Many>, one: One): string {
+  const declared = kind.summaryOf(one);
+  if (declared === ABSENT && one.state === "in-force") return `${one.name} is dropped.\n`;
+  const reason = one.reason === null ? "" : `: ${withoutControls(one.reason)}`;
+  if (declared === ABSENT && one.state === "pending") return `${one.name} will be dropped${reason}\n`;
+  return `${one.name} ${ON_PRIMARY[one.state]}${reason}\n${declared}\n${kind.detailsOf?.(one) ?? ""}`;
+}
+
+function renderMany<One extends Item, Many extends Items>(kind: DeclaredNoun<One, Many>, many: Many): string {
+  const items = kind.itemsOf(many);
+  const { drift, detail, corrected } = many;
+  const rows = items.map((one) => [
+    one.name,
+    one.state,
+    kind.summaryOf(one),
+    withoutControls(one.reason ?? ""),
+  ]);
+  return [
+    items.length === 0
+      ? `No ${kind.noun} is declared.\n`
+      : renderTable([kind.noun, "state", "declared", ""], rows),
+    ...(drift === "report" ? ["Manual changes are reported, and not reverted.\n"] : []),
+    ...(detail === null ? [] : [`${withoutControls(detail)}\n`]),
+    ...corrected.map(({ name, what, at }) => `${at}: ${name} was changed manually, and reverted: ${what}\n`),
+  ].join("");
+}

@@ -1,0 +1,127 @@
+/** `guacamole database grant`: privileges on present and future objects. */
+import { Option } from "@commander-js/extra-typings";
+import type { DatabaseDocument, DatabaseRequest } from "../../api/roles/database-documents.ts";
+import type { SchemaPrivilege } from "../../cluster/roles/declared.ts";
+import {
+  EVERY_OBJECT,
+  MADE_KINDS,
+  type MadeKind,
+  OBJECT_KINDS,
+  type ObjectKind,
+  type ObjectPrivilege,
+} from "../../cluster/roles/grants.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { awaitDeclared } from "./await-declared.ts";
+
+/** `guacamole database grant` */
+export function grantCommand(
+  ports: CliPorts,
+  pathOf: (name: string) => string,
+  render: (database: DatabaseDocument) => string,
+) {
+  return clientCommand("grant")
+    .summary("set a role's privileges on a schema, or its tables, columns, sequences, functions and types")
+    .description(
+      "Gives a role exactly these privileges, and revokes its others on the same objects. Without --named, the objects are all of the schema, also those that are created later (within a minute; with --made-by at once). To reach them, the role needs usage of the schema, too.",
+    )
+    .argument("<database>", "name of the database")
+    .argument("<privileges>", "privileges: select,insert, or 'none'")
+    .addOption(
+      new Option(
+        "--on <kind>",
+        "kind of object (views count as tables, procedures as functions, domains as types)",
+      )
+        .choices([...OBJECT_KINDS, "schema"] as const)
+        .makeOptionMandatory(),
+    )
+    .requiredOption("--to <role>", "the role; public means everybody")
+    .option("--in <schema>", "the schema; optional with --made-by, then in all schemas")
+    .option(
+      "--named <objects...>",
+      "only these objects; functions with their types, columns with their table: 'total(integer, text)' 'people(name)'",
+    )
+    .option("--made-by <role>", "for objects that this role creates from now on (default privileges)")
+    .option("--wait", "wait until the primary has the change", true)
+    .option("--no-wait", "return once the change is committed")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole database grant sales usage --on schema --in shop --to app\n  guacamole database grant sales select,insert --on tables --in shop --to app\n  guacamole database grant sales select --on tables --in shop --named orders lines --to reports\n  guacamole database grant sales select --on tables --in shop --made-by owner --to reports\n  guacamole database grant sales none --on functions --made-by owner --to public\n  guacamole database grant sales select --on columns --in shop --named 'people(name)' --to support\n\ntables: select insert update delete truncate references trigger maintain (from PostgreSQL 17 on)\ncolumns: select insert update references (in addition to the privileges on the table)\nsequences: usage select update    functions: execute    types: usage    schema: usage create",
+    )
+    .action(async (name, privileges, options) => {
+      const body = requestOf(privileges, options);
+      const client = await openClient(ports, options);
+      const agreed = await client.patch<DatabaseDocument>(pathOf(name), body, {
+        idempotencyKey: ports.newId(),
+      });
+      const shown = options.wait
+        ? await awaitDeclared<DatabaseDocument>(ports, client, pathOf(name), "database")
+        : agreed;
+      printResult(ports, options.output, shown, render);
+    });
+}
+
+interface GrantOptions {
+  readonly on: ObjectKind | "schema";
+  readonly to: string;
+  readonly in?: string | undefined;
+  readonly named?: readonly string[] | undefined;
+  readonly madeBy?: string | undefined;
+}
+
+/** The API checks the values. */
+function requestOf(privileges: string, { on, to, in: schema, named, madeBy }: GrantOptions): DatabaseRequest {
+  if (madeBy !== undefined && named !== undefined)
+    throw new CliError(
+      EXIT.usage,
+      "--named is for existing objects, --made-by for future ones: use one of them",
+    );
+  const names = privileges === "none" ? [] : privileges.split(",").filter((each) => each !== "");
+  const grants: Record<string, ObjectPrivilege[]> = { [to]: names as ObjectPrivilege[] };
+  if (madeBy !== undefined) {
+    if (!isMade(on)) throw new CliError(EXIT.usage, `--made-by works for ${MADE_KINDS.join(", ")}`);
+    const defaultPrivileges = { [madeBy]: { [on]: grants } };
+    return schema === undefined ? { defaultPrivileges } : { schemas: { [schema]: { defaultPrivileges } } };
+  }
+  if (schema === undefined) throw new CliError(EXIT.usage, "--in is needed: the schema");
+  if (on === "schema") {
+    if (named !== undefined) throw new CliError(EXIT.usage, "--named is for objects: --in names the schema");
+    return { schemas: { [schema]: { privileges: { [to]: names as SchemaPrivilege[] } } } };
+  }
+  const objects = Object.fromEntries((named ?? [EVERY_OBJECT]).map((each) => [each, grants]));
+  return { schemas: { [schema]: { [on]: objects } } };
+}
+
+function isMade(kind: string): kind is MadeKind {
+  return (MADE_KINDS as readonly string[]).includes(kind);
+}
+
+/** The privileges, one phrase for each kind of object. */
+export function grantPhrases({ schemas = {}, defaultPrivileges = {} }: DatabaseRequest): readonly string[] {
+  const inSchemas = Object.entries(schemas).flatMap(([schema, wish]) => [
+    ...phrases(`schema ${schema}`, wish?.privileges ?? {}),
+    ...OBJECT_KINDS.flatMap((kind) =>
+      Object.entries(wish?.[kind] ?? {}).flatMap(([name, grants]) =>
+        phrases(`${kind} ${schema}.${name}`, grants),
+      ),
+    ),
+    ...defaultPhrases(` in ${schema}`, wish?.defaultPrivileges ?? {}),
+  ]);
+  return [...inSchemas, ...defaultPhrases("", defaultPrivileges)];
+}
+
+function defaultPhrases(
+  where: string,
+  defaults: NonNullable<DatabaseRequest["defaultPrivileges"]>,
+): readonly string[] {
+  return Object.entries(defaults).flatMap(([creator, grants]) =>
+    MADE_KINDS.flatMap((kind) => phrases(`${kind} that ${creator} makes${where}`, grants[kind] ?? {})),
+  );
+}
+
+function phrases(what: string, grants: Readonly<Record<string, readonly string[]>>): readonly string[] {
+  return Object.entries(grants).map(
+    ([role, each]) => `${what}: ${role} ${each.length === 0 ? "nothing" : each.join(" ")}`,
+  );
+}

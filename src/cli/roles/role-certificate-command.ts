@@ -1,0 +1,264 @@
+import { mkdir, open, readFile, rename } from "node:fs/promises";
+import { join } from "node:path";
+import { Command } from "@commander-js/extra-typings";
+import type {
+  RoleCertificateDocument,
+  RoleCertificatesDocument,
+} from "../../api/roles/role-certificate-documents.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type { ApiClient } from "../client/client.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import { pause } from "../client/follow-operation.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { readText } from "../client/read-text.ts";
+import { renderTable, withoutControls } from "../client/render-table.ts";
+import { seconds } from "../client/typed-values.ts";
+
+const POLL_MS = 200;
+/** Members check for revoked certificates every five seconds. */
+const REFUSED_MS_MAX = 20_000;
+
+/** `guacamole role certificate …` */
+export function roleCertificateCommand(ports: CliPorts) {
+  return new Command("certificate")
+    .summary("client certificates for PostgreSQL roles, signed by the cluster's CA")
+    .description("Issues, lists and revokes client certificates of roles.")
+    .addCommand(issueCommand(ports), { isDefault: true })
+    .addCommand(listCommand(ports))
+    .addCommand(revokeCommand(ports));
+}
+
+function issueCommand(ports: CliPorts) {
+  return clientCommand("issue")
+    .summary("issue or renew a certificate")
+    .description(
+      `Creates a key on this host, which never leaves it, and has the cluster's CA sign a certificate for the role. Writes NAME.key (mode 0600), NAME.crt and ca.crt. An existing key is used again: that renews the certificate. PostgreSQL accepts it if a rule has the method 'cert' or the option clientcert=verify-full. Roles with the power of a superuser need a token of scope admin.`,
+    )
+    .argument("<role>", "name of the role")
+    .option("--for <duration>", "how long it is valid: 12h, 90d (default: 90d)", seconds)
+    .option("--out <directory>", "directory for the files", ".")
+    .option(
+      "--csr <file>",
+      "sign this certificate request instead ('-': standard input), and print the certificate",
+    )
+    .addHelpText(
+      "after",
+      `
+Examples:
+  guacamole role certificate issue app --for 90d --out /etc/app/tls
+  psql "host=10.0.0.1 user=app dbname=sales sslmode=verify-full sslcert=app.crt sslkey=app.key sslrootcert=ca.crt"
+  guacamole role certificate issue app --csr app.csr > app.crt`,
+    )
+    .action(async (name, options) => {
+      const client = await openClient(ports, options);
+      if (options.csr !== undefined) {
+        const made = await ask(client, name, await readText(options.csr), options.for);
+        for (const notice of made.notices) ports.terminal.err(`${withoutControls(notice)}\n`);
+        printResult(ports, options.output, made, ({ certificatePem }) => certificatePem);
+        return;
+      }
+      const files = await prepare(ports, name, options.out);
+      const made = await ask(client, name, files.csrPem, options.for);
+      await write(files.certificate, made.certificatePem, 0o644);
+      await write(files.ca, made.caPem, 0o644);
+      printResult(ports, options.output, { ...made, files: files.named }, (shown) => renderMade(shown));
+    });
+}
+
+function listCommand(ports: CliPorts) {
+  return clientCommand("list")
+    .summary("list valid and revoked certificates")
+    .description(
+      "Lists certificates that have not expired: role, expiry, and which members refuse a revoked one.",
+    )
+    .argument("[role]", "only of this role")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole role certificate list\n  guacamole role certificate list app",
+    )
+    .action(async (name, options) => {
+      const client = await openClient(ports, options);
+      const path = name === undefined ? "/v1/access/role-certificates" : pathOf(name);
+      const listed = await client.get<RoleCertificatesDocument>(path);
+      printResult(ports, options.output, listed, renderCertificates);
+    });
+}
+
+function revokeCommand(ports: CliPorts) {
+  return clientCommand("revoke")
+    .summary("revoke a certificate")
+    .description(
+      `Revokes one or all certificates of a role. Every member's PostgreSQL refuses them within seconds, without a restart. This is final: issue a new one if needed. Dropping a role revokes its certificates too. Open sessions continue; pg_stat_ssl shows the certificate of each (client_serial).`,
+    )
+    .argument("<role>", "name of the role")
+    .argument("[serial]", "serial number, or a unique beginning of it")
+    .option("--all", "every certificate of the role")
+    .option("--wait", "wait until every member refuses it", true)
+    .option("--no-wait", "return once the change is committed")
+    .addHelpText(
+      "after",
+      `
+Examples:
+  guacamole role certificate revoke app 4d2f7c0b9a6e41d3
+  guacamole role certificate revoke app --all
+  guacamole role certificate revoke app "$(openssl x509 -in app.crt -noout -serial | cut -d= -f2)"`,
+    )
+    .action(async (name, serial, options) => {
+      if ((serial === undefined) === (options.all !== true))
+        throw new CliError(EXIT.usage, "Name a serial number, or use --all.");
+      const client = await openClient(ports, options);
+      const path = serial === undefined ? pathOf(name) : await pathOfOne(client, name, serial);
+      const revoked = await client.delete<RoleCertificatesDocument>(path, { idempotencyKey: ports.newId() });
+      const shown = options.wait ? await awaitRefused(ports, client, name) : revoked;
+      printResult(ports, options.output, shown, renderCertificates);
+    });
+}
+
+/** Warns that a role's certificates still work after `role forget`. */
+export async function tellGoodCertificates(ports: CliPorts, client: ApiClient, name: string): Promise<void> {
+  const { certificates } = await client.get<RoleCertificatesDocument>(pathOf(name));
+  const count = certificates.filter(({ revoked }) => revoked === null).length;
+  if (count === 0) return;
+  const hint = `'guacamole role certificate revoke ${name} --all' revokes them.`;
+  ports.terminal.err(
+    withoutControls(`Certificates of ${name} that still work: ${count}. ${hint}`).concat("\n"),
+  );
+}
+
+/** Accepts a part of the serial number, capitals and colons, as OpenSSL prints them. */
+async function pathOfOne(client: ApiClient, name: string, serial: string): Promise<string> {
+  const wanted = serial.replaceAll(":", "").toLowerCase();
+  const { certificates } = await client.get<RoleCertificatesDocument>(pathOf(name));
+  const found = certificates.filter((each) => wanted !== "" && each.serial.startsWith(wanted));
+  const [only] = found;
+  if (only !== undefined && found.length === 1) return `${pathOf(name)}/${only.serial}`;
+  throw new CliError(
+    EXIT.usage,
+    found.length === 0
+      ? `No valid certificate of ${name} has the serial number ${serial}.`
+      : `${found.length} certificates of ${name} have serial numbers that start like this.`,
+    "'guacamole role certificate list' shows them.",
+  );
+}
+
+/** @throws {CliError} `unknown` if a member does not confirm the revocation in time. */
+async function awaitRefused(
+  ports: CliPorts,
+  client: ApiClient,
+  name: string,
+): Promise<RoleCertificatesDocument> {
+  const untilMs = ports.clock.nowMs() + REFUSED_MS_MAX;
+  while (true) {
+    const found = await client.get<RoleCertificatesDocument>(pathOf(name));
+    const pending = new Set(found.certificates.flatMap(({ revoked }) => revoked?.pendingOn ?? []));
+    if (pending.size === 0) return found;
+    if (ports.clock.nowMs() >= untilMs || !(await pause(ports, POLL_MS)))
+      throw new CliError(
+        EXIT.unknown,
+        `The certificate is revoked, but these members have not confirmed it yet: ${[...pending].join(", ")}.`,
+        "They refuse it as soon as they know. 'guacamole role certificate list' shows their state.",
+      );
+  }
+}
+
+function ask(
+  client: ApiClient,
+  name: string,
+  csrPem: string,
+  forSeconds: number | undefined,
+): Promise<RoleCertificateDocument> {
+  return client.post<RoleCertificateDocument>(pathOf(name), {
+    csrPem,
+    ...(forSeconds === undefined ? {} : { forSeconds }),
+  });
+}
+
+interface Named {
+  readonly key: string;
+  readonly certificate: string;
+  readonly ca: string;
+}
+
+/** Saves the key before the request, so that a signed certificate never lacks its key. */
+async function prepare(ports: CliPorts, name: string, directory: string) {
+  // A role may be called `../x`.
+  const base = name.replace(/[^A-Za-z0-9_-]/g, "_");
+  const at = (file: string) => join(directory, file);
+  const named: Named = { key: at(`${base}.key`), certificate: at(`${base}.crt`), ca: at("ca.crt") };
+  try {
+    await mkdir(directory, { recursive: true });
+    const present = await readFile(named.key, "utf8").catch((error: NodeJS.ErrnoException) => {
+      if (error.code === "ENOENT") return null;
+      throw error;
+    });
+    const { privateKeyPem, csrPem } = await ports.certificateRequest(name, present);
+    if (present === null) await write(named.key, privateKeyPem, 0o600);
+    return { ...named, named, csrPem };
+  } catch (error) {
+    throw new CliError(EXIT.usage, `${named.key} cannot be created or used: ${messageOf(error)}`);
+  }
+}
+
+/** Writes a file atomically. It gets its final mode before it is in place. */
+async function write(path: string, text: string, mode: number): Promise<void> {
+  // An unpredictable name, so that nobody can prepare a file there.
+  const aside = `${path}.${crypto.randomUUID()}.new`;
+  const file = await open(aside, "wx", mode);
+  try {
+    await file.chmod(mode);
+    await file.writeFile(text);
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+  await rename(aside, path);
+}
+
+function renderMade({
+  role,
+  expiresAt,
+  files,
+  notices,
+  serverIssuers,
+}: RoleCertificateDocument & { readonly files: Named }): string {
+  const { key, certificate, ca } = files;
+  return [
+    `  certificate  ${certificate}, for the role ${role}, valid until ${expiresAt}`,
+    `  key          ${key}`,
+    `  authority    ${ca}`,
+    `  connect      sslmode=verify-full sslcert=${certificate} sslkey=${key} sslrootcert=${serverIssuers === undefined ? ca : "YOUR-ROOT.crt"}`,
+    ...(serverIssuers ?? []).map(
+      (issuer) =>
+        `  note         PostgreSQL shows a certificate of ${issuer}: sslrootcert is the root of that CA`,
+    ),
+    ...notices.map((notice) => `  note         ${notice}`),
+  ]
+    .map((line) => `${withoutControls(line)}\n`)
+    .join("");
+}
+
+function renderCertificates({ certificates }: RoleCertificatesDocument): string {
+  if (certificates.length === 0) return "There are no valid certificates.\n";
+  return renderTable(
+    ["role", "serial", "issued", "by", "until", "revoked"],
+    certificates.map(({ role, serial, issuedAt, by, expiresAt, revoked }) => [
+      withoutControls(role),
+      serial,
+      issuedAt,
+      withoutControls(by),
+      expiresAt,
+      revoked === null ? "-" : withoutControls(renderRevocation(revoked)),
+    ]),
+  );
+}
+
+type Revoked = NonNullable<RoleCertificatesDocument["certificates"][number]["revoked"]>;
+
+function renderRevocation({ at, by, pendingOn }: Revoked): string {
+  return `${at} by ${by}${pendingOn.length === 0 ? "" : `; not yet refused on ${pendingOn.join(", ")}`}`;
+}
+
+function pathOf(name: string): string {
+  return `/v1/access/roles/${encodeURIComponent(name)}/certificate`;
+}

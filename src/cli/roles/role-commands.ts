@@ -1,0 +1,160 @@
+import { Command, Option } from "@commander-js/extra-typings";
+import type { RoleDocument, RoleRequest, RolesDocument } from "../../api/roles/role-documents.ts";
+import { SCRAM_SALT_BYTES, scramVerifier } from "../../base/scram.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { readPipedLine } from "../client/read-text.ts";
+import { withoutControls } from "../client/render-table.ts";
+import { each, given, list, settings, wholeNumber } from "../client/typed-values.ts";
+import { ABSENT, changing, declaredCommands } from "./declared-commands.ts";
+import { roleCertificateCommand, tellGoodCertificates } from "./role-certificate-command.ts";
+import { overlapCommand, renderLogins, rotateCommand } from "./rotation-commands.ts";
+
+/** `guacamole role` */
+export function roleCommand(ports: CliPorts) {
+  const roles = declaredCommands<RoleDocument, RolesDocument>(ports, {
+    noun: "role",
+    example: "app",
+    dropText:
+      "Drops a role, and drops it again if somebody creates it. A role that owns objects is not dropped: the answer says what to do first.",
+    dropWarning: (name) => `This drops the role ${name}: nobody can log in with it afterwards.`,
+    itemsOf: (document) => document.roles,
+    summaryOf,
+    detailsOf: (role) => (role.logins === undefined ? "" : renderLogins(role)),
+    afterForget: (client, name) => tellGoodCertificates(ports, client, name),
+  });
+  return new Command("role")
+    .summary("create, change and drop PostgreSQL roles, and set passwords")
+    .description(
+      "Creates, changes and drops roles, and reverts manual changes to what you set here. Everything else stays as it is: attributes that you did not set, and roles that you created with SQL.",
+    )
+    .addCommand(roles.list, { isDefault: true })
+    .addCommand(roles.show)
+    .addCommand(setOptions().action((name, options) => roles.change(name, options, requestOf(options))))
+    .addCommand(passwordCommand(ports, roles.change))
+    .addCommand(rotateCommand(ports, roles.pathOf))
+    .addCommand(overlapCommand(ports, roles.pathOf))
+    .addCommand(roleCertificateCommand(ports))
+    .addCommand(roles.drop)
+    .addCommand(roles.forget);
+}
+
+type Change = ReturnType<typeof declaredCommands<RoleDocument, RolesDocument>>["change"];
+
+/** `set` with its options, whose types `requestOf` uses. */
+function setOptions() {
+  return changing("set")
+    .summary("create or change a role")
+    .description(
+      "Creates a role, or changes it. The options that are given replace what was set, the rest stays. superuser, createrole, replication, bypassrls, and memberships that give such power, need a token of scope admin.",
+    )
+    .argument("<role>", "the role's name")
+    .option("--login", "can log in")
+    .option("--no-login", "cannot log in")
+    .option("--superuser", "superuser: bypasses all checks")
+    .option("--no-superuser", "no superuser")
+    .option("--createdb", "can create databases")
+    .option("--no-createdb", "cannot create databases")
+    .option("--createrole", "can create roles")
+    .option("--no-createrole", "cannot create roles")
+    .option("--replication", "can replicate and make base backups")
+    .option("--no-replication", "cannot replicate")
+    .option("--bypassrls", "bypasses row security")
+    .option("--no-bypassrls", "row security applies")
+    .option("--inherit", "has the privileges of its groups without SET ROLE")
+    .option("--no-inherit", "needs SET ROLE for the privileges of its groups")
+    .option("--connection-limit <count>", "maximum number of connections; -1: no limit", wholeNumber)
+    .option("--valid-until <time>", "expiry of the password (ISO 8601 with a zone), or 'forever'")
+    .option("--member-of <roles>", "member of these roles: readers,writers", list)
+    .option("--admin-of <roles>", "member of these roles, and can add others", list)
+    .option("--not-member-of <roles>", "member of none of these roles", list)
+    .option("--set <name=value...>", "set a parameter for new sessions")
+    .option("--reset <names>", "remove these parameters", list)
+    .addOption(new Option("--in-database <database>", "apply --set and --reset only in this database"))
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole role set sales_read\n  guacamole role set app --login --member-of sales_read --connection-limit 50\n  guacamole role set app --set statement_timeout=30s --set 'search_path=app, public'\n  guacamole role set contractor --valid-until 2027-01-31T18:00:00+01:00",
+    );
+}
+
+function passwordCommand(ports: CliPorts, change: Change) {
+  return changing("password")
+    .summary("set a role's password")
+    .description(
+      "Asks for a password and sends only its SCRAM-SHA-256 verifier. The password itself never leaves this process.",
+    )
+    .argument("<role>", "the role's name")
+    .option("--stdin", "read the password from standard input, its first line")
+    .option("--none", "remove the password: logins with a password fail")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole role password app\n  pass show app | guacamole role password app --stdin\n  guacamole role password app --none",
+    )
+    .action(async (name, options) => {
+      const password = options.none === true ? null : await verifierOf(ports, options.stdin === true);
+      await change(name, options, { password });
+    });
+}
+
+type SetOptions = ReturnType<ReturnType<typeof setOptions>["opts"]>;
+
+/**
+ * A new field of a role needs an option here, or an entry in the list of those without one. Otherwise this does not
+ * compile.
+ */
+function requestOf(options: SetOptions): RoleRequest {
+  const { login, superuser, createdb, createrole, replication, bypassrls, inherit } = options;
+  const own = settings(options.set, options.reset);
+  const { connectionLimit, validUntil, inDatabase } = options;
+  return given({
+    login,
+    superuser,
+    createdb,
+    createrole,
+    replication,
+    bypassrls,
+    inherit,
+    connectionLimit,
+    validUntil: validUntil === "forever" ? null : validUntil,
+    memberOf: {
+      ...each(options.memberOf, "member" as const),
+      ...each(options.adminOf, "admin" as const),
+      ...each(options.notMemberOf, "none" as const),
+    },
+    settings: inDatabase === undefined ? own : {},
+    databaseSettings: inDatabase === undefined || Object.keys(own).length === 0 ? {} : { [inDatabase]: own },
+  } satisfies Record<Exclude<keyof RoleRequest, "state" | "password" | "rotation">, unknown>);
+}
+
+/** Uses PostgreSQL's default number of iterations. A server with another setting accepts that, too. */
+async function verifierOf(ports: CliPorts, isStdin: boolean): Promise<string> {
+  const typed = isStdin ? await readPipedLine() : await ports.readNewSecret("Password: ");
+  if (typed === null || typed === "")
+    throw new CliError(EXIT.usage, "the password is empty; '--none' removes it");
+  return scramVerifier(typed, crypto.getRandomValues(new Uint8Array(SCRAM_SALT_BYTES)));
+}
+
+/** The declaration in one line. */
+function summaryOf({ wish, logins }: RoleDocument): string {
+  const { state, memberOf = {}, settings = {}, databaseSettings = {}, rotation: _, ...rest } = wish;
+  if (state === ABSENT) return ABSENT;
+  const words = Object.entries(rest).map(([name, value]) =>
+    typeof value === "boolean" ? (value ? name : `no ${name}`) : `${name} ${value ?? "for ever"}`,
+  );
+  const memberships = Object.entries(memberOf).map(([name, each_]) =>
+    each_ === "none" ? `not in ${name}` : each_ === "admin" ? `admin of ${name}` : `in ${name}`,
+  );
+  const own = [
+    ...Object.entries(settings).map(([name, value]) => `${name}=${value}`),
+    ...Object.entries(databaseSettings).flatMap(([database, those]) =>
+      Object.entries(those).map(([name, value]) => `${name}=${value} in ${database}`),
+    ),
+  ];
+  const turns =
+    logins?.previous.state === "overlapping"
+      ? [`logins ${logins.newest} and, until ${logins.previous.until}, ${logins.previous.login}`]
+      : logins === undefined
+        ? []
+        : [`login ${logins.newest}`];
+  return withoutControls([...words, ...memberships, ...own, ...turns].join(", "));
+}

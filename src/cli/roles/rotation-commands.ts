@@ -1,0 +1,137 @@
+/**
+ * `guacamole role rotate` and `guacamole role overlap`: a new password, while the old one still works for some time.
+ */
+import type { RoleDocument, RotatedDocument } from "../../api/roles/role-documents.ts";
+import { SCRAM_SALT_BYTES, scramVerifier } from "../../base/scram.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { readPipedLine } from "../client/read-text.ts";
+import { withoutControls } from "../client/render-table.ts";
+import { seconds } from "../client/typed-values.ts";
+import { awaitDeclared } from "./await-declared.ts";
+
+/** 192 random bits in 32 characters that need no quotes anywhere. */
+const PASSWORD_BYTES = 24;
+
+/** The result of a rotation. Nobody else knows the password, and it cannot be read again. */
+interface Rotated {
+  readonly role: string;
+  readonly login: string;
+  /** Null: the user typed the password. */
+  readonly password: string | null;
+  readonly previous: { readonly login: string; readonly until: string; readonly state: string } | null;
+  readonly notices: readonly string[];
+}
+
+/** `guacamole role rotate` */
+export function rotateCommand(ports: CliPorts, pathOf: (name: string) => string) {
+  return clientCommand("rotate")
+    .summary("change a password, while the old one still works")
+    .description(
+      "Changes a password while applications keep running. It prints a new login (app_a and app_b take turns for the role app) and its password, once. Give both to the applications: the old login and password work until the overlap ends. What the new login creates belongs to the role. Open sessions continue. Only the SCRAM-SHA-256 verifier is sent.",
+    )
+    .argument("<role>", "name of the role")
+    .option(
+      "--overlap <duration>",
+      "how long the old password keeps working: 0s, 30m, 24h, 7d (default: 24h)",
+      seconds,
+    )
+    .option("--stdin", "read the new password from standard input, its first line")
+    .option(
+      "--again",
+      "create the new password again, because it was lost; the old one works until the overlap ends",
+    )
+    .option("--wait", "wait until the primary has the change", true)
+    .option("--no-wait", "return once the change is committed")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole role rotate app --overlap 24h\n  guacamole role rotate app --overlap 0s        (the old password was stolen: it stops working at once)\n  pass show app/next | guacamole role rotate app --stdin\n\nIn rules of pg_hba.conf, write +app instead of app: both logins are members of app.",
+    )
+    .action(async (name, options) => {
+      const client = await openClient(ports, options);
+      const password = options.stdin === true ? await typedPassword() : newPassword();
+      const body = {
+        password: await scramVerifier(password, crypto.getRandomValues(new Uint8Array(SCRAM_SALT_BYTES))),
+        ...(options.overlap === undefined ? {} : { overlapSeconds: options.overlap }),
+        ...(options.again === true ? { replacesNewest: true } : {}),
+      };
+      const path = `${pathOf(name)}/rotation`;
+      const agreed = await client.post<RotatedDocument>(path, body, { idempotencyKey: ports.newId() });
+      const made: Rotated = {
+        role: name,
+        login: agreed.login,
+        password: options.stdin === true ? null : password,
+        previous: agreed.role.logins?.previous ?? null,
+        notices: agreed.notices,
+      };
+      // The change is committed, and nobody else knows the password. So it is printed even if the wait fails.
+      printResult(ports, options.output, made, renderRotated);
+      if (options.wait) await awaitDeclared<RoleDocument>(ports, client, pathOf(name), "role");
+    });
+}
+
+/** `guacamole role overlap` */
+export function overlapCommand(ports: CliPorts, pathOf: (name: string) => string) {
+  return clientCommand("overlap")
+    .summary("show or change how long the old password works")
+    .description("Shows how long the old password works, or changes that.")
+    .argument("<role>", "name of a role with a changed password")
+    .option("--for <duration>", "new time from now: 30m, 24h, 7d", seconds)
+    .option("--end", "end it now: the old login is locked")
+    .option("--forget", "stop managing the two logins as a pair; both stay as they are")
+    .option("--wait", "wait until the primary has the change", true)
+    .option("--no-wait", "return once the change is committed")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole role overlap app\n  guacamole role overlap app --for 12h\n  guacamole role overlap app --end",
+    )
+    .action(async (name, options) => {
+      const asked = [options.for !== undefined, options.end === true, options.forget === true];
+      if (asked.filter((each) => each).length > 1)
+        throw new CliError(EXIT.usage, "--for, --end and --forget cannot be combined");
+      const client = await openClient(ports, options);
+      const path = `${pathOf(name)}/rotation`;
+      const key = { idempotencyKey: ports.newId() };
+      const overlapSeconds = options.end === true ? 0 : options.for;
+      if (options.forget === true) await client.delete<RoleDocument>(path, key);
+      else if (overlapSeconds !== undefined) await client.patch<RoleDocument>(path, { overlapSeconds }, key);
+      const isWaiting = options.wait && asked.includes(true);
+      const role = isWaiting
+        ? await awaitDeclared<RoleDocument>(ports, client, pathOf(name), "role")
+        : await client.get<RoleDocument>(pathOf(name));
+      printResult(ports, options.output, role, renderLogins);
+    });
+}
+
+function renderRotated({ role, login, password, previous, notices }: Rotated): string {
+  const lines = [
+    `  role      ${role}`,
+    `  login     ${login}`,
+    ...(password === null ? [] : [`  password  ${password}`, "            keep it: it is shown only now"]),
+    ...(previous === null ? [] : [`  before    ${previousText(previous)}`]),
+    ...notices.map((notice) => `  note      ${notice}`),
+  ];
+  return lines.map((line) => `${withoutControls(line)}\n`).join("");
+}
+
+/** Which logins work. Nothing if the password was never rotated. */
+export function renderLogins({ name, logins }: RoleDocument): string {
+  if (logins === undefined) return withoutControls(`The password of ${name} is not rotated.`).concat("\n");
+  const lines = [`newest login: ${logins.newest}`, `login before: ${previousText(logins.previous)}`];
+  return lines.map((line) => `${withoutControls(line)}\n`).join("");
+}
+
+function previousText({ login, until, state }: NonNullable<Rotated["previous"]>): string {
+  return state === "ended" ? `${login}, ended ${until}` : `${login}, valid until ${until}`;
+}
+
+async function typedPassword(): Promise<string> {
+  const typed = await readPipedLine();
+  if (typed === "") throw new CliError(EXIT.usage, "the password is empty");
+  return typed;
+}
+
+function newPassword(): string {
+  return crypto.getRandomValues(new Uint8Array(PASSWORD_BYTES)).toBase64({ alphabet: "base64url" });
+}

@@ -1,0 +1,154 @@
+import { InvalidArgumentError } from "@commander-js/extra-typings";
+import type { SpecBody } from "../../api/spec/spec-body.ts";
+import type { SpecAppliedDocument, SpecChangeDocument, SpecDocument } from "../../api/spec/spec-documents.ts";
+import type { ApiClient, WriteOptions } from "../client/client.ts";
+import { clientCommand, type OutputFormat, openClient, printResult } from "../client/client-command.ts";
+import type { ConnectionOptions } from "../client/connection.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { warnFirst, YES } from "../client/warn-first.ts";
+import { parseSpecFile, readSpecFile } from "./read-spec.ts";
+import { renderApplied } from "./render-spec.ts";
+import { renderSpecFile } from "./spec-file.ts";
+
+const PATH = "/v1/spec";
+/** Every member's PostgreSQL tries the new settings, which takes time. */
+const CHANGE_DEADLINE_MS = 45_000;
+
+/** `guacamole apply` */
+export function applyCommand(ports: CliPorts, finish: (exitCode: number) => void) {
+  return clientCommand("apply")
+    .summary("apply a file with settings of the cluster: all of it, or nothing")
+    .description(
+      `Applies a YAML spec: durability, timing, parameters, access rules, roles, databases. 'guacamole spec export' writes one, and it can live in git. A section of the file replaces all settings of that section. Sections that are missing from the file stay as they are. All of the file is applied, or nothing.`,
+    )
+    .requiredOption("-f, --file <file>", "the YAML file; '-' reads standard input")
+    .option("--dry-run", "check it, and show what would change; exit code 7 if anything would")
+    .option("--declare", "also accept custom parameters, such as app.tenant")
+    .option(...YES)
+    .option("--if-generation <number>", "only if the spec still has this generation", generation)
+    .option("--reason <text>", "the reason, for the history and the audit trail")
+    .addHelpText(
+      "after",
+      `
+Examples:
+  guacamole spec export > spec.yaml
+  guacamole apply -f spec.yaml --dry-run
+  guacamole apply -f spec.yaml --reason "$(git log -1 --format=%s)"`,
+    )
+    .action(async (options) => {
+      const body = await readSpecFile(options.file);
+      const client = await openClient(ports, options);
+      const isDry = options.dryRun === true;
+      const put = (isTrial: boolean) => {
+        const query = new URLSearchParams({
+          ...(isTrial ? { dryRun: "true" } : {}),
+          ...(options.declare === true ? { declare: "true" } : {}),
+        });
+        return client.put<SpecAppliedDocument>(`${PATH}?${query}`, body, {
+          ...writing(ports, options.reason),
+          ...(options.ifGeneration === undefined ? {} : { ifMatch: `"${options.ifGeneration}"` }),
+        });
+      };
+      if (!isDry) await warnOfDrops(ports, options, async () => (await put(true)).changes);
+      const applied = await put(isDry);
+      printResult(ports, options.output, applied, renderApplied);
+      if (isDry && applied.changes.length > 0) finish(EXIT.differs);
+    });
+}
+
+const DROPPED = /^declared\.databases\.(.+)\.isAbsent$/;
+
+/** Warns if a spec would drop databases. */
+export async function warnOfDrops(
+  ports: CliPorts,
+  options: { readonly yes?: true | undefined },
+  changesOf: () => Promise<readonly SpecChangeDocument[]>,
+): Promise<void> {
+  if (options.yes === true || !ports.terminal.isInteractive) return;
+  const dropped = (await changesOf()).flatMap(({ path, after }) =>
+    after === true ? (DROPPED.exec(path)?.[1] ?? []) : [],
+  );
+  if (dropped.length === 0) return;
+  await warnFirst(ports, options, `This drops databases with everything in them: ${dropped.join(", ")}.`);
+}
+
+/** The headers of every change of the spec. */
+export function writing(ports: CliPorts, reason: string | undefined): WriteOptions {
+  return {
+    idempotencyKey: ports.newId(),
+    deadlineMs: CHANGE_DEADLINE_MS,
+    ...(reason === undefined ? {} : { reason }),
+  };
+}
+
+/** `guacamole spec edit`, or for a single section `guacamole config edit`. */
+export function editCommand(ports: CliPorts, only?: readonly (keyof SpecBody)[]) {
+  const what = only === undefined ? "all settings" : "PostgreSQL's parameters";
+  const command = only === undefined ? "spec" : "config";
+  return clientCommand("edit")
+    .summary(`edit ${what} in an editor`)
+    .description(
+      `Opens ${what} as YAML in $VISUAL or $EDITOR, and applies the result atomically. It is refused if somebody else changed the settings meanwhile. If a value is refused, you can edit the file again.`,
+    )
+    .option("--reason <text>", "the reason, for the history and the audit trail")
+    .addHelpText("after", `\nExample:\n  EDITOR=nano guacamole ${command} edit --reason "INC-4711"`)
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const present = await client.get<SpecDocument>(PATH);
+      const text = renderSpecFile(present.spec, only);
+      const applied = await editUntilTaken(ports, text, async (edited) => {
+        const put = (path: string) =>
+          client.put<SpecAppliedDocument>(path, parseSpecFile(edited, "what was edited"), {
+            ...writing(ports, options.reason),
+            ifMatch: `"${present.generation}"`,
+          });
+        await warnOfDrops(ports, {}, async () => (await put(`${PATH}?dryRun=true`)).changes);
+        return put(PATH);
+      });
+      if (applied === null) ports.terminal.err("Nothing was changed.\n");
+      else printResult(ports, options.output, applied, renderApplied);
+    });
+}
+
+/** Null: the text was not changed. */
+async function editUntilTaken(
+  ports: CliPorts,
+  before: string,
+  take: (edited: string) => Promise<SpecAppliedDocument>,
+): Promise<SpecAppliedDocument | null> {
+  let text = before;
+  for (;;) {
+    const edited = await ports.edit(text);
+    if (edited === null) throw new CliError(EXIT.failed, "the editor failed; nothing was changed");
+    if (edited === before) return null;
+    text = edited;
+    try {
+      return await take(text);
+    } catch (error) {
+      const isWrong =
+        error instanceof CliError && [EXIT.usage, EXIT.refused].some((code) => code === error.exitCode);
+      if (!isWrong) throw error;
+      ports.terminal.err(`guacamole: ${error.message}\n`);
+      const answer = await ports.readLine("Edit it again? [Y/n] ");
+      if (answer === null || /^n/i.test(answer.trim())) throw error;
+    }
+  }
+}
+
+/** Restores a part of an earlier version. */
+export async function wantAgain(
+  ports: CliPorts,
+  client: ApiClient,
+  body: SpecBody,
+  options: ConnectionOptions & { readonly output: OutputFormat; readonly reason: string },
+): Promise<void> {
+  const applied = await client.put<SpecAppliedDocument>(PATH, body, writing(ports, options.reason));
+  printResult(ports, options.output, applied, renderApplied);
+}
+
+function generation(text: string): number {
+  const value = Number(text);
+  if (!Number.isSafeInteger(value) || value < 1) throw new InvalidArgumentError("Must be a number from 1.");
+  return value;
+}

@@ -1,0 +1,230 @@
+/** Reads a spec in YAML. Names and values keep their exact spelling. */
+
+import {
+  type Alias,
+  isAlias,
+  isMap,
+  isScalar,
+  isSeq,
+  Lexer,
+  LineCounter,
+  type Node,
+  Parser,
+  parseDocument,
+  Scalar,
+} from "yaml";
+import { SPEC_BYTES_MAX } from "../../api/http/spec-size.ts";
+import { DEPTH_MAX, TOO_DEEP } from "../../base/nesting.ts";
+import { hiddenCharacter } from "../../base/plain-text.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import { nameOfFile, readText } from "../client/read-text.ts";
+
+export type SpecSections = Readonly<Record<string, unknown>>;
+
+/** @throws {CliError} */
+export async function readSpecFile(file: string): Promise<SpecSections> {
+  return parseSpecFile(await readText(file, SPEC_BYTES_MAX), nameOfFile(file));
+}
+
+/**
+ * The file's content for a request. The API checks the values.
+ *
+ * @throws {CliError} for invalid YAML, and for anything but a map of sections.
+ */
+export function parseSpecFile(text: string, name: string): SpecSections {
+  try {
+    return new SpecReader(text).read();
+  } catch (error) {
+    if (error instanceof SpecFault) throw new CliError(EXIT.usage, `${name}${error.message}`, error.hint);
+    throw error;
+  }
+}
+
+/** The message continues after the file's name. */
+class SpecFault extends Error {
+  readonly hint: string | null;
+
+  constructor(message: string, hint: string | null = null) {
+    super(message);
+    this.hint = hint;
+  }
+}
+
+function tooDeep(at: string): SpecFault {
+  return new SpecFault(`${at} this ${TOO_DEEP}`, "No spec is that deep. Is a bracket never closed?");
+}
+
+function place(lines: LineCounter, offset: number): string {
+  const { line, col } = lines.linePos(offset);
+  return `: line ${line}, column ${col}:`;
+}
+
+/** Stops at the first level too many. `parseDocument` has no limit: it builds the whole tree, and then recurses. */
+function requireShallow(text: string): void {
+  const lines = new LineCounter();
+  lines.addNewLine(0);
+  const parser = new Parser(lines.addNewLine);
+  for (const lexeme of new Lexer().lex(text)) {
+    // The parser works only while its results are taken.
+    Array.from(parser.next(lexeme));
+    // Besides the open lists and maps, the stack holds the document and a scalar.
+    if (parser.stack.length > DEPTH_MAX + 2) throw tooDeep(place(lines, parser.offset));
+  }
+}
+
+/** A value, and its length and depth with all aliases written out. */
+interface Read {
+  readonly value: unknown;
+  readonly size: number;
+  readonly depth: number;
+}
+
+class SpecReader {
+  readonly #text: string;
+  readonly #lines = new LineCounter();
+  readonly #hasHidden: boolean;
+  /** By the anchor's name, with its latest value. */
+  readonly #anchors = new Map<string, Read>();
+
+  constructor(text: string) {
+    this.#text = text;
+    this.#hasHidden = hiddenCharacter(text) !== null;
+  }
+
+  read(): SpecSections {
+    requireShallow(this.#text);
+    // Duplicate keys are found below: the parser's own check takes quadratic time.
+    const document = parseDocument(this.#text, { lineCounter: this.#lines, uniqueKeys: false });
+    const [first] = [...document.errors, ...document.warnings];
+    if (first !== undefined)
+      throw new SpecFault(`: ${first.message.trimEnd()}`, this.#hiddenNear(first.pos[0]));
+    const root = document.contents;
+    if (!isMap(root))
+      throw new SpecFault(
+        " is not a spec: it has no sections",
+        "'guacamole spec export' writes a valid one.",
+      );
+    return this.#readNode(root, []).value as SpecSections;
+  }
+
+  #readNode(part: Node | null, path: readonly string[]): Read {
+    if (part === null) return { value: null, size: 4, depth: 0 };
+    if (isAlias(part)) return this.#readAlias(part);
+    const read = this.#readPlain(part, path);
+    if (read.depth > DEPTH_MAX) throw tooDeep(this.#at(part));
+    if (read.size > SPEC_BYTES_MAX)
+      throw new SpecFault(
+        `${this.#at(part)} its aliases (*name) stand for more than ${SPEC_BYTES_MAX / 1024 / 1024} MiB`,
+      );
+    if ("anchor" in part && part.anchor !== undefined) this.#anchors.set(part.anchor, read);
+    return read;
+  }
+
+  #readPlain(part: Node, path: readonly string[]): Read {
+    if (isScalar(part)) return this.#readScalar(part, path);
+    if (isSeq(part)) {
+      const items = part.items.map((item) => this.#readNode(item as Node, path));
+      return { value: items.map(({ value }) => value), size: sizeOf(items), depth: 1 + depthOf(items) };
+    }
+    if (isMap(part)) return this.#readMap(part.items as readonly YamlPair[], path);
+    throw new SpecFault(`${this.#at(part)} this does not belong in a spec`);
+  }
+
+  #readMap(pairs: readonly YamlPair[], path: readonly string[]): Read {
+    const merged: Read[] = [];
+    const named = new Map<string, Read>();
+    for (const { key, value } of pairs) {
+      if (isScalar(key) && key.source === "<<" && key.type === Scalar.PLAIN && isAlias(value)) {
+        const read = this.#readAlias(value);
+        if (!isRecord(read.value))
+          throw new SpecFault(`${this.#at(key)} '<<' takes what *${value.source} holds, which is not a map`);
+        merged.push(read);
+        continue;
+      }
+      const name = this.#nameIn(key);
+      if (named.has(name))
+        throw new SpecFault(
+          `${this.#at(key)} '${name.slice(0, 80)}' is used twice, and names must be unique`,
+        );
+      named.set(name, this.#readNode(value, [...path, name]));
+    }
+    const own = [...named].map(([name, { value }]) => [name, value] as const);
+    const others = merged.toReversed().flatMap(({ value }) => Object.entries(value ?? {}));
+    const size = named.keys().reduce((sum, name) => sum + name.length, sizeOf(merged));
+    const parts = [...named.values()];
+    const depth = Math.max(depthOf(merged), 1 + depthOf(parts));
+    return { value: Object.fromEntries([...others, ...own]), size: size + sizeOf(parts), depth };
+  }
+
+  /** `004711` is a name and keeps its zeros. */
+  #nameIn(key: Node | null): string {
+    if (!isScalar(key)) throw new SpecFault(`${this.#at(key)} there is no name before the colon`);
+    this.#requireSeen(key);
+    return key.type === Scalar.PLAIN ? (key.source ?? String(key.value)) : String(key.value);
+  }
+
+  #readScalar(part: Scalar, path: readonly string[]): Read {
+    const { value, source = "" } = part;
+    const size = source.length + 2;
+    this.#requireSeen(part);
+    if (typeof value !== "number" || String(value) === source) return { value, size, depth: 0 };
+    // PostgreSQL reads 0440 as octal, and 1.10 may be a version, so parameters keep their spelling.
+    if (isParameterValue(path)) return { value: source, size, depth: 0 };
+    if (!Number.isFinite(value) || /^[+-]?0\d/.test(source))
+      throw new SpecFault(
+        `${this.#at(part)} '${source}' may be a number or a name`,
+        "Put a name in quotes, or write a number without leading zeros.",
+      );
+    return { value, size, depth: 0 };
+  }
+
+  /** Refuses invisible characters at the end of a word, unless it is in quotes. */
+  #requireSeen(part: Scalar): void {
+    if (!this.#hasHidden) return;
+    const { source = "", type } = part;
+    const hidden = type === Scalar.PLAIN ? hiddenCharacter(`${source.slice(0, 1)}${source.slice(-1)}`) : null;
+    if (hidden !== null)
+      throw new SpecFault(`${this.#at(part)} ${hidden} stands there`, "Type a blank instead.");
+  }
+
+  #readAlias(part: Alias): Read {
+    const read = this.#anchors.get(part.source);
+    if (read !== undefined) return read;
+    throw new SpecFault(
+      `${this.#at(part)} of its aliases, *${part.source} stands for a part that holds it, or for none`,
+    );
+  }
+
+  #at(part: Node | null): string {
+    return place(this.#lines, part?.range?.[0] ?? 0);
+  }
+
+  #hiddenNear(offset: number): string | null {
+    const start = this.#text.lastIndexOf("\n", offset - 1) + 1;
+    const end = this.#text.indexOf("\n", offset);
+    const hidden = hiddenCharacter(this.#text.slice(start, end === -1 ? undefined : end));
+    return hidden === null ? null : `${hidden} is in that line: type a blank instead.`;
+  }
+}
+
+interface YamlPair {
+  readonly key: Node | null;
+  readonly value: Node | null;
+}
+
+function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
+function isParameterValue([section, group, , field]: readonly string[]): boolean {
+  if (section === "postgres") return group === "parameters";
+  return section === "declared" && (field === "settings" || field === "databaseSettings");
+}
+
+function depthOf(parts: readonly Read[]): number {
+  return parts.reduce((most, { depth }) => Math.max(most, depth), 0);
+}
+
+function sizeOf(parts: readonly Read[]): number {
+  return parts.reduce((sum, { size }) => sum + size + 1, 2);
+}

@@ -1,0 +1,157 @@
+import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
+import type {
+  SpecAtDocument,
+  SpecBlameDocument,
+  SpecDiffDocument,
+  SpecDocument,
+  SpecHistoryDocument,
+} from "../../api/spec/spec-documents.ts";
+import type { ApiClient } from "../client/client.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { YES } from "../client/warn-first.ts";
+import { editCommand, warnOfDrops, writing } from "./apply-command.ts";
+import { renderBlame, renderChanges, renderHistory } from "./render-spec.ts";
+import { renderSpecFile } from "./spec-file.ts";
+
+/** `guacamole spec` */
+export function specCommand(ports: CliPorts) {
+  return new Command("spec")
+    .summary("show all settings of the cluster and their history; export, edit, roll back")
+    .description(
+      `Shows all settings of the cluster, and who changed them. Each change of settings, parameters, access rules, roles or databases creates a new version. Secrets are never shown. 'guacamole apply -f FILE' applies a file. GUACAMOLE_REASON gives the reason for any command that changes something.`,
+    )
+    .addCommand(historyCommand(ports), { isDefault: true })
+    .addCommand(showCommand(ports))
+    .addCommand(exportCommand(ports))
+    .addCommand(editCommand(ports))
+    .addCommand(diffCommand(ports))
+    .addCommand(blameCommand(ports))
+    .addCommand(rollbackCommand(ports));
+}
+
+function historyCommand(ports: CliPorts) {
+  return clientCommand("history")
+    .summary("list versions, newest first")
+    .description("Lists the versions: when, by whom, why, and what changed.")
+    .option("--limit <count>", "how many at most", whole, 20)
+    .option("--before <generation>", "only versions older than this", whole)
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole spec history --limit 5\n  guacamole spec history --limit 5 --before 12",
+    )
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const before = options.before === undefined ? "" : `&before=${options.before}`;
+      const path = `/v1/spec/history?limit=${options.limit}${before}`;
+      const history = await client.get<SpecHistoryDocument>(path);
+      printResult(ports, options.output, history, renderHistory);
+    });
+}
+
+function showCommand(ports: CliPorts) {
+  return clientCommand("show")
+    .summary("show the settings")
+    .description(
+      "Prints all settings as YAML: the current ones with the members that have applied them, or those of an earlier version.",
+    )
+    .argument("[generation]", "the version (default: the current one)", whole)
+    .addHelpText("after", "\nExample:\n  guacamole spec show 12")
+    .action(async (generation, options) => {
+      const client = await openClient(ports, options);
+      printResult(ports, options.output, await specOf(client, generation), (shown) => {
+        const text = renderSpecFile(shown.spec);
+        return "members" in shown ? `${text}\n${renderInForce(shown)}` : text;
+      });
+    });
+}
+
+/** Which members have applied the version, as a comment. */
+function renderInForce({ generation, members }: SpecDocument): string {
+  const others = members.filter(({ state }) => state !== "in-force");
+  const told = others.map(({ name, state, generation: has }) =>
+    has === null ? `${name}: ${state}` : `${name}: ${state}, it has ${has}`,
+  );
+  const where = told.length === 0 ? "every member" : `every member except ${told.join("; ")}`;
+  return `# Generation ${generation}, in force on ${where}.\n`;
+}
+
+function exportCommand(ports: CliPorts) {
+  return clientCommand("export")
+    .summary("print the settings as a file for 'guacamole apply'")
+    .description(
+      `Prints all settings as YAML with comments, to keep in git, edit, and pass to 'guacamole apply -f'. Equal settings give equal text. Secrets are masked: applying the file leaves them as they are.`,
+    )
+    .argument("[generation]", "an earlier version (default: the current one)", whole)
+    .addHelpText("after", "\nExample:\n  guacamole spec export > spec.yaml")
+    .action(async (generation, options) => {
+      const { spec } = await specOf(await openClient(ports, options), generation);
+      printResult(ports, options.output, spec, (shown) => renderSpecFile(shown));
+    });
+}
+
+/** A stored version; undefined: the present one. */
+function specOf(client: ApiClient, generation: number | undefined): Promise<SpecAtDocument | SpecDocument> {
+  if (generation === undefined) return client.get<SpecDocument>("/v1/spec");
+  return client.get<SpecAtDocument>(`/v1/spec/history/${generation}`);
+}
+
+function diffCommand(ports: CliPorts) {
+  return clientCommand("diff")
+    .summary("compare two versions")
+    .description("Prints the values that differ between two versions.")
+    .argument("<from>", "a version", whole)
+    .argument("[to]", "another version (default: the current one)", whole)
+    .addHelpText("after", "\nExample:\n  guacamole spec diff 10 12")
+    .action(async (from, to, options) => {
+      const client = await openClient(ports, options);
+      const upTo = to === undefined ? "" : `&to=${to}`;
+      const diff = await client.get<SpecDiffDocument>(`/v1/spec/diff?from=${from}${upTo}`);
+      printResult(ports, options.output, diff, ({ changes }) =>
+        changes.length === 0 ? "The versions are equal.\n" : renderChanges(changes, ""),
+      );
+    });
+}
+
+function blameCommand(ports: CliPorts) {
+  return clientCommand("blame")
+    .summary("show who set each value, when and why")
+    .description("Lists the current values with the version, author and reason of each.")
+    .argument("[path]", "only values whose path begins with this")
+    .addHelpText("after", "\nExample:\n  guacamole spec blame postgres.parameters")
+    .action(async (path, options) => {
+      const client = await openClient(ports, options);
+      const query = path === undefined ? "" : `?path=${encodeURIComponent(path)}`;
+      const found = await client.get<SpecBlameDocument>(`/v1/spec/blame${query}`);
+      printResult(ports, options.output, found, renderBlame);
+    });
+}
+
+function rollbackCommand(ports: CliPorts) {
+  return clientCommand("rollback")
+    .summary("restore an earlier version")
+    .description(
+      `Restores the settings of an earlier version, as a new version. Every reachable PostgreSQL checks them first. 'guacamole spec diff GENERATION' shows the differences.`,
+    )
+    .argument("<generation>", "the version to restore", whole)
+    .option("--reason <text>", "the reason, for the history and the audit trail")
+    .option(...YES)
+    .addHelpText("after", '\nExample:\n  guacamole spec rollback 11 --reason "INC-4711: too little work_mem"')
+    .action(async (generation, options) => {
+      const client = await openClient(ports, options);
+      await warnOfDrops(ports, options, async () => {
+        const { generation: present } = await client.get<SpecDocument>("/v1/spec");
+        return (await client.get<SpecDiffDocument>(`/v1/spec/diff?from=${present}&to=${generation}`)).changes;
+      });
+      const path = `/v1/spec/history/${generation}/rollback`;
+      const made = await client.post<SpecHistoryDocument>(path, {}, writing(ports, options.reason));
+      printResult(ports, options.output, made, renderHistory);
+    });
+}
+
+/** A generation, or a number of versions. */
+export function whole(text: string): number {
+  const value = Number(text);
+  if (!Number.isSafeInteger(value) || value < 1) throw new InvalidArgumentError("Must be a number from 1.");
+  return value;
+}

@@ -1,0 +1,60 @@
+/** Writes the settings as YAML, with a comment for each section. */
+import { Document, isMap, isScalar, visit } from "yaml";
+import type { SpecBody } from "../../api/spec/spec-body.ts";
+
+type Section = keyof SpecBody;
+
+/**
+ * These comments stay as release 0.2.0 wrote them: exports are kept in version control, where a diff should only show
+ * changed settings.
+ */
+const HEAD = ` What is wanted of the cluster. 'guacamole apply -f FILE' wants all of this, as one change or not at all.
+ A section that is taken out stays as it is; null is its default. What is *** is a secret, and stays what it is.`;
+
+/** In the order of the file. */
+const SECTIONS: Readonly<Record<Section, string>> = {
+  durability: " How commits are kept ('guacamole topology').",
+  failover: " When a failover happens by itself.",
+  timing: " How fast it is seen that somebody is gone.",
+  consensus: " How many members vote at most.",
+  postgres:
+    " PostgreSQL's parameters; a member's own count more than its role's, and those more than the cluster's.",
+  replication: " Who receives WAL from whom, and how late ('guacamole slot', 'guacamole topology').",
+  access: " Who may connect: rules as in pg_hba.conf, in order; guacamole's own come before them.",
+  declared:
+    " Roles and databases, kept so on the primary. Whatever is not named stays there as it is. No passwords here.",
+  breakGlass: " What is asked of break-glass access.",
+  identity: " Who else vouches for callers of the API, and for what ('guacamole identity-provider').",
+};
+
+/** The file's text, of all sections or only these. The same spec always gives the same text. */
+export function renderSpecFile(spec: SpecBody, only?: readonly Section[]): string {
+  const named = only ?? (Object.keys(SECTIONS) as Section[]);
+  const said = named
+    .filter((key) => only !== undefined || key !== "replication" || hasReplication(spec))
+    .flatMap((key) => (spec[key] === undefined ? [] : [[key, spec[key]] as const]));
+  const document = new Document(Object.fromEntries(said));
+  document.commentBefore = HEAD;
+  if (isMap(document.contents)) {
+    for (const { key } of document.contents.items) {
+      if (!isScalar(key)) continue;
+      key.commentBefore = SECTIONS[key.value as Section];
+      key.spaceBefore = true;
+    }
+  }
+  visit(document, {
+    Seq(_, list) {
+      // Lists of names go on one line.
+      if (list.items.every(isScalar)) list.flow = true;
+    },
+    Map(_, map) {
+      if (map.items.length === 0) map.flow = true;
+    },
+  });
+  return document.toString({ lineWidth: 110 });
+}
+
+/** Release 0.2.0 does not know the section, so a spec that says nothing there is written without it. */
+function hasReplication({ replication }: SpecBody): boolean {
+  return Object.values(replication ?? {}).some((value) => !Array.isArray(value) || value.length > 0);
+}

@@ -1,0 +1,157 @@
+import type { OperationDocument } from "../../api/history/event-documents.ts";
+import type { ConsensusDocument } from "../../api/members/consensus-documents.ts";
+import type { SpecAppliedDocument } from "../../api/spec/spec-documents.ts";
+import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import type { ApiClient } from "../client/client.ts";
+import { clientCommand, formatResult, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import { followOperation, pause, untilNobodyReads } from "../client/follow-operation.ts";
+import { resultOfOperation } from "../client/operation-words.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { renderConsensus } from "../members/render-members.ts";
+import { writing } from "../spec/apply-command.ts";
+import { readSpecFile } from "../spec/read-spec.ts";
+import { renderApplied } from "../spec/render-spec.ts";
+import { colorStatus } from "./color-status.ts";
+import { renderOperation, renderStatus } from "./render-status.ts";
+
+const WATCH_MS = 1_000;
+/** Moves the cursor home, and clears the screen. */
+const CLEAR_SCREEN = "\u001b[H\u001b[J";
+
+/** `guacamole init` */
+export function initCommand(ports: CliPorts) {
+  return clientCommand("init")
+    .summary("create the PostgreSQL cluster: initdb on one member, clones on the others")
+    .description(
+      "Creates the PostgreSQL cluster: initdb on one member, then the others clone it. Existing data is never overwritten: a data directory that is not empty is refused. With --file the settings in the file are applied as soon as PostgreSQL runs. If they are refused, PostgreSQL keeps running: correct the file and run 'guacamole apply'.",
+    )
+    .option("--primary <member>", "the member that runs initdb (default: the one that answers)")
+    .option("--encoding <name>", "encoding of the databases", "UTF8")
+    .option("--locale <name>", "locale of the databases", "C.UTF-8")
+    .option(
+      "--wal-segment-mb <size>",
+      "size of a WAL segment in MB: 1, 2, 4, … 1024; small ones make a failover faster",
+      Number,
+      4,
+    )
+    .option("-f, --file <file>", "apply this YAML spec as soon as PostgreSQL runs; '-' reads standard input")
+    .option("--wait", "wait until it has finished", true)
+    .option("--no-wait", "return once it has started")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole init\n  guacamole init --file spec.yaml\n  guacamole init --primary m1 --locale en_US.UTF-8",
+    )
+    .action(async (options) => {
+      if (options.file !== undefined && !options.wait)
+        throw new CliError(
+          EXIT.usage,
+          "--file needs a running PostgreSQL, so it cannot be combined with --no-wait",
+        );
+      // The file is read first, so that an error in it leaves the cluster untouched.
+      const spec = options.file === undefined ? null : await readSpecFile(options.file);
+      const client = await openClient(ports, options);
+      const { primary, encoding, locale, walSegmentMb } = options;
+      const body = { encoding, locale, walSegmentMb, ...(primary === undefined ? {} : { primary }) };
+      const begun = await client.post<OperationDocument>("/v1/cluster/initialize", body, {
+        idempotencyKey: ports.newId(),
+      });
+      if (spec === null) return finish(ports, client, begun, options);
+      await followOperation(ports, client, begun);
+      const applied = await client.put<SpecAppliedDocument>("/v1/spec", spec, writing(ports, undefined));
+      printResult(ports, options.output, applied, renderApplied);
+    });
+}
+
+interface FinishOptions {
+  readonly wait: boolean;
+  readonly output: "table" | "json" | "yaml";
+}
+
+/** Follows an operation unless `--no-wait` was given, and prints its result. */
+export async function finish(
+  ports: CliPorts,
+  client: ApiClient,
+  begun: OperationDocument,
+  options: FinishOptions,
+): Promise<void> {
+  const operation = options.wait ? await followOperation(ports, client, begun) : begun;
+  printResult(ports, options.output, operation, (value) =>
+    options.wait ? `${resultOfOperation(value)}\n` : renderOperation(value),
+  );
+}
+
+/** `guacamole status` */
+export function statusCommand(ports: CliPorts) {
+  return clientCommand("status")
+    .summary("show the primary, the standbys (replicas), their lag, and what is wrong")
+    .description(
+      "Shows the cluster as one member sees it: who is primary, how far each standby is behind, what is wrong, and the command that helps.",
+    )
+    .option("-w, --watch", "repeat every second, until Ctrl-C")
+    .option("-v, --verbose", "also show the Raft group: leader, voters, learners")
+    .option("--linearizable", "wait until this member knows every committed change")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole status --watch\n  guacamole status --output json | jq '.members[] | {name, role, state, lagBytes}'",
+    )
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const path = options.linearizable === true ? "/v1/cluster?consistency=linearizable" : "/v1/cluster";
+      if (options.watch !== true) {
+        printResult(ports, options.output, await client.get<ClusterDocument>(path), renderFor(ports));
+        if (options.verbose === true && options.output === "table") {
+          ports.terminal.out(`\n${renderConsensus(await client.get<ConsensusDocument>("/v1/consensus"))}`);
+        }
+        return;
+      }
+      const { terminal } = ports;
+      const watching = untilNobodyReads(ports);
+      // JSON always contains the hints.
+      const advise =
+        options.output === "table" ? lastingAdvice(ports) : (cluster: ClusterDocument) => cluster;
+      const clear = terminal.isInteractive && options.output === "table" ? CLEAR_SCREEN : "";
+      do {
+        const text = await watchOnce(
+          async () => advise(await client.get<ClusterDocument>(path)),
+          options.output,
+          renderFor(ports),
+        );
+        terminal.out(`${clear}${text}`);
+      } while (await pause(watching, WATCH_MS));
+    });
+}
+
+const renderFor = ({ terminal }: CliPorts) => (terminal.hasColors ? colorStatus : renderStatus);
+
+/** Most states of a failover end before a person could do anything. */
+const ADVICE_AFTER_MS = 5_000;
+
+/** Hides the hint for a state that has not lasted yet. */
+function lastingAdvice({ clock }: CliPorts): (cluster: ClusterDocument) => ClusterDocument {
+  let since: { readonly reason: string | undefined; readonly atMs: number } | null = null;
+  return (cluster) => {
+    const { decision } = cluster;
+    const nowMs = clock.nowMs();
+    if (since === null || since.reason !== decision?.reason)
+      since = { reason: decision?.reason, atMs: nowMs };
+    const isEarly = nowMs - since.atMs < ADVICE_AFTER_MS;
+    return decision === null || !isEarly ? cluster : { ...cluster, decision: { ...decision, wayOut: null } };
+  };
+}
+
+/** `--watch` continues if the member cannot be reached for a moment. */
+async function watchOnce(
+  read: () => Promise<ClusterDocument>,
+  format: FinishOptions["output"],
+  render: (cluster: ClusterDocument) => string,
+): Promise<string> {
+  try {
+    const cluster = await read();
+    // One document per line, for programs.
+    return format === "json" ? `${JSON.stringify(cluster)}\n` : formatResult(format, cluster, render);
+  } catch (error) {
+    if (error instanceof CliError && error.exitCode === EXIT.unreachable) return `${error.message}\n`;
+    throw error;
+  }
+}

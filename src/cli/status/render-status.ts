@@ -1,0 +1,170 @@
+import type { ArchiveDocument } from "../../api/backup/archive-documents.ts";
+import type { OperationDocument } from "../../api/history/event-documents.ts";
+import type { MemberDocument } from "../../api/members/member-documents.ts";
+import type { ClusterDocument, ScheduledSwitchoverDocument } from "../../api/status/cluster-documents.ts";
+import { renderBytes } from "../../base/byte-size.ts";
+import { formatDuration } from "../../base/duration.ts";
+import { renderTable, withoutControls } from "../client/render-table.ts";
+
+/** `guacamole status`: a line about the cluster, a row for each member, then everything that needs attention. */
+export function renderStatus(cluster: ClusterDocument): string {
+  return `${headline(cluster)}\n\n${renderMembers(cluster.members)}${footnotes(cluster)}`;
+}
+
+function headline(cluster: ClusterDocument): string {
+  const { reign } = cluster;
+  const parts = [
+    `cluster ${cluster.name}`,
+    reign === null ? "no primary yet" : `primary ${reign.primary}`,
+    renderWritable(cluster),
+    renderDurability(cluster),
+    ...cluster.pauses.map((reason) => `automatic failover PAUSED: ${reason}`),
+    ...(cluster.raft.leader === null ? ["NO failover: too few members reach each other"] : []),
+  ];
+  return withoutControls(parts.join(" · "));
+}
+
+/** PostgreSQL may work where guacamole does not answer. */
+function renderWritable({ isWritable, reign, members }: ClusterDocument): string {
+  if (!isWritable) return "NOT writable";
+  const primary = members.find(({ name }) => name === reign?.primary);
+  if (primary?.state !== "unreachable") return "writable";
+  const forMs = primary.seenAgoMs === null ? "" : ` for ${Math.round(primary.seenAgoMs / 1000)} s`;
+  return `writable, but guacamole on ${primary.name} has not answered${forMs}`;
+}
+
+/** How many standbys a commit waits for. */
+function renderDurability({ reign, durability }: ClusterDocument): string {
+  if (durability.mode === "async") return "asynchronous";
+  if (reign === null) return `synchronous: ${durability.synchronousStandbys}`;
+  if (reign.cohort.k === 0) return "commits wait for no standby";
+  return `synchronous: any ${reign.cohort.k} of ${reign.cohort.standbys.join(", ")}`;
+}
+
+/** One row per member. */
+export function renderMembers(members: readonly MemberDocument[]): string {
+  return renderTable(
+    ["member", "role", "state", "address", "timeline", "lag", "reason"],
+    members.map((member) => [
+      member.name,
+      member.role,
+      member.state,
+      member.postgresAddress ?? "-",
+      member.timeline === null ? "-" : String(member.timeline),
+      member.lagBytes === null ? "-" : renderBytes(member.lagBytes),
+      renderReason(member, members.find(({ role }) => role === "primary")?.name),
+    ]),
+  );
+}
+
+function renderReason(member: MemberDocument, primary: string | undefined): string {
+  const { work, follows } = member;
+  // Its last report is outdated.
+  if (member.state === "unreachable") return "no answer";
+  const said = [member.reason, member.detail].filter((each) => each !== null && each !== "").join(": ");
+  const isCascaded = member.reason === "streaming" && follows != null && follows !== primary;
+  const base = isCascaded ? `${said} from ${follows}` : said;
+  if (work === null) return base;
+  const done = renderProgress(work);
+  return [base, `${work.kind} ${work.phase}`, done].filter((each) => each !== "").join(" · ");
+}
+
+function footnotes(cluster: ClusterDocument): string {
+  const { decision } = cluster;
+  const notes = [
+    cluster.pauses.length === 0 ? null : "'guacamole resume' turns automatic failover on again",
+    cluster.isWritable ? null : `not writable: ${cluster.writableReason}`,
+    decision === null || decision.reason === "steady" ? null : `now: ${decision.text}`,
+    decision?.wayOut == null ? null : `what helps: ${decision.wayOut}`,
+    cluster.reign?.fence == null
+      ? null
+      : `reason for the failover: ${cluster.reign.fence.reason} ('guacamole history list' has the details)`,
+    cluster.switchover === null
+      ? null
+      : `switchover to ${cluster.switchover.to}: ${cluster.switchover.phase}`,
+    ...cluster.warnings.map(({ text, hint }) => `warning: ${text}${hint === null ? "" : `\n  ${hint}`}`),
+    // Absent in the answer of a member of release 0.2.0.
+    ...(cluster.advice ?? []).map(({ text, hint }) => `advice: ${text}\n  ${hint}`),
+    cluster.scheduledSwitchover == null ? null : renderScheduled(cluster.scheduledSwitchover),
+    cluster.archive == null ? null : renderArchive(cluster.archive),
+    // Members of release 0.2.0 do not send this field.
+    cluster.upgradeFinishesAt == null
+      ? null
+      : `every member is upgraded; a downgrade is possible until ${cluster.upgradeFinishesAt} ('guacamole upgrade')`,
+    ...cluster.runningOperations.map((id) => `operation ${id} is running: 'guacamole operation show ${id}'`),
+    ...cluster.members
+      .filter(({ pendingRestart }) => pendingRestart.length > 0)
+      .map(
+        ({ name, pendingRestart }) =>
+          `${name}: pending restart for ${pendingRestart.join(", ")} ('guacamole restart --pending-only')`,
+      ),
+    ...cluster.members
+      .filter(({ seenAgoMs }) => seenAgoMs !== null && seenAgoMs > 3000)
+      .map(
+        ({ name, seenAgoMs }) =>
+          `${name} has not answered for ${Math.round((seenAgoMs ?? 0) / 1000)} s: is its host up, and does guacamole run there ('systemctl status guacamole')?`,
+      ),
+  ].filter((note) => note !== null);
+  return notes.length === 0
+    ? ""
+    : `\n${notes.map((note) => `${note.split("\n").map(withoutControls).join("\n")}\n`).join("")}`;
+}
+
+/** A scheduled switchover in one line. */
+export function renderScheduled({ from, to, at, by }: ScheduledSwitchoverDocument): string {
+  return `a switchover from ${from} to ${to ?? "the best standby"} is scheduled for ${at}, by ${by}`;
+}
+
+/** An operation with its log. */
+export function renderOperation(operation: OperationDocument): string {
+  const head = `${operation.kind} of ${operation.member}: ${operation.status}, ${operation.phase} (operation ${operation.id}, by ${operation.by})`;
+  const log = operation.log.map(({ at, message }) => `  ${at}  ${message}`);
+  const members = (operation.restart?.members ?? []).map(({ member, state }) => `  ${member}: ${state}`);
+  return `${[head, ...log, ...members].map(withoutControls).join("\n")}\n`;
+}
+
+/** The present step of an operation in one line. */
+export function renderOperationProgress(operation: OperationDocument): string {
+  const work = operation.work.map(({ member, work }) =>
+    [member, work.kind, work.phase, renderProgress(work)].filter((each) => each !== "").join(" "),
+  );
+  return withoutControls([operation.phase, ...work].join(" · "));
+}
+
+type Work = OperationDocument["work"][number]["work"];
+
+/** How much is copied, how fast, and how long the rest takes at that rate. */
+function renderProgress({ doneBytes, totalBytes, copyingMs = 0 }: Work): string {
+  if (doneBytes === null) return "";
+  if (totalBytes === null || totalBytes <= 0) return renderBytes(doneBytes);
+  const share = `${Math.min(100, Math.floor((100 * doneBytes) / totalBytes))} % of ${renderBytes(totalBytes)}`;
+  if (copyingMs < RATE_MS_MIN || doneBytes <= 0) return share;
+  const bytesPerSecond = (1_000 * doneBytes) / copyingMs;
+  const leftSeconds = Math.ceil(Math.max(0, totalBytes - doneBytes) / bytesPerSecond);
+  return `${share}, ${renderBytes(bytesPerSecond)}/s, ${formatDuration(1_000 * roughly(leftSeconds))} left`;
+}
+
+/** Before that the rate says little. */
+const RATE_MS_MIN = 2_000;
+
+/** Whole minutes from one minute on. */
+function roughly(seconds: number): number {
+  return seconds < 60 ? seconds : 60 * Math.round(seconds / 60);
+}
+
+function renderArchive(archive: ArchiveDocument): string {
+  const { lastWal, archivedAt, waitingFiles } = archive;
+  const when = archivedAt === null ? "" : `, last at ${archivedAt}`;
+  // The archiver's time may be that of a history file, or of a file that follows a gap.
+  const last = lastWal === null ? "no file is known to be archived yet" : `archived up to ${lastWal}${when}`;
+  return `WAL: ${last}${waitingFiles === 0 ? "" : `; ${waitingFiles} files wait`}\n${renderRestorable(archive)}`;
+}
+
+/** From when to when everything can be restored, and what is not known. A member of 0.3.0 sends no note, and has checked nothing. */
+export function renderRestorable({
+  restorable,
+  restorableNote = "The member that answers does not check whether restore_command returns the WAL.",
+}: Partial<Pick<ArchiveDocument, "restorable" | "restorableNote">>): string {
+  if (restorable == null) return restorableNote;
+  return `Everything can be restored from ${restorable.from} to ${restorable.until}. ${restorableNote}`;
+}

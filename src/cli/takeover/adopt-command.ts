@@ -1,0 +1,96 @@
+import { Option } from "@commander-js/extra-typings";
+import type { OperationDocument } from "../../api/history/event-documents.ts";
+import type { ExistingServerDocument } from "../../api/takeover/existing-server-documents.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { withoutControls } from "../client/render-table.ts";
+import { renderOperation } from "../status/render-status.ts";
+import { completeTakeover } from "./complete-takeover.ts";
+import { followTakeover } from "./follow-takeover.ts";
+import { renderExisting } from "./render-takeover.ts";
+
+/** `guacamole adopt` */
+export function adoptCommand(ports: CliPorts) {
+  return clientCommand("adopt")
+    .summary("take over an existing PostgreSQL, without dump or copy")
+    .description(
+      "Takes over the PostgreSQL that runs in a member's data directory, with its data, settings, rules and roles. It is restarted once. Its standbys on the other members' hosts are taken over as they are; members with an empty data directory clone it. Use it instead of 'guacamole init'.",
+    )
+    .argument("[member]", "the member on the host of that PostgreSQL")
+    .option("--dry-run", "only show what would be kept and what would change")
+    .option(
+      "--complete",
+      "complete a takeover by release 0.3.0: settings into the spec, former services closed",
+    )
+    .addOption(
+      new Option("--durability <mode>", "what commits wait for; default: as on the server now")
+        .choices(["quorum", "async"] as const)
+        .conflicts("complete"),
+    )
+    .option("--empty-unlogged", "give up the contents of unlogged tables, which no takeover can keep")
+    .option("--yes", "do not ask for confirmation")
+    .option("--wait", "wait until it has finished", true)
+    .option("--no-wait", "return once it has started")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole adopt m1 --dry-run\n  guacamole adopt m1\n\nIn guacamole.toml of that member, postgres.data-dir is the existing data directory.",
+    )
+    .action(async (member, options) => {
+      if ((member === undefined) !== (options.complete === true))
+        throw new CliError(
+          EXIT.usage,
+          "name a member, or give --complete",
+          "Example: guacamole adopt m1 --dry-run",
+        );
+      const client = await openClient(ports, options);
+      if (member === undefined) return completeTakeover(ports, client, options);
+      const { durability, emptyUnlogged } = options;
+      const choices = { ...(durability && { durability }), ...(emptyUnlogged && { emptyUnlogged }) };
+      const said = Object.entries(choices).map(([name, value]) => `${name}=${value}`);
+      const query = said.length === 0 ? "" : `?${said.join("&")}`;
+      const path = `/v1/members/${encodeURIComponent(member)}/existing-server${query}`;
+      const existing = await client.get<ExistingServerDocument>(path, LOOK_MS);
+      if (options.dryRun === true) {
+        printResult(ports, options.output, existing, renderExisting);
+        return;
+      }
+      if (existing.obstacles.length > 0)
+        throw new CliError(
+          EXIT.refused,
+          existing.obstacles.join(" "),
+          "Nothing was changed. 'guacamole adopt --dry-run' shows the whole server.",
+        );
+      if (options.yes !== true) await confirm(ports, member, existing);
+      const body = { method: "existing", primary: member, ...choices };
+      const begun = await client.post<OperationDocument>("/v1/cluster/initialize", body, {
+        idempotencyKey: ports.newId(),
+        deadlineMs: LOOK_MS,
+      });
+      const operation = options.wait ? await followTakeover(ports, client, begun, existing.toDo) : begun;
+      printResult(ports, options.output, operation, (value) =>
+        options.wait ? renderAdopted(member, existing) : renderOperation(value),
+      );
+    });
+}
+
+function renderAdopted(member: string, { toDo }: ExistingServerDocument): string {
+  const done = `The PostgreSQL on ${member} is the cluster's primary. 'guacamole status' shows the others.`;
+  return [done, ...toDo].map((line) => `${withoutControls(line)}\n`).join("");
+}
+
+/** Longer than the member waits for the hosts, and for their trials of the parameters. */
+const LOOK_MS = 60_000;
+
+async function confirm(ports: CliPorts, member: string, existing: ExistingServerDocument): Promise<void> {
+  const what = `A takeover restarts PostgreSQL on ${member}, and disconnects its clients for some seconds`;
+  if (!ports.terminal.isInteractive)
+    throw new CliError(
+      EXIT.usage,
+      `${what}. It needs a confirmation; nothing was changed`,
+      "In a script: --yes, after --dry-run.",
+    );
+  ports.terminal.err(`${renderExisting(existing)}\n`);
+  const typed = await ports.readLine(`${what}. Take it over? [y/N] `);
+  if (typed?.trim().toLowerCase() !== "y") throw new CliError(EXIT.refused, "nothing was changed");
+}

@@ -1,0 +1,27 @@
+import type { OperationDocument } from "../../api/history/event-documents.ts";
+import type { ApiClient } from "../client/client.ts";
+import { CliError } from "../client/exit-code.ts";
+import { followOperation } from "../client/follow-operation.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { withoutControls } from "../client/render-table.ts";
+
+/**
+ * As `followOperation`. What is left to do is also said if it does not end well: the primary may be the cluster's all the same, and then
+ * there is no dry run that shows it again.
+ */
+export async function followTakeover(
+  ports: CliPorts,
+  client: ApiClient,
+  begun: OperationDocument,
+  toDo: readonly string[],
+): Promise<OperationDocument> {
+  try {
+    return await followOperation(ports, client, begun);
+  } catch (error) {
+    if (error instanceof CliError && toDo.length > 0) {
+      const lines = toDo.map((line) => `  ${withoutControls(line)}\n`).join("");
+      ports.terminal.err(`Left for you to do, once the primary is the cluster's:\n${lines}`);
+    }
+    throw error;
+  }
+}

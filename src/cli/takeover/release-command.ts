@@ -1,0 +1,66 @@
+import { Command, Option } from "@commander-js/extra-typings";
+import { printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { withoutControls } from "../client/render-table.ts";
+import type { Released } from "./released.ts";
+
+/** `guacamole release` */
+export function releaseCommand(ports: CliPorts) {
+  return new Command("release")
+    .summary("leave a plain PostgreSQL on this host, without guacamole")
+    .description(
+      "Stops the PostgreSQL on this host, and writes its configuration to the usual files in its data directory, so that it starts without guacamole. A cluster of Debian's that was taken over gets it in /etc/postgresql, and starts at boot again. Pause automatic failover, and stop guacamole on this host first. Data and replication stay as they are.",
+    )
+    .addOption(
+      new Option("-o, --output <format>", "output format")
+        .choices(["table", "json", "yaml"] as const)
+        .default("table" as const),
+    )
+    .option(
+      "--config <file>",
+      "the member's configuration file (default: /etc/guacamole/guacamole.toml if it exists)",
+    )
+    .option("--yes", "do not ask for confirmation")
+    .addHelpText(
+      "after",
+      "\nExample:\n  guacamole pause --reason 'back to plain PostgreSQL'\n  systemctl disable --now guacamole\n  guacamole release",
+    )
+    .action(async ({ config, output, yes }) => {
+      if (yes !== true) await confirm(ports);
+      const released = await ports.release(config ?? null, ports.onChange);
+      if (!released.ok) throw new CliError(EXIT.refused, released.error);
+      printResult(ports, output, released.value, renderReleased);
+    });
+}
+
+async function confirm(ports: CliPorts): Promise<void> {
+  const what = "PostgreSQL on this host is stopped, and guacamole no longer looks after it";
+  if (!ports.terminal.isInteractive)
+    throw new CliError(EXIT.usage, `${what}; nothing was changed`, "In a script: --yes.");
+  const typed = await ports.readLine(`${what}. Release it? [y/N] `);
+  if (typed?.trim().toLowerCase() !== "y") throw new CliError(EXIT.refused, "nothing was changed");
+}
+
+function renderReleased({
+  isStandby,
+  follows,
+  startCommand,
+  debianCluster,
+  notes,
+  keptIn,
+}: Released): string {
+  const role = isStandby
+    ? `It starts as a standby${follows === null ? "; 'pg_ctl promote' makes it a primary" : ` of ${follows}`}.`
+    : "It starts as a primary.";
+  return [
+    debianCluster === undefined
+      ? `PostgreSQL is released. ${role} As its system user:`
+      : `PostgreSQL is Debian's cluster ${debianCluster} again. ${role} As root:`,
+    `  ${startCommand}`,
+    ...notes,
+    `guacamole's files for it are in ${keptIn}. Remove them when you do not need them.`,
+  ]
+    .map((line) => `${withoutControls(line)}\n`)
+    .join("");
+}

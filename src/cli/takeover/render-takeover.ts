@@ -1,0 +1,69 @@
+/** The plan of a takeover, for people. */
+import type { ExistingServerDocument } from "../../api/takeover/existing-server-documents.ts";
+import { renderBytes } from "../../base/byte-size.ts";
+import { withoutControls } from "../client/render-table.ts";
+
+type Plan = Pick<ExistingServerDocument, "changes" | "warnings" | "toDo" | "obstacles">;
+
+/** The server, what stays, and the plan. */
+export function renderExisting(server: ExistingServerDocument): string {
+  const { version, service, databases, tablespaces, standbys, slots, extensions, refusedWal } = server;
+  const bytes = databases.reduce((sum, each) => sum + each.bytes, 0);
+  const names = databases.map(({ name }) => name).join(", ");
+  const about = [
+    `PostgreSQL ${version}${service === null ? "" : `, started by ${service}`}`,
+    `databases: ${names} (${renderBytes(bytes)})`,
+    ...list("tablespaces", tablespaces),
+    ...list("extensions, whose packages all hosts need", extensions),
+    ...list(
+      "streams to",
+      standbys.map(({ name, address, state }) => `${name} (${address ?? "this host"}, ${state})`),
+    ),
+    ...list(
+      "replication slots",
+      slots.map(({ name, usedBy }) => `${name} (${usedBy === null ? "unused" : `used by ${usedBy}`})`),
+    ),
+    ...(refusedWal === null ? [] : [`its archive refuses ${refusedWal}`]),
+  ];
+  return [
+    about.map((line) => `${withoutControls(line)}\n`).join(""),
+    section(
+      "These settings stay:",
+      server.kept.map(({ name, value }) => `${name} = ${value === "" ? "''" : value}`),
+    ),
+    section("The other members:", server.others),
+    renderPlan(server),
+  ].join("");
+}
+
+/** What changes, and what an operator has to know or do. */
+export function renderPlan({ changes, warnings, toDo, obstacles }: Plan): string {
+  const byMember = [...Map.groupBy(changes, ({ member }) => member)].sort(([a], [b]) =>
+    (a ?? "").localeCompare(b ?? ""),
+  );
+  return [
+    ...byMember.map(([member, those]) =>
+      section(member === null ? "This changes:" : `This changes on ${member}:`, linesOf(those)),
+    ),
+    section("Take note:", warnings),
+    section("Left for you to do:", toDo),
+    section("This is in the way:", obstacles),
+  ].join("");
+}
+
+/** Changes with the same reason stand together, above it. */
+function linesOf(changes: Plan["changes"]): readonly string[] {
+  return [...Map.groupBy(changes, ({ why }) => why)].flatMap(([why, those]) => [
+    ...those.map(({ subject, before, after }) => `${subject}: ${before} -> ${after}`),
+    `    (${why})`,
+  ]);
+}
+
+function list(title: string, all: readonly string[]): readonly string[] {
+  return all.length === 0 ? [] : [`${title}: ${all.join(", ")}`];
+}
+
+function section(title: string, texts: readonly string[]): string {
+  if (texts.length === 0) return "";
+  return `\n${withoutControls(title)}\n${texts.map((text) => `  ${withoutControls(text)}\n`).join("")}`;
+}

@@ -1,0 +1,69 @@
+/** Full backups of PostgreSQL's data, made by guacamole. */
+
+import type { Lsn, Position } from "../../base/lsn.ts";
+
+export interface Backup {
+  /** Of its directory. */
+  readonly name: string;
+  /** On whose host it was made. */
+  readonly member: string;
+  readonly startedAtMs: number;
+  /** From this moment on everything can be restored, as far as the archive has the WAL. */
+  readonly endedAtMs: number;
+  /** The WAL file in which its recovery begins. */
+  readonly startWal: string;
+  /** From here on its data is consistent, by its manifest. Absent: that is missing, or a supervisor of 0.3.0 lists it. */
+  readonly end?: Position;
+  readonly bytes: number;
+  readonly isVerified: boolean;
+  /** Absent: its control file is missing, or a supervisor of 0.3.0 lists it. */
+  readonly systemIdentifier?: string;
+  /** The member's data has a tablespace that it lacks, and recovery stops where that was created. */
+  readonly lacksTablespace?: true;
+}
+
+/** Clusters that were built one after the other may share a directory for backups. */
+export function isBackupOf(
+  { systemIdentifier }: { readonly systemIdentifier: string | null },
+  backup: Backup,
+): boolean {
+  return (backup.systemIdentifier ?? systemIdentifier) === systemIdentifier;
+}
+
+/** What a member's supervisor says of backups. */
+export interface BackupReport {
+  readonly directory: string;
+  /** The complete ones in the directory, oldest first. */
+  readonly backups: readonly Backup[];
+  /** One is being made now. */
+  readonly running: {
+    readonly name: string;
+    readonly doneBytes: number | null;
+    readonly totalBytes: number | null;
+  } | null;
+  /** Why the last one failed that was begun here. */
+  readonly problem: string | null;
+  /** The last one that was begun here, and its operation. Absent: none since the supervisor started, or it had no operation. */
+  readonly begun?: { readonly name: string; readonly operationId: string };
+}
+
+export type BackupQuestion =
+  | {
+      readonly kind: "make-backup";
+      readonly directory: string;
+      readonly member: string;
+      readonly operationId?: string;
+    }
+  | { readonly kind: "list-backups"; readonly directory: string };
+
+/**
+ * Asked of the primary. `close-wal`: if it archives, it commits and ends its WAL file. `checkpoint-tablespaces`: if a tablespace is newer than
+ * the last checkpoint, it writes one.
+ */
+export type Preparation = "close-wal" | "checkpoint-tablespaces";
+
+/** Where the primary's WAL ends after that, and in which file. */
+export interface WalEnd {
+  readonly lsn: Lsn;
+  readonly wal: string;
+}

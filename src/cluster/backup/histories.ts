@@ -1,0 +1,47 @@
+/**
+ * Which history was the cluster's at a moment? A failover continues the history before it. A restore, or a loss that an operator accepts,
+ * replaces it: the moments since the fork are then only on the old timeline (`roadmap/0020-restores.md`).
+ */
+import type { TimelineId } from "../../base/ids.ts";
+import type { Position } from "../../base/lsn.ts";
+import type { ClusterState, Lineage, Reign, ReplacedHistory } from "../state.ts";
+
+const REPLACED_MAX = 20;
+
+/** Before its promotion a primary is on the timeline at which it was appointed, whose ancestors are not recorded. Null: there is no data yet. */
+export function historyOf({ lineage, appointedAt }: Reign): Lineage | null {
+  return lineage ?? (appointedAt === null ? null : { timeline: appointedAt.timeline, ancestors: [] });
+}
+
+/** The list after an appointment that replaces the history of `ended`. */
+export function withReplaced(
+  { replacedHistories = [] }: ClusterState,
+  ended: Reign,
+  untilMs: number,
+): readonly ReplacedHistory[] {
+  const history = historyOf(ended);
+  if (history === null) return replacedHistories;
+  return [...replacedHistories.slice(1 - REPLACED_MAX), { ...history, untilMs }];
+}
+
+/** The history that had this moment. Null: the present one. */
+export function replacedHistoryAt(
+  { replacedHistories = [] }: Pick<ClusterState, "replacedHistories">,
+  atMs: number,
+): ReplacedHistory | null {
+  return replacedHistories.find(({ untilMs }) => atMs < untilMs) ?? null;
+}
+
+/** The highest number that a primary of this cluster has taken for its timeline, or is about to take. */
+export function highestTimeline({ reign, replacedHistories = [] }: ClusterState): TimelineId {
+  const present = reign?.lineage?.timeline ?? (reign?.appointedAt?.timeline ?? 0) + 1;
+  return Math.max(present, ...replacedHistories.map(({ timeline }) => timeline)) as TimelineId;
+}
+
+/** Whether all WAL up to this position is part of the history. Where its ancestors are not recorded, an earlier timeline may be one. */
+export function isOnHistory({ timeline, lsn }: Position, history: Lineage): boolean {
+  if (timeline === history.timeline) return true;
+  if (history.ancestors.length === 0) return timeline < history.timeline;
+  const at = history.ancestors.findIndex((each) => each.timeline === timeline);
+  return at >= 0 && history.ancestors.slice(at).every(({ endLsn }) => lsn <= endLsn);
+}

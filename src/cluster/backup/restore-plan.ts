@@ -1,0 +1,72 @@
+/** Chooses the history and the backup for the target of a restore (`roadmap/0020-restores.md`). Pure. */
+import type { TimelineId } from "../../base/ids.ts";
+import type { Lsn } from "../../base/lsn.ts";
+import type { ClusterState, Lineage } from "../state.ts";
+import { timelineOfWal } from "./archive.ts";
+import type { Backup } from "./backup.ts";
+import { highestTimeline, historyOf, isOnHistory, replacedHistoryAt } from "./histories.ts";
+import { RESTORED_LOSS, type RestoreExpectation, type RestoreTarget } from "./restore.ts";
+
+/** A target that was read. */
+export interface Aim extends RestoreTarget {
+  readonly atMs?: number;
+  readonly lsn?: Lsn;
+}
+
+/** The expectation without the end of the archive. @param named the operator's timeline, which is not questioned. */
+export function expectationOf(
+  state: ClusterState,
+  { atMs }: Aim,
+  named: TimelineId | null,
+): RestoreExpectation {
+  const present = state.reign === null ? null : historyOf(state.reign);
+  const replaced = atMs === undefined ? null : replacedHistoryAt(state, atMs);
+  const found = named === null ? (replaced ?? present) : historyNamed(state, present, named);
+  // The failover history also has the restores from before feature level 6.
+  const restore = state.failovers?.find(
+    (each) => named === null && each.loss === RESTORED_LOSS && each.atMs > (atMs ?? Infinity),
+  );
+  return {
+    takenTimeline: highestTimeline(state),
+    ...(state.systemIdentifier === null ? {} : { systemIdentifier: state.systemIdentifier }),
+    ...(found === null ? {} : { history: { timeline: found.timeline, ancestors: found.ancestors } }),
+    ...(atMs === undefined ? {} : { atMs }),
+    ...(restore === undefined ? {} : { replacedAtMs: restore.atMs }),
+  };
+}
+
+function historyNamed(
+  { replacedHistories = [] }: ClusterState,
+  present: Lineage | null,
+  timeline: TimelineId,
+): Lineage {
+  for (const history of [...(present === null ? [] : [present]), ...replacedHistories]) {
+    if (history.timeline === timeline) return history;
+    const at = history.ancestors.findIndex((each) => each.timeline === timeline);
+    if (at >= 0) return { timeline, ancestors: history.ancestors.slice(0, at) };
+  }
+  return { timeline, ancestors: [] };
+}
+
+/**
+ * The newest backup of the history that ended before the target. Nobody knows when a restore point was made: for a name it is the oldest
+ * one after which the archive has no gap. Null: none fits.
+ *
+ * @param backups oldest first.
+ * @param fromWal as in `ArchiveStatus`.
+ */
+export function chooseBackup(
+  backups: readonly Backup[],
+  { kind, atMs = Infinity, lsn = Infinity as Lsn }: Aim,
+  history: Lineage | undefined,
+  fromWal: string | null,
+): Backup | null {
+  const fitting = backups.filter(({ end, startWal, endedAtMs }) => {
+    const position = end ?? { timeline: timelineOfWal(startWal), lsn: 0 as Lsn };
+    return (
+      endedAtMs <= atMs && position.lsn <= lsn && (history === undefined || isOnHistory(position, history))
+    );
+  });
+  const oldest = kind === "name" ? fitting.find(({ startWal }) => startWal >= (fromWal ?? "")) : undefined;
+  return oldest ?? fitting.at(-1) ?? null;
+}

@@ -1,0 +1,157 @@
+/** Operators' settings for failovers, pauses, and accepted losses. */
+
+import type { Generation } from "../../base/ids.ts";
+import { comparePositions, formatPosition } from "../../base/lsn.ts";
+import { type Applied, accept, type ChangeOf, event, refuse, withMember } from "../applied.ts";
+import type { Command } from "../command.ts";
+import type { EventFields } from "../history/event-fields.ts";
+import { withoutNote } from "../member.ts";
+import { droppedSlotsAfter } from "../replication/apply-slots.ts";
+import { pauseAfter } from "../replication/paused-subscriptions.ts";
+import { slotsAfterDeclaration } from "../replication/slots-before-loss.ts";
+import { changedDeclaration, countDeclared, DECLARED_MAX } from "../roles/declared.ts";
+import type { ClusterSpec } from "../spec/spec.ts";
+import { changesBetween } from "../spec/spec-history.ts";
+import {
+  type AcceptedLoss,
+  type ClusterState,
+  leaseMsOf,
+  longestLeaseMs,
+  memberById,
+  type Reign,
+} from "../state.ts";
+import { beginFailover } from "./failover-history.ts";
+
+const PAUSES_MAX = 20;
+
+/** The next generation of the spec. */
+export function changeSpec(state: ClusterState, command: Command, change: ChangeOf<"change-spec">): Applied {
+  if (change.generation !== state.generation) return refuse(state, "stale-generation");
+  const generation = (state.generation + 1) as Generation;
+  const spec = specAfter(state, change, generation);
+  if (countDeclared(spec.declared ?? null) > DECLARED_MAX) return refuse(state, "too-many-declared");
+  return accept(
+    {
+      ...state,
+      generation,
+      spec,
+      reign: reignUnder(state, spec),
+      ...droppedSlotsAfter(state, spec, generation),
+      ...pauseAfter(state.restorePause, spec.declared),
+      ...slotsAfterDeclaration(state, spec.declared),
+    },
+    event(command, "spec.changed", {
+      generation,
+      durability: spec.durability.mode,
+      ...changedKeys(state.spec, spec),
+    }),
+  );
+}
+
+/** The spec after a change. */
+function specAfter(
+  { spec: present }: ClusterState,
+  { spec, keepsDeclared, declares }: ChangeOf<"change-spec">,
+  generation: Generation,
+): ClusterSpec {
+  const { declared: said, ...rest } = spec;
+  const kept = keepsDeclared === true ? present.declared : said;
+  const declared =
+    declares === undefined ? kept : (changedDeclaration(kept, declares, generation) ?? undefined);
+  return declared === undefined ? rest : { ...rest, declared };
+}
+
+const KEYS_TOLD = 20;
+
+/** The paths of the changed values. */
+function changedKeys(
+  before: ClusterSpec,
+  after: ClusterSpec,
+): Pick<EventFields["spec.changed"], "changed" | "unnamed"> {
+  const paths = changesBetween(before, after).map(({ path }) => path.join("."));
+  return {
+    changed: paths.slice(0, KEYS_TOLD).join(", "),
+    unnamed: Math.max(0, paths.length - KEYS_TOLD),
+  };
+}
+
+/** A lease from before the change keeps its duration, so whoever relies on its end must wait for that. */
+function reignUnder(state: ClusterState, spec: ClusterSpec): Reign | null {
+  const { reign } = state;
+  const longestMs = longestLeaseMs(state);
+  if (reign === null || longestMs <= leaseMsOf({ ...state, spec })) return reign;
+  return { ...reign, leaseMsMax: longestMs };
+}
+
+/** From here on no failover happens automatically. */
+export function pause(state: ClusterState, command: Command, change: ChangeOf<"pause">): Applied {
+  const pauses = state.pauses ?? [];
+  if (pauses.some(({ reason }) => reason === change.reason) || pauses.length >= PAUSES_MAX)
+    return refuse(state, "paused-already");
+  const added = { reason: change.reason, by: command.by, atMs: command.atMs };
+  return accept(
+    { ...state, pauses: [...pauses, added] },
+    event(command, "failover.paused", { reason: change.reason }),
+  );
+}
+
+/** Withdraws one reason, or all. */
+export function resume(state: ClusterState, command: Command, change: ChangeOf<"resume">): Applied {
+  const pauses = state.pauses ?? [];
+  const kept = pauses.filter(({ reason }) => change.reason !== null && reason !== change.reason);
+  if (kept.length === pauses.length) return refuse(state, "not-paused");
+  return accept(
+    { ...state, pauses: kept },
+    event(command, "failover.resumed", { reason: change.reason, left: kept.length }),
+  );
+}
+
+/**
+ * An operator accepts a loss. This also fences the epoch, if it is not fenced yet. The leader then checks what the member has before it
+ * appoints it.
+ */
+export function acceptLoss(state: ClusterState, command: Command, change: ChangeOf<"accept-loss">): Applied {
+  const { reign } = state;
+  const member = memberById(state, change.memberId);
+  if (reign === null || reign.epoch !== change.epoch) return refuse(state, "stale-epoch");
+  if (member === undefined) return refuse(state, "member-unknown");
+  const isPrimary = member.id === reign.primaryId && change.isRestored !== true;
+  if (member.kind !== "data" || isPrimary) return refuse(state, "member-unsuitable");
+  if (member.isLeaving) return refuse(state, "member-leaving");
+  if (command.atMs > change.expiresAtMs) return refuse(state, "stale-loss");
+  const { epoch, memberId, position, expiresAtMs } = change;
+  const restored =
+    change.isRestored === true && state.featureLevel >= 6 ? ({ isRestored: true } as const) : {};
+  const acceptedLoss: AcceptedLoss = { epoch, memberId, position, expiresAtMs, by: command.by, ...restored };
+  const reason = "loss-accepted";
+  const fenced: ClusterState =
+    reign.fence !== null
+      ? state
+      : {
+          ...beginFailover(state, command, reign, { reason }),
+          reign: {
+            ...reign,
+            fence: { reason, preferredId: memberId, fencedAtWallMs: command.atMs },
+          },
+        };
+  return accept(
+    { ...(change.isRestored === true ? withMember(fenced, withoutNote(member)) : fenced), acceptedLoss },
+    event(command, "failover.loss-accepted", {
+      epoch,
+      member: member.name,
+      position: formatPosition(position),
+    }),
+  );
+}
+
+/** Whether the accepted loss still applies to this member: it has at least what was shown, and the time is not over. */
+export function isLossAccepted(
+  { acceptedLoss, reign }: ClusterState,
+  candidate: { readonly memberId: AcceptedLoss["memberId"]; readonly position: AcceptedLoss["position"] },
+  nowWallMs: number,
+): boolean {
+  if (acceptedLoss == null || reign === null || acceptedLoss.epoch !== reign.epoch) return false;
+  const isShown = acceptedLoss.memberId === candidate.memberId;
+  const isNoShorter = comparePositions(candidate.position, acceptedLoss.position) >= 0;
+  return isShown && isNoShorter && nowWallMs <= acceptedLoss.expiresAtMs;
+}

@@ -1,0 +1,201 @@
+/** Changes of the primary and its synchronous standbys: an epoch is fenced, its successor appointed, its cohort changed. */
+
+import { EPOCH_ZERO } from "../../base/ids.ts";
+import { formatPosition } from "../../base/lsn.ts";
+import type { Applied, ChangeOf } from "../applied.ts";
+import { accept, event, refuse } from "../applied.ts";
+import { withReplaced } from "../backup/histories.ts";
+import type { Command } from "../command.ts";
+import type { CohortFields } from "../history/event-fields.ts";
+import { stayAfterAll } from "../members/apply-removal.ts";
+import { followingEpoch } from "../members/recover-group.ts";
+import { declaredSubscriptions } from "../replication/paused-subscriptions.ts";
+import { slotsAtAppointment } from "../replication/slots-before-loss.ts";
+import type { ClusterState, Cohort, Reign } from "../state.ts";
+import { memberById, memberName, newestCohort, rulesOf } from "../state.ts";
+import { endSwitchover } from "./apply-switchover.ts";
+import { beginFailover, recordOf, tellAppointment, tellPhase } from "./failover-history.ts";
+
+/** From here on the epoch is ending, and standbys acknowledge nothing more in it. */
+export function fence(state: ClusterState, command: Command, change: ChangeOf<"fence">): Applied {
+  const reign = state.reign;
+  if (reign === null || reign.epoch !== change.epoch || reign.fence !== null)
+    return refuse(state, "stale-epoch");
+  const fenced: Reign = {
+    ...reign,
+    fence: { reason: change.reason, preferredId: change.preferredId, fencedAtWallMs: command.atMs },
+  };
+  return accept(
+    { ...beginFailover(state, command, reign, change), reign: fenced },
+    event(command, "primary.fenced", {
+      epoch: change.epoch,
+      member: memberName(state, reign.primaryId),
+      reason: change.reason,
+    }),
+  );
+}
+
+/** Appoints the next primary, with a new epoch. The previous epoch must be fenced. */
+export function appoint(state: ClusterState, command: Command, change: ChangeOf<"appoint">): Applied {
+  const previous = state.reign;
+  if ((previous?.epoch ?? EPOCH_ZERO) !== change.previousEpoch) return refuse(state, "stale-epoch");
+  if (previous !== null && previous.fence === null) return refuse(state, "stale-epoch");
+  if (previous === null && state.initialization?.memberId !== change.memberId) {
+    return refuse(state, "member-unsuitable");
+  }
+  if (state.systemIdentifier === null) return refuse(state, "not-initialized");
+  const member = memberById(state, change.memberId);
+  if (member === undefined || member.kind !== "data") return refuse(state, "member-unsuitable");
+
+  const epoch = followingEpoch(state, change.previousEpoch);
+  const { continues } = change;
+  const renumbered = [
+    ...(previous?.renumbered ?? []),
+    ...(continues === undefined ? [] : [{ from: continues.epoch, to: epoch, timeline: continues.timeline }]),
+  ];
+  // A primary that goes on has acknowledged commits since the position at which it began, so to have that position is not enough.
+  const inherit = continues === undefined ? rulesOfBefore : rulesOf;
+  const reign: Reign = {
+    epoch,
+    primaryId: change.memberId,
+    appointedAt: change.position,
+    appointedAtWallMs: command.atMs,
+    reason: change.reason,
+    cohort: change.cohort,
+    pendingCohort: null,
+    inheritedRules: previous === null ? [] : inherit(previous),
+    timelines: change.timelines,
+    lineage: null,
+    fence: null,
+    ...(renumbered.length === 0 ? {} : { renumbered }),
+  };
+  const wasPlanned = state.switchover !== null && previous?.fence?.preferredId === change.memberId;
+  const appointed: ClusterState = {
+    ...stayAfterAll(endSwitchover(state, command, change.memberId), command, change.memberId),
+    reign,
+    failoverCount:
+      state.failoverCount + (previous !== null && !wasPlanned && continues === undefined ? 1 : 0),
+    switchoverCount: state.switchoverCount + (wasPlanned ? 1 : 0),
+    ...(state.acceptedLoss == null ? {} : { acceptedLoss: null }),
+    ...(previous !== null && state.acceptedLoss?.memberId === member.id && state.featureLevel >= 6
+      ? { replacedHistories: withReplaced(state, previous, command.atMs) }
+      : {}),
+    ...(state.acceptedLoss?.memberId === member.id && state.acceptedLoss.isRestored === true
+      ? { restorePause: { epoch, declared: declaredSubscriptions(state.spec.declared) } }
+      : {}),
+    ...slotsAtAppointment(state, member.id, wasPlanned),
+  };
+  return accept(
+    tellAppointment(appointed, command, change),
+    event(command, "primary.appointed", {
+      epoch: reign.epoch,
+      member: member.name,
+      reason: change.reason,
+      passedOver: change.passedOver
+        .map(({ memberId, reason }) => `${memberName(state, memberId)}: ${reason}`)
+        .join("; "),
+      position: change.position === null ? null : formatPosition(change.position),
+      ...cohortFields(state, change.cohort),
+    }),
+  );
+}
+
+function rulesOfBefore(reign: Reign): readonly Cohort[] {
+  const rules = rulesOf(reign);
+  return rules.map((rule) => ({ ...rule, isOfBefore: true }));
+}
+
+/** The primary is out of recovery, on this timeline. */
+export function recordLineage(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"record-lineage">,
+): Applied {
+  const { reign } = state;
+  if (reign === null || reign.epoch !== change.epoch || reign.fence !== null || reign.lineage !== null) {
+    return refuse(state, "stale-epoch");
+  }
+  const { epoch, sinceFenceMs = null } = change;
+  const told = tellPhase(state, command, { epoch, phase: "promoted", sinceFenceMs });
+  return accept(
+    { ...told, reign: { ...reign, lineage: { timeline: change.timeline, ancestors: change.ancestors } } },
+    event(command, "primary.promoted", {
+      epoch: change.epoch,
+      member: memberName(state, reign.primaryId),
+      timeline: change.timeline,
+    }),
+  );
+}
+
+/** Adds the progress of a failover to its record. */
+export function recordPhase(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"record-phase">,
+): Applied {
+  if (state.reign?.epoch !== change.epoch || recordOf(state, change.epoch) === undefined)
+    return refuse(state, "stale-epoch");
+  return accept(tellPhase(state, command, change));
+}
+
+/** Announces another cohort. Until it is settled, standbys of both may have acknowledged commits. */
+export function changeCohort(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"change-cohort">,
+): Applied {
+  const { reign } = state;
+  if (reign === null || reign.epoch !== change.epoch || reign.fence !== null)
+    return refuse(state, "stale-epoch");
+  // An announced cohort that is replaced may have been used, so it counts until the next one is settled.
+  const { pendingCohort } = reign;
+  const inheritedRules =
+    pendingCohort === null ? reign.inheritedRules : [...reign.inheritedRules, pendingCohort];
+  return accept(
+    {
+      ...state,
+      reign: { ...reign, pendingCohort: change.cohort, inheritedRules, ...nextNumber(reign) },
+    },
+    event(command, "cohort.changing", { epoch: change.epoch, ...cohortFields(state, change.cohort) }),
+  );
+}
+
+function nextNumber(reign: Reign): Pick<Reign, "cohortNumber"> {
+  return { cohortNumber: newestCohort(reign).number + 1 };
+}
+
+/** The announced cohort is in effect, and has everything that was acknowledged before. */
+export function settleCohort(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"settle-cohort">,
+): Applied {
+  const { reign } = state;
+  if (reign === null || reign.epoch !== change.epoch || reign.fence !== null)
+    return refuse(state, "stale-epoch");
+  if (!isSameCohort(reign.pendingCohort ?? reign.cohort, change.cohort)) return refuse(state, "stale-epoch");
+  // An equal cohort may have been announced since, and the observation was of the earlier one.
+  if (change.number !== undefined && change.number !== newestCohort(reign).number)
+    return refuse(state, "stale-epoch");
+  return accept(
+    { ...state, reign: { ...reign, cohort: change.cohort, pendingCohort: null, inheritedRules: [] } },
+    event(command, "cohort.changed", { epoch: change.epoch, ...cohortFields(state, change.cohort) }),
+  );
+}
+
+/** The same standbys in any order, and the same k. */
+export function isSameCohort(a: Cohort, b: Cohort): boolean {
+  const isSameSize = a.standbyIds.length === b.standbyIds.length;
+  return (
+    a.k === b.k &&
+    (a.isLeased ?? false) === (b.isLeased ?? false) &&
+    isSameSize &&
+    a.standbyIds.every((id) => b.standbyIds.includes(id))
+  );
+}
+
+/** A cohort in the form of events. */
+export function cohortFields(state: ClusterState, { standbyIds, k, isLeased = false }: Cohort): CohortFields {
+  const names = standbyIds.map((id) => memberName(state, id)).sort();
+  return { standbys: names.join(", "), k, isLeased };
+}

@@ -1,0 +1,162 @@
+/** Scheduled switchovers: created, cancelled by an operator, or given up by the leader. `begin-switchover` carries them out. */
+
+import type { MemberId } from "../../base/ids.ts";
+import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import type { Command } from "../command.ts";
+import { line } from "../history/operation-lines.ts";
+import { beginOperation, closeOperation, logOperation } from "../history/operations.ts";
+import { type ClusterState, memberById, memberName, type ScheduledSwitchover } from "../state.ts";
+
+/** One schedule at a time. Its conditions are checked at its time; here only impossible ones are refused. */
+export function scheduleSwitchover(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"schedule-switchover">,
+): Applied {
+  const { reign, pauses = [] } = state;
+  const { scheduleId, primaryId, targetId, dueAtMs } = change;
+  if (reign === null) return refuse(state, "not-initialized");
+  if (state.scheduledSwitchover != null) return refuse(state, "scheduled-already");
+  if (reign.primaryId !== primaryId) return refuse(state, "stale-epoch");
+  if (pauses.length > 0) return refuse(state, "paused");
+  if (dueAtMs <= command.atMs) return refuse(state, "time-passed");
+  if (targetId !== null) {
+    const target = memberById(state, targetId);
+    if (target === undefined) return refuse(state, "member-unknown");
+    if (target.id === primaryId || target.kind !== "data") return refuse(state, "member-unsuitable");
+    if (target.isLeaving) return refuse(state, "member-leaving");
+  }
+  const { by, atMs } = command;
+  const scheduledSwitchover = { id: scheduleId, primaryId, targetId, dueAtMs, by, atMs };
+  const { from, to } = namesOf(state, scheduledSwitchover);
+  return accept(
+    { ...state, scheduledSwitchover },
+    event(command, "switchover.scheduled", { from, to, dueAtMs, operation: scheduleId }),
+  );
+}
+
+/** Removes the schedule, and the primary stays. If the switchover was not possible, it is recorded as a failed operation. */
+export function cancelSwitchover(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"cancel-switchover">,
+): Applied {
+  const scheduled = state.scheduledSwitchover;
+  if (scheduled == null || scheduled.id !== change.scheduleId) return refuse(state, "not-scheduled");
+  const { from, to } = namesOf(state, scheduled);
+  const ended: ClusterState = { ...state, scheduledSwitchover: null };
+  const fields = { from, to, dueAtMs: scheduled.dueAtMs, operation: scheduled.id };
+  const { reason } = change;
+  if (reason === null) return accept(ended, event(command, "switchover.unscheduled", fields));
+  return accept(
+    asFailed(ended, command, scheduled, reason),
+    event(command, "switchover.not-done", { ...fields, reason }),
+  );
+}
+
+function asFailed(
+  state: ClusterState,
+  command: Command,
+  scheduled: ScheduledSwitchover,
+  reason: string,
+): ClusterState {
+  const begun = beginOperation(
+    state,
+    { ...command, by: scheduled.by },
+    {
+      id: scheduled.id,
+      kind: "switchover",
+      memberId: scheduled.targetId ?? scheduled.primaryId,
+      ...(state.reign === null
+        ? {}
+        : { handsOver: { primaryId: scheduled.primaryId, epoch: state.reign.epoch } }),
+      phase: "scheduled",
+      line: line("switchover.due", namesOf(state, scheduled)),
+    },
+  );
+  return closeOperation(begun, command, scheduled.id, "failed", line("switchover.not-done", { reason }));
+}
+
+function namesOf(
+  state: ClusterState,
+  { primaryId, targetId }: ScheduledSwitchover,
+): { readonly from: string; readonly to: string | null } {
+  return {
+    from: memberName(state, primaryId),
+    to: targetId === null ? null : memberName(state, targetId),
+  };
+}
+
+/** From here on the primary shuts down cleanly, for the target to take over. */
+export function beginSwitchover(
+  state: ClusterState,
+  proposed: Command,
+  change: ChangeOf<"begin-switchover">,
+): Applied {
+  const { reign } = state;
+  const scheduled = change.scheduleId === undefined ? null : (state.scheduledSwitchover ?? null);
+  // Any leader may propose it: the first command removes the schedule.
+  if (change.scheduleId !== undefined && scheduled?.id !== change.scheduleId)
+    return refuse(state, "not-scheduled");
+  const command = scheduled === null ? proposed : { ...proposed, by: scheduled.by };
+  const target = memberById(state, change.targetId);
+  if (reign === null) return refuse(state, "not-initialized");
+  if (target === undefined) return refuse(state, "member-unknown");
+  if (reign.epoch !== change.epoch || reign.fence !== null) return refuse(state, "stale-epoch");
+  if (state.switchover !== null || state.restart?.step != null) return refuse(state, "operation-running");
+  // If the promotion of the primary is not recorded yet, it would count as still being promoted.
+  if (reign.lineage === null) return refuse(state, "stale-epoch");
+  if (target.id === reign.primaryId || target.kind !== "data") return refuse(state, "member-unsuitable");
+  if (target.isLeaving) return refuse(state, "member-leaving");
+  if (target.stopped !== undefined) return refuse(state, "member-stopped");
+  // Only standbys of the cohort are sure to have everything. A target that is about to leave it would not be chosen.
+  const rules = reign.pendingCohort === null ? [reign.cohort] : [reign.cohort, reign.pendingCohort];
+  // Under a lease no standby acknowledges. The primary stops first, and whoever has its last checkpoint has everything.
+  const mayFollow = rules.every((rule) => rule.isLeased === true || rule.standbyIds.includes(target.id));
+  if (!mayFollow) return refuse(state, "member-unsuitable");
+  const switchover = { operationId: change.operationId, epoch: change.epoch, targetId: change.targetId };
+  const from = memberName(state, reign.primaryId);
+  const begun = beginOperation(state, command, {
+    id: change.operationId,
+    kind: "switchover",
+    memberId: target.id,
+    handsOver: { primaryId: reign.primaryId, epoch: reign.epoch },
+    phase: "stopping",
+    line: line("switchover.begun", { from, to: target.name }),
+  });
+  return accept(
+    { ...begun, switchover, ...(scheduled === null ? {} : { scheduledSwitchover: null }) },
+    event(command, "switchover.begun", {
+      from,
+      to: target.name,
+      operation: change.operationId,
+      isScheduled: scheduled !== null,
+    }),
+  );
+}
+
+/** The primary stays, or the best standby takes over. */
+export function abortSwitchover(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"abort-switchover">,
+): Applied {
+  if (state.switchover?.operationId !== change.operationId) return refuse(state, "stale-operation");
+  const closed = closeOperation(state, command, change.operationId, "failed", change.reason);
+  return accept(
+    { ...closed, switchover: null },
+    event(command, "switchover.aborted", { operation: change.operationId, reason: change.reason }),
+  );
+}
+
+/** After the appointment a switchover is only an operation that waits until the new primary accepts writes. */
+export function endSwitchover(state: ClusterState, command: Command, appointedId: MemberId): ClusterState {
+  const { switchover } = state;
+  if (switchover === null) return state;
+  const ended = { ...state, switchover: null };
+  const { operationId, targetId } = switchover;
+  const member = memberName(state, appointedId);
+  return appointedId === targetId
+    ? logOperation(ended, command, operationId, "promoting", line("switchover.appointed", { member }))
+    : closeOperation(ended, command, operationId, "failed", line("switchover.other-appointed", { member }));
+}

@@ -1,0 +1,100 @@
+/** The history of all changes of the primary: each record starts with the fence, and each phase adds to it. */
+import type { ChangeOf } from "../applied.ts";
+import type { Command } from "../command.ts";
+import {
+  type ClusterState,
+  type FailoverPhase,
+  type FailoverRecord,
+  memberName,
+  type Reign,
+} from "../state.ts";
+
+const FAILOVERS_MAX = 50;
+
+/** Starts the record of the epoch that is ending. */
+export function beginFailover(
+  state: ClusterState,
+  command: Command,
+  reign: Reign,
+  change: Pick<ChangeOf<"fence">, "reason" | "evidence" | "detectionMs">,
+): ClusterState {
+  const failovers = state.failovers ?? [];
+  const record: FailoverRecord = {
+    number: (failovers.at(-1)?.number ?? 0) + 1,
+    kind: kindOf(state, command),
+    epoch: reign.epoch,
+    nextEpoch: null,
+    from: memberName(state, reign.primaryId),
+    to: null,
+    reason: change.reason,
+    by: command.by,
+    evidence: change.evidence ?? [],
+    atMs: command.atMs,
+    detectionMs: change.detectionMs ?? null,
+    phases: [],
+    positions: [],
+    passedOver: [],
+    loss: null,
+  };
+  return { ...state, failovers: [...failovers.slice(1 - FAILOVERS_MAX), record] };
+}
+
+function kindOf(state: ClusterState, command: Command): FailoverRecord["kind"] {
+  if (state.switchover !== null) return "switchover";
+  return command.by === "leader" ? "automatic" : "manual";
+}
+
+/** Adds the appointed successor. `appointed` is the state after the appointment. */
+export function tellAppointment(
+  appointed: ClusterState,
+  command: Command,
+  change: ChangeOf<"appoint">,
+): ClusterState {
+  const record = appointed.failovers?.findLast(({ epoch }) => epoch === change.previousEpoch);
+  if (record === undefined || appointed.reign === null) return appointed;
+  const afterMs = change.sinceFenceMs ?? command.atMs - record.atMs;
+  const told: FailoverRecord = {
+    ...record,
+    nextEpoch: appointed.reign.epoch,
+    to: memberName(appointed, change.memberId),
+    positions: change.positions ?? [],
+    passedOver: change.passedOver.map(({ memberId, reason }) => ({
+      member: memberName(appointed, memberId),
+      reason,
+    })),
+    loss: change.loss ?? null,
+    phases: [{ phase: "revoked", afterMs }],
+  };
+  return withRecord(appointed, told);
+}
+
+/** The epoch has reached this phase. A phase that is there already stays unchanged. */
+export function tellPhase(
+  state: ClusterState,
+  command: Command,
+  told: {
+    readonly epoch: Reign["epoch"];
+    readonly phase: FailoverPhase;
+    readonly sinceFenceMs?: number | null;
+  },
+): ClusterState {
+  const record = recordOf(state, told.epoch);
+  if (record === undefined || hasPhase(record, told.phase)) return state;
+  const afterMs = told.sinceFenceMs ?? command.atMs - record.atMs;
+  return withRecord(state, { ...record, phases: [...record.phases, { phase: told.phase, afterMs }] });
+}
+
+/** The record of the change that started this epoch, if there was one. */
+export function recordOf(state: ClusterState, epoch: Reign["epoch"]): FailoverRecord | undefined {
+  return state.failovers?.findLast(({ nextEpoch }) => nextEpoch === epoch);
+}
+
+/** Whether the record has this phase. */
+export function hasPhase(record: FailoverRecord, phase: FailoverPhase): boolean {
+  return record.phases.some((each) => each.phase === phase);
+}
+
+function withRecord(state: ClusterState, record: FailoverRecord): ClusterState {
+  const failovers = state.failovers?.map((each) => (each.number === record.number ? record : each));
+  return failovers === undefined ? state : { ...state, failovers };
+}

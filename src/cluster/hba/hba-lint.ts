@@ -1,0 +1,226 @@
+/** Finds valid rules that are probably mistakes: rules that never match, and insecure methods. */
+import { nothingLeft } from "../../base/assert.ts";
+import { containsNetwork, formatIpNetwork, isMappedIpv4, parseIpNetwork } from "../../base/ip-network.ts";
+import { OWN_RULES } from "./hba-own.ts";
+import { HBA_ROLES, type HbaRule, type HbaType } from "./hba-rule.ts";
+import { tokenOf } from "./hba-text.ts";
+
+export interface HbaWarning {
+  /** Number of the rule, from 1. */
+  readonly rule: number;
+  readonly code:
+    | "duplicate"
+    | "shadowed"
+    | "unmet-address"
+    | "trust"
+    | "password-in-clear"
+    | "regular-expression";
+  readonly message: string;
+}
+
+/** A list is often shown again, so its result is kept. */
+const known = new WeakMap<
+  readonly HbaRule[],
+  { readonly oldestMajor: number | null; readonly warnings: readonly HbaWarning[] }
+>();
+
+/** @param oldestMajor the oldest PostgreSQL that the rules are for; null: unknown. */
+export function lintRules(rules: readonly HbaRule[], oldestMajor: number | null): readonly HbaWarning[] {
+  const before = known.get(rules);
+  if (before?.oldestMajor === oldestMajor) return before.warnings;
+  const warnings = lint(rules, oldestMajor);
+  known.set(rules, { oldestMajor, warnings });
+  return warnings;
+}
+
+function lint(rules: readonly HbaRule[], oldestMajor: number | null): readonly HbaWarning[] {
+  const byUser = indexByUser(rules);
+  return rules.flatMap((rule, index) => {
+    const never = whyNeverMet(rules, index, byUser);
+    return [
+      ...(never === null ? [] : [{ rule: index + 1, ...never }]),
+      ...adviceFor(rule, oldestMajor).map((advice) => ({ rule: index + 1, ...advice })),
+    ];
+  });
+}
+
+type Advice = Omit<HbaWarning, "rule">;
+
+/** For each name in `users` the indices of its rules. So among thousands only a few have to be compared. */
+function indexByUser(rules: readonly HbaRule[]): ReadonlyMap<string, readonly number[]> {
+  const byUser = new Map<string, number[]>();
+  for (const [index, { users }] of rules.entries())
+    for (const user of users) {
+      const others = byUser.get(user);
+      if (others === undefined) byUser.set(user, [index]);
+      else others.push(index);
+    }
+  return byUser;
+}
+
+/** The first rule before `index` that matches all its connections. Null: there is none. */
+function firstCovering(
+  rules: readonly HbaRule[],
+  index: number,
+  byUser: ReadonlyMap<string, readonly number[]>,
+): number | null {
+  const rule = rules[index];
+  const [user] = rule?.users ?? [];
+  if (rule === undefined || user === undefined) return null;
+  const firsts = widerUsers(user).flatMap((each) => {
+    const found = (byUser.get(each) ?? []).find((at) => {
+      const earlier = rules[at];
+      return at >= index || (earlier !== undefined && covers(earlier, rule));
+    });
+    return found === undefined || found >= index ? [] : [found];
+  });
+  return firsts.length === 0 ? null : Math.min(...firsts);
+}
+
+function whyNeverMet(
+  rules: readonly HbaRule[],
+  index: number,
+  byUser: ReadonlyMap<string, readonly number[]>,
+): Advice | null {
+  const rule = rules[index];
+  if (rule === undefined) return null;
+  const strange = whyNoClientHas(rule);
+  if (strange !== null) return { code: "unmet-address", message: `it never matches: ${strange}` };
+  const own = OWN_RULES.findIndex((each) => covers(each, rule));
+  if (own !== -1) {
+    const message = `it never matches: guacamole's own rule ${own + 1} comes first, and matches the same connections`;
+    return { code: "shadowed", message };
+  }
+  const earlier = firstCovering(rules, index, byUser);
+  const before = earlier === null ? undefined : rules[earlier];
+  if (earlier === null || before === undefined) return null;
+  const isSame = covers(rule, before);
+  return isSame
+    ? { code: "duplicate", message: `it never matches: rule ${earlier + 1} is for the same connections` }
+    : {
+        code: "shadowed",
+        message: `it never matches: rule ${earlier + 1} comes first, and matches the same connections`,
+      };
+}
+
+/** Why no client has this rule's address: PostgreSQL accepts it, but never sees a client with it. Null: clients may have it. */
+function whyNoClientHas(rule: HbaRule): string | null {
+  const { address = "" } = rule;
+  const network = networkOf(rule);
+  if (network.ok && isMappedIpv4(network.value)) {
+    const plain = { bytes: network.value.bytes.slice(12), prefixLength: network.value.prefixLength - 96 };
+    return `PostgreSQL sees these clients by their IPv4 addresses: write ${formatIpNetwork(plain)}`;
+  }
+  return address.endsWith(".")
+    ? `PostgreSQL compares names without a final dot: write ${address.slice(0, -1)}`
+    : null;
+}
+
+function adviceFor(rule: HbaRule, oldestMajor: number | null): readonly Advice[] {
+  const names = [...rule.databases, ...rule.users].filter((name) => tokenOf(name).text.startsWith("/"));
+  const mayBeClear = rule.type !== "hostssl" && rule.type !== "hostgssenc" && rule.type !== "local";
+  return [
+    ...(rule.method === "trust" && rule.type !== "local"
+      ? [
+          {
+            code: "trust" as const,
+            message:
+              "'trust' checks nothing: everybody who reaches the port can connect as each user that the rule names",
+          },
+        ]
+      : []),
+    ...(rule.method === "password" && mayBeClear
+      ? [
+          {
+            code: "password-in-clear" as const,
+            message: "'password' sends the password in clear, and this rule does not require TLS",
+          },
+        ]
+      : []),
+    ...(names.length > 0 && oldestMajor !== null && oldestMajor < 16
+      ? [
+          {
+            code: "regular-expression" as const,
+            message: `PostgreSQL ${oldestMajor} reads ${names.join(", ")} as a name: regular expressions need PostgreSQL 16 here`,
+          },
+        ]
+      : []),
+  ];
+}
+
+/**
+ * The default index of a new rule: before the first rule that would hide it, otherwise at the end. Never before a `reject`: that needs
+ * an explicit position.
+ */
+export function defaultPosition(rules: readonly HbaRule[], added: HbaRule): number {
+  // For most clients of such a rule, one for TLS alone hides it, too.
+  const overTls: HbaRule = added.type === "host" ? { ...added, type: "hostssl" } : added;
+  const covering = rules.findIndex((rule) => covers(rule, overTls));
+  return covering === -1 || rules[covering]?.method === "reject" ? rules.length : covering;
+}
+
+/** Whether `outer` matches every connection that `inner` matches. False when unsure. */
+export function covers(outer: HbaRule, inner: HbaRule): boolean {
+  const { type, databases, users, address: _, roles, members, ...others } = inner;
+  const { name: __, comment: ___, method: ____, options: _____, ...rest } = others;
+  nothingLeft(rest);
+  return (
+    coversType(outer.type, type) &&
+    databases.every((name) => outer.databases.some((each) => coversDatabase(each, name))) &&
+    users.every((name) => outer.users.some((each) => coversUser(each, name))) &&
+    (type === "local" || coversAddress(outer, inner)) &&
+    coversList(outer.roles, roles ?? HBA_ROLES) &&
+    (outer.members === undefined || (members !== undefined && coversList(outer.members, members)))
+  );
+}
+
+const WIDER: Readonly<Record<HbaType, readonly HbaType[]>> = {
+  local: [],
+  host: [],
+  hostssl: ["host", "hostnogssenc"],
+  hostnossl: ["host"],
+  hostgssenc: ["host", "hostnossl"],
+  hostnogssenc: ["host"],
+};
+
+function coversType(outer: HbaType, inner: HbaType): boolean {
+  return outer === inner || WIDER[inner].includes(outer);
+}
+
+function coversAddress(outerRule: HbaRule, innerRule: HbaRule): boolean {
+  const { address: outer = "" } = outerRule;
+  const { address: inner = "" } = innerRule;
+  if (outer === "all" || outer === inner) return true;
+  if (outer === "samenet") return inner === "samehost";
+  const [outerNetwork, innerNetwork] = [networkOf(outerRule), networkOf(innerRule)];
+  if (outerNetwork.ok && innerNetwork.ok) return containsNetwork(outerNetwork.value, innerNetwork.value);
+  return outer.startsWith(".") && !innerNetwork.ok && inner.endsWith(outer);
+}
+
+const networks = new WeakMap<HbaRule, ReturnType<typeof parseIpNetwork>>();
+
+/** The network of a rule's address. It is read once and compared with thousands of others. */
+function networkOf(rule: HbaRule): ReturnType<typeof parseIpNetwork> {
+  const known = networks.get(rule);
+  if (known !== undefined) return known;
+  const network = parseIpNetwork(rule.address ?? "");
+  networks.set(rule, network);
+  return network;
+}
+
+function coversDatabase(outer: string, inner: string): boolean {
+  return outer === inner || (outer === "all" && inner !== "replication");
+}
+
+function coversUser(outer: string, inner: string): boolean {
+  return widerUsers(inner).includes(outer);
+}
+
+/** Entries that match whenever this name does. */
+function widerUsers(name: string): readonly string[] {
+  return [name, "all", `+${name}`];
+}
+
+function coversList(outer: readonly string[] | undefined, inner: readonly string[]): boolean {
+  return outer === undefined || inner.every((each) => outer.includes(each));
+}

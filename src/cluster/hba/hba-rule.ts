@@ -1,0 +1,298 @@
+/**
+ * A rule of `pg_hba.conf`, with PostgreSQL's meaning. Names are written as in the file: in double quotes a keyword is
+ * an ordinary name (`"all"`), `/…` is a regular expression, and `+…` means the members of a role.
+ */
+import { nothingLeft } from "../../base/assert.ts";
+import { formatIpNetwork, parseIpAddress, parseIpNetwork } from "../../base/ip-network.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import { formatToken, readToken, type Token } from "./hba-token.ts";
+
+export interface HbaRule {
+  /** A name for later changes. Absent: the rule is identified by its number. */
+  readonly name?: string;
+  readonly type: HbaType;
+  readonly databases: readonly string[];
+  readonly users: readonly string[];
+  /** `all`, `samehost`, `samenet`, a CIDR range, a host name, or `.suffix`. Absent only for `local`. */
+  readonly address?: string;
+  readonly method: string;
+  readonly options?: Readonly<Record<string, string>>;
+  readonly comment?: string;
+  /** The rule only applies while the member has one of these roles. Absent: always. */
+  readonly roles?: readonly HbaRole[];
+  /** The rule only applies on these members. Absent: on all. */
+  readonly members?: readonly string[];
+}
+
+export const HBA_TYPES = ["local", "host", "hostssl", "hostnossl", "hostgssenc", "hostnogssenc"] as const;
+export type HbaType = (typeof HBA_TYPES)[number];
+
+export const HBA_ROLES = ["primary", "standby"] as const;
+export type HbaRole = (typeof HBA_ROLES)[number];
+
+/** An entry of `pg_ident.conf`: maps a system user to a database user. */
+export interface IdentMap {
+  /** A name for later changes. Absent: the entry is identified by its number. */
+  readonly name?: string;
+  readonly map: string;
+  /** `/…` is a regular expression. The database user can contain its first group as `\1`. */
+  readonly systemUser: string;
+  readonly databaseUser: string;
+}
+
+/** The configured rules, which replace the default rules. */
+export interface AccessSpec {
+  /**
+   * The generation of the settings that last changed the rules. Members report the revision that they have applied.
+   */
+  readonly revision: number;
+  readonly hba: readonly HbaRule[];
+  readonly identMaps?: readonly IdentMap[];
+  /**
+   * The indices of rules and entries that were set without the scope `admin`: they do not let powerful roles in
+   * without a password (`access-trust.ts`). Absent: there are none, or the cluster was below feature level 5.
+   */
+  readonly untrusted?: { readonly hba: readonly number[]; readonly identMaps: readonly number[] };
+}
+
+export const RULES_MAX = 2_000;
+export const IDENT_MAPS_MAX = 500;
+export const NAMES_MAX = 200;
+export const COMMENT_MAX = 2_000;
+const OPTIONS_MAX = 40;
+/** The name of a rule or entry. It cannot be a number. */
+export const ITEM_NAME = /^[a-z][a-z0-9_.-]{0,39}$/;
+const NAME_MAX = 500;
+/** The names of guacamole's own maps start like this. */
+const OWN_PREFIX = "guacamole";
+
+const DATABASE_KEYWORDS: ReadonlySet<string> = new Set(["all", "sameuser", "samerole", "replication"]);
+const USER_KEYWORDS: ReadonlySet<string> = new Set(["all"]);
+const NO_KEYWORDS: ReadonlySet<string> = new Set();
+const ADDRESS_KEYWORDS: ReadonlySet<string> = new Set(["all", "samehost", "samenet"]);
+
+/** The authentication methods, each with its options. The type of the connection adds further ones. */
+const METHODS: Readonly<Record<string, readonly string[]>> = {
+  trust: [],
+  reject: [],
+  "scram-sha-256": [],
+  md5: [],
+  password: [],
+  gss: ["include_realm", "krb_realm", "map"],
+  ident: ["map"],
+  peer: ["map"],
+  pam: ["pamservice", "pam_use_hostname"],
+  ldap: [
+    "ldapurl",
+    "ldaptls",
+    "ldapscheme",
+    "ldapserver",
+    "ldapport",
+    "ldapbinddn",
+    "ldapbindpasswd",
+    "ldapsearchattribute",
+    "ldapsearchfilter",
+    "ldapbasedn",
+    "ldapprefix",
+    "ldapsuffix",
+  ],
+  radius: ["radiusservers", "radiussecrets", "radiusports", "radiusidentifiers"],
+  cert: ["map"],
+};
+const CERTIFICATE_OPTIONS = ["clientcert", "clientname"] as const;
+
+/** A comment that starts like this names the roles and members that the next rule is for. */
+export const SCOPE_WORD = "guacamole:";
+
+/** Options whose values are secrets. */
+export const SECRET_OPTIONS: ReadonlySet<string> = new Set(["ldapbindpasswd", "radiussecrets"]);
+
+/** Returns the rule in canonical form, so that equal rules have equal text. The error is a sentence. */
+export function checkRule(rule: HbaRule): Result<HbaRule, string> {
+  const { name, type, databases: inDatabases, users: asUsers, address: from, ...others } = rule;
+  const { method: named, options: given = {}, comment: text, roles, members, ...rest } = others;
+  nothingLeft(rest);
+  const comment = text?.replaceAll("\t", " ");
+  const misnamed = whyNoItemName(name);
+  if (misnamed !== null) return err(misnamed);
+  // `ident` is the old name of `peer` for `local`.
+  const method = type === "local" && named === "ident" ? "peer" : named;
+  const databases = checkNames("databases", inDatabases, DATABASE_KEYWORDS);
+  if (!databases.ok) return databases;
+  const users = checkNames("users", asUsers, USER_KEYWORDS);
+  if (!users.ok) return users;
+  const address = checkAddress(type, from);
+  if (!address.ok) return address;
+  const known = checkMethod(type, method);
+  if (known !== null) return err(known);
+  const options = checkOptions(type, method, given);
+  if (!options.ok) return options;
+  if (comment !== undefined && !isComment(comment))
+    return err(
+      `a comment is text of at most ${COMMENT_MAX} characters, without control characters, and no line of it begins with '${SCOPE_WORD}'`,
+    );
+  if (roles !== undefined && roles.length === 0) return err("roles is empty: the rule would never apply");
+  if (members !== undefined && members.length === 0)
+    return err("members is empty: the rule would never apply");
+  const isEverywhere = roles === undefined || HBA_ROLES.every((role) => roles.includes(role));
+  return ok({
+    ...(name === undefined ? {} : { name }),
+    type,
+    databases: databases.value,
+    users: users.value,
+    ...(address.value === null ? {} : { address: address.value }),
+    method,
+    ...(Object.keys(options.value).length === 0 ? {} : { options: options.value }),
+    ...(comment === undefined || comment.trim() === "" ? {} : { comment: trimLines(comment) }),
+    ...(isEverywhere ? {} : { roles: HBA_ROLES.filter((role) => roles.includes(role)) }),
+    ...(members === undefined ? {} : { members: [...new Set(members)].sort() }),
+  });
+}
+
+/** Returns the entry in canonical form. The error is a sentence. */
+export function checkIdentMap({
+  name: ownName,
+  map,
+  systemUser,
+  databaseUser,
+  ...rest
+}: IdentMap): Result<IdentMap, string> {
+  nothingLeft(rest);
+  const misnamed = whyNoItemName(ownName);
+  if (misnamed !== null) return err(misnamed);
+  const checked: string[] = [];
+  for (const [name, value] of Object.entries({ map, systemUser, databaseUser })) {
+    const token = readToken(value);
+    if (!token.ok) return err(`${name}: ${token.error}`);
+    const wrong = whyNoName(token.value) ?? (hasControls(value) ? "it contains control characters" : null);
+    if (wrong !== null) return err(`${name}: ${wrong}`);
+    checked.push(canonicalName(token.value, name === "databaseUser" ? USER_KEYWORDS : NO_KEYWORDS));
+  }
+  const [mapName = "", system = "", database = ""] = checked;
+  if (mapName.replace(/^"/, "").startsWith(OWN_PREFIX))
+    return err(`names that begin with '${OWN_PREFIX}' are reserved for guacamole's own maps`);
+  return ok({
+    ...(ownName === undefined ? {} : { name: ownName }),
+    map: mapName,
+    systemUser: system,
+    databaseUser: database,
+  });
+}
+
+function whyNoItemName(name: string | undefined): string | null {
+  return name === undefined || ITEM_NAME.test(name)
+    ? null
+    : "its name begins with a letter and has at most 40 lower-case letters, digits, dots, dashes and underscores";
+}
+
+function checkNames(
+  field: string,
+  names: readonly string[],
+  keywords: ReadonlySet<string>,
+): Result<readonly string[], string> {
+  if (names.length === 0) return err(`${field} is empty`);
+  if (names.length > NAMES_MAX) return err(`${field} has more than ${NAMES_MAX} names`);
+  const checked: string[] = [];
+  for (const name of names) {
+    const token = readToken(name);
+    if (!token.ok) return err(`${field}: ${token.error}`);
+    const wrong = whyNoName(token.value);
+    if (wrong !== null) return err(`${field}: ${wrong}`);
+    checked.push(canonicalName(token.value, keywords));
+  }
+  return ok([...new Set(checked)]);
+}
+
+function whyNoName({ text, isQuoted }: Token): string | null {
+  if (text === "" || hasControls(text)) return "a name is empty, or contains control characters";
+  if (text.length > NAME_MAX) return `a name is longer than ${NAME_MAX} characters`;
+  if (text.startsWith("@") && !isQuoted)
+    return `'${text}' names another file, which is not replicated: write the names themselves`;
+  if (text === "+" && !isQuoted) return "'+' needs the name of a role after it";
+  return null;
+}
+
+/** Removes quotes that have no effect. */
+function canonicalName({ text, isQuoted }: Token, keywords: ReadonlySet<string>): string {
+  // `samegroup` is the old name of `samerole`.
+  if (text === "samegroup" && !isQuoted && keywords.has("samerole")) return "samerole";
+  const isSpecial = keywords.has(text) || text === "samegroup" || /^[@+]/.test(text);
+  return formatToken(text, isQuoted && isSpecial);
+}
+
+function checkAddress(type: HbaType, address: string | undefined): Result<string | null, string> {
+  if (type === "local")
+    return address === undefined
+      ? ok(null)
+      : err("a rule for 'local' has no address: it is for the Unix socket");
+  if (address === undefined) return err(`a rule for '${type}' needs an address; 'all' matches every address`);
+  if (ADDRESS_KEYWORDS.has(address)) return ok(address);
+  if (address.includes("/") || parseIpAddress(address) !== null) {
+    const network = parseIpNetwork(address);
+    return network.ok ? ok(formatIpNetwork(network.value)) : network;
+  }
+  return isHostName(address)
+    ? ok(address.toLowerCase())
+    : err(
+        `'${address.slice(0, 80)}' is not an address: use a CIDR range, a host name, all, samehost or samenet`,
+      );
+}
+
+/**
+ * A host name, also `.suffix` or with a final dot. A text that looks like a number is an incomplete address, which
+ * PostgreSQL would complete.
+ */
+function isHostName(text: string): boolean {
+  const labels = text.replace(/^\.|\.$/g, "").split(".");
+  const isForm = labels.every((label) => /^[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?$/.test(label));
+  const last = labels.at(-1) ?? "";
+  return text.length <= 253 && isForm && !/^(\d+|0x[0-9a-f]*)$/i.test(last);
+}
+
+function checkMethod(type: HbaType, method: string): string | null {
+  if (METHODS[method] === undefined) {
+    const known = Object.keys(METHODS).join(", ");
+    return `'${method.slice(0, 40)}' is not a known authentication method (${known})`;
+  }
+  if (method === "peer" && type !== "local") return "'peer' works on the Unix socket only (type local)";
+  if (method === "cert" && type !== "hostssl") return "'cert' needs type hostssl";
+  if (method === "gss" && type === "local") return "'gss' does not work on the Unix socket";
+  return null;
+}
+
+function checkOptions(
+  type: HbaType,
+  method: string,
+  options: Readonly<Record<string, string>>,
+): Result<Readonly<Record<string, string>>, string> {
+  const names = Object.keys(options).sort();
+  if (names.length > OPTIONS_MAX) return err(`options has more than ${OPTIONS_MAX} entries`);
+  const known = [...(METHODS[method] ?? []), ...(type === "hostssl" ? CERTIFICATE_OPTIONS : [])];
+  for (const name of names) {
+    const value = options[name] ?? "";
+    if (!known.includes(name)) {
+      const what = known.length === 0 ? "none" : known.join(", ");
+      return err(`'${name.slice(0, 40)}' is not an option of '${method}' on '${type}' (there: ${what})`);
+    }
+    if (value.length > COMMENT_MAX || hasControls(value))
+      return err(
+        `the value of ${name} must be at most ${COMMENT_MAX} characters, without control characters`,
+      );
+  }
+  return ok(Object.fromEntries(names.map((name) => [name, options[name] ?? ""])));
+}
+
+/** Refuses comments that would be read as the roles and members of the rule. */
+function isComment(text: string): boolean {
+  const isScope = text.split("\n").some((line) => line.trim().startsWith(SCOPE_WORD));
+  return text.length <= COMMENT_MAX && !hasControls(text.replaceAll("\n", "")) && !isScope;
+}
+
+function trimLines(text: string): string {
+  const lines = text.split("\n").map((line) => line.trim());
+  return lines.join("\n").trim();
+}
+
+function hasControls(text: string): boolean {
+  return [...text].some((character) => character < " " || character === "\u007f");
+}

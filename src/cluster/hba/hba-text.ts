@@ -1,0 +1,275 @@
+/** Reads and writes `pg_hba.conf` and `pg_ident.conf` as text. */
+import { nothingLeft } from "../../base/assert.ts";
+import { parseIpAddress, prefixOfMask } from "../../base/ip-network.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import { commentOf, hiddenIn, joinLines } from "./hba-lines.ts";
+import {
+  checkIdentMap,
+  checkRule,
+  HBA_ROLES,
+  HBA_TYPES,
+  type HbaRole,
+  type HbaRule,
+  type IdentMap,
+  RULES_MAX,
+  SCOPE_WORD,
+} from "./hba-rule.ts";
+import { formatToken, readLine, readToken, type Token } from "./hba-token.ts";
+
+/** An error in a line. */
+export interface LineFault {
+  /** From 1. */
+  readonly line: number;
+  readonly message: string;
+}
+
+type Fields = readonly (readonly Token[])[];
+
+/** A comment belongs to the next rule, or to the rule in its line. A text without rules gives an empty list. */
+export function parseHba(text: string): Result<readonly HbaRule[], readonly LineFault[]> {
+  const rules: HbaRule[] = [];
+  const faults: LineFault[] = [];
+  let above = nothingAbove();
+  for (const { line, text: joined } of joinLines(text)) {
+    const read = readHbaLine(joined, above);
+    if (!read.ok) faults.push({ line, message: `${read.error}${hiddenIn(joined)}` });
+    else if ("rule" in read.value) rules.push(read.value.rule);
+    above = read.ok && "above" in read.value ? read.value.above : nothingAbove();
+  }
+  if (rules.length > RULES_MAX) faults.push({ line: 1, message: `there are more than ${RULES_MAX} rules` });
+  return faults.length > 0 ? err(faults) : ok(rules);
+}
+
+/** The comments since the last rule. */
+interface Above {
+  /** It grows line by line, because a head can have thousands. */
+  readonly comments: string[];
+  /** How many of them are above the last empty line. */
+  readonly apart: number;
+  readonly scope: Scope;
+}
+type Scope = Pick<HbaRule, "name" | "roles" | "members">;
+const nothingAbove = (): Above => ({ comments: [], apart: 0, scope: {} });
+
+function readHbaLine(
+  text: string,
+  above: Above,
+): Result<{ readonly rule: HbaRule } | { readonly above: Above }, string> {
+  const read = readLine(text);
+  if (!read.ok) return read;
+  const { fields, comment } = read.value;
+  const said = comment?.trim() ?? "";
+  if (fields.length === 0 && said.startsWith(SCOPE_WORD)) {
+    const scope = readScope(said.slice(SCOPE_WORD.length));
+    return scope.ok ? ok({ above: { ...above, scope: scope.value } }) : scope;
+  }
+  if (fields.length === 0 && comment === null)
+    return ok({ above: { ...above, apart: above.comments.length } });
+  if (said !== "" || fields.length === 0) above.comments.push(said);
+  if (fields.length === 0) return ok({ above });
+  if (said.startsWith(SCOPE_WORD))
+    return err(`'# ${SCOPE_WORD}' must be on a line of its own, above its rule`);
+  const rule = readRule(fields);
+  if (!rule.ok) return rule;
+  const checked = checkRule({
+    ...rule.value,
+    ...above.scope,
+    comment: commentOf(above.comments, above.apart),
+  });
+  return checked.ok ? ok({ rule: checked.value }) : checked;
+}
+
+function readScope(text: string): Result<Scope, string> {
+  let scope: Scope = {};
+  for (const part of text.trim().split(/\s+/)) {
+    const [name, value = ""] = part.split("=");
+    const values = value.split(",").filter((each) => each !== "");
+    const isRoles = name === "roles" && values.every((each) => HBA_ROLES.some((role) => role === each));
+    if (values.length > 0 && isRoles) scope = { ...scope, roles: values as HbaRole[] };
+    else if (values.length > 0 && name === "members") scope = { ...scope, members: values };
+    else if (value !== "" && name === "name") scope = { ...scope, name: value };
+    else
+      return err(
+        `'# ${SCOPE_WORD}' is followed by name=NAME, roles=primary, roles=standby or members=NAME,NAME`,
+      );
+  }
+  return ok(scope);
+}
+
+function readRule(fields: Fields): Result<HbaRule, string> {
+  const [first, databases, users, ...rest] = fields;
+  const word = only(first);
+  if (word === null) return err("a rule begins with one type");
+  if (/^include(_if_exists|_dir)?$/.test(word))
+    return err(`'${word}' names another file, which is not replicated: write its rules here`);
+  const type = HBA_TYPES.find((each) => each === word);
+  if (type === undefined)
+    return err(`'${word.slice(0, 40)}' is not a type of connection (${HBA_TYPES.join(", ")})`);
+  if (databases === undefined) return err("the line ends before the databases");
+  if (users === undefined) return err("the line ends before the users");
+  const at = type === "local" ? ok({ address: null, rest }) : readAddress(rest);
+  if (!at.ok) return at;
+  const { address, rest: afterAddress } = at.value;
+  const [methodField, ...optionFields] = afterAddress;
+  const method = only(methodField);
+  if (method === null)
+    return err(methodField === undefined ? "the line ends before the method" : "a rule has one method");
+  const options = readOptions(optionFields.flat());
+  if (!options.ok) return options;
+  return ok({
+    type,
+    databases: databases.map(asWritten),
+    users: users.map(asWritten),
+    ...(address === null ? {} : { address }),
+    method,
+    options: options.value,
+  });
+}
+
+function readAddress(fields: Fields): Result<{ readonly address: string; readonly rest: Fields }, string> {
+  const [field, ...rest] = fields;
+  if (field === undefined) return err("the line ends before the address");
+  const address = only(field);
+  if (address === null) return err("a rule has one address: write another rule for the other one");
+  const isKeyword = address === "all" || address === "samehost" || address === "samenet";
+  if (isKeyword && field[0]?.isQuoted === true) return err(`"${address}" in quotes would be a host name`);
+  const ip = parseIpAddress(address);
+  if (ip === null) return ok({ address, rest });
+  const [maskField, ...afterMask] = rest;
+  const mask = prefixOfMask(only(maskField) ?? "");
+  if (mask === null || mask.bits !== ip.length * 8)
+    return err(
+      `'${address}' needs a prefix ('${address}/${ip.length * 8}' is this address alone) or a netmask`,
+    );
+  return ok({ address: `${address}/${mask.prefixLength}`, rest: afterMask });
+}
+
+function readOptions(tokens: readonly Token[]): Result<Readonly<Record<string, string>>, string> {
+  const options: Record<string, string> = {};
+  for (const { text } of tokens) {
+    const at = text.indexOf("=");
+    if (at < 1) return err(`'${text.slice(0, 40)}' is not an option: must be name=value`);
+    const name = text.slice(0, at);
+    if (Object.hasOwn(options, name)) return err(`the option ${name.slice(0, 40)} is given twice`);
+    options[name] = text.slice(at + 1);
+  }
+  return ok(options);
+}
+
+/** The text of a field with exactly one word. Null: it has more. */
+function only(field: readonly Token[] | undefined): string | null {
+  return field?.length === 1 ? (field[0]?.text ?? null) : null;
+}
+
+/** A quoted token keeps its quotes. `checkRule` knows which of them matter. */
+function asWritten({ text, isQuoted }: Token): string {
+  return formatToken(text, isQuoted);
+}
+
+/** The part of a rule that PostgreSQL reads. */
+export type RuleLine = Pick<HbaRule, "type" | "databases" | "users" | "method"> & {
+  readonly address?: string | undefined;
+  readonly options?: HbaRule["options"] | undefined;
+};
+
+/** The lines of a rule: its comment, its roles and members, and the rule itself at the end. */
+export function renderRule(rule: HbaRule): readonly string[] {
+  const { name, roles, members, comment, type, databases, users, address, method, options, ...rest } = rule;
+  nothingLeft(rest);
+  const scope = [
+    ...(name === undefined ? [] : [`name=${name}`]),
+    ...(roles === undefined ? [] : [`roles=${roles.join(",")}`]),
+    ...(members === undefined ? [] : [`members=${members.join(",")}`]),
+  ];
+  return [
+    ...(comment === undefined ? [] : comment.split("\n").map(renderComment)),
+    ...(scope.length === 0 ? [] : [`# ${SCOPE_WORD} ${scope.join(" ")}`]),
+    renderRuleLine({ type, databases, users, address, method, options }),
+  ];
+}
+
+/** The rule in one line, without the parts that PostgreSQL does not read. */
+export function renderRuleLine({ type, databases, users, address, method, options = {} }: RuleLine): string {
+  const columns = [
+    type.padEnd(8),
+    databases.join(",").padEnd(12),
+    users.join(",").padEnd(20),
+    ...(type === "local" ? ["".padEnd(18)] : [(address ?? "").padEnd(18)]),
+    method,
+    ...Object.entries(options).map(([name, value]) => renderOption(name, value)),
+  ];
+  return columns.join("  ").trimEnd();
+}
+
+function renderOption(name: string, value: string): string {
+  return formatToken(`${name}=${value}`, false);
+}
+
+/** A backslash at the end would join the next line. */
+function renderComment(line: string): string {
+  return line === "" ? "#" : `# ${line}${line.endsWith("\\") ? " " : ""}`;
+}
+
+/** The text of a `pg_hba.conf` with these rules. */
+export function renderHbaText(rules: readonly HbaRule[]): string {
+  return rules.flatMap((rule) => [...renderRule(rule), ""]).join("\n");
+}
+
+/** Comments are dropped, because entries have none. Only `# guacamole: name=…` names the next entry. */
+export function parseIdent(text: string): Result<readonly IdentMap[], readonly LineFault[]> {
+  const maps: IdentMap[] = [];
+  const faults: LineFault[] = [];
+  let above: EntryName = {};
+  for (const { line, text: joined } of joinLines(text)) {
+    const read = readIdentLine(joined, above);
+    if (!read.ok) faults.push({ line, message: `${read.error}${hiddenIn(joined)}` });
+    else if ("entry" in read.value) maps.push(read.value.entry);
+    above = read.ok && "above" in read.value ? read.value.above : {};
+  }
+  return faults.length > 0 ? err(faults) : ok(maps);
+}
+
+type EntryName = Pick<IdentMap, "name">;
+
+function readIdentLine(
+  text: string,
+  above: EntryName,
+): Result<{ readonly entry: IdentMap } | { readonly above: EntryName }, string> {
+  const read = readLine(text);
+  if (!read.ok) return read;
+  const { fields, comment } = read.value;
+  if (fields.length === 0) {
+    const named = readEntryName(comment?.trim() ?? "");
+    return named.ok ? ok({ above: { ...above, ...named.value } }) : named;
+  }
+  const [map, systemUser, databaseUser, ...rest] = fields.map((field) =>
+    field.length === 1 && field[0] !== undefined ? asWritten(field[0]) : null,
+  );
+  if (map == null || systemUser == null || databaseUser == null || rest.length > 0)
+    return err("a line has three words: a map, a system user and a database user");
+  const entry = checkIdentMap({ ...above, map, systemUser, databaseUser });
+  return entry.ok ? ok({ entry: entry.value }) : entry;
+}
+
+function readEntryName(comment: string): Result<EntryName, string> {
+  if (!comment.startsWith(SCOPE_WORD)) return ok({});
+  const scope = readScope(comment.slice(SCOPE_WORD.length));
+  if (!scope.ok) return scope;
+  const { name, ...others } = scope.value;
+  return name === undefined || Object.keys(others).length > 0
+    ? err(
+        `for an entry of a map, '# ${SCOPE_WORD}' can only be followed by name=NAME: entries apply on every member`,
+      )
+    : ok({ name });
+}
+
+/** A line of `pg_ident.conf`. */
+export function renderIdentLine({ map, systemUser, databaseUser }: IdentMap): string {
+  return [map.padEnd(18), systemUser.padEnd(30), databaseUser].join("  ");
+}
+
+/** The token of a valid name. */
+export function tokenOf(name: string): Token {
+  const token = readToken(name);
+  return token.ok ? token.value : { text: name, isQuoted: false };
+}

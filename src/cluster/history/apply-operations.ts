@@ -1,0 +1,43 @@
+/** The progress and the end of operations that members carry out. */
+
+import type { Applied, ChangeOf } from "../applied.ts";
+import { accept, event, refuse } from "../applied.ts";
+import type { Command } from "../command.ts";
+import { withoutStop } from "../members/apply-stop.ts";
+import type { ClusterState } from "../state.ts";
+import { closeOperation, isRunning, logOperation } from "./operations.ts";
+
+/** Sets the next phase of an operation, and adds a line to its log. */
+export function progressOperation(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"progress-operation">,
+): Applied {
+  if (!isRunning(state, change.operationId)) return refuse(state, "stale-operation");
+  return accept(logOperation(state, command, change.operationId, change.phase, change.message));
+}
+
+/** Ends an operation, successfully or not. */
+export function finishOperation(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"finish-operation">,
+): Applied {
+  const operation = state.operations.find(({ id }) => id === change.operationId);
+  if (operation?.status !== "running") return refuse(state, "stale-operation");
+  const closed = closeOperation(state, command, change.operationId, change.status, change.message);
+  // An initialization that created nothing can be repeated. One that created a PostgreSQL cannot (F7).
+  const isUndone =
+    operation.kind === "initialize" && change.status === "failed" && state.systemIdentifier === null;
+  const isNotStopped = operation.kind === "stop" && change.status === "failed";
+  const running = isNotStopped ? withoutStop(closed, operation.memberId) : closed;
+  const ended = running.restart?.operationId === change.operationId ? { ...running, restart: null } : running;
+  return accept(
+    isUndone ? { ...ended, initialization: null } : ended,
+    event(command, `operation.${change.status}`, {
+      operation: change.operationId,
+      kind: operation.kind,
+      detail: change.message,
+    }),
+  );
+}

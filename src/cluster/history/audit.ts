@@ -1,0 +1,183 @@
+/**
+ * The audit trail of changes, made by comparing the state before and after each command. So no kind of change can be forgotten, and
+ * each is recorded once.
+ *
+ * Members compare hashes of it: what is written here may change only with the feature level.
+ */
+import type { Applied } from "../applied.ts";
+import type { AuditedValue, Command } from "../command.ts";
+import {
+  type Hides,
+  isOwnSecret,
+  isSecretParameter,
+  MASK,
+  masked,
+  mayCarrySecret,
+  type Place,
+  placeIn,
+  placeInList,
+  STATE_PLACE,
+} from "../spec/secrets.ts";
+import type { ClusterState } from "../state.ts";
+
+const VALUES_MAX = 20;
+const TEXT_MAX = 300;
+const MASKED = JSON.stringify(MASK);
+/** A list of names. */
+const NAMES: Place = { kind: "fields", fields: {} };
+/** Parts that change as a consequence, which events and operations report. */
+const CONSEQUENCES: ReadonlySet<string> = new Set([
+  "operations",
+  "specHistory",
+  "failovers",
+  "failoverCount",
+  "switchoverCount",
+]);
+/** Adds the entry for a change that came through the API. Refused changes leave none. */
+export function audited(before: ClusterState | null, command: Command, applied: Applied): Applied {
+  const { asked, by, atMs, change } = command;
+  if (asked === undefined || !applied.outcome.ok || applied.state === null) return applied;
+  // Forming a cluster would list everything as new, so the event is enough.
+  const values = before === null ? [] : compare(before, applied.state, hiddenAt(applied.state.featureLevel));
+  const byName = before?.tokens.find(({ id }) => id === by)?.name ?? asked.callerName ?? null;
+  const entry = {
+    name: `audit.${change.kind}`,
+    atMs,
+    fields: { by },
+    audit: {
+      kind: change.kind,
+      byName,
+      address: asked.address,
+      request: asked.request,
+      ...(asked.reason === undefined ? {} : { reason: asked.reason }),
+      ...(asked.member === undefined ? {} : { member: asked.member }),
+      values: values.slice(0, VALUES_MAX),
+      untold: Math.max(0, values.length - VALUES_MAX),
+    },
+  };
+  return { ...applied, events: [...applied.events, entry] };
+}
+
+/** The trail lies on disks in clear, and goes to syslog. Each earlier release knows fewer names of secrets. */
+function hiddenAt(featureLevel: number): Hides {
+  if (featureLevel >= 6) return mayCarrySecret;
+  return featureLevel < 5 ? isSecretParameter : isOwnSecret;
+}
+
+function compare(before: ClusterState, after: ClusterState, hides: Hides): readonly AuditedValue[] {
+  const [a, b] = [asRecord(before), asRecord(after)];
+  return keysOf(a, b).flatMap((key) =>
+    CONSEQUENCES.has(key)
+      ? []
+      : difference({ path: key, place: placeIn(STATE_PLACE, key, hides), hides }, own(a, key), own(b, key)),
+  );
+}
+
+/** The path of a value, and what it may contain. */
+interface At {
+  readonly path: string;
+  readonly place: Place;
+  readonly hides: Hides;
+}
+
+function difference({ path, place, hides }: At, before: unknown, after: unknown): readonly AuditedValue[] {
+  if (before === after) return [];
+  // Two records are compared part by part, so that thousands of unchanged ones need not be written out.
+  const isCompared = isRecord(before) && isRecord(after) && place.kind !== "secret";
+  if (!isCompared && JSON.stringify(before) === JSON.stringify(after)) return [];
+  if (place.kind === "secret") return [{ path, before: maskOf(before), after: maskOf(after) }];
+  const lists = listsOf(before, after);
+  const parts = lists === null ? partsOf(before, after) : namedParts(...lists);
+  if (parts === null && lists !== null)
+    return listDifference({ path, place: placeInList(place), hides }, ...lists);
+  if (parts === null)
+    return [{ path, before: textOf(before, place, hides), after: textOf(after, place, hides) }];
+  const [a, b] = parts;
+  const told = keysOf(a, b).flatMap((key) => {
+    const within = lists === null ? placeIn(place, key, hides) : placeInList(place);
+    return difference({ path: `${path}.${key}`, place: within, hides }, own(a, key), own(b, key));
+  });
+  if (told.length > 0 || lists === null) return told;
+  // Only their order has changed.
+  return [
+    { path, before: textOf(Object.keys(a), NAMES, hides), after: textOf(Object.keys(b), NAMES, hides) },
+  ];
+}
+
+type Parts = Readonly<Record<string, unknown>>;
+
+function partsOf(before: unknown, after: unknown): readonly [Parts, Parts] | null {
+  return isRecord(before) && isRecord(after) ? [before, after] : null;
+}
+
+type List = readonly unknown[];
+
+/** A missing list counts as an empty one. */
+function listsOf(before: unknown, after: unknown): readonly [List, List] | null {
+  if (!Array.isArray(before) && !Array.isArray(after)) return null;
+  const [a, b] = [before ?? [], after ?? []];
+  return Array.isArray(a) && Array.isArray(b) ? [a, b] : null;
+}
+
+/** Of ordered lists: the part between the common beginning and the common end. */
+function listDifference({ path, place, hides }: At, before: List, after: List): readonly AuditedValue[] {
+  const [a, b] = [before, after].map((list) => list.map((each) => JSON.stringify(each)));
+  if (a === undefined || b === undefined) return [];
+  let start = 0;
+  while (start < Math.min(a.length, b.length) && a[start] === b[start]) start += 1;
+  let kept = 0;
+  while (kept < Math.min(a.length, b.length) - start && a.at(-1 - kept) === b.at(-1 - kept)) kept += 1;
+  const count = Math.max(a.length, b.length) - kept - start;
+  return Array.from({ length: count }, (_, at) => ({
+    path: `${path}[${start + at}]`,
+    before: start + at < a.length - kept ? textOf(before[start + at], place, hides) : null,
+    after: start + at < b.length - kept ? textOf(after[start + at], place, hides) : null,
+  }));
+}
+
+/** A list as parts, by the names or ids of its items, if all have one. */
+function namedParts(before: List, after: List): readonly [Parts, Parts] | null {
+  for (const key of ["name", "id"]) {
+    const named = [namedBy(key, before), namedBy(key, after)] as const;
+    if (named[0] !== null && named[1] !== null) return [named[0], named[1]];
+  }
+  return null;
+}
+
+/** Null: an item has no such name, or two have the same. */
+function namedBy(key: string, list: readonly unknown[]): Parts | null {
+  const entries = list.flatMap((each) => {
+    const name = isRecord(each) ? each[key] : undefined;
+    return typeof name === "string" ? [[name, each] as const] : [];
+  });
+  const isWhole =
+    entries.length === list.length && new Set(entries.map(([name]) => name)).size === list.length;
+  return isWhole ? Object.fromEntries(entries) : null;
+}
+
+function maskOf(value: unknown): string | null {
+  return value === undefined || value === null ? null : MASKED;
+}
+
+function textOf(value: unknown, place: Place, hides: Hides): string | null {
+  if (value === undefined) return null;
+  const text = JSON.stringify(masked(value, place, hides));
+  return text.length <= TEXT_MAX ? text : `${text.slice(0, TEXT_MAX)}…`;
+}
+
+/** A member may be called `constructor`. */
+function own(parts: Parts, key: string): unknown {
+  return Object.hasOwn(parts, key) ? parts[key] : undefined;
+}
+
+function keysOf(a: Parts, b: Parts): readonly string[] {
+  return [...new Set([...Object.keys(a), ...Object.keys(b)])].sort();
+}
+
+function isRecord(value: unknown): value is Parts {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
+function asRecord(state: ClusterState): Parts {
+  return state as unknown as Parts;
+}

@@ -1,0 +1,71 @@
+/** Tokens of the API: created, revoked, and their last use. */
+import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import type { Command } from "../command.ts";
+import type { ApiToken, ClusterState } from "../state.ts";
+
+export const TOKENS_MAX = 1000;
+
+/** Adds a token. Expired ones make room. */
+export function createToken(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"create-token">,
+): Applied {
+  const { tokenId, secretHash, scope, name, expiresAtMs } = change;
+  const others = state.tokens.filter((token) => !isExpired(token, command.atMs));
+  if (name !== undefined && others.some((token) => token.name === name))
+    return refuse(state, "token-name-taken");
+  if (others.length >= TOKENS_MAX) return refuse(state, "too-many-tokens");
+  const token: ApiToken = {
+    id: tokenId,
+    secretHash,
+    scope,
+    createdAtMs: command.atMs,
+    ...(name === undefined ? {} : { name }),
+    ...(expiresAtMs === undefined ? {} : { expiresAtMs }),
+    by: command.by,
+  };
+  return accept(
+    { ...state, tokens: [...others, token] },
+    event(command, "token.created", {
+      token: tokenId,
+      scope,
+      ...(name === undefined ? {} : { name }),
+    }),
+  );
+}
+
+/** Revokes any token, also the last one: the Unix socket on each member's host always works. */
+export function revokeToken(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"revoke-token">,
+): Applied {
+  const token = state.tokens.find(({ id }) => id === change.tokenId);
+  if (token === undefined) return refuse(state, "token-unknown");
+  return accept(
+    { ...state, tokens: state.tokens.filter(({ id }) => id !== token.id) },
+    event(command, "token.revoked", {
+      token: token.id,
+      scope: token.scope,
+      ...(token.name === undefined ? {} : { name: token.name }),
+    }),
+  );
+}
+
+/** Records the last use of a token, without an event. Members report it once an hour at most. */
+export function noteTokenUse(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"note-token-use">,
+): Applied {
+  const token = state.tokens.find(({ id }) => id === change.tokenId);
+  if (token === undefined) return refuse(state, "token-unknown");
+  const used: ApiToken = { ...token, lastUsedAtMs: Math.max(command.atMs, token.lastUsedAtMs ?? 0) };
+  return accept({ ...state, tokens: state.tokens.map((each) => (each.id === token.id ? used : each)) });
+}
+
+/** Whether a token has expired at this time. */
+export function isExpired({ expiresAtMs }: ApiToken, wallMs: number): boolean {
+  return expiresAtMs !== undefined && wallMs >= expiresAtMs;
+}

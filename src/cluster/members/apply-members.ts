@@ -1,0 +1,254 @@
+/** Members: their settings, and how new ones join. */
+
+import type { LogIndex, MemberId } from "../../base/ids.ts";
+import { type Applied, accept, type ChangeOf, event, refuse, withMember } from "../applied.ts";
+import type { Command } from "../command.ts";
+import { line } from "../history/operation-lines.ts";
+import { beginOperation, isBusy } from "../history/operations.ts";
+import { DEFAULT_TAGS, type Member, type MemberTags } from "../member.ts";
+import { votersMaxOf } from "../spec/spec.ts";
+import { type ClusterState, type JoinToken, memberById } from "../state.ts";
+import { startRemoval, whyNotRemovable } from "./apply-removal.ts";
+
+const JOIN_TOKENS_MAX = 100;
+
+/** Creates a join token for one new member, and drops expired ones. */
+export function createJoinToken(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"create-join-token">,
+): Applied {
+  const { replaces } = change;
+  if (replaces !== undefined) {
+    const objection = whyNotRemovable(state, replaces);
+    // The last member can be replaced: when it goes, there is another.
+    if (objection !== null && objection !== "last-member") return refuse(state, objection);
+  }
+  const kept = state.joinTokens
+    .filter((token) => token.expiresAtMs > command.atMs)
+    .slice(1 - JOIN_TOKENS_MAX);
+  const token: JoinToken = {
+    id: change.tokenId,
+    secretHash: change.secretHash,
+    expiresAtMs: change.expiresAtMs,
+    usedBy: null,
+    ...(replaces === undefined ? {} : { replaces }),
+  };
+  return accept(
+    { ...state, joinTokens: [...kept, token] },
+    event(command, "join-token.created", { token: change.tokenId }),
+  );
+}
+
+/** Adds a member and uses up its token. With a token that is bound to a member, the new one takes that member's place. */
+export function addMember(state: ClusterState, command: Command, change: ChangeOf<"add-member">): Applied {
+  const token = state.joinTokens.find(({ id }) => id === change.joinTokenId);
+  if (token === undefined) return refuse(state, "join-token-unknown");
+  if (token.usedBy !== null) return refuse(state, "join-token-used");
+  if (token.expiresAtMs <= command.atMs) return refuse(state, "join-token-expired");
+  if (token.replaces !== undefined)
+    return replaceMember(state, command, change.member, token, token.replaces);
+  if (state.members.some(({ name }) => name === change.member.name)) return refuse(state, "name-taken");
+  const { member } = change;
+  return accept(
+    take(state, token, member),
+    event(command, "member.joined", {
+      member: member.name,
+      memberId: member.id,
+      kind: member.kind,
+    }),
+  );
+}
+
+/** The new member has the name from now on. The old one keeps its place under another name until it is gone. */
+function replaceMember(
+  state: ClusterState,
+  command: Command,
+  member: Member,
+  token: JoinToken,
+  replacedId: MemberId,
+): Applied {
+  const replaced = memberById(state, replacedId);
+  if (replaced === undefined) return refuse(state, "member-unknown");
+  if (replaced.name !== member.name) return refuse(state, "name-bound");
+  const objection = whyNotRemovable(state, replacedId);
+  if (objection !== null && objection !== "last-member") return refuse(state, objection);
+  const renamed: Member = {
+    ...replaced,
+    name: `${replaced.name}-${shortId(replaced.id)}`,
+    standbyName: replaced.standbyName ?? replaced.name,
+  };
+  const tags = state.featureLevel >= 6 ? inheritedTags(replaced, member) : member.tags;
+  const joined = take(withMember(state, renamed), token, { ...member, tags });
+  const operationId = `replace-${token.id}`;
+  return accept(
+    startRemoval(joined, command, renamed, operationId),
+    event(command, "member.joined", {
+      member: member.name,
+      memberId: member.id,
+      kind: member.kind,
+      replaces: replaced.id,
+      operation: operationId,
+    }),
+  );
+}
+
+/** What the new host's file says wins. A zone belongs to a place, so it stays only with the address. */
+function inheritedTags(replaced: Member, { tags, apiAddress }: Member): MemberTags {
+  const { zone, ...former } = replaced.tags;
+  return {
+    ...former,
+    ...(zone === undefined || apiAddress !== replaced.apiAddress ? {} : { zone }),
+    ...tags,
+    failoverPriority:
+      tags.failoverPriority === DEFAULT_TAGS.failoverPriority
+        ? former.failoverPriority
+        : tags.failoverPriority,
+    isNoFailover: tags.isNoFailover || former.isNoFailover,
+  };
+}
+
+function take(state: ClusterState, token: JoinToken, member: Member): ClusterState {
+  const named = wasNameUsed(state, member.name)
+    ? { ...member, standbyName: `${member.name}-${shortId(member.id)}` }
+    : member;
+  const members = [...state.members, named].sort((a, b) => (a.name < b.name ? -1 : 1));
+  const joinTokens = state.joinTokens.map((each) =>
+    each.id === token.id ? { ...each, usedBy: member.name } : each,
+  );
+  return { ...state, members, joinTokens };
+}
+
+/** A PostgreSQL may still receive WAL under this name, on a host that has not heard of its removal. */
+function wasNameUsed(state: ClusterState, name: string): boolean {
+  const known = [...state.members, ...(state.removed ?? [])];
+  return known.some((each) => each.name === name || each.standbyName === name);
+}
+
+function shortId(id: MemberId): string {
+  return id.slice(-8);
+}
+
+/** Stores the addresses that a member reports, so that others can find it. */
+export function moveMember(
+  state: ClusterState,
+  command: Command,
+  { memberId, addresses: { apiAddress, peerAddress, postgresAddress } }: ChangeOf<"move-member">,
+): Applied {
+  const member = memberById(state, memberId);
+  if (member === undefined) return refuse(state, "member-unknown");
+  const addresses = { apiAddress, peerAddress, postgresAddress };
+  return accept(
+    withMember(state, { ...member, ...addresses }),
+    event(command, "member.moved", { member: member.name, ...addresses }),
+  );
+}
+
+/** Each host says it of itself, by its own file. */
+export function askPassword(state: ClusterState, _: Command, change: ChangeOf<"ask-password">): Applied {
+  const member = memberById(state, change.memberId);
+  if (member === undefined) return refuse(state, "member-unknown");
+  const { asksPassword: _before, ...others } = member;
+  return accept(withMember(state, change.isAsked ? { ...others, asksPassword: true } : others));
+}
+
+/** Notes the end of the log on a member's disk, and of the WAL in its data. Neither gets less, unless the disk is another one. */
+export function noteLog(state: ClusterState, { atMs }: Command, change: ChangeOf<"note-log">): Applied {
+  const member = memberById(state, change.memberId);
+  if (member === undefined) return refuse(state, "member-unknown");
+  const index = Math.max(member.logIndex ?? 0, change.index) as LogIndex;
+  return accept(
+    withMember(state, {
+      ...member,
+      logIndex: index,
+      logNotedAtMs: atMs,
+      ...(change.data === undefined ? {} : { noted: change.data }),
+    }),
+  );
+}
+
+/** Stores an operator's setting for a member's vote. The leader decides who votes. */
+export function setMemberVoting(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"set-member-voting">,
+): Applied {
+  const member = memberById(state, change.memberId);
+  if (member === undefined) return refuse(state, "member-unknown");
+  if (member.isLeaving) return refuse(state, "member-leaving");
+  const others = state.members.filter(({ id, isLeaving }) => id !== member.id && !isLeaving);
+  const mayVote = others.some(({ voting }) => voting !== "learner");
+  if (change.voting === "learner" && !mayVote) return refuse(state, "last-voter");
+  const wanted = others.filter(({ voting }) => voting === "voter").length;
+  if (change.voting === "voter" && wanted >= votersMaxOf(state.spec)) return refuse(state, "too-many-voters");
+  return accept(
+    withMember(state, { ...member, voting: change.voting }),
+    event(command, "member.voting", { member: member.name, voting: change.voting }),
+  );
+}
+
+/** Changes the tags that are named. */
+export function setMemberTags(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"set-member-tags">,
+): Applied {
+  const member = memberById(state, change.memberId);
+  if (member === undefined) return refuse(state, "member-unknown");
+  const { zone = "", ...others } = { ...member.tags, ...change.tags };
+  const tags: MemberTags = zone === "" ? others : { ...others, zone };
+  return accept(
+    withMember(state, { ...member, tags }),
+    event(command, "member.tags", {
+      member: member.name,
+      failoverPriority: tags.failoverPriority,
+      isNoFailover: tags.isNoFailover,
+    }),
+  );
+}
+
+/** The member has the cluster's data: it may acknowledge commits, and replace a lost primary. */
+export function markDataReady(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"mark-data-ready">,
+): Applied {
+  const member = memberById(state, change.memberId);
+  if (member === undefined) return refuse(state, "member-unknown");
+  return accept(
+    withMember(state, withData(member, "ready")),
+    event(command, "member.data-ready", { member: member.name }),
+  );
+}
+
+function withData(member: Member, data: Member["data"], givenUpDataId?: string): Member {
+  const { givenUpDataId: _former, ...rest } = member;
+  return { ...rest, data, ...(givenUpDataId === undefined ? {} : { givenUpDataId }) };
+}
+
+/** Replaces a standby's data with a new copy of the primary's. */
+export function reinitializeMember(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"reinitialize-member">,
+): Applied {
+  const member = memberById(state, change.memberId);
+  if (member === undefined) return refuse(state, "member-unknown");
+  if (state.reign === null) return refuse(state, "not-initialized");
+  if (member.isLeaving) return refuse(state, "member-leaving");
+  const isPrimary = state.reign.primaryId === member.id;
+  if (member.kind !== "data" || isPrimary) return refuse(state, "member-unsuitable");
+  if (member.stopped !== undefined) return refuse(state, "member-stopped");
+  if (isBusy(state, member.id)) return refuse(state, "operation-running");
+  const begun = beginOperation(state, command, {
+    id: change.operationId,
+    kind: "reinitialize",
+    memberId: member.id,
+    phase: "cloning",
+    line: line("reinitialize.begun", { member: member.name }),
+  });
+  return accept(
+    withMember(begun, withData(member, "replace", change.dataId)),
+    event(command, "member.reinitialize", { member: member.name, operation: change.operationId }),
+  );
+}

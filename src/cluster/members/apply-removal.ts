@@ -1,0 +1,116 @@
+/**
+ * Removes a member in steps: `remove-member` marks it, the leader takes it out of the cohort and out of the voters, and `forget-member`
+ * deletes it. Only its id is kept, which can never take part again.
+ */
+import type { MemberId } from "../../base/ids.ts";
+import { type Applied, accept, type ChangeOf, event, refuse, withMember } from "../applied.ts";
+import type { Command, RefusalCode } from "../command.ts";
+import { line } from "../history/operation-lines.ts";
+import { beginOperation, closeForRemoval, closeOperation, holdsBackRemoval } from "../history/operations.ts";
+import { type Member, shouldRun } from "../member.ts";
+import { type ClusterState, isNamedByReign, memberById, type RemovedMember } from "../state.ts";
+
+/** How many removed members are remembered. The oldest are forgotten. */
+const REMOVED_MAX = 200;
+
+/** Starts a removal, unless something prevents it. */
+export function removeMember(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"remove-member">,
+): Applied {
+  const objection = whyNotRemovable(state, change.memberId);
+  if (objection !== null) return refuse(state, objection);
+  const member = memberById(state, change.memberId);
+  if (member === undefined) return refuse(state, "member-unknown");
+  return accept(
+    startRemoval(state, command, member, change.operationId),
+    event(command, "member.removing", {
+      member: member.name,
+      memberId: member.id,
+      operation: change.operationId,
+    }),
+  );
+}
+
+/** Why a member cannot be removed. Null: it can. */
+export function whyNotRemovable(state: ClusterState, id: MemberId): RefusalCode | null {
+  const member = memberById(state, id);
+  if (member === undefined) return "member-unknown";
+  if (member.isLeaving) return "member-leaving";
+  if (state.reign?.primaryId === id) return "member-is-primary";
+  if (holdsBackRemoval(state, id)) return "operation-running";
+  const staying = state.members.filter((each) => each.id !== id && !each.isLeaving);
+  return staying.length === 0 ? "last-member" : null;
+}
+
+/** Marks a member as being removed, with an operation that shows the progress. */
+export function startRemoval(
+  state: ClusterState,
+  command: Command,
+  member: Member,
+  operationId: string,
+): ClusterState {
+  const begun = beginOperation(closeForRemoval(state, command, member), command, {
+    id: operationId,
+    kind: "remove",
+    memberId: member.id,
+    phase: "leaving",
+    line: line("member.removing", { member: member.name }),
+  });
+  return withMember(begun, { ...member, isLeaving: true });
+}
+
+/** Completes a removal: only the record of the removed member stays. */
+export function forgetMember(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"forget-member">,
+): Applied {
+  const member = memberById(state, change.memberId);
+  if (member === undefined) return refuse(state, "member-unknown");
+  if (!member.isLeaving || isNamedByReign(state, member.id)) return refuse(state, "member-needed");
+  const operation = state.operations.find(
+    ({ kind, status, memberId }) => kind === "remove" && status === "running" && memberId === member.id,
+  );
+  const last = line("member.removed", { member: member.name });
+  const closed =
+    operation === undefined ? state : closeOperation(state, command, operation.id, "succeeded", last);
+  return accept(
+    withoutMembers(closed, command, [member]),
+    event(command, "member.removed", { member: member.name, memberId: member.id }),
+  );
+}
+
+/** Deletes members, keeps their records, and drops join tokens that were bound to them. */
+export function withoutMembers(state: ClusterState, command: Command, gone: readonly Member[]): ClusterState {
+  const ids = new Set(gone.map(({ id }) => id));
+  const tombstones = gone.map(
+    ({ id, name, standbyName }): RemovedMember => ({
+      id,
+      name,
+      ...(standbyName === undefined ? {} : { standbyName }),
+      atMs: command.atMs,
+    }),
+  );
+  return {
+    ...state,
+    members: state.members.filter(({ id }) => !ids.has(id)),
+    removed: [...(state.removed ?? []), ...tombstones].slice(-REMOVED_MAX),
+    joinTokens: state.joinTokens.filter(({ replaces }) => replaces === undefined || !ids.has(replaces)),
+  };
+}
+
+/** A member that is appointed primary can be neither removed nor stopped: only it had every commit, and that is more important. */
+export function stayAfterAll(state: ClusterState, command: Command, id: MemberId): ClusterState {
+  const member = memberById(state, id);
+  if (member === undefined || shouldRun(member)) return state;
+  const { isLeaving: _isLeaving, stopped: _stopped, ...staying } = member;
+  const operation = state.operations.find(
+    ({ kind, status, memberId }) =>
+      (kind === "remove" || kind === "stop") && status === "running" && memberId === id,
+  );
+  const stays = withMember(state, staying);
+  const why = line("member.needed-as-primary", { member: member.name });
+  return operation === undefined ? stays : closeOperation(stays, command, operation.id, "failed", why);
+}

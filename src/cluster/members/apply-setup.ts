@@ -1,0 +1,104 @@
+/** How a cluster comes to be: it is formed, PostgreSQL is initialised, and its feature level rises. */
+
+import { assert } from "../../base/assert.ts";
+import type { Generation } from "../../base/ids.ts";
+import type { Applied, ChangeOf } from "../applied.ts";
+import { accept, event, refuse } from "../applied.ts";
+import type { Command } from "../command.ts";
+import { FEATURE_LEVEL } from "../feature-level.ts";
+import { line } from "../history/operation-lines.ts";
+import { beginOperation } from "../history/operations.ts";
+import { droppedSlotsWith } from "../replication/apply-slots.ts";
+import type { ClusterState } from "../state.ts";
+import { memberById, memberName } from "../state.ts";
+
+/** The first command of every log. */
+export function form(command: Command, change: ChangeOf<"form">): Applied {
+  const state: ClusterState = {
+    clusterId: change.clusterId,
+    name: change.name,
+    generation: 1 as Generation,
+    spec: change.spec,
+    authority: change.authority,
+    members: [change.member],
+    tokens: [change.token],
+    joinTokens: [],
+    initialization: null,
+    systemIdentifier: null,
+    reign: null,
+    switchover: null,
+    operations: [],
+    failoverCount: 0,
+    switchoverCount: 0,
+    featureLevel: change.featureLevel,
+    ...(change.requiresTls === true ? { requiresTls: true } : {}),
+  };
+  return accept(
+    state,
+    event(command, "cluster.formed", {
+      clusterId: change.clusterId,
+      member: change.member.name,
+      cluster: change.name,
+    }),
+  );
+}
+
+/** Chooses the member whose PostgreSQL comes first: a new one, or the one that it finds. */
+export function initialize(state: ClusterState, command: Command, change: ChangeOf<"initialize">): Applied {
+  if (state.initialization !== null) return refuse(state, "already-initialized");
+  const member = memberById(state, change.memberId);
+  if (member === undefined) return refuse(state, "member-unknown");
+  if (member.kind !== "data") return refuse(state, "member-unsuitable");
+  const initialization = {
+    memberId: change.memberId,
+    operationId: change.operationId,
+    options: change.options,
+  };
+  const isExisting = change.options.isExisting === true;
+  const begun = beginOperation(state, command, {
+    id: change.operationId,
+    kind: "initialize",
+    memberId: change.memberId,
+    phase: isExisting ? "take-over" : "initdb",
+    line: line(isExisting ? "take-over.begun" : "initialize.begun", { member: member.name }),
+  });
+  return accept(
+    { ...begun, initialization, ...droppedSlotsWith(state, change.options.formerSlots) },
+    event(command, "postgres.initialize", { member: member.name, operation: change.operationId }),
+  );
+}
+
+/** initdb is done: from here on this is the cluster's data, and no other. */
+export function recordSystem(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"record-system">,
+): Applied {
+  if (state.initialization?.memberId !== change.memberId) return refuse(state, "member-unsuitable");
+  if (state.systemIdentifier !== null) return refuse(state, "already-initialized");
+  return accept(
+    { ...state, systemIdentifier: change.systemIdentifier },
+    event(command, "postgres.initialized", {
+      systemIdentifier: change.systemIdentifier,
+      member: memberName(state, change.memberId),
+    }),
+  );
+}
+
+/** Members may write what the release before does not understand. */
+export function raiseFeatureLevel(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"raise-feature-level">,
+): Applied {
+  // A binary that was put back to an older one must stop here instead of misunderstanding what comes next.
+  assert(
+    change.level <= FEATURE_LEVEL,
+    `the log is of feature level ${change.level}; this binary understands up to ${FEATURE_LEVEL} (upgrade it)`,
+  );
+  if (change.level <= state.featureLevel) return refuse(state, "feature-level-reached");
+  return accept(
+    { ...state, featureLevel: change.level },
+    event(command, "cluster.feature-level", { level: change.level }),
+  );
+}

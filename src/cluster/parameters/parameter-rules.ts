@@ -1,0 +1,156 @@
+/** What the name of a parameter says about who may set it, and where. */
+import { namesInSetting } from "./setting-list.ts";
+
+/**
+ * Parameters that are guacamole's, and where what they say is asked for instead. A test holds this list to what
+ * `postgres/parameters/render-config.ts` writes.
+ */
+const OWNED: Readonly<Record<string, string>> = {
+  synchronous_standby_names: "'guacamole topology set' sets the synchronous standbys",
+  synchronous_commit: "'guacamole topology set' sets what a commit waits for; a session can lower it",
+  primary_conninfo: "members follow the primary by themselves: 'guacamole switchover' changes it",
+  primary_slot_name: "members follow the primary by themselves",
+  synchronized_standby_slots:
+    "with wal_level = logical, consumers wait for the standbys that commits wait for",
+  sync_replication_slots:
+    "with wal_level = logical, standbys copy the logical slots that have failover = true",
+  recovery_min_apply_delay: "'guacamole topology set --apply-delay' sets it, for one member",
+  listen_addresses: "it is set on each host: [postgres] listen in guacamole.toml",
+  port: "it is set on each host: [postgres] listen in guacamole.toml",
+  unix_socket_directories: "it is set on each host: [postgres] socket-dir in guacamole.toml",
+  data_directory: "it is set on each host: [postgres] data-dir in guacamole.toml",
+  cluster_name: "it is the member's name",
+  config_file: "guacamole writes it",
+  hba_file: "guacamole writes it",
+  ident_file: "guacamole writes it",
+  ssl: "members authenticate each other by certificate",
+  ssl_ca_file: "members authenticate each other by certificate",
+  ssl_cert_file: "members authenticate each other by certificate",
+  ssl_key_file: "members authenticate each other by certificate",
+  ssl_crl_file: "'guacamole role certificate revoke' sets which certificates are refused",
+  ssl_crl_dir: "'guacamole role certificate revoke' sets which certificates are refused",
+  hot_standby: "every server starts as a standby that is read from",
+  fsync: "no acknowledged commit may be lost",
+  full_page_writes: "no acknowledged commit may be lost",
+  wal_log_hints: "a former primary is rewound",
+  restart_after_crash: "a crashed primary must not accept writes before it is appointed again",
+  promote_trigger_file: "only guacamole promotes a standby",
+  wal_receiver_status_interval: "it belongs to the detection of failures",
+  wal_receiver_timeout: "it belongs to the detection of failures",
+  wal_sender_timeout: "it belongs to the detection of failures",
+  wal_retrieve_retry_interval: "it belongs to the detection of failures",
+  wal_receiver_create_temp_slot: "standbys need no replication slots",
+  recovery_target_timeline: "standbys always follow the newest timeline",
+};
+
+/** Releases have accepted these, so scripts and spec files may set them. They are stored, and have no effect. */
+export const ONCE_SETTABLE: ReadonlySet<string> = new Set([
+  "sync_replication_slots",
+  "synchronized_standby_slots",
+]);
+
+/** A standby with one of these would stop somewhere of its own. */
+const RECOVERY_TARGET = /^recovery_target(_|$)/;
+
+/** Where what this parameter says is asked for instead; null: it may be set. */
+export function ownerOf(name: string): string | null {
+  const owner = Object.hasOwn(OWNED, name) ? OWNED[name] : undefined;
+  if (owner !== undefined) return owner;
+  return RECOVERY_TARGET.test(name) ? "standbys always replay all WAL" : null;
+}
+
+/**
+ * guacamole runs this command itself, to ask the archive for WAL. PostgreSQL has an empty one, except on delayed standbys: whoever fetches
+ * WAL from an archive could go on after its pledge to receive none (`roadmap/0002-failover.md`).
+ */
+export const USED_BY_GUACAMOLE = "restore_command";
+
+/** What runs programs, loads code, writes files of any name, lets damage pass, or could lock the member out. */
+const GUARDED: ReadonlySet<string> = new Set([
+  "allow_system_table_mods",
+  "archive_cleanup_command",
+  "archive_command",
+  "data_sync_retry",
+  "dynamic_library_path",
+  "extension_control_path",
+  "extension_destdir",
+  "external_pid_file",
+  "hosts_file",
+  "ignore_checksum_failure",
+  "ignore_invalid_pages",
+  "ignore_system_indexes",
+  "jit_provider",
+  "krb_server_keyfile",
+  "lo_compat_privileges",
+  "log_directory",
+  "log_file_mode",
+  "log_filename",
+  "recovery_end_command",
+  USED_BY_GUACAMOLE,
+  "session_replication_role",
+  "ssl_passphrase_command",
+  "ssl_passphrase_command_supports_reload",
+  "ssl_sni",
+  "unix_socket_group",
+  "unix_socket_permissions",
+  "zero_damaged_pages",
+]);
+
+/** Every library or list of them, also of majors to come. */
+const LIBRARIES = /_librar(?:y|ies)$/;
+
+/** With another value, the text that a superuser sends means something else: a quoted value may end early, or a condition hold. */
+const READING: ReadonlySet<string> = new Set([
+  "array_nulls",
+  "backslash_quote",
+  "standard_conforming_strings",
+  "transform_null_equals",
+]);
+
+/** Encodings in which a backslash can be the second byte of a character, by all of their names, without punctuation. */
+const SWALLOWING_ENCODING =
+  /^(?:sjis|shiftjis(?:2004)?|mskanji|big5|gbk|gb18030|uhc|johab|win(?:dows)?9(?:32|36|49|50))$/;
+
+/** Of extensions: words that mean the same. */
+const GUARDED_WORD =
+  /\..*(?:command|program|script|librar(?:y|ies)|lib\w*_location|vmoptions|allowlist|on_init|on_\w+_init|start_proc|init_proc)$/;
+
+/** Whether only `admin` may change it, or set it to this value. */
+export function isGuarded(name: string, value: string | null = null): boolean {
+  if (GUARDED.has(name) || READING.has(name) || LIBRARIES.test(name) || GUARDED_WORD.test(name)) return true;
+  return value !== null && (hidesCatalog(name, value) || hidesBackslashes(name, value));
+}
+
+function hidesBackslashes(name: string, value: string): boolean {
+  return (
+    name === "client_encoding" && SWALLOWING_ENCODING.test(value.toLowerCase().replace(/[^a-z0-9]/g, ""))
+  );
+}
+
+/** Functions in a schema before `pg_catalog` take the place of PostgreSQL's own: a superuser's next query would run them. */
+function hidesCatalog(name: string, value: string): boolean {
+  return name === "search_path" && (namesInSetting(name, value) ?? []).indexOf("pg_catalog") > 0;
+}
+
+/** A server that starts as a standby refuses to with less of these than its primary had; each server here starts as one. */
+export const STANDBY_LIMITS = [
+  "max_connections",
+  "max_locks_per_transaction",
+  "max_prepared_transactions",
+  "max_wal_senders",
+  "max_worker_processes",
+] as const;
+
+export type StandbyLimit = (typeof STANDBY_LIMITS)[number];
+
+/** Whether it is one that no standby may have less of than its primary. */
+export function isStandbyLimit(name: string): name is StandbyLimit {
+  return (STANDBY_LIMITS as readonly string[]).includes(name);
+}
+
+/**
+ * Fewer are refused, and raised where a server's own files say so. With none PostgreSQL takes no notice of
+ * `synchronous_standby_names`: it acknowledges every commit alone (`SyncRepRequested()` in `syncrep.h`). Each standby needs one, and
+ * each clone two.
+ */
+export const WAL_SENDERS_MIN = 10;

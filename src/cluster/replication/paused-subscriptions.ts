@@ -1,0 +1,55 @@
+/**
+ * A publisher goes on where its slot is, whatever a restored subscriber asks for: the changes in between never arrive. So after a restore
+ * subscriptions are paused until an operator decides (`roadmap/0019-logical-replication.md`).
+ */
+import type { Epoch } from "../../base/ids.ts";
+import type { DeclaredSpec } from "../roles/declared.ts";
+
+/** Names a subscription. */
+export interface SubscriptionPlace {
+  readonly database: string;
+  readonly name: string;
+}
+
+/** What the latest restore has paused. */
+export interface RestorePause {
+  /** It began with the restored data. */
+  readonly epoch: Epoch;
+  /** Those that were declared then, and that nobody has resumed or dropped. All others are known by a mark in the data. */
+  readonly declared: readonly SubscriptionPlace[];
+}
+
+/** The subscriptions that are to exist. */
+export function declaredSubscriptions(declared: DeclaredSpec | undefined): readonly SubscriptionPlace[] {
+  return Object.entries(declared?.databases ?? {}).flatMap(([database, { subscriptions = {} }]) =>
+    Object.entries(subscriptions).flatMap(([name, spec]) => (spec === null ? [] : [{ database, name }])),
+  );
+}
+
+/** Whether the list names this subscription. */
+export function isAmong(places: readonly SubscriptionPlace[], place: SubscriptionPlace): boolean {
+  return places.some(({ database, name }) => database === place.database && name === place.name);
+}
+
+/** The part of the state after a change of the declaration. A subscription that is dropped and declared again is a new one. */
+export function pauseAfter(
+  pause: RestorePause | undefined,
+  declared: DeclaredSpec | undefined,
+  resumed?: SubscriptionPlace,
+): { readonly restorePause?: RestorePause } {
+  if (pause === undefined) return {};
+  const [wanted, ended] = [declaredSubscriptions(declared), resumed === undefined ? [] : [resumed]];
+  const left = pause.declared.filter((place) => isAmong(wanted, place) && !isAmong(ended, place));
+  return { restorePause: { ...pause, declared: left } };
+}
+
+/**
+ * The declared subscriptions that are neither enabled nor created. Below feature level 6 the cluster state knows of no restore, and the marks
+ * in the data decide.
+ */
+export function heldSubscriptions(
+  pause: RestorePause | undefined,
+  marked: readonly SubscriptionPlace[],
+): readonly SubscriptionPlace[] {
+  return pause?.declared ?? marked;
+}

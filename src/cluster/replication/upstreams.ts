@@ -1,0 +1,105 @@
+/**
+ * Members that follow another member instead of the primary (`roadmap/0017-upstreams.md`).
+ *
+ * No circle is possible, whoever is thought to be down. Named upstreams form none (`whyNotUpstreams`). "The nearest" is only a member that
+ * follows the primary, or that comes earlier in the list of members and follows its nearest, too. And whoever follows neither of these
+ * follows the primary.
+ */
+import type { MemberId } from "../../base/ids.ts";
+import { type Member, shouldRun } from "../member.ts";
+import type { ClusterSpec, Upstreams } from "../spec/spec.ts";
+import { type ClusterState, isNamedByReign, memberById, memberByName } from "../state.ts";
+import { delayOf } from "./delays.ts";
+
+/** Instead of a member's name: another member in the same zone. */
+export const NEAREST = "nearest";
+
+/** The configured upstream of a member. Null: the primary. */
+export function upstreamChoice({ replication }: ClusterSpec, name: string): string | null {
+  const upstreams = replication?.upstreams ?? {};
+  return Object.hasOwn(upstreams, name) ? (upstreams[name] ?? null) : null;
+}
+
+/** The members that this one follows while they can feed it, the best first. Empty: it follows the primary. */
+export function preferredUpstreams(
+  state: ClusterState,
+  primaryId: MemberId,
+  member: Member,
+): readonly MemberId[] {
+  const choice = upstreamChoice(state.spec, member.name);
+  if (choice === null || member.id === primaryId) return [];
+  if (choice === NEAREST) return neighbours(state, primaryId, member);
+  const named = memberByName(state, choice);
+  return named === undefined || named.id === primaryId || !mayFeed(state, named) ? [] : [named.id];
+}
+
+function neighbours(state: ClusterState, primaryId: MemberId, member: Member): readonly MemberId[] {
+  const { zone } = member.tags;
+  if (zone === undefined || memberById(state, primaryId)?.tags.zone === zone) return [];
+  const others = state.members.filter((each) => mayFeed(state, each) && each.tags.zone === zone);
+  const direct = others.filter(({ name }) => upstreamChoice(state.spec, name) === null);
+  const before = others.filter(
+    ({ name }) => name < member.name && upstreamChoice(state.spec, name) === NEAREST,
+  );
+  return [...direct, ...before].map(({ id }) => id);
+}
+
+function mayFeed(state: ClusterState, member: Member): boolean {
+  const isAble = member.kind === "data" && shouldRun(member) && delayOf(state.spec, member.name) === null;
+  return isAble && !isAboutToGo(state, member);
+}
+
+/** Commits may wait for it, and it is to be restarted or rebuilt. So its followers go to the primary first, and acknowledge in its place. */
+function isAboutToGo(state: ClusterState, { id, data }: Member): boolean {
+  const { restart } = state;
+  // Followers of an older release would stay.
+  if (state.featureLevel < 6) return false;
+  if (restart?.step?.memberId === id) return true;
+  const isNext =
+    restart?.isPaused !== true &&
+    restart?.targets.some((each) => each.memberId === id && each.restarts === 0) === true;
+  return (isNext || data === "replace") && isNamedByReign(state, id);
+}
+
+/** Why these cannot be the configured upstreams, as a sentence. Null: they can. */
+export function whyNotUpstreams(
+  { members, spec }: Pick<ClusterState, "members" | "spec">,
+  upstreams: Upstreams,
+): string | null {
+  for (const [name, choice] of Object.entries(upstreams)) {
+    if (delayOf(spec, choice) !== null) return `${choice} replays WAL with a delay, and sends none`;
+    const why = whyNotUpstream(members, name, choice);
+    if (why !== null) return why;
+  }
+  const [first, ...others] = circleIn(upstreams) ?? [];
+  return first === undefined
+    ? null
+    : `${first} would follow ${others.join(", which follows ")}: that is a circle`;
+}
+
+function whyNotUpstream(members: readonly Member[], name: string, choice: string): string | null {
+  for (const each of choice === NEAREST ? [name] : [name, choice]) {
+    const member = members.find((other) => other.name === each);
+    if (member === undefined) return `there is no member '${each}'`;
+    if (member.kind === "witness") return `${each} is a witness, and has no PostgreSQL`;
+    if (member.isLeaving === true) return `${each} is being removed`;
+  }
+  if (choice === name) return `${name} cannot follow itself`;
+  const { zone } = members.find((member) => member.name === name)?.tags ?? {};
+  return choice === NEAREST && zone === undefined
+    ? `${name} has no zone, so no member is nearest ('guacamole member set ${name} --zone ZONE' sets it)`
+    : null;
+}
+
+/** The names along a circle, the first one again at its end. */
+function circleIn(upstreams: Upstreams): readonly string[] | null {
+  for (const start of Object.keys(upstreams)) {
+    const path = [start];
+    for (let at = upstreams[start]; at !== undefined && at !== NEAREST; at = upstreams[at]) {
+      path.push(at);
+      if (at === start) return path;
+      if (path.length > Object.keys(upstreams).length) break;
+    }
+  }
+  return null;
+}

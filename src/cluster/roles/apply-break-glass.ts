@@ -1,0 +1,192 @@
+/** Break-glass access in the cluster state: requested, approved, extended, ended. Each member ends it in time by itself. */
+
+import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import type { ClusterEvent, Command } from "../command.ts";
+import type { EventFields } from "../history/event-fields.ts";
+import { isIdentityAuthor } from "../identity/identity.ts";
+import { breakGlassPolicyOf } from "../spec/spec.ts";
+import type { SpecChange } from "../spec/spec-version.ts";
+import type { ApiToken, ClusterState } from "../state.ts";
+import {
+  type BreakGlassGrant,
+  type BreakGlassPolicy,
+  ENDED_GRANTS_KEPT,
+  GRANTS_MAX,
+  isOpen,
+} from "./break-glass.ts";
+
+/** Opens the grant at once, unless others have to approve. */
+export function requestBreakGlass(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"request-break-glass">,
+): Applied {
+  if (state.reign === null) return refuse(state, "not-initialized");
+  const grants = state.breakGlass ?? [];
+  const policy = breakGlassPolicyOf(state.spec);
+  if (grants.filter(({ ended }) => ended === null).length >= GRANTS_MAX)
+    return refuse(state, "too-many-break-glass");
+  if (change.durationMs > policy.durationMsMax) return refuse(state, "break-glass-too-long");
+  const { grantId: id, role, verifier, reason, address, durationMs } = change;
+  const { by, atMs } = command;
+  const approvalsNeeded = approvalsFor(state, command);
+  const grant: BreakGlassGrant = {
+    id,
+    role,
+    verifier,
+    reason,
+    by,
+    address,
+    requestedAtMs: atMs,
+    durationMs,
+    approvalsNeeded,
+    approvals: [],
+    openedAtMs: approvalsNeeded === 0 ? atMs : null,
+    extensions: [],
+    ended: null,
+  };
+  const asked: ClusterState = { ...state, breakGlass: [...grants, grant] };
+  const requested = event(command, "break-glass.requested", { ...fieldsOf(grant), reason });
+  return isOpen(grant) ? accept(asked, requested, opened(command, grant)) : accept(asked, requested);
+}
+
+/** Whoever lowers the number of approvals needs as many as before for their own requests in this time. */
+const LOWERED_MS = 86_400_000;
+
+/** As the policy says. With it alone, one administrator could drop the approvals and then request access. */
+function approvalsFor(state: ClusterState, { by, atMs }: Command): number {
+  const { approvals } = breakGlassPolicyOf(state.spec);
+  if (state.featureLevel < 5) return approvals;
+  const before = (state.specHistory ?? [])
+    // The Unix socket is for the host's owner, who needs no break-glass access.
+    .filter((version) => version.by !== "local" && atMs - version.atMs < LOWERED_MS)
+    .filter((version) => isSameCaller(state, { by: version.by, requestedAtMs: version.atMs }, by))
+    .flatMap(({ changes }) => changes.map(approvalsBefore));
+  return Math.max(approvals, ...before);
+}
+
+/** How many approvals the policy asked for before a change. 0: the change is about something else. */
+function approvalsBefore({ path, before }: SpecChange): number {
+  const [section, field] = path;
+  if (section !== "breakGlass") return 0;
+  const policy = field === undefined ? before : { [field]: before };
+  const approvals = (policy as Partial<BreakGlassPolicy> | undefined)?.approvals;
+  return approvals ?? 0;
+}
+
+/** The last necessary approval opens the grant. */
+export function approveBreakGlass(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"approve-break-glass">,
+): Applied {
+  const grant = grantOf(state, change.grantId);
+  if (grant === undefined) return refuse(state, "break-glass-unknown");
+  if (grant.ended !== null) return refuse(state, "break-glass-ended");
+  if (grant.openedAtMs !== null) return refuse(state, "break-glass-open");
+  const { by, atMs } = command;
+  if (isSameCaller(state, grant, by) || grant.approvals.some((approval) => approval.by === by))
+    return refuse(state, "break-glass-same-asker");
+  const approvals = [...grant.approvals, { by, atMs }];
+  const isEnough = approvals.length >= grant.approvalsNeeded;
+  const approved: BreakGlassGrant = { ...grant, approvals, openedAtMs: isEnough ? atMs : null };
+  const told = event(command, "break-glass.approved", fieldsOf(grant));
+  return accept(withGrant(state, approved), told, ...(isEnough ? [opened(command, approved)] : []));
+}
+
+/** At most up to the policy's limit. If the grant needed approvals, somebody else must extend it. */
+export function extendBreakGlass(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"extend-break-glass">,
+): Applied {
+  const grant = grantOf(state, change.grantId);
+  if (grant === undefined) return refuse(state, "break-glass-unknown");
+  if (grant.ended !== null) return refuse(state, "break-glass-ended");
+  if (grant.openedAtMs === null) return refuse(state, "break-glass-not-approved");
+  const { by, atMs } = command;
+  const durationMs = grant.durationMs + change.durationMs;
+  if (durationMs > breakGlassPolicyOf(state.spec).durationMsMax) return refuse(state, "break-glass-too-long");
+  if (grant.approvalsNeeded > 0 && isSameCaller(state, grant, by))
+    return refuse(state, "break-glass-same-asker");
+  const extensions = [...grant.extensions, { by, atMs, durationMs: change.durationMs }];
+  return accept(
+    withGrant(state, { ...grant, durationMs, extensions }),
+    event(command, "break-glass.extended", { ...fieldsOf(grant), durationMs }),
+  );
+}
+
+/** Callers who may request a grant can end it, and the leader does when its time is over. */
+export function endBreakGlass(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"end-break-glass">,
+): Applied {
+  const grant = grantOf(state, change.grantId);
+  if (grant === undefined) return refuse(state, "break-glass-unknown");
+  if (grant.ended !== null) return refuse(state, "break-glass-ended");
+  const { why } = change;
+  const { by, atMs } = command;
+  const ended: BreakGlassGrant = { ...grant, verifier: null, ended: { by, atMs, why } };
+  return accept(
+    forgetOldest(withGrant(state, ended)),
+    event(command, "break-glass.ended", { ...fieldsOf(grant), why }),
+  );
+}
+
+function opened(command: Command, grant: BreakGlassGrant): ClusterEvent {
+  return event(command, "break-glass.opened", { ...fieldsOf(grant), asker: grant.by });
+}
+
+function fieldsOf({ id, role, address, durationMs }: BreakGlassGrant): EventFields["break-glass.approved"] {
+  return { grant: id, role, address, durationMs };
+}
+
+function grantOf({ breakGlass = [] }: ClusterState, id: string): BreakGlassGrant | undefined {
+  return breakGlass.find((grant) => grant.id === id);
+}
+
+function withGrant(state: ClusterState, grant: BreakGlassGrant): ClusterState {
+  const grants = state.breakGlass ?? [];
+  return { ...state, breakGlass: grants.map((each) => (each.id === grant.id ? grant : each)) };
+}
+
+function forgetOldest(state: ClusterState): ClusterState {
+  const grants = state.breakGlass ?? [];
+  const surplus = grants.filter(({ ended }) => ended !== null).length - ENDED_GRANTS_KEPT;
+  if (surplus <= 0) return state;
+  const oldest = grants
+    .filter(({ ended }) => ended !== null)
+    .toSorted((a, b) => (a.ended?.atMs ?? 0) - (b.ended?.atMs ?? 0))
+    .slice(0, surplus);
+  return { ...state, breakGlass: grants.filter((grant) => !oldest.includes(grant)) };
+}
+
+/**
+ * Whether the caller counts as the author of the grant, and so cannot approve it: with the same token, one that the author created, or
+ * one created after the request; or identified by an identity provider, if those have changed since. For the Unix socket it is unknown
+ * who created what.
+ */
+export function isSameCaller(
+  state: ClusterState,
+  grant: Pick<BreakGlassGrant, "by" | "requestedAtMs">,
+  by: string,
+): boolean {
+  if (by === grant.by) return true;
+  if (isIdentityAuthor(by)) return areProvidersChangedSince(state, grant.requestedAtMs);
+  const { tokens } = state;
+  const token: ApiToken | undefined = tokens.find(({ id }) => id === by);
+  const isMadeByAsker = grant.by !== "local" && token?.by === grant.by;
+  return token !== undefined && (isMadeByAsker || token.createdAtMs > grant.requestedAtMs);
+}
+
+/** As far as the kept versions show. If they do not reach back far enough, a change is assumed. */
+function areProvidersChangedSince({ specHistory = [] }: ClusterState, sinceMs: number): boolean {
+  const [oldest] = specHistory;
+  const isOlderForgotten = oldest !== undefined && oldest.atMs > sinceMs && oldest.parent !== null;
+  const changed = specHistory.some(
+    ({ atMs, isFirst, changes }) =>
+      atMs > sinceMs && (isFirst === true || changes.some(({ path }) => path[0] === "identity")),
+  );
+  return isOlderForgotten || changed;
+}

@@ -1,0 +1,50 @@
+/** Changes of declared roles and databases. */
+
+import type { Generation } from "../../base/ids.ts";
+import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import type { Command } from "../command.ts";
+import { pauseAfter } from "../replication/paused-subscriptions.ts";
+import { slotsAfterDeclaration } from "../replication/slots-before-loss.ts";
+import type { ClusterState } from "../state.ts";
+import { changedDeclaration, countDeclared, DECLARED_MAX } from "./declared.ts";
+
+const NAMES_TOLD = 10;
+
+/** The next generation of the spec, with these declarations changed. */
+export function declare(state: ClusterState, command: Command, change: ChangeOf<"declare">): Applied {
+  if (change.generation !== state.generation) return refuse(state, "stale-generation");
+  const generation = (state.generation + 1) as Generation;
+  const { declared: before, ...rest } = state.spec;
+  const declared = changedDeclaration(before, change.changes, generation);
+  if (countDeclared(declared) > DECLARED_MAX) return refuse(state, "too-many-declared");
+  const spec = declared === null ? rest : { ...rest, declared };
+  const { roles = {}, databases = {}, resumes } = change.changes;
+  const names = [...Object.keys(roles), ...Object.keys(databases)];
+  return accept(
+    {
+      ...state,
+      generation,
+      spec,
+      ...pauseAfter(state.restorePause, declared ?? undefined, resumes),
+      ...slotsAfterDeclaration(state, declared ?? undefined),
+    },
+    event(command, "spec.declared", {
+      generation,
+      count: names.length,
+      names: names.slice(0, NAMES_TOLD).join(", "),
+      unnamed: Math.max(0, names.length - NAMES_TOLD),
+    }),
+  );
+}
+
+/** From here on differences from this revision count as changes by hand. */
+export function noteDeclared(
+  state: ClusterState,
+  _command: Command,
+  change: ChangeOf<"note-declared">,
+): Applied {
+  const { declared } = state.spec;
+  if (declared === undefined || change.revision > declared.revision) return refuse(state, "stale-generation");
+  if (change.revision <= (state.declaredInForce ?? 0)) return refuse(state, "stale-generation");
+  return accept({ ...state, declaredInForce: change.revision });
+}

@@ -1,0 +1,29 @@
+/** Records local access on a host, once its member is back. */
+import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import type { Command } from "../command.ts";
+import { type ClusterState, memberName } from "../state.ts";
+import { LOCAL_ACCESS_KEPT } from "./local-access.ts";
+
+/** Changes only the audit trail. */
+export function noteLocalAccess(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"note-local-access">,
+): Applied {
+  const noted = state.localAccess ?? [];
+  const { access } = change;
+  if (noted.some(({ id }) => id === access.id)) return refuse(state, "noted-already");
+  const member = memberName(state, access.memberId);
+  return accept(
+    { ...state, localAccess: [...noted, access].slice(-LOCAL_ACCESS_KEPT) },
+    event(command, `break-glass.local-${access.what}`, {
+      member,
+      who: access.who,
+      systemUser: access.systemUser,
+      reason: access.reason,
+      session: access.session,
+      happenedAtMs: access.atMs,
+      exitCode: access.exitCode,
+    }),
+  );
+}

@@ -1,0 +1,87 @@
+/** Certificates of PostgreSQL's roles: who has one, until when, and which are revoked (`roadmap/0014-identity.md`). */
+import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import type { Command } from "../command.ts";
+import type { ClusterState } from "../state.ts";
+import { roleSpecOf } from "./declared.ts";
+import { ROLE_CERTIFICATES_MAX, type RoleCertificate } from "./role-certificate.ts";
+
+const ROLES_TOLD = 10;
+
+/** Records a certificate before it is handed out. Expired ones make room. */
+export function noteRoleCertificate(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"note-role-certificate">,
+): Applied {
+  const { serial, role, authority, expiresAtMs } = change;
+  const known = withRoom(state.roleCertificates ?? [], command.atMs);
+  if (known.length >= ROLE_CERTIFICATES_MAX) return refuse(state, "too-many-role-certificates");
+  const { by, atMs } = command;
+  const added: RoleCertificate = { serial, role, authority, by, atMs, expiresAtMs };
+  return accept(
+    { ...state, roleCertificates: [...known, added] },
+    event(command, "role.certificate", { role, serial, expiresAtMs }),
+  );
+}
+
+/**
+ * A revoked certificate that was forgotten too early would be valid again, and this host's clock may be ahead. So it is dropped only if
+ * there is no room.
+ */
+function withRoom(known: readonly RoleCertificate[], wallMs: number): readonly RoleCertificate[] {
+  const kept = known.filter(({ expiresAtMs, revoked }) => expiresAtMs > wallMs || revoked !== undefined);
+  return kept.length < ROLE_CERTIFICATES_MAX ? kept : kept.filter(({ expiresAtMs }) => expiresAtMs > wallMs);
+}
+
+/** Revokes one certificate, or all of a role. Earlier revocations stay as they are. */
+export function revokeRoleCertificates(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"revoke-role-certificates">,
+): Applied {
+  const { role, serial } = change;
+  const isNamed = (each: RoleCertificate) =>
+    each.role === role && (serial === null || each.serial === serial);
+  if (!(state.roleCertificates ?? []).some(isNamed)) return refuse(state, "role-certificate-unknown");
+  return revoke(accept(state), state, command, isNamed);
+}
+
+/**
+ * Dropping a role revokes its certificates, whichever command does it. Otherwise they would let somebody in as the next role of that
+ * name.
+ */
+export function revokedWithRoles(before: ClusterState | null, command: Command, applied: Applied): Applied {
+  const { state } = applied;
+  if (state === null || state === before) return applied;
+  const { declared } = state.spec;
+  if (declared === before?.spec.declared && state.roleCertificates === before?.roleCertificates)
+    return applied;
+  return revoke(applied, state, command, ({ role }) => roleSpecOf(declared, role)?.isAbsent === true);
+}
+
+function revoke(
+  applied: Applied,
+  state: ClusterState,
+  command: Command,
+  isMeant: (certificate: RoleCertificate) => boolean,
+): Applied {
+  const { roleCertificates = [], revocationCount = 0 } = state;
+  const isDue = (each: RoleCertificate) => each.revoked === undefined && isMeant(each);
+  const due = roleCertificates.filter(isDue);
+  if (due.length === 0) return applied;
+  const { by, atMs } = command;
+  const revoked = { number: revocationCount + 1, by, atMs };
+  const after: ClusterState = {
+    ...state,
+    roleCertificates: roleCertificates.map((each) => (isDue(each) ? { ...each, revoked } : each)),
+    revocationCount: revoked.number,
+  };
+  const roles = [...new Set(due.map(({ role }) => role))];
+  const revocation = event(command, "role.certificate-revoked", {
+    role: roles.slice(0, ROLES_TOLD).join(", "),
+    unnamed: Math.max(0, roles.length - ROLES_TOLD),
+    count: due.length,
+    serial: due.length === 1 ? (due[0]?.serial ?? null) : null,
+  });
+  return { ...applied, state: after, events: [...applied.events, revocation] };
+}

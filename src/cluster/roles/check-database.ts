@@ -1,0 +1,160 @@
+/** Checks of declared databases that need no server. */
+
+import { isSameJson } from "../../base/json-hash.ts";
+import { validateLogical } from "../replication/check-logical.ts";
+import { MASK } from "../spec/secrets.ts";
+import {
+  validateDefaultGrants,
+  validateGrantees,
+  validateOwner,
+  validateSchemaGrants,
+} from "./check-grants.ts";
+import { guardedSettings, mergedMap, validateName, validateSettings } from "./check-role.ts";
+import { type DatabaseSpec, OWN_DATABASES, type SchemaSpec } from "./declared.ts";
+import { mergedGrants, OBJECT_KINDS } from "./grants.ts";
+
+type DatabaseFields = Omit<DatabaseSpec, "since">;
+
+const ENCODING = /^[A-Za-z0-9_-]{1,32}$/;
+const LOCALE = /^[A-Za-z0-9_.@-]{1,64}$/;
+const CONNECTIONS_MAX = 262_143;
+const ENTRIES_MAX = 200;
+
+/** Why no database with this name can be declared, in a sentence. Null: it can. */
+export function validateDatabaseName(name: string): string | null {
+  if (name === "template0") return "it is PostgreSQL's own template, and cannot be changed";
+  return validateName(name);
+}
+
+/** What is wrong with a declaration, in a sentence. Null: nothing that can be found without a server. */
+export function validateDatabase(name: string, database: DatabaseFields): string | null {
+  const { isAbsent, isTrusted: _, connectionLimit = -1, encoding = "UTF8", locale = "C", ...rest } = database;
+  if (isAbsent === true) {
+    if (OWN_DATABASES.has(name)) return "guacamole, or every new database, needs it";
+    return Object.values(rest).every((value) => value === undefined)
+      ? null
+      : "a database that is to be dropped has no other fields";
+  }
+  if (!Number.isInteger(connectionLimit) || connectionLimit < -1 || connectionLimit > CONNECTIONS_MAX)
+    return `connectionLimit is -1 (none) to ${CONNECTIONS_MAX}`;
+  if (!ENCODING.test(encoding)) return "encoding is a name such as UTF8";
+  if (!LOCALE.test(locale)) return "locale is a name such as C.UTF-8";
+  const owner = database.owner === undefined ? null : validateOwner(database.owner);
+  if (owner !== null) return `owner: ${owner}`;
+  return (
+    validateSettings(database.settings ?? {}) ??
+    validateGrantees(database.privileges) ??
+    validateContents(database) ??
+    validateLogical(database) ??
+    validateDefaultGrants(database.defaultPrivileges)
+  );
+}
+
+function validateContents({ extensions = {}, schemas = {} }: DatabaseFields): string | null {
+  const names = [...Object.keys(extensions), ...Object.keys(schemas)];
+  if (names.length > ENTRIES_MAX) return `extensions and schemas have more than ${ENTRIES_MAX} entries`;
+  for (const [name, extension] of Object.entries(extensions)) {
+    const flaw =
+      validateName(name) ??
+      (extension?.schema === undefined ? null : validateSchemaName(extension.schema, true));
+    if (flaw !== null) return `extension '${name.slice(0, 80)}': ${flaw}`;
+  }
+  for (const [name, schema] of Object.entries(schemas)) {
+    const flaw =
+      validateSchemaName(name) ??
+      (schema?.owner === undefined ? null : validateOwner(schema.owner)) ??
+      validateGrantees(schema?.privileges) ??
+      (schema === null ? null : validateSchemaGrants(schema));
+    if (flaw !== null) return `schema '${name.slice(0, 80)}': ${flaw}`;
+  }
+  return null;
+}
+
+function validateSchemaName(name: string, isForExtension = false): string | null {
+  if (isForExtension && name === "pg_catalog") return null;
+  if (name.startsWith("pg_") || name === "information_schema") return "it belongs to PostgreSQL";
+  return validateName(name);
+}
+
+/**
+ * The parts of a declaration that need `admin`, as far as its text shows. Empty: none.
+ *
+ * Only `admin` adds, changes or drops a subscription, so each one that is declared is trusted, whatever `isTrusted` says of the rest.
+ *
+ * @param present the declaration that it replaces.
+ */
+export function guardedDatabaseParts(
+  name: string,
+  database: DatabaseFields,
+  present: DatabaseFields | null,
+): readonly string[] {
+  const before = new Map(Object.entries(present?.subscriptions ?? {}));
+  const changed = Object.entries(database.subscriptions ?? {}).filter(
+    ([subscription, spec]) => !before.has(subscription) || !isSameJson(before.get(subscription), spec),
+  );
+  return [
+    ...(OWN_DATABASES.has(name) ? ["this database"] : []),
+    ...guardedSettings([database.settings ?? {}]),
+    // PostgreSQL connects to another server for them, and stores what comes with a superuser's rights.
+    ...changed.map(([subscription]) => `subscription ${subscription}`),
+  ];
+}
+
+/** Named fields replace the present ones, maps entry by entry. Everything else stays. */
+export function mergedDatabase(present: DatabaseFields | null, change: DatabaseFields): DatabaseFields {
+  if (change.isAbsent === true || present === null || present.isAbsent === true) return change;
+  const { isTrusted: _, settings, extensions, schemas, privileges, defaultPrivileges, ...more } = present;
+  const { publications, subscriptions, logicalSlots, ...kept } = more;
+  const defaults = mergedGrants(defaultPrivileges, change.defaultPrivileges);
+  return {
+    ...kept,
+    ...change,
+    ...mergedMap("settings", settings, change.settings),
+    ...mergedMap("extensions", extensions, change.extensions),
+    ...mergedMap("privileges", privileges, change.privileges),
+    ...mergedMap("publications", publications, change.publications),
+    ...mergedMap("subscriptions", subscriptions, change.subscriptions),
+    ...mergedMap("logicalSlots", logicalSlots, change.logicalSlots),
+    ...mergedMap("schemas", schemas, mergedSchemas(schemas, change.schemas)),
+    ...(defaults === undefined ? {} : { defaultPrivileges: defaults }),
+  };
+}
+
+type Subscriptions = NonNullable<DatabaseFields["subscriptions"]>;
+
+/** A masked password, or none, stands for the present one, if the publisher's role is the same. */
+export function mergedPasswords(present: Subscriptions = {}, change: Subscriptions = {}): Subscriptions {
+  return Object.fromEntries(
+    Object.entries(change).map(([name, spec]) => {
+      const before = Object.hasOwn(present, name) ? (present[name] ?? null) : null;
+      if (spec === null || (spec.password !== undefined && spec.password !== MASK)) return [name, spec];
+      const { password: _, ...rest } = spec;
+      const isSame = spec.source.hosts !== undefined && before?.source.user === spec.source.user;
+      return [name, isSame && before?.password !== undefined ? { ...rest, password: before.password } : rest];
+    }),
+  );
+}
+
+function mergedSchemas(
+  present: DatabaseFields["schemas"] = {},
+  change: DatabaseFields["schemas"] = {},
+): DatabaseFields["schemas"] {
+  const entries = Object.entries(change).map(([name, schema]): readonly [string, SchemaSpec | null] => {
+    const before = Object.hasOwn(present, name) ? (present[name] ?? null) : null;
+    if (schema === null || before === null) return [name, schema];
+    const grants = [...OBJECT_KINDS, "defaultPrivileges" as const].flatMap((key) => {
+      const merged = mergedGrants<object>(before[key], schema[key]);
+      return merged === undefined ? [] : [[key, merged] as const];
+    });
+    return [
+      name,
+      {
+        ...before,
+        ...schema,
+        ...mergedMap("privileges", before.privileges, schema.privileges),
+        ...Object.fromEntries(grants),
+      },
+    ];
+  });
+  return Object.fromEntries(entries);
+}

@@ -1,0 +1,320 @@
+import { parseByteSize } from "../../base/byte-size.ts";
+import type { MemberId } from "../../base/ids.ts";
+import type { Lsn } from "../../base/lsn.ts";
+import type { Member } from "../member.ts";
+import { type MemberStatus, type PostgresStatus, servedAs } from "../observation.ts";
+import { type ClusterSpec, refusesStaleReads } from "../spec/spec.ts";
+import { type ClusterState, rulesOf } from "../state.ts";
+import type { Balancing } from "./balancing.ts";
+import { isReigning, isWritable, type ReigningState } from "./writable.ts";
+
+/**
+ * Answers health checks, from the status of one member and the cluster state. Paths and status codes are Patroni's,
+ * which existing HAProxy configurations use. One difference is intended: `/primary` answers 200 only while PostgreSQL
+ * acknowledges writes.
+ */
+export interface Verdict {
+  readonly isOk: boolean;
+  readonly reason: string;
+}
+
+/** Everything that the answers depend on. It contains no secrets, because the supervisor gets it, too. */
+export interface HealthView {
+  readonly selfId: MemberId;
+  /** The member's last status. Null: there is none yet. */
+  readonly self: Pick<MemberStatus, "memberId" | "postgres" | "promises"> | null;
+  readonly state: HealthState;
+  /** The last known WAL position of a primary. Null: none is known. */
+  readonly primaryLsn: Lsn | null;
+  /** The primary answers now. */
+  readonly isPrimarySeen: boolean;
+  /** There may be a new primary that is unknown here. Absent: the member would know of it. */
+  readonly mayBeOver?: boolean;
+  /** The sessions of this primary end, because it reaches nobody. So it may show commits that its successor does not have. Absent: not so. */
+  readonly isCutOff?: true;
+  /** Its data is not what the member had (`known-data.ts`). Absent: it is. */
+  readonly isUnknown?: true;
+  /** PostgreSQL runs, and lets no application in (`refusal.ts`). Absent: it does. */
+  readonly isRefusing?: true;
+  /** A database cannot be used here that can on the primary (`fitness.ts`). Absent: not so. */
+  readonly isUnfit?: true;
+  readonly balancing: Balancing;
+}
+
+export type HealthState = ReigningState & { readonly spec: Pick<ClusterSpec, "durability"> };
+
+export type HealthCheck = (
+  view: HealthView | null,
+  query: URLSearchParams,
+  stalledReason: string | null,
+) => Verdict;
+
+/** The maximum lag for `/readiness` without `?lag=`. */
+const READY_LAG_BYTES = 1024 * 1024;
+
+const yes = (reason: string): Verdict => ({ isOk: true, reason });
+const no = (reason: string): Verdict => ({ isOk: false, reason });
+
+const NOT_FORMED = no("this member belongs to no cluster yet");
+
+/** The part of the cluster state that the answers depend on. */
+export function healthStateOf(state: ClusterState): HealthState {
+  const { reign, featureLevel, removed, spec } = state;
+  return {
+    reign,
+    featureLevel,
+    members: state.members,
+    ...(removed === undefined ? {} : { removed }),
+    spec: { durability: spec.durability },
+  };
+}
+
+/** Whether PostgreSQL may only be primary while it holds a lease. */
+export function reignsUnderLease({ reign, spec }: HealthState): boolean {
+  return reign !== null && (refusesStaleReads(spec) || rulesOf(reign).some(({ isLeased }) => isLeased));
+}
+
+/**
+ * If the supervisor does not answer, the state that SQL shows counts. But then nobody knows whether a lease is still
+ * valid, so a primary that needs one does not count.
+ */
+function postgresOf({ self, state, isRefusing }: HealthView): PostgresStatus | null {
+  if (self === null || isRefusing === true) return null;
+  const served = servedAs(self.postgres);
+  if (served === self.postgres || served.kind !== "primary") return served;
+  return reignsUnderLease(state) ? self.postgres : served;
+}
+
+/**
+ * This member is the primary of the present epoch, its PostgreSQL is promoted, no failover is running, and enough
+ * standbys stream for a commit to be acknowledged.
+ */
+function primary(view: HealthView | null): Verdict {
+  const appointed = leader(view);
+  if (!appointed.isOk || view === null || view.state.reign === null) return appointed;
+  if (view.isCutOff === true) return no("this host reaches neither the other members nor a standby");
+  if (view.isRefusing === true) return no("PostgreSQL refuses new sessions");
+  const postgres = postgresOf(view);
+  if (postgres?.kind !== "primary")
+    return no("this member is the appointed primary, but its PostgreSQL does not run as primary yet");
+  return isWritable(view.state, view.selfId, postgres)
+    ? yes("PostgreSQL accepts writes")
+    : no("PostgreSQL is primary, but too few standbys stream: a commit would wait");
+}
+
+/**
+ * What the PostgreSQL is that ran here before guacamole, until it is taken over: load balancers keep it when its former manager is gone.
+ * Null: there is none, or it does not run.
+ */
+function existingServes({ self }: HealthView): "primary" | "standby" | null {
+  return self?.postgres.kind === "foreign" ? (self.postgres.existing?.serves ?? null) : null;
+}
+
+function leader(view: HealthView | null): Verdict {
+  if (view === null) return NOT_FORMED;
+  const { self, state } = view;
+  if (self === null) return no("this member has not checked its PostgreSQL yet");
+  const { reign } = state;
+  if (reign === null) {
+    if (existingServes(view) !== "primary") return no("no primary has been appointed");
+    return self.postgres.kind === "foreign" && self.postgres.existing?.mayBeReplaced === true
+      ? no("Patroni has ended here without a pause, and may have another primary")
+      : yes("the PostgreSQL that is not guacamole's yet is a primary");
+  }
+  if (reign.primaryId !== view.selfId) return no("another member is the primary");
+  if (!isReigning(reign, self)) return no("fenced: this primary is being replaced");
+  if (view.mayBeOver === true)
+    return no("the member does not answer, and no standby shows that it is still primary");
+  return yes("appointed for the current epoch");
+}
+
+function replica(view: HealthView | null, query: URLSearchParams): Verdict {
+  if (view === null) return NOT_FORMED;
+  const standby = postgresOf(view);
+  const isExisting = existingServes(view) === "standby";
+  if (standby?.kind !== "standby" && !isExisting) return no("no running standby");
+  if (view.state.reign?.primaryId === view.selfId) return no("appointed primary");
+  if (view.balancing.isExcluded) return no("has the tag no-load-balance");
+  if (standby?.kind !== "standby") return tagVerdict(view, query);
+  if (standby.late !== undefined) return no("replays WAL with a delay");
+  if (view.isUnknown === true) return no("has other data than this member had");
+  if (view.isUnfit === true) return no("applications would not work here: 'guacamole status' says why");
+  const wanted = query.get("replication_state");
+  if (wanted !== null && standby.walReceiver?.status !== wanted) return no("the replication state differs");
+  const tags = tagVerdict(view, query);
+  if (!tags.isOk) return tags;
+  return lagVerdict(view, query.get("lag"), "replayed");
+}
+
+/**
+ * Without a primary, the lag is measured from the last known position, or from the end of the standby's own WAL if
+ * that is further. So readers keep their standby during a failover.
+ */
+function lagVerdict(view: HealthView, text: string | null, kind: "received" | "replayed"): Verdict {
+  if (text === null) return yes("a running standby");
+  const size = parseByteSize(text);
+  if (!size.ok) return no("the parameter lag is not a size (1048576, 16kB, 10MB are)");
+  const standby = postgresOf(view);
+  if (standby?.kind !== "standby") return no("no running standby");
+  const { receivedLsn, replayedLsn } = standby;
+  const newestLsn = Math.max(view.primaryLsn ?? 0, receivedLsn);
+  const bytes = newestLsn - (kind === "received" ? receivedLsn : replayedLsn);
+  const max = size.value;
+  if (bytes > max) return no(`${bytes} bytes behind, and ${max} are allowed`);
+  return yes(view.isPrimarySeen ? `${bytes} bytes behind` : `${bytes} bytes behind the last known position`);
+}
+
+function tagVerdict(view: HealthView, query: URLSearchParams): Verdict {
+  const member = memberOf(view);
+  const tags: Readonly<Record<string, string | undefined>> = {
+    ...view.balancing.tags,
+    noloadbalance: String(view.balancing.isExcluded),
+    "no-load-balance": String(view.balancing.isExcluded),
+    nofailover: String(member?.tags.isNoFailover ?? false),
+    "no-failover": String(member?.tags.isNoFailover ?? false),
+    failover_priority: String(member?.tags.failoverPriority ?? 0),
+    "failover-priority": String(member?.tags.failoverPriority ?? 0),
+    nosync: String(member?.tags.isNoSync ?? false),
+    "no-sync": String(member?.tags.isNoSync ?? false),
+    clonefrom: String(member?.tags.isCloneSource ?? false),
+    "clone-source": String(member?.tags.isCloneSource ?? false),
+    zone: member?.tags.zone,
+    witness: String(member?.kind === "witness"),
+  };
+  for (const [key, value] of query) {
+    if (!key.startsWith("tag_")) continue;
+    const name = key.slice(4);
+    const tag = Object.hasOwn(tags, name) ? tags[name]?.toLowerCase() : undefined;
+    if (tag !== value.toLowerCase()) return no("a tag differs");
+  }
+  return yes("tags match");
+}
+
+/**
+ * A primary also answers reads while no standby streams. But not before its first commits have reached the standbys:
+ * until then the next failover could take back what it shows.
+ */
+function readOnly(view: HealthView | null, query: URLSearchParams): Verdict {
+  const asPrimary = primary(view);
+  if (asPrimary.isOk || view === null || !leader(view).isOk)
+    return asPrimary.isOk ? asPrimary : replica(view, query);
+  if (view.isCutOff === true) return asPrimary;
+  const hasServed = view.state.reign?.inheritedRules.length === 0 && view.state.reign.lineage !== null;
+  return postgresOf(view)?.kind === "primary" && hasServed ? yes("the primary answers reads") : asPrimary;
+}
+
+/** Whether commits wait for this standby. `all`: each commit does. `some`: it is one of several. */
+function synchronous(kind: "all" | "some" | "none"): HealthCheck {
+  return (view, query) => {
+    const asReplica = replica(view, query);
+    if (!asReplica.isOk || view === null) return asReplica;
+    const cohort = view.state.reign?.cohort;
+    const isIn = cohort?.standbyIds.includes(view.selfId) ?? false;
+    const isAll = cohort !== undefined && cohort.k >= cohort.standbyIds.length;
+    const found = !isIn ? "none" : isAll ? "all" : "some";
+    if (found === kind) return asReplica;
+    return no(
+      { all: "every commit waits for it", some: "it is one of a quorum", none: "no commit waits for it" }[
+        found
+      ],
+    );
+  };
+}
+
+function orPrimary(check: HealthCheck): HealthCheck {
+  return (view, query, stalledReason) => {
+    const asPrimary = primary(view);
+    return asPrimary.isOk ? asPrimary : check(view, query, stalledReason);
+  };
+}
+
+function running(view: HealthView | null): Verdict {
+  if (view === null) return NOT_FORMED;
+  const kind = postgresOf(view)?.kind;
+  return kind === "primary" || kind === "standby" || existingServes(view) !== null
+    ? yes("PostgreSQL runs")
+    : no("PostgreSQL does not accept connections");
+}
+
+/** Without a primary a standby cannot stream, and is ready nevertheless. */
+function ready(view: HealthView | null, query: URLSearchParams): Verdict {
+  const asPrimary = primary(view);
+  if (asPrimary.isOk || view === null) return asPrimary;
+  if (memberOf(view)?.kind === "witness") return yes("a witness, which has no PostgreSQL");
+  if (existingServes(view) === "standby") return yes("a standby that is not guacamole's yet");
+  const standby = postgresOf(view);
+  if (standby?.kind !== "standby") return no("no running standby");
+  if (view.isPrimarySeen && standby.walReceiver?.status !== "streaming")
+    return no("the standby does not stream");
+  const kind = query.get("mode") === "write" ? "received" : "replayed";
+  return lagVerdict(view, query.get("lag") ?? String(READY_LAG_BYTES), kind);
+}
+
+/** `?tag_NAME=VALUE` applies to every role of PostgreSQL. */
+function tagged(check: HealthCheck): HealthCheck {
+  return (view, query, stalledReason) => {
+    const verdict = check(view, query, stalledReason);
+    if (!verdict.isOk || view === null) return verdict;
+    const tags = tagVerdict(view, query);
+    return tags.isOk ? verdict : tags;
+  };
+}
+
+function memberOf({ state, selfId }: HealthView): Member | undefined {
+  return state.members.find(({ id }) => id === selfId);
+}
+
+function live(_view: HealthView | null, _query: URLSearchParams, stalledReason: string | null): Verdict {
+  return stalledReason === null ? yes("the member works") : no(stalledReason);
+}
+
+const syncCheck = synchronous("all");
+const quorumCheck = synchronous("some");
+const asyncCheck = synchronous("none");
+
+export const HEALTH_CHECKS: Readonly<Record<string, HealthCheck>> = {
+  "/": primary,
+  "/primary": primary,
+  "/read-write": primary,
+  "/master": primary,
+  "/leader": leader,
+  "/standby-leader": () => no("this is no standby cluster"),
+  "/standby_leader": () => no("this is no standby cluster"),
+  "/replica": replica,
+  "/read-only": tagged(readOnly),
+  "/sync": syncCheck,
+  "/synchronous": syncCheck,
+  "/read-only-sync": tagged(orPrimary(syncCheck)),
+  "/read-only-synchronous": tagged(orPrimary(syncCheck)),
+  "/quorum": quorumCheck,
+  "/read-only-quorum": tagged(orPrimary(quorumCheck)),
+  "/async": asyncCheck,
+  "/asynchronous": asyncCheck,
+  "/health": tagged(running),
+  "/liveness": live,
+  "/readiness": ready,
+};
+
+/** The meaning of 200 for each path, for the API's documentation. */
+export const HEALTH_MEANINGS: Readonly<Record<string, string>> = {
+  "/": "200: PostgreSQL here accepts writes",
+  "/primary": "200: PostgreSQL here accepts writes",
+  "/read-write": "200: PostgreSQL here accepts writes",
+  "/master": "Another spelling of /primary",
+  "/leader": "200: this member is appointed primary (it may not accept writes yet)",
+  "/standby-leader": "200 in a standby cluster only, so never here",
+  "/standby_leader": "Another spelling of /standby-leader",
+  "/replica": "200: a running standby (?lag=10MB: which has at most that much left to replay)",
+  "/read-only": "200: a running standby, or the primary",
+  "/sync": "200: a standby that every commit waits for",
+  "/synchronous": "Another spelling of /sync",
+  "/read-only-sync": "200: as /sync, or the primary",
+  "/read-only-synchronous": "Another spelling of /read-only-sync",
+  "/quorum": "200: a standby of a group of which some must acknowledge each commit",
+  "/read-only-quorum": "200: as /quorum, or the primary",
+  "/async": "200: a standby that no commit waits for",
+  "/asynchronous": "Another spelling of /async",
+  "/health": "200: PostgreSQL here runs and answers",
+  "/liveness": "200: this member works; 503: restart it",
+  "/readiness": "200: the primary, or a standby that streams and is not far behind",
+};

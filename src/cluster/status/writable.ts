@@ -1,0 +1,93 @@
+import type { MemberId } from "../../base/ids.ts";
+import { LSN_ZERO, type Lsn } from "../../base/lsn.ts";
+import { renderSynchronousStandbyNames } from "../failover/synchronous-standby-names.ts";
+import type { MemberStatus, PostgresStatus, PrimaryStatus } from "../observation.ts";
+import { type ClusterState, type Cohort, type NamedMembers, type Reign, standbyNameOf } from "../state.ts";
+
+/** What `synchronous_standby_names` should say on the primary now. While a cohort is pending, the pending one. */
+export function desiredSynchronousStandbyNames(state: ClusterState): string {
+  const cohort = state.reign?.pendingCohort ?? state.reign?.cohort;
+  return cohort === undefined ? "" : cohortNames(state, cohort);
+}
+
+/** The setting's text for a cohort. */
+export function cohortNames(state: NamedMembers, cohort: Cohort): string {
+  return renderSynchronousStandbyNames(
+    cohort.k,
+    cohort.standbyIds.map((id) => standbyNameOf(state, id)),
+  );
+}
+
+/** What of the cluster state says who takes writes. */
+export type ReigningState = NamedMembers & Pick<ClusterState, "reign">;
+
+/** True while `status` is of the member that is appointed, and it has not promised to be over. */
+export function isReigning(
+  reign: Reign | null,
+  status: Pick<MemberStatus, "memberId" | "promises">,
+): reign is Reign {
+  return (
+    reign !== null &&
+    reign.primaryId === status.memberId &&
+    reign.fence === null &&
+    status.promises.pledgedEpoch < reign.epoch &&
+    status.promises.newestEpoch <= reign.epoch
+  );
+}
+
+/**
+ * Whether a member's PostgreSQL takes writes: it is the appointed primary of a reign that is not being ended, it is out
+ * of recovery, and enough of its cohort has flushed something that this reign wrote.
+ *
+ * Before that, what it shows may be gone after the next failover: commits of earlier reigns that nobody was told of, which are on
+ * this server alone. (Raft's rule for reads: an entry of the leader's own term first.)
+ *
+ * `appointed` and `writable` are two facts; load balancers are told this one.
+ */
+export function isWritable(state: ReigningState, memberId: MemberId, postgres: PostgresStatus): boolean {
+  const { reign } = state;
+  if (reign === null || reign.primaryId !== memberId || reign.fence !== null) return false;
+  return postgres.kind === "primary" && hasQuorum(state, postgres);
+}
+
+function hasQuorum(state: ReigningState, primary: PrimaryStatus): boolean {
+  const { reign } = state;
+  if (reign === null) return false;
+  const beganAt = beginningOf(reign, primary);
+  const standbys = primary.standbys.filter(({ flushedLsn }) => flushedLsn !== null && flushedLsn > beganAt);
+  const isMet = (rule: Cohort) => streamingOf(state, rule, { standbys }).length >= rule.k;
+  return (
+    isMet(cohortInForce(state, reign, primary)) ||
+    (reign.pendingCohort !== null && isMet(reign.pendingCohort))
+  );
+}
+
+/** The cohort that commits wait for: a pending one from the moment in which the primary has its setting, and not only once it is settled. */
+export function cohortInForce(
+  state: NamedMembers,
+  { cohort, pendingCohort }: Reign,
+  { synchronous }: PrimaryStatus,
+): Cohort {
+  return pendingCohort !== null && synchronous.names === cohortNames(state, pendingCohort)
+    ? pendingCohort
+    : cohort;
+}
+
+/** Where the WAL of a reign begins: where its primary's history left the timeline before. */
+function beginningOf({ lineage }: Reign, { ancestors }: PrimaryStatus): Lsn {
+  return (lineage?.ancestors ?? ancestors).at(-1)?.endLsn ?? LSN_ZERO;
+}
+
+/** The standbys of a cohort that stream from this primary now. */
+export function streamingOf(
+  state: NamedMembers,
+  cohort: Cohort,
+  { standbys }: Pick<PrimaryStatus, "standbys">,
+): readonly MemberId[] {
+  const streaming = new Set(
+    standbys
+      .filter(({ state, rivals }) => state === "streaming" && rivals === undefined)
+      .map(({ name }) => name),
+  );
+  return cohort.standbyIds.filter((id) => streaming.has(standbyNameOf(state, id)));
+}

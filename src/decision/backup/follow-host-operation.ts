@@ -1,0 +1,83 @@
+/** Brings the record of a backup or a restore in line with its supervisor's report. The member whose host does the work decides. Pure. */
+import type { BackupReport } from "../../cluster/backup/backup.ts";
+import type { RestoreReport } from "../../cluster/backup/restore.ts";
+import type { Change } from "../../cluster/command.ts";
+import type { ClusterState, Operation } from "../../cluster/state.ts";
+
+export interface HostOperationView {
+  readonly operation: Operation;
+  readonly reign: ClusterState["reign"];
+  /** Null: the supervisor has none, or it is another kind of operation. */
+  readonly backups: BackupReport | null;
+  readonly restore: RestoreReport | null;
+  /** For how long this member has seen the operation, and since its last line. */
+  readonly seenForMs: number;
+  readonly silentForMs: number;
+}
+
+type Step = Extract<Change, { kind: "progress-operation" | "finish-operation" }>;
+type News =
+  | { readonly status: "succeeded" | "failed"; readonly message: string }
+  | { readonly phase: string; readonly message: string };
+
+/** Longer than the member that got the request takes to pass it on, or to end an adoption. */
+const PASSED_ON_MS = 120_000;
+const ADOPTED_MS = 600_000;
+const PROGRESS_MS_MIN = 10_000;
+const MEGABYTE = 2 ** 20;
+
+/** Null: the record is up to date. */
+export function followHostOperation(view: HostOperationView): Step | null {
+  const { operation, seenForMs, silentForMs } = view;
+  const operationId = operation.id;
+  const news = newsOf(view) ?? unheardOf(view);
+  if (news === null) return null;
+  if ("status" in news) return { kind: "finish-operation", operationId, ...news };
+  // Ever more rarely, so that the log of long work fits its limit.
+  const isDue = news.phase !== operation.phase || silentForMs >= Math.max(PROGRESS_MS_MIN, seenForMs / 4);
+  return isDue ? { kind: "progress-operation", operationId, ...news } : null;
+}
+
+function newsOf({ operation, reign, backups, restore }: HostOperationView): News | null {
+  if (backups?.begun?.operationId === operation.id) return ofBackup(backups, backups.begun.name);
+  if (restore?.operationId === operation.id) return ofRestore(restore);
+  const isPrimary = reign?.primaryId === operation.memberId && reign.lineage !== null;
+  return operation.kind === "restore-adopt" && restore?.phase === "adopted" && isPrimary
+    ? { status: "succeeded", message: "it is primary with the restored data; the others are cloned from it" }
+    : null;
+}
+
+function ofBackup({ running, backups, problem, directory }: BackupReport, name: string): News {
+  if (running !== null) {
+    const [done, total] = [running.doneBytes, running.totalBytes].map((bytes) =>
+      Math.floor((bytes ?? 0) / MEGABYTE),
+    );
+    if (running.totalBytes === null) return { phase: "checkpoint", message: "waiting for a checkpoint" };
+    return running.doneBytes === running.totalBytes
+      ? { phase: "checking", message: `${total} MB copied; checking every file` }
+      : { phase: "copying", message: `${done} of ${total} MB copied` };
+  }
+  return backups.some((each) => each.name === name)
+    ? { status: "succeeded", message: `${directory}/${name} is complete` }
+    : { status: "failed", message: problem ?? `${name} is not in ${directory}` };
+}
+
+function ofRestore({ phase, progress, problem, reached, missing }: RestoreReport): News {
+  if (phase === "copying" || phase === "recovering") return { phase, message: progress ?? phase };
+  if (phase === "failed") return { status: "failed", message: problem ?? phase };
+  const lack = missing === undefined ? "" : `; accepted as missing: ${missing}`;
+  return { status: "succeeded", message: `the backup is recovered beside the data: ${reached}${lack}` };
+}
+
+/** The supervisor has no report of this operation. */
+function unheardOf({ operation, seenForMs }: HostOperationView): News | null {
+  const isPassedOn = operation.kind === "backup" || operation.kind === "restore";
+  if (operation.phase !== "starting")
+    return { status: "failed", message: "it was cancelled, or the supervisor was restarted" };
+  if (seenForMs < (isPassedOn ? PASSED_ON_MS : ADOPTED_MS)) return null;
+  const where = operation.kind === "backup" ? "backup list" : "restore status";
+  return {
+    status: "failed",
+    message: `nobody has reported its result; 'guacamole ${where}' shows what there is`,
+  };
+}

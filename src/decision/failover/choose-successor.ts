@@ -1,0 +1,632 @@
+/**
+ * Chooses the next primary: the most advanced of the pledged members. Among equals: one that is not being removed, then the named
+ * target, then another than the primary that an operator wants replaced, then one that sorts text as the primary did, then the highest
+ * `failover-priority`, then the one with the least WAL left to replay.
+ */
+
+import { assert } from "../../base/assert.ts";
+import type { MemberId } from "../../base/ids.ts";
+import type { Lsn } from "../../base/lsn.ts";
+import { RESTORED_LOSS } from "../../cluster/backup/restore.ts";
+import { isLossAccepted } from "../../cluster/failover/apply-policy.ts";
+import { doubtOfMember } from "../../cluster/failover/known-data.ts";
+import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
+import type { TimelineEpoch } from "../../cluster/failover/timelines.ts";
+import {
+  compareWal,
+  type EpochPosition,
+  epochOfTimeline,
+  listedEpoch,
+  withTimeline,
+} from "../../cluster/failover/timelines.ts";
+import { shouldRun } from "../../cluster/member.ts";
+import { followingEpoch } from "../../cluster/members/recover-group.ts";
+import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
+import {
+  failoverOf,
+  isLeased as isLeasedSpec,
+  mayDegrade,
+  synchronousStandbysOf,
+} from "../../cluster/spec/spec.ts";
+import { type Cohort, isNamedByReign, memberById, type Reign, rulesOf } from "../../cluster/state.ts";
+import { sortsOtherwise, whyUnfit } from "../../cluster/status/fitness.ts";
+import { type ClusterView, dataMembers, heardStandby, isHeard, stayingDataMembers } from "../cluster-view.ts";
+import { type Relation, relate } from "./lineage.ts";
+import { areEnoughPledged, isLeasedReign, mayLackCommits, needsLease } from "./quorum.ts";
+import { primaryAwaitedUntilMs, standbysAwaitedUntilMs } from "./recovering.ts";
+import { isRestartFirst } from "./restart-first.ts";
+
+/** A pledged member whose WAL is completely known and cannot grow in the old epoch. */
+interface Candidate {
+  readonly memberId: MemberId;
+  readonly position: EpochPosition;
+  readonly timelines: readonly TimelineEpoch[];
+  readonly replayLeftBytes: number;
+  readonly priority: number;
+  readonly isEligible: boolean;
+  /** Its pledge counts, but only an operator can have it appointed. Null: nothing is known against it. */
+  readonly whyUnfit: string | null;
+  readonly sortsOtherwise: boolean;
+  readonly lacksSocket: boolean;
+  readonly isPreferred: boolean;
+  /** The old primary, after an operator has ended its epoch: among equals another member is chosen. */
+  readonly isUnwanted: boolean;
+  /** The member is being removed or stopped. */
+  readonly isLeaving: boolean;
+}
+
+export type Succession =
+  /** There are not enough pledges, or not every commit can be found yet. Pledges of `missing` could help. */
+  | { readonly kind: "waiting"; readonly missing: readonly MemberId[]; readonly offer: LossOffer | null }
+  /** The old primary may hold a lease until then. */
+  | { readonly kind: "lease"; readonly untilMs: number }
+  /** The old primary, or a standby that is about to pledge, gets time to do so. */
+  | {
+      readonly kind: "patience";
+      readonly reason: "primary-restarting" | "standbys-pledging" | "standbys-recovering";
+      readonly untilMs: number;
+    }
+  /** The primary was stopped for a switchover, has commits that no standby has received, and is on its way back. */
+  | { readonly kind: "undoing"; readonly untilMs: number; readonly offer: LossOffer }
+  /** As `waiting`, and of those that have pledged nobody may be promoted, not even with a loss. */
+  | { readonly kind: "excluded"; readonly byId: MemberId; readonly missing: readonly MemberId[] }
+  /** The only member with every commit may not be promoted. */
+  | { readonly kind: "blocked"; readonly byId: MemberId; readonly offer: LossOffer | null }
+  /** Applications would not work on the only member that could be appointed. */
+  | { readonly kind: "unfit"; readonly why: string; readonly offer: LossOffer }
+  /** Under a lease: whoever may be promoted has WAL of another history, with timelines of the same numbers. */
+  | { readonly kind: "diverged"; readonly offer: LossOffer }
+  /** Under a lease: the most advanced member lacks more than may be lost without a confirmation. */
+  | { readonly kind: "too-far-behind"; readonly lacksBytes: number; readonly offer: LossOffer }
+  | {
+      readonly kind: "chosen";
+      readonly memberId: MemberId;
+      readonly position: EpochPosition;
+      readonly timelines: readonly TimelineEpoch[];
+      readonly cohort: Cohort;
+      readonly passedOver: readonly { readonly memberId: MemberId; readonly reason: string }[];
+      /** What may be lost, in words. Null: no acknowledged commit. */
+      readonly loss: string | null;
+    };
+
+/** The member that an operator could have appointed nevertheless, by accepting the loss of what it lacks. */
+export interface LossOffer {
+  readonly memberId: MemberId;
+  readonly position: EpochPosition;
+}
+
+/**
+ * Chooses the successor of a fenced epoch, or says what is missing.
+ *
+ * WAL is ordered as Raft orders logs: by the epoch that wrote it, then by length.
+ *
+ * Invariant (F1): the chosen member has at least as much WAL as every member of a set that overlaps with each set that can have
+ * acknowledged a commit. Or it has as much as the old primary itself, which has stopped and pledged. Or the epoch had a lease, or an
+ * operator accepted a loss, and `loss` says so. This also holds for a target outside every cohort: its WAL begins with all that such a
+ * member has (`namedOutsider`).
+ */
+export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
+  assert(reign.fence !== null, "a successor is chosen for a fenced reign only");
+  const restored = acceptedRestore(view, reign);
+  if (restored !== null) return succeedRestored(view, reign, restored);
+  const asked = participants(view, reign);
+  const inside = [...pledgedCandidates(view, reign, asked), ...fromBefore(view, reign, asked)];
+  const pledged = new Set(inside.map(({ memberId }) => memberId));
+  const last = cleanEnd(view, reign);
+  const hasEnd = (candidate: Candidate) => last !== null && covers(candidate, last);
+  const outsider = namedOutsider(view, reign);
+  const isCounted = outsider === null || pledged.has(outsider.memberId);
+  const mayWin = !isCounted && (hasEnd(outsider) || hasAllOf(outsider, inside));
+  const candidates = mayWin ? [...inside, outsider] : inside;
+  const ranked = [...candidates].sort(byMerit);
+  // If the rules leave nobody to appoint, an operator can still accept what other members lack.
+  const spare =
+    offerOf(ranked) !== null ? [] : [...pledgedCandidates(view, reign, outsiders(view, asked))].sort(byMerit);
+  const offered = [...ranked, ...spare];
+  const taken = offered.find(
+    (candidate) => candidate.isEligible && isLossAccepted(view.state, candidate, view.nowWallMs),
+  );
+  const isLeased = isLeasedReign(reign);
+  const isLeaseOver = hasPrimaryStopped(view, reign) || view.nowMs >= view.leaseUntilMs;
+  const [furthest] = ranked;
+  const hasSuccessorWithEnd = ranked.some(
+    (candidate) => hasEnd(candidate) && candidate.isEligible && candidate.whyUnfit === null,
+  );
+  const isShownByStandbys =
+    areEnoughPledged(
+      reign,
+      pledged,
+      isLeaseOver,
+      inside.some((each) => hasBeginning(reign, each)),
+    ) || hasSuccessorWithEnd;
+  const isDiscovered = furthest !== undefined && (isShownByStandbys || pledged.has(reign.primaryId));
+  if (!isDiscovered) {
+    // An operator accepted the loss that was shown, not what the old primary acknowledges or answers meanwhile (F6).
+    const isWaitedFor = isLeased || (taken !== undefined && needsLease(view.state));
+    if (isWaitedFor && !isLeaseOver) return { kind: "lease", untilMs: view.leaseUntilMs };
+    if (taken !== undefined) return choose(view, reign, taken, offered, "a person took the loss");
+    const missing = asked.filter((id) => !pledged.has(id));
+    const offer = offerOf(offered);
+    const [excluded] = offered.filter(({ isEligible }) => !isEligible);
+    if (offer === null && excluded !== undefined)
+      return { kind: "excluded", byId: excluded.memberId, missing };
+    return { kind: "waiting", missing, offer };
+  }
+  // Its commits are safe, but its readers would get old data once there is another primary.
+  if (needsLease(view.state) && !isLeaseOver) return { kind: "lease", untilMs: view.leaseUntilMs };
+  const patience =
+    givePatience(view, reign, pledged, isLeased) ??
+    (isShownByStandbys ? null : awaitStandbys(view, reign)) ??
+    (hasSuccessorWithEnd ? null : awaitPrimary(view, reign, offerOf(offered)));
+  if (patience !== null && taken === undefined) return patience;
+
+  const holdsEverything = ({ position }: Candidate) => compareWal(position, furthest.position) === 0;
+  // Under a lease alone no commit was promised to survive. Every other rule must be kept.
+  const isPromised = rulesOf(reign).some((rule) => rule.isLeased !== true);
+  const able = ranked.filter(
+    (each) =>
+      each.isEligible &&
+      (isPromised ? holdsEverything(each) || hasEnd(each) : relationOf(view, reign, each).kind !== "alien"),
+  );
+  // What a member is passed over for must cost no commits, also where none were promised.
+  const isAsGood = (each: Candidate) =>
+    hasEnd(each) || compareWal(each.position, (able[0] ?? each).position) === 0;
+  const chosen = taken ?? able.find((each) => each.whyUnfit === null && isAsGood(each));
+  if (chosen === undefined) {
+    const [{ memberId, position, whyUnfit: why = null } = furthest] = able;
+    if (able.length > 0 && why !== null) return { kind: "unfit", why, offer: { memberId, position } };
+    const offer = offerOf(offered);
+    return furthest.isEligible && offer !== null
+      ? { kind: "diverged", offer }
+      : { kind: "blocked", byId: furthest.memberId, offer };
+  }
+  if (chosen === taken && !holdsEverything(chosen))
+    return choose(view, reign, chosen, offered, "a person took the loss");
+  const endsAsPrimary = inside.some(
+    ({ memberId, position }) => memberId === reign.primaryId && compareWal(position, chosen.position) === 0,
+  );
+  if (!mayLackCommits(reign) || endsAsPrimary || hasEnd(chosen))
+    return choose(view, reign, chosen, candidates, null);
+  const lacksBytes = lackOf(view, reign, chosen);
+  if (lacksBytes > lackAllowed(view) && chosen !== taken)
+    return {
+      kind: "too-far-behind",
+      lacksBytes,
+      offer: { memberId: chosen.memberId, position: chosen.position },
+    };
+  return choose(view, reign, chosen, candidates, leaseLoss(lacksBytes));
+}
+
+function isPlanned({ fence }: Reign): boolean {
+  return fence?.reason === "switchover";
+}
+
+/** The old primary's word would stand alone. */
+function awaitStandbys(view: ClusterView, reign: Reign): Succession | null {
+  const untilMs = standbysAwaitedUntilMs(view, reign);
+  return view.nowMs < untilMs ? { kind: "patience", reason: "standbys-recovering", untilMs } : null;
+}
+
+/** No standby that may be promoted has the old primary's last record. In a switchover that primary has not failed, so nothing has to be lost. */
+function awaitPrimary(view: ClusterView, reign: Reign, offer: LossOffer | null): Succession | null {
+  if (!isPlanned(reign) || !mayLackCommits(reign) || offer === null) return null;
+  const untilMs = primaryAwaitedUntilMs(view, reign);
+  return view.nowMs < untilMs ? { kind: "undoing", untilMs, offer } : null;
+}
+
+/** Data of an earlier time, of which a person said that it counts from now on. */
+function acceptedRestore(view: ClusterView, reign: Reign): Candidate | null {
+  const memberId = view.state.acceptedLoss?.memberId;
+  if (memberId === undefined || view.observations.get(memberId)?.status.isRestored !== true) return null;
+  const [candidate = null] = pledgedMembers(view, reign, [memberId]);
+  return candidate !== null && isLossAccepted(view.state, candidate, view.nowWallMs) ? candidate : null;
+}
+
+/** The others get a moment to pledge: whatever the old primary acknowledges after that is lost, too. */
+function succeedRestored(view: ClusterView, reign: Reign, restored: Candidate): Succession {
+  const others = pledgedCandidates(view, reign, participants(view, reign));
+  const isOver =
+    hasPrimaryStopped(view, reign) || others.some(({ memberId }) => memberId === reign.primaryId);
+  if (!isOver && (isLeasedReign(reign) || needsLease(view.state)) && view.nowMs < view.leaseUntilMs)
+    return { kind: "lease", untilMs: view.leaseUntilMs };
+  const untilMs = (view.fenceSinceMs ?? view.nowMs) + PLEDGE_MS_MAX;
+  if (!isOver && view.nowMs < untilMs) return { kind: "patience", reason: "standbys-pledging", untilMs };
+  // All others have to be cloned first: they join the cohort once they stream.
+  return choose(view, reign, adopted(view, reign, restored), [restored], RESTORED_LOSS);
+}
+
+/**
+ * Its last timeline counts as written in the epoch that begins with it. So nobody takes it for the one of the same number on another host
+ * with a restored backup, which a person accepted before or will accept later.
+ */
+function adopted(view: ClusterView, reign: Reign, restored: Candidate): Candidate {
+  const { timeline } = restored.position;
+  const epoch = followingEpoch(view.state, reign.epoch);
+  const before = restored.timelines.filter((each) => each.timeline !== timeline);
+  return { ...restored, timelines: [...before, { timeline, epoch }] };
+}
+
+function choose(
+  view: ClusterView,
+  reign: Reign,
+  chosen: Candidate,
+  candidates: readonly Candidate[],
+  loss: string | null,
+): Succession {
+  return {
+    kind: "chosen",
+    memberId: chosen.memberId,
+    position: chosen.position,
+    timelines: chosen.timelines,
+    cohort: nextCohort(view, reign, chosen, candidates),
+    passedOver: whyNot(view, chosen, candidates),
+    loss,
+  };
+}
+
+/** The member that an operator could appoint with a loss: the most advanced one that may be promoted, and stays. */
+function offerOf(ranked: readonly Candidate[]): LossOffer | null {
+  const best = ranked.find(({ isEligible, isLeaving }) => isEligible && !isLeaving);
+  return best === undefined ? null : { memberId: best.memberId, position: best.position };
+}
+
+/** The old primary has stopped and pledged, so its supervisor refuses to promote it in this epoch. It needs no lease any more. */
+function hasPrimaryStopped(view: ClusterView, reign: Reign): boolean {
+  const observation = view.observations.get(reign.primaryId);
+  if (observation === undefined || observation.status.promises.pledgedEpoch < reign.epoch) return false;
+  const { kind } = observation.status.postgres;
+  return kind === "stopped" || kind === "starting" || kind === "standby" || kind === "absent";
+}
+
+/**
+ * The last checkpoint of an old primary that stopped cleanly and pledged. It has written nothing after it. So a standby on the same
+ * timeline that has received anything beyond the start of that record has every commit (F1), and nobody can acknowledge any more (F5).
+ */
+function cleanEnd(view: ClusterView, reign: Reign): EpochPosition | null {
+  const status = view.observations.get(reign.primaryId)?.status;
+  // A stopped standby ends with an older checkpoint, after which there is more WAL.
+  if (status?.postgres.kind !== "stopped" || status.postgres.isFinal !== true) return null;
+  if (doubtOfMember(view, reign.primaryId) !== null) return null;
+  const { promises, postgres } = status;
+  // It must have ended this epoch, not an earlier one.
+  if (promises.pledgedEpoch < reign.epoch || promises.walEpoch !== reign.epoch) return null;
+  if (postgres.timeline !== reign.lineage?.timeline) return null;
+  return { epoch: reign.epoch, timeline: postgres.timeline, lsn: (postgres.checkpointLsn + 1) as Lsn };
+}
+
+/** How long to wait for a standby that is heard, when its pledge is not needed to end the epoch. */
+const PLEDGE_MS_MAX = 4_000;
+/** The same for the target of a switchover. Writes stand still meanwhile. */
+const TARGET_PLEDGE_MS_MAX = 1_000;
+
+/**
+ * The same for those who acknowledge the next primary's commits. Without them it would take no writes until they have joined its cohort, which
+ * takes about as long.
+ */
+const COHORT_PLEDGE_MS_MAX = 150;
+
+/**
+ * If all commits are safe already, or none was promised, a short wait still helps: for the old primary, which has everything, for the
+ * most advanced standby, and for enough standbys to acknowledge commits at once.
+ */
+function givePatience(
+  view: ClusterView,
+  reign: Reign,
+  pledged: ReadonlySet<MemberId>,
+  isLeased: boolean,
+): Extract<Succession, { kind: "patience" }> | null {
+  const sinceMs = view.fenceSinceMs ?? view.nowMs;
+  const restartUntilMs = sinceMs + failoverOf(view.state.spec).restartMsMax;
+  if (isToComeBack(view, reign) && !pledged.has(reign.primaryId) && view.nowMs < restartUntilMs)
+    return { kind: "patience", reason: "primary-restarting", untilMs: restartUntilMs };
+  const targetId = reign.fence?.preferredId;
+  const targetUntilMs = sinceMs + TARGET_PLEDGE_MS_MAX;
+  const isTargetAwaited =
+    targetId != null &&
+    (isFollowingOutsider(view, reign, targetId)
+      ? isOutsiderAboutToPledge(view, reign, targetId)
+      : participants(view, reign).includes(targetId) && isAboutToPledge(view, targetId, pledged)) &&
+    view.observations.get(targetId)?.isConnected !== false;
+  if (isTargetAwaited && view.nowMs < targetUntilMs)
+    return { kind: "patience", reason: "standbys-pledging", untilMs: targetUntilMs };
+  const late = participants(view, reign).filter(
+    (id) => id !== reign.primaryId && isAboutToPledge(view, id, pledged),
+  );
+  const isWorthIt = isLeased
+    ? late.length > 0 && !pledged.has(reign.primaryId)
+    : isCohortLate(view, reign, pledged, late);
+  const untilMs = sinceMs + (isLeased ? PLEDGE_MS_MAX : COHORT_PLEDGE_MS_MAX);
+  return isWorthIt && view.nowMs < untilMs
+    ? { kind: "patience", reason: "standbys-pledging", untilMs }
+    : null;
+}
+
+/** Fewer standbys have pledged than the next primary's commits wait for, and another one is about to. */
+function isCohortLate(
+  view: ClusterView,
+  reign: Reign,
+  pledged: ReadonlySet<MemberId>,
+  late: readonly MemberId[],
+): boolean {
+  const standbys = [...pledged].filter((id) => id !== reign.primaryId);
+  // One of them is promoted.
+  const isThere = standbys.length > nextK(view, reign);
+  return !isThere && late.some((id) => heardStandby(view, id)?.isReplayingOwnWal !== true);
+}
+
+function isAboutToPledge(view: ClusterView, id: MemberId, pledged: ReadonlySet<MemberId>): boolean {
+  return !pledged.has(id) && heardStandby(view, id) !== null;
+}
+
+function isOutsiderAboutToPledge(view: ClusterView, reign: Reign, id: MemberId): boolean {
+  const standby = heardStandby(view, id);
+  const pledgedEpoch = view.observations.get(id)?.status.promises.pledgedEpoch ?? 0;
+  return standby !== null && (pledgedEpoch < reign.epoch || standby.walReceiver !== null);
+}
+
+/** The policy is to let the primary come back first, and its member is heard, or the fence says that it may come back. */
+function isToComeBack(view: ClusterView, { primaryId, fence }: Reign): boolean {
+  return (
+    isRestartFirst(view.state.spec, fence) && (isHeard(view, primaryId) || fence?.preferredId === primaryId)
+  );
+}
+
+/**
+ * How much a successor under a lease lacks of the WAL that the primary was last seen to have. If the histories have parted, it is
+ * counted from there. 0 if the primary was not seen.
+ */
+function lackOf(view: ClusterView, reign: Reign, candidate: Candidate): number {
+  if (view.primaryLsn === null) return 0;
+  const relation = relationOf(view, reign, candidate);
+  const { lsn } = candidate.position;
+  const sharedLsn = relation.kind === "forked" ? Math.min(lsn, relation.atLsn) : lsn;
+  return Math.max(0, view.primaryLsn - sharedLsn);
+}
+
+/**
+ * How a candidate's WAL relates to this epoch's. Under a lease any member that lacks little may take over. But one whose timelines only
+ * have the same numbers lacks everything since the histories parted, however far it seems to be. (Found by the simulation, seed 415.)
+ */
+function relationOf(view: ClusterView, reign: Reign, { memberId, position }: Candidate): Relation {
+  const promises = view.observations.get(memberId)?.status.promises;
+  if (promises === undefined) return { kind: "unknown" };
+  return relate({ timeline: position.timeline, replayedLsn: position.lsn, promises }, reign);
+}
+
+function lackAllowed({ state: { spec } }: ClusterView): number {
+  return spec.durability.mode === "async" ? spec.durability.maxLagBytes : Number.POSITIVE_INFINITY;
+}
+
+function leaseLoss(lacksBytes: number): string {
+  return lacksBytes === 0
+    ? "async durability: commits may be lost that the old primary acknowledged since it was seen last"
+    : `async durability: at least ${lacksBytes} bytes of WAL are lost that the old primary was seen to have`;
+}
+
+/** All members that may have acknowledged commits, and the old primary. Under a lease every member with data. */
+function participants(view: ClusterView, reign: Reign): readonly MemberId[] {
+  const acknowledging = rulesOf(reign).flatMap(({ standbyIds }) => standbyIds);
+  const others = isLeasedReign(reign) ? stayingDataMembers(view.state).map(({ id }) => id) : [];
+  return [...new Set([reign.primaryId, ...acknowledging, ...others])];
+}
+
+/**
+ * The named target, if it is outside every cohort, has recorded this epoch on its disk, and has pledged. It does not count as a pledge,
+ * but it can still be chosen (`covers`).
+ */
+function namedOutsider(view: ClusterView, reign: Reign): Candidate | null {
+  const targetId = reign.fence?.preferredId ?? null;
+  if (targetId === null || !isFollowingOutsider(view, reign, targetId)) return null;
+  const [candidate = null] = pledgedCandidates(view, reign, [targetId]);
+  return candidate?.isEligible === true && !candidate.isLeaving ? candidate : null;
+}
+
+function isFollowingOutsider(view: ClusterView, reign: Reign, id: MemberId): boolean {
+  // WAL that a member receives with the settings of an earlier epoch counts as older than it is, so it says nothing.
+  const isFollowing = view.observations.get(id)?.status.promises.walEpoch === reign.epoch;
+  return isFollowing && !participants(view, reign).includes(id);
+}
+
+/**
+ * Whether a member's WAL begins with everything up to a point: it is on the same timeline, written in the same epoch, and at least as long.
+ * An epoch has one writer, so the shorter WAL is a beginning of the longer.
+ *
+ * @param history which epochs wrote the timelines up to there. A record that contradicts it is not trusted.
+ */
+function covers(
+  { position, timelines }: Candidate,
+  { epoch, timeline, lsn }: EpochPosition,
+  history: readonly TimelineEpoch[] = [],
+): boolean {
+  const isSameTimeline = position.epoch === epoch && position.timeline === timeline;
+  return isSameTimeline && position.lsn >= lsn && agree(timelines, history);
+}
+
+function hasAllOf(candidate: Candidate, others: readonly Candidate[]): boolean {
+  const [furthest] = [...others].sort(byMerit);
+  return furthest !== undefined && covers(candidate, furthest.position, furthest.timelines);
+}
+
+/**
+ * Whether a member has everything that the epoch's primary had at its appointment: it has reached that position on the same timeline,
+ * written in the same epoch, or on the timeline that grew out of it. The previous primary has it, unless it has lost data since.
+ */
+function hasBeginning({ epoch, appointedAt, timelines }: Reign, candidate: Candidate): boolean {
+  if (appointedAt === null) return false;
+  const before = { ...appointedAt, epoch: listedEpoch(timelines, appointedAt.timeline) ?? epoch };
+  const grownOut = { ...appointedAt, epoch, timeline: candidate.position.timeline };
+  return [before, grownOut].some((point) => covers(candidate, point, timelines));
+}
+
+/**
+ * Members outside every cohort that have everything the epoch started with, while that may help. Usually this is the previous primary,
+ * which may come back before the new cohort has caught up.
+ */
+function fromBefore(view: ClusterView, reign: Reign, asked: readonly MemberId[]): readonly Candidate[] {
+  if (!reign.inheritedRules.some(({ isOfBefore }) => isOfBefore === true)) return [];
+  return pledgedCandidates(view, reign, outsiders(view, asked)).filter((each) => hasBeginning(reign, each));
+}
+
+function outsiders(view: ClusterView, asked: readonly MemberId[]): readonly MemberId[] {
+  return stayingDataMembers(view.state)
+    .map(({ id }) => id)
+    .filter((id) => !asked.includes(id));
+}
+
+/** Records that name different epochs for one timeline are of different histories. */
+function agree(one: readonly TimelineEpoch[], other: readonly TimelineEpoch[]): boolean {
+  return one.every(({ timeline, epoch }) => {
+    const theirs = other.find((each) => each.timeline === timeline);
+    return theirs === undefined || theirs.epoch === epoch;
+  });
+}
+
+/** The pledged members whose word counts. */
+function pledgedCandidates(view: ClusterView, reign: Reign, ids: readonly MemberId[]): readonly Candidate[] {
+  return pledgedMembers(view, reign, ids).filter(({ memberId }) => doubtOfMember(view, memberId) === null);
+}
+
+function pledgedMembers(
+  view: ClusterView,
+  reign: Reign,
+  memberIds: readonly MemberId[],
+): readonly Candidate[] {
+  return memberIds.flatMap((memberId) => {
+    const observation = view.observations.get(memberId);
+    const member = memberById(view.state, memberId);
+    if (observation === undefined || member === undefined || !isHeard(view, memberId)) return [];
+    const { postgres, promises } = observation.status;
+    if (promises.pledgedEpoch < reign.epoch) return [];
+    // A position counts only if it is the end of that server's WAL: it has replayed everything that it had, and its WAL receiver ended
+    // after the pledge.
+    if (postgres.kind !== "standby" || postgres.walReceiver !== null || postgres.isReplayingOwnWal) return [];
+    if (postgres.systemIdentifier !== view.state.systemIdentifier) return [];
+    return [
+      {
+        memberId,
+        position: {
+          epoch: epochOfTimeline(promises, postgres.timeline),
+          timeline: postgres.timeline,
+          lsn: postgres.receivedLsn,
+        },
+        timelines: withTimeline(promises, postgres.timeline),
+        replayLeftBytes: postgres.receivedLsn - postgres.replayedLsn,
+        priority: member.tags.failoverPriority,
+        isEligible:
+          whyNeverPrimary(view.state.spec, member) === null ||
+          // A switchover that would lose commits is undone, whatever tags the primary has.
+          (isPlanned(reign) && memberId === reign.primaryId) ||
+          // Its delay is not in force yet: a commit may rest on it.
+          (!member.tags.isNoFailover && isNamedByReign(view.state, memberId)),
+        whyUnfit: whyUnfit(view, observation.status),
+        sortsOtherwise: sortsOtherwise(view, observation.status),
+        lacksSocket: observation.status.checks?.refusal?.cause.startsWith("socket") === true,
+        isPreferred: preferredOf(view, reign) === memberId,
+        isUnwanted: reign.fence?.reason === "operator" && memberId === reign.primaryId,
+        isLeaving: !shouldRun(member),
+      },
+    ];
+  });
+}
+
+/** The preferred one of several members with every commit: the named target, or a primary that comes back first. */
+function preferredOf(view: ClusterView, reign: Reign): MemberId | null {
+  return reign.fence?.preferredId ?? (isToComeBack(view, reign) ? reign.primaryId : null);
+}
+
+function byMerit(a: Candidate, b: Candidate): number {
+  return (
+    compareWal(b.position, a.position) ||
+    Number(a.isLeaving) - Number(b.isLeaving) ||
+    Number(b.isPreferred) - Number(a.isPreferred) ||
+    Number(a.isUnwanted) - Number(b.isUnwanted) ||
+    Number(a.sortsOtherwise) - Number(b.sortsOtherwise) ||
+    Number(a.lacksSocket) - Number(b.lacksSocket) ||
+    b.priority - a.priority ||
+    a.replayLeftBytes - b.replayLeftBytes ||
+    (a.memberId < b.memberId ? -1 : 1)
+  );
+}
+
+/** The primary acknowledges alone, under a lease. */
+export const LEASED_COHORT: Cohort = { standbyIds: [], k: 0, isLeased: true };
+
+/** For how many standbys the next primary's commits wait at first. An epoch under a lease had no k, so the spec's is used. */
+function nextK({ state: { spec } }: ClusterView, reign: Reign): number {
+  const before = rulesOf(reign).filter(({ isLeased }) => isLeased !== true);
+  return Math.min(synchronousStandbysOf(spec), ...before.map((rule) => rule.k));
+}
+
+/**
+ * The first cohort of the next primary: the other members that have pledged, because they are there. k never grows with an appointment.
+ * With too few members, commits wait with `block`, and `degrade` reduces k.
+ */
+function nextCohort(
+  view: ClusterView,
+  reign: Reign,
+  chosen: Candidate,
+  candidates: readonly Candidate[],
+): Cohort {
+  const { spec } = view.state;
+  if (isLeasedSpec(spec)) return LEASED_COHORT;
+  const isOther = (id: MemberId) => id !== chosen.memberId;
+  const k = nextK(view, reign);
+  const others = candidates.filter(({ memberId }) => isOther(memberId));
+  const staying = others.filter(({ isLeaving }) => !isLeaving);
+  // A member that is being removed still acknowledges if nobody else is there: its removal waits, commits do not.
+  const inside = (staying.length >= k ? staying : others).map(({ memberId }) => memberId);
+  const present = inside.length >= k ? inside : [...inside, ...followers(view, reign, chosen)];
+  if (present.length >= k) return { standbyIds: present.sort(), k };
+  // Absent members are not in the cohort: a standby whose member is cut off may still receive with old settings, and would acknowledge
+  // for an epoch that it does not know. If k is larger than the cohort, commits wait, and standbys that know the epoch join.
+  return { standbyIds: present.sort(), k: mayDegrade(spec) ? present.length : k };
+}
+
+/**
+ * Members outside every cohort that followed the old epoch and have pledged, such as one that followed another standby: they can acknowledge for
+ * the next primary at once, where commits would wait for nobody.
+ */
+function followers(view: ClusterView, reign: Reign, chosen: Candidate): readonly MemberId[] {
+  const { state } = view;
+  const able = outsiders(view, participants(view, reign)).filter((id) => {
+    const member = memberById(state, id);
+    return member !== undefined && !isNeverSynchronous(state, member) && isFollowingOutsider(view, reign, id);
+  });
+  return pledgedCandidates(view, reign, able)
+    .filter(({ memberId, isLeaving }) => memberId !== chosen.memberId && !isLeaving)
+    .map(({ memberId }) => memberId);
+}
+
+function whyNot(view: ClusterView, chosen: Candidate, candidates: readonly Candidate[]) {
+  const others = dataMembers(view.state).filter(({ id }) => id !== chosen.memberId);
+  return others.map(({ id }) => {
+    const candidate = candidates.find(({ memberId }) => memberId === id);
+    return {
+      memberId: id,
+      reason: candidate === undefined ? whyAbsent(view, id) : whyLess(chosen, candidate),
+    };
+  });
+}
+
+function whyAbsent(view: ClusterView, id: MemberId): string {
+  if (!isHeard(view, id)) return "silent";
+  const doubt = doubtOfMember(view, id);
+  if (doubt !== null) return `its data is unknown: ${doubt.why}`;
+  if (heardStandby(view, id)?.isReplayingOwnWal === true) return "still replaying the WAL that it has";
+  const kind = view.observations.get(id)?.status.postgres.kind ?? "unknown";
+  return `no pledged standby (${kind})`;
+}
+
+function whyLess(chosen: Candidate, other: Candidate): string {
+  const behind = compareWal(chosen.position, other.position);
+  if (other.whyUnfit !== null) return other.whyUnfit;
+  if (chosen.position.epoch > other.position.epoch) return `its WAL is of epoch ${other.position.epoch}`;
+  if (behind > 0) return `behind by ${chosen.position.lsn - other.position.lsn} bytes`;
+  if (!other.isEligible) return "tagged no-failover";
+  if (other.isLeaving) return "being removed or stopped";
+  if (chosen.isPreferred) return "not the switchover's target";
+  if (other.sortsOtherwise && !chosen.sortsOtherwise) return "has another version of a collation";
+  if (other.lacksSocket && !chosen.lacksSocket) return "has lost its Unix socket";
+  if (other.priority < chosen.priority) return `priority ${other.priority} is lower`;
+  return "as good";
+}

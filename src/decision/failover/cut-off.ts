@@ -1,0 +1,58 @@
+/**
+ * A primary that is cut off: no commit can be acknowledged there, and nobody can tell it that another one reigns. Clients that still reach it
+ * would wait for as long as that lasts. So it takes no more writes, and ends its sessions: their next connection finds another primary where
+ * there is one. PostgreSQL keeps running (F9), answers reads, and takes writes again as soon as it hears a majority or a standby.
+ *
+ * New sessions are read-only instead of being refused: libpq tries its next host for `target_session_attrs=read-write` then, and does not
+ * after a refusal by pg_hba.conf.
+ */
+import type { ManagedSettings } from "../../cluster/managed-settings.ts";
+import type { PrimaryStatus } from "../../cluster/observation.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import type { MemberView } from "../member-view.ts";
+import { act, type Plan, wait } from "../plan.ts";
+import { needsLease } from "./quorum.ts";
+
+/** Both must last for so long: an election takes less, and so does a standby that connects anew. */
+const CUT_OFF_MS = 4_000;
+/**
+ * A commit that waits for standbys becomes visible when its session ends, and its successor may not have it. So load balancers first hear
+ * that this is no primary, and get this time to send readers elsewhere.
+ */
+const ANNOUNCED_MS = 1_000;
+/** A session may ask for a read-write transaction by itself; its commit hangs all the same. */
+const HANGS_MS = 1_000;
+
+/**
+ * The settings of a primary, with or without writers.
+ *
+ * @param settings those that it has while it takes writes.
+ */
+export function settingsIfCutOff(view: MemberView, settings: ManagedSettings): ManagedSettings {
+  const { leaderlessMs = null, unwitnessedMs = null, state } = view;
+  if (leaderlessMs === null || unwitnessedMs === null || mayAcknowledge(state)) return settings;
+  const parameters = { ...settings.parameters, default_transaction_read_only: "on" };
+  const readOnly: ManagedSettings = { ...settings, parameters };
+  // A member that has just started does not know for how long; it goes on with what the one before it found.
+  const isReadOnly = view.settingsHash === view.hashSettings(readOnly);
+  return isReadOnly || Math.min(leaderlessMs, unwitnessedMs) >= CUT_OFF_MS ? readOnly : settings;
+}
+
+/**
+ * Commits are acknowledged without standbys, or nobody takes over: while automatic failover is paused, clients have nowhere else to go, and
+ * their commits go on when a standby is back. A lease ends PostgreSQL itself.
+ */
+function mayAcknowledge(state: ClusterState): boolean {
+  const { reign, pauses = [] } = state;
+  if (reign === null || pauses.length > 0 || needsLease(state)) return true;
+  return reign.cohort.k === 0 || reign.pendingCohort?.k === 0;
+}
+
+/** Once it is read-only. */
+export function letClientsGo(view: MemberView, { commitWaitMs }: PrimaryStatus): Plan {
+  const { hasLetGo = false, leaderlessMs, unwitnessedMs } = view;
+  if (Math.min(leaderlessMs ?? 0, unwitnessedMs ?? 0) < CUT_OFF_MS + ANNOUNCED_MS) return wait("cut-off");
+  if (!hasLetGo) return act("cut-off", { kind: "end-sessions", whose: "clients" });
+  const isHanging = (commitWaitMs ?? 0) >= HANGS_MS;
+  return isHanging ? act("cut-off", { kind: "end-sessions", whose: "waiting-clients" }) : wait("cut-off");
+}

@@ -1,0 +1,90 @@
+/**
+ * Decides about a scheduled switchover. Nothing happens before its time. Then it is started once, cancelled once, or, if the obstacle
+ * may pass by itself, waits for a moment.
+ *
+ * Its time is compared with the leader's wall clock, because people set it by such a clock. If that clock is wrong, the switchover is
+ * early or late by as much. The command that starts it also removes the schedule, so two leaders cannot start it twice.
+ */
+import type { MemberId } from "../../base/ids.ts";
+import { type ClusterState, memberById, memberName, type ScheduledSwitchover } from "../../cluster/state.ts";
+import { isWritable } from "../../cluster/status/writable.ts";
+import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
+import type { ClusterView } from "../cluster-view.ts";
+import { REASONS } from "../reasons.ts";
+import { agreedObjection, askFirst, chooseTarget } from "./hand-over.ts";
+
+/** After this delay it is cancelled: a switchover that was planned for the night must not happen when everybody works. */
+export const LATE_MS_MAX = 5 * 60_000;
+/** How long to wait for an obstacle that may pass by itself (replication that just broke, a leader that has hardly heard anybody). */
+export const PATIENCE_MS = 10_000;
+
+/**
+ * @param otherwise the leader's decision without the schedule. If that is a hold, the switchover waits.
+ * @returns null if nothing is due, or if `otherwise` is the better answer.
+ */
+export function decideSchedule(view: ClusterView, otherwise: ClusterDecision): ClusterDecision | null {
+  const { scheduledSwitchover: scheduled, reign } = view.state;
+  if (scheduled == null || reign === null || view.nowWallMs < scheduled.dueAtMs) return null;
+  const lateMs = view.nowWallMs - scheduled.dueAtMs;
+  const never = whyNever(view.state, scheduled, lateMs);
+  if (never !== null) return giveUp(scheduled, never);
+  const isPatient = lateMs < PATIENCE_MS || view.nowMs - view.leadingSinceMs < PATIENCE_MS;
+  const notNow = whyNoSwitchover(view, otherwise);
+  if (notNow !== null && !isPatient) return giveUp(scheduled, notNow);
+  if (notNow !== null) return otherwise.reason === "steady" ? hold("switchover-due", notNow) : null;
+  const chosen = chooseTarget(view, scheduled);
+  if ("why" in chosen) return isPatient ? hold("switchover-due", chosen.why) : giveUp(scheduled, chosen.why);
+  const asking = askFirst(view, scheduled, chosen.id, (why) => giveUp(scheduled, why));
+  return asking ?? begin(view, scheduled, chosen.id);
+}
+
+function begin(view: ClusterView, { id }: ScheduledSwitchover, targetId: MemberId): ClusterDecision | null {
+  const { reign } = view.state;
+  if (reign === null) return null;
+  return propose(
+    { kind: "begin-switchover", targetId, operationId: id, epoch: reign.epoch, scheduleId: id },
+    "switchover-scheduled",
+  );
+}
+
+function giveUp({ id }: ScheduledSwitchover, reason: string): ClusterDecision {
+  return propose({ kind: "cancel-switchover", scheduleId: id, reason }, "switchover-given-up");
+}
+
+/** Why it is not possible however long it waits. Null: it may be. */
+function whyNever(
+  state: ClusterState,
+  { primaryId, targetId }: ScheduledSwitchover,
+  lateMs: number,
+): string | null {
+  const { reign, pauses = [] } = state;
+  if (lateMs > LATE_MS_MAX)
+    return `it is ${Math.round(lateMs / 1_000)} s late: no leader could start it in time`;
+  if (reign !== null && reign.primaryId !== primaryId)
+    return `${memberName(state, reign.primaryId)} is now the primary, not ${memberName(state, primaryId)}`;
+  if (pauses.length > 0)
+    return `automatic failover is paused (${pauses.map(({ reason }) => reason).join("; ")})`;
+  if (targetId === null) return null;
+  const target = memberById(state, targetId);
+  if (target === undefined) return `${memberName(state, targetId)} is no longer a member`;
+  const objection = agreedObjection(state, target);
+  return objection === null ? null : `${target.name} ${objection}`;
+}
+
+/** Why no switchover is possible in the present state. Null: it is. */
+export function whyNoSwitchover(
+  { state, observations }: ClusterView,
+  otherwise: ClusterDecision,
+): string | null {
+  const { reign } = state;
+  if (
+    otherwise.kind === "hold" &&
+    otherwise.reason !== "steady" &&
+    otherwise.reason !== "removal-would-block"
+  )
+    return `${REASONS[otherwise.reason]}${otherwise.detail === null ? "" : ` (${otherwise.detail})`}`;
+  if (state.restart?.step != null) return "a member is being restarted, as planned";
+  const primary = reign === null ? undefined : observations.get(reign.primaryId)?.status.postgres;
+  const serves = reign !== null && primary?.kind === "primary" && isWritable(state, reign.primaryId, primary);
+  return serves ? null : "the primary does not accept writes";
+}

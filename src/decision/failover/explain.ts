@@ -1,0 +1,220 @@
+/**
+ * What would happen if these members were lost now? It uses the decisions of a real failover: `chooseSuccessor` with a view in which
+ * the lost members are silent and all others have pledged.
+ */
+
+import type { MemberId } from "../../base/ids.ts";
+import type { ExplainedLoss } from "../../cluster/failover/explained-loss.ts";
+import { mayDegrade } from "../../cluster/spec/spec.ts";
+import { type FailoverRecord, leaseMsOf, memberName, type Reign } from "../../cluster/state.ts";
+import { streamingOf } from "../../cluster/status/writable.ts";
+import type { ClusterView } from "../cluster-view.ts";
+import { couldPledge, heardStandby, isHeard } from "../cluster-view.ts";
+import type { Reason } from "../reasons.ts";
+import { chooseSuccessor, type Succession } from "./choose-successor.ts";
+import { crashLoop } from "./crash-loop.ts";
+import { needsLease } from "./quorum.ts";
+
+type Explanation = ExplainedLoss<Reason>;
+
+const NOTHING = {
+  reason: null,
+  detail: null,
+  successorId: null,
+  cohort: null,
+  passedOver: [],
+  detectionMs: null,
+  writableAfterMs: null,
+  loss: null,
+  offer: null,
+} as const;
+
+/** From the fence to the first acknowledged commit, if nothing was measured here yet. */
+const USUAL_MS = 300;
+
+/**
+ * @param lost members whose hosts are lost at the same time. Empty: the present state.
+ * @param leaderId the present leader; null: unknown.
+ */
+export function explainLoss(
+  view: ClusterView,
+  lost: ReadonlySet<MemberId>,
+  leaderId: MemberId | null,
+): Explanation {
+  const { reign } = view.state;
+  const isMajorityLeft = hasMajority(view, lost);
+  if (reign === null) return { ...NOTHING, outcome: "no-primary", reason: "not-initialized", isMajorityLeft };
+  const isConcerned = lost.has(reign.primaryId) || reign.fence !== null;
+  if (!isConcerned)
+    return { ...NOTHING, isMajorityLeft, ...explainCommits(view, reign, lost, isMajorityLeft) };
+  const held = whyNoFailover(view, reign, lost);
+  if (held !== null) return { ...NOTHING, outcome: "held", ...held, isMajorityLeft };
+  return { ...NOTHING, isMajorityLeft, ...explainSuccession(view, reign, lost, leaderId) };
+}
+
+/** What keeps the leader from replacing the primary, whatever the standbys have. Null: nothing. */
+function whyNoFailover(
+  view: ClusterView,
+  reign: Reign,
+  lost: ReadonlySet<MemberId>,
+): Pick<Explanation, "reason" | "detail"> | null {
+  if (!hasMajority(view, lost)) return { reason: "majority-lost", detail: whoeverVotes(view, lost) };
+  if (reign.fence !== null) return null;
+  const pauses = view.state.pauses ?? [];
+  if (pauses.length > 0) return { reason: "paused", detail: pauses.map(({ reason }) => reason).join("; ") };
+  const loop = crashLoop(view);
+  return loop !== null && loop.untilMs > view.nowMs ? { reason: "crash-loop", detail: null } : null;
+}
+
+const NO_MAJORITY = "too few voters would be left for a majority";
+
+function hasMajority(view: ClusterView, lost: ReadonlySet<MemberId>): boolean {
+  return votersLeft(view, lost).length * 2 > view.voterIds.length;
+}
+
+function votersLeft(view: ClusterView, lost: ReadonlySet<MemberId>): readonly MemberId[] {
+  return view.voterIds.filter((id) => !lost.has(id) && (id === view.selfId || isHeard(view, id)));
+}
+
+/** How many voters would be left, and of how many. */
+function whoeverVotes(view: ClusterView, lost: ReadonlySet<MemberId>): string {
+  const names = votersLeft(view, lost).map((id) => memberName(view.state, id));
+  return `left: ${names.join(", ") || "nobody"}, of ${view.voterIds.length} voters`;
+}
+
+/** The primary stays. Whether its commits continue. */
+function explainCommits(
+  view: ClusterView,
+  reign: Reign,
+  lost: ReadonlySet<MemberId>,
+  isMajorityLeft: boolean,
+): Pick<Explanation, "outcome" | "reason" | "detail"> {
+  const primary = view.observations.get(reign.primaryId)?.status.postgres;
+  const { k } = reign.cohort;
+  const left =
+    primary?.kind === "primary"
+      ? streamingOf(view.state, reign.cohort, primary).filter((id) => !lost.has(id)).length
+      : 0;
+  if (!isMajorityLeft && needsLease(view.state))
+    return {
+      outcome: "commits-wait",
+      reason: "waiting-for-lease",
+      detail: "the lease is no longer renewed",
+    };
+  if (left >= k) {
+    const detail = isMajorityLeft ? null : `${NO_MAJORITY}; a healthy primary keeps running`;
+    return { outcome: "goes-on", reason: null, detail };
+  }
+  return mayDegrade(view.state.spec) && isMajorityLeft
+    ? { outcome: "commits-weaker", reason: "cohort-weakening", detail: null }
+    : { outcome: "commits-wait", reason: "quorum-lost", detail: null };
+}
+
+function explainSuccession(
+  view: ClusterView,
+  reign: Reign,
+  lost: ReadonlySet<MemberId>,
+  leaderId: MemberId | null,
+): Partial<Explanation> & Pick<Explanation, "outcome"> {
+  const succession = chooseSuccessor(...afterwards(view, reign, lost));
+  if (succession.kind !== "chosen") {
+    const offer = "offer" in succession ? succession.offer : null;
+    return { outcome: "held", ...whyHeld(view, succession), offer };
+  }
+  const { spec } = view.state;
+  // Nobody reacts before there is a new leader, which is elected within this time.
+  const electionMs = leaderId === null || lost.has(leaderId) ? spec.timing.electionMsMax : 0;
+  const detectionMs = detectionOf(view, reign, leaderId, electionMs);
+  // A lease is renewed all the time, so its end counts from the loss. A new leader counts from its election.
+  const endsMs = needsLease(view.state)
+    ? Math.max(detectionMs, electionMs + leaseMsOf(view.state))
+    : detectionMs;
+  return {
+    outcome: "failover",
+    successorId: succession.memberId,
+    cohort: succession.cohort,
+    passedOver: succession.passedOver,
+    detectionMs,
+    writableAfterMs: endsMs + usualMs(view.state.failovers ?? []),
+    loss: succession.loss,
+  };
+}
+
+/**
+ * From the loss to the fence. A new leader noticed the silence of the old one itself; for any other member it counts from its election.
+ */
+function detectionOf(view: ClusterView, reign: Reign, leaderId: MemberId | null, electionMs: number): number {
+  const { suspectMs } = view.state.spec.timing;
+  if (reign.fence !== null) return electionMs;
+  return leaderId === reign.primaryId ? Math.max(electionMs, suspectMs) : electionMs + suspectMs;
+}
+
+/** The view after the loss was noticed, the epoch fenced, the lease over, and all remaining members have pledged. */
+function afterwards(view: ClusterView, reign: Reign, lost: ReadonlySet<MemberId>): [ClusterView, Reign] {
+  const fence = reign.fence ?? { reason: "member-lost", preferredId: null, fencedAtWallMs: view.nowWallMs };
+  const ended: Reign = { ...reign, fence };
+  const left = [...view.observations].filter(([id]) => !lost.has(id) && isHeard(view, id));
+  const observations = new Map(
+    left.map(([id, observation]) => {
+      const standby = heardStandby(view, id);
+      if (standby === null || !couldPledge(view, id)) return [id, observation] as const;
+      const promises = { ...observation.status.promises, pledgedEpoch: reign.epoch };
+      const status = { ...observation.status, promises, postgres: { ...standby, walReceiver: null } };
+      return [id, { ...observation, status }] as const;
+    }),
+  );
+  const past = Number.NEGATIVE_INFINITY;
+  return [
+    {
+      ...view,
+      state: { ...view.state, reign: ended },
+      observations,
+      lastReports: view.observations,
+      fenceSinceMs: past,
+      leaseUntilMs: past,
+    },
+    ended,
+  ];
+}
+
+function whyHeld(
+  view: ClusterView,
+  succession: Exclude<Succession, { kind: "chosen" }>,
+): Pick<Explanation, "reason" | "detail"> {
+  const nameOf = (id: MemberId) => memberName(view.state, id);
+  switch (succession.kind) {
+    case "waiting":
+      return {
+        reason: "waiting-for-pledges",
+        detail: `missing: ${succession.missing.map(nameOf).join(", ")}`,
+      };
+    case "lease":
+      return { reason: "waiting-for-lease-end", detail: null };
+    case "patience":
+      return { reason: succession.reason, detail: null };
+    case "undoing":
+      return { reason: "switchover-undoing", detail: null };
+    case "excluded":
+      return { reason: "standbys-not-eligible", detail: nameOf(succession.byId) };
+    case "blocked":
+      return { reason: "most-advanced-not-eligible", detail: nameOf(succession.byId) };
+    case "unfit":
+      return { reason: "successor-unfit", detail: `${nameOf(succession.offer.memberId)} ${succession.why}` };
+    case "diverged":
+      return { reason: "successor-diverged", detail: null };
+    case "too-far-behind":
+      return { reason: "successor-too-far-behind", detail: `lacks ${succession.lacksBytes} bytes` };
+  }
+}
+
+/**
+ * The median duration of earlier failovers here, from the fence to the first acknowledged commit. Without switchovers, whose fence
+ * comes when everything is ready.
+ */
+function usualMs(failovers: readonly FailoverRecord[]): number {
+  const took = failovers
+    .filter(({ kind }) => kind !== "switchover")
+    .flatMap(({ phases }) => phases.filter(({ phase }) => phase === "writable").map(({ afterMs }) => afterMs))
+    .sort((a, b) => a - b);
+  return took[Math.floor(took.length / 2)] ?? USUAL_MS;
+}

@@ -1,0 +1,102 @@
+/** The target of a planned switchover, and the hook before-switchover on the primary's host. */
+import type { MemberId } from "../../base/ids.ts";
+import { comparePositions } from "../../base/lsn.ts";
+import { whyOutside } from "../../cluster/failover/outside-cohort.ts";
+import type { Member } from "../../cluster/member.ts";
+import { positionOf, replayObjection } from "../../cluster/observation.ts";
+import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
+import { type ClusterState, memberName } from "../../cluster/state.ts";
+import { sortsOtherwise, whyUnfit } from "../../cluster/status/fitness.ts";
+import { type ClusterDecision, hold } from "../cluster-decision.ts";
+import { type ClusterView, heardStandby, stayingDataMembers } from "../cluster-view.ts";
+
+export interface WantedHandOver {
+  /** The id of the schedule or operation. */
+  readonly id: string;
+  readonly primaryId: MemberId;
+  /** Null: the best standby. */
+  readonly targetId: MemberId | null;
+}
+
+/** The named member if it can take over now. Otherwise the one that would be chosen, as for an immediate switchover. */
+export function chooseTarget(
+  view: ClusterView,
+  { id, targetId }: Pick<WantedHandOver, "id" | "targetId">,
+): { readonly id: MemberId } | { readonly why: string } {
+  const { reign } = view.state;
+  const others = stayingDataMembers(view.state).filter((member) => member.id !== reign?.primaryId);
+  const asked = view.handOver?.question.scheduleId === id ? view.handOver.question.targetId : null;
+  const wanted = others.filter((member) => targetId === null || member.id === targetId);
+  const able = wanted.filter((member) => objectionTo(view, member) === null);
+  const isLast = ({ id }: Member) => Number(sortsOtherwise(view, view.observations.get(id)?.status));
+  const best = able.toSorted(
+    (a, b) =>
+      // The member that the hook was asked about stays the target.
+      Number(b.id === asked) - Number(a.id === asked) ||
+      isLast(a) - isLast(b) ||
+      b.tags.failoverPriority - a.tags.failoverPriority ||
+      compareProgress(view, b.id, a.id),
+  )[0];
+  if (best !== undefined) return { id: best.id };
+  const objections = wanted.map((member) => `${member.name} ${objectionTo(view, member)}`);
+  return {
+    why: objections.length === 0 ? "there is no other member with PostgreSQL" : objections.join("; "),
+  };
+}
+
+function compareProgress(view: ClusterView, a: MemberId, b: MemberId): number {
+  const [one, other] = [a, b].map((id) => {
+    const postgres = heardStandby(view, id);
+    return postgres === null ? null : positionOf(postgres);
+  });
+  return one == null || other == null ? 0 : comparePositions(one, other);
+}
+
+/** Continues a sentence that begins with the member's name. */
+function objectionTo(view: ClusterView, member: Member): string | null {
+  const agreed =
+    agreedObjection(view.state, member) ?? whyUnfit(view, view.observations.get(member.id)?.status);
+  if (agreed !== null) return agreed;
+  const { reign } = view.state;
+  const rules = reign === null ? [] : [reign.cohort, ...(reign.pendingCohort ? [reign.pendingCohort] : [])];
+  const isIn = rules.every((rule) => rule.isLeased === true || rule.standbyIds.includes(member.id));
+  if (!isIn && reign !== null)
+    return whyOutside(view.state, reign.primaryId, member) ?? "is not a synchronous standby";
+  const standby = heardStandby(view, member.id);
+  if (standby === null) return "does not answer as a standby";
+  return standby.walReceiver?.status === "streaming" ? replayObjection(standby) : "does not stream";
+}
+
+/** An objection that waiting does not remove, as the end of a sentence. Null: there is none. */
+export function agreedObjection({ spec }: ClusterState, member: Member): string | null {
+  const { kind, isLeaving, stopped } = member;
+  if (kind === "witness") return "has no PostgreSQL";
+  if (isLeaving) return "is being removed";
+  if (stopped !== undefined) return "was stopped by an operator";
+  return whyNeverPrimary(spec, member);
+}
+
+/**
+ * The question to the hook before-switchover. Null: there is no hook, or it has agreed.
+ *
+ * @param giveUp the decision if the hook refuses, with its message.
+ */
+export function askFirst(
+  view: ClusterView,
+  { id: scheduleId, primaryId }: Pick<WantedHandOver, "id" | "primaryId">,
+  targetId: MemberId,
+  giveUp: (why: string) => ClusterDecision,
+): ClusterDecision | null {
+  if (view.observations.get(primaryId)?.status.hooks?.guardsSwitchover !== true) return null;
+  const { question, answer = null } = view.handOver ?? {};
+  if (question?.scheduleId !== scheduleId || question.targetId !== targetId)
+    return {
+      kind: "ask-hand-over",
+      question: { scheduleId, primaryId, targetId },
+      reason: "switchover-asking",
+    };
+  if (answer === null) return hold("switchover-asking", memberName(view.state, primaryId));
+  if (answer.ok) return null;
+  const name = memberName(view.state, primaryId);
+  return giveUp(`the hook before-switchover of ${name} refuses the switchover: ${answer.error}`);
+}

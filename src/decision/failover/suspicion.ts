@@ -1,0 +1,371 @@
+/**
+ * Suspicion: is the primary dead, or is the network at fault?
+ *
+ * Think of a lighthouse in fog. One missed flash means nothing, and if the other lighthouses are dark too, the fog is here. So several
+ * observers must agree: the primary's own member, which sees its postmaster die within milliseconds, tests new connections and small
+ * writes, and watches processes and disks; the silence of that member; and the standbys, whose replication ends.
+ *
+ * A wrong suspicion costs an unnecessary failover, never data: the pledges do not depend on any of this.
+ */
+import type { MemberId } from "../../base/ids.ts";
+import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
+import { type Member, shouldRun } from "../../cluster/member.ts";
+import {
+  type DiskStatus,
+  isReceivingFrom,
+  type MemberStatus,
+  type PrimaryStatus,
+  type StandbyStatus,
+  servedAs,
+} from "../../cluster/observation.ts";
+import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
+import { failoverOf } from "../../cluster/spec/spec.ts";
+import { memberName, type Reign, standbyNameOf } from "../../cluster/state.ts";
+import { whyUnfit } from "../../cluster/status/fitness.ts";
+import { isCuredByRestart, REFUSAL_MS_MAX } from "../../cluster/status/refusal.ts";
+import type { ClusterView } from "../cluster-view.ts";
+import { dataMembers, heardStandby, isHeard, postgresAddress, silentMs } from "../cluster-view.ts";
+import type { Reason } from "../reasons.ts";
+import { isSpared } from "./decide-sick.ts";
+import { hasReignedBefore } from "./lineage.ts";
+import { areEnoughPledged, isLeasedReign } from "./quorum.ts";
+
+export type Judgement = { readonly kind: "healthy" } | Suspect | Lost;
+
+/** Not yet. Look again at `atMs`, or after a change. */
+export interface Suspect {
+  readonly kind: "suspect";
+  readonly reason: Reason;
+  readonly detail: string | null;
+  readonly atMs: number | null;
+}
+
+/** The epoch must end. */
+export interface Lost {
+  readonly kind: "lost";
+  readonly reason: Reason;
+  /** The observations, one sentence each. */
+  readonly evidence: readonly string[];
+  /** How long the problem had lasted. */
+  readonly detectionMs: number;
+  /** Its host is known to run, and a new PostgreSQL there would work. Absent: not known. */
+  readonly mayComeBack?: true;
+}
+
+/** How long a promotion may take before another member is tried. Crash recovery is not included. */
+export const PROMOTION_MS_MAX = 30_000;
+
+/** If the kernel shows the postmaster as stopped for this long, it was not just a debugger. */
+const STOPPED_MS_MAX = 700;
+/**
+ * If a running server accepts no new connection or writes nothing for this long, it is replaced. A shorter limit would replace busy
+ * servers.
+ */
+const UNANSWERED_MS_MAX = 4_000;
+/** If commits wait for this long although the standbys run and could follow another member, the network between them is interrupted. */
+const STALLED_MS_MAX = 3_000;
+
+/** Judges the present primary by all observations. */
+export function judgePrimary(view: ClusterView, reign: Reign): Judgement {
+  const silence = judgeSilence(view, reign);
+  if (silence.kind !== "healthy") return silence;
+  const observation = view.observations.get(reign.primaryId);
+  // A status from before this leader's election may be older than the cluster state.
+  if (observation === undefined || observation.statusAtMs < view.leadingSinceMs) return HEALTHY;
+  const { status } = observation;
+  // This server was told to promote. The status is old, and the promotion was seen already.
+  if (status.postgres.kind === "standby" && status.postgres.isPromoting === true) return HEALTHY;
+  if (reign.lineage === null) {
+    const hasFallen =
+      status.postgres.kind === "standby" && hasReignedBefore(status.postgres, status.promises, reign);
+    if (!hasFallen) return HEALTHY;
+  }
+  switch (status.postgres.kind) {
+    case "primary":
+      return judgeServing(view, reign, status, status.postgres);
+    case "unresponsive":
+    case "unknown":
+      return judgeMute(view, reign, status);
+    default:
+      return lost("postmaster-died", view.nowMs - observation.statusAtMs, [
+        `the supervisor of ${nameOf(view, reign.primaryId)} reports that its PostgreSQL is ${status.postgres.kind}`,
+      ]);
+  }
+}
+
+// ---- silence ----------------------------------------------------------------------------------------------------------
+
+/** A stream from a dead host seems alive for about a second. One that is seen this long after the member fell silent was alive. */
+const OUTLIVED_MS = 1_800;
+
+function judgeSilence(view: ClusterView, reign: Reign): Judgement {
+  const { timing } = view.state.spec;
+  const silence = silentMs(view, reign.primaryId);
+  const isGone =
+    view.observations.get(reign.primaryId)?.isConnected === false && everyStandbyLostIt(view, reign);
+  const patienceMs = isGone ? 2 * timing.heartbeatMs : silenceMsMax(view);
+  if (silence < patienceMs) {
+    const isQuiet = silence > timing.suspectMs / 2;
+    return isQuiet ? suspect("primary-silent", null, view.nowMs - silence + patienceMs) : HEALTHY;
+  }
+  if (isMostlySilent(view)) return suspect("most-members-silent");
+  const streaming = streamingFrom(view, reign);
+  if (streaming.length > 0) return suspect("primary-silent-but-streaming", streaming.join(", "));
+  const name = nameOf(view, reign.primaryId);
+  const verdict = lost(isGone ? "member-gone" : "member-lost", silence, [
+    `${name} has been silent for ${Math.round(silence)} ms${isGone ? ", and its connections broke" : ""}`,
+    `no reachable standby streams from ${name}`,
+  ]);
+  // PostgreSQL outlived its member, so the host did. The supervisor ended it with the lease, and starts the next member.
+  const hasOutlived = (view.streamedAtMs ?? Number.NEGATIVE_INFINITY) >= view.nowMs - silence + OUTLIVED_MS;
+  return hasOutlived && isLeasedReign(reign) ? { ...verdict, mayComeBack: true } : verdict;
+}
+
+/** The primary's member is silent, and its PostgreSQL still sends WAL. */
+export function outlivesMember(view: ClusterView): boolean {
+  const { reign } = view.state;
+  return reign !== null && !isHeard(view, reign.primaryId) && streamingFrom(view, reign).length > 0;
+}
+
+/** Soon after an automatic failover silence must last longer. Otherwise an unstable network would cause one failover after another. */
+function silenceMsMax(view: ClusterView): number {
+  const { suspectMs } = view.state.spec.timing;
+  const { calmMs } = failoverOf(view.state.spec);
+  const wasAutomatic = view.state.failovers?.at(-1)?.kind === "automatic";
+  const isRecent = view.lastFenceSinceMs !== null && view.nowMs - view.lastFenceSinceMs < calmMs;
+  return wasAutomatic && isRecent ? 2 * suspectMs : suspectMs;
+}
+
+/** Every standby of the cohort is heard and has lost its replication: a second, independent witness. */
+function everyStandbyLostIt(view: ClusterView, reign: Reign): boolean {
+  const { standbyIds } = reign.cohort;
+  return (
+    standbyIds.length > 0 &&
+    standbyIds.every((id) => {
+      const standby = heardStandby(view, id);
+      return standby !== null && !isReceiving(standby);
+    })
+  );
+}
+
+/** Data arrives. A connection to a dead host can stay open for long. */
+function isReceiving({ walReceiver, isReplayingOwnWal }: StandbyStatus): boolean {
+  return walReceiver !== null && walReceiver.silentMs === undefined && isReplayingOwnWal !== true;
+}
+
+/** The standbys that are heard and report that they stream from the primary. */
+function streamingFrom(view: ClusterView, reign: Reign): readonly string[] {
+  const upstream = postgresAddress(view.state, reign.primaryId);
+  return dataMembers(view.state)
+    .filter(({ id }) => {
+      const standby = heardStandby(view, id);
+      return standby !== null && upstream !== null && isReceivingFrom(standby, upstream);
+    })
+    .map(({ name }) => name);
+}
+
+/**
+ * A server that shuts down cleanly refuses connections like one that starts, and sends its last WAL after that. Its streams end with it, and
+ * those of a crashed one end at once.
+ */
+export function isShuttingDown(view: ClusterView, reign: Reign): boolean {
+  const postgres = view.observations.get(reign.primaryId)?.status.postgres;
+  return postgres?.kind === "starting" && streamingFrom(view, reign).length > 0;
+}
+
+function isMostlySilent(view: ClusterView): boolean {
+  const members = view.state.members.filter(({ isLeaving }) => !isLeaving);
+  const silent = members.filter(({ id }) => id !== view.selfId && !isHeard(view, id));
+  return silent.length * 2 > members.length;
+}
+
+// ---- a primary that is heard ------------------------------------------------------------------------------------------
+
+/** PostgreSQL runs, but does not answer its own member. */
+function judgeMute(view: ClusterView, reign: Reign, status: MemberStatus): Judgement {
+  const name = nameOf(view, reign.primaryId);
+  const trouble =
+    judgeDisks(view, status, name) ??
+    judgeFrozen(status, name) ??
+    judgeChecks(status, name) ??
+    judgeUnseen(view, reign, status, name);
+  if (trouble === null)
+    return judgeRefusal(view, reign, status) ?? suspect("primary-not-answering", detailOf(status));
+  return withSuccessor(view, reign, trouble);
+}
+
+/** The member cannot tell whether PostgreSQL works, so its standbys decide, after the same time as for a silent member. */
+function judgeUnseen(
+  view: ClusterView,
+  reign: Reign,
+  { unansweredMs = 0, postgres }: MemberStatus,
+  name: string,
+): Lost | null {
+  if (servedAs(postgres).kind === "primary" || unansweredMs < silenceMsMax(view)) return null;
+  if (streamingFrom(view, reign).length > 0) return null;
+  return lost("primary-not-answering", unansweredMs, [
+    `${name} cannot say whether its PostgreSQL serves, and has had no answer for ${Math.round(unansweredMs)} ms${"detail" in postgres ? `: ${postgres.detail}` : ""}`,
+    `no reachable standby streams from ${name}`,
+  ]);
+}
+
+/** PostgreSQL answers, but does not work properly: new clients cannot connect, the disk hangs, or commits wait for ever. */
+function judgeServing(
+  view: ClusterView,
+  reign: Reign,
+  status: MemberStatus,
+  primary: PrimaryStatus,
+): Judgement {
+  const name = nameOf(view, reign.primaryId);
+  const trouble =
+    judgeFrozen(status, name) ??
+    judgeDisks(view, status, name) ??
+    judgeChecks(status, name) ??
+    judgeCommits(view, reign, primary, name);
+  if (trouble === null) return judgeRefusal(view, reign, status) ?? HEALTHY;
+  return withSuccessor(view, reign, trouble);
+}
+
+/** Standbys that have lost the same are restarted first. After this time the primary is restarted without one. */
+const STANDBYS_CURED_MS = 15_000;
+
+/** A primary that is full or stops is only a warning: its load would follow, and whoever stops it wants that. */
+function judgeRefusal(view: ClusterView, reign: Reign, { checks, postgres }: MemberStatus): Judgement | null {
+  const refusal = checks?.refusal;
+  if (refusal === undefined || refusal.forMs < REFUSAL_MS_MAX) return null;
+  const { cause, why, forMs } = refusal;
+  const trouble = lost("not-taking-connections", forMs, [
+    `${nameOf(view, reign.primaryId)} has refused new sessions for ${forMs} ms: ${why}`,
+  ]);
+  if (cause === "fault")
+    return withSuccessor(view, reign, trouble, (id) => isSpared(view, reign.primaryId, refusal, id));
+  if (!isCuredByRestart(refusal)) return null;
+  const curable: Lost = { ...trouble, mayComeBack: true };
+  const members = dataMembers(view.state);
+  if (cause === "socket" && postgres.kind === "primary") {
+    // Clients and load balancers notice nothing yet, and it may not start again: the others must do without it.
+    const sound = members.filter(({ id }) => {
+      const isStreaming = heardStandby(view, id)?.walReceiver?.status === "streaming";
+      return isStreaming && view.observations.get(id)?.status.checks?.refusal === undefined;
+    });
+    const counted = sound.filter((member) => !isNeverSynchronous(view.state, member));
+    return counted.length > reign.cohort.k ? withSuccessor(view, reign, curable) : null;
+  }
+  // When its epoch ends it starts again as a standby, and can be appointed like any other.
+  const mayRestart = members.some((member) => member.id === reign.primaryId && mayBePrimary(view, member));
+  const isDue = members.length === 1 || forMs >= STANDBYS_CURED_MS;
+  return mayRestart && isDue ? curable : withSuccessor(view, reign, curable);
+}
+
+function judgeFrozen({ checks, postmasterState }: MemberStatus, name: string): Lost | null {
+  const stoppedMs = checks?.postmasterStoppedMs ?? null;
+  if (postmasterState !== "stopped" || stoppedMs === null || stoppedMs < STOPPED_MS_MAX) return null;
+  return lost("postmaster-frozen", stoppedMs, [
+    `the postmaster of ${name} has been stopped (by a signal or a debugger) for ${Math.round(stoppedMs)} ms`,
+  ]);
+}
+
+function judgeDisks(view: ClusterView, { disks = [] }: MemberStatus, name: string): Lost | null {
+  const { diskStallMs } = failoverOf(view.state.spec);
+  const ofServer = disks.filter(({ place }) => place !== "state");
+  const stalled = ofServer.find(({ pendingMs }) => pendingMs !== null && pendingMs >= diskStallMs);
+  if (stalled !== undefined) {
+    return lost("disk-stalled", stalled.pendingMs ?? 0, [
+      `a small file in the ${stalled.place} directory of ${name} has not been synced for ${Math.round(stalled.pendingMs ?? 0)} ms`,
+    ]);
+  }
+  const full = ofServer.find(({ isFull }) => isFull);
+  return full === undefined
+    ? null
+    : lost("disk-full", 0, [`there is no space left in the ${full.place} directory of ${name}`]);
+}
+
+function judgeChecks({ checks }: MemberStatus, name: string): Lost | null {
+  if (checks === undefined) return null;
+  const { connectionFailingMs, writeFailingMs, detail } = checks;
+  const told = detail === null ? [] : [detail];
+  if (connectionFailingMs !== null && connectionFailingMs >= UNANSWERED_MS_MAX) {
+    return lost("not-taking-connections", connectionFailingMs, [
+      `${name} has taken no new connection for ${Math.round(connectionFailingMs)} ms`,
+      ...told,
+    ]);
+  }
+  if (writeFailingMs === null || writeFailingMs < UNANSWERED_MS_MAX) return null;
+  return lost("writes-stalled", writeFailingMs, [
+    `${name} has written nothing to WAL for ${Math.round(writeFailingMs)} ms`,
+    ...told,
+  ]);
+}
+
+/** Commits wait although enough standbys run: they do not reach this primary, and would reach another member. */
+function judgeCommits(
+  view: ClusterView,
+  reign: Reign,
+  { commitWaitMs = null, standbys }: PrimaryStatus,
+  name: string,
+): Lost | null {
+  if (commitWaitMs === null || commitWaitMs < STALLED_MS_MAX) return null;
+  const apart = reign.cohort.standbyIds.filter((id) => {
+    const standby = heardStandby(view, id);
+    return standby !== null && !isReceiving(standby);
+  });
+  const areLeft = standbys.filter(({ name, state }) => {
+    const isApart = apart.some((id) => standbyNameOf(view.state, id) === name);
+    return state === "streaming" && !isApart;
+  });
+  if (apart.length === 0 || areLeft.length > 0) return null;
+  return lost("commits-stalled", commitWaitMs, [
+    `commits on ${name} have been waiting for standbys for ${Math.round(commitWaitMs)} ms`,
+    `${apart.map((id) => nameOf(view, id)).join(", ")} run, and receive nothing from it`,
+  ]);
+}
+
+/** A primary that still answers is replaced only if another member can take over. Otherwise it stays and can be repaired. */
+function withSuccessor(
+  view: ClusterView,
+  reign: Reign,
+  trouble: Lost,
+  isBetter: (id: MemberId) => boolean = () => true,
+): Judgement {
+  const able = dataMembers(view.state).filter(
+    ({ id }) => id !== reign.primaryId && heardStandby(view, id) !== null && !hasTrouble(view, id),
+  );
+  const ids = new Set<MemberId>(able.map(({ id }) => id));
+  const mayFollow = able.some((member) => mayBePrimary(view, member) && isBetter(member.id));
+  if (mayFollow && areEnoughPledged(reign, ids, true)) return trouble;
+  return suspect(trouble.reason, `${trouble.evidence.join("; ")}; no other member could follow`);
+}
+
+function mayBePrimary(view: ClusterView, member: Member): boolean {
+  const isFit = whyUnfit(view, view.observations.get(member.id)?.status) === null;
+  return isFit && whyNeverPrimary(view.state.spec, member) === null && shouldRun(member);
+}
+
+/** This member has the same problem. */
+function hasTrouble(view: ClusterView, id: MemberId): boolean {
+  const disks: readonly DiskStatus[] = view.observations.get(id)?.status.disks ?? [];
+  const { diskStallMs } = failoverOf(view.state.spec);
+  return disks.some(
+    ({ place, isFull, pendingMs }) => place !== "state" && (isFull || (pendingMs ?? 0) >= diskStallMs),
+  );
+}
+
+// ---- small words ------------------------------------------------------------------------------------------------------
+
+const HEALTHY: Judgement = { kind: "healthy" };
+
+function suspect(reason: Reason, detail: string | null = null, atMs: number | null = null): Judgement {
+  return { kind: "suspect", reason, detail, atMs };
+}
+
+function lost(reason: Reason, detectionMs: number, evidence: readonly string[]): Lost {
+  return { kind: "lost", reason, evidence, detectionMs: Math.max(0, detectionMs) };
+}
+
+function nameOf(view: ClusterView, id: MemberId): string {
+  return memberName(view.state, id);
+}
+
+function detailOf({ postgres }: MemberStatus): string | null {
+  return "detail" in postgres ? postgres.detail : null;
+}

@@ -1,0 +1,113 @@
+/**
+ * The leader's work for members that join and leave, if nothing about the primary is more urgent: it completes removals, transfers the
+ * leadership if it is being removed itself, and finishes an upgrade when its time has come.
+ */
+import type { MemberId } from "../../base/ids.ts";
+import type { RaftStatus } from "../../cluster/consensus.ts";
+import { noteOf } from "../../cluster/failover/known-data.ts";
+import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
+import type { Member } from "../../cluster/member.ts";
+import { pendingUpgrade } from "../../cluster/members/upgrade.ts";
+import { isNamedByReign, type Operation } from "../../cluster/state.ts";
+import { type ClusterDecision, propose } from "../cluster-decision.ts";
+import { type ClusterView, isHeard, silentMs } from "../cluster-view.ts";
+import { type GroupView, mayHandOver, successors } from "./decide-config.ts";
+
+/** Null: nothing to do. */
+export function decideMembership(view: ClusterView, group: GroupView): ClusterDecision | null {
+  for (const member of view.state.members) {
+    const decision = member.isLeaving ? decideRemoval(view, group.raft, member) : null;
+    if (decision !== null) return decision;
+  }
+  return decideHandover(view, group) ?? decideLogNote(view) ?? decideFeatureLevel(view);
+}
+
+/** A member that only restarts is back by then. */
+const AWAY_MS = 2_000;
+/** So old a snapshot lacks an entry, even if nothing else was agreed on meanwhile: the last note itself. */
+const NOTED_EVERY_MS = 10 * 60_000;
+/** The same for a member with data. A snapshot of that is recognised once it is so old. */
+const DATA_NOTED_EVERY_MS = 60_000;
+
+/** Notes how much of the log a member's disk has, and how much WAL its data, so that every later leader recognises an older state of either. */
+function decideLogNote(view: ClusterView): ClusterDecision | null {
+  for (const { id, logIndex = 0, logNotedAtMs = 0, noted } of view.state.members) {
+    const status = view.observations.get(id)?.status;
+    if (status?.logIndex === undefined) continue;
+    const ofLog = { kind: "note-log", memberId: id, index: status.logIndex } as const;
+    const data = noteOf(view, status);
+    const withData = data !== null && isUnderstoodByAll(view.state, { ...ofLog, data });
+    const isAway = silentMs(view, id) >= AWAY_MS;
+    const isOld = view.nowWallMs - logNotedAtMs >= (withData ? DATA_NOTED_EVERY_MS : NOTED_EVERY_MS);
+    const isOfOther = withData && data.dataId !== noted?.dataId;
+    const isDue = isOfOther || (ofLog.index > logIndex && (isAway || isOld));
+    if (isDue && isUnderstoodByAll(view.state, ofLog))
+      return propose(withData ? { ...ofLog, data } : ofLog, isAway ? "departure-noted" : "log-noted");
+  }
+  return null;
+}
+
+function decideRemoval(
+  view: ClusterView,
+  raft: Pick<RaftStatus, "config" | "isConfigPending">,
+  member: Member,
+): ClusterDecision | null {
+  const { name, id } = member;
+  if (isNamedByReign(view.state, id)) {
+    return tell(view, member, "cohort", `${name} is being removed from the synchronous standbys`);
+  }
+  if (isStopping(view, member)) return tell(view, member, "postgres", `PostgreSQL of ${name} is stopping`);
+  const { voters, outgoing, learners, learnersNext } = raft.config;
+  const isInGroup = [...voters, ...outgoing, ...learners, ...learnersNext].includes(id);
+  if (isInGroup || raft.isConfigPending) {
+    return tell(view, member, "group", `${name} is being removed from the Raft group`);
+  }
+  return propose({ kind: "forget-member", memberId: id }, "member-removed");
+}
+
+/** Members repeat their status twice a second. An older one may be outdated. */
+const STATUS_MS_MAX = 5_000;
+
+/**
+ * A member that is being removed and whose PostgreSQL still runs, by its own report: nobody should read from it afterwards. If it
+ * reports nothing, nothing is waited for.
+ */
+export function isStopping(view: ClusterView, { id, kind, isLeaving }: Member): boolean {
+  const observation = view.observations.get(id);
+  if (!isLeaving || kind === "witness" || observation === undefined || !isHeard(view, id)) return false;
+  if (view.nowMs - observation.statusAtMs > STATUS_MS_MAX) return false;
+  const postgres = observation.status.postgres.kind;
+  return postgres === "standby" || postgres === "starting" || postgres === "unresponsive";
+}
+
+/** Reports each phase of the removal once. */
+function tell(view: ClusterView, member: Member, phase: string, message: string): ClusterDecision | null {
+  const operation = removalOf(view, member);
+  if (operation === undefined || operation.phase === phase) return null;
+  return propose(
+    { kind: "progress-operation", operationId: operation.id, phase, message },
+    "operation-progress",
+  );
+}
+
+function removalOf({ state }: ClusterView, { id }: Member): Operation | undefined {
+  return state.operations.find(
+    ({ kind, status, memberId }) => kind === "remove" && status === "running" && memberId === id,
+  );
+}
+
+/** If possible not to the primary's host: losing that would cost an election too. */
+function decideHandover(view: ClusterView, group: GroupView): ClusterDecision | null {
+  const { reign } = view.state;
+  if (reign?.fence != null || !mayHandOver(group)) return null;
+  const able = successors(group).filter((id) => isHeard(view, id));
+  const to = able.find((id) => id !== reign?.primaryId) ?? able[0];
+  return to === undefined ? null : { kind: "transfer-leadership", to, reason: "leader-leaving" };
+}
+
+function decideFeatureLevel(view: ClusterView): ClusterDecision | null {
+  const statusOf = (id: MemberId) => (isHeard(view, id) ? (view.observations.get(id)?.status ?? null) : null);
+  const upgrade = pendingUpgrade(view.state, statusOf);
+  if (upgrade === null || view.nowWallMs < upgrade.finishesAtMs) return null;
+  return propose({ kind: "raise-feature-level", level: upgrade.level }, "feature-level-rising");
+}

@@ -1,0 +1,118 @@
+/**
+ * Decides about members whose PostgreSQL operators stop or start: the switchover before a primary stops, and the end of each operation.
+ * The cohort lets go of the member by `decide-cohort.ts`, and the member itself stops its server (`decide-member.ts`).
+ */
+import type { Member } from "../../cluster/member.ts";
+import { isNamedByReign, memberById, memberName, type Operation, type Reign } from "../../cluster/state.ts";
+import { isWritable } from "../../cluster/status/writable.ts";
+import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
+import { type ClusterView, isHeard, isHostAway, silentMs } from "../cluster-view.ts";
+import { PATIENCE_MS, whyNoSwitchover } from "../failover/decide-schedule.ts";
+import { askFirst, chooseTarget } from "../failover/hand-over.ts";
+import { REASONS, type Reason } from "../reasons.ts";
+import { isFed } from "../replication/receives-wal.ts";
+
+/** A member that says nothing for so long stops its PostgreSQL when it is back. */
+const SILENT_MS_MAX = 10_000;
+/** How long a member may take until it streams, unless it is being rebuilt. */
+const START_MS_MAX = 120_000;
+
+/**
+ * @param otherwise the leader's decision without this. A switchover waits while that is a hold with a problem.
+ * @returns null if nothing is due, or if `otherwise` is the better answer.
+ */
+export function decideStop(view: ClusterView, otherwise: ClusterDecision): ClusterDecision | null {
+  const { operations, reign } = view.state;
+  if (reign === null || reign.fence !== null) return null;
+  for (const operation of operations) {
+    const member = operation.status === "running" ? memberById(view.state, operation.memberId) : undefined;
+    if (member === undefined) continue;
+    const decision =
+      operation.kind === "stop"
+        ? decideStopping(view, reign, { operation, member, otherwise })
+        : operation.kind === "start"
+          ? decideStarting(view, reign, operation, member)
+          : null;
+    if (decision !== null) return decision;
+  }
+  return null;
+}
+
+interface Stop {
+  readonly operation: Operation;
+  readonly member: Member;
+  readonly otherwise: ClusterDecision;
+}
+
+function decideStopping(view: ClusterView, reign: Reign, stop: Stop): ClusterDecision | null {
+  const { operation, member } = stop;
+  if (reign.primaryId === member.id) return handOver(view, reign, stop);
+  // It is about to hand the leadership over, and the next leader ends this.
+  const isLeader = member.id === view.selfId && isHostAway(view.state, member.id) && hasOtherVoter(view);
+  if (isLeader) return null;
+  const isStopped =
+    isHeard(view, member.id) && view.observations.get(member.id)?.status.reason === "stopped-by-operator";
+  const after = member.stopped?.isHostAway === true ? "; its host can be switched off" : "";
+  if (isStopped) return end(operation, "succeeded", `PostgreSQL on ${member.name} is stopped${after}`);
+  return silentMs(view, member.id) < SILENT_MS_MAX || isNamedByReign(view.state, member.id)
+    ? null
+    : end(operation, "succeeded", `${member.name} does not answer; it stops PostgreSQL when it is back`);
+}
+
+function hasOtherVoter(view: ClusterView): boolean {
+  return view.voterIds.some((id) => id !== view.selfId && isHeard(view, id) && !isHostAway(view.state, id));
+}
+
+/** The primary stops only after another member has taken over. That is tried once in an epoch. */
+function handOver(
+  view: ClusterView,
+  { primaryId, epoch }: Reign,
+  { operation, otherwise }: Stop,
+): ClusterDecision | null {
+  if (view.state.switchover !== null) return null;
+  const giveUp = (why: string) =>
+    end(operation, "failed", `${memberName(view.state, primaryId)} stays primary: ${why}`);
+  const id = `${operation.id}-switchover-${epoch}`;
+  const before = view.state.operations.find((each) => each.id === id);
+  if (before?.status === "running") return null;
+  if (before !== undefined) return giveUp("the switchover did not succeed ('guacamole operation list')");
+  const isPatient =
+    view.nowWallMs - operation.startedAtMs < PATIENCE_MS || view.nowMs - view.leadingSinceMs < PATIENCE_MS;
+  const trouble = whyNoSwitchover(view, otherwise);
+  if (trouble !== null && !isPatient) return giveUp(trouble);
+  if (trouble !== null) return otherwise.reason === "steady" ? hold("stop-waiting", trouble) : null;
+  const chosen = chooseTarget(view, { id, targetId: null });
+  if ("why" in chosen) return isPatient ? hold("stop-waiting", chosen.why) : giveUp(chosen.why);
+  const asking = askFirst(view, { id, primaryId }, chosen.id, giveUp);
+  if (asking !== null) return asking;
+  return propose(
+    { kind: "begin-switchover", targetId: chosen.id, operationId: id, epoch },
+    "stop-by-switchover",
+  );
+}
+
+function decideStarting(
+  view: ClusterView,
+  reign: Reign,
+  operation: Operation,
+  member: Member,
+): ClusterDecision | null {
+  const { id, name } = member;
+  const primary = view.observations.get(reign.primaryId)?.status.postgres;
+  const isBack =
+    primary?.kind === "primary" &&
+    (id === reign.primaryId ? isWritable(view.state, id, primary) : isFed(view, reign, primary, member));
+  if (isBack) return end(operation, "succeeded", `${name} runs`);
+  const status = isHeard(view, id) ? view.observations.get(id)?.status : undefined;
+  const isLate = view.nowWallMs - operation.startedAtMs >= START_MS_MAX;
+  if (!isLate || (status !== undefined && status.work !== null)) return null;
+  const why =
+    status === undefined
+      ? "it does not answer"
+      : [REASONS[status.reason as Reason] ?? status.reason, status.detail ?? ""].join(" ").trim();
+  return end(operation, "failed", `${name} does not stream yet, and goes on trying: ${why}`);
+}
+
+function end({ id }: Operation, status: "succeeded" | "failed", message: string): ClusterDecision {
+  return propose({ kind: "finish-operation", operationId: id, status, message }, "stop-ended");
+}

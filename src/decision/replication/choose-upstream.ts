@@ -1,0 +1,44 @@
+import type { MemberId } from "../../base/ids.ts";
+import type { Observation, StandbyStatus } from "../../cluster/observation.ts";
+import { preferredUpstreams } from "../../cluster/replication/upstreams.ts";
+import { synchronousStandbysOf } from "../../cluster/spec/spec.ts";
+import { isNamedByReign, memberById, type Reign } from "../../cluster/state.ts";
+import { streamingOf } from "../../cluster/status/writable.ts";
+import type { MemberView } from "../member-view.ts";
+
+/**
+ * Whom a standby follows: its configured upstream if that one can feed it, and otherwise the primary.
+ *
+ * It is always the primary while a rule of the epoch names this standby, or while too few of the cohort stream: then its acknowledgements
+ * are needed, and only the primary hears them.
+ */
+export function chooseUpstream(view: MemberView, reign: Reign): MemberId {
+  const { state, selfId, avoidedUpstreamId = null } = view;
+  const member = memberById(state, selfId);
+  const isNew = member?.data !== "ready";
+  if (member === undefined || isNew || isNamedByReign(state, selfId) || isNeeded(view, reign))
+    return reign.primaryId;
+  const able = preferredUpstreams(state, reign.primaryId, member).find((id) => {
+    const observation = view.observations.get(id);
+    return id !== avoidedUpstreamId && observation !== undefined && standbyOf(observation, reign) !== null;
+  });
+  return able ?? reign.primaryId;
+}
+
+function isNeeded({ state, primary }: MemberView, reign: Reign): boolean {
+  const seen = primary?.status.postgres;
+  if (seen?.kind !== "primary") return false;
+  return streamingOf(state, reign.cohort, seen).length < synchronousStandbysOf(state.spec);
+}
+
+/** The status of a standby that follows this epoch on its own timeline, so that others can follow it. Null: it does not. */
+export function standbyOf({ status, isConnected }: Observation, reign: Reign): StandbyStatus | null {
+  const { postgres, promises } = status;
+  if (!isConnected || postgres.kind !== "standby") return null;
+  const follows =
+    promises.walEpoch === reign.epoch &&
+    promises.pledgedEpoch < reign.epoch &&
+    postgres.timeline === reign.lineage?.timeline &&
+    postgres.walReceiver?.status === "streaming";
+  return follows ? postgres : null;
+}

@@ -1,0 +1,88 @@
+/**
+ * The life of a declared logical slot. A mark in the data says that it was made: with the mark and without the slot it is lost. Only a
+ * marked slot is dropped, and its mark with it, so a removal happens once. Pure.
+ */
+
+import {
+  DEFAULT_PLUGIN,
+  type LogicalSlotSpec,
+  slotMark,
+} from "../../cluster/replication/logical-replication.ts";
+import type { SlotStatement } from "../../cluster/replication/subscriptions.ts";
+import type { DeclaredProblem, ObservedLogical } from "../../cluster/roles/catalog.ts";
+import type { DeclaredChanges, DeclaredSpec } from "../../cluster/roles/declared.ts";
+import type { LogicalPlan } from "../roles/catalog-step.ts";
+
+export interface SlotView {
+  readonly inside: string;
+  readonly slot: string;
+  readonly observed: ObservedLogical;
+  /** The logical slots that are declared in any database. */
+  readonly declaredSlots: ReadonlySet<string>;
+  /** It was declared when commits were last lost, and its mark may have been among them. */
+  readonly isBeforeLoss: boolean;
+}
+
+/** @param spec null: it is to be dropped. */
+export function planDeclaredSlot(view: SlotView, spec: LogicalSlotSpec | null): LogicalPlan {
+  const what = `logical slot ${view.slot}`;
+  const next = spec === null ? removalOf(view) : nextOf(view, spec);
+  if (typeof next === "string") return { steps: [], unmet: [{ what, reason: `The ${what} ${next}.` }] };
+  const upkeep = next?.kind === "mark-logical-slot" ? ({ isUpkeep: true } as const) : {};
+  return { steps: next === null ? [] : [{ statement: next, what, ...upkeep }], unmet: [] };
+}
+
+function removalOf({ inside, slot, observed, declaredSlots }: SlotView): SlotStatement | string | null {
+  const present = observed.slots.find(({ name }) => name === slot);
+  const isHere = present?.database === inside;
+  // It gets its mark when it is made, and is dropped then.
+  if (isHere && present.confirmedLsn === null && !present.isLost)
+    return "is still being created, and is dropped after that";
+  const isOwn = present === undefined ? !declaredSlots.has(slot) : isHere;
+  if (!isOwn || !observed.slotMarks.has(slotMark(slot))) return null;
+  return { kind: "drop-logical-slot", inside, slot, isThere: isHere };
+}
+
+/** A string is the reason why it is not as declared. */
+function nextOf(
+  { inside, slot, observed, isBeforeLoss }: SlotView,
+  { plugin = DEFAULT_PLUGIN }: LogicalSlotSpec,
+): SlotStatement | string | null {
+  const present = observed.slots.find(({ name }) => name === slot);
+  const isMarked = observed.slotMarks.has(slotMark(slot));
+  const anew = `drop it ('guacamole slot remove ${slot}'), add it again, and have the consumer copy everything anew`;
+  if (present !== undefined && present.database !== inside)
+    return `has the name of ${present.database === null ? "a physical slot" : `a slot of the database ${present.database}`}: choose another`;
+  if (!isMarked && observed.subscribedSlots.some((each) => each.slot === slot && each.isOwn))
+    return "has the name of a subscription's slot: choose another";
+  if (present === undefined && (isMarked || isBeforeLoss))
+    return `was lost, by a change of the primary, a restore or SQL. Its consumer misses changes: ${anew}`;
+  if (present === undefined || (present.confirmedLsn === null && !present.isLost))
+    return { kind: "create-logical-slot", inside, slot, plugin };
+  if (!isMarked) return { kind: "mark-logical-slot", inside, slot };
+  if (present.isLost) return `needs WAL that PostgreSQL has removed. Its consumer misses changes: ${anew}`;
+  return present.plugin === plugin
+    ? null
+    : `has the plugin ${present.plugin}, which cannot be changed: ${anew}`;
+}
+
+/** The change that takes finished removals out of the declaration, after a look that left nothing to do. Null: there are none. */
+export function withoutRemovedSlots(
+  { databases = {} }: DeclaredSpec,
+  problems: readonly DeclaredProblem[],
+): DeclaredChanges | null {
+  const changed = Object.entries(databases).flatMap(([name, { since: _, logicalSlots = {}, ...spec }]) => {
+    const own = problems.filter((each) => each.kind === "database" && each.name === name);
+    // A change of its declaration would revert what was only to be reported.
+    const isOpen = (slot: string) =>
+      own.some(
+        ({ what, state }) => state === "drift" || what === undefined || what === `logical slot ${slot}`,
+      );
+    const kept = Object.entries(logicalSlots).filter(([slot, each]) => each !== null || isOpen(slot));
+    if (kept.length === Object.keys(logicalSlots).length) return [];
+    return [
+      [name, { ...spec, ...(kept.length === 0 ? {} : { logicalSlots: Object.fromEntries(kept) }) }] as const,
+    ];
+  });
+  return changed.length === 0 ? null : { databases: Object.fromEntries(changed) };
+}

@@ -1,0 +1,87 @@
+/**
+ * What one member does so that logical slots outlive the primary: every server has a physical slot for each other member, and a former
+ * primary gives up the slots whose copies it now needs.
+ */
+import type { MemberId } from "../../base/ids.ts";
+import {
+  isMemberSlot,
+  type LogicalSlot,
+  type LogicalStatus,
+  memberSlotOf,
+  type SeenLogicalSlots,
+  whyNoCopies,
+} from "../../cluster/replication/logical-slots.ts";
+import type { SlotStep } from "../../cluster/replication/replication-slots.ts";
+
+export interface LogicalSlotsView {
+  /** The other members with PostgreSQL. */
+  readonly others: readonly MemberId[];
+  readonly seen: SeenLogicalSlots;
+  /** On a standby: the logical slots on the present primary. Null: this is the primary. */
+  readonly primary: readonly LogicalSlot[] | null;
+}
+
+/** A member that is away may come back within this much WAL. Then it needs an archive or a clone, as without slots. */
+const KEPT_BYTES_MAX = 512 * 2 ** 20;
+
+export function planLogicalSlots({ others, seen, primary }: LogicalSlotsView): readonly SlotStep[] {
+  const wanted = others.map(memberSlotOf);
+  // A standby serves nobody through them: what they keep there is from the time when it was primary.
+  const keptMax = primary === null ? KEPT_BYTES_MAX : 0;
+  const idle = seen.members.filter(({ isActive }) => !isActive);
+  const gone = idle.filter(
+    ({ name, isLost, keptBytes }) => !wanted.includes(name) || isLost || keptBytes > keptMax,
+  );
+  const missing = wanted.filter((name) => !seen.members.some((slot) => slot.name === name));
+  return [
+    ...[...gone, ...outlivedSlots(seen, primary)].map(({ name }) => ({ kind: "drop", name }) as const),
+    // It keeps nothing before its member uses it.
+    ...missing.map((name) => ({ kind: "create", name, isReserving: false }) as const),
+  ];
+}
+
+/**
+ * Of a former primary: its own slots keep PostgreSQL from copying those of the present one. A slot that the present primary lacks stays:
+ * its consumer can continue if this member becomes primary again.
+ */
+function outlivedSlots(
+  { logical }: SeenLogicalSlots,
+  primary: readonly LogicalSlot[] | null,
+): readonly LogicalSlot[] {
+  if (primary === null) return [];
+  return logical.filter(
+    ({ name, isCopy, isKept, isActive }) =>
+      isKept && !isCopy && !isActive && primary.some((slot) => slot.name === name && slot.isKept),
+  );
+}
+
+/**
+ * What the member reports.
+ *
+ * @param failure why a step failed. Null: none did.
+ */
+export function describeLogicalSlots(
+  { others, seen, primary }: LogicalSlotsView,
+  failure: string | null = null,
+): LogicalStatus {
+  const problem = whyNoCopies(seen.version) ?? failure;
+  const usable = new Set(seen.members.filter(({ isLost }) => !isLost).map(({ name }) => name));
+  return {
+    membersWithSlot: others.filter((id) => usable.has(memberSlotOf(id))),
+    slots: seen.logical
+      .filter(({ name }) => !isMemberSlot(name))
+      .map(({ isCopy, ...slot }) => ({
+        ...slot,
+        isKept: slot.isKept && !slot.isLost && (primary === null || isCopy),
+      })),
+    ...(problem === null ? {} : { problem }),
+  };
+}
+
+/** What a primary reports of slots that were made although `wal_level` is not logical. Null: there are none. */
+export function describeUncopiedSlots(seen: SeenLogicalSlots): LogicalStatus | null {
+  const problem =
+    "standbys copy slots only with wal_level = logical ('guacamole config set wal_level=logical --restart')";
+  const status = describeLogicalSlots({ others: [], seen, primary: null }, problem);
+  return status.slots.length === 0 ? null : status;
+}

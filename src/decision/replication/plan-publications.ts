@@ -1,0 +1,102 @@
+/** The steps for the publications of a database. Pure. */
+import { err, ok, type Result } from "../../base/result.ts";
+import { isSameSet } from "../../base/same-set.ts";
+import { PUBLISHED_OPERATIONS, type PublicationSpec } from "../../cluster/replication/logical-replication.ts";
+import {
+  type JudgedTable,
+  type ObservedPublication,
+  type ObservedPublications,
+  type PublicationStatement,
+  type PublishedTable,
+  tableKey,
+} from "../../cluster/replication/publications.ts";
+import type { LogicalPlan } from "../roles/catalog-step.ts";
+
+/**
+ * A publication with a filter that PostgreSQL refuses is left as it is.
+ *
+ * @param inside the database.
+ */
+export function planPublications(
+  inside: string,
+  declared: Readonly<Record<string, PublicationSpec | null>>,
+  observed: ObservedPublications,
+): LogicalPlan {
+  const plans = Object.entries(declared).map(([publication, spec]): LogicalPlan => {
+    const what = `publication ${publication}`;
+    if (observed.locked.includes(publication))
+      return {
+        steps: [],
+        unmet: [{ what, state: "pending", reason: `The ${what} waits for a lock on one of its tables.` }],
+      };
+    const tables = wantedTables(observed.declared.get(publication) ?? []);
+    if (!tables.ok)
+      return { steps: [], unmet: [{ what, reason: `The publication ${publication}: ${tables.error}.` }] };
+    const present = observed.present.get(publication);
+    const statement = statementFor({ inside, publication }, spec, tables.value, present);
+    return { steps: statement === null ? [] : [{ statement, what }], unmet: [] };
+  });
+  return { steps: plans.flatMap(({ steps }) => steps), unmet: plans.flatMap(({ unmet }) => unmet) };
+}
+
+interface WantedTable extends PublishedTable {
+  /** What PostgreSQL shows once it was given `where`. */
+  readonly shown: string | null;
+}
+
+/** As `TABLE t` in SQL: tables that inherit from a named one get its columns and filter, unless they are named themselves. */
+function wantedTables(judged: readonly JudgedTable[]): Result<readonly WantedTable[], string> {
+  const named = new Set(judged.map(tableKey));
+  const wanted = new Map<string, WantedTable>();
+  for (const { schema, table, columns, filter, heirs } of judged) {
+    if (filter?.ok === false) return err(`the row filter of ${schema}.${table}: ${filter.error}`);
+    const form = { columns, where: filter?.value.written ?? null, shown: filter?.value.rewritten ?? null };
+    for (const name of [{ schema, table }, ...heirs.filter((heir) => !named.has(tableKey(heir)))]) {
+      const each = { ...name, ...form };
+      const other = wanted.get(tableKey(name));
+      if (other !== undefined && !isAsWanted(other, each))
+        return err(
+          `${name.schema}.${name.table} inherits from tables with different columns or row filters: name it, too`,
+        );
+      wanted.set(tableKey(name), each);
+    }
+  }
+  return ok([...wanted.values()]);
+}
+
+function statementFor(
+  place: Pick<PublicationStatement, "inside" | "publication">,
+  spec: PublicationSpec | null,
+  tables: readonly WantedTable[],
+  present: ObservedPublication | undefined,
+): PublicationStatement | null {
+  if (spec === null) return present === undefined ? null : { kind: "drop-publication", ...place };
+  const { allTables = false, schemas = [], viaRoot = false, operations = PUBLISHED_OPERATIONS } = spec;
+  const wanted = { allTables, schemas, tables, viaRoot, operations };
+  if (present === undefined) return { kind: "create-publication", ...place, wanted };
+  // PostgreSQL cannot change this.
+  if (allTables !== present.allTables) return { kind: "replace-publication", ...place, wanted };
+  const own = new Map(present.tables.map((each) => [tableKey(each), each]));
+  const kept = new Set(tables.filter((each) => isAsWanted(own.get(tableKey(each)), each)).map(tableKey));
+  const dropped = {
+    schemas: present.schemas.filter((each) => !schemas.includes(each)),
+    tables: present.tables.filter((each) => !kept.has(tableKey(each))),
+  };
+  const added = {
+    schemas: schemas.filter((each) => !present.schemas.includes(each)),
+    tables: tables.filter((each) => !kept.has(tableKey(each))),
+  };
+  const isSame =
+    viaRoot === present.viaRoot &&
+    isSameSet(operations, present.operations) &&
+    [dropped, added].every((each) => each.schemas.length + each.tables.length === 0);
+  if (isSame) return null;
+  return { kind: "set-publication", ...place, dropped, options: { viaRoot, operations }, added };
+}
+
+/** A filter that was set from the declared text, by 0.3.0 or by hand, shows as `where`. */
+function isAsWanted(own: PublishedTable | undefined, { columns, where, shown }: WantedTable): boolean {
+  if (own === undefined) return false;
+  const hasColumns = columns === null ? own.columns === null : isSameSet(columns, own.columns ?? []);
+  return hasColumns && (own.where === where || own.where === shown);
+}

@@ -1,0 +1,338 @@
+/** The steps for the subscriptions of a database. Pure. */
+
+import { hashJson } from "../../base/json-hash.ts";
+import { isSameSet } from "../../base/same-set.ts";
+import {
+  PUBLISHER_LOCKED,
+  type SubscriptionSpec,
+  sourceText,
+} from "../../cluster/replication/logical-replication.ts";
+import type {
+  ObservedPublisher,
+  ObservedSubscription,
+  SubscriptionStatement,
+} from "../../cluster/replication/subscriptions.ts";
+import { commentWith, entriesAfter, type TableRecord } from "../../cluster/replication/table-record.ts";
+import type { ObservedLogical } from "../../cluster/roles/catalog.ts";
+import type { LogicalPlan } from "../roles/catalog-step.ts";
+
+export interface SubscriptionView {
+  readonly inside: string;
+  readonly subscription: string;
+  readonly observed: ObservedLogical;
+  /** Of this server. */
+  readonly major: number;
+  /** A restore has paused it. */
+  readonly isHeld: boolean;
+  /** The logical slots that are declared in any database. */
+  readonly declaredSlots: ReadonlySet<string>;
+}
+
+/** At most one step; or else what it waits for, or the reasons why it is not as declared, each as the end of a sentence. */
+type Next =
+  | { readonly statement: SubscriptionStatement; readonly isUpkeep?: true }
+  | { readonly waitsFor: string }
+  | readonly string[];
+
+const NAMES_TOLD = 10;
+const NAME_MAX = 63;
+const BACKLOG = {
+  waitsFor:
+    "its earlier changes to be applied, before it moves to other publications; it has to run for that",
+} as const;
+const NEW_COPY = "For a new copy: drop the subscription, empty its tables, and set it again";
+
+/** @param spec null: it is to be dropped. */
+export function planSubscription(view: SubscriptionView, spec: SubscriptionSpec | null): LogicalPlan {
+  const what = `subscription ${view.subscription}`;
+  const next = nextOf(view, spec);
+  if ("statement" in next) return { steps: [{ ...next, what }], unmet: [] };
+  if ("waitsFor" in next)
+    return {
+      steps: [],
+      unmet: [{ what, state: "pending", reason: `The ${what} waits for ${next.waitsFor}.` }],
+    };
+  const reason = `The ${what}: ${next.join("; ")}.`;
+  return { steps: [], unmet: next.length === 0 ? [] : [{ what, reason }] };
+}
+
+function nextOf(view: SubscriptionView, spec: SubscriptionSpec | null): Next {
+  const { inside, subscription, observed, major, isHeld } = view;
+  const present = observed.subscriptions.get(subscription);
+  if (spec === null) {
+    if (present === undefined) return [];
+    // It may still name the former primary's socket, and its slot would stay. Without a record the socket may be another server's.
+    const here = sourceText({ source: { database: "" }, publications: [] }, observed.place).split(
+      " user=",
+    )[0];
+    const source = present.source.replace(/^host='?\/.*?(?= user=)/, () => here ?? "");
+    if (source !== present.source && present.record !== null)
+      return { statement: { kind: "set-subscription", inside, subscription, source }, isUpkeep: true };
+    const kept =
+      present.sharesSlotWith === null && present.record?.isSlotLost !== true
+        ? {}
+        : ({ isDetached: true } as const);
+    return { statement: { kind: "drop-subscription", inside, subscription, ...kept } };
+  }
+  const asked = observed.publishers.get(subscription);
+  const publisher = asked?.ok === true ? asked.value : null;
+  const lacks =
+    whyNoTrust(spec, major) ??
+    (publisher === null
+      ? `its publisher cannot be asked: ${asked?.ok === false ? asked.error : "it was not asked yet"}`
+      : whyNoPublication(spec, publisher));
+  const change = present === undefined ? null : changeOf(view, spec, present);
+  if (change !== null) return change;
+  const losses = present === undefined ? [] : lossesOf(subscription, present);
+  if (present === undefined && isHeld)
+    return ["the restored data does not have it, and its publisher may still have its slot"];
+  if (asked?.ok === false && asked.error === PUBLISHER_LOCKED && losses.length === 0)
+    return { waitsFor: "a lock on a published table" };
+  if (publisher === null) return [lacks ?? "", ...losses];
+  if (publisher.isSelf && spec.source.database === inside)
+    return ["it would receive its own changes, without end. Name another database in --from"];
+  if (present !== undefined)
+    return (
+      sourceOf(view, spec, present, publisher) ??
+      moveOf(view, spec, present, publisher, lacks) ??
+      upkeepOf(view, present, publisher, lacks)
+    );
+  const obstacles = [
+    ...(lacks === null ? [] : [lacks]),
+    ...publisher.obstacles.slice(0, NAMES_TOLD),
+    ...(spec.copiesData === false
+      ? []
+      : [...whyHidden(publisher), ...whyFilled(publisher, "Empty it, or add --no-copy")]),
+  ];
+  return obstacles.length > 0 ? obstacles : creationOf(view, spec, publisher);
+}
+
+/** libpq knows `sslrootcert=system` since 16. */
+function whyNoTrust({ source }: SubscriptionSpec, major: number): string | null {
+  return major < 16 && source.tls === "verify-full" && source.caFile === undefined
+    ? "PostgreSQL 15 does not know the host's authorities. Name their file with --ca-file; on Debian it is /etc/ssl/certs/ca-certificates.crt"
+    : null;
+}
+
+function whyNoPublication({ publications }: SubscriptionSpec, publisher: ObservedPublisher): string | null {
+  const missing = publications.filter((name) => !publisher.publications.includes(name));
+  return missing.length === 0 ? null : `its publisher has no publication ${missing.join(", ")}`;
+}
+
+function creationOf(view: SubscriptionView, spec: SubscriptionSpec, publisher: ObservedPublisher): Next {
+  const { inside, subscription, observed, major, declaredSlots } = view;
+  // Nothing shows whose an existing slot is, so none is ever used or dropped. A subscription that has lost its slot would take a new one.
+  const taken = new Set([
+    ...publisher.slots.map(({ name }) => name),
+    ...observed.subscribedSlots.map(({ slot }) => slot),
+    ...(publisher.isSelf ? declaredSlots : []),
+  ]);
+  let slot = subscription;
+  for (let number = 2; taken.has(slot); number += 1)
+    slot = `${subscription.slice(0, NAME_MAX - `_${number}`.length)}_${number}`;
+  const statement: SubscriptionStatement = {
+    kind: "create-subscription",
+    inside,
+    subscription,
+    source: sourceText(spec, observed.place),
+    publications: spec.publications,
+    slot,
+    isEnabled: spec.isEnabled !== false,
+    copiesData: spec.copiesData !== false,
+    ownSource: publisher.isSelf ? spec.source.database : null,
+    isKept: Math.min(major, publisher.major) >= 17 && !publisher.isStandby,
+  };
+  return { statement };
+}
+
+/** All that needs no answer from the publisher. */
+function changeOf(
+  { inside, subscription, isHeld }: SubscriptionView,
+  spec: SubscriptionSpec,
+  present: ObservedSubscription,
+): Next | null {
+  const step = { kind: "set-subscription", inside, subscription } as const;
+  // Earlier releases did not make subscriptions safe: nobody has changed that by hand.
+  if (!present.isSafe) return { statement: { ...step, isSafe: true }, isUpkeep: true };
+  // Without its slot it would take any later one of that name.
+  if (present.record?.isSlotLost === true)
+    return present.isEnabled ? { statement: { ...step, isEnabled: false }, isUpkeep: true } : null;
+  const isEnabled = spec.isEnabled !== false && !isHeld;
+  return isEnabled === present.isEnabled ? null : { statement: { ...step, isEnabled } };
+}
+
+/** It gets another connection only to the same publisher: elsewhere, a slot of its name is somebody else's. Null: it has the declared one. */
+function sourceOf(
+  { inside, subscription, observed }: SubscriptionView,
+  spec: SubscriptionSpec,
+  present: ObservedSubscription,
+  { slots, system, isStandby }: ObservedPublisher,
+): Next | null {
+  const source = sourceText(spec, observed.place);
+  const slot = slots.find(({ name }) => name === present.slot);
+  const isOwn = spec.source.hosts === undefined;
+  const isSameSystem = (present.record?.system ?? system) === system;
+  // A copy of a server has its identifier. `pg_upgrade` keeps slots, and gives the server another identifier.
+  const isMeant =
+    slot === undefined
+      ? isSameSystem && !isStandby && (isOwn || source === present.source)
+      : slot.database === spec.source.database && (isSameSystem || source === present.source);
+  if (!isMeant)
+    return [
+      `the server and database that it names do not have its own slot ${present.slot}, so it keeps the connection that it had. To subscribe there: drop the subscription, empty its tables, and set it again`,
+      ...(slot?.database === spec.source.database
+        ? [`if it is the same publisher after pg_upgrade: COMMENT ON SUBSCRIPTION "${subscription}" IS NULL`]
+        : []),
+      ...lossesOf(subscription, present),
+    ];
+  if (source === present.source) return null;
+  if (!isOwn && present.isConnected && slot?.isInUse === false)
+    return [
+      `it receives from one server, and nobody uses the slot ${present.slot} on the server that it names. That may be a copy of its publisher, so it keeps the connection that it had`,
+    ];
+  // Each member has another socket.
+  return {
+    statement: { kind: "set-subscription", inside, subscription, source },
+    ...(isOwn ? { isUpkeep: true } : {}),
+  };
+}
+
+function noted(
+  { inside, subscription }: SubscriptionView,
+  { comment }: ObservedSubscription,
+  record: TableRecord,
+) {
+  return { kind: "set-subscription", inside, subscription, comment: commentWith(comment, record) } as const;
+}
+
+/**
+ * To other publications. A change is sent by the catalogs of its own time: what is older than a publication is passed over, or fails for ever. So
+ * the subscription first works off its backlog with the publications that it has. Null: it has the declared ones.
+ */
+function moveOf(
+  view: SubscriptionView,
+  { publications }: SubscriptionSpec,
+  present: ObservedSubscription,
+  publisher: ObservedPublisher,
+  lacks: string | null,
+): Next | null {
+  if (isSameSet(publications, present.publications)) return null;
+  if (lacks !== null) return [lacks];
+  const { system, tables: wanted, formerTables, lsn, slots } = publisher;
+  const { awaited, ...before } = present.record ?? { system, tables: {} };
+  const former = entriesAfter(present.record, present.tables, { system, tables: formerTables ?? {} });
+  const confirmedLsn = slots.find(({ name }) => name === present.slot)?.confirmedLsn ?? null;
+  const hasNew = publications.some((each) => !present.publications.includes(each));
+  const losesEntry = Object.entries(wanted).some(([name, entries]) =>
+    formerTables?.[name]?.some((each) => !entries.includes(each)),
+  );
+  if ((hasNew || losesEntry) && formerTables !== null && confirmedLsn !== null) {
+    const hash = hashJson(wanted);
+    if (awaited?.hash !== hash)
+      return { statement: noted(view, present, { ...before, awaited: { hash, lsn } }), isUpkeep: true };
+    if (confirmedLsn < awaited.lsn) return BACKLOG;
+  }
+  const owed = owedTables(present, publisher);
+  // Before 18 a publication that is gone stops the subscription, so it would wait for ever.
+  if (owed.length > 0 && (formerTables !== null || publisher.major >= 18)) return BACKLOG;
+  const tables = Object.entries(former).map(
+    ([name, entries]) => [name, entries.length === 0 ? [] : (wanted[name] ?? [])] as const,
+  );
+  // Without the former publications only entries that it had already prove that nothing was passed over.
+  const record =
+    formerTables === null
+      ? { ...before, tables: { ...before.tables, ...Object.fromEntries(owed.map((name) => [name, []])) } }
+      : { ...before, system, tables: Object.fromEntries(tables) };
+  return { statement: { ...noted(view, present, record), publications } };
+}
+
+/** The tables whose backlog is older than one of their entries. */
+function owedTables({ record, slot }: ObservedSubscription, { slots }: ObservedPublisher): readonly string[] {
+  const confirmedLsn = slots.find(({ name }) => name === slot)?.confirmedLsn ?? Number.POSITIVE_INFINITY;
+  return record?.gained !== undefined && confirmedLsn < record.gained.lsn ? record.gained.tables : [];
+}
+
+/** Keeps its tables and their record in line with the publisher's. */
+function upkeepOf(
+  view: SubscriptionView,
+  present: ObservedSubscription,
+  publisher: ObservedPublisher,
+  lacks: string | null,
+): Next {
+  const { inside, subscription } = view;
+  const { tables: subscribed, isEnabled, sharesSlotWith } = present;
+  const { system } = publisher;
+  const hasSlot = publisher.slots.some(({ name, isLost }) => name === present.slot && !isLost);
+  const isSlotLost = !hasSlot || present.record?.isSlotLost === true;
+  const entries = entriesAfter(present.record, subscribed, publisher);
+  const grown = Object.keys(entries).filter((name) =>
+    entries[name]?.some((each) => present.record?.tables[name]?.includes(each) === false),
+  );
+  const gained =
+    grown.length === 0
+      ? present.record?.gained
+      : { tables: [...new Set([...owedTables(present, publisher), ...grown])], lsn: publisher.lsn };
+  const record: TableRecord = {
+    system,
+    tables: entries,
+    ...(gained === undefined ? {} : { gained }),
+    ...(isSlotLost ? { isSlotLost } : {}),
+  };
+  // First: a table that a refresh forgets must not keep its entries.
+  if (hashJson(record) !== hashJson(present.record))
+    return { statement: noted(view, present, record), isUpkeep: true };
+  const tables = Object.keys(publisher.tables).sort();
+  const waiting = tables.filter((each) => !subscribed.includes(each));
+  const obstacles = [
+    ...(lacks === null ? [] : [lacks]),
+    ...(sharesSlotWith === null
+      ? []
+      : [
+          `a subscription in ${sharesSlotWith} takes changes from the same slot ${present.slot}, so changes of ${namesOf(subscribed)} are missing. ${NEW_COPY}`,
+        ]),
+    ...publisher.obstacles.slice(0, NAMES_TOLD),
+    ...whyHidden(publisher),
+    ...whyFilled(publisher, `Empty it: only then ${namesOf(waiting)} can be copied`),
+  ];
+  if (isEnabled && obstacles.length === 0 && !isSameSet(tables, subscribed))
+    return { statement: { kind: "refresh-subscription", inside, subscription, tables }, isUpkeep: true };
+  return [...obstacles, ...lossesOf(subscription, present, tables)];
+}
+
+function whyFilled({ filled }: ObservedPublisher, wayOut: string): readonly string[] {
+  return filled.length === 0
+    ? []
+    : [`${namesOf(filled)} is to be copied, and has rows here that a copy would double. ${wayOut}`];
+}
+
+function whyHidden({ hidden }: ObservedPublisher): readonly string[] {
+  return hidden.length === 0
+    ? []
+    : [
+        `row security hides rows of ${namesOf(hidden)} from its role on the publisher, so a copy would lack them. Give that role BYPASSRLS`,
+      ];
+}
+
+/** By its record. @param published absent: not known now. */
+function lossesOf(
+  name: string,
+  { record, slot, tables }: ObservedSubscription,
+  published: readonly string[] = tables,
+): readonly string[] {
+  const wayOut = `${NEW_COPY}. To go on as it is: COMMENT ON SUBSCRIPTION "${name}" IS NULL`;
+  if (record?.isSlotLost === true)
+    return [
+      `its slot ${slot} was lost, so it is stopped, and changes of ${namesOf(tables)} are missing. ${wayOut}`,
+    ];
+  const gaps = published.filter((each) => record?.tables[each]?.length === 0);
+  return gaps.length === 0
+    ? []
+    : [
+        `${namesOf(gaps)} was out of its publication, or was put in anew, so rows may be missing here. ${wayOut}`,
+      ];
+}
+
+function namesOf(tables: readonly string[]): string {
+  const more = tables.length > NAMES_TOLD ? ` and ${tables.length - NAMES_TOLD} more` : "";
+  return `${tables.toSorted().slice(0, NAMES_TOLD).join(", ")}${more}` || "its tables";
+}

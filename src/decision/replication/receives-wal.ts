@@ -1,0 +1,22 @@
+import { isCascaded } from "../../cluster/failover/outside-cohort.ts";
+import type { Member } from "../../cluster/member.ts";
+import type { PrimaryStatus } from "../../cluster/observation.ts";
+import { delayOf } from "../../cluster/replication/delays.ts";
+import { type Reign, standbyNameOf } from "../../cluster/state.ts";
+import { type ClusterView, heardStandby, isHeard } from "../cluster-view.ts";
+import { standbyOf } from "./choose-upstream.ts";
+
+/** Whether WAL of the epoch arrives at a standby: from the primary, or from the member that it should follow. */
+export function isFed(view: ClusterView, reign: Reign, { standbys }: PrimaryStatus, member: Member): boolean {
+  const name = standbyNameOf(view.state, member.id);
+  if (standbys.some((each) => each.name === name && each.state === "streaming")) return true;
+  const observation = view.observations.get(member.id);
+  if (delayOf(view.state.spec, member.name) !== null)
+    return heardStandby(view, member.id) !== null && observation?.status.promises.walEpoch === reign.epoch;
+  return (
+    isCascaded(view.state, reign.primaryId, member) &&
+    isHeard(view, member.id) &&
+    observation !== undefined &&
+    standbyOf(observation, reign) !== null
+  );
+}

@@ -1,0 +1,36 @@
+import type { SubscriptionPlace } from "../../cluster/replication/paused-subscriptions.ts";
+import type { ObservedCatalog } from "../../cluster/roles/catalog.ts";
+import type { DeclaredSpec } from "../../cluster/roles/declared.ts";
+import type { CatalogPlan } from "./catalog-step.ts";
+import { planDatabases } from "./plan-databases.ts";
+import { planRoles } from "./plan-roles.ts";
+
+/**
+ * Compares the declaration with the primary's catalogs, and returns the necessary steps in order: owners before their objects, drops
+ * last. Pure: the same input gives the same plan, and after a plan was carried out nothing is left to do.
+ *
+ * @param held subscriptions that a restore has paused.
+ * @param slotsBeforeLoss as in the cluster state.
+ */
+export function planCatalog(
+  declared: DeclaredSpec,
+  observed: ObservedCatalog,
+  held: readonly SubscriptionPlace[] = [],
+  slotsBeforeLoss: readonly string[] = [],
+): CatalogPlan {
+  const roles = planRoles(declared, observed);
+  const databases = planDatabases(declared, observed, held, slotsBeforeLoss);
+  return {
+    steps: [
+      ...roles.attributes,
+      ...databases.creations,
+      ...roles.memberships,
+      ...databases.changes,
+      ...roles.settings,
+      ...databases.inside,
+      ...databases.drops,
+      ...roles.drops,
+    ],
+    impossible: [...roles.impossible, ...databases.impossible],
+  };
+}

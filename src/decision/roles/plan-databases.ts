@@ -1,0 +1,333 @@
+/** The steps for databases and their contents. Pure. */
+import { nothingLeft } from "../../base/assert.ts";
+import { isSameSetting } from "../../cluster/parameters/setting-list.ts";
+import type { SubscriptionPlace } from "../../cluster/replication/paused-subscriptions.ts";
+import type {
+  DatabaseStatement,
+  DeclaredProblem,
+  InsideStatement,
+  ObservedCatalog,
+  ObservedDatabase,
+  ObservedInside,
+  ObservedPrivileges,
+} from "../../cluster/roles/catalog.ts";
+import {
+  type DatabaseSpec,
+  type DeclaredSpec,
+  declaredLogicalSlots,
+  EVERYBODY,
+  type ExtensionSpec,
+  OWN_DATABASES,
+  roleSpecOf,
+  type SchemaSpec,
+} from "../../cluster/roles/declared.ts";
+import { MADE_KINDS, OBJECT_KINDS } from "../../cluster/roles/grants.ts";
+import { planLogical } from "../replication/plan-logical.ts";
+import type { CatalogStep } from "./catalog-step.ts";
+import { planGrants } from "./plan-grants.ts";
+import { powerfulRoles } from "./powerful-roles.ts";
+
+interface DatabasePlan {
+  readonly creations: readonly CatalogStep[];
+  readonly changes: readonly CatalogStep[];
+  readonly inside: readonly CatalogStep[];
+  readonly drops: readonly CatalogStep[];
+  readonly impossible: readonly DeclaredProblem[];
+}
+
+const UNREAD = "Its contents cannot be read: it takes no connections, or its catalogs are locked.";
+
+/** The steps for databases. The contents of a new one come with the next plan. */
+export function planDatabases(
+  declared: DeclaredSpec,
+  observed: ObservedCatalog,
+  held: readonly SubscriptionPlace[],
+  slotsBeforeLoss: readonly string[],
+): DatabasePlan {
+  const creations: CatalogStep[] = [];
+  const changes: CatalogStep[] = [];
+  const inside: CatalogStep[] = [];
+  const drops: CatalogStep[] = [];
+  const impossible: DeclaredProblem[] = [];
+  const declaredSlots = new Set(declaredLogicalSlots(declared).map(({ name }) => name));
+  const shared = { major: observed.major, held, declaredSlots, slotsBeforeLoss };
+  let found: ReadonlySet<string> | null = null;
+  const powerful = () => {
+    found ??= powerfulRoles(observed, declared.roles);
+    return found;
+  };
+  for (const [name, spec] of Object.entries(declared.databases ?? {})) {
+    requireSteps(spec);
+    const present = observed.databases.get(name);
+    const why = whyImpossible({ name, spec, present, declared, observed });
+    if (why !== null) {
+      impossible.push({ kind: "database", name, state: "impossible", reason: why });
+      continue;
+    }
+    if (spec.isAbsent === true) {
+      if (present !== undefined)
+        drops.push(step(name, { kind: "drop-database", database: name }, "it exists"));
+      continue;
+    }
+    if (present === undefined) creations.push(creation(name, spec));
+    changes.push(...changeSteps(name, spec, present));
+    const isReplicated = (spec.publications ?? spec.subscriptions ?? spec.logicalSlots) !== undefined;
+    if (present?.inside === null && isReplicated)
+      impossible.push({ kind: "database", name, state: "pending", reason: UNREAD });
+    if (present === undefined || present.inside === null) continue;
+    const grants = planGrants(spec, {
+      database: name,
+      inside: present.inside,
+      major: observed.major,
+      isTrusted: spec.isTrusted === true,
+      isPowerful: (role) => powerful().has(role),
+    });
+    const granted = grants.steps.map(({ statement, what }) => within(name, statement, what));
+    inside.push(...insideSteps(name, spec, present.inside, granted));
+    const { logical } = present.inside;
+    const replicated = logical === undefined ? null : planLogical(name, spec, logical, shared);
+    inside.push(
+      ...(replicated?.steps ?? []).map((each) => ({ item: { kind: "database" as const, name }, ...each })),
+    );
+    const reasons = [...grants.unmet.map((reason) => ({ reason })), ...(replicated?.unmet ?? [])];
+    impossible.push(
+      ...reasons.map((each) => ({ kind: "database" as const, name, state: "impossible" as const, ...each })),
+    );
+  }
+  return { creations, changes, inside, drops, impossible };
+}
+
+/** Each field has its steps in one of the functions below: a new one does not compile before it is named here. */
+function requireSteps({
+  since,
+  isTrusted,
+  isAbsent,
+  owner,
+  template,
+  encoding,
+  locale,
+  connectionLimit,
+  settings,
+  privileges,
+  extensions,
+  schemas,
+  defaultPrivileges,
+  publications,
+  subscriptions,
+  logicalSlots,
+  ...rest
+}: DatabaseSpec): void {
+  nothingLeft(rest);
+}
+
+interface Declared {
+  readonly name: string;
+  readonly spec: DatabaseSpec;
+  readonly present: ObservedDatabase | undefined;
+  readonly declared: DeclaredSpec;
+  readonly observed: ObservedCatalog;
+}
+
+function whyImpossible({ name, spec, present, declared, observed }: Declared): string | null {
+  if (OWN_DATABASES.has(name) && spec.isTrusted !== true)
+    return "Guacamole or every new database depends on it: only a token of scope 'admin' may declare it.";
+  const missing = rolesNamed(spec).find((role) => !isKnown(role, declared, observed));
+  if (missing !== undefined) return `The role ${missing} does not exist: declare it, or create it.`;
+  if (present === undefined) return null;
+  const { encoding, locale } = spec;
+  if (encoding !== undefined && encoding.toUpperCase() !== present.encoding.toUpperCase())
+    return `Its encoding is ${present.encoding}, which cannot be changed: dump the database, and create a new one.`;
+  if (locale !== undefined && locale !== present.locale)
+    return `Its locale is ${present.locale}, which cannot be changed: dump the database, and create a new one.`;
+  return present.inside === null ? null : whyNotExtension(spec, present.inside);
+}
+
+function whyNotExtension(
+  { extensions = {}, isTrusted }: DatabaseSpec,
+  inside: ObservedInside,
+): string | null {
+  for (const [name, spec] of Object.entries(extensions)) {
+    if (spec === null || inside.extensions.has(name)) continue;
+    const available = inside.available.get(name);
+    if (available === undefined)
+      return `The extension ${name} is missing on the primary's host: install its package on every host.`;
+    if (!available.isTrusted && isTrusted !== true)
+      return `The extension ${name} is not trusted: only a token of scope 'admin' may declare it.`;
+  }
+  return null;
+}
+
+function rolesNamed({
+  owner,
+  privileges = {},
+  schemas = {},
+  defaultPrivileges,
+}: DatabaseSpec): readonly string[] {
+  const ofSchemas = Object.values(schemas).flatMap((spec) => [
+    ...(spec?.owner === undefined ? [] : [spec.owner]),
+    ...namedIn(spec?.privileges),
+    ...OBJECT_KINDS.flatMap((kind) => Object.values(spec?.[kind] ?? {}).flatMap(namedIn)),
+    ...namedInDefaults(spec?.defaultPrivileges),
+  ]);
+  return [
+    ...(owner === undefined ? [] : [owner]),
+    ...namedIn(privileges),
+    ...ofSchemas,
+    ...namedInDefaults(defaultPrivileges),
+  ];
+}
+
+function namedInDefaults(defaults: DatabaseSpec["defaultPrivileges"] = {}): readonly string[] {
+  return Object.entries(defaults).flatMap(([creator, grants]) => [
+    creator,
+    ...MADE_KINDS.flatMap((kind) => namedIn(grants[kind])),
+  ]);
+}
+
+/** A role without any privileges need not exist. */
+function namedIn(privileges: Readonly<Record<string, readonly string[]>> = {}): readonly string[] {
+  return Object.entries(privileges).flatMap(([role, wanted]) =>
+    role === EVERYBODY || wanted.length === 0 ? [] : [role],
+  );
+}
+
+function isKnown(role: string, declared: DeclaredSpec, { roles }: ObservedCatalog): boolean {
+  const spec = roleSpecOf(declared, role);
+  return spec === null ? roles.has(role) : spec.isAbsent !== true;
+}
+
+function creation(name: string, { owner, template, encoding, locale }: DatabaseSpec): CatalogStep {
+  // Another encoding or locale than the default template's needs the empty template.
+  const from = template ?? (encoding === undefined && locale === undefined ? undefined : "template0");
+  const statement: DatabaseStatement = {
+    kind: "create-database",
+    database: name,
+    ...(owner === undefined ? {} : { owner }),
+    ...(from === undefined ? {} : { template: from }),
+    ...(encoding === undefined ? {} : { encoding }),
+    ...(locale === undefined ? {} : { locale }),
+  };
+  return step(name, statement, "it is missing");
+}
+
+/** For a missing database: compared with a new one. */
+function changeSteps(
+  database: string,
+  spec: DatabaseSpec,
+  present: ObservedDatabase | undefined,
+): readonly CatalogStep[] {
+  const { owner, connectionLimit } = spec;
+  const steps: CatalogStep[] = [];
+  if (owner !== undefined && present !== undefined && owner !== present.owner)
+    steps.push(step(database, { kind: "own-database", database, owner }, "owner"));
+  if (connectionLimit !== undefined && connectionLimit !== (present?.connectionLimit ?? -1))
+    steps.push(step(database, { kind: "limit-database", database, connectionLimit }, "connectionLimit"));
+  for (const [name, value] of Object.entries(spec.settings ?? {})) {
+    const now = present?.settings.get(name) ?? null;
+    const isSame = value === null || now === null ? value === now : isSameSetting(name, value, now);
+    if (!isSame)
+      steps.push(step(database, { kind: "set-database", database, name, value }, `settings ${name}`));
+  }
+  // The default privileges of a new database are known only once it exists.
+  if (present === undefined) return steps;
+  const granted = differences(spec.privileges ?? {}, present.privileges);
+  for (const { role, missing, surplus } of granted) {
+    const what = `privileges of ${role}`;
+    if (missing.length > 0)
+      steps.push(step(database, { kind: "grant-database", database, role, privileges: missing }, what));
+    if (surplus.length > 0)
+      steps.push(step(database, { kind: "revoke-database", database, role, privileges: surplus }, what));
+  }
+  return steps;
+}
+
+function differences(wanted: Readonly<Record<string, readonly string[]>>, present: ObservedPrivileges) {
+  return Object.entries(wanted).map(([role, privileges]) => {
+    const now = present.get(role) ?? NO_PRIVILEGES;
+    return {
+      role,
+      missing: privileges.filter((each) => !now.has(each)),
+      surplus: [...now].filter((each) => !privileges.includes(each)).sort(),
+    };
+  });
+}
+
+const NO_PRIVILEGES: ReadonlySet<string> = new Set();
+
+/** Schemas before the extensions in them. Drops go the other way round. */
+function insideSteps(
+  database: string,
+  spec: DatabaseSpec,
+  inside: ObservedInside,
+  granted: readonly CatalogStep[],
+): readonly CatalogStep[] {
+  const schemas = Object.entries(spec.schemas ?? {});
+  const extensions = Object.entries(spec.extensions ?? {});
+  const wanted = schemas.flatMap(([name, each]) =>
+    each === null ? [] : schemaSteps(database, name, each, inside),
+  );
+  const installed = extensions.flatMap(([name, each]) =>
+    each === null ? [] : extensionSteps(database, name, each, inside),
+  );
+  const goneExtensions = extensions.flatMap(([extension, each]) =>
+    each === null && inside.extensions.has(extension)
+      ? [within(database, { kind: "drop-extension", inside: database, extension }, `extension ${extension}`)]
+      : [],
+  );
+  const goneSchemas = schemas.flatMap(([schema, each]) =>
+    each === null && inside.schemas.has(schema)
+      ? [within(database, { kind: "drop-schema", inside: database, schema }, `schema ${schema}`)]
+      : [],
+  );
+  return [...wanted, ...installed, ...granted, ...goneExtensions, ...goneSchemas];
+}
+
+function schemaSteps(
+  inside: string,
+  schema: string,
+  { owner, privileges = {} }: SchemaSpec,
+  observed: ObservedInside,
+): readonly CatalogStep[] {
+  const present = observed.schemas.get(schema);
+  const what = `schema ${schema}`;
+  const steps: CatalogStep[] = [];
+  if (present === undefined)
+    steps.push(within(inside, { kind: "create-schema", inside, schema, owner: owner ?? null }, what));
+  else if (owner !== undefined && owner !== present.owner)
+    steps.push(within(inside, { kind: "own-schema", inside, schema, owner }, what));
+  for (const { role, missing, surplus } of differences(privileges, present?.privileges ?? new Map())) {
+    if (missing.length > 0)
+      steps.push(within(inside, { kind: "grant-schema", inside, schema, role, privileges: missing }, what));
+    if (surplus.length > 0)
+      steps.push(within(inside, { kind: "revoke-schema", inside, schema, role, privileges: surplus }, what));
+  }
+  return steps;
+}
+
+function extensionSteps(
+  inside: string,
+  extension: string,
+  { schema, version }: ExtensionSpec,
+  observed: ObservedInside,
+): readonly CatalogStep[] {
+  const present = observed.extensions.get(extension);
+  const what = `extension ${extension}`;
+  if (present === undefined) {
+    const where = { schema: schema ?? null, version: version ?? null };
+    return [within(inside, { kind: "create-extension", inside, extension, ...where }, what)];
+  }
+  const steps: CatalogStep[] = [];
+  if (version !== undefined && version !== present.version)
+    steps.push(within(inside, { kind: "update-extension", inside, extension, version }, what));
+  if (schema !== undefined && schema !== present.schema)
+    steps.push(within(inside, { kind: "move-extension", inside, extension, schema }, what));
+  return steps;
+}
+
+function step(name: string, statement: DatabaseStatement, what: string): CatalogStep {
+  return { item: { kind: "database", name }, statement, what };
+}
+
+function within(name: string, statement: InsideStatement, what: string): CatalogStep {
+  return { item: { kind: "database", name }, statement, what };
+}

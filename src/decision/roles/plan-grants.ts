@@ -1,0 +1,305 @@
+/** The steps for privileges on a database's objects. Pure. */
+import type {
+  InsideStatement,
+  ObjectName,
+  ObservedInside,
+  ObservedObject,
+  ObservedPrivileges,
+} from "../../cluster/roles/catalog.ts";
+import { type DatabaseSpec, EVERYBODY, type SchemaSpec } from "../../cluster/roles/declared.ts";
+import {
+  type DefaultGrants,
+  detailedKey,
+  EVERY_OBJECT,
+  type Grants,
+  MADE_KINDS,
+  OBJECT_KINDS,
+  type ObjectGrants,
+  type ObjectKind,
+  type ObjectPrivilege,
+} from "../../cluster/roles/grants.ts";
+
+interface GrantPlan {
+  readonly steps: readonly { readonly statement: InsideStatement; readonly what: string }[];
+  /** Impossible parts, one sentence each. The others are done. */
+  readonly unmet: readonly string[];
+}
+
+/** What else the plan depends on. */
+export interface GrantContext {
+  readonly database: string;
+  readonly inside: ObservedInside;
+  /** PostgreSQL's major version. */
+  readonly major: number;
+  readonly isTrusted: boolean;
+  /** Whether a role has a superuser's power. */
+  readonly isPowerful: (role: string) => boolean;
+}
+
+/** `GRANT MAINTAIN`. */
+const MAINTAIN_FROM = 17;
+/** Objects per statement. */
+const NAMES_MAX = 50;
+/** Names per sentence. */
+const NAMES_TOLD = 5;
+const ONLY_ADMIN = "only a token of scope 'admin' may declare it";
+const NOUNS: Readonly<Record<ObjectKind, string>> = {
+  tables: "table",
+  sequences: "sequence",
+  functions: "function",
+  types: "type",
+  columns: "column",
+};
+
+/** The privileges to grant and revoke in a database, on existing and future objects. */
+export function planGrants(spec: DatabaseSpec, context: GrantContext): GrantPlan {
+  const plans = Object.entries(spec.schemas ?? {}).flatMap(([schema, each]) => {
+    if (each === null || !context.inside.schemas.has(schema)) return [];
+    return [
+      ...planInSchema(schema, each, context),
+      ...Object.entries(each.defaultPrivileges ?? {}).map(([creator, grants]) =>
+        planDefaults({ schema, creator, grants, above: spec.defaultPrivileges?.[creator] ?? {} }, context),
+      ),
+    ];
+  });
+  const everywhere = Object.entries(spec.defaultPrivileges ?? {}).map(([creator, grants]) =>
+    planDefaults({ schema: null, creator, grants, above: {} }, context),
+  );
+  const all = [...plans, ...everywhere];
+  return { steps: all.flatMap(({ steps }) => steps), unmet: all.flatMap(({ unmet }) => unmet) };
+}
+
+function planInSchema(schema: string, spec: SchemaSpec, context: GrantContext): readonly GrantPlan[] {
+  const plans: GrantPlan[] = [];
+  for (const kind of OBJECT_KINDS) {
+    const present = context.inside.objects.get(schema)?.[kind] ?? [];
+    const left = kind === "columns" ? leftOfColumns(present, plans) : present;
+    plans.push(planObjects({ schema, kind, wanted: spec[kind] ?? {}, present: left }, context));
+  }
+  return plans;
+}
+
+/** PostgreSQL revokes column privileges together with the table's. Desired ones are granted again. */
+function leftOfColumns(
+  columns: readonly ObservedObject[],
+  plans: readonly GrantPlan[],
+): readonly ObservedObject[] {
+  const revoked = plans.flatMap(({ steps }) =>
+    steps.flatMap(({ statement }) =>
+      statement.kind === "revoke-objects" && statement.objects === "tables" ? [statement] : [],
+    ),
+  );
+  return columns.map((column) => {
+    const privileges = new Map(column.privileges);
+    for (const { names, role, privileges: taken } of revoked)
+      if (names.some(({ name }) => name === column.name))
+        privileges.set(
+          role,
+          new Set([...(privileges.get(role) ?? [])].filter((each) => !taken.includes(each))),
+        );
+    return { ...column, privileges };
+  });
+}
+
+interface ObjectsSpec {
+  readonly schema: string;
+  readonly kind: ObjectKind;
+  readonly wanted: ObjectGrants;
+  readonly present: readonly ObservedObject[];
+}
+
+function planObjects({ schema, kind, wanted, present }: ObjectsSpec, context: GrantContext): GrantPlan {
+  const { database } = context;
+  const unmet = new Set(missing(schema, kind, wanted, present));
+  const groups = new Map<string, { readonly names: ObjectName[]; readonly change: Change }>();
+  const dangerous = new Map<string, string[]>();
+  for (const object of present) {
+    for (const [role, asked] of grantsOf(object, wanted)) {
+      const { possible, reason } = known(asked, context);
+      if (reason !== null) unmet.add(reason);
+      for (const change of changes(role, possible, object.privileges)) {
+        const held = change.isGrant ? whyHeld(kind, object, change.privileges, context) : [];
+        for (const each of held)
+          dangerous.set(`${each} on ${NOUNS[kind]}`, [
+            ...(dangerous.get(`${each} on ${NOUNS[kind]}`) ?? []),
+            object.name,
+          ]);
+        const privileges = change.privileges.filter((each) => !held.includes(each));
+        if (privileges.length === 0) continue;
+        // A statement about columns concerns one table.
+        const table = kind === "columns" ? object.name : null;
+        const key = JSON.stringify([role, change.isGrant, privileges, table]);
+        const group = groups.get(key) ?? { names: [], change: { ...change, privileges } };
+        group.names.push({ name: object.name, detail: object.detail });
+        groups.set(key, group);
+      }
+    }
+  }
+  for (const [what, names] of dangerous)
+    unmet.add(
+      `${what} ${told([...new Set(names)])} in schema ${schema} gives its owner's rights: ${ONLY_ADMIN}.`,
+    );
+  const steps = [...groups.values()].flatMap(({ names, change: { role, isGrant, privileges } }) =>
+    chunks(names).map((some) => ({
+      statement: {
+        kind: isGrant ? ("grant-objects" as const) : ("revoke-objects" as const),
+        inside: database,
+        schema,
+        objects: kind,
+        names: some,
+        role,
+        privileges,
+      },
+      what: `privileges of ${role} on ${kind} in ${schema}: ${told(some.map(textOf))}`,
+    })),
+  );
+  return { steps, unmet: [...unmet] };
+}
+
+/** The desired privileges of each role on one object. An entry for the object wins over one for all objects. */
+function grantsOf(
+  object: ObservedObject,
+  wanted: ObjectGrants,
+): ReadonlyMap<string, readonly ObjectPrivilege[]> {
+  const { name } = object;
+  const entries = Object.entries(wanted);
+  const said = [
+    ...entries.filter(([key]) => key === EVERY_OBJECT),
+    ...entries.filter(([key]) => key === name),
+    ...entries.filter(([key]) => isExactly(key, object)),
+  ];
+  return new Map(said.flatMap(([, grants]) => Object.entries(grants)));
+}
+
+function missing(
+  schema: string,
+  kind: ObjectKind,
+  wanted: ObjectGrants,
+  present: readonly ObservedObject[],
+): readonly string[] {
+  return Object.keys(wanted).flatMap((key) => {
+    const isThere = present.some((object) => object.name === key || isExactly(key, object));
+    if (key === EVERY_OBJECT || isThere) return [];
+    const asked = detailedKey(key);
+    const others = present.flatMap((object) =>
+      object.detail !== null && asked.startsWith(`${object.name}(`) ? [textOf(object)] : [],
+    );
+    const hint = others.length === 0 ? "" : `; there is ${told(others)}`;
+    return [`There is no ${NOUNS[kind]} ${key} in schema ${schema}${hint}.`];
+  });
+}
+
+/** `total(integer)`, `orders(total)`, `orders`. */
+function textOf({ name, detail }: ObjectName): string {
+  return detail === null ? name : `${name}(${detail})`;
+}
+
+function isExactly(key: string, object: ObjectName): boolean {
+  const text = textOf(object);
+  return object.detail !== null && (key === text || detailedKey(key) === text);
+}
+
+/** Privileges that give the power of the object's owner, with the reason why they are held back. */
+function whyHeld(
+  kind: ObjectKind,
+  { owner, isDangerous, privileges }: ObservedObject,
+  granted: readonly ObjectPrivilege[],
+  { isTrusted, isPowerful }: GrantContext,
+): readonly ObjectPrivilege[] {
+  if (isTrusted || !isPowerful(owner)) return [];
+  // A trigger runs with the rights of whoever writes to the table, and its owner does.
+  if (kind === "tables") return granted.filter((each) => each === "trigger");
+  const isForAll = privileges.get(EVERYBODY)?.has("execute") === true;
+  return kind === "functions" && isDangerous && !isForAll ? granted : [];
+}
+
+interface DefaultsSpec {
+  /** Null: in all schemas. */
+  readonly schema: string | null;
+  readonly creator: string;
+  readonly grants: DefaultGrants;
+  /** The desired defaults in all schemas. */
+  readonly above: DefaultGrants;
+}
+
+function planDefaults({ schema, creator, grants, above }: DefaultsSpec, context: GrantContext): GrantPlan {
+  const { database, inside, isTrusted, isPowerful } = context;
+  const present = inside.defaults.get(creator);
+  // The schema is created before the next look.
+  if (present === undefined) return { steps: [], unmet: [] };
+  const where = schema === null ? "" : ` in schema ${schema}`;
+  if (!isTrusted && isPowerful(creator))
+    return {
+      steps: [],
+      unmet: [
+        `The default privileges for what ${creator} creates${where} need the rights of a superuser: ${ONLY_ADMIN}.`,
+      ],
+    };
+  const unmet = new Set<string>();
+  const steps = MADE_KINDS.flatMap((objects) =>
+    Object.entries(grants[objects] ?? {}).flatMap(([role, asked]) => {
+      const { possible, reason } = known(asked, context);
+      if (reason !== null) unmet.add(reason);
+      const everywhere = above[objects]?.[role] ?? [...(present.everywhere[objects].get(role) ?? [])];
+      const kept = everywhere.filter((each) => !(possible as readonly string[]).includes(each));
+      if (schema !== null && kept.length > 0)
+        unmet.add(
+          `${role} has ${kept.join(", ")} on ${objects} that ${creator} creates in any schema. That cannot be revoked for ${schema} alone: declare it for the database.`,
+        );
+      const now =
+        schema === null ? present.everywhere[objects] : (present.schemas.get(schema)?.[objects] ?? NONE);
+      return changes(role, possible, now).map(({ isGrant, privileges }) => ({
+        statement: {
+          kind: isGrant ? ("grant-default" as const) : ("revoke-default" as const),
+          inside: database,
+          schema,
+          creator,
+          objects,
+          role,
+          privileges,
+        },
+        what: `privileges of ${role} on ${objects} that ${creator} makes${where}`,
+      }));
+    }),
+  );
+  return { steps, unmet: [...unmet] };
+}
+
+const NONE: ObservedPrivileges = new Map();
+
+interface Change {
+  readonly role: string;
+  readonly isGrant: boolean;
+  readonly privileges: readonly ObjectPrivilege[];
+}
+
+function changes(role: string, wanted: Grants[string], present: ObservedPrivileges): readonly Change[] {
+  const now = present.get(role) ?? new Set();
+  const asked: readonly string[] = wanted;
+  const absent = wanted.filter((each) => !now.has(each));
+  const surplus = [...now].filter((each) => !asked.includes(each)).sort() as ObjectPrivilege[];
+  return [
+    ...(absent.length > 0 ? [{ role, isGrant: true, privileges: absent }] : []),
+    ...(surplus.length > 0 ? [{ role, isGrant: false, privileges: surplus }] : []),
+  ];
+}
+
+/** The privileges that this version of PostgreSQL knows. */
+function known(asked: Grants[string], { major }: GrantContext) {
+  if (major >= MAINTAIN_FROM || !asked.includes("maintain")) return { possible: asked, reason: null };
+  return {
+    possible: asked.filter((each) => each !== "maintain"),
+    reason: `The privilege maintain needs PostgreSQL ${MAINTAIN_FROM}; this is ${major}.`,
+  };
+}
+
+function chunks<T>(all: readonly T[]): readonly (readonly T[])[] {
+  return Array.from({ length: Math.ceil(all.length / NAMES_MAX) }, (_, at) =>
+    all.slice(at * NAMES_MAX, (at + 1) * NAMES_MAX),
+  );
+}
+
+function told(names: readonly string[]): string {
+  const more = names.length > NAMES_TOLD ? ` and ${names.length - NAMES_TOLD} more` : "";
+  return `${names.slice(0, NAMES_TOLD).join(", ")}${more}`;
+}

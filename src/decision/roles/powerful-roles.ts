@@ -1,0 +1,73 @@
+import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
+import { BREAK_GLASS_PREFIX } from "../../cluster/roles/break-glass.ts";
+import type { ObservedCatalog } from "../../cluster/roles/catalog.ts";
+import {
+  type DeclaredSpec,
+  POWERFUL_ROLES,
+  POWERS,
+  type PowerfulRoles,
+} from "../../cluster/roles/declared.ts";
+import { loginName } from "../../cluster/roles/login-pair.ts";
+
+/** Those that can do what a superuser can, or are to, by themselves or by what they are members of. */
+export function powerfulRoles(
+  { roles }: ObservedCatalog,
+  declared: DeclaredSpec["roles"] = {},
+): ReadonlySet<string> {
+  const found = new Set(POWERFUL_ROLES);
+  const members = new Map<string, string[]>();
+  const join = (group: string, name: string) => {
+    const all = members.get(group);
+    if (all === undefined) members.set(group, [name]);
+    else all.push(name);
+  };
+  for (const [name, role] of roles) {
+    if (POWERS.some((power) => role[power])) found.add(name);
+    for (const { role: group } of role.memberOf) join(group, name);
+  }
+  for (const [name, role] of Object.entries(declared)) {
+    if (role.logins !== undefined)
+      for (const login of ["a", "b"] as const) join(name, loginName(name, login));
+    if (role.isTrusted !== true) continue;
+    if (POWERS.some((power) => role[power] === true)) found.add(name);
+    for (const [group, membership] of Object.entries(role.memberOf ?? {}))
+      if (membership !== "none") join(group, name);
+  }
+  const queue = [...found];
+  for (let next = queue.pop(); next !== undefined; next = queue.pop()) {
+    for (const member of members.get(next) ?? []) {
+      if (found.has(member)) continue;
+      found.add(member);
+      queue.push(member);
+    }
+  }
+  return found;
+}
+
+/** More are not told: each member remembers them. */
+const TOLD_MAX = 10_000;
+
+/** The same with all that each is a member of, but for those whom no rule of anybody's lets in. Null: too many to be told. */
+export function powerfulWithGroups(
+  observed: ObservedCatalog,
+  declared: DeclaredSpec["roles"] = {},
+): PowerfulRoles {
+  const isOwn = (name: string) => name === REPLICATION_ROLE || name.startsWith(BREAK_GLASS_PREFIX);
+  const names = [...powerfulRoles(observed, declared)].filter((name) => !isOwn(name)).sort();
+  const told = names.map((name) => [name, groupsOf(name, observed)] as const);
+  const count = told.reduce((sum, [, groups]) => sum + 1 + groups.length, 0);
+  return count > TOLD_MAX ? null : Object.fromEntries(told);
+}
+
+function groupsOf(name: string, { roles }: ObservedCatalog): readonly string[] {
+  const found = new Set<string>();
+  const queue = [name];
+  for (let next = queue.pop(); next !== undefined; next = queue.pop()) {
+    for (const { role } of roles.get(next)?.memberOf ?? []) {
+      if (found.has(role)) continue;
+      found.add(role);
+      queue.push(role);
+    }
+  }
+  return [...found].sort();
+}

@@ -1,0 +1,285 @@
+/**
+ * Sends the audit trail to a syslog daemon: each change and refusal from the member that got the request. Changes are read from the
+ * cluster state, starting where this member had stopped. So they are certain, and are sent after a restart too, possibly twice with the
+ * same id. Refusals are only known here, and a limited number waits in memory.
+ *
+ * Nothing waits for the daemon. If it does not answer, this tries again and again, and reports it in the log and in the status.
+ */
+
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { Turning } from "../../agent/wakeable-loop.ts";
+import { describeChange } from "../../api/history/describe-audit.ts";
+import type { AuditRecordDocument } from "../../api/history/event-documents.ts";
+import type { Clock } from "../../base/clock.ts";
+import type { MemberId } from "../../base/ids.ts";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type { Consensus, StoredEvent } from "../../cluster/consensus.ts";
+import type { SyslogStatus } from "../../cluster/observation.ts";
+import { writeWhole } from "../../disk/durable-file.ts";
+import { hostFacts } from "../config/host-facts.ts";
+import type { MemberProcessOptions } from "../member-options.ts";
+import type { SyslogLink } from "./syslog-link.ts";
+import { openSyslog } from "./syslog-link.ts";
+import { formatLocalSyslog, formatSyslog, type SyslogSeverity, withinLength } from "./syslog-message.ts";
+import { type SyslogConfig, syslogTargetName } from "./syslog-target.ts";
+
+export interface SyslogForwarderOptions {
+  readonly config: SyslogConfig;
+  /** Rejects with the reason if the daemon cannot be reached. */
+  readonly open: () => Promise<SyslogLink>;
+  /** The last sent event, and the member that sent it. */
+  readonly sentFile: string;
+  readonly hostName: string;
+  readonly version: string;
+  readonly processId: number;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+/** With more waiting refusals the oldest is lost. */
+const WAITING_MAX = 1_000;
+const EVENTS_AT_ONCE = 500;
+/** The pause without an event, because changes may have been applied meanwhile. */
+const LOOK_MS = 30_000;
+const RETRY_MS_MIN = 500;
+const RETRY_MS_MAX = 15_000;
+/** Daemons accept at least 2048 bytes, and by default 8192 or more. */
+const LENGTH_MAX = 7_500;
+
+interface Source {
+  readonly consensus: Consensus;
+  readonly memberId: MemberId;
+}
+
+export class SyslogForwarder {
+  readonly #options: SyslogForwarderOptions;
+  readonly #turning: Turning;
+  readonly #target: string;
+  readonly #waiting: AuditRecordDocument[] = [];
+  #source: Source | null = null;
+  #unsubscribe: () => void = () => {};
+  #link: SyslogLink | null = null;
+  #isStopped = false;
+  #problem: string | null = null;
+  #retryMs = RETRY_MS_MIN;
+  /** The id of the last event that was handled. Null: not read yet. */
+  #sentUpTo: number | null = null;
+  #sequence = 0;
+  #lost = 0;
+  #lostTold = 0;
+
+  constructor(options: SyslogForwarderOptions) {
+    this.#options = options;
+    this.#target = syslogTargetName(options.config.target);
+    this.#turning = new Turning(options.clock, () => this.#turn());
+  }
+
+  get status(): SyslogStatus {
+    return {
+      target: this.#target,
+      problem: this.#problem,
+      waiting: this.#waiting.length,
+      lost: this.#lost,
+    };
+  }
+
+  start(): void {
+    this.#turning.start();
+  }
+
+  /** From now on changes are sent too. */
+  attach(consensus: Consensus, memberId: MemberId): void {
+    this.#source = { consensus, memberId };
+    let appliedIndex = consensus.appliedIndex;
+    this.#unsubscribe = consensus.onChange(() => {
+      if (consensus.appliedIndex === appliedIndex) return;
+      appliedIndex = consensus.appliedIndex;
+      if (this.#problem === null) this.#turning.wake();
+    });
+    this.#turning.wake();
+  }
+
+  /** Adds an entry that no other member knows. */
+  tell(record: AuditRecordDocument): void {
+    this.#waiting.push(record);
+    if (this.#waiting.length > WAITING_MAX) {
+      this.#waiting.shift();
+      this.#lost += 1;
+    }
+    if (this.#problem === null) this.#turning.wake();
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#source = null;
+    this.#unsubscribe();
+    this.#link?.close();
+    await this.#turning.stop();
+    this.#link?.close();
+  }
+
+  async #turn(): Promise<number> {
+    if (this.#isStopped) return LOOK_MS;
+    try {
+      await this.#sendLost();
+      await this.#sendWaiting();
+      await this.#sendChanges();
+      this.#noteSent();
+      return LOOK_MS;
+    } catch (error) {
+      return this.#noteProblem(messageOf(error));
+    }
+  }
+
+  #noteSent(): void {
+    if (this.#problem !== null) this.#options.log.info("audit.syslog-back", { target: this.#target });
+    this.#problem = null;
+    this.#retryMs = RETRY_MS_MIN;
+  }
+
+  /** @returns when to try again. */
+  #noteProblem(problem: string): number {
+    this.#link?.close();
+    this.#link = null;
+    if (this.#isStopped) return LOOK_MS;
+    if (problem !== this.#problem)
+      this.#options.log.warn("audit.syslog-away", { target: this.#target, problem });
+    this.#problem = problem;
+    const retryMs = this.#retryMs;
+    this.#retryMs = Math.min(2 * retryMs, RETRY_MS_MAX);
+    return retryMs;
+  }
+
+  async #sendLost(): Promise<void> {
+    const lost = this.#lost;
+    if (lost === this.#lostTold) return;
+    await this.#send("audit.lost", "error", {
+      at: new Date(this.#options.clock.wallMs()).toISOString(),
+      lost: lost - this.#lostTold,
+    });
+    this.#lostTold = lost;
+  }
+
+  async #sendWaiting(): Promise<void> {
+    while (true) {
+      const [record] = this.#waiting;
+      if (record === undefined) return;
+      const isRead = record.outcome === "read";
+      await this.#send(isRead ? "audit.read" : "audit.refused", isRead ? "notice" : "warning", record);
+      // It may have been dropped meanwhile.
+      if (this.#waiting[0] === record) this.#waiting.shift();
+    }
+  }
+
+  async #sendChanges(): Promise<void> {
+    const source = this.#source;
+    if (source === null) return;
+    this.#sentUpTo ??= await this.#readSent(source);
+    while (source === this.#source) {
+      const before: number = this.#sentUpTo;
+      const events = await this.#read(source, before);
+      const [first] = events;
+      if (first === undefined) return;
+      if (before > 0 && first.id > before + 1) {
+        // Not all of these were entries of the audit trail, but the number is unknown.
+        this.#lost += first.id - before - 1;
+        this.#sentUpTo = first.id - 1;
+        await this.#sendLost();
+      }
+      try {
+        for (const event of events) {
+          await this.#sendChange(event, source);
+          this.#sentUpTo = event.id;
+        }
+      } finally {
+        if (this.#sentUpTo !== before) this.#keepSent(source);
+      }
+    }
+  }
+
+  /** A failed read of the events is not the daemon's fault. */
+  async #read({ consensus }: Source, afterId: number): Promise<readonly StoredEvent[]> {
+    try {
+      return await consensus.readEvents(afterId, EVENTS_AT_ONCE);
+    } catch (error) {
+      this.#options.log.debug("audit.not-read", { error: String(error) });
+      return [];
+    }
+  }
+
+  async #sendChange(event: StoredEvent, { consensus, memberId }: Source): Promise<void> {
+    if (event.audit?.member !== memberId) return;
+    const record = describeChange(event, consensus.state);
+    await this.#send("audit.change", "notice", record);
+  }
+
+  async #send(
+    messageId: string,
+    severity: SyslogSeverity,
+    content: AuditRecordDocument | { readonly at: string; readonly lost: number },
+  ): Promise<void> {
+    const { config, open, hostName, version, processId } = this.#options;
+    this.#link ??= await open();
+    if (this.#isStopped) throw new Error("the member is being stopped");
+    const format = config.target.kind === "unix" ? formatLocalSyslog : formatSyslog;
+    const message = format({
+      facility: config.facility,
+      severity,
+      atMs: Date.parse(content.at),
+      hostName,
+      appName: "guacamole",
+      processId,
+      messageId,
+      version,
+      sequence: this.#sequence + 1,
+      content: "values" in content ? withinLength(content, LENGTH_MAX) : content,
+    });
+    await this.#link.send(message);
+    this.#sequence += 1;
+  }
+
+  /** The position of another member in this directory does not count, nor does an event that is gone or does not exist yet. */
+  async #readSent({ consensus, memberId }: Source): Promise<number> {
+    const [id = "", text = ""] = readWords(this.#options.sentFile);
+    const upTo = Number(text);
+    if (id !== memberId || !Number.isSafeInteger(upTo) || upTo < 1) return 0;
+    const next = await consensus.readEvents(upTo - 1, 1);
+    return next.length === 0 ? 0 : upTo;
+  }
+
+  #keepSent({ memberId }: Source): void {
+    try {
+      writeWhole(this.#options.sentFile, `${memberId} ${this.#sentUpTo}\n`, 0o600);
+    } catch (error) {
+      // It is sent once more after a restart.
+      this.#options.log.warn("audit.syslog-not-kept", { error: String(error) });
+    }
+  }
+}
+
+function readWords(file: string): readonly string[] {
+  return existsSync(file) ? readFileSync(file, "utf8").trim().split(" ") : [];
+}
+
+/** By the host's configuration file. Null: it names no daemon. */
+export function syslogForwarderOf({
+  config,
+  clock,
+  log,
+  version,
+}: MemberProcessOptions): SyslogForwarder | null {
+  const { syslog } = config;
+  if (syslog === null) return null;
+  return new SyslogForwarder({
+    config: syslog,
+    open: () => openSyslog(syslog, clock),
+    sentFile: join(config.dataDir, "audit-sent"),
+    hostName: hostFacts().hostName,
+    version,
+    processId: process.pid,
+    clock,
+    log,
+  });
+}

@@ -1,0 +1,39 @@
+/** What finds or forms the cluster, with the member's own API as its hands: it can do what a person on this host can, and no more. */
+
+import type { ProblemDocument } from "../../api/http/problem.ts";
+import type { Api } from "../../api/server/create-api.ts";
+import { parseJson } from "../../base/nesting.ts";
+import { err, ok } from "../../base/result.ts";
+import { Founder, type FounderOptions } from "../../founding/founder.ts";
+import type { MemberProcessOptions } from "../member-options.ts";
+import { newId } from "../process/system-random.ts";
+
+/** Null: the host's file leaves it to people. */
+export function founderOf(
+  { config, clock, log }: MemberProcessOptions,
+  api: Api,
+  member: FounderOptions["member"],
+): Founder | null {
+  if (config.founding === null) return null;
+  return new Founder({
+    config: config.founding,
+    name: config.name,
+    address: config.api.advertise,
+    instance: newId(),
+    clock,
+    log,
+    member,
+    asOwner: async (method, path, body) => {
+      const request = new Request(`http://localhost${path}`, {
+        method,
+        headers: { "content-type": "application/json", "x-reason": 'init = "auto"' },
+        body: JSON.stringify(body),
+      });
+      const response = await api.handle(request, "local");
+      const answer = parseJson(await response.text());
+      if (response.ok) return ok(answer as Readonly<Record<string, unknown>>);
+      const { detail, hint } = answer as ProblemDocument;
+      return err(hint === undefined ? detail : `${detail} ${hint}`);
+    },
+  });
+}

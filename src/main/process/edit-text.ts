@@ -1,0 +1,33 @@
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { SPEC_BYTES_MAX } from "../../api/http/spec-size.ts";
+import { readText } from "../../cli/client/read-text.ts";
+
+/** Lets a person edit a text, in a file that nobody else can read. Null: the editor failed. */
+export async function editText(
+  text: string,
+  env: Readonly<Record<string, string | undefined>>,
+): Promise<string | null> {
+  const directory = await mkdtemp(join(tmpdir(), "guacamole-"));
+  const file = join(directory, "spec.yaml");
+  let isKept = false;
+  try {
+    await writeFile(file, text, { mode: 0o600 });
+    const editor = env["VISUAL"] || env["EDITOR"] || "vi";
+    // It can be a command with options, as for git.
+    const editing = Bun.spawn(["sh", "-c", `${editor} "$1"`, "sh", file], {
+      stdin: "inherit",
+      stdout: "inherit",
+      stderr: "inherit",
+    });
+    if ((await editing.exited) !== 0) return null;
+    // The edited text is kept, although the editor used another encoding.
+    isKept = true;
+    const edited = await readText(file, SPEC_BYTES_MAX);
+    isKept = false;
+    return edited;
+  } finally {
+    if (!isKept) await rm(directory, { recursive: true, force: true });
+  }
+}

@@ -1,0 +1,73 @@
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { err, ok, type Result } from "../../base/result.ts";
+import { quoteConninfoValue } from "../../cluster/conninfo-value.ts";
+import { runProgram } from "../program.ts";
+import { type CopyProgress, parseCopyProgress } from "../replication/clone.ts";
+import { mappingOption } from "../tablespaces.ts";
+import { encloseTablespaces, type Locations, TABLESPACES } from "./backup-tablespaces.ts";
+
+export interface BackupRun {
+  readonly binDirectory: string;
+  /** The local server. */
+  readonly socketDirectory: string;
+  readonly port: number;
+  readonly tablespaces: Locations;
+  /** An empty directory. */
+  readonly target: string;
+  /** The working directory of `pg_basebackup`. */
+  readonly stateDirectory: string;
+  readonly signal: AbortSignal;
+  readonly onStarted: (pid: number) => void;
+  readonly onProgress: (progress: CopyProgress) => void;
+}
+
+/** What a finished backup says of itself. */
+export interface MadeBackup {
+  /** The WAL file in which its recovery begins. */
+  readonly startWal: string;
+  /** PostgreSQL's `pg_verifybackup` found every file as it was. False: this installation has no such program. */
+  readonly isVerified: boolean;
+}
+
+/** A full backup of the server on this host, with the WAL that makes it consistent. It is complete, or an error says why not. */
+export async function makeBackup(run: BackupRun): Promise<Result<MadeBackup, string>> {
+  const { binDirectory, socketDirectory, port, target, stateDirectory, signal, onProgress } = run;
+  const connection = `host=${quoteConninfoValue(socketDirectory)} port=${port} user=postgres application_name=guacamole_backup`;
+  const copied = await runProgram({
+    command: [
+      join(binDirectory, "pg_basebackup"),
+      `--dbname=${connection}`,
+      `--pgdata=${target}`,
+      ...[...run.tablespaces].map(([oid, location]) =>
+        mappingOption(location, join(target, TABLESPACES, oid)),
+      ),
+      "--wal-method=stream",
+      "--checkpoint=fast",
+      "--label=guacamole",
+      "--no-password",
+      "--progress",
+    ],
+    directory: stateDirectory,
+    signal,
+    onStarted: run.onStarted,
+    onErrorLine: (line) => {
+      const progress = parseCopyProgress(line);
+      if (progress !== null) onProgress(progress);
+    },
+  });
+  if (!copied.ok) return err(copied.error.message);
+  encloseTablespaces(target, run.tablespaces);
+  const label = readFileSync(join(target, "backup_label"), "utf8");
+  const startWal = /^START WAL LOCATION: .*\(file ([0-9A-F]{24})\)$/m.exec(label)?.[1];
+  if (startWal === undefined) return err("the backup's label does not say where its recovery begins");
+  const verify = join(binDirectory, "pg_verifybackup");
+  if (!existsSync(verify)) return ok({ startWal, isVerified: false });
+  const verified = await runProgram({
+    // It reads tablespaces through their links. It hands the path to a shell, so that is none with a name in it.
+    command: [verify, "--quiet", `--ignore=${TABLESPACES}`, "."],
+    directory: target,
+    signal,
+  });
+  return verified.ok ? ok({ startWal, isVerified: true }) : err(verified.error.message);
+}

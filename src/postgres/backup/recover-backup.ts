@@ -1,0 +1,205 @@
+/**
+ * Recovers a copy of a base backup to a target, in a server of its own. That has the cluster's configuration, and reaches nothing that lives:
+ * it only reads the archive. It ends with a promotion, so that no WAL after the target is ever replayed on that data.
+ */
+import { chmodSync, closeSync, existsSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Clock } from "../../base/clock.ts";
+import type { RestoreTarget } from "../../cluster/backup/restore.ts";
+import { cleanAutoConf } from "../parameters/auto-conf.ts";
+import { quoteSetting } from "../parameters/render-config.ts";
+import { serverEnvironment } from "../program.ts";
+import { pauseInCopy } from "../replication/pause-subscriptions.ts";
+import { LOG_LINE_PREFIX, resultIn } from "./recovery-log.ts";
+import { withPath } from "./shell-path.ts";
+
+export interface BackupRecovery {
+  readonly binDirectory: string;
+  /** A copy: it is changed. */
+  readonly dataDirectory: string;
+  /** For its configuration, its socket and its log. */
+  readonly workDirectory: string;
+  /** The configuration of the member's own server. It may be missing. */
+  readonly memberConfigFile: string;
+  readonly memberDataDirectory: string;
+  /** The most prepared transactions that the WAL may have at a time, by the control files. */
+  readonly preparedMax: number;
+  /** The member has data of its own. */
+  readonly isBesideData: boolean;
+  /** An operator has emptied the places of the tablespaces that are newer than the backup. */
+  readonly mayLinkTablespaces: boolean;
+  /** Null: as `postgresql.auto.conf` of the backup says. */
+  readonly target: RestoreTarget | null;
+  /** `recovery_target_timeline`, where there is a target. */
+  readonly timeline: string;
+  /** If the WAL ends before the target, recovery ends there too. */
+  readonly acceptsShorter: boolean;
+  /** Null: as `postgresql.auto.conf` says. */
+  readonly restoreCommand: string | null;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+}
+
+const POLL_MS = 100;
+
+/** Files of a server that ran, or was recovered, before. */
+const LEFT_OVER = ["postmaster.pid", "postmaster.opts", "standby.signal", "promote"] as const;
+
+/** The log of the last recovery, with all that `restore_command` printed. */
+export function recoveryLogOf(workDirectory: string): string {
+  return join(workDirectory, "restore.log");
+}
+
+/** `recovery-log.ts` reads from the log how far it got, or why it failed. @throws {Error} if it is cancelled, or its subscriptions cannot be paused. */
+export async function recoverBackup(
+  recovery: BackupRecovery,
+): Promise<{ readonly isRecovered: boolean; readonly log: string }> {
+  const logFile = recoveryLogOf(recovery.workDirectory);
+  rmSync(logFile, { force: true });
+  const isWhole = await runServer(recovery);
+  const goesOn =
+    !isWhole && recovery.acceptsShorter && !resultIn(readFileSync(logFile, "utf8")).hasReachedTarget;
+  // It continues from its last restartpoint.
+  const isRecovered = goesOn
+    ? await runServer({ ...recovery, target: { kind: "latest", value: "" } })
+    : isWhole;
+  return { isRecovered, log: readFileSync(logFile, "utf8") };
+}
+
+/** @returns whether it was promoted, and has stopped cleanly. */
+async function runServer(recovery: BackupRecovery): Promise<boolean> {
+  const { binDirectory, dataDirectory, workDirectory, clock, signal } = recovery;
+  for (const name of LEFT_OVER) rmSync(join(dataDirectory, name), { force: true });
+  const recoverySignal = join(dataDirectory, "recovery.signal");
+  // Somebody may have made it as root.
+  rmSync(recoverySignal, { force: true });
+  writeFileSync(recoverySignal, "");
+  const configFile = join(workDirectory, "restore.conf");
+  const hbaFile = join(workDirectory, "restore-hba.conf");
+  writeFileSync(hbaFile, "local all all reject\n", { mode: 0o600 });
+  writeFileSync(configFile, renderSettings(recovery), { mode: 0o600 });
+  if (recovery.restoreCommand !== null) cleanAutoConf(dataDirectory, new Set(["restore_command"]));
+  // WAL names a tablespace by its path, where files may outlive their data directory. Without the link to it, recovery ends before it writes there.
+  const links = join(dataDirectory, "pg_tblspc");
+  if (!recovery.mayLinkTablespaces) chmodSync(links, 0o500);
+  const output = openSync(recoveryLogOf(workDirectory), "a", 0o600);
+  const [program, settings] = [join(binDirectory, "postgres"), commandLine(recovery, configFile, hbaFile)];
+  const server = Bun.spawn([program, "-D", dataDirectory, ...settings], {
+    stdin: "ignore",
+    stdout: output,
+    stderr: output,
+    cwd: dataDirectory,
+    env: serverEnvironment(process.env, dataDirectory),
+    detached: true,
+  });
+  closeSync(output);
+  try {
+    while (existsSync(recoverySignal) || !isReady(dataDirectory)) {
+      if (signal.aborted) throw new Error("it was cancelled");
+      if (server.exitCode !== null || server.signalCode !== null) return false;
+      await clock.sleep(POLL_MS);
+    }
+    server.kill("SIGINT");
+    if ((await server.exited) !== 0) return false;
+    const paused = await pauseInCopy({ program, dataDirectory, settings, signal });
+    if (!paused.ok) throw new Error(paused.error);
+    return true;
+  } finally {
+    if (server.exitCode === null) {
+      server.kill("SIGQUIT");
+      await server.exited;
+    }
+    for (const file of [configFile, hbaFile]) rmSync(file, { force: true });
+    if (existsSync(links)) chmodSync(links, 0o700);
+  }
+}
+
+/** All that differs from the cluster's configuration. No file can say otherwise, but every user of the host can read it. */
+function commandLine(recovery: BackupRecovery, configFile: string, hbaFile: string): readonly string[] {
+  const { dataDirectory, workDirectory, target, timeline } = recovery;
+  const settings = {
+    data_directory: dataDirectory,
+    config_file: configFile,
+    external_pid_file: join(workDirectory, "restore.pid"),
+    // Nobody reaches it.
+    hba_file: hbaFile,
+    ident_file: "/dev/null",
+    listen_addresses: "",
+    unix_socket_directories: workDirectory,
+    ssl: "off",
+    hot_standby: "off",
+    // It reaches nobody: subscriptions and the jobs of extensions are background workers.
+    max_worker_processes: "0",
+    autovacuum: "off",
+    primary_conninfo: "",
+    archive_mode: "off",
+    archive_cleanup_command: "",
+    recovery_end_command: "",
+    // The member's own server has the memory.
+    shared_buffers: "128MB",
+    huge_pages: "off",
+    // Its log is read.
+    logging_collector: "off",
+    log_destination: "stderr",
+    log_line_prefix: LOG_LINE_PREFIX,
+    log_min_messages: "warning",
+    log_error_verbosity: "default",
+    lc_messages: "C",
+    log_timezone: "UTC",
+    timezone: "UTC",
+    datestyle: "ISO",
+    wal_log_hints: "on",
+    recovery_min_apply_delay: "0",
+    recovery_target_action: "promote",
+    ...(target === null ? {} : targetSettings(target, timeline)),
+  };
+  return Object.entries(settings).flatMap(([name, value]) => ["-c", `${name}=${value}`]);
+}
+
+function targetSettings({ kind, value }: RestoreTarget, timeline: string): Readonly<Record<string, string>> {
+  const targets = ["recovery_target", "lsn", "name", "time", "xid"].map((name) =>
+    name === "recovery_target" ? name : `recovery_target_${name}`,
+  );
+  const wanted = kind === "latest" ? null : `recovery_target_${kind}`;
+  return {
+    recovery_target_timeline: timeline,
+    recovery_target_inclusive: "on",
+    ...Object.fromEntries(targets.filter((name) => name !== wanted).map((name) => [name, ""])),
+    // Last: PostgreSQL refuses to unset a target while another is set.
+    ...(wanted === null ? {} : { [wanted]: kind === "time" ? withOffset(value) : value }),
+  };
+}
+
+/** When it starts, PostgreSQL knows no names of zones yet. */
+function withOffset(time: string): string {
+  return time.replace(/ ?(?:Z|UTC|GMT)$/i, "+00");
+}
+
+/** The command may have a key in it, so it is no argument. */
+function renderSettings(recovery: BackupRecovery): string {
+  const { memberConfigFile, memberDataDirectory, isBesideData, dataDirectory, restoreCommand } = recovery;
+  const members = existsSync(memberConfigFile) ? readFileSync(memberConfigFile, "utf8") : "";
+  const [, configured = "0"] = /^max_prepared_transactions = '(\d+)'/m.exec(members) ?? [];
+  const baseFileIn = (directory: string) => quoteSetting(`${directory}/postgresql.conf`);
+  return [
+    // Data that was restored by hand has taken its base file along.
+    isBesideData
+      ? members
+      : members.replace(baseFileIn(memberDataDirectory), () => baseFileIn(dataDirectory)),
+    `max_prepared_transactions = ${Math.max(recovery.preparedMax, Number(configured))}`,
+    `restore_command = ${quoteSetting(absolute(restoreCommand ?? "", dataDirectory))}\n`,
+  ].join("\n");
+}
+
+/** With a relative `%p`, pgBackRest refuses to work anywhere but in the directory that its own configuration names. */
+function absolute(command: string, dataDirectory: string): string {
+  const place = `${dataDirectory.replaceAll("%", "%%")}/%p`;
+  return withPath(command, place, (at) => /[\s"'=>]/.test(command[at - 1] ?? ""));
+}
+
+/** The eighth line of the file says so. */
+function isReady(dataDirectory: string): boolean {
+  const file = join(dataDirectory, "postmaster.pid");
+  if (!existsSync(file)) return false;
+  return readFileSync(file, "utf8").split("\n")[7]?.trim() === "ready";
+}

@@ -1,0 +1,63 @@
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import type { TimelineId } from "../../base/ids.ts";
+import type { Lsn } from "../../base/lsn.ts";
+import type { FoundData, WalPage } from "../../cluster/failover/noted-data.ts";
+import { formOf, readControlData } from "../control-data.ts";
+import { isToRecover, readMarker } from "../data-directory.ts";
+import { newestHistory, readAncestors } from "../wal/timeline-history.ts";
+import { newestWalPage, walPagesAt } from "../wal/wal-pages.ts";
+
+/** Of a server that accepts writes, or ended while it did. A crashed one that starts as a standby has another state soon. */
+const PRIMARY_STATES: ReadonlySet<string> = new Set(["in production", "shutting down", "shut down"]);
+
+export interface ReadTrace {
+  readonly found: FoundData;
+  /** The newest page of the WAL that will not change, with its file. Null: there is none. */
+  readonly newest: { readonly page: WalPage; readonly file: string } | null;
+}
+
+/**
+ * What a data directory is like now. Null: its control file or its WAL cannot be read.
+ *
+ * PostgreSQL writes the control file before it removes `backup_label` or WAL. So what is read beside an unchanged one belongs together.
+ * Otherwise a clone that starts could show its source's checkpoint, from which it goes back, without the label that says so.
+ *
+ * @param pageLsn where the page is that was noted before. Null: none was.
+ */
+export async function readDataTrace(
+  binDirectory: string,
+  dataDirectory: string,
+  pageLsn: Lsn | null = null,
+): Promise<ReadTrace | null> {
+  const before = controlBytes(dataDirectory);
+  const control = await readControlData(binDirectory, dataDirectory);
+  const walDirectory = join(dataDirectory, "pg_wal");
+  if (!control.ok || !existsSync(walDirectory)) return null;
+  const { systemIdentifier, state, timeline, checkpointTimeline, checkpointLsn, redoLsn } = control.value;
+  const form = formOf(control.value);
+  const ancestors = readAncestors(dataDirectory, checkpointTimeline);
+  const found = {
+    systemIdentifier,
+    checkpoint: { timeline: checkpointTimeline, lsn: checkpointLsn },
+    beganAt: ancestors.at(-1)?.endLsn ?? null,
+    ancestors,
+    redoLsn,
+    newestTimeline: Math.max(timeline, newestHistory(dataDirectory) ?? 0) as TimelineId,
+    isPrimary: PRIMARY_STATES.has(state),
+    isBackup: existsSync(join(dataDirectory, "backup_label")),
+    isToRecover: isToRecover(dataDirectory),
+    marker: readMarker(dataDirectory),
+    pages: pageLsn === null ? [] : walPagesAt(walDirectory, pageLsn, form),
+  };
+  const newest = newestWalPage(walDirectory, form);
+  return controlBytes(dataDirectory).equals(before)
+    ? { found, newest }
+    : readDataTrace(binDirectory, dataDirectory, pageLsn);
+}
+
+/** Empty: there is no control file. */
+function controlBytes(dataDirectory: string): Buffer {
+  const file = join(dataDirectory, "global", "pg_control");
+  return existsSync(file) ? readFileSync(file) : Buffer.alloc(0);
+}

@@ -1,0 +1,64 @@
+/** Finds the unlogged tables of all databases. A standby knows them too, from its catalogs. */
+import postgres from "postgres";
+import type { Clock } from "../../base/clock.ts";
+import { DeadlineExceeded, within } from "../../base/within.ts";
+import type { UnloggedTables } from "../../cluster/failover/unlogged-tables.ts";
+import { SUPERUSER } from "../login-fallbacks.ts";
+import { openSession, type SuperuserHome } from "../own-session.ts";
+import { DATABASES_QUERY } from "../replication/logical-catalog-query.ts";
+import { superuserSession } from "../session-settings.ts";
+
+const NAMED_MAX = 10;
+
+const TABLES_QUERY = `
+  SELECT format('%I.%I.%I', current_database(), nspname, relname) AS name, (count(*) OVER ())::int AS count
+  FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
+  WHERE relpersistence = 'u' AND relkind = 'r' ORDER BY nspname, relname LIMIT ${NAMED_MAX}`;
+
+interface Server {
+  readonly socketDirectory: string;
+  readonly port: number;
+  readonly clock: Clock;
+}
+
+/** One database after another, as many as the time allows. Rejects if the server cannot be asked at all. */
+export async function readUnloggedTables(
+  { socketDirectory, port, clock }: Server,
+  home: SuperuserHome,
+  deadlineMs: number,
+): Promise<UnloggedTables> {
+  const untilMs = clock.nowMs() + deadlineMs;
+  const settings = { ...superuserSession(home.major), statement_timeout: String(deadlineMs) };
+  const ask = async <Row extends object>(database: string, query: string): Promise<readonly Row[]> => {
+    const sql = openSession(
+      { socketDirectory, port, user: SUPERUSER, database },
+      { idleTimeout: 5, settings },
+    );
+    try {
+      const leftMs = Math.max(1, untilMs - clock.nowMs());
+      return await within(sql.unsafe<Row[]>(query), leftMs, { clock, what: `the database ${database}` });
+    } finally {
+      await sql.end({ timeout: 0 });
+    }
+  };
+  const [{ databases } = { databases: [] }] = await ask<{ databases: string[] }>(
+    home.database,
+    DATABASES_QUERY,
+  );
+  const first: string[] = [];
+  let count = 0;
+  let unreadDatabases = databases.length;
+  for (const database of databases) {
+    if (clock.nowMs() >= untilMs) break;
+    try {
+      const rows = await ask<{ name: string; count: number }>(database, TABLES_QUERY);
+      first.push(...rows.map(({ name }) => name));
+      count += rows[0]?.count ?? 0;
+      unreadDatabases -= 1;
+    } catch (error) {
+      // This database counts as unread.
+      if (!(error instanceof postgres.PostgresError || error instanceof DeadlineExceeded)) throw error;
+    }
+  }
+  return { count, first: first.slice(0, NAMED_MAX), unreadDatabases };
+}

@@ -1,0 +1,189 @@
+/**
+ * Lets PostgreSQL itself check rules for connections, without a running server: the `postgres` program starts in an empty directory
+ * beside the data, reads the rules, and then ends, because the directory has no WAL.
+ *
+ * The running server is not touched, and none is needed. (`pg_hba_file_rules` reads only the file of a running server. The new rules
+ * would have to be in that file, and a reload or a crash at that moment would use them.)
+ */
+
+import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { AccessFault, AccessTrial } from "../../cluster/hba/access-trial.ts";
+import type { OwnTls } from "../../cluster/identity/own-tls.ts";
+import { layOutWithoutWal } from "../parameters/dry-start.ts";
+import { runProgram } from "../program.ts";
+
+export interface AccessTrialOptions {
+  readonly binDirectory: string;
+  readonly version: string;
+  /** Its control file is copied, because a server does not start without one. */
+  readonly dataDirectory: string;
+  /** Where the directory for the check is created. */
+  readonly workDirectory: string;
+  readonly caFile: string;
+  readonly certificateFile: string;
+  readonly keyFile: string;
+  /** Absent: there are no revocation lists. */
+  readonly crlFile?: string;
+  /** The complete text of the two files. */
+  readonly hba: string;
+  readonly ident: string;
+}
+
+const TRIAL_MS_MAX = 4_000;
+const TRIAL_PREFIX = "access-trial-";
+/** It never rejects because of the rules. If they could not be checked, the result says why. */
+export async function tryAccess(options: AccessTrialOptions): Promise<AccessTrial> {
+  const { dataDirectory, workDirectory, caFile, certificateFile, keyFile, hba, ident, version } = options;
+  const needed = [
+    join(dataDirectory, "global/pg_control"),
+    join(dataDirectory, "PG_VERSION"),
+    caFile,
+    certificateFile,
+    keyFile,
+  ];
+  const missing = needed.find((file) => !existsSync(file));
+  if (missing !== undefined) return { kind: "untried", why: `there is no ${missing} yet` };
+  const directory = mkdtempSync(join(workDirectory, TRIAL_PREFIX));
+  try {
+    const data = join(directory, "data");
+    layOutWithoutWal(dataDirectory, data);
+    const files = { conf: "", hba, ident };
+    for (const [name, text] of Object.entries(files))
+      writeFileSync(join(directory, name), text, { mode: 0o600 });
+    const run = await runProgram({
+      command: [join(options.binDirectory, "postgres"), "-D", data, ...argumentsOf(options, directory)],
+      signal: AbortSignal.timeout(TRIAL_MS_MAX),
+    });
+    // It always ends with an error, because it has no data.
+    return judge(run.ok ? run.value.stderr : run.error.stderr, {
+      hba,
+      hbaFile: join(directory, "hba"),
+      version,
+    });
+  } finally {
+    rmSync(directory, { recursive: true, force: true });
+  }
+}
+
+/**
+ * The same for the owner's certificates. What OpenSSL takes depends on the host's policy; with others a reload changes nothing, and the next
+ * start fails.
+ *
+ * @returns PostgreSQL's reason for refusing them. Null: it takes them, or there is no data to try them with.
+ */
+export async function tryOwnTls(
+  options: Omit<AccessTrialOptions, "hba" | "ident">,
+  { shown, clients }: OwnTls,
+): Promise<string | null> {
+  const directory = mkdtempSync(join(options.workDirectory, TRIAL_PREFIX));
+  const fileOf = (name: string, text: string): string => {
+    writeFileSync(join(directory, name), text, { mode: 0o600 });
+    return join(directory, name);
+  };
+  try {
+    const trial = await tryAccess({
+      ...options,
+      ...(shown == null
+        ? {}
+        : {
+            certificateFile: fileOf("certificate-file", shown.certificatePem),
+            keyFile: fileOf("key-file", shown.privateKeyPem),
+          }),
+      ...(clients == null ? {} : { caFile: fileOf("client-ca-file", clients.caPem) }),
+      ...(clients?.revocationsPem == null
+        ? {}
+        : { crlFile: fileOf("client-crl-file", clients.revocationsPem) }),
+      hba: "local all all reject\n",
+      ident: "",
+    });
+    const said = trial.kind === "untried" ? trial.why.replaceAll(`${directory}/`, "") : "";
+    return (
+      /FATAL: +(.*"(?:certificate|key|client-ca|client-crl)-file".*|check of private key.*)/.exec(
+        said,
+      )?.[1] ?? null
+    );
+  } finally {
+    rmSync(directory, { recursive: true, force: true });
+  }
+}
+
+/** Removes directories of checks that were killed. */
+export function removeLeftOverTrials(workDirectory: string): void {
+  if (!existsSync(workDirectory)) return;
+  for (const name of readdirSync(workDirectory)) {
+    if (name.startsWith(TRIAL_PREFIX)) rmSync(join(workDirectory, name), { recursive: true, force: true });
+  }
+}
+
+function argumentsOf(options: AccessTrialOptions, directory: string): readonly string[] {
+  const settings: readonly (readonly [string, string])[] = [
+    ["config_file", join(directory, "conf")],
+    ["hba_file", join(directory, "hba")],
+    ["ident_file", join(directory, "ident")],
+    // A server must listen somewhere. In its own directory nobody finds the socket, and the path is never too long.
+    ["listen_addresses", ""],
+    ["unix_socket_directories", "."],
+    ["ssl", "on"],
+    ["ssl_ca_file", options.caFile],
+    ["ssl_cert_file", options.certificateFile],
+    ["ssl_key_file", options.keyFile],
+    ["ssl_crl_file", options.crlFile ?? ""],
+    ["shared_buffers", "16"],
+    ["max_connections", "4"],
+    ["max_wal_senders", "0"],
+    ["wal_level", "minimal"],
+    ["huge_pages", "off"],
+    ["fsync", "off"],
+    ["log_line_prefix", ""],
+    ["log_min_messages", "log"],
+    ["lc_messages", "C"],
+  ];
+  return settings.flatMap(([name, value]) => ["-c", `${name}=${value}`]);
+}
+
+interface Tried {
+  readonly hba: string;
+  readonly hbaFile: string;
+  readonly version: string;
+}
+
+/** Reads the server's output: errors between listening and the search for WAL are about the two files. */
+export function judge(stderr: string, { hba, hbaFile, version }: Tried): AccessTrial {
+  const entries = entriesOf(stderr);
+  const from = entries.findIndex(({ text }) => text.startsWith("LOG:  listening on Unix socket"));
+  const after = entries.slice(from + 1);
+  const to = after.findIndex(({ text }) => /^(FATAL|PANIC):|^LOG: {2}database system /.test(text));
+  const end = after[to]?.text ?? "";
+  if (from === -1 || to === -1)
+    return { kind: "untried", why: `PostgreSQL reported: ${stderr.trim().slice(-500)}` };
+  const lines = hba.split("\n");
+  const faults = after.slice(0, to).map(({ text, context }): AccessFault => {
+    const message = text.replace(/^[A-Z]+:\s+/, "");
+    const number = /line (\d+) of configuration file "(.*)"/.exec(context ?? "");
+    return { line: number?.[2] === hbaFile ? (lines[Number(number[1]) - 1] ?? null) : null, message };
+  });
+  const hasLoaded = end.startsWith("LOG:  database system ");
+  if (!hasLoaded && !end.includes("could not load"))
+    return { kind: "untried", why: `the trial ended before the rules were read: ${end}` };
+  if (faults.length > 0) return { kind: "bad", version, faults };
+  return hasLoaded
+    ? { kind: "good", version }
+    : { kind: "bad", version, faults: [{ line: null, message: end.replace(/^[A-Z]+:\s+/, "") }] };
+}
+
+interface Entry {
+  readonly text: string;
+  readonly context: string | null;
+}
+
+function entriesOf(stderr: string): readonly Entry[] {
+  const entries: { text: string; context: string | null }[] = [];
+  for (const line of stderr.split("\n")) {
+    const last = entries.at(-1);
+    if (/^(LOG|WARNING|ERROR|FATAL|PANIC|NOTICE|INFO):/.test(line))
+      entries.push({ text: line, context: null });
+    else if (line.startsWith("CONTEXT:") && last !== undefined) last.context = line;
+  }
+  return entries;
+}

@@ -1,0 +1,75 @@
+import { existsSync, readFileSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { mayCarrySecret } from "../../cluster/spec/secrets.ts";
+import { writeDataFile } from "../data-files.ts";
+
+/**
+ * PostgreSQL reads `postgresql.auto.conf` (ALTER SYSTEM) after every other file, and nothing can change that. So parameters that
+ * guacamole owns are removed from it. Everything else stays.
+ */
+export function withoutOwnedSettings(text: string, owned: ReadonlySet<string>): string {
+  return text
+    .split("\n")
+    .filter((line) => {
+      const name = settingOf(line);
+      return name === null || !owned.has(name);
+    })
+    .join("\n");
+}
+
+/** Which of the `owned` parameters the file sets. */
+export function ownedSettingsIn(text: string, owned: ReadonlySet<string>): readonly string[] {
+  const names = text.split("\n").flatMap((line) => settingOf(line) ?? []);
+  return [...new Set(names.filter((name) => owned.has(name)))];
+}
+
+/** The parameters whose values may hold a secret, each with its last line. An empty value holds none. */
+export function secretsIn(text: string): ReadonlyMap<string, string> {
+  const last = new Map(text.split("\n").map((line) => [settingOf(line) ?? "", line]));
+  return new Map([...last].filter(([name, line]) => mayCarrySecret(name) && !/^[^']*''(?!')/.test(line)));
+}
+
+function settingOf(line: string): string | null {
+  return /^\s*([A-Za-z_][A-Za-z0-9_.$]*)/.exec(line)?.[1]?.toLowerCase() ?? null;
+}
+
+/**
+ * Removes `owned` parameters from the data directory's `postgresql.auto.conf`. It writes only if there are some.
+ *
+ * @returns their names.
+ */
+export function cleanAutoConf(dataDirectory: string, owned: ReadonlySet<string>): readonly string[] {
+  const file = autoConfOf(dataDirectory);
+  if (!existsSync(file)) return [];
+  const text = readFileSync(file, "utf8");
+  const found = ownedSettingsIn(text, owned);
+  if (found.length > 0) writeDataFile(file, withoutOwnedSettings(text, owned), file);
+  return found;
+}
+
+/** Whether the file sets a parameter. */
+export function hasInAutoConf(dataDirectory: string, name: string): boolean {
+  const file = autoConfOf(dataDirectory);
+  return existsSync(file) && ownedSettingsIn(readFileSync(file, "utf8"), new Set([name])).length > 0;
+}
+
+/** Finds ALTER SYSTEM's values of some parameters. It reads the file only after a change. */
+export class AutoConfWatch {
+  #seen: { readonly key: string; readonly found: readonly string[] } | null = null;
+
+  /** Those of `names` that the file sets. */
+  find(dataDirectory: string, names: ReadonlySet<string>): readonly string[] {
+    const file = autoConfOf(dataDirectory);
+    const stat = statSync(file, { throwIfNoEntry: false });
+    if (stat === undefined) return [];
+    const key = `${stat.ino} ${stat.mtimeMs} ${stat.size} ${[...names].join()}`;
+    if (this.#seen?.key !== key)
+      this.#seen = { key, found: ownedSettingsIn(readFileSync(file, "utf8"), names) };
+    return this.#seen.found;
+  }
+}
+
+/** The file of ALTER SYSTEM. */
+export function autoConfOf(dataDirectory: string): string {
+  return join(dataDirectory, "postgresql.auto.conf");
+}

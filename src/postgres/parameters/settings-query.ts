@@ -1,0 +1,161 @@
+import type { ArchiverReport } from "../../cluster/backup/archive.ts";
+import { STANDBY_LIMITS, WAL_SENDERS_MIN } from "../../cluster/parameters/parameter-rules.ts";
+import type { ServerSettings } from "../../cluster/parameters/server-settings.ts";
+import { PREPARED_LIMIT } from "../../cluster/parameters/values-in-force.ts";
+import type { CheckResult } from "../../cluster/probed-server.ts";
+import { MEMBER_SLOT_PREFIX } from "../../cluster/replication/logical-slots.ts";
+import { READ_ONLY_DEFAULTS } from "../status/read-only-query.ts";
+
+/** Of the roles and databases with a value of their own. */
+const NAMED_MAX = 20;
+
+/** What the supervisor raises on the command line, if the data needs more than the files say (`standby-limits.ts`, `kept-in-use.ts`). */
+const RAISED = [...STANDBY_LIMITS, "wal_level", "max_replication_slots", "max_active_replication_origins"];
+
+/** Of a row of `pg_settings` among these: what the files say. Fewer WAL senders are never started. */
+const IN_FILES = `(
+  SELECT CASE
+    WHEN pg_settings.vartype <> 'integer' THEN lower(value)
+    WHEN value !~ '^[0-9]{1,9}$' THEN pg_settings.boot_val
+    WHEN pg_settings.name = 'max_wal_senders' THEN greatest(value::int, ${WAL_SENDERS_MIN})::text
+    ELSE value::int::text
+  END FROM coalesce((
+    SELECT file.setting FROM pg_file_settings AS file WHERE lower(file.name) = pg_settings.name ORDER BY seqno DESC LIMIT 1
+  ), pg_settings.boot_val) AS value)`;
+
+/**
+ * Of a row of `pg_settings`. PostgreSQL keeps the mark of a value that was taken out of the files again before it was ever in effect. Its
+ * mark says nothing about the command line: most of that is guacamole's own, but what was raised there waits while the files differ.
+ */
+const IS_PENDING = `(CASE
+  WHEN source <> 'command line' THEN pending_restart AND (source <> 'default' OR EXISTS (
+    SELECT FROM pg_file_settings AS file WHERE lower(file.name) = lower(pg_settings.name)))
+  WHEN name IN (${RAISED.map((name) => `'${name}'`).join(", ")}) THEN setting <> ${IN_FILES}
+  ELSE false END)`;
+
+/** Of a row of `pg_settings`. */
+const IN_USE = `CASE name WHEN '${PREPARED_LIMIT}' THEN (SELECT count(*) FROM pg_prepared_xacts) END`;
+
+/** Of a row of `pg_settings`. Below what this session has set may lie a value of its role or database, and not the server's. */
+const SOURCE = `CASE WHEN source = 'session' AND EXISTS (
+  SELECT FROM own WHERE own.name = lower(pg_settings.name)
+    AND coalesce(role, session_user) = session_user AND coalesce(database, current_database()) = current_database()
+  ) THEN 'user' ELSE source END`;
+
+/**
+ * What a server says of its parameters: those in `$1` (names in lower case, as a JSON list; null: all), and whatever is not as
+ * PostgreSQL has it by itself. What this session has set for itself is read as it was before, and so are keepalives, which a Unix
+ * socket shows as 0. Roles and databases may have values
+ * of their own, thousands of them: the first few of each parameter are named.
+ *
+ * @see https://www.postgresql.org/docs/current/view-pg-settings.html
+ */
+export const SETTINGS_QUERY = `
+  WITH asked AS MATERIALIZED (
+    SELECT $1::text IS NULL AS is_all,
+      coalesce((SELECT array_agg(name) FROM json_array_elements_text($1::text::json) AS name), '{}') AS names
+  ),
+  own AS MATERIALIZED (
+    SELECT name, rolname AS role, datname AS database, value,
+      row_number() OVER (PARTITION BY name ORDER BY rolname, datname) AS place, count(*) OVER (PARTITION BY name) AS count
+    FROM pg_db_role_setting
+      CROSS JOIN unnest(setconfig) AS line
+      CROSS JOIN LATERAL (
+        SELECT lower(split_part(line, '=', 1)) AS name, substr(line, strpos(line, '=') + 1) AS value
+      ) AS pair
+      LEFT JOIN pg_roles ON pg_roles.oid = setrole
+      LEFT JOIN pg_database ON pg_database.oid = setdatabase
+  )
+  SELECT
+    (SELECT coalesce(json_agg(json_build_object(
+        'name', name, 'setting', coalesce(CASE WHEN source = 'session' OR name LIKE 'tcp\\_%' THEN reset_val ELSE setting END, ''),
+        'unit', unit, 'type', vartype, 'context', context,
+        'min', min_val, 'max', max_val, 'choices', enumvals, 'source', ${SOURCE}, 'sourceFile', sourcefile,
+        'pendingRestart', ${IS_PENDING}, 'inUse', ${IN_USE}, 'description', coalesce(short_desc, '')) ORDER BY lower(name)), '[]')
+      FROM pg_settings, asked
+      WHERE is_all OR lower(name) = ANY (names) OR pending_restart
+        OR source NOT IN ('default', 'override', 'client', 'session') OR lower(name) IN (SELECT own.name FROM own)) AS settings,
+    (SELECT coalesce(json_object_agg(name, json_build_object('count', count, 'first', first)), '{}')
+      FROM (
+        SELECT name, count, json_agg(json_build_object('role', role, 'database', database, 'value', value) ORDER BY place) AS first
+        FROM own WHERE place <= ${NAMED_MAX} GROUP BY name, count
+      ) AS named) AS overrides,
+    (SELECT coalesce(json_agg(json_build_object('name', name, 'value', setting) ORDER BY name), '[]') FROM (
+      SELECT DISTINCT ON (lower(name)) lower(name) AS name, setting FROM pg_file_settings
+      WHERE sourcefile LIKE '%/postgresql.auto.conf' AND name IS NOT NULL ORDER BY lower(name), seqno DESC) AS lines) AS altered,
+    (SELECT coalesce(json_agg(DISTINCT lower(split_part(name, '.', 1))), '[]')
+      FROM pg_settings WHERE name LIKE '%.%') AS prefixes,
+    (SELECT coalesce(json_agg(json_build_object(
+        'file', coalesce(sourcefile, ''), 'line', coalesce(sourceline, 0), 'name', name, 'error', error) ORDER BY seqno), '[]')
+      FROM pg_file_settings
+      -- These two only say that a value, or its removal, waits for a restart.
+      WHERE error <> 'setting could not be applied' AND error NOT LIKE '% cannot be changed without restarting the server') AS file_errors`;
+
+/** One row of `SETTINGS_QUERY`. */
+export interface SettingsRow {
+  readonly settings: ServerSettings["settings"];
+  readonly overrides: NonNullable<ServerSettings["overrides"]>;
+  readonly altered: NonNullable<ServerSettings["altered"]>;
+  readonly prefixes: readonly string[];
+  readonly file_errors: ServerSettings["fileErrors"];
+}
+
+/** So many slots are named. */
+const SLOTS_MAX = 5;
+
+/**
+ * What waits for a start; the replication slots that WAL is kept for although nobody uses them, and those that are lost; what makes
+ * sessions read-only; and of the limits that a standby shares with its primary (names in `$1`, as a JSON list), what the server runs with and
+ * what its files say. The files are read only where one of them waits.
+ */
+export const PENDING_QUERY = `
+  SELECT
+    (SELECT coalesce(json_agg(name ORDER BY name), '[]') FROM pg_settings
+      WHERE ${IS_PENDING}) AS "pendingRestart",
+    (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'keptBytes', kept, 'database', database, 'plugin', plugin)), '[]') FROM (
+      SELECT slot_name, database, plugin, pg_wal_lsn_diff(
+        CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END, restart_lsn)::bigint AS kept
+      FROM pg_replication_slots AS slot
+      -- A server that synchronizes slots keeps copies that nobody can use.
+      WHERE NOT active AND NOT temporary AND restart_lsn IS NOT NULL AND (to_jsonb(slot)->>'synced') IS DISTINCT FROM 'true'
+        AND wal_status IS DISTINCT FROM 'lost'
+      ORDER BY kept DESC LIMIT ${SLOTS_MAX}) AS idle) AS "idleSlots",
+    (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'database', database) ORDER BY slot_name), '[]')
+      FROM pg_replication_slots
+      WHERE wal_status = 'lost' AND NOT starts_with(slot_name::text, '${MEMBER_SLOT_PREFIX}')) AS "lostSlots",
+    ${READ_ONLY_DEFAULTS} AS "readOnly",
+    (SELECT json_build_object('wal', last_failed_wal, 'lastTakenAt', extract(epoch FROM last_archived_time)::bigint)
+      FROM pg_stat_archiver WHERE last_failed_time > coalesce(last_archived_time, '-infinity')) AS "archiveFailure",
+    (SELECT json_object_agg(name, json_strip_nulls(json_build_object(
+        'running', setting::bigint,
+        'wanted', (CASE WHEN pending_restart OR source = 'command line' THEN ${IN_FILES} ELSE setting END)::bigint,
+        'inUse', nullif(${IN_USE}, 0))))
+      FROM pg_settings WHERE name IN (SELECT json_array_elements_text($1::text::json))) AS limits`;
+
+/** One row of `PENDING_QUERY`. */
+export type PendingRow = Pick<
+  CheckResult,
+  "pendingRestart" | "idleSlots" | "lostSlots" | "readOnly" | "archiveFailure" | "limits"
+>;
+
+/**
+ * What the archiver says of itself. No row where nothing is archived, or where every member archives all that it receives. The file that
+ * it took last may be a backup's label or inherited WAL, so the marks of the primary's own timeline count first.
+ */
+export const ARCHIVER_QUERY = `
+  WITH marks AS (SELECT name COLLATE "C" FROM pg_ls_archive_statusdir()), taken AS (
+    SELECT coalesce(max(left(name, 24)), (SELECT last_archived_wal FROM pg_stat_archiver)) AS wal FROM marks
+    WHERE name ~ '^[0-9A-F]{24}[.]done$'
+      AND left(name, 8) = CASE WHEN NOT pg_is_in_recovery() THEN left(pg_walfile_name(pg_current_wal_lsn()), 8) END)
+  SELECT wal AS "lastWal",
+    extract(epoch FROM (pg_stat_file('pg_wal/' || wal, true)).modification)::float8 AS "lastWrittenAt",
+    extract(epoch FROM last_archived_time)::float8 AS "lastTakenAt",
+    archived_count::float8 AS "takenCount", failed_count::float8 AS "failedCount",
+    CASE WHEN last_failed_time > coalesce(last_archived_time, '-infinity') THEN last_failed_wal END AS "failedWal",
+    (SELECT count(*)::float8 FROM marks WHERE name LIKE '%.ready') AS waiting,
+    pg_size_bytes(current_setting('wal_segment_size'))::float8 AS "segmentBytes",
+    CASE WHEN current_setting('archive_library') = '' THEN current_setting('archive_command') END AS command
+  FROM pg_stat_archiver, taken WHERE current_setting('archive_mode') = 'on'`;
+
+/** The row of `ARCHIVER_QUERY`. */
+export type ArchiverRow = ArchiverReport;

@@ -1,0 +1,154 @@
+import { readFile } from "node:fs/promises";
+import postgres from "postgres";
+import type { Clock } from "../../base/clock.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import { within } from "../../base/within.ts";
+import {
+  type OwnPlace,
+  PUBLISHER_LOCKED,
+  type SubscriptionSpec,
+  splitHost,
+} from "../../cluster/replication/logical-replication.ts";
+import type { ObservedPublisher } from "../../cluster/replication/subscriptions.ts";
+import { SUPERUSER } from "../login-fallbacks.ts";
+import { OWN_NAME } from "../own-session.ts";
+import { GUEST_STATEMENTS, superuserSession } from "../session-settings.ts";
+import { PUBLISHER_QUERY, type Published, publishedQuery } from "./logical-catalog-query.ts";
+
+/** What a publisher says of itself. */
+export interface PublisherServer
+  extends Pick<ObservedPublisher, "isStandby" | "major" | "system" | "slots" | "lsn"> {
+  /** When it started: with `system` it names one running server. */
+  readonly started: number;
+}
+
+/** The same with the subscription's publications. */
+export interface PublisherFacts extends PublisherServer {
+  readonly declared: Published;
+  /** Of the other publications that were asked for. */
+  readonly former: Published | null;
+}
+
+/** The server on this host, which is the publisher of a subscription without hosts. */
+export interface OwnServer extends OwnPlace {
+  /** Null: not known. */
+  readonly major: number | null;
+}
+
+const DEADLINE_MS = 4_000;
+/** Somebody waits for a list. */
+const BRIEF_MS = 2_000;
+/** A session that waits does not notice that its client has given up. */
+const LIMITS = `SELECT set_config('lock_timeout', '1s', true), set_config('statement_timeout', '${DEADLINE_MS}', true);`;
+
+interface Address {
+  readonly host: string;
+  readonly port: number;
+}
+
+type Query = <Row>(text: string) => Promise<Row>;
+
+/** Asks the publisher of a subscription, as the subscription itself will. The error says why it does not answer. */
+export function askPublisher(
+  spec: SubscriptionSpec,
+  formerPublications: readonly string[] | null,
+  own: OwnServer,
+  clock: Clock,
+): Promise<Result<PublisherFacts, string>> {
+  return askHosts(spec, own, { clock, deadlineMs: DEADLINE_MS }, async (query) => {
+    const server = await query<PublisherServer>(PUBLISHER_QUERY);
+    const ask = (names: readonly string[]) => query<Published>(publishedQuery(names, server.major));
+    const [declared, former] = [
+      await ask(spec.publications),
+      formerPublications === null ? null : await ask(formerPublications),
+    ];
+    // Last: what these publications contain is older than that position.
+    return { ...(await query<PublisherServer>(PUBLISHER_QUERY)), declared, former };
+  });
+}
+
+/** The same without its tables. */
+export function askSlots(
+  spec: SubscriptionSpec,
+  own: OwnServer,
+  clock: Clock,
+): Promise<Result<PublisherServer, string>> {
+  return askHosts(spec, own, { clock, deadlineMs: BRIEF_MS }, (query) =>
+    query<PublisherServer>(PUBLISHER_QUERY),
+  );
+}
+
+interface Limit {
+  readonly clock: Clock;
+  readonly deadlineMs: number;
+}
+
+async function askHosts<Facts extends PublisherServer>(
+  spec: SubscriptionSpec,
+  own: OwnServer,
+  limit: Limit,
+  work: (query: Query) => Promise<Facts>,
+): Promise<Result<Facts, string>> {
+  const addresses = spec.source.hosts?.map(splitHost) ?? [{ host: own.socketDirectory, port: own.port }];
+  const settings = spec.source.hosts === undefined ? superuserSession(own.major) : {};
+  const asked = addresses.map((address) => ask(spec, address, settings, limit, work));
+  // Of several servers the one that takes writes publishes, and nobody waits for the others then.
+  const isMeant = (answer: Result<Facts, string>) =>
+    answer.ok && (asked.length === 1 || !answer.value.isStandby);
+  const first = Promise.withResolvers<Result<Facts, string>>();
+  const all = Promise.all(
+    asked.map((each) => each.then((answer) => (isMeant(answer) ? first.resolve(answer) : answer))),
+  );
+  const none = all.then(
+    (answers) => answers.find((each) => each?.ok === false) ?? err("none of its hosts takes writes"),
+  );
+  return Promise.race([first.promise, none]);
+}
+
+async function ask<Facts>(
+  { source, password }: SubscriptionSpec,
+  address: Address,
+  settings: Readonly<Record<string, string>>,
+  { clock, deadlineMs }: Limit,
+  work: (query: Query) => Promise<Facts>,
+): Promise<Result<Facts, string>> {
+  const { hosts, database, user = SUPERUSER, tls = "require", caFile } = source;
+  const ca =
+    caFile === undefined
+      ? null
+      : await readFile(caFile, "utf8").then(ok, (error: unknown) => err(messageOf(error)));
+  if (ca?.ok === false) return err(`its CA cannot be read on the primary's host: ${ca.error}`);
+  const sql = postgres({
+    ...address,
+    user,
+    database,
+    ...(password === undefined ? {} : { password }),
+    ssl:
+      hosts === undefined || tls === "disable"
+        ? false
+        : tls === "require"
+          ? tls
+          : { host: address.host, ...(ca === null ? {} : { ca: ca.value }) },
+    max: 1,
+    connect_timeout: 3,
+    backoff: () => 0,
+    fetch_types: false,
+    onnotice: () => undefined,
+    connection: { application_name: OWN_NAME, ...settings },
+  });
+  try {
+    const query = async <Row>(text: string): Promise<Row> => {
+      const row = (await sql.unsafe<Row[][]>(GUEST_STATEMENTS + LIMITS + text).simple()).at(-1)?.[0];
+      if (row === undefined) throw new Error("it answers with no row");
+      return row;
+    };
+    return ok(await within(work(query), deadlineMs, { clock, what: "the publisher" }));
+  } catch (error) {
+    return err(
+      error instanceof postgres.PostgresError && error.code === "55P03" ? PUBLISHER_LOCKED : messageOf(error),
+    );
+  } finally {
+    sql.end({ timeout: 0 }).catch(() => undefined);
+  }
+}

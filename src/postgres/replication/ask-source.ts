@@ -1,0 +1,30 @@
+import { err, ok, type Result } from "../../base/result.ts";
+import { askByPsql } from "../ask-by-psql.ts";
+import type { ReplicationConnection } from "../conninfo.ts";
+
+/** What a clone has to know of its source. */
+export interface SourceFacts {
+  readonly major: number;
+  /** Where its tablespaces lie on its host. */
+  readonly tablespaces: readonly string[];
+}
+
+const STATEMENTS = [
+  "SELECT current_setting('server_version_num')",
+  "SELECT pg_tablespace_location(oid) FROM pg_tablespace",
+];
+
+/** Asks a server what has to be known before it is copied. */
+export async function askSource(
+  binDirectory: string,
+  source: ReplicationConnection,
+  signal: AbortSignal,
+): Promise<Result<SourceFacts, string>> {
+  const asked = await askByPsql(binDirectory, source, STATEMENTS, signal);
+  if (!asked.ok) return asked;
+  const [version = "", ...locations] = asked.value;
+  const major = Math.floor(Number(version) / 10_000);
+  if (!(major > 0)) return err(`it says that its version is '${version}'`);
+  // One in the data directory (`allow_in_place_tablespaces`) has no place of its own.
+  return ok({ major, tablespaces: locations.filter((location) => location.startsWith("/")) });
+}

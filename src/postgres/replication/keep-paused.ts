@@ -1,0 +1,42 @@
+/** The primary's side of `pause-subscriptions.ts`. */
+import type postgres from "postgres";
+import type { Epoch } from "../../base/ids.ts";
+import type { SubscriptionPlace } from "../../cluster/replication/paused-subscriptions.ts";
+import { MARK, PAUSE } from "./pause-subscriptions.ts";
+
+/** Of subscriptions that somebody has enabled or dropped. */
+const FORGET_MARKS = `
+  SELECT pg_replication_origin_drop(roname) FROM pg_replication_origin
+  WHERE starts_with(roname, 'guacamole_paused_') AND roname NOT IN (SELECT ${MARK} FROM pg_subscription WHERE NOT subenabled)`;
+
+const MARKED_QUERY = `
+  SELECT datname AS database, subname AS name
+  FROM pg_subscription JOIN pg_database ON pg_database.oid = subdbid JOIN pg_replication_origin ON roname = ${MARK}
+  WHERE NOT subenabled ORDER BY datname, subname`;
+
+/**
+ * On a primary: the subscriptions that are still paused. Data that needed no recovery was never in `pauseInCopy`, so they are paused here,
+ * once for each restore. Rejects with PostgreSQL's message.
+ *
+ * @param restoredIn the epoch that began with the latest restore. Null: none is known.
+ */
+export async function keepPaused(
+  sql: postgres.Sql,
+  restoredIn: Epoch | null,
+): Promise<readonly SubscriptionPlace[]> {
+  if (restoredIn !== null) await pauseOnce(sql, `guacamole_restored_${restoredIn}`);
+  await sql.unsafe(FORGET_MARKS);
+  return [...(await sql.unsafe<SubscriptionPlace[]>(MARKED_QUERY))];
+}
+
+/** That it was done is part of the same transaction: a failover loses both, or neither. */
+async function pauseOnce(sql: postgres.Sql, done: string): Promise<void> {
+  const found = await sql.unsafe("SELECT FROM pg_replication_origin WHERE roname = $1", [done]);
+  if (found.length > 0) return;
+  await sql.unsafe(`
+    ${PAUSE};
+    SELECT pg_replication_origin_drop(roname) FROM pg_replication_origin WHERE starts_with(roname, 'guacamole_restored_');
+    SELECT pg_replication_origin_create('${done}')`);
+  // A worker that copies a table would notice it only afterwards.
+  await sql.unsafe("SELECT pg_terminate_backend(pid) FROM pg_stat_subscription WHERE pid IS NOT NULL");
+}

@@ -1,0 +1,195 @@
+/** What is read of subscriptions and logical slots: on this server, and on publishers. */
+
+import type { TableForm } from "../../cluster/replication/logical-replication.ts";
+import type { ObservedSubscription } from "../../cluster/replication/subscriptions.ts";
+import { readComment, type TableEntries, withReplaced } from "../../cluster/replication/table-record.ts";
+import type { ObservedLogical } from "../../cluster/roles/catalog.ts";
+import { literal } from "../quote-sql.ts";
+
+const namesIn = (parameter: string) => `(SELECT json_array_elements_text(${parameter}::text::json))`;
+
+const THIS_DATABASE = "(SELECT oid FROM pg_database WHERE datname = current_database())";
+/** `remote_write` does not wait for a standby's disk. */
+const IS_SAFE = "lower(subsynccommit) IN ('on', 'true', 'yes', '1', 'remote_apply')";
+/** A promoted copy of a server has the same system identifier. */
+const SERVER =
+  "(SELECT system_identifier::text FROM pg_control_system()) AS system, extract(epoch FROM pg_postmaster_start_time())::float8 AS started";
+
+/** `PublisherSlot`. Older servers lack some columns. */
+const SLOTS = `
+  (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'database', database, 'plugin', plugin, 'isInUse', active,
+      'isLost', coalesce(row->>'wal_status' = 'lost' OR row->>'conflicting' = 'true', false) OR row->>'invalidation_reason' IS NOT NULL,
+      'confirmedLsn', confirmed_flush_lsn - '0/0'::pg_lsn)), '[]')
+    FROM (SELECT *, to_jsonb(pg_replication_slots) AS row FROM pg_replication_slots) AS slots) AS slots`;
+
+/** Of a connection string as guacamole writes it: its hosts and ports. Those of this cluster's own socket differ by member. */
+const publisherOf = (subscription: string) => `
+  CASE WHEN ${subscription}.subconninfo ~ '^host=''?/' THEN '' ELSE split_part(${subscription}.subconninfo, ' user=', 1) END`;
+
+/** The subscriptions with the names in `$1`, and all slots. Since 19 one may have a foreign server, and no connection string. */
+export const LOGICAL_QUERY = `
+  SELECT
+    split_part(current_setting('unix_socket_directories'), ',', 1) AS "socketDirectory",
+    current_setting('port')::int AS port,
+    (SELECT coalesce(json_agg(json_build_object(
+        'name', subname, 'isEnabled', subenabled, 'isSafe', ${IS_SAFE}, 'source', coalesce(subconninfo, ''),
+        'isConnected', EXISTS (SELECT FROM pg_stat_subscription WHERE subid = own.oid AND relid IS NULL AND received_lsn IS NOT NULL),
+        'publications', to_json(subpublications), 'slot', subslotname,
+        'comment', coalesce(obj_description(own.oid, 'pg_subscription'), ''),
+        'sharesSlotWith', (SELECT min(datname::text) FROM pg_subscription AS other JOIN pg_database ON pg_database.oid = other.subdbid
+          WHERE other.oid <> own.oid AND other.subslotname = own.subslotname AND ${publisherOf("other")} = ${publisherOf("own")}),
+        'tables', (SELECT coalesce(json_agg(nspname || '.' || relname), '[]')
+          FROM pg_subscription_rel
+            JOIN pg_class ON pg_class.oid = srrelid
+            JOIN pg_namespace ON pg_namespace.oid = relnamespace
+          WHERE srsubid = own.oid AND relkind <> 'S'))), '[]')
+      FROM pg_subscription AS own WHERE subname IN ${namesIn("$1")} AND subdbid = ${THIS_DATABASE}) AS subscriptions,
+    (SELECT coalesce(json_agg(json_build_object('slot', subslotname, 'isOwn', coalesce(${publisherOf("own")} = '', false))), '[]')
+      FROM pg_subscription AS own WHERE subslotname IS NOT NULL) AS "subscribedSlots",
+    ${SLOTS},
+    (SELECT coalesce(json_agg(roname), '[]') FROM pg_replication_origin WHERE roname LIKE 'guacamole\\_slot\\_%') AS marks`;
+
+export interface LogicalRow extends Pick<ObservedLogical, "slots" | "subscribedSlots"> {
+  readonly socketDirectory: string;
+  readonly port: number;
+  readonly subscriptions: readonly (Omit<ObservedSubscription, "record"> & { readonly name: string })[];
+  readonly marks: readonly string[];
+}
+
+/** From that row. */
+export function parseLogicalRow(row: LogicalRow): Omit<ObservedLogical, "publishers" | "publications"> {
+  const { socketDirectory, port, subscriptions, slots, subscribedSlots, marks } = row;
+  return {
+    place: { socketDirectory, port },
+    subscriptions: new Map(
+      subscriptions.map(({ name, ...each }) => [name, { ...each, ...readComment(each.comment) }]),
+    ),
+    slots,
+    subscribedSlots,
+    slotMarks: new Set(marks),
+  };
+}
+
+export const DATABASES_QUERY = `
+  SELECT coalesce(json_agg(datname ORDER BY datname), '[]') AS databases
+  FROM pg_database WHERE datallowconn AND NOT datistemplate`;
+
+/** A worker has heard its publisher once it is connected. The one for sequences, since 19, has no table and no leader either. */
+const WORKERS = `
+  pg_subscription
+    JOIN pg_stat_subscription_stats AS stats ON stats.subid = pg_subscription.oid
+    LEFT JOIN pg_stat_subscription AS worker
+      ON worker.subid = pg_subscription.oid AND worker.relid IS NULL AND to_jsonb(worker)->>'leader_pid' IS NULL
+        AND coalesce(to_jsonb(worker)->>'worker_type', 'apply') = 'apply'`;
+/** The columns have other names since 19. */
+const ERRORS =
+  "(SELECT sum(value::float8) FROM jsonb_each_text(to_jsonb(stats)) WHERE key LIKE '%error_count') AS errors";
+/** Since 19 that catalog has sequences, too. */
+const SUBSCRIBED = `FROM pg_subscription_rel WHERE srsubid = pg_subscription.oid
+  AND NOT EXISTS (SELECT FROM pg_sequence WHERE seqrelid = srrelid)`;
+const COPYING = `${SUBSCRIBED} AND srsubstate NOT IN ('r', 's')`;
+
+/** The subscriptions of the connected database, as they are now. */
+export const SUBSCRIPTIONS_QUERY = `
+  SELECT current_database() AS database, pg_subscription.subname AS name, subslotname AS slot,
+    worker.received_lsn IS NOT NULL AS "isRunning",
+    (SELECT count(*)::int ${SUBSCRIBED}) AS tables,
+    (SELECT count(*)::int ${COPYING}) AS copying,
+    to_char(worker.last_msg_receipt_time AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"') AS "heardAt",
+    ${ERRORS},
+    (SELECT sum(value::float8) FROM jsonb_each_text(to_jsonb(stats)) WHERE key LIKE 'confl\\_%') AS conflicts
+  FROM ${WORKERS} WHERE subdbid = ${THIS_DATABASE} ORDER BY pg_subscription.subname`;
+
+/** `SubscriptionSample` of all databases, without their tables. */
+export const SAMPLES_QUERY = `
+  SELECT pg_subscription.oid::int8::float8 AS id, pg_database.datname AS database, pg_subscription.subname AS name,
+    subenabled AS "isEnabled", ${IS_SAFE} AS "isSafe", worker.pid, ${ERRORS},
+    extract(epoch FROM clock_timestamp() - worker.last_msg_receipt_time)::float8 * 1000 AS "silentMs",
+    (SELECT wait_event_type || ':' || wait_event FROM pg_stat_activity WHERE pid = worker.pid) AS "waitsFor"
+  FROM ${WORKERS} JOIN pg_database ON pg_database.oid = subdbid ORDER BY database, name`;
+
+/** Of the connected database's subscriptions: `ProgressMarks.copy`. */
+export const COPIES_QUERY = `
+  SELECT oid::int8::float8 AS id, subname AS name, subslotname AS slot,
+    nullif((SELECT count(*) ${COPYING}), 0) || ' ' || (
+      SELECT concat(sum(bytes_processed), ' ', max(received_lsn::text))
+      FROM pg_stat_subscription AS worker LEFT JOIN pg_stat_progress_copy USING (pid)
+      WHERE subid = pg_subscription.oid AND worker.relid IS NOT NULL) AS copy
+  FROM pg_subscription WHERE subdbid = ${THIS_DATABASE}`;
+
+/** The end of the server's log: the collector's file, or else the one beside guacamole's configuration. */
+export const LOG_TAIL_QUERY = `
+  SELECT pg_read_binary_file(path, greatest(0, (pg_stat_file(path, true)).size - 262144), 262144, true) AS tail
+  FROM coalesce(pg_current_logfile('stderr'), regexp_replace(current_setting('config_file'), '[.]conf$', '.log')) AS path`;
+
+const columnsOf = (columns: string) => `
+  (SELECT json_object_agg(attname, json_build_object(
+      'type', format_type(atttypid, atttypmod), 'isRequired', attnotnull AND NOT atthasdef AND attidentity = ''))
+    FROM pg_attribute WHERE attrelid = pg_class.oid AND attnum > 0 AND NOT attisdropped AND attgenerated = '' AND ${columns})`;
+
+/** Tables by a JSON list of schema and name (\`$1\`). */
+export const TABLES_QUERY = `
+  SELECT coalesce(json_agg(json_build_object('schema', nspname, 'table', relname, 'columns', ${columnsOf("true")},
+      'keys', (SELECT coalesce(json_agg(key.names), '[]') FROM pg_index, LATERAL (
+          SELECT json_agg(attname) AS names, bool_and(attnotnull) AS is_required FROM pg_attribute
+          WHERE attrelid = indrelid AND attnum = ANY (indkey[0:indnkeyatts - 1])) AS key
+        WHERE indrelid = pg_class.oid AND indisunique AND indisvalid AND indpred IS NULL AND indexprs IS NULL AND is_required),
+      'isUnlogged', EXISTS (
+        WITH RECURSIVE parts (id) AS (SELECT pg_class.oid UNION SELECT inhrelid FROM pg_inherits JOIN parts ON inhparent = id WHERE pg_class.relkind = 'p')
+        SELECT FROM parts JOIN pg_class AS part ON part.oid = id WHERE part.relpersistence = 'u'))), '[]') AS tables,
+    ${SERVER}
+  FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
+  WHERE relkind IN ('r', 'p')
+    AND (nspname, relname) IN (SELECT each->>0, each->>1 FROM json_array_elements($1::text::json) AS each)`;
+
+/** On the publisher, first. */
+export const PUBLISHER_QUERY = `
+  SELECT pg_is_in_recovery() AS "isStandby", current_setting('server_version_num')::int / 10000 AS major, ${SERVER}, ${SLOTS},
+    (CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0'::pg_lsn)::float8 AS lsn`;
+
+/** On the publisher: what these publications contain, and the entries that publish each table (`cluster/replication/table-record.ts`). */
+export function publishedQuery(publications: readonly string[], major: number): string {
+  const asked = namesIn(literal(JSON.stringify(publications)));
+  const family = `(SELECT pg_class.oid${major >= 12 ? " UNION SELECT relid FROM pg_partition_ancestors(pg_class.oid)" : ""})`;
+  // These rows are written anew when a partition is attached again, or a table comes back to its schema.
+  const attached = `(SELECT string_agg('i' || xmin, '' ORDER BY inhrelid) FROM pg_inherits WHERE inhrelid IN ${family})`;
+  const schemas = `
+    UNION ALL SELECT concat('s', entry.oid, 'n', placed.xmin, CASE WHEN objid <> pg_class.oid THEN ${attached} END)
+      FROM pg_publication_namespace AS entry JOIN wanted ON wanted.oid = pnpubid
+        JOIN pg_depend AS placed ON classid = 'pg_class'::regclass AND refclassid = 'pg_namespace'::regclass AND refobjid = pnnspid
+      WHERE objid IN ${family}`;
+  return `
+  WITH wanted AS (SELECT oid, pubname, puballtables FROM pg_publication WHERE pubname IN ${asked})
+  SELECT (SELECT coalesce(json_agg(pubname), '[]') FROM wanted) AS publications,
+    (SELECT coalesce(json_agg(coalesce(obj_description(oid, 'pg_publication'), '')), '[]') FROM wanted) AS comments,
+    (SELECT coalesce(json_agg(json_build_object('schema', nspname, 'table', relname,
+        'columns', ${columnsOf("(names IS NULL OR names ? attname::text)")},
+        'isHidden', row_security_active(pg_class.oid),
+        'entries', (SELECT coalesce(json_agg(entry || '.' || pg_class.oid ORDER BY entry), '[]') FROM (
+          SELECT 'p' || oid AS entry FROM wanted WHERE puballtables
+          UNION ALL SELECT concat('t', entry.oid, CASE WHEN prrelid <> pg_class.oid THEN ${attached} END) FROM pg_publication_rel AS entry JOIN wanted ON wanted.oid = prpubid
+            WHERE prrelid IN ${family}${major >= 15 ? schemas : ""}) AS entries))), '[]')
+      FROM (SELECT DISTINCT ON (schemaname, tablename) schemaname, tablename, to_jsonb(pg_publication_tables)->'attnames' AS names
+          FROM pg_publication_tables WHERE pubname IN ${asked}) AS published
+        JOIN pg_namespace ON nspname = schemaname
+        JOIN pg_class ON relnamespace = pg_namespace.oid AND relname = tablename) AS tables`;
+}
+
+/** The row of `publishedQuery`. */
+export interface Published {
+  readonly publications: readonly string[];
+  readonly comments: readonly string[];
+  readonly tables: readonly (TableForm & {
+    readonly entries: readonly string[];
+    readonly isHidden: boolean;
+  })[];
+}
+
+/** @param system the publisher's identifier, to include the entries that were replaced there. Null: without them. */
+export function entriesOf({ comments, tables }: Published, system: string | null): TableEntries {
+  const records = comments.flatMap((each) => readComment(each).record ?? []);
+  return withReplaced(
+    Object.fromEntries(tables.map(({ schema, table, entries }) => [`${schema}.${table}`, entries])),
+    records.flatMap((each) => (each.system === system ? [each.tables] : [])),
+  );
+}

@@ -1,0 +1,173 @@
+/** The declared publications of the connected database: how they are read, and their changes as SQL. */
+import postgres from "postgres";
+import { err } from "../../base/result.ts";
+import type { PublicationSpec } from "../../cluster/replication/logical-replication.ts";
+import {
+  type JudgedTable,
+  namedTables,
+  type ObservedPublication,
+  type ObservedPublications,
+  type PublicationContents,
+  type PublicationOptions,
+  type PublicationStatement,
+  type TableName,
+  tableKey,
+} from "../../cluster/replication/publications.ts";
+import { identifier, literal } from "../quote-sql.ts";
+import { EXACT_NUMBERS, type JudgeFilters } from "./row-filter-trial.ts";
+
+type Declared = Readonly<Record<string, PublicationSpec | null>>;
+
+const PUBLICATIONS_QUERY = `
+  SELECT
+    (SELECT json_agg(json_build_object(
+        'name', pubname, 'allTables', puballtables, 'viaRoot', pubviaroot,
+        'operations', array_remove(ARRAY[
+          CASE WHEN pubinsert THEN 'insert' END, CASE WHEN pubupdate THEN 'update' END,
+          CASE WHEN pubdelete THEN 'delete' END, CASE WHEN pubtruncate THEN 'truncate' END], NULL),
+        'schemas', (SELECT coalesce(json_agg(nspname), '[]')
+          FROM pg_publication_namespace JOIN pg_namespace ON pg_namespace.oid = pnnspid WHERE pnpubid = pg_publication.oid),
+        'tables', (SELECT coalesce(json_agg(json_build_object(
+            'schema', nspname, 'table', relname, 'where', pg_get_expr(prqual, prrelid),
+            'columns', (SELECT json_agg(attname) FROM pg_attribute WHERE attrelid = prrelid AND attnum = ANY (prattrs)))), '[]')
+          FROM pg_publication_rel
+            JOIN pg_class ON pg_class.oid = prrelid
+            JOIN pg_namespace ON pg_namespace.oid = relnamespace
+          WHERE prpubid = pg_publication.oid)))
+      FROM pg_publication WHERE pubname IN (SELECT json_array_elements_text($1::text::json))) AS publications`;
+
+/** Of the named tables, those that exist. In a filter, PostgreSQL 18 replaces a virtual column with its expression. */
+const TABLES_QUERY = `
+  SELECT nspname AS schema, relname AS table,
+    (SELECT coalesce(string_agg(concat_ws(' ', quote_ident(attname), format_type(atttypid, atttypmod),
+          'COLLATE ' || nullif(attcollation, 0)::regcollation,
+          (SELECT 'GENERATED ALWAYS AS (' || pg_get_expr(adbin, adrelid) || ') VIRTUAL'
+            FROM pg_attrdef WHERE attgenerated = 'v' AND adrelid = attrelid AND adnum = attnum)), ', ' ORDER BY attnum), '')
+      FROM pg_attribute WHERE attrelid = named.oid AND attnum > 0 AND NOT attisdropped) AS columns,
+    (WITH RECURSIVE heirs (id) AS (
+        SELECT inhrelid FROM pg_inherits WHERE inhparent = named.oid AND named.relkind = 'r'
+        UNION SELECT inhrelid FROM pg_inherits JOIN heirs ON inhparent = id)
+      SELECT coalesce(json_agg(json_build_object('schema', home.nspname, 'table', heir.relname) ORDER BY id), '[]')
+        FROM heirs JOIN pg_class heir ON heir.oid = id JOIN pg_namespace home ON home.oid = heir.relnamespace
+        WHERE heir.relpersistence <> 't') AS heirs,
+    (SELECT string_agg(current_setting(name), ' ') FROM unnest(ARRAY['server_version', 'TimeZone', 'timezone_abbreviations',
+        'IntervalStyle', 'bytea_output', 'lc_monetary', 'quote_all_identifiers', 'array_nulls', 'transform_null_equals']) AS name) AS settings
+  FROM pg_class named JOIN pg_namespace ON pg_namespace.oid = relnamespace
+  WHERE (nspname, relname) IN (SELECT (pair->>0)::name, (pair->>1)::name FROM json_array_elements($1::text::json) AS pair)`;
+
+interface TableRow extends TableName {
+  readonly columns: string;
+  readonly heirs: readonly TableName[];
+  readonly settings: string;
+}
+
+/** Rejects if they cannot be read. */
+export async function readPublications(
+  sql: postgres.Sql,
+  declared: Declared,
+  judge: JudgeFilters,
+): Promise<ObservedPublications> {
+  await sql.unsafe(EXACT_NUMBERS);
+  const names = Object.keys(declared);
+  const all = await readPresent(sql, names);
+  const each: (readonly Present[] | null)[] = [];
+  // PostgreSQL writes a row filter only under a lock on its table. That holds up no other publication.
+  for (const name of all === null ? names : []) each.push(await readPresent(sql, [name]));
+  return {
+    present: new Map((all ?? each.flatMap((found) => found ?? [])).map(({ name, ...rest }) => [name, rest])),
+    locked: names.filter((_, at) => each[at] === null),
+    declared: await judgeTables(sql, declared, judge),
+  };
+}
+
+type Present = ObservedPublication & { readonly name: string };
+
+/** Null: one of their tables is locked. */
+async function readPresent(sql: postgres.Sql, names: readonly string[]): Promise<readonly Present[] | null> {
+  try {
+    const [row] = await sql.unsafe<{ publications: readonly Present[] | null }[]>(PUBLICATIONS_QUERY, [
+      JSON.stringify(names),
+    ]);
+    return row?.publications ?? [];
+  } catch (error) {
+    if (error instanceof postgres.PostgresError && error.code === "55P03") return null;
+    throw error;
+  }
+}
+
+async function judgeTables(
+  sql: postgres.Sql,
+  declared: Declared,
+  judge: JudgeFilters,
+): Promise<ObservedPublications["declared"]> {
+  const named = Object.entries(declared).map(([name, spec]) => [name, namedTables(spec ?? {})] as const);
+  const all = named.flatMap(([, tables]) => tables);
+  const rows = await sql.unsafe<TableRow[]>(TABLES_QUERY, [
+    JSON.stringify(all.map(({ schema, table }) => [schema, table])),
+  ]);
+  const found = new Map(rows.map((row) => [tableKey(row), row]));
+  const asked = all.flatMap((each) => {
+    const row = found.get(tableKey(each));
+    if (row === undefined || each.where === undefined) return [];
+    const { table, columns, settings } = row;
+    return [{ each, question: { table, columns, settings, where: withoutSchema(each.where, row) } }];
+  });
+  const answers = await judge(asked.map(({ question }) => question));
+  const verdicts = new Map(asked.map(({ each }, at) => [each, answers[at]]));
+  const judged = (each: (typeof all)[number]): JudgedTable => ({
+    schema: each.schema,
+    table: each.table,
+    columns: each.columns ?? null,
+    filter: each.where === undefined ? null : (verdicts.get(each) ?? err("the table does not exist")),
+    heirs: found.get(tableKey(each))?.heirs ?? [],
+  });
+  return new Map(named.map(([name, tables]) => [name, tables.map(judged)]));
+}
+
+/** A quoted text, or `name.name.` */
+const QUALIFIER =
+  /'(?:[^']|'')*'|("(?:[^"]|"")+"|[\w$]+)\s*\.\s*(?=("(?:[^"]|"")+"|[\w$]+)\s*\.)|"(?:[^"]|"")+"|[\w$]+/g;
+
+/** `public.orders.total` becomes `orders.total`: the table of a trial is in another schema. */
+function withoutSchema(where: string, { schema, table }: TableName): string {
+  const nameOf = (text = "") =>
+    text.startsWith('"') ? text.slice(1, -1).replaceAll('""', '"') : text.toLowerCase();
+  return where.replace(QUALIFIER, (all, first?: string, second?: string) =>
+    nameOf(first) === schema && nameOf(second) === table ? "" : all,
+  );
+}
+
+/** One statement each, for one transaction. */
+export function publicationSql(statement: PublicationStatement): readonly string[] {
+  const name = identifier(statement.publication);
+  const drop = `DROP PUBLICATION ${name}`;
+  if (statement.kind === "drop-publication") return [drop];
+  if (statement.kind === "set-publication") {
+    const { dropped, options, added } = statement;
+    const bare = dropped.tables.map((each) => ({ ...each, columns: null, where: null }));
+    const alter = (verb: string, list: string) =>
+      list === "" ? [] : [`ALTER PUBLICATION ${name} ${verb} ${list}`];
+    // In this order: whether a partitioned table may have columns or a filter depends on the options.
+    return [
+      ...alter("DROP", contentsSql({ ...dropped, tables: bare })),
+      ...alter("SET", optionsSql(options)),
+      ...alter("ADD", contentsSql(added)),
+    ];
+  }
+  const { kind, wanted } = statement;
+  const list = wanted.allTables ? "ALL TABLES" : contentsSql(wanted);
+  const create = `CREATE PUBLICATION ${name}${list === "" ? "" : ` FOR ${list}`} WITH ${optionsSql(wanted)}`;
+  return kind === "replace-publication" ? [drop, create] : [create];
+}
+
+function optionsSql({ operations, viaRoot }: PublicationOptions): string {
+  return `(publish = ${literal(operations.join(", "))}, publish_via_partition_root = ${viaRoot})`;
+}
+
+function contentsSql({ schemas, tables }: PublicationContents): string {
+  const named = tables.map(({ schema, table, columns, where }) => {
+    const only = columns === null ? "" : ` (${columns.map(identifier).join(", ")})`;
+    return `TABLE ONLY ${identifier(schema)}.${identifier(table)}${only}${where === null ? "" : ` WHERE (${where})`}`;
+  });
+  return [...named, ...schemas.map((schema) => `TABLES IN SCHEMA ${identifier(schema)}`)].join(", ");
+}

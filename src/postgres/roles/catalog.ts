@@ -1,0 +1,421 @@
+import postgres from "postgres";
+import type { Clock } from "../../base/clock.ts";
+import type { Epoch } from "../../base/ids.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { OLDEST_MAJOR } from "../../cluster/members/tested-majors.ts";
+import type { ReplicationReport } from "../../cluster/replication/logical-replication.ts";
+import type { SubscriptionPlace } from "../../cluster/replication/paused-subscriptions.ts";
+import type { SubscriptionSample } from "../../cluster/replication/subscriptions.ts";
+import {
+  type CatalogFailure,
+  type CatalogGlance,
+  type CatalogStatement,
+  isLogicalStatement,
+  type LogicalStatement,
+  type ObservedCatalog,
+  type ObservedInside,
+} from "../../cluster/roles/catalog.ts";
+import type { DatabaseSpec, InsideQuestion } from "../../cluster/roles/declared.ts";
+import { maskedText } from "../../cluster/spec/secrets.ts";
+import { SUPERUSER } from "../login-fallbacks.ts";
+import { mayStand, openSession, type SuperuserHome } from "../own-session.ts";
+import { keepPaused } from "../replication/keep-paused.ts";
+import {
+  carryOutLogical,
+  readLogical,
+  readProgressMarks,
+  readSubscriptionStates,
+  withOwnSlot,
+} from "../replication/logical-catalog.ts";
+import { DATABASES_QUERY, LOG_TAIL_QUERY, SAMPLES_QUERY } from "../replication/logical-catalog-query.ts";
+import { RowFilterTrials } from "../replication/row-filter-trial.ts";
+import { eventsSeen, superuserSession } from "../session-settings.ts";
+import {
+  CATALOG_QUERY,
+  type CatalogRow,
+  GLANCE_QUERY,
+  INSIDE_QUERY,
+  type InsideRow,
+  parseCatalogRow,
+  parseInsideRow,
+} from "./catalog-query.ts";
+import { renderCatalogStatement } from "./catalog-sql.ts";
+import { SlowStatements } from "./slow-statements.ts";
+
+export interface CatalogOptions {
+  readonly socketDirectory: string;
+  readonly port: number;
+  readonly home: () => SuperuserHome;
+  readonly clock: Clock;
+}
+
+/**
+ * Beyond what each session of ours has: commits wait for no standby. While one that must acknowledge is missing they would wait for
+ * ever. What a failover loses of them the next primary's member finds missing, and does again.
+ */
+const SESSION: Readonly<Record<string, string>> = {
+  synchronous_commit: "local",
+  statement_timeout: "30s",
+  lock_timeout: "2s",
+  idle_in_transaction_session_timeout: "60s",
+};
+
+/** A verifier never leaves in what we say of an error, wherever the server put it. */
+const VERIFIER = /SCRAM-SHA-256\$[^\s'"]*/g;
+
+/** Classes and codes of SQLSTATE that say nothing of the statement itself. */
+const PASSING = /^(?:08|53|57|40|58)|^25006$|^55P03$|^55006$|^XX000$/;
+
+/** So many statements share a commit. */
+const BATCH = 200;
+
+/**
+ * So many batches of single roles are under way at a time. PostgreSQL derives a key for each verifier that it is given, to see
+ * that it is not that of an empty password: that takes milliseconds, and is nearly all that a role costs.
+ */
+const LANES = 4;
+/** So many databases ask their publishers at a time. */
+const PUBLISHER_LANES = 8;
+
+/** Nothing here may take longer than this altogether: the server may hang. */
+const DEADLINE_MS = 60_000;
+/** A database that is copied from a large one. */
+const COPY_DEADLINE_MS = 1_800_000;
+
+/** The catalogs of roles and databases, read and written as the superuser over the Unix socket. */
+export class Catalog {
+  readonly #options: CatalogOptions;
+  readonly #filters: RowFilterTrials;
+  readonly #slow: SlowStatements;
+  #sql: postgres.Sql | null = null;
+
+  constructor(options: CatalogOptions) {
+    this.#options = options;
+    this.#filters = new RowFilterTrials((database) => this.#connect(database, SESSION, 1), options.clock);
+    this.#slow = new SlowStatements(options.clock);
+  }
+
+  /** Whether any role, membership, setting or database was added, changed or taken out. Rejects if it cannot be asked. */
+  async glance(): Promise<CatalogGlance> {
+    const [row] = await this.#within((sql) =>
+      sql.unsafe<CatalogGlance[]>(GLANCE_QUERY, [], { prepare: true }),
+    );
+    if (row === undefined) throw new Error("the query of a glance answers with no row");
+    return row;
+  }
+
+  /**
+   * All of it, and what is in the databases that are named. Rejects if it cannot be read.
+   *
+   * @param inside by database, what has to be known of what is in it.
+   */
+  async read(inside: ReadonlyMap<string, InsideQuestion> = new Map()): Promise<ObservedCatalog> {
+    const [row] = await this.#within((sql) => sql.unsafe<CatalogRow[]>(CATALOG_QUERY));
+    if (row === undefined) throw new Error("the catalog query answers with no row");
+    const catalog = parseCatalogRow(row);
+    const databases = new Map(catalog.databases);
+    const look = async ([name, question]: readonly [string, InsideQuestion]) => {
+      const database = databases.get(name);
+      if (database !== undefined)
+        databases.set(name, { ...database, inside: await this.#look(name, question) });
+    };
+    // A publisher may not answer: then all that ask one wait together.
+    const { subscribing = [], others = [] } = Object.groupBy(inside, ([, { logical }]) =>
+      logical?.subscriptions === undefined ? "others" : "subscribing",
+    );
+    await inLanes(subscribing, PUBLISHER_LANES, look);
+    await inLanes(others, 1, look);
+    return { ...catalog, databases };
+  }
+
+  /** What logical replication does now; subscriptions only of databases that declare some. Rejects if it cannot be read. */
+  async replication(declared: Readonly<Record<string, DatabaseSpec>>): Promise<ReplicationReport> {
+    const [row] = await this.#within((sql) =>
+      sql.unsafe<Pick<ReplicationReport, "databases">[]>(DATABASES_QUERY),
+    );
+    const databases = row?.databases ?? [];
+    const { socketDirectory, port, home, clock } = this.#options;
+    const own = { socketDirectory, port, major: home().major };
+    const asked = Object.entries(declared).filter(
+      ([name, spec]) => databases.includes(name) && spec.subscriptions !== undefined,
+    );
+    const states = await inLanes(asked, PUBLISHER_LANES, ([database, { subscriptions = {} }]) =>
+      this.#in(database, SESSION, (sql) => readSubscriptionStates(sql, subscriptions, own, clock)),
+    );
+    return { databases, subscriptions: states.flat() };
+  }
+
+  /** As in `SubscriptionWatchOptions`. */
+  async sampleSubscriptions(
+    declared: Readonly<Record<string, DatabaseSpec>> | null,
+  ): Promise<readonly SubscriptionSample[]> {
+    const samples = await this.#within((sql) => sql.unsafe<SubscriptionSample[]>(SAMPLES_QUERY));
+    if (declared === null) return samples;
+    const { socketDirectory, port, home, clock } = this.#options;
+    const own = { socketDirectory, port, major: home().major };
+    const running = new Set(samples.flatMap(({ database, pid }) => (pid === null ? [] : [database])));
+    const read = await inLanes([...running], PUBLISHER_LANES, (database) => {
+      const { subscriptions = {} } = Object.hasOwn(declared, database) ? (declared[database] ?? {}) : {};
+      return this.#in(database, SESSION, (sql) =>
+        this.#race(readProgressMarks(sql, subscriptions, own, clock), DEADLINE_MS),
+      );
+    });
+    const marks = new Map(read.flat());
+    return samples.map((each) => ({ ...each, marks: marks.get(each.id) ?? { changes: null, copy: null } }));
+  }
+
+  /** Empty: the server logs elsewhere. */
+  async logTail(): Promise<string> {
+    const [row] = await this.#within((sql) => sql.unsafe<{ tail: Buffer | null }[]>(LOG_TAIL_QUERY));
+    return row?.tail?.toString() ?? "";
+  }
+
+  /** As `keepPaused`. */
+  keepPaused(restoredIn: Epoch | null): Promise<readonly SubscriptionPlace[]> {
+    const { database } = this.#options.home();
+    return this.#in(database, SESSION, (sql) => this.#race(keepPaused(sql, restoredIn), DEADLINE_MS));
+  }
+
+  /** Null: it takes no connections. */
+  async #look(
+    database: string,
+    { extensions, schemas, creators, columnsIn, logical }: InsideQuestion,
+  ): Promise<ObservedInside | null> {
+    const asked = [extensions, schemas, creators, columnsIn].map((names) => JSON.stringify(names));
+    try {
+      return await this.#in(database, SESSION, async (sql) => {
+        const work = sql.unsafe<InsideRow[]>(INSIDE_QUERY, asked);
+        const [row] = await this.#race(work, DEADLINE_MS);
+        if (row === undefined) return null;
+        const inside = parseInsideRow(row);
+        if (logical === undefined) return inside;
+        const { home, clock } = this.#options;
+        const replication = readLogical(
+          sql,
+          logical,
+          home().major,
+          clock,
+          this.#filters.judgeIn(database, sql),
+        );
+        return { ...inside, logical: await this.#race(replication, DEADLINE_MS) };
+      });
+    } catch (error) {
+      if (error instanceof postgres.PostgresError) return null;
+      throw error;
+    }
+  }
+
+  /** Over a connection that ends with it: an open one would keep the database from being dropped. */
+  async #in<T>(
+    database: string,
+    session: Readonly<Record<string, string>>,
+    work: (sql: postgres.Sql) => Promise<T>,
+  ): Promise<T> {
+    const sql = this.#connect(database, session, 1);
+    try {
+      await this.#race(sql.unsafe(eventsSeen(this.#options.home().major)), DEADLINE_MS);
+      return await work(sql);
+    } finally {
+      await sql.end({ timeout: 0 }).catch(() => undefined);
+    }
+  }
+
+  /**
+   * Carries statements out in their order, many to a commit; one that fails takes none of the others along.
+   *
+   * @returns for each why it failed, or null. Rejects if the connection was lost: some may have been carried out.
+   */
+  async run(statements: readonly CatalogStatement[]): Promise<readonly (CatalogFailure | null)[]> {
+    const results: (CatalogFailure | null)[] = [];
+    for (let at = 0; at < statements.length; ) {
+      const way = wayOf(statements[at]);
+      const end = statements.findIndex((each, index) => index > at && wayOf(each) !== way);
+      const group = statements.slice(at, end === -1 ? statements.length : end);
+      results.push(...(await this.#runAs(way, group)));
+      at += group.length;
+    }
+    return results;
+  }
+
+  #runAs(way: string, group: readonly CatalogStatement[]): Promise<readonly (CatalogFailure | null)[]> {
+    if (way === "apart") return this.#runGroup(group, LANES);
+    if (way === "together") return this.#runGroup(group, 1);
+    const [first] = group;
+    const database = first !== undefined && "inside" in first ? first.inside : this.#options.home().database;
+    const isCopy = way === "copy";
+    const session = isCopy ? { ...SESSION, statement_timeout: "0" } : SESSION;
+    // Each by itself: what makes or drops a database is no part of a transaction, and an extension is a script of its own.
+    return this.#in(database, session, async (sql) => {
+      const results: (CatalogFailure | null)[] = [];
+      for (const statement of group) {
+        if (isLogicalStatement(statement)) {
+          results.push(await this.#replicate(sql, statement));
+          continue;
+        }
+        const place = isUnplaced(statement) ? await this.#placeIn(database) : "";
+        const work = () => sql.unsafe(`${place}${renderCatalogStatement(statement)}`).simple();
+        results.push(await failureOf(() => this.#race(work(), isCopy ? COPY_DEADLINE_MS : DEADLINE_MS)));
+      }
+      return results;
+    });
+  }
+
+  #replicate(sql: postgres.Sql, statement: LogicalStatement): Promise<CatalogFailure | null> {
+    const major = this.#options.home().major ?? OLDEST_MAJOR;
+    if ("publication" in statement)
+      return failureOf(() => this.#race(carryOutLogical(sql, statement, major), DEADLINE_MS));
+    const carryOut = () =>
+      this.#in(statement.inside, SESSION, (own) => carryOutLogical(own, statement, major));
+    const { ownSource = null, slot = "" } = statement.kind === "create-subscription" ? statement : {};
+    const work =
+      ownSource === null
+        ? carryOut
+        : () => this.#in(ownSource, SESSION, (source) => withOwnSlot(source, slot, major, carryOut));
+    return this.#slow.run(statement, () => failureOf(work));
+  }
+
+  /**
+   * Has an extension go where a person's CREATE EXTENSION would put it: the first schema of the database's own search path that is
+   * there. As the path, and not by its name: an extension that knows its own schema goes there. Nothing else is on the path, so
+   * that nothing of anybody's is called.
+   */
+  #placeIn(database: string): Promise<string> {
+    // The driver leaves out what is empty.
+    return this.#in(database, { ...SESSION, search_path: "" }, async (sql) => {
+      const asked = sql.unsafe<{ path: string }[]>(
+        "SELECT pg_catalog.quote_literal(coalesce(pg_catalog.current_schema(), '')) AS path",
+      );
+      const [row] = await this.#race(asked, DEADLINE_MS);
+      // Each text after SET is one name, whatever is in it.
+      return `SET LOCAL search_path = ${row?.path ?? "''"}; `;
+    });
+  }
+
+  async #runGroup(
+    group: readonly CatalogStatement[],
+    lanes: number,
+  ): Promise<readonly (CatalogFailure | null)[]> {
+    const batches: (readonly CatalogStatement[])[] = [];
+    for (let at = 0; at < group.length; at += BATCH) batches.push(group.slice(at, at + BATCH));
+    return (await inLanes(batches, lanes, (batch) => this.#runBatch(batch))).flat();
+  }
+
+  async close(): Promise<void> {
+    const sql = this.#sql;
+    this.#sql = null;
+    await sql?.end({ timeout: 0 });
+  }
+
+  async #runBatch(batch: readonly CatalogStatement[]): Promise<readonly (CatalogFailure | null)[]> {
+    const texts = batch.flatMap((each) => (isLogicalStatement(each) ? [] : [renderCatalogStatement(each)]));
+    if (texts.length > 1) {
+      // Several statements in one message are one transaction.
+      const failure = await this.#attempt(texts.join(";\n"));
+      if (failure === null) return texts.map(() => null);
+    }
+    const results: (CatalogFailure | null)[] = [];
+    for (const text of texts) results.push(await this.#attempt(text));
+    return results;
+  }
+
+  #attempt(text: string): Promise<CatalogFailure | null> {
+    return failureOf(() => this.#within((sql) => sql.unsafe(text).simple()));
+  }
+
+  async #race<T>(work: Promise<T>, deadlineMs: number): Promise<T> {
+    const timer = new AbortController();
+    const timeout = this.#options.clock.sleep(deadlineMs, timer.signal).then(
+      () => {
+        throw new Error(`PostgreSQL has not answered within ${deadlineMs} ms`);
+      },
+      // Aborted: the answer came first.
+      () => new Promise<never>(() => undefined),
+    );
+    try {
+      return await Promise.race([work, timeout]);
+    } finally {
+      timer.abort();
+    }
+  }
+
+  async #within<T>(work: (sql: postgres.Sql) => Promise<T>): Promise<T> {
+    this.#sql ??= this.#connect(this.#options.home().database, SESSION, LANES);
+    const sql = this.#sql;
+    try {
+      return await this.#race(work(sql), DEADLINE_MS);
+    } catch (error) {
+      if (!(error instanceof postgres.PostgresError) && this.#sql === sql) {
+        this.#sql = null;
+        sql.end({ timeout: 0 }).catch(() => undefined);
+      }
+      // What the driver hangs on to an error is the statement.
+      throw error instanceof postgres.PostgresError
+        ? error
+        : new Error(messageOf(error).replace(VERIFIER, "***"));
+    }
+  }
+
+  #connect(database: string, session: Readonly<Record<string, string>>, connections: number): postgres.Sql {
+    const { socketDirectory, port, home } = this.#options;
+    return openSession(
+      { socketDirectory, port, user: SUPERUSER, database },
+      {
+        connections,
+        idleTimeout: mayStand(database) ? 30 : 1,
+        settings: { ...superuserSession(home().major), ...session },
+      },
+    );
+  }
+}
+
+/** So many at a time. The results are in the order of the items. */
+async function inLanes<Item, Done>(
+  items: readonly Item[],
+  lanes: number,
+  work: (item: Item) => Promise<Done>,
+): Promise<Done[]> {
+  const results: Done[] = [];
+  const waiting = items.entries();
+  const lane = async () => {
+    for (const [at, item] of waiting) results[at] = await work(item);
+  };
+  await Promise.all(Array.from({ length: lanes }, lane));
+  return results;
+}
+
+/** Nobody said where it is to go. */
+function isUnplaced(statement: CatalogStatement): boolean {
+  return statement.kind === "create-extension" && statement.schema === null;
+}
+
+/** How a statement is carried out, and so with which others; `inside …` names the database. */
+function wayOf(statement: CatalogStatement | undefined): string {
+  if (statement === undefined) return "together";
+  if ("inside" in statement) return `inside ${statement.inside}`;
+  switch (statement.kind) {
+    case "create-role":
+    case "alter-role":
+      // Whatever order such statements come in, each does the same.
+      return "apart";
+    case "create-database":
+    case "drop-database":
+      return "copy";
+    default:
+      return "together";
+  }
+}
+
+/** Null: it was carried out. Rejects if the connection was lost. */
+async function failureOf(work: () => Promise<unknown>): Promise<CatalogFailure | null> {
+  try {
+    await work();
+    return null;
+  } catch (error) {
+    if (!(error instanceof postgres.PostgresError)) throw error;
+    const { code, message, detail, hint } = error;
+    const said = [message, detail, hint].filter((each) => each !== undefined && each !== "").join(". ");
+    // Of a subscription that cannot connect, PostgreSQL may quote the connection string.
+    const told = maskedText(said.replace(VERIFIER, "***"));
+    return { isPassing: PASSING.test(code), message: told.slice(0, 1_000) };
+  }
+}

@@ -1,0 +1,43 @@
+/** Reads whether applications' sessions begin read-only (`cluster/status/read-only.ts`). */
+import { READ_ONLY } from "../../cluster/status/read-only.ts";
+
+const OVERRIDES_MAX = 50;
+
+/** PostgreSQL accepts every prefix of its words for true. */
+const ON = "(on|t|y|1)";
+
+/** A value that is given at login hides the server's own, so the session that asks has none. */
+export function withServersReadOnly(
+  settings: Readonly<Record<string, string>>,
+): Readonly<Record<string, string>> {
+  return Object.fromEntries(Object.entries(settings).filter(([name]) => name !== READ_ONLY));
+}
+
+/**
+ * `ReadOnlyDefaults` as JSON, or null if there are none. Where the role or the database of this session has a value of its own, nothing
+ * shows what the server runs with, and its files stand in.
+ */
+export const READ_ONLY_DEFAULTS = `(
+  WITH lines AS MATERIALIZED (
+    SELECT setrole, setdatabase, line ~* '=${ON}' AS is_on
+    FROM pg_db_role_setting CROSS JOIN unnest(setconfig) AS line WHERE line ~* '^${READ_ONLY}='
+  ), found AS MATERIALIZED (
+    SELECT
+      CASE WHEN current_setting('${READ_ONLY}')::boolean OR EXISTS (SELECT FROM lines) THEN (
+        SELECT CASE
+          WHEN source IN ('database', 'user', 'database user') THEN (
+            SELECT CASE WHEN file.setting ~* '^${ON}' THEN file.sourcefile END FROM pg_file_settings AS file
+            WHERE lower(file.name) = '${READ_ONLY}' ORDER BY seqno DESC LIMIT 1)
+          WHEN source <> 'global' AND setting = 'on' THEN coalesce(sourcefile, '')
+        END FROM pg_settings WHERE name = '${READ_ONLY}'
+      ) END AS file,
+      (SELECT json_agg(named) FROM (
+        SELECT rolname AS role, datname AS database FROM lines
+          LEFT JOIN pg_roles ON pg_roles.oid = setrole
+          LEFT JOIN pg_database ON pg_database.oid = setdatabase
+        WHERE is_on AND NOT pg_is_in_recovery()
+          AND coalesce(rolcanlogin, true) AND coalesce(datallowconn AND datconnlimit <> -2, true)
+        ORDER BY rolname NULLS FIRST, datname NULLS FIRST LIMIT ${OVERRIDES_MAX}) AS named) AS overrides
+  )
+  SELECT json_build_object('file', file, 'overrides', coalesce(overrides, '[]'))
+  FROM found WHERE file IS NOT NULL OR overrides IS NOT NULL)`;

@@ -1,0 +1,38 @@
+import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
+import { join } from "node:path";
+import type { TimelineId } from "../../base/ids.ts";
+import { parseLsn } from "../../base/lsn.ts";
+import { historyFileName, timelineOfWal } from "../../cluster/backup/archive.ts";
+import type { Ancestor } from "../../cluster/failover/timelines.ts";
+
+/**
+ * Reads a timeline's `.history` file: its parent timelines, oldest first, and where each was left.
+ *
+ * Lines are `<timeline> <lsn> <reason>`. Empty lines and `#` comments are skipped, as in PostgreSQL.
+ */
+export function parseTimelineHistory(text: string): readonly Ancestor[] {
+  const ancestors: Ancestor[] = [];
+  for (const line of text.split("\n")) {
+    const match = /^\s*(\d+)\s+([0-9A-Fa-f]+\/[0-9A-Fa-f]+)/.exec(line);
+    if (match === null) continue;
+    const endLsn = parseLsn(match[2] ?? "");
+    if (endLsn.ok) ancestors.push({ timeline: Number(match[1]) as TimelineId, endLsn: endLsn.value });
+  }
+  return ancestors;
+}
+
+/** The parents of `timeline`, as far as this data directory knows them. None for the first timeline. */
+export function readAncestors(dataDirectory: string, timeline: TimelineId): readonly Ancestor[] {
+  const file = join(dataDirectory, "pg_wal", historyFileName(timeline));
+  return existsSync(file) ? parseTimelineHistory(readFileSync(file, "utf8")) : [];
+}
+
+/** The newest timeline with a history here. An empty file only holds a number (`taken-timelines.ts`). Null: the first timeline. */
+export function newestHistory(dataDirectory: string): TimelineId | null {
+  const walDirectory = join(dataDirectory, "pg_wal");
+  const newest = readdirSync(walDirectory)
+    .filter((name) => /^[0-9A-F]{8}\.history$/.test(name))
+    .sort()
+    .findLast((name) => statSync(join(walDirectory, name), { throwIfNoEntry: false })?.size !== 0);
+  return newest === undefined ? null : timelineOfWal(newest);
+}

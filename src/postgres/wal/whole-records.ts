@@ -1,0 +1,63 @@
+/**
+ * A standby may have received only the beginning of a record. After a restart PostgreSQL reports the end of the last whole one instead, so
+ * only that position can be compared with a later one.
+ *
+ * @see `XLogPageHeaderData` in xlog_internal.h, and `XLogRecord` in xlogrecord.h
+ */
+import { closeSync, readSync } from "node:fs";
+import { join } from "node:path";
+import type { Lsn, Position } from "../../base/lsn.ts";
+import { hasPageAt, openIfThere, segmentName, type WalForm } from "./wal-segments.ts";
+
+const FIRST_IS_CONTINUED = 0x0001;
+const SHORT_HEADER_BYTES = 24;
+const LONG_HEADER_BYTES = 40;
+
+/**
+ * The end of the last whole record up to the end of a page. The pages are read backwards, so it takes longer only for a longer record.
+ *
+ * @returns null if the files do not show it, as after a switch of segments.
+ */
+export function endOfWholeRecords(walDirectory: string, upTo: Position, form: WalForm): Lsn | null {
+  if (upTo.lsn % form.pageBytes !== 0) return null;
+  const page = new ArrayBuffer(form.pageBytes);
+  let pageLsn = upTo.lsn - form.pageBytes;
+  while (pageLsn >= 0) {
+    const startLsn = pageLsn - (pageLsn % form.segmentBytes);
+    const file = openIfThere(
+      join(walDirectory, segmentName(upTo.timeline, pageLsn as Lsn, form.segmentBytes)),
+    );
+    if (file === null) return null;
+    try {
+      for (; pageLsn >= startLsn; pageLsn -= form.pageBytes) {
+        if (!hasPageAt(file, pageLsn - startLsn, startLsn)) return null;
+        readSync(file, new Uint8Array(page), 0, form.pageBytes, pageLsn - startLsn);
+        const end = lastEndIn(page, pageLsn === startLsn ? LONG_HEADER_BYTES : SHORT_HEADER_BYTES);
+        if (end !== "none") return end === null ? null : ((pageLsn + end) as Lsn);
+      }
+    } finally {
+      closeSync(file);
+    }
+  }
+  return null;
+}
+
+/** The offset at which the last record ends that ends in this page, or just before it. Null: the page is not filled. */
+function lastEndIn(page: ArrayBuffer, headerBytes: number): number | "none" | null {
+  // Typed arrays have the byte order of the machine, as the WAL has.
+  const words = new Uint32Array(page);
+  const isContinued = ((new Uint16Array(page)[1] ?? 0) & FIRST_IS_CONTINUED) !== 0;
+  let at = headerBytes + (isContinued ? aligned(words[4] ?? 0) : 0);
+  if (at > page.byteLength) return "none";
+  while (at < page.byteLength) {
+    const length = words[at / 4] ?? 0;
+    if (length === 0) return null;
+    if (at + aligned(length) > page.byteLength) break;
+    at += aligned(length);
+  }
+  return at === headerBytes ? 0 : at;
+}
+
+function aligned(bytes: number): number {
+  return Math.ceil(bytes / 8) * 8;
+}

@@ -1,0 +1,143 @@
+/**
+ * Brings WAL that the primary has removed from the archive, for a standby that was away for long.
+ *
+ * PostgreSQL's own `restore_command` would do that at any moment, also after a pledge to receive nothing more. Here the files are brought
+ * beside the WAL first, and are put in place while no server runs and no pledge of the epoch was given. The next start replays them as WAL
+ * that the server had, and its position counts only after that (F1, F3, F12).
+ */
+import {
+  closeSync,
+  existsSync,
+  fsyncSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+} from "node:fs";
+import { statfs } from "node:fs/promises";
+import { join } from "node:path";
+import type { Log } from "../../base/log.ts";
+import type { MachineRequest } from "../../cluster/machine-request.ts";
+import { syncDirectory } from "../../disk/durable-file.ts";
+import { setArchiveMark } from "../../postgres/backup/archive-status.ts";
+import { segmentsBetween, whyNotSegment } from "../../postgres/backup/archived-wal.ts";
+import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
+import type { ControlData } from "../../postgres/control-data.ts";
+import { parseWalSegment, type WalSegment } from "../../postgres/wal/wal-segments.ts";
+import type { CurrentTask } from "../current-task.ts";
+import { type PromiseBook, refusePledged } from "../failover/fencing-state.ts";
+import type { LocalData } from "../local-data.ts";
+import { bytesIn } from "../replication/clone-room.ts";
+import { RequestRefused, refuseIf } from "../socket/refused.ts";
+import type { StatePaths } from "../state-directory.ts";
+
+export interface FetchingOptions {
+  readonly paths: StatePaths;
+  readonly promises: PromiseBook;
+  readonly data: LocalData;
+  readonly bench: CurrentTask;
+  /** Stops the standby that runs here. @throws {RequestRefused} if it is a primary. */
+  readonly endStandby: () => Promise<void>;
+  readonly log: Log;
+}
+
+export type FetchRequest = Extract<MachineRequest, { kind: "fetch-wal" }>;
+
+const PHASE = "fetching WAL from the archive";
+/** In `pg_wal`, so that the files only have to be renamed. PostgreSQL leaves directories there alone. */
+const PLACE = "guacamole-fetched";
+
+export class Fetching {
+  readonly #options: FetchingOptions;
+  readonly #walDirectory: string;
+  readonly #place: string;
+
+  constructor(options: FetchingOptions) {
+    this.#options = options;
+    this.#walDirectory = join(options.paths.dataDirectory, "pg_wal");
+    this.#place = join(this.#walDirectory, PLACE);
+  }
+
+  /** A standby that runs is stopped when all files are here. @throws {RequestRefused} `pledged` if a pledge or a stop came first. */
+  async fetch(request: FetchRequest): Promise<void> {
+    const { promises, data, bench, endStandby, log } = this.#options;
+    refuseIf(refusePledged(promises.current, request.epoch));
+    data.requireOurs("complete");
+    const control = await data.readControl();
+    if (control === null) throw new RequestRefused("unavailable", "the control file cannot be read");
+    const segments = segmentsBetween(request, request.fromLsn, request.toLsn, control.walSegmentBytes);
+    const { signal } = bench.beginCancellable(request.epoch);
+    bench.begin("start", PHASE);
+    try {
+      const totalBytes = segments.length * control.walSegmentBytes;
+      await this.#requireWorth(totalBytes);
+      mkdirSync(this.#place, { recursive: true, mode: 0o700 });
+      log.info("supervisor.wal.fetching", { files: segments.length, first: segments[0]?.name });
+      for (const [index, segment] of segments.entries()) {
+        await this.#bring(segment, control, request.restoreCommand, signal);
+        const doneBytes = (index + 1) * control.walSegmentBytes;
+        bench.progressed("start", PHASE, { doneBytes, totalBytes });
+      }
+      syncDirectory(this.#place);
+      await endStandby();
+      data.requireStopped();
+      // From here on nothing comes in between.
+      refuseIf(refusePledged(promises.current, request.epoch));
+      for (const { name } of segments) {
+        setArchiveMark(this.#walDirectory, name, "done");
+        renameSync(join(this.#place, name), join(this.#walDirectory, name));
+      }
+      syncDirectory(this.#walDirectory);
+      log.info("supervisor.wal.fetched", { files: segments.length });
+    } finally {
+      rmSync(this.#place, { recursive: true, force: true });
+      bench.finish();
+    }
+  }
+
+  /** @throws {RequestRefused} if there is no room, or a clone is less to copy. */
+  async #requireWorth(bytes: number): Promise<void> {
+    const { bavail, bsize } = await statfs(this.#walDirectory);
+    const why =
+      bavail * bsize < 2 * bytes
+        ? "there is too little room for the WAL"
+        : bytes > (await bytesIn(this.#options.paths.dataDirectory))
+          ? "the WAL is more than the data"
+          : null;
+    if (why !== null) throw new RequestRefused("program-failed", `not fetched from the archive: ${why}`);
+  }
+
+  async #bring(
+    segment: WalSegment,
+    control: ControlData,
+    restoreCommand: string,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { dataDirectory } = this.#options.paths;
+    const { name: wal, startLsn } = segment;
+    const path = `pg_wal/${PLACE}/${wal}`;
+    const file = join(dataDirectory, path);
+    const isFetched = await fetchFromArchive({ dataDirectory, restoreCommand, wal, path, signal });
+    if (signal.aborted) throw new RequestRefused("pledged", "it was cancelled");
+    const form = { segmentBytes: control.walSegmentBytes, pageBytes: control.walPageBytes };
+    const own = this.#ownOf(startLsn, form.segmentBytes);
+    const why =
+      isFetched && existsSync(file)
+        ? whyNotSegment(file, segment, control.systemIdentifier, own, form)
+        : "the archive does not give it";
+    if (why !== null) throw new RequestRefused("program-failed", `${wal}: ${why}`);
+    const written = openSync(file, "r+");
+    fsyncSync(written);
+    closeSync(written);
+  }
+
+  /** The newest file here with the same part of the WAL. */
+  #ownOf(startLsn: number, segmentBytes: number): string | null {
+    const names = readdirSync(this.#walDirectory).filter(
+      (name) => parseWalSegment(name, segmentBytes)?.startLsn === startLsn,
+    );
+    const newest = names.sort().at(-1);
+    return newest === undefined ? null : join(this.#walDirectory, newest);
+  }
+}

@@ -1,0 +1,227 @@
+/**
+ * WAL that a new primary has from the one before it, and that may not be in the archive. PostgreSQL counts it as archived on a standby. So
+ * the marks are taken away before a promotion: then no checkpoint removes these files, and the member has them archived.
+ */
+import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { unreachable } from "../../base/assert.ts";
+import { isSameJson } from "../../base/json-hash.ts";
+import type { Log } from "../../base/log.ts";
+import {
+  type ArchiveAnswer,
+  type InheritedFile,
+  laterWal,
+  type NotedArchive,
+  timelineOfWal,
+  WAL_FILE,
+} from "../../cluster/backup/archive.ts";
+import { writeWhole } from "../../disk/durable-file.ts";
+import {
+  type ArchivedHistory,
+  firstAfterGap,
+  readArchiveMarks,
+  setArchiveMark,
+  syncArchiveMarks,
+  unarchivedAmong,
+} from "../../postgres/backup/archive-status.ts";
+import { whyNotSegment } from "../../postgres/backup/archived-wal.ts";
+import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
+import { compareWalFiles } from "../../postgres/wal/compare-wal.ts";
+import { parseTimelineHistory } from "../../postgres/wal/timeline-history.ts";
+import { parseWalSegment, type WalForm } from "../../postgres/wal/wal-segments.ts";
+import { readJson } from "../json-file.ts";
+import type { LocalData } from "../local-data.ts";
+import type { SupervisorRequest, SupervisorResponse } from "../socket/protocol.ts";
+import { RequestRefused } from "../socket/refused.ts";
+import type { StatePaths } from "../state-directory.ts";
+import { UnarchivedWal } from "./unarchived-wal.ts";
+
+export interface InheritedWalOptions {
+  readonly paths: StatePaths;
+  readonly data: LocalData;
+  readonly log: Log;
+}
+
+type ArchiveAnswers = Pick<
+  Extract<SupervisorResponse, { ok: true }>,
+  "inheritedWal" | "unarchivedWal" | "archived" | "walProblem"
+>;
+
+const KINDS = [
+  "note-archive",
+  "list-inherited-wal",
+  "mark-wal",
+  "ask-archive",
+  "check-wal",
+  "list-unarchived-wal",
+  "archive-wal",
+  "forget-wal",
+] as const;
+
+export type ArchiveRequest = Extract<SupervisorRequest, { kind: (typeof KINDS)[number] }>;
+
+type Fetch = Pick<Extract<ArchiveRequest, { kind: "ask-archive" }>, "wal" | "restoreCommand">;
+
+/** Whether a request is answered by `InheritedWal`. */
+export function isOfArchive(request: SupervisorRequest): request is ArchiveRequest {
+  return (KINDS as readonly string[]).includes(request.kind);
+}
+
+/** Keeps what is known of the archive, and the WAL that it may lack. */
+export class InheritedWal {
+  readonly #options: InheritedWalOptions;
+  readonly #walDirectory: string;
+  /** Null: the cluster has no archive. */
+  #noted: NotedArchive | null;
+  #askCount = 0;
+  readonly unarchived: UnarchivedWal;
+
+  constructor(options: InheritedWalOptions) {
+    this.#options = options;
+    this.#walDirectory = join(options.paths.dataDirectory, "pg_wal");
+    const read = readJson(options.paths.archiveFile);
+    // Not synced: with an older name, or none, some files are offered to the archive that it has.
+    this.#noted = read.ok ? (read.value as NotedArchive | null) : { lastWal: null, fromWal: null };
+    this.unarchived = new UnarchivedWal({
+      ...options,
+      fromWal: () => this.#noted?.fromWal ?? null,
+      ask: (wal, restoreCommand) => this.#ask({ wal, restoreCommand }),
+    });
+  }
+
+  async answer(request: ArchiveRequest): Promise<ArchiveAnswers> {
+    switch (request.kind) {
+      case "note-archive":
+        this.#note(request.archive);
+        return {};
+      case "list-inherited-wal":
+        return { inheritedWal: { files: await this.#list(), fromWal: this.#noted?.fromWal ?? null } };
+      case "mark-wal":
+        this.#mark(request);
+        return {};
+      case "ask-archive":
+        return { archived: await this.#ask(request) };
+      case "check-wal":
+        return { walProblem: await this.#check(request) };
+      case "list-unarchived-wal":
+        return { unarchivedWal: await this.unarchived.list() };
+      case "archive-wal":
+        return { archived: await this.unarchived.archive(request) };
+      case "forget-wal":
+        this.unarchived.forget(request.wal);
+        return {};
+      default:
+        return unreachable(request);
+    }
+  }
+
+  /** How far the archive has all WAL, as the member knows it. Null: there is no archive. */
+  #note(archive: NotedArchive | null): void {
+    const known = this.#noted?.fromWal ?? null;
+    // A gap that was seen here stays one, whatever a member knew before, until it is filled.
+    const isFilled = archive?.filledBefore !== undefined && archive.filledBefore === known;
+    const fromWal = isFilled ? archive.fromWal : laterWal(archive?.fromWal ?? null, known);
+    const noted = archive === null ? null : { lastWal: archive.lastWal, fromWal };
+    if (JSON.stringify(noted) === JSON.stringify(this.#noted)) return;
+    writeWhole(this.#options.paths.archiveFile, `${JSON.stringify(noted)}\n`, 0o600);
+    this.#noted = noted;
+  }
+
+  /** Call it before a promotion, after the WAL receiver has ended. No archive holds up a promotion. */
+  async unmark(): Promise<void> {
+    const { log } = this.#options;
+    try {
+      const history = await this.#history();
+      if (history === null) return;
+      const marks = readArchiveMarks(this.#walDirectory);
+      const files = unarchivedAmong([...marks.keys()], history).filter((name) => marks.get(name) === "done");
+      for (const name of files) setArchiveMark(this.#walDirectory, name, null);
+      if (files.length > 0) log.info("supervisor.wal.inherited", { files: files.length, first: files[0] });
+      const fromWal = firstAfterGap(readdirSync(this.#walDirectory), history);
+      if (fromWal === null) return;
+      this.#note({ lastWal: history.lastWal, fromWal });
+      log.error("supervisor.wal.lost-to-archive", { after: history.lastWal, before: fromWal });
+    } catch (error) {
+      log.error("supervisor.wal.inherited-unseen", { message: String(error) });
+    }
+  }
+
+  /** Of a primary: the files of earlier timelines that are not in the archive, as far as anybody knows, in their order. */
+  async #list(): Promise<readonly InheritedFile[]> {
+    const history = await this.#history();
+    if (history === null) return [];
+    const marks = readArchiveMarks(this.#walDirectory);
+    const own = history.timeline.toString(16).toUpperCase().padStart(8, "0");
+    const waiting = [...marks].flatMap(([name, mark]) =>
+      mark === "ready" && WAL_FILE.test(name) ? name : [],
+    );
+    const lacking = unarchivedAmong(readdirSync(this.#walDirectory), history);
+    return [...new Set([...waiting, ...lacking])]
+      .filter((name) => !name.startsWith(own) && marks.get(name) !== "done")
+      .sort()
+      .map((wal) => ({ wal, isOffered: marks.get(wal) === "ready" }));
+  }
+
+  /** `offered`: PostgreSQL archives it. `kept`: it stays, and nobody archives it now. `archived`: it may be removed. */
+  #mark({ wal, as }: Extract<ArchiveRequest, { kind: "mark-wal" }>): void {
+    const marks = { offered: "ready", kept: null, archived: "done" } as const;
+    setArchiveMark(this.#walDirectory, wal, marks[as]);
+    syncArchiveMarks(this.#walDirectory);
+  }
+
+  /** Fetches a file from the archive, and compares it with the one here. */
+  #ask(request: Fetch): Promise<ArchiveAnswer> {
+    const { wal } = request;
+    return this.#withFetched(request, (fetched, form) => {
+      if (fetched === null) return "absent";
+      const own = join(this.#walDirectory, wal);
+      // Histories are never removed, so this one is of a timeline that this server was never on.
+      if (wal.endsWith(".history") && !existsSync(own)) return "other";
+      return compareWalFiles(own, fetched, wal, form) ? "same" : "other";
+    });
+  }
+
+  /** Fetches a file that need not be here any more. Null: it is that file of this cluster. */
+  #check(request: Extract<ArchiveRequest, { kind: "check-wal" }>): Promise<string | null> {
+    const { wal, ancestors } = request;
+    return this.#withFetched(request, (fetched, form, systemIdentifier) => {
+      if (fetched === null) return "the command fails, or brings no file";
+      const segment = parseWalSegment(wal, form.segmentBytes);
+      if (segment !== null) return whyNotSegment(fetched, segment, systemIdentifier, null, form);
+      const parents = ancestors.filter(({ timeline }) => timeline < timelineOfWal(wal));
+      const isSame = isSameJson(parseTimelineHistory(readFileSync(fetched, "utf8")), parents);
+      return isSame ? null : "it is not the history of this cluster's timeline";
+    });
+  }
+
+  /** The file is there only while `look` runs. Null in its place: the archive does not give it. */
+  async #withFetched<T>(
+    { wal, restoreCommand }: Fetch,
+    look: (fetched: string | null, form: WalForm, systemIdentifier: string) => T,
+  ): Promise<T> {
+    const { data, paths } = this.#options;
+    const control = await data.readControl();
+    if (control === null) throw new RequestRefused("unavailable", "the control file cannot be read");
+    // PostgreSQL removes files of such names when it starts. Two questions may be open at once.
+    this.#askCount += 1;
+    const path = `pg_wal/xlogtemp.${process.pid}${String(this.#askCount).padStart(8, "0")}`;
+    const fetched = join(paths.dataDirectory, path);
+    try {
+      const { dataDirectory } = paths;
+      const isThere = await fetchFromArchive({ dataDirectory, restoreCommand, wal, path });
+      const form = { segmentBytes: control.walSegmentBytes, pageBytes: control.walPageBytes };
+      return look(isThere && existsSync(fetched) ? fetched : null, form, control.systemIdentifier);
+    } finally {
+      rmSync(fetched, { force: true });
+    }
+  }
+
+  async #history(): Promise<ArchivedHistory | null> {
+    const { data } = this.#options;
+    const control = this.#noted === null ? null : await data.readControl();
+    if (this.#noted === null || control === null) return null;
+    const { ancestors, ancestorsOf } = data.history(control.timeline);
+    const timeline = ancestorsOf ?? control.timeline;
+    return { timeline, ancestors, segmentBytes: control.walSegmentBytes, lastWal: this.#noted.lastWal };
+  }
+}

@@ -1,0 +1,157 @@
+/** Brings a base backup to the place where it is recovered, beside the member's data. */
+import { readdirSync } from "node:fs";
+import { rm, stat, statfs } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type { RestoreRequest } from "../../cluster/backup/restore.ts";
+import { TABLESPACES } from "../../postgres/backup/backup-tablespaces.ts";
+import { withPath } from "../../postgres/backup/shell-path.ts";
+import { readControlData } from "../../postgres/control-data.ts";
+import { majorOfData } from "../../postgres/data-directory.ts";
+import { makeDataDirectory } from "../../postgres/data-files.ts";
+import { runProgram, serverEnvironment } from "../../postgres/program.ts";
+import { isWithin } from "../../postgres/tablespaces.ts";
+import type { LocalData } from "../local-data.ts";
+import { endLeftProgram, noteProgram } from "../process/left-program.ts";
+import type { Programs } from "../programs.ts";
+import { bytesIn } from "../replication/clone-room.ts";
+import { RequestRefused } from "../socket/refused.ts";
+import type { StatePaths } from "../state-directory.ts";
+import { type BackupTablespace, makePlaces, removePlaces, tablespacesIn } from "./restore-tablespaces.ts";
+
+export interface CopyOptions {
+  readonly paths: StatePaths;
+  readonly installation: Programs;
+  readonly data: LocalData;
+  readonly log: Log;
+}
+
+type Source = RestoreRequest["source"];
+
+const MEGABYTE = 2 ** 20;
+
+/** A restore has failed, and an operator's command has printed something. That may contain a key, so it is not part of the message. */
+export class CommandFailed extends Error {
+  readonly output: string;
+
+  constructor(message: string, output: string) {
+    super(message);
+    this.output = output;
+  }
+}
+
+/** @throws {RequestRefused} where the restore cannot succeed. */
+export async function requireFit(
+  { paths, installation, data }: CopyOptions,
+  { source, systemIdentifier }: Pick<RestoreRequest, "source" | "systemIdentifier">,
+): Promise<void> {
+  if (source.kind === "command") return;
+  const refuse = (why: string) => new RequestRefused("unavailable", `${source.value}: ${why}`);
+  const major = majorOfData(source.value);
+  if (major === null) throw refuse("there is no base backup of PostgreSQL in it");
+  if (major !== installation.major)
+    throw refuse(`it is PostgreSQL ${major}'s, and the cluster has ${installation.major}`);
+  const [theirs, ours] = [
+    await readControlData(installation.binDirectory, source.value),
+    await data.readControl(),
+  ];
+  if (!theirs.ok) throw refuse(theirs.error);
+  const wanted = systemIdentifier ?? ours?.systemIdentifier;
+  if (wanted !== undefined && theirs.value.systemIdentifier !== wanted)
+    throw refuse("it is a backup of another cluster: its system identifier differs");
+  try {
+    await requireRoom(paths, source.value, tablespacesIn(paths, source.value, major, null));
+  } catch (error) {
+    throw refuse(messageOf(error));
+  }
+}
+
+/** @throws {Error} unless each disk has room for its part of the backup. */
+async function requireRoom(
+  paths: StatePaths,
+  backup: string,
+  tablespaces: readonly BackupTablespace[],
+): Promise<void> {
+  const disks = new Map<number, { readonly place: string; readonly bytes: number }>();
+  const add = async (place: string, bytes: number) => {
+    const { dev } = await stat(place);
+    const known = disks.get(dev) ?? { place, bytes: 0 };
+    disks.set(dev, { ...known, bytes: known.bytes + bytes });
+  };
+  let rest = (await bytesIn(backup)) + 256 * MEGABYTE;
+  for (const { contents, home } of tablespaces)
+    for (const directory of contents) {
+      const bytes = await bytesIn(directory);
+      await add(home, bytes);
+      if (isWithin(directory, join(backup, TABLESPACES))) rest -= bytes;
+    }
+  await add(dirname(paths.dataDirectory), rest);
+  for (const { place, bytes } of disks.values()) {
+    const { bavail, bsize } = await statfs(place);
+    if (bavail * bsize < bytes)
+      throw new Error(
+        `it takes ${Math.ceil(bytes / MEGABYTE)} MB in ${place}, and ${Math.floor((bavail * bsize) / MEGABYTE)} MB are free`,
+      );
+  }
+}
+
+/** `%p.tablespaces`: where a command brings tablespaces, which are moved to their homes from there. */
+function broughtTablespaces({ restoreDirectory }: StatePaths): string {
+  return `${restoreDirectory}.tablespaces`;
+}
+
+/** Replaces the copy of an earlier restore. @throws {Error} with the reason. */
+export async function copyBackup(options: CopyOptions, source: Source, signal: AbortSignal): Promise<void> {
+  const { paths, installation, log } = options;
+  const { restoreDirectory, stateDirectory, dataDirectory, restoreProgramFile } = paths;
+  await removeCopy(options);
+  signal.throwIfAborted();
+  const run = (...command: readonly string[]) =>
+    runProgram({
+      command,
+      directory: stateDirectory,
+      environment: serverEnvironment(process.env, dataDirectory),
+      signal,
+      onStarted: (pid) => noteProgram(restoreProgramFile, pid),
+    });
+  const bring = async (how: readonly string[], from: readonly string[], into: string) => {
+    const done = from.length === 0 ? null : await run(...how, "--", ...from, into);
+    if (done?.ok === false) throw new Error(done.error.message);
+  };
+  const place = async (how: readonly string[], tablespaces: readonly BackupTablespace[]) => {
+    signal.throwIfAborted();
+    for (const [{ contents }, into] of makePlaces(paths, tablespaces, log)) await bring(how, contents, into);
+  };
+  const { kind, value } = source;
+  if (kind === "directory") {
+    const tablespaces = tablespacesIn(paths, value, installation.major, null);
+    const rest = readdirSync(value).filter((name) => name !== TABLESPACES);
+    makeDataDirectory(restoreDirectory, value);
+    await bring(
+      ["cp", "-a"],
+      rest.map((name) => join(value, name)),
+      restoreDirectory,
+    );
+    return place(["cp", "-a"], tablespaces);
+  }
+  const brought = await run("/bin/sh", "-c", withPath(value, restoreDirectory));
+  if (!brought.ok)
+    throw new CommandFailed("the command that brings the backup failed", brought.error.message);
+  const major = majorOfData(restoreDirectory);
+  if (major === null) throw new Error("the command brought no base backup");
+  await place(
+    ["mv"],
+    tablespacesIn(paths, restoreDirectory, major, [restoreDirectory, broughtTablespaces(paths)]),
+  );
+  for (const emptied of [join(restoreDirectory, TABLESPACES), broughtTablespaces(paths)])
+    await rm(emptied, { recursive: true, force: true });
+}
+
+/** Removes a copy that was not put in place. Nothing that the member's data has goes with it. */
+export async function removeCopy({ paths, log }: CopyOptions): Promise<void> {
+  endLeftProgram(paths.restoreProgramFile, log);
+  await removePlaces(paths, log);
+  for (const directory of [broughtTablespaces(paths), paths.restoreDirectory])
+    await rm(directory, { recursive: true, force: true });
+}

@@ -1,0 +1,82 @@
+/** How far a restore is, measured from its files and only while somebody asks. */
+import { existsSync } from "node:fs";
+import type { Clock } from "../../base/clock.ts";
+import type { RestoreReport } from "../../cluster/backup/restore.ts";
+import { readTail } from "../../disk/read-part.ts";
+import { recoveryLogOf } from "../../postgres/backup/recover-backup.ts";
+import { progressIn } from "../../postgres/backup/recovery-log.ts";
+import { homeOf, tablespacesOf } from "../../postgres/tablespaces.ts";
+import { bytesIn } from "../replication/clone-room.ts";
+import type { StatePaths } from "../state-directory.ts";
+
+const MEGABYTE = 2 ** 20;
+const LOG_TAIL_BYTES = 16_384;
+/** Measuring a large copy reads many directories. */
+const MEASURED_MS = 2_000;
+const STILL_MS = 15_000;
+
+/** Of one restore. */
+export class RestoreProgress {
+  readonly #paths: StatePaths;
+  readonly #clock: Clock;
+  /** The backup's directory. Null: a command brings it. */
+  readonly #source: string | null;
+  #totalBytes: number | null = null;
+  #copied = "starting the copy";
+  #measuredAtMs = Number.NEGATIVE_INFINITY;
+  #last = { text: "", sinceMs: 0 };
+
+  constructor(paths: StatePaths, clock: Clock, source: string | null) {
+    this.#paths = paths;
+    this.#clock = clock;
+    this.#source = source;
+  }
+
+  /** A clause. Null: nothing runs. */
+  async describe(phase: RestoreReport["phase"]): Promise<string | null> {
+    if (phase !== "copying" && phase !== "recovering") return null;
+    const text = phase === "copying" ? this.#ofCopy() : await this.#ofRecovery();
+    const nowMs = this.#clock.nowMs();
+    if (text !== this.#last.text) this.#last = { text, sinceMs: nowMs };
+    const stillMs = nowMs - this.#last.sinceMs;
+    if (stillMs < STILL_MS) return text;
+    const where = phase === "copying" ? "" : `; ${recoveryLogOf(this.#paths.stateDirectory)} may say why`;
+    return `${text}, unchanged for ${Math.round(stillMs / 1_000)} s${where}`;
+  }
+
+  /** The storage may hang, so nobody waits for a measure. */
+  #ofCopy(): string {
+    if (this.#clock.nowMs() - this.#measuredAtMs >= MEASURED_MS) {
+      this.#measuredAtMs = Number.POSITIVE_INFINITY;
+      void this.#measure()
+        .catch(() => "copying: the files change too fast to be measured")
+        .then((text) => {
+          this.#copied = text;
+          this.#measuredAtMs = this.#clock.nowMs();
+        });
+    }
+    return this.#copied;
+  }
+
+  async #measure(): Promise<string> {
+    const { restoreDirectory } = this.#paths;
+    const megabytes = (bytes: number) => Math.floor(bytes / MEGABYTE);
+    const tablespaces = this.#source === null ? [] : tablespacesOf(restoreDirectory);
+    // Until they are copied, the links lead to the backup's own tablespaces.
+    const places = [
+      restoreDirectory,
+      `${restoreDirectory}.tablespaces`,
+      ...tablespaces.filter((each) => homeOf(each) !== each),
+    ];
+    const sizes = await Promise.all(places.filter((each) => existsSync(each)).map(bytesIn));
+    const done = megabytes(sizes.reduce((sum, bytes) => sum + bytes, 0));
+    if (this.#source === null) return `${done} MB copied`;
+    this.#totalBytes ??= await bytesIn(this.#source);
+    return `${done} of ${megabytes(this.#totalBytes)} MB copied`;
+  }
+
+  async #ofRecovery(): Promise<string> {
+    const log = await readTail(recoveryLogOf(this.#paths.stateDirectory), LOG_TAIL_BYTES);
+    return log === null ? "starting PostgreSQL" : progressIn(log.toString());
+  }
+}

@@ -1,0 +1,125 @@
+/** Recovers the copy of a backup, and compares the result with the request. */
+import { copyFileSync, existsSync, lstatSync, readlinkSync, rmSync, statSync } from "node:fs";
+import { join } from "node:path";
+import type { Clock } from "../../base/clock.ts";
+import { historyFileName } from "../../cluster/backup/archive.ts";
+import type { RestoreExpectation } from "../../cluster/backup/restore.ts";
+import { whyShort, whyWrong } from "../../cluster/backup/restore-result.ts";
+import { linkMapped } from "../../postgres/backup/backup-tablespaces.ts";
+import { cutLinks } from "../../postgres/backup/cut-links.ts";
+import { type BackupRecovery, recoverBackup, recoveryLogOf } from "../../postgres/backup/recover-backup.ts";
+import { commandOutputIn, failureIn, reachedIn, resultIn } from "../../postgres/backup/recovery-log.ts";
+import { holdTimelines, releaseTimelines } from "../../postgres/backup/taken-timelines.ts";
+import { type ControlData, readCheckpointTime, readControlData } from "../../postgres/control-data.ts";
+import { newestHistory, readAncestors } from "../../postgres/wal/timeline-history.ts";
+import { segmentName } from "../../postgres/wal/wal-segments.ts";
+import type { StatePaths } from "../state-directory.ts";
+import { CommandFailed, type CopyOptions } from "./restore-copy.ts";
+
+/** How a backup is recovered, and what is to come of it. */
+export type HowToRecover = Pick<BackupRecovery, "target" | "restoreCommand"> & RestoreExpectation;
+
+export interface RecoveredCopy {
+  /** Where recovery ended, in PostgreSQL's words. */
+  readonly reached: string;
+  /** What it did not reach, which the operator has accepted. Null: nothing. */
+  readonly missing: string | null;
+}
+
+/** @throws {Error} with the reason if it failed, or if the data is not what was asked for. */
+export async function recoverCopy(
+  { paths, installation, data, clock }: CopyOptions & { readonly clock: Clock },
+  how: HowToRecover,
+  signal: AbortSignal,
+): Promise<RecoveredCopy> {
+  const { restoreDirectory, stateDirectory, configFile, dataDirectory } = paths;
+  const { binDirectory } = installation;
+  const isBesideData = data.contents().kind !== "absent";
+  const consent = paths.tablespacesEmptiedFile;
+  const mayLinkTablespaces = !isBesideData && existsSync(consent);
+  if (mayLinkTablespaces) data.noteOverwritten();
+  // It counts once: the recovery fills these directories.
+  rmSync(consent, { force: true });
+  const wal = join(restoreDirectory, "pg_wal");
+  const isLinked = lstatSync(wal, { throwIfNoEntry: false })?.isSymbolicLink() === true;
+  // Somebody may have put WAL there that the archive does not have.
+  if (how.target === null && isLinked && !existsSync(join(wal, "archive_status")))
+    throw new Error(
+      `pg_wal leads to ${readlinkSync(wal)}, which is no WAL directory: it has no archive_status. Is its disk mounted?`,
+    );
+  linkMapped(restoreDirectory);
+  await cutLinks(restoreDirectory, dataDirectory);
+  const read = await readControlData(binDirectory, restoreDirectory);
+  if (!read.ok) throw new Error(read.error);
+  const [backup, own] = [read.value, isBesideData ? await data.readControl() : null];
+  const wanted = how.systemIdentifier ?? own?.systemIdentifier;
+  if (wanted !== undefined && wanted !== backup.systemIdentifier)
+    throw new Error("it is a backup of another cluster: its system identifier differs");
+  const backupAtMs = await beganAtMs(binDirectory, restoreDirectory);
+  const timeline = prepareTimelines(paths, how, backup);
+  const { isRecovered, log } = await recoverBackup({
+    binDirectory,
+    dataDirectory: restoreDirectory,
+    workDirectory: stateDirectory,
+    memberConfigFile: configFile,
+    memberDataDirectory: dataDirectory,
+    preparedMax: Math.max(...[backup, own].map((each) => each?.limits.max_prepared_transactions ?? 0)),
+    isBesideData,
+    mayLinkTablespaces,
+    target: how.target,
+    timeline,
+    acceptsShorter: how.acceptsShorter === true,
+    restoreCommand: how.restoreCommand,
+    clock,
+    signal,
+  });
+  const fail = (why: string) =>
+    new CommandFailed(`${why}. Its log is ${recoveryLogOf(stateDirectory)}`, commandOutputIn(log) ?? "");
+  const advice = isBesideData
+    ? "Choose an earlier target, or a later backup"
+    : `To go on, move everything out of the directory of each such tablespace on this host, create the file ${consent}, and run the command again. The member's former data is then unusable, should it come back`;
+  const logged = resultIn(log);
+  if (!isRecovered && (logged.hasReachedTarget || how.acceptsShorter === true))
+    throw fail(failureIn(log, advice));
+  releaseTimelines(restoreDirectory, backup.timeline);
+  const result = {
+    ...logged,
+    backupWal: segmentName(backup.checkpointTimeline, backup.redoLsn, backup.walSegmentBytes),
+    backupTimeline: backup.timeline,
+    backupAtMs,
+    ancestors: isRecovered
+      ? readAncestors(restoreDirectory, newestHistory(restoreDirectory) ?? backup.timeline)
+      : [],
+  };
+  const [reached, wrong, missing] = [reachedIn(log), whyWrong(how, result), whyShort(how, result)];
+  if (wrong !== null) throw fail(wrong);
+  if (missing === null || how.acceptsShorter === true) return { reached, missing };
+  const wayOut =
+    how.target === null
+      ? ""
+      : ". Check that command on this host, or add --accept-shorter to go without the rest";
+  throw fail(`${missing} (${reached})${wayOut}`);
+}
+
+/** The control file has whole seconds. The label is written after that checkpoint, but a tool may give it any time. */
+async function beganAtMs(binDirectory: string, backup: string): Promise<number> {
+  const checkpointMs = await readCheckpointTime(binDirectory, backup);
+  const labelMs = statSync(join(backup, "backup_label"), { throwIfNoEntry: false })?.mtimeMs ?? Infinity;
+  return Math.min(checkpointMs + 1_000, Math.max(checkpointMs, Math.floor(labelMs)));
+}
+
+/** @returns `recovery_target_timeline`. */
+function prepareTimelines(
+  { restoreDirectory, dataDirectory }: StatePaths,
+  { history, takenTimeline }: RestoreExpectation,
+  backup: ControlData,
+): string {
+  if (history === undefined) return "latest";
+  const name = join("pg_wal", historyFileName(history.timeline));
+  // The archive may not have it yet, and earlier moments need nothing else of that timeline.
+  if (!existsSync(join(restoreDirectory, name)) && existsSync(join(dataDirectory, name)))
+    copyFileSync(join(dataDirectory, name), join(restoreDirectory, name));
+  holdTimelines(restoreDirectory, history.timeline, takenTimeline ?? history.timeline);
+  // A number needs its history file, which no archive has of a timeline that is older than the archive.
+  return history.timeline === backup.timeline ? "current" : String(history.timeline);
+}

@@ -1,0 +1,497 @@
+/**
+ * Brings an earlier state of the data back, beside the member's PostgreSQL, and puts it in place once the cluster is to have it.
+ *
+ * No data is removed: what the member had is kept until somebody lets it go. Before the recovered data takes its place, the member pledges
+ * for the present epoch: so its server receives nothing of what came later, and is no witness of acknowledged commits any more (F1, F3).
+ */
+
+import { existsSync, rmSync } from "node:fs";
+import { rm } from "node:fs/promises";
+import { assert, unreachable } from "../../base/assert.ts";
+import type { Clock } from "../../base/clock.ts";
+import { EPOCH_ZERO, type Epoch, type TimelineId } from "../../base/ids.ts";
+import type { Log } from "../../base/log.ts";
+import type { Position } from "../../base/lsn.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type {
+  FoundRestore,
+  RestoreQuestion,
+  RestoreReport,
+  RestoreRequest,
+} from "../../cluster/backup/restore.ts";
+import { renameDurably, writeDurably } from "../../disk/durable-file.ts";
+import { holdTimelines, releaseTimelines } from "../../postgres/backup/taken-timelines.ts";
+import { readControlData } from "../../postgres/control-data.ts";
+import { ensureStandbySignal, isToRecover, markDataDirectory } from "../../postgres/data-directory.ts";
+import { readDataTrace } from "../../postgres/failover/data-trace.ts";
+import { allPostgresIn, directoryId, signalOwn } from "../../postgres/own-processes.ts";
+import { hasInAutoConf } from "../../postgres/parameters/auto-conf.ts";
+import { newestHistory } from "../../postgres/wal/timeline-history.ts";
+import type { PromiseBook } from "../failover/fencing-state.ts";
+import { readJson } from "../json-file.ts";
+import type { LocalData, Other } from "../local-data.ts";
+import { endLeftProgram } from "../process/left-program.ts";
+import type { Programs } from "../programs.ts";
+import { removeData } from "../replication/clone-room.ts";
+import type { SupervisorRequest } from "../socket/protocol.ts";
+import { RequestRefused } from "../socket/refused.ts";
+import type { StatePaths } from "../state-directory.ts";
+import { CommandFailed, copyBackup, removeCopy, requireFit } from "./restore-copy.ts";
+import { RestoreProgress } from "./restore-progress.ts";
+import { type HowToRecover, recoverCopy } from "./restore-recovery.ts";
+import { removeDroppedTablespaces } from "./restore-tablespaces.ts";
+
+export interface RestoringOptions {
+  readonly paths: StatePaths;
+  readonly installation: Programs;
+  readonly promises: PromiseBook;
+  readonly data: LocalData;
+  /** The cluster's `restore_command`. Null: there is none. */
+  readonly restoreCommand: () => string | null;
+  /** Promises to take no part in this epoch. */
+  readonly pledge: (epoch: Epoch) => Promise<void>;
+  /** Stops the standby that runs here. @throws {RequestRefused} if it is a primary. */
+  readonly endStandby: () => Promise<void>;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+type Kept = Omit<RestoreReport, "keptIn" | "copyIn" | "progress"> & {
+  /** The highest timeline of the cluster, when it asked for this data. */
+  readonly takenTimeline?: TimelineId;
+};
+
+type Adoption = Extract<RestoreQuestion, { kind: "adopt-restored" }>;
+
+type Taken = Omit<Other, "isFading">;
+
+/** Only the data from before is left of a restore. */
+const NO_RECORD = { phase: "adopted", target: null, reached: null, position: null, problem: null } as const;
+const RECOVERED_FIRST = "it is being recovered first; 'guacamole restore status' shows when it is ready";
+
+/** Whether a request is answered by `Restoring`. */
+export function isOfRestore(request: SupervisorRequest): request is RestoreQuestion {
+  const { kind } = request;
+  return (
+    kind === "begin-restore" ||
+    kind === "describe-restore" ||
+    kind === "adopt-restored" ||
+    kind === "forget-restore"
+  );
+}
+
+function keptOf({ why, found }: Taken): Kept & { readonly position: Position } {
+  const position = { timeline: found.newestTimeline, lsn: found.checkpoint.lsn };
+  return { phase: "in-place", target: null, reached: null, position, problem: null, foundBy: why };
+}
+
+/** Recovers data of an earlier time, and keeps what it replaces. */
+export class Restoring {
+  readonly #options: RestoringOptions;
+  readonly #paths: StatePaths;
+  #kept: Kept | null;
+  #cancel = new AbortController();
+  /** The present copy or recovery. It never rejects. */
+  #work: Promise<void> = Promise.resolve();
+  #progress: RestoreProgress | null = null;
+  /** `begin` and `forget` take their time, and each has the copy to itself. */
+  #isChanging = false;
+
+  constructor(options: RestoringOptions) {
+    this.#options = options;
+    this.#paths = options.paths;
+    const read = readJson(options.paths.restoreFile);
+    this.#kept = read.ok ? (read.value as Kept | null) : null;
+  }
+
+  /** Completes or gives up what an earlier supervisor began. */
+  recover(): void {
+    const kept = this.#kept;
+    if (kept?.phase === "moving") {
+      const problem = this.#putInPlace(kept);
+      if (problem !== null) this.#options.log.warn("supervisor.restore.failed", { problem });
+    }
+    if (kept?.phase !== "copying" && kept?.phase !== "recovering") return;
+    endLeftProgram(this.#paths.restoreProgramFile, this.#options.log);
+    const directory = directoryId(this.#paths.restoreDirectory);
+    for (const own of directory === null ? [] : allPostgresIn(directory)) signalOwn(own, "SIGKILL");
+    // What somebody brought here nobody can begin again.
+    if (kept.foundBy !== undefined && directory !== null) this.#recoverFound(kept);
+    else this.#keep({ ...kept, phase: "failed", problem: "it was interrupted; begin it again" });
+  }
+
+  /** Restored data that somebody put here. Null: there is none, or an operator has decided about it. */
+  get found(): FoundRestore | null {
+    const { report } = this;
+    if (report?.foundBy === undefined || report.phase === "adopted") return null;
+    // What was recovered beside the place of the data says nothing about data that is there again.
+    if (report.phase !== "in-place" && this.#options.data.contents().kind === "ours") return null;
+    const { foundBy, phase, reached, problem } = report;
+    return { foundBy, phase, reached, problem };
+  }
+
+  /**
+   * Before a start. Data with `recovery.signal` is recovered beside the place of the data, as in any restore.
+   *
+   * @throws {RequestRefused} if there is such data: without its recovery it is the bare backup.
+   */
+  recoverOther(): void {
+    const { data } = this.#options;
+    const { other } = data;
+    if (!data.isRunning && this.#kept?.takenTimeline !== undefined && data.contents().kind === "ours")
+      releaseTimelines(this.#paths.dataDirectory, this.#newestTimeline());
+    if (other?.found.isToRecover !== true) return;
+    const obstacle = this.#whyNotBeside();
+    if (obstacle !== null) throw new RequestRefused("unavailable", obstacle);
+    const { dataDirectory, restoreDirectory } = this.#paths;
+    markDataDirectory(dataDirectory, other.clusterId);
+    this.#keep({ ...keptOf(other), phase: "recovering" });
+    renameDurably(dataDirectory, restoreDirectory);
+    data.forgetControl();
+    data.trust();
+    this.#recoverFound(keptOf(other));
+    throw new RequestRefused("unavailable", RECOVERED_FIRST);
+  }
+
+  /** An operator wants the other data that is in place. From here on it is restored data. */
+  #take(other: Taken): void {
+    const kept = keptOf(other);
+    // First: whoever finds it half done finds the data again.
+    this.#keep(kept);
+    this.#countAsRestored(kept.position);
+    markDataDirectory(this.#paths.dataDirectory, other.clusterId);
+  }
+
+  /** Why found data cannot be recovered beside the place of the data. */
+  #whyNotBeside(): string | null {
+    const { restoreDirectory } = this.#paths;
+    if (existsSync(restoreDirectory))
+      return `not recovered: ${restoreDirectory} exists, which 'guacamole restore forget' removes`;
+    try {
+      this.#options.data.requireRenamable();
+      return null;
+    } catch (error) {
+      return messageOf(error);
+    }
+  }
+
+  /** The data here is of an earlier time, and not the cluster's yet. */
+  get isUnadopted(): boolean {
+    if (this.#options.data.other !== null) return true;
+    const { phase, position = null } = this.#kept ?? {};
+    if (phase !== "in-place" || position === null) return false;
+    // A clone, or a reign that was followed, has replaced this entry.
+    const { timelines } = this.#options.promises.current;
+    return timelines.some(({ timeline, epoch }) => timeline === position.timeline && epoch === EPOCH_ZERO);
+  }
+
+  /** The record is of a restore that an operator has begun, and whose data is not in place. */
+  get #isAsked(): boolean {
+    return (
+      this.#kept?.target != null && ["copying", "recovering", "ready", "failed"].includes(this.#kept.phase)
+    );
+  }
+
+  get #keptIn(): string | null {
+    const { beforeRestoreDirectory } = this.#paths;
+    return existsSync(beforeRestoreDirectory) ? beforeRestoreDirectory : null;
+  }
+
+  get report(): RestoreReport | null {
+    const { other } = this.#options.data;
+    if (other === null) return this.#reportOfKept();
+    return {
+      ...keptOf(other),
+      problem: other.found.isToRecover ? this.#whyNotBeside() : null,
+      keptIn: this.#keptIn,
+    };
+  }
+
+  #reportOfKept(): RestoreReport | null {
+    const keptIn = this.#keptIn;
+    if (this.#kept === null) return keptIn === null ? null : { ...NO_RECORD, keptIn };
+    const isPassedOver = this.#kept.phase === "in-place" && !this.isUnadopted;
+    if (isPassedOver && this.#kept.foundBy !== undefined) return null;
+    const over = {
+      phase: "failed",
+      problem:
+        "the cluster went on without the restored data, and cloned this member. Begin the restore again",
+    } as const;
+    const { takenTimeline, output, ...told } = this.#kept;
+    return { ...told, ...(isPassedOver ? over : {}), keptIn };
+  }
+
+  async answer(request: RestoreQuestion): Promise<{ readonly restore: RestoreReport | null }> {
+    switch (request.kind) {
+      case "begin-restore":
+        await this.#alone(() => this.#begin(request.restore));
+        break;
+      case "adopt-restored":
+        await this.#alone(() => this.#replaceData(request));
+        if (this.#kept !== null && request.takenTimeline !== undefined)
+          this.#keep({ ...this.#kept, takenTimeline: request.takenTimeline });
+        break;
+      case "forget-restore":
+        await this.#alone(() => this.#forget());
+        break;
+      case "describe-restore":
+        break;
+      default:
+        return unreachable(request);
+    }
+    return {
+      restore: await this.#describe(request.kind === "describe-restore" && request.withOutput === true),
+    };
+  }
+
+  async #alone(change: () => Promise<void>): Promise<void> {
+    if (this.#isChanging)
+      throw new RequestRefused("unavailable", "another request about a restore is being carried out here");
+    this.#isChanging = true;
+    try {
+      await change();
+    } finally {
+      this.#isChanging = false;
+    }
+  }
+
+  async #describe(withOutput: boolean): Promise<RestoreReport | null> {
+    const { restoreDirectory } = this.#paths;
+    // Beside unknown data, an operator waits for the restore that was asked for.
+    const report = this.#isAsked ? this.#reportOfKept() : this.report;
+    if (report === null) return null;
+    const output = withOutput && report.phase === "failed" ? (this.#kept?.output ?? "") : "";
+    const progress = (await this.#progress?.describe(report.phase)) ?? null;
+    return {
+      ...report,
+      ...(existsSync(restoreDirectory) ? { copyIn: restoreDirectory } : {}),
+      ...(progress === null ? {} : { progress }),
+      ...(output === "" ? {} : { output }),
+    };
+  }
+
+  /** Begins to recover a backup beside the data. It is refused at once where it cannot succeed. */
+  async #begin(request: RestoreRequest): Promise<void> {
+    const { phase, foundBy } = this.#reportOfKept() ?? {};
+    const isFound =
+      (foundBy !== undefined && phase !== "adopted") || this.#options.data.other?.found.isToRecover === true;
+    if (phase === "copying" || phase === "recovering" || phase === "in-place" || isFound)
+      throw new RequestRefused("unavailable", "a restore is under way here: 'guacamole restore status'");
+    if (existsSync(this.#paths.beforeRestoreDirectory))
+      throw new RequestRefused(
+        "not-empty",
+        `the data from before the last restore is still in ${this.#paths.beforeRestoreDirectory}: 'guacamole restore forget' removes it`,
+      );
+    this.#options.data.requireRenamable();
+    await requireFit(this.#options, request);
+    const { target, source, history, operationId } = request;
+    const kept: Kept = {
+      phase: "copying",
+      target,
+      reached: null,
+      position: null,
+      problem: null,
+      ...(source.kind === "directory" ? { backup: source.value } : {}),
+      ...(history === undefined ? {} : { timeline: history.timeline }),
+      ...(operationId === undefined ? {} : { operationId }),
+    };
+    this.#keep(kept);
+    this.#begun(kept, async (signal) => {
+      this.#options.log.info("supervisor.restore.started", { target: `${target.kind} ${target.value}` });
+      await copyBackup(this.#options, request.source, signal);
+      return this.#recover(kept, request, signal);
+    });
+  }
+
+  /** Recovers it as a backup tool, or somebody's hand, has configured it. */
+  #recoverFound(kept: Kept): void {
+    const { restoreDirectory } = this.#paths;
+    const isConfigured = hasInAutoConf(restoreDirectory, "restore_command");
+    const how = { target: null, restoreCommand: isConfigured ? null : this.#options.restoreCommand() };
+    this.#begun(kept, (signal) =>
+      isToRecover(restoreDirectory) ? this.#recover(kept, how, signal) : this.#recovered(kept),
+    );
+  }
+
+  #begun(kept: Kept, work: (signal: AbortSignal) => Promise<void>): void {
+    this.#cancel = new AbortController();
+    const { clock, log } = this.#options;
+    this.#progress = new RestoreProgress(this.#paths, clock, kept.backup ?? null);
+    this.#work = work(this.#cancel.signal)
+      .catch((error: unknown) => {
+        const problem = messageOf(error);
+        log.warn("supervisor.restore.failed", { problem });
+        const output = error instanceof CommandFailed ? { output: error.output } : {};
+        const failed: Kept = { ...kept, phase: "failed", problem, ...output };
+        // First: the disk may be full.
+        this.#kept = failed;
+        this.#keep(failed);
+      })
+      .catch((error: unknown) => log.warn("supervisor.restore.not-noted", { problem: messageOf(error) }));
+  }
+
+  /** The cluster is to have the recovered data: this member's data changes places with it. */
+  async #replaceData(request: Adoption): Promise<void> {
+    const { epoch, isGivenUp, takenTimeline = 0 as TimelineId } = request;
+    const { data, promises } = this.#options;
+    this.recoverOther();
+    // The request may have waited for a clone, which has replaced the data that was doubted.
+    const isSameData = request.dataId === promises.current.dataId;
+    const other = data.other ?? (await this.#doubted(isSameData ? request.doubt : undefined));
+    const hasCopy = ["copying", "recovering", "ready"].includes(this.#kept?.phase ?? "");
+    if (other !== null && hasCopy && isGivenUp !== true)
+      throw new RequestRefused(
+        "unavailable",
+        `it has unknown data, and a backup in ${this.#paths.restoreDirectory}. To adopt the first, remove the second: 'guacamole restore forget'. To adopt the second, give up the first: 'guacamole member reinit'`,
+      );
+    if (other !== null && !hasCopy && isGivenUp === true)
+      throw new RequestRefused(
+        "unavailable",
+        `its data was given up with 'guacamole member reinit', and it has no recovered backup. To use that data all the same, stop guacamole and PostgreSQL there, and create the file recovery.signal in it`,
+      );
+    if (other !== null && !hasCopy) this.#take(other);
+    const kept = this.#kept;
+    if (!hasCopy && this.isUnadopted) return this.#options.pledge(epoch);
+    if (kept?.phase === "failed" && kept.foundBy !== undefined) {
+      const { output, ...again } = kept;
+      this.#recoverFound({ ...again, problem: null });
+      throw new RequestRefused("unavailable", "it is recovered once more first: run the command again then");
+    }
+    if (kept?.phase === "recovering") throw new RequestRefused("unavailable", RECOVERED_FIRST);
+    if (kept?.phase !== "ready" || !existsSync(this.#paths.restoreDirectory))
+      throw new RequestRefused(
+        "unavailable",
+        `no recovered data is here that could be put in place${this.report?.problem == null ? "" : `: ${this.report.problem}`}`,
+      );
+    const timeline = kept.position?.timeline ?? 0;
+    // What somebody brought here cannot be recovered again. Its promotion takes a new number all the same.
+    if (timeline <= takenTimeline && kept.foundBy === undefined) {
+      const problem = `the primary has changed since the recovery, and has taken its timeline ${timeline}. Begin the restore again`;
+      this.#keep({ ...kept, phase: "failed", problem });
+      throw new RequestRefused("unavailable", problem);
+    }
+    this.#options.data.requireRenamable();
+    // It refuses to end a primary: only a standby's data is replaced.
+    await this.#options.endStandby();
+    await this.#options.pledge(epoch);
+    this.#options.data.requireStopped();
+    // The backup has the marker of the member that it was made from.
+    if (request.clusterId !== undefined) markDataDirectory(this.#paths.restoreDirectory, request.clusterId);
+    this.#keep({ ...kept, phase: "moving" });
+    const problem = this.#putInPlace(kept);
+    if (problem !== null) throw new RequestRefused("unavailable", problem);
+  }
+
+  /** The data in place, if only the cluster knows that it is not what the member had. */
+  async #doubted(doubt: string | undefined): Promise<Taken | null> {
+    const { promises, data, installation } = this.#options;
+    // Members of 0.3.0 name no doubt.
+    const why =
+      doubt ?? (promises.current.newestEpoch === EPOCH_ZERO ? "the promises beside it are missing" : null);
+    const contents = data.contents();
+    if (why === null || this.isUnadopted || contents.kind !== "ours") return null;
+    const read = await readDataTrace(installation.binDirectory, this.#paths.dataDirectory);
+    return read === null ? null : { why, found: read.found, clusterId: contents.clusterId };
+  }
+
+  /** Removes what is kept of a restore: the data from before, and data that was recovered and not used. */
+  async #forget(): Promise<void> {
+    const { restoreDirectory, beforeRestoreDirectory, dataDirectory } = this.#paths;
+    const { isUnadopted } = this;
+    if (isUnadopted && !existsSync(restoreDirectory) && !this.#isAsked)
+      throw new RequestRefused("unavailable", "the restored data is not the cluster's yet: both are kept");
+    this.#cancel.abort();
+    // It would write into the directory that is being removed.
+    await this.#work;
+    // First: half a copy is never adopted.
+    if (this.#kept?.phase !== "in-place") this.#dropRecord();
+    await removeCopy(this.#options);
+    // While an operator has to decide about the data in place, the data from before may be the only good one.
+    if (isUnadopted) return;
+    if (existsSync(beforeRestoreDirectory)) await removeData(beforeRestoreDirectory, dataDirectory);
+    await rm(beforeRestoreDirectory, { recursive: true, force: true });
+    this.#dropRecord();
+  }
+
+  #dropRecord(): void {
+    rmSync(this.#paths.restoreFile, { force: true });
+    this.#kept = null;
+  }
+
+  /** This server is about to be promoted. With restored data it takes a number that the cluster has not used. */
+  noteAdopted(): void {
+    const kept = this.#kept;
+    if (kept?.takenTimeline !== undefined && kept.position?.timeline === this.#newestTimeline())
+      holdTimelines(this.#paths.dataDirectory, kept.position.timeline, kept.takenTimeline);
+    if (kept?.phase === "in-place") this.#keep({ ...kept, phase: "adopted" });
+  }
+
+  #newestTimeline(): TimelineId {
+    return newestHistory(this.#paths.dataDirectory) ?? (1 as TimelineId);
+  }
+
+  #keep(kept: Kept): void {
+    writeDurably(this.#paths.restoreFile, `${JSON.stringify(kept)}\n`);
+    this.#kept = kept;
+  }
+
+  async #recover(kept: Kept, how: HowToRecover, signal: AbortSignal): Promise<void> {
+    this.#keep({ ...kept, phase: "recovering" });
+    const { reached, missing } = await recoverCopy(this.#options, how, signal);
+    return this.#recovered({ ...kept, reached, ...(missing === null ? {} : { missing }) });
+  }
+
+  async #recovered(kept: Kept): Promise<void> {
+    const { installation, log } = this.#options;
+    removeDroppedTablespaces(this.#options);
+    const control = await readControlData(installation.binDirectory, this.#paths.restoreDirectory);
+    if (!control.ok) throw new Error(control.error);
+    const { timeline, checkpointLsn: lsn } = control.value;
+    this.#keep({ ...kept, phase: "ready", position: { timeline, lsn } });
+    log.info("supervisor.restore.ready", { reached: kept.reached });
+  }
+
+  /** After a crash it continues where it stopped. @returns why the data from before is still in place; null: it is not. */
+  #putInPlace(kept: Kept): string | null {
+    const { position } = kept;
+    assert(position !== null, "only data whose end is known takes the place of other data");
+    try {
+      this.#changePlaces();
+    } catch (error) {
+      const problem = `the restored data could not be put in place: ${messageOf(error)}`;
+      this.#keep({ ...kept, phase: "failed", problem });
+      return problem;
+    }
+    this.#countAsRestored(position);
+    this.#keep({ ...kept, phase: "in-place" });
+    this.#options.log.warn("supervisor.restore.in-place", { before: this.#paths.beforeRestoreDirectory });
+    return null;
+  }
+
+  /** Of no epoch: nobody follows it, and no failover takes it for the newest, unless a person says that it counts. */
+  #countAsRestored({ timeline }: Position): void {
+    const { data, promises } = this.#options;
+    promises.keep({ ...promises.current, timelines: [{ timeline, epoch: EPOCH_ZERO }] });
+    data.forgetControl();
+    data.trust();
+  }
+
+  /** @throws {Error} if one of them cannot be renamed. Then the data from before is in its place. */
+  #changePlaces(): void {
+    const { data } = this.#options;
+    const { dataDirectory, restoreDirectory, beforeRestoreDirectory } = this.#paths;
+    if (!existsSync(restoreDirectory)) return;
+    ensureStandbySignal(restoreDirectory);
+    const hasOld = data.contents().kind !== "absent";
+    if (hasOld) {
+      markDataDirectory(restoreDirectory, data.requireOurs("replace"));
+      renameDurably(dataDirectory, beforeRestoreDirectory);
+    }
+    try {
+      renameDurably(restoreDirectory, dataDirectory);
+    } catch (error) {
+      if (hasOld) renameDurably(beforeRestoreDirectory, dataDirectory);
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,127 @@
+/**
+ * WAL that this member had not archived when its reign ended. It comes back as a standby, and PostgreSQL removes these files then, archived
+ * or not. The next primary archives its own copies; of those that it had removed before, these are the last ones. So they are kept as hard
+ * links until the archive has them.
+ */
+import { existsSync, linkSync, mkdirSync, readdirSync, realpathSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import type { Log } from "../../base/log.ts";
+import type { Lsn } from "../../base/lsn.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type { ArchiveAnswer, UnarchivedWal as Unarchived } from "../../cluster/backup/archive.ts";
+import { syncDirectory, writeDurably } from "../../disk/durable-file.ts";
+import { readArchiveMarks, setArchiveMark } from "../../postgres/backup/archive-status.ts";
+import { runArchiveCommand } from "../../postgres/backup/run-archive-command.ts";
+import { parseWalSegment } from "../../postgres/wal/wal-segments.ts";
+import { readJson } from "../json-file.ts";
+import type { LocalData } from "../local-data.ts";
+import { separateWalOf } from "../replication/separate-wal.ts";
+import type { SupervisorRequest } from "../socket/protocol.ts";
+import { RequestRefused } from "../socket/refused.ts";
+import type { StatePaths } from "../state-directory.ts";
+
+export interface UnarchivedWalOptions {
+  readonly paths: StatePaths;
+  readonly data: LocalData;
+  /** As in `ArchiveStatus`, as it is known now. */
+  readonly fromWal: () => string | null;
+  /** Compares a file in `pg_wal` with what the archive has. */
+  readonly ask: (wal: string, restoreCommand: string) => Promise<ArchiveAnswer>;
+  readonly log: Log;
+}
+
+type ArchiveWalRequest = Extract<SupervisorRequest, { kind: "archive-wal" }>;
+
+const FROM_FILE = "from.json";
+const SEGMENT = /^[0-9A-F]{24}$/;
+
+export class UnarchivedWal {
+  readonly #options: UnarchivedWalOptions;
+
+  constructor(options: UnarchivedWalOptions) {
+    this.#options = options;
+  }
+
+  /** Call it before a server starts as a standby. If it cannot be done, the start does not wait. */
+  keep(): void {
+    const { paths, fromWal, log } = this.#options;
+    const walDirectory = join(paths.dataDirectory, "pg_wal");
+    try {
+      const waiting = [...readArchiveMarks(walDirectory)]
+        .flatMap(([name, mark]) => (mark === "ready" && SEGMENT.test(name) ? name : []))
+        .filter((name) => existsSync(join(walDirectory, name)));
+      if (waiting.length === 0) return;
+      const place = this.#place();
+      const isFirst = !existsSync(place);
+      mkdirSync(place, { recursive: true, mode: 0o700 });
+      if (isFirst) writeDurably(join(place, FROM_FILE), JSON.stringify(fromWal()));
+      const added = waiting.filter((name) => !existsSync(join(place, name)));
+      for (const name of added) linkSync(join(realpathSync(walDirectory), name), join(place, name));
+      syncDirectory(place);
+      if (added.length > 0) log.info("supervisor.wal.unarchived-kept", { files: added.length });
+    } catch (error) {
+      log.warn("supervisor.wal.unarchived-not-kept", { why: messageOf(error) });
+    }
+  }
+
+  async list(): Promise<Unarchived> {
+    const place = this.#place();
+    const control = existsSync(place) ? await this.#options.data.readControl() : null;
+    if (control === null) return { files: [], fromWal: null };
+    const from = readJson(join(place, FROM_FILE));
+    const files = readdirSync(place).flatMap((name) => {
+      const segment = SEGMENT.test(name) ? parseWalSegment(name, control.walSegmentBytes) : null;
+      if (segment === null) return [];
+      const endLsn = (segment.startLsn + control.walSegmentBytes) as Lsn;
+      return [{ wal: name, timeline: segment.timeline, endLsn }];
+    });
+    files.sort((one, other) => one.endLsn - other.endLsn);
+    return { files, fromWal: from.ok && typeof from.value === "string" ? from.value : null };
+  }
+
+  /** Nothing in the archive is overwritten: it is asked first. @returns what it has in the end. */
+  async archive({ wal, archiveCommand, restoreCommand }: ArchiveWalRequest): Promise<ArchiveAnswer> {
+    const { paths, ask, log } = this.#options;
+    const { dataDirectory } = paths;
+    const walDirectory = join(dataDirectory, "pg_wal");
+    // Tools for backups want it where PostgreSQL has it.
+    const file = join(walDirectory, wal);
+    const isLinked = !existsSync(file);
+    if (isLinked) linkSync(join(this.#place(), wal), file);
+    try {
+      const answer = await ask(wal, restoreCommand);
+      if (answer !== "absent") return answer;
+      setArchiveMark(walDirectory, wal, "ready");
+      const logFile = paths.postgresLogFile;
+      const failure = await runArchiveCommand({ dataDirectory, archiveCommand, wal, logFile });
+      if (failure !== null) throw new RequestRefused("program-failed", failure);
+      log.info("supervisor.wal.archived", { wal });
+      return "same";
+    } finally {
+      if (isLinked) {
+        rmSync(file, { force: true });
+        setArchiveMark(walDirectory, wal, null);
+      }
+    }
+  }
+
+  /** The archive has it, or nobody needs it. */
+  forget(wal: string): void {
+    const place = this.#place();
+    if (!existsSync(place)) return;
+    rmSync(join(place, wal), { force: true });
+    if (readdirSync(place).every((name) => name === FROM_FILE)) rmSync(place, { recursive: true });
+  }
+
+  /** While there is some, PostgreSQL must not use old files again: a kept one is the same file. */
+  get isKept(): boolean {
+    return existsSync(this.#place());
+  }
+
+  /** Hard links do not reach another disk. */
+  #place(): string {
+    const { dataDirectory, unarchivedDirectory } = this.#options.paths;
+    const wal = existsSync(dataDirectory) ? separateWalOf(dataDirectory) : null;
+    return wal?.ok === true && wal.value !== null ? `${wal.value}.guacamole-unarchived` : unarchivedDirectory;
+  }
+}

@@ -1,0 +1,188 @@
+/**
+ * Notes what the member's data is, and notices when other data is in its place, such as a restored backup. The verdict is computed anew
+ * before each start and writes nothing, so a copy that is under way, or a volume that comes late, leaves no trace.
+ */
+import { randomUUID } from "node:crypto";
+import { statSync } from "node:fs";
+import { join } from "node:path";
+import type { Clock } from "../../base/clock.ts";
+import { EPOCH_ZERO } from "../../base/ids.ts";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { type NotedData, whyOther } from "../../cluster/failover/noted-data.ts";
+import { syncPath } from "../../disk/durable-file.ts";
+import { majorOfData, markDataDirectory } from "../../postgres/data-directory.ts";
+import { type ReadTrace, readDataTrace } from "../../postgres/failover/data-trace.ts";
+import type { Installation } from "../../postgres/versions.ts";
+import type { LocalData } from "../local-data.ts";
+import type { StatePaths } from "../state-directory.ts";
+import type { PromiseBook } from "./fencing-state.ts";
+import { PresenceBook } from "./presence.ts";
+
+export interface DataWatchOptions {
+  readonly paths: StatePaths;
+  readonly installation: Installation;
+  readonly promises: PromiseBook;
+  readonly data: Pick<LocalData, "isDistrusted" | "needsClone" | "note" | "noted" | "other">;
+  /** The data is being replaced or repaired. */
+  readonly isChanging: () => boolean;
+  /** Somebody else's server works on it. */
+  readonly hasStranger: () => boolean;
+  readonly isRunning: () => boolean;
+  /** A server runs that nobody told to promote. One that was told can end as a primary, even after its postmaster was killed. */
+  readonly remainsStandby: () => boolean;
+  /** Its settings let it receive WAL. */
+  readonly isFollowing: () => boolean;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+/** How often the data of a running server is noted, and other data is tested again. */
+const EVERY_MS = 5_000;
+/** The Raft log notes nothing of data without an id. */
+const WITHOUT_ID_EVERY_MS = 500;
+
+/** A control file, as it was when its data was looked at. */
+interface ControlFile {
+  readonly inode: number;
+  readonly writtenAtMs: number;
+}
+
+const NEVER: ControlFile = { inode: 0, writtenAtMs: 0 };
+
+export class DataWatch {
+  readonly #options: DataWatchOptions;
+  readonly presence: PresenceBook;
+  #checking: Promise<void> | null = null;
+  #checked = NEVER;
+  #isNoting = false;
+  #readAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(options: DataWatchOptions) {
+    this.#options = options;
+    this.presence = new PresenceBook(options.paths.presenceFile, Math.floor(options.clock.wallMs()));
+  }
+
+  /** Call it at each look. It never rejects: a look tells what is known. */
+  async look(): Promise<void> {
+    try {
+      await this.#look();
+    } catch (error) {
+      this.#options.log.warn("supervisor.data.not-watched", { why: messageOf(error) });
+    }
+  }
+
+  /** Call it before the data is started or adopted: files may have changed beside an unchanged control file. */
+  async lookAnew(): Promise<void> {
+    await this.look();
+    this.#checked = { ...this.#checked, writtenAtMs: 0 };
+    await this.#look();
+  }
+
+  /** It waits for the disk only if the data may be another. */
+  async #look(): Promise<void> {
+    const { data, promises, clock, isChanging, hasStranger, isRunning } = this.#options;
+    const file = this.#controlFile();
+    if (isChanging()) return;
+    if (file === null || data.isDistrusted || hasStranger()) {
+      data.other = null;
+      this.#checked = NEVER;
+      return;
+    }
+    const isSame = file.inode === this.#checked.inode;
+    const everyMs = promises.current.dataId === undefined ? WITHOUT_ID_EVERY_MS : EVERY_MS;
+    const isDue = clock.nowMs() - this.#readAtMs >= everyMs;
+    const isUnchanged = isSame && (isRunning() || file.writtenAtMs === this.#checked.writtenAtMs);
+    if (isUnchanged && !isDue) return;
+    if (isUnchanged && data.other === null) return isRunning() ? this.#noteInTurn() : undefined;
+    this.#checking ??= this.#check(file).finally(() => {
+      this.#checking = null;
+    });
+    return this.#checking;
+  }
+
+  async #check(file: ControlFile): Promise<void> {
+    const { data, promises, clock, log } = this.#options;
+    // A note of the running server may still be written meanwhile, with a page that was not looked for.
+    const before = data.noted;
+    const read = await this.#read(file, before);
+    if (read === null) return;
+    const { found } = read;
+    const { walEpoch, dataId } = promises.current;
+    // Of this very system, in the epoch whose WAL the member has. Otherwise the note says nothing of the data.
+    const isOfData = before?.systemIdentifier === found.systemIdentifier && before.walEpoch === walEpoch;
+    const noted = isOfData ? before : null;
+    const clusterId = found.marker?.clusterId ?? noted?.clusterId;
+    const other = whyOther(noted, found, dataId);
+    const wasOther = data.other?.why;
+    data.other = other === null || clusterId === undefined ? null : { ...other, found, clusterId };
+    if (clusterId === undefined) return;
+    this.#checked = file;
+    if (other !== null) this.#readAtMs = clock.nowMs();
+    if (other !== null && other.why !== wasOther) log.warn("supervisor.restore.found", { why: other.why });
+    // A damaged directory that was copied looks like this.
+    if (other === null && data.needsClone === null) this.#note(read);
+  }
+
+  /** Null: it cannot be read, or other data has been put there for a reason meanwhile. */
+  async #read({ inode }: ControlFile, noted: NotedData | null): Promise<ReadTrace | null> {
+    const { paths, installation, isChanging, data } = this.#options;
+    const pageLsn = noted?.page?.lsn ?? null;
+    const read = await readDataTrace(installation.binDirectory, paths.dataDirectory, pageLsn);
+    return isChanging() || data.isDistrusted || this.#controlFile()?.inode !== inode ? null : read;
+  }
+
+  /** Beside everything else: a disk that hangs holds up nobody. */
+  #noteInTurn(): void {
+    const { clock, log } = this.#options;
+    if (this.#isNoting) return;
+    this.#isNoting = true;
+    this.#readAtMs = clock.nowMs();
+    this.#noteRunning()
+      .catch((error: unknown) => log.info("supervisor.data.not-noted", { why: messageOf(error) }))
+      .finally(() => {
+        this.#isNoting = false;
+      });
+  }
+
+  async #noteRunning(): Promise<void> {
+    const { promises, paths, isChanging, isFollowing, clock } = this.#options;
+    const { walEpoch } = promises.current;
+    const read = await this.#read(this.#checked, null);
+    if (read === null) return;
+    // What is noted must survive a power failure, or the data would seem to be another.
+    for (const file of [join(paths.dataDirectory, "global", "pg_control"), read.newest?.file])
+      if (file !== undefined) await syncPath(file);
+    const isSame = this.#controlFile()?.inode === this.#checked.inode && !isChanging();
+    if (!isSame || walEpoch !== promises.current.walEpoch) return;
+    this.#note(read);
+    // Unknown data follows nobody. So its gap stays the newest one, however often the host restarts.
+    if (read.found.isPrimary || isFollowing()) await this.presence.see(Math.floor(clock.wallMs()));
+  }
+
+  #note({ found, newest }: ReadTrace): void {
+    const { data, promises, paths, remainsStandby } = this.#options;
+    const { systemIdentifier, checkpoint, beganAt, newestTimeline, isPrimary, marker } = found;
+    const { walEpoch } = promises.current;
+    if (marker === null) return;
+    const { clusterId } = marker;
+    // Promises without a record of WAL are about no data yet.
+    if (walEpoch !== EPOCH_ZERO) {
+      const dataId = promises.current.dataId ?? marker.dataId ?? randomUUID();
+      promises.keep({ ...promises.current, dataId });
+      if (marker.dataId !== dataId) markDataDirectory(paths.dataDirectory, clusterId, { dataId });
+    }
+    // With its first start a server goes back to where the backup began, and with its promotion it becomes another.
+    if (found.isBackup || !(isPrimary || remainsStandby())) return;
+    const trace = { systemIdentifier, checkpoint, beganAt, newestTimeline, isPrimary };
+    data.note({ ...trace, clusterId, walEpoch, page: newest?.page ?? null });
+  }
+
+  /** Null: there is no data, or none that these programs can read. */
+  #controlFile(): ControlFile | null {
+    const { paths, installation } = this.#options;
+    if (majorOfData(paths.dataDirectory) !== installation.major) return null;
+    const stat = statSync(join(paths.dataDirectory, "global", "pg_control"), { throwIfNoEntry: false });
+    return stat === undefined ? null : { inode: stat.ino, writtenAtMs: stat.mtimeMs };
+  }
+}

@@ -1,0 +1,151 @@
+import { existsSync, readFileSync } from "node:fs";
+import { EPOCH_ZERO, type Epoch, type TimelineId } from "../../base/ids.ts";
+import { parseJson } from "../../base/nesting.ts";
+import type { TimelineEpoch } from "../../cluster/failover/timelines.ts";
+import type { Promises } from "../../cluster/observation.ts";
+import { reserveRoom, writeReserved } from "../../disk/durable-file.ts";
+import type { SupervisorErrorCode } from "../socket/protocol.ts";
+
+/**
+ * The supervisor's pledges, and the rules that follow from them. A pledge is on disk before anybody learns of it, and is never
+ * withdrawn (F3).
+ */
+export interface Refusal {
+  readonly code: SupervisorErrorCode;
+  readonly message: string;
+}
+
+export const NO_PROMISES: Promises = {
+  newestEpoch: EPOCH_ZERO,
+  pledgedEpoch: EPOCH_ZERO,
+  walEpoch: EPOCH_ZERO,
+  timelines: [],
+};
+
+/** Refuses requests of an epoch that has a successor. */
+export function refuseStale(promises: Promises, epoch: Epoch): Refusal | null {
+  if (epoch >= promises.newestEpoch) return null;
+  return {
+    code: "stale-epoch",
+    message: `epoch ${epoch} is over: epoch ${promises.newestEpoch} was seen here`,
+  };
+}
+
+/** After a pledge, no WAL of that epoch is received, and no server is promoted in it. */
+export function refusePledged(promises: Promises, epoch: Epoch): Refusal | null {
+  const stale = refuseStale(promises, epoch);
+  if (stale !== null) return stale;
+  if (epoch > promises.pledgedEpoch) return null;
+  return {
+    code: "pledged",
+    message: `this member pledged to take no part in epoch ${promises.pledgedEpoch} or an older one`,
+  };
+}
+
+/** After this supervisor has heard of an epoch. */
+export function withNewest(promises: Promises, epoch: Epoch): Promises {
+  return { ...promises, newestEpoch: later(promises.newestEpoch, epoch) };
+}
+
+/** After a pledge for `epoch` and all older ones. */
+export function withPledge(promises: Promises, epoch: Epoch): Promises {
+  return { ...withNewest(promises, epoch), pledgedEpoch: later(promises.pledgedEpoch, epoch) };
+}
+
+/** Before WAL of an epoch is received: the epoch, and which epochs wrote its earlier timelines. */
+export function withWal(
+  promises: Promises,
+  reign: { readonly epoch: Epoch; readonly timelines: readonly TimelineEpoch[] },
+): Promises {
+  if (reign.epoch < promises.walEpoch) return withNewest(promises, reign.epoch);
+  return { ...withNewest(promises, reign.epoch), walEpoch: reign.epoch, timelines: reign.timelines };
+}
+
+/** After a clone has taken the place of the data. @param notedId what the Raft log knows as this member's directory. */
+export function withNewData(promises: Promises, dataId: string, notedId?: string): Promises {
+  const ids = [...(promises.formerDataIds ?? []), promises.dataId, notedId].filter((id) => id !== undefined);
+  const formerDataIds = [...new Set(ids.reverse())].slice(0, FORMER_IDS_MAX).reverse();
+  return { ...promises, dataId, ...(formerDataIds.length === 0 ? {} : { formerDataIds }) };
+}
+
+/** The Raft log notes a new directory as soon as it streams, so few clones come in between. */
+const FORMER_IDS_MAX = 4;
+
+function later(a: Epoch, b: Epoch): Epoch {
+  return a > b ? a : b;
+}
+
+/** The pledges on disk and in memory. */
+export class PromiseBook {
+  readonly #file: string;
+  #promises: Promises;
+
+  /** @throws {Error} if the file is damaged: without its pledges a supervisor must not act. */
+  constructor(file: string) {
+    this.#file = file;
+    this.#promises = existsSync(file) ? parsePromises(readFileSync(file, "utf8"), file) : NO_PROMISES;
+    this.#reserve();
+  }
+
+  get current(): Promises {
+    return this.#promises;
+  }
+
+  /** On return the pledges survive every crash. */
+  keep(promises: Promises): void {
+    if (JSON.stringify(promises) === JSON.stringify(this.#promises)) return;
+    writeReserved(this.#file, `${JSON.stringify(promises)}\n`, 0o600);
+    this.#promises = promises;
+    this.#reserve();
+  }
+
+  /** A pledge must be possible on a full disk too: a failover may wait for this member. */
+  #reserve(): void {
+    reserveRoom(this.#file, JSON.stringify(this.#promises).length, 0o600);
+  }
+}
+
+/** @throws {Error} with the name of the file. */
+export function parsePromises(text: string, file: string): Promises {
+  const damaged = new Error(
+    `${file} is damaged. It contains the promises of this member, so nothing happens without it. ` +
+      "Restore it, or remove the data directory and the file, and let the member be cloned again",
+  );
+  let value: unknown;
+  try {
+    value = parseJson(text);
+  } catch {
+    throw damaged;
+  }
+  if (typeof value !== "object" || value === null) throw damaged;
+  if (!("newestEpoch" in value) || !("pledgedEpoch" in value)) throw damaged;
+  if (!("walEpoch" in value) || !("timelines" in value)) throw damaged;
+  const { newestEpoch, pledgedEpoch, walEpoch, timelines } = value;
+  if (!isEpoch(newestEpoch) || !isEpoch(pledgedEpoch) || !isEpoch(walEpoch)) throw damaged;
+  if (!Array.isArray(timelines) || !timelines.every(isTimelineEpoch)) throw damaged;
+  const { dataId, formerDataIds } = value as Pick<Promises, "dataId" | "formerDataIds">;
+  if (dataId !== undefined && typeof dataId !== "string") throw damaged;
+  if (formerDataIds !== undefined && !Array.isArray(formerDataIds)) throw damaged;
+  return {
+    newestEpoch,
+    pledgedEpoch,
+    walEpoch,
+    timelines,
+    ...(dataId === undefined ? {} : { dataId }),
+    ...(formerDataIds === undefined ? {} : { formerDataIds }),
+  };
+}
+
+function isEpoch(value: unknown): value is Epoch {
+  return Number.isSafeInteger(value) && Number(value) >= 0;
+}
+
+function isTimelineEpoch(value: unknown): value is TimelineEpoch {
+  if (typeof value !== "object" || value === null || !("timeline" in value) || !("epoch" in value))
+    return false;
+  return isTimeline(value.timeline) && isEpoch(value.epoch);
+}
+
+function isTimeline(value: unknown): value is TimelineId {
+  return Number.isSafeInteger(value) && Number(value) >= 1;
+}

@@ -1,0 +1,67 @@
+import { rename, rm, writeFile } from "node:fs/promises";
+import type { Epoch } from "../../base/ids.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import { readJson } from "../json-file.ts";
+import type { Lease } from "./lease.ts";
+
+/** A lease in the form for the next supervisor of this boot. */
+export interface KeptLease extends Lease {
+  readonly bootId: string;
+  /** PostgreSQL runs as primary under it, or was about to. */
+  readonly isReigning: boolean;
+}
+
+/**
+ * Stores the lease for the next supervisor, never synchronously: a disk that hangs must not delay the end of a lease. It is not synced
+ * either, because after another boot no PostgreSQL runs.
+ *
+ * Only the latest value is written. An older one on disk ends earlier, which is safe.
+ */
+export class LeaseFile {
+  /** The file's contents at the start, of whatever boot. The error says why they are unknown. */
+  readonly kept: Result<KeptLease | null, string>;
+  readonly #path: string;
+  #wanted: KeptLease | null = null;
+  /** Undefined: the file cannot be read. */
+  #written: KeptLease | null | undefined;
+  #writing: Promise<void> | null = null;
+
+  constructor(path: string) {
+    this.#path = path;
+    this.kept = readKeptLease(path);
+    this.#written = this.kept.ok ? this.kept.value : undefined;
+    this.#wanted = this.#written ?? null;
+  }
+
+  /** Resolves when this lease, or a newer one, is written. */
+  async keep(lease: KeptLease | null): Promise<void> {
+    this.#wanted = lease;
+    while (this.#written !== this.#wanted) {
+      this.#writing ??= this.#write(this.#wanted).finally(() => {
+        this.#writing = null;
+      });
+      await this.#writing;
+    }
+  }
+
+  async #write(lease: KeptLease | null): Promise<void> {
+    if (lease === null) {
+      await rm(this.#path, { force: true });
+    } else {
+      await writeFile(`${this.#path}.new`, `${JSON.stringify(lease)}\n`, { mode: 0o600 });
+      await rename(`${this.#path}.new`, this.#path);
+    }
+    this.#written = lease;
+  }
+}
+
+function readKeptLease(path: string): Result<KeptLease | null, string> {
+  const kept = readJson(path);
+  if (!kept.ok || kept.value === null) return kept.ok ? ok(null) : kept;
+  const { bootId, epoch, untilMs, durationMs, isReigning } = kept.value as Partial<KeptLease>;
+  const isWhole =
+    typeof bootId === "string" && typeof isReigning === "boolean" && Number.isSafeInteger(epoch);
+  if (!isWhole || typeof untilMs !== "number" || typeof durationMs !== "number")
+    return err(`${path} does not say until when PostgreSQL may be primary`);
+  return ok({ bootId, epoch: epoch as Epoch, untilMs, durationMs, isReigning });
+}

@@ -1,0 +1,73 @@
+import { appendFileSync, closeSync, openSync, readSync, rmSync, statSync, truncateSync } from "node:fs";
+import { copyFile } from "node:fs/promises";
+import type { Log } from "../../base/log.ts";
+
+const LOOK_EVERY_MS = 10_000;
+const CHUNK_BYTES = 1024 * 1024;
+
+/**
+ * Keeps logs from growing for ever that a process has open as its output, for appending: the file is copied to `<path>.1`, in the place
+ * of the copy before, and emptied. What is written between the last byte read and that is lost: microseconds' worth.
+ */
+export class LogRotation {
+  readonly #paths: readonly string[];
+  readonly #maxBytes: number;
+  readonly #log: Log;
+  #timer: Timer | null = null;
+  #under: Promise<void> = Promise.resolve();
+
+  constructor(paths: readonly string[], maxBytes: number, log: Log) {
+    this.#paths = paths;
+    this.#maxBytes = maxBytes;
+    this.#log = log;
+  }
+
+  start(): void {
+    this.#timer ??= setInterval(() => {
+      this.#under = this.#under.then(() => this.rotate());
+    }, LOOK_EVERY_MS);
+  }
+
+  async stop(): Promise<void> {
+    if (this.#timer !== null) clearInterval(this.#timer);
+    this.#timer = null;
+    await this.#under;
+  }
+
+  /** Never rejects: what cannot be rotated now, as on a full disk, is tried again. */
+  async rotate(): Promise<void> {
+    for (const path of this.#paths) {
+      try {
+        if ((statSync(path, { throwIfNoEntry: false })?.size ?? 0) > this.#maxBytes) await empty(path);
+      } catch (error) {
+        rmSync(`${path}.1`, { force: true });
+        this.#log.warn("supervisor.log.not-rotated", { path, error: String(error) });
+      }
+    }
+  }
+}
+
+async function empty(path: string): Promise<void> {
+  const copy = `${path}.1`;
+  // First: it gives the room back that the next one takes.
+  rmSync(copy, { force: true });
+  await copyFile(path, copy);
+  appendRest(path, copy);
+  truncateSync(path, 0);
+}
+
+/** What came while it was copied. */
+function appendRest(path: string, copy: string): void {
+  const file = openSync(path, "r");
+  try {
+    const chunk = Buffer.alloc(CHUNK_BYTES);
+    for (let at = statSync(copy).size; ; ) {
+      const count = readSync(file, chunk, 0, chunk.length, at);
+      if (count === 0) return;
+      appendFileSync(copy, chunk.subarray(0, count));
+      at += count;
+    }
+  } finally {
+    closeSync(file);
+  }
+}

@@ -1,0 +1,42 @@
+/**
+ * The first process of a container inherits all its orphans, for example the children of a killed postmaster. No other process reaps
+ * them, and each keeps its place in the process table until then.
+ *
+ * Bun notices the end of its own children within milliseconds. So a process that is dead at two looks in a row is an orphan.
+ */
+import type { Log } from "../../base/log.ts";
+import { buryChild } from "./libc.ts";
+import { zombiesOf } from "./process-table.ts";
+
+const LOOK_INTERVAL_MS = 2_000;
+
+/** Reaps the orphans of the process that runs this. */
+export class OrphanUndertaker {
+  readonly #pid: number;
+  readonly #log: Log;
+  #seen: ReadonlySet<number> = new Set();
+  #timer: Timer | null = null;
+
+  constructor(pid: number, log: Log) {
+    this.#pid = pid;
+    this.#log = log;
+  }
+
+  start(): void {
+    this.#timer ??= setInterval(() => this.look(), LOOK_INTERVAL_MS);
+  }
+
+  stop(): void {
+    if (this.#timer !== null) clearInterval(this.#timer);
+    this.#timer = null;
+  }
+
+  /** @returns the reaped process ids: dead now, and at the previous look. */
+  look(): readonly number[] {
+    const dead = zombiesOf(this.#pid);
+    const buried = dead.filter((pid) => this.#seen.has(pid) && buryChild(pid));
+    this.#seen = new Set(dead.filter((pid) => !buried.includes(pid)));
+    if (buried.length > 0) this.#log.debug("supervisor.orphans.buried", { count: buried.length });
+    return buried;
+  }
+}

@@ -1,0 +1,84 @@
+import { readdirSync } from "node:fs";
+import {
+  processStat,
+  readProcess,
+  type StartedProcess,
+  signalProcess,
+  startTicksIn,
+} from "../../postgres/own-processes.ts";
+
+/** Reads processes from `/proc`. A process that ends meanwhile counts as missing. */
+
+/**
+ * The start time of the process, in clock ticks since boot. Together with the id it identifies a process for ever. Null: it does not
+ * exist.
+ */
+export function processStartTicks(pid: number): number | null {
+  const fields = processStat(pid);
+  return fields === null ? null : startTicksIn(fields);
+}
+
+/** The id of the parent process. Null: it does not exist. */
+export function parentOf(pid: number): number | null {
+  const fields = processStat(pid);
+  return fields === null ? null : Number(fields[1]);
+}
+
+/** The title of a PostgreSQL process: `postgres: m2: walreceiver streaming 0/3000148`. */
+export function processTitle(pid: number): string | null {
+  return readProcess(pid, "cmdline")?.replaceAll("\0", " ").trim() ?? null;
+}
+
+/** Whether the process with this start time still runs, and is not a zombie. */
+export function isSameProcess(pid: number, startTicks: number | null): boolean {
+  const fields = processStat(pid);
+  const state = fields?.[0];
+  const isThere = state !== undefined && state !== "Z" && state !== "X";
+  return isThere && startTicksIn(fields ?? []) === startTicks;
+}
+
+/** The kernel's state of a process. Null: it does not exist, or has ended. */
+export function processState(pid: number): "running" | "stopped" | "uninterruptible" | null {
+  const state = processStat(pid)?.[0];
+  if (state === undefined || state === "Z" || state === "X") return null;
+  if (state === "T" || state === "t") return "stopped";
+  return state === "D" ? "uninterruptible" : "running";
+}
+
+/** Linux counts processor time in hundredths of a second, whatever its own tick is. */
+const TICK_MS = 10;
+
+/**
+ * Of a process's main thread: the processor time that it has had, and whether it waits for a processor or a disk now. Null: it does not
+ * exist.
+ */
+export function mainThreadOf(pid: number): { readonly usedMs: number; readonly wantsToRun: boolean } | null {
+  const fields = processStat(pid, "main-thread");
+  if (fields === null) return null;
+  return {
+    usedMs: (Number(fields[11]) + Number(fields[12])) * TICK_MS,
+    wantsToRun: /^[RD]$/.test(fields[0] ?? ""),
+  };
+}
+
+/** Children of a process that have ended and were not reaped yet. */
+export function zombiesOf(parent: number): readonly number[] {
+  return readdirSync("/proc")
+    .filter((name) => /^\d+$/.test(name))
+    .map(Number)
+    .filter((pid) => {
+      const fields = processStat(pid);
+      return fields !== null && fields[0] === "Z" && Number(fields[1]) === parent;
+    });
+}
+
+/** Sends SIGKILL. False: the process belongs to another user. */
+export function killProcess(started: StartedProcess): boolean {
+  try {
+    signalProcess(started, "SIGKILL");
+    return true;
+  } catch (error) {
+    if (error instanceof Error && "code" in error && error.code === "EPERM") return false;
+    throw error;
+  }
+}

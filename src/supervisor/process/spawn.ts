@@ -1,0 +1,256 @@
+import { closeSync, existsSync, fstatSync, readFileSync, renameSync, statSync } from "node:fs";
+import { dirname } from "node:path";
+import type { Clock } from "../../base/clock.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import { makeOwned, openOwned } from "../../disk/owned-file.ts";
+import { isLibpqVariable } from "../../postgres/program.ts";
+import { connectSupervisor } from "../socket/client.ts";
+import { statePaths } from "../state-directory.ts";
+
+export interface StartSupervisorOptions {
+  /** The program and its first arguments, for example `["/usr/bin/guacamole", "supervise"]`. */
+  readonly command: readonly string[];
+  readonly dataDirectory: string;
+  readonly binDirectory: string;
+  readonly socketPath: string;
+  /** PostgreSQL's system user. It is used if this process runs as root; otherwise the supervisor has this process's user. */
+  readonly user: string;
+  readonly environment: Readonly<Record<string, string | undefined>>;
+  readonly clock: Clock;
+  /** How long it may take until it answers on its socket. */
+  readonly deadlineMs: number;
+}
+
+const POLL_MS = 10;
+/** While the old supervisor still serves the member. */
+const REPLACED_POLL_MS = 50;
+const LOOK_DEADLINE_MS = 2_000;
+/** Each disk that hangs blocks a thread of the pool, and a small machine has only two. */
+const UV_THREADPOOL_SIZE = "8";
+const LOG_ROTATE_BYTES = 8 * 1024 * 1024;
+
+/** Variables that are not passed on: secrets, and those that change how programs work. */
+const WITHHELD =
+  /^(GUACAMOLE_(TOKEN|STORE_KEY)|BUN_.*|NODE_OPTIONS|NOTIFY_SOCKET|WATCHDOG_(USEC|PID)|LISTEN_(FDS|PID|FDNAMES))$/;
+
+/**
+ * Starts the supervisor in a session of its own, with the rights of PostgreSQL's system user, so that it survives this process.
+ * Resolves with its process id once it answers.
+ *
+ * @throws {Error} with its output if it ends or does not answer in time.
+ */
+export async function startSupervisorProcess(options: StartSupervisorOptions): Promise<number> {
+  const started = launch(options);
+  if (await isUp(started, options, POLL_MS, answers)) return started.pid;
+  const { exitCode, said, logFile } = started;
+  const what =
+    exitCode() === null ? `does not answer on ${options.socketPath}` : `ended with exit code ${exitCode()}`;
+  throw new Error(`the supervisor of ${options.dataDirectory} ${what}: ${said() || `see ${logFile}`}`);
+}
+
+/**
+ * Starts a supervisor that replaces the running one (`successor.ts`). Resolves with its process id once it answers, or with the reason
+ * why the old one continues.
+ */
+export async function replaceSupervisorProcess(
+  options: StartSupervisorOptions,
+): Promise<Result<number, string>> {
+  try {
+    const started = launch({ ...options, command: [...options.command, "--replace"] });
+    const isIt = async (socketPath: string, clock: Clock) =>
+      (await answeringProcess(socketPath, clock)) === started.pid;
+    if (await isUp(started, options, REPLACED_POLL_MS, isIt)) return ok(started.pid);
+    const { exitCode, said, logFile } = started;
+    if (exitCode() === null) return err(`process ${started.pid} does not come up, see ${logFile}`);
+    // The running supervisor writes into the same file, but only JSON.
+    const words = said().split("\n");
+    const why = words.findLast((line) => line !== "" && !line.startsWith("{"));
+    return err(why?.replace(/^guacamole: /, "") ?? `the next one ended with exit code ${exitCode()}`);
+  } catch (error) {
+    return err(messageOf(error));
+  }
+}
+
+interface Launched {
+  readonly pid: number;
+  /** Null while it runs. */
+  readonly exitCode: () => number | null;
+  readonly logFile: string;
+  /** The end of its log since it was started. */
+  readonly said: () => string;
+}
+
+function launch(options: StartSupervisorOptions): Launched {
+  const identity = process.getuid?.() === 0 ? systemUser(options.user) : null;
+  const log = openLog(options.dataDirectory, identity);
+  const child = spawn(options, identity, log.fileDescriptor);
+  closeSync(log.fileDescriptor);
+  child.unref();
+  let exitCode: number | null = null;
+  child.exited.then((code) => {
+    exitCode = code;
+  });
+  return {
+    pid: child.pid,
+    exitCode: () => exitCode,
+    logFile: log.path,
+    said: () => readFileSync(log.path).subarray(log.offset).toString("utf8").trim().slice(-1500),
+  };
+}
+
+/** Waits until it answers. False: it has ended, or the time is over. */
+async function isUp(
+  { exitCode }: Launched,
+  { socketPath, clock, deadlineMs }: StartSupervisorOptions,
+  pollMs: number,
+  isIt: (socketPath: string, clock: Clock) => Promise<boolean>,
+): Promise<boolean> {
+  const untilMs = clock.nowMs() + deadlineMs;
+  while (clock.nowMs() < untilMs && exitCode() === null) {
+    if (existsSync(socketPath) && (await isIt(socketPath, clock))) return true;
+    await clock.sleep(pollMs);
+  }
+  return false;
+}
+
+async function answers(socketPath: string, clock: Clock): Promise<boolean> {
+  const client = await connectSupervisor({ socketPath, clock });
+  if (client.ok) client.value.close();
+  return client.ok;
+}
+
+/** Null: none answers, or one that does not identify itself. */
+async function answeringProcess(socketPath: string, clock: Clock): Promise<number | null> {
+  const connected = await connectSupervisor({ socketPath, clock });
+  if (!connected.ok) return null;
+  const client = connected.value;
+  try {
+    const seen = await client.request({ kind: "look" }, LOOK_DEADLINE_MS);
+    return seen.ok ? (seen.look.supervisor?.pid ?? null) : null;
+  } catch {
+    // The connection was closed: the old supervisor has just given up its place.
+    return null;
+  } finally {
+    client.close();
+  }
+}
+
+/** The environment of a supervisor. */
+export function supervisorEnvironment(
+  environment: Readonly<Record<string, string | undefined>>,
+): Record<string, string> {
+  const kept: Record<string, string> = {};
+  for (const [name, value] of Object.entries(environment)) {
+    if (value !== undefined && !WITHHELD.test(name) && !isLibpqVariable(name)) kept[name] = value;
+  }
+  return kept;
+}
+
+/**
+ * The same command with the rights of a system user and its groups, if this process runs as root; otherwise unchanged. The error says
+ * why that is impossible.
+ */
+export function asSystemUser(user: string, command: readonly string[]): Result<readonly string[], string> {
+  if (process.getuid?.() !== 0) return ok(command);
+  const setpriv = Bun.which("setpriv");
+  if (setpriv === null)
+    return err("root's rights are given up with 'setpriv' (util-linux), which is not here");
+  try {
+    return ok(withRights(setpriv, systemUser(user), command));
+  } catch (error) {
+    return err(messageOf(error));
+  }
+}
+
+function withRights(
+  setpriv: string,
+  { uid, gid }: SystemUser,
+  command: readonly string[],
+): readonly string[] {
+  return [setpriv, `--reuid=${uid}`, `--regid=${gid}`, "--init-groups", "--", ...command];
+}
+
+/** What the service may do for its hooks (`AmbientCapabilities=`) is nothing that PostgreSQL may. */
+function withoutAmbient(command: readonly string[]): readonly string[] {
+  const hasAny = /^CapAmb:\s*0*[1-9a-f]/m.test(readFileSync("/proc/self/status", "utf8"));
+  return hasAny ? ["setpriv", "--inh-caps=-all", "--ambient-caps=-all", "--", ...command] : command;
+}
+
+interface SystemUser {
+  readonly name: string;
+  readonly uid: number;
+  readonly gid: number;
+}
+
+/** @throws {Error} where there is none of that name, or it is root. */
+export function systemUser(name: string): SystemUser {
+  const uid = Bun.spawnSync(["id", "-u", name]);
+  const gid = Bun.spawnSync(["id", "-g", name]);
+  if (!uid.success || !gid.success) {
+    throw new Error(`there is no system user '${name}' on this host; make one, or set postgres.user`);
+  }
+  const user = { name, uid: Number(uid.stdout.toString()), gid: Number(gid.stdout.toString()) };
+  if (user.uid === 0)
+    throw new Error("PostgreSQL does not run as root: set postgres.user to another system user");
+  return user;
+}
+
+/** Where programs look for what is theirs: in root's they may not look. Empty: as whoever we are, or not known. */
+function homeOf(identity: SystemUser | null): Record<string, string> {
+  if (identity === null || Bun.which("getent") === null) return {};
+  const entry = Bun.spawnSync(["getent", "passwd", identity.name]).stdout.toString().trim();
+  const home = entry.split(":")[5] ?? "";
+  return home === "" ? {} : { HOME: home, USER: identity.name, LOGNAME: identity.name };
+}
+
+/** `setpriv` keeps the user's supplementary groups (Debian's `ssl-cert`), which a plain uid and gid drop. */
+function spawn(options: StartSupervisorOptions, identity: SystemUser | null, output: number): Bun.Subprocess {
+  const command = [
+    ...options.command,
+    "--socket",
+    options.socketPath,
+    "--data-dir",
+    options.dataDirectory,
+    "--bin-dir",
+    options.binDirectory,
+  ];
+  const setpriv = identity === null ? null : Bun.which("setpriv");
+  const withIdentity =
+    identity === null || setpriv === null ? withoutAmbient(command) : withRights(setpriv, identity, command);
+  return Bun.spawn([...withIdentity], {
+    stdin: "ignore",
+    stdout: output,
+    stderr: output,
+    cwd: "/",
+    detached: true,
+    env: { ...supervisorEnvironment(options.environment), ...homeOf(identity), UV_THREADPOOL_SIZE },
+    ...(identity !== null && setpriv === null ? { uid: identity.uid, gid: identity.gid } : {}),
+  });
+}
+
+function openLog(
+  dataDirectory: string,
+  identity: SystemUser | null,
+): { readonly fileDescriptor: number; readonly path: string; readonly offset: number } {
+  const paths = statePaths(dataDirectory);
+  makeMissing(dirname(dataDirectory), identity, 0o755);
+  makeMissing(paths.stateDirectory, identity, 0o700);
+  const path = paths.supervisorLogFile;
+  if (existsSync(path) && statSync(path).size > LOG_ROTATE_BYTES) renameSync(path, `${path}.1`);
+  const fileDescriptor = openOwned(path, identity);
+  return { fileDescriptor, path, offset: fstatSync(fileDescriptor).size };
+}
+
+/** Creates a missing directory for the user. An existing one keeps its owner. */
+function makeMissing(directory: string, identity: SystemUser | null, mode: number): void {
+  if (existsSync(directory)) return;
+  try {
+    makeOwned(directory, identity, mode);
+  } catch (error) {
+    throw new Error(
+      `${directory} cannot be made: ${messageOf(error)}; ` +
+        "it must be there, and writable by PostgreSQL's system user",
+    );
+  }
+}

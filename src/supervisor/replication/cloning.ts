@@ -1,0 +1,311 @@
+import { randomUUID } from "node:crypto";
+import { existsSync, readdirSync, rmSync } from "node:fs";
+import { rm } from "node:fs/promises";
+import type { Clock } from "../../base/clock.ts";
+import type { Epoch } from "../../base/ids.ts";
+import type { Log } from "../../base/log.ts";
+import type { TimelineEpoch } from "../../cluster/failover/timelines.ts";
+import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
+import { removeDurably, renameDurably, writeDurably } from "../../disk/durable-file.ts";
+import { ownDirectory } from "../../postgres/data-directory.ts";
+import { initdbWorkDirectory, runInitdb } from "../../postgres/initdb.ts";
+import { askSource } from "../../postgres/replication/ask-source.ts";
+import { type CloneRun, runBaseBackup, tryBaseBackup } from "../../postgres/replication/clone.ts";
+import { homeOf, placesForCopies, removeCopies, tablespacesOf } from "../../postgres/tablespaces.ts";
+import type { Configuration } from "../configuration.ts";
+import { type CurrentTask, requireSuccess } from "../current-task.ts";
+import {
+  type PromiseBook,
+  refusePledged,
+  withNewData,
+  withNewest,
+  withWal,
+} from "../failover/fencing-state.ts";
+import { readJson } from "../json-file.ts";
+import type { LocalData } from "../local-data.ts";
+import type { Programs } from "../programs.ts";
+import type { SupervisorRequest } from "../socket/protocol.ts";
+import { RequestRefused, refuseIf } from "../socket/refused.ts";
+import type { StatePaths } from "../state-directory.ts";
+import { isReachable, removeData, whyNoRoomBeside } from "./clone-room.ts";
+import { putWalInPlace, removeWalWork, separateWalOf, walWorkDirectory } from "./separate-wal.ts";
+
+export interface CloningOptions {
+  readonly paths: StatePaths;
+  readonly installation: Programs;
+  readonly promises: PromiseBook;
+  readonly configuration: Configuration;
+  readonly data: LocalData;
+  readonly bench: CurrentTask;
+  /** Stops the standby that runs here. @throws {RequestRefused} if it is a primary, which is never replaced. */
+  readonly endStandby: () => Promise<void>;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+/** Creates data where there is none: with initdb, or as a clone of a running server. */
+export class Cloning {
+  readonly #options: CloningOptions;
+  readonly #paths: StatePaths;
+
+  constructor(options: CloningOptions) {
+    this.#options = options;
+    this.#paths = options.paths;
+  }
+
+  /** Completes or undoes interrupted work of an earlier supervisor. */
+  recover(): void {
+    this.#putInPlace();
+    rmSync(initdbWorkDirectory(this.#paths.dataDirectory), { recursive: true, force: true });
+    rmSync(this.#paths.cloneWorkDirectory, { recursive: true, force: true });
+    removeWalWork(this.#paths.dataDirectory);
+    this.#removeUnfinishedCopies();
+  }
+
+  get #inUse(): readonly string[] {
+    return [this.#paths.dataDirectory, this.#paths.asideDirectory];
+  }
+
+  /** Only places that a clone has recorded are removed: a name proves nothing. */
+  #removeUnfinishedCopies(): void {
+    const read = readJson(this.#paths.clonePlacesFile);
+    if (!read.ok)
+      this.#options.log.warn("supervisor.file.damaged", {
+        message: read.error,
+        taken: "copies of tablespaces stay",
+      });
+    else if (read.value === null) return;
+    else removeCopies(read.value as readonly string[], this.#inUse);
+    removeDurably(this.#paths.clonePlacesFile);
+  }
+
+  /** The present data is complete, so the replaced copy is removed. */
+  async discardAside(): Promise<void> {
+    this.#requireAsideOurs();
+    const { asideDirectory, dataDirectory } = this.#paths;
+    if (!existsSync(asideDirectory)) return;
+    await removeData(asideDirectory, dataDirectory);
+    await rm(asideDirectory, { recursive: true, force: true });
+  }
+
+  /** Somebody may have put other data under the name of guacamole's old copy. */
+  #requireAsideOurs(): void {
+    const { asideDirectory } = this.#paths;
+    if (!existsSync(asideDirectory) || ownDirectory(asideDirectory) !== null) return;
+    throw new RequestRefused(
+      "not-empty",
+      `${asideDirectory} is reserved for replaced data, but has other contents; nothing was touched. Rename it`,
+    );
+  }
+
+  async initdb(request: Extract<SupervisorRequest, { kind: "initdb" }>): Promise<void> {
+    const { bench, data, installation } = this.#options;
+    const contents = data.contents();
+    if (contents.kind !== "absent")
+      throw data.refuseNotEmpty(contents.kind === "foreign" ? contents.detail : null);
+    bench.begin("initdb", "making a new PostgreSQL");
+    const controller = bench.beginCancellable(null);
+    try {
+      const made = await runInitdb({
+        binDirectory: installation.binDirectory,
+        dataDirectory: this.#paths.dataDirectory,
+        clusterId: request.clusterId,
+        options: request.options,
+        signal: controller.signal,
+        stateDirectory: this.#paths.stateDirectory,
+        onStarted: (pid) => bench.noteProgram(pid),
+      });
+      requireSuccess(made);
+    } finally {
+      bench.finish();
+    }
+  }
+
+  /**
+   * Copies a running server. A standby that runs here is stopped only when the copy is known to start. The copy is made after that, so it
+   * has every commit that this standby has acknowledged (F1).
+   */
+  async clone(request: CloneRequest): Promise<void> {
+    const { promises, data, bench, log, endStandby } = this.#options;
+    this.#requireReplaceable(request);
+    promises.keep(withNewest(promises.current, request.epoch));
+    log.info("supervisor.clone.started", { epoch: request.epoch, replace: request.replace });
+    const walDirectory = this.#keptWalDirectory();
+    const controller = bench.beginCancellable(request.epoch);
+    // Until it is stopped, a running standby is reported as one.
+    if (!data.isRunning) bench.begin("clone", "asking the source");
+    const requireWanted = (): void => {
+      if (controller.signal.aborted) throw new RequestRefused("unavailable", "the clone was cancelled");
+    };
+    let places: readonly string[] = [];
+    try {
+      this.#removeUnfinishedCopies();
+      const run = await this.#howToCopy(request, walDirectory, controller.signal);
+      places = run.tablespaces.map(([, place]) => place);
+      if (places.length > 0) writeDurably(this.#paths.clonePlacesFile, `${JSON.stringify(places)}\n`);
+      const mustRemoveFirst = await this.#mustRemoveFirst(request);
+      if (data.isRunning) {
+        // If the present data must be removed first, there may be no space even for the first bytes.
+        if (!mustRemoveFirst) requireSuccess(await tryBaseBackup(run));
+        requireWanted();
+        await endStandby();
+      }
+      data.requireStopped();
+      bench.begin("clone", "waiting for a checkpoint");
+      data.markOther();
+      if (request.fork !== undefined) await data.keepFork(request.fork);
+      if (mustRemoveFirst) await this.#removeFirst(request, requireWanted);
+      requireSuccess(await runBaseBackup(run));
+      await this.discardAside();
+      // A pledge or a stop may have come while the old copy was removed.
+      requireWanted();
+      const { epoch, timelines, formerDataId } = request;
+      const mark = {
+        epoch,
+        timelines,
+        dataId: randomUUID(),
+        formerDataId,
+        walDirectory: walDirectory ?? undefined,
+      };
+      writeDurably(this.#paths.cloneMarkFile, `${JSON.stringify(mark)}\n`);
+      this.#putInPlace();
+    } finally {
+      bench.finish();
+      // What appears under these names later is not this copy's.
+      if (places.length > 0 && !places.some(existsSync)) removeDurably(this.#paths.clonePlacesFile);
+    }
+  }
+
+  /** @throws {RequestRefused} if a clone must not, or cannot, replace the present data. */
+  #requireReplaceable({ epoch, replace }: CloneRequest): void {
+    const { promises, configuration, data } = this.#options;
+    refuseIf(refusePledged(promises.current, epoch));
+    this.#requireAsideOurs();
+    configuration.requireCertificates();
+    const contents = data.contents();
+    if (contents.kind !== "absent" && replace === null)
+      throw data.refuseNotEmpty(contents.kind === "foreign" ? contents.detail : null);
+    if (contents.kind === "foreign" && data.needsClone === null)
+      throw new RequestRefused("foreign", `not replaced: ${contents.detail}`);
+    data.requireRenamable();
+  }
+
+  async #howToCopy(
+    { clusterId, source, epoch, rateMax }: CloneRequest,
+    walDirectory: string | null,
+    signal: AbortSignal,
+  ): Promise<CloneRun> {
+    const { configuration, installation, bench, log } = this.#options;
+    const { dataDirectory, cloneWorkDirectory, stateDirectory } = this.#paths;
+    const connection = (database: string | null) =>
+      configuration.connection(source, "guacamole_clone", database);
+    const [first, second] = MEMBER_DATABASES;
+    const ask = (database: string) => askSource(installation.binDirectory, connection(database), signal);
+    const answer = await ask(first);
+    const asked = answer.ok ? answer : await ask(second);
+    if (!asked.ok) log.warn("supervisor.clone.source-not-asked", { epoch, why: asked.error });
+    const { major, tablespaces } = asked.ok
+      ? asked.value
+      : { major: installation.major, tablespaces: tablespacesOf(dataDirectory).map(homeOf) };
+    const programs = installation.ofMajor(major);
+    if (!programs.ok) throw new RequestRefused("unavailable", programs.error);
+    return {
+      binDirectory: programs.value.binDirectory,
+      workDirectory: cloneWorkDirectory,
+      walDirectory: walDirectory === null ? null : walWorkDirectory(walDirectory),
+      tablespaces: placesForCopies(tablespaces, this.#inUse),
+      clusterId,
+      source: connection(null),
+      rateMax: rateMax ?? null,
+      signal,
+      stateDirectory,
+      onStarted: (pid) => bench.noteProgram(pid),
+      onProgress: (progress) => bench.progressed("clone", "copying", progress),
+    };
+  }
+
+  /** The old data stays until the new data streams, if there is space for both. @throws {RequestRefused} if there is not, and it must stay. */
+  async #mustRemoveFirst({ replace, mayRemoveFirst, source }: CloneRequest): Promise<boolean> {
+    const { clock, data } = this.#options;
+    if (replace === null || data.contents().kind !== "ours") return false;
+    const lack = await whyNoRoomBeside(this.#paths.dataDirectory);
+    if (lack === null) return false;
+    const isKept = `${lack}; what stands there is kept, since`;
+    if (mayRemoveFirst !== true)
+      throw new RequestRefused("unavailable", `${isKept} acknowledged commits may rest on it`);
+    if (!(await isReachable(source, clock)))
+      throw new RequestRefused("unavailable", `${isKept} ${source.host}:${source.port} cannot be reached`);
+    return true;
+  }
+
+  async #removeFirst({ replace }: CloneRequest, requireWanted: () => void): Promise<void> {
+    const { data, log } = this.#options;
+    const { dataDirectory, asideDirectory } = this.#paths;
+    const directory = await data.inspect();
+    requireWanted();
+    log.warn("supervisor.clone.removes-first", { replace });
+    data.giveUpOn(replace ?? "", directory);
+    await removeData(dataDirectory, asideDirectory);
+    data.forgetControl();
+  }
+
+  /** The separate WAL directory for the clone. Null: there is none, or it cannot be used. */
+  #keptWalDirectory(): string | null {
+    const { log } = this.#options;
+    const wal = separateWalOf(this.#paths.dataDirectory);
+    if (wal.ok) return wal.value;
+    log.warn("supervisor.clone.wal-directory-not-kept", { message: wal.error });
+    return null;
+  }
+
+  /** Puts a complete clone in its place. After a crash it continues where it stopped. */
+  #putInPlace(): void {
+    const { promises, data, installation, log } = this.#options;
+    const read = readJson(this.#paths.cloneMarkFile);
+    // The copy is complete, and its tablespaces are data from here on.
+    if (!read.ok || read.value !== null) removeDurably(this.#paths.clonePlacesFile);
+    if (!read.ok) {
+      // The data directory may already contain the copy, of an unknown epoch.
+      log.warn("supervisor.file.damaged", { message: read.error, taken: "the member must be cloned again" });
+      const { dataDirectory } = this.#paths;
+      if (existsSync(dataDirectory))
+        data.giveUpOn(`${read.error}: a clone was being put in its place`, {
+          kind: "foreign",
+          detail: "half a clone",
+        });
+      removeDurably(this.#paths.cloneMarkFile);
+      return;
+    }
+    const reign = read.value as CloneMark | null;
+    if (reign === null) return;
+    const { dataDirectory, asideDirectory, cloneWorkDirectory } = this.#paths;
+    if (existsSync(cloneWorkDirectory)) {
+      const hasOld = existsSync(dataDirectory) && readdirSync(dataDirectory).length > 0;
+      if (hasOld) {
+        rmSync(asideDirectory, { recursive: true, force: true });
+        renameDurably(dataDirectory, asideDirectory);
+      }
+      renameDurably(cloneWorkDirectory, dataDirectory);
+    }
+    if (reign.walDirectory !== undefined) putWalInPlace(reign.walDirectory, dataDirectory, asideDirectory);
+    installation.follow(dataDirectory);
+    const following = withWal(promises.current, reign);
+    const isNew = reign.dataId !== undefined && reign.dataId !== following.dataId;
+    promises.keep(isNew ? withNewData(following, reign.dataId, reign.formerDataId) : following);
+    data.forgetControl();
+    data.trust();
+    removeDurably(this.#paths.cloneMarkFile);
+  }
+}
+
+type CloneRequest = Extract<SupervisorRequest, { kind: "clone" }>;
+
+interface CloneMark {
+  readonly epoch: Epoch;
+  readonly timelines: readonly TimelineEpoch[];
+  /** Absent: a supervisor of an older release made the copy. */
+  readonly dataId?: string;
+  readonly formerDataId?: string;
+  /** Absent: the WAL is in the data directory. */
+  readonly walDirectory?: string;
+}

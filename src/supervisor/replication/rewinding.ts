@@ -1,0 +1,131 @@
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
+import { ensureStandbySignal, markDataDirectory } from "../../postgres/data-directory.ts";
+import { forgetCommonWal, keepCommonWal, putCommonWalBack } from "../../postgres/replication/common-wal.ts";
+import { failedBeforeTouching, mayGoElsewhere, runRewind } from "../../postgres/replication/rewind.ts";
+import type { Installation } from "../../postgres/versions.ts";
+import type { Configuration } from "../configuration.ts";
+import { type CurrentTask, requireSuccess } from "../current-task.ts";
+import { type PromiseBook, refusePledged, withNewest, withWal } from "../failover/fencing-state.ts";
+import type { LocalData } from "../local-data.ts";
+import type { SupervisorRequest } from "../socket/protocol.ts";
+import { RequestRefused, refuseIf } from "../socket/refused.ts";
+import type { StatePaths } from "../state-directory.ts";
+import { separateWalOf } from "./separate-wal.ts";
+
+export interface RewindingOptions {
+  readonly paths: StatePaths;
+  readonly installation: Installation;
+  readonly promises: PromiseBook;
+  readonly configuration: Configuration;
+  readonly data: LocalData;
+  readonly bench: CurrentTask;
+  readonly log: Log;
+}
+
+/** Makes a data directory that forked off a copy of another again, and keeps what it forked. */
+export class Rewinding {
+  readonly #options: RewindingOptions;
+  readonly #paths: StatePaths;
+
+  constructor(options: RewindingOptions) {
+    this.#options = options;
+    this.#paths = options.paths;
+  }
+
+  /** What a rewind that was cut short left behind. */
+  recover(): void {
+    for (const directory of this.#keptPlaces()) forgetCommonWal(directory);
+  }
+
+  async rewind(request: RewindRequest): Promise<void> {
+    const { promises, configuration, data, bench, installation, log } = this.#options;
+    refuseIf(refusePledged(promises.current, request.epoch));
+    data.requireStopped();
+    configuration.requireCertificates();
+    const clusterId = data.requireOurs("rewind");
+    data.requireTrusted("not rewound");
+    data.refuseOther("not rewound");
+    promises.keep(withNewest(promises.current, request.epoch));
+    configuration.apply();
+    bench.begin("rewind", "keeping the WAL after the fork");
+    try {
+      const control = await data.readControl();
+      if (control === null)
+        throw new RequestRefused("unavailable", "pg_controldata cannot read the data directory");
+      await data.completeWal();
+      const kept = await data.keepFork({ timeline: request.forkTimeline, lsn: request.forkLsn });
+      data.requireStopped();
+      const keptDirectory = this.#keepCommon(request, control.walSegmentBytes);
+      log.info("supervisor.rewind.started", { epoch: request.epoch, kept });
+      const directory = await data.inspect();
+      data.distrust("a rewind was interrupted, so the data directory is inconsistent", directory);
+      bench.progressed("rewind", "comparing", null);
+      const rewindBy = (database: string) =>
+        runRewind({
+          binDirectory: installation.binDirectory,
+          dataDirectory: this.#paths.dataDirectory,
+          configFile: this.#paths.configFile,
+          source: configuration.connection(request.source, "guacamole_rewind", database),
+          stateDirectory: this.#paths.stateDirectory,
+          onStarted: (pid) => bench.noteProgram(pid),
+          onProgress: (progress) => bench.progressed("rewind", "copying", progress),
+        });
+      const [first, second] = MEMBER_DATABASES;
+      let rewound = await rewindBy(first);
+      if (!rewound.ok && mayGoElsewhere(rewound.error.stderr)) rewound = await rewindBy(second);
+      data.forgetControl();
+      if (!rewound.ok && !failedBeforeTouching(rewound.error.stderr)) {
+        data.giveUpOn(`a rewind failed: ${rewound.error.message}`, directory);
+        requireSuccess(rewound);
+      }
+      if (rewound.ok && keptDirectory !== null) this.#putCommonBack(keptDirectory);
+      ensureStandbySignal(this.#paths.dataDirectory);
+      markDataDirectory(this.#paths.dataDirectory, clusterId);
+      if (rewound.ok) promises.keep(withWal(promises.current, request));
+      data.trust();
+      requireSuccess(rewound);
+    } finally {
+      this.recover();
+      bench.finish();
+    }
+  }
+
+  /** Null: it cannot be kept. Whoever lacks it after the rewind is built anew. */
+  #keepCommon({ forkTimeline, forkLsn }: RewindRequest, segmentBytes: number): string | null {
+    const { dataDirectory } = this.#paths;
+    const [keptDirectory] = this.#keptPlaces();
+    try {
+      if (keptDirectory === undefined) throw new Error("its directory is a mount point of its own");
+      keepCommonWal({ dataDirectory, keptDirectory, segmentBytes, forkTimeline, forkLsn });
+      return keptDirectory;
+    } catch (error) {
+      this.#options.log.warn("supervisor.rewind.wal-not-kept", {
+        why: messageOf(error),
+      });
+      return null;
+    }
+  }
+
+  /** What could not be put back is missed by whoever looks how far the WAL goes: then the member is built anew. */
+  #putCommonBack(keptDirectory: string): void {
+    const { log } = this.#options;
+    try {
+      const segments = putCommonWalBack({ dataDirectory: this.#paths.dataDirectory, keptDirectory });
+      if (segments > 0) log.info("supervisor.rewind.wal-put-back", { segments });
+    } catch (error) {
+      const why = messageOf(error);
+      log.warn("supervisor.rewind.wal-not-put-back", { why });
+    }
+  }
+
+  /** Where WAL is kept during a rewind: beside the WAL itself. Empty: nowhere on its file system. */
+  #keptPlaces(): readonly string[] {
+    const wal = separateWalOf(this.#paths.dataDirectory);
+    if (!wal.ok) return [];
+    return [wal.value === null ? this.#paths.commonWalDirectory : `${wal.value}.guacamole-common`];
+  }
+}
+
+type RewindRequest = Extract<SupervisorRequest, { kind: "rewind" }>;

@@ -1,0 +1,28 @@
+import type { Refusal } from "../failover/fencing-state.ts";
+import type { SupervisorErrorCode } from "./protocol.ts";
+
+/** Why a request is refused. It becomes the answer. */
+export class RequestRefused extends Error {
+  override readonly name = "RequestRefused";
+  readonly code: SupervisorErrorCode;
+  constructor(code: SupervisorErrorCode, message: string) {
+    super(message);
+    this.code = code;
+  }
+}
+
+/** @throws {RequestRefused} if there is a refusal. */
+export function refuseIf(refusal: Refusal | null): void {
+  if (refusal !== null) throw new RequestRefused(refusal.code, refusal.message);
+}
+
+/** PostgreSQL does not run. */
+export function notRunning(): RequestRefused {
+  return new RequestRefused("not-running", "PostgreSQL does not run");
+}
+
+/** @throws {RequestRefused} if a newer member process has spoken since. */
+export function refuseSuperseded(maySpeak: () => boolean): void {
+  if (maySpeak()) return;
+  throw new RequestRefused("unavailable", "the member that requested this has ended");
+}

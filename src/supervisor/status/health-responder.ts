@@ -1,0 +1,191 @@
+/**
+ * Answers load balancers where the member does not: PostgreSQL and this process outlive it, and no restart, upgrade, crash or freeze of the
+ * member takes a healthy server out of a load balancer.
+ *
+ * Both listen on the same ports, the member first: it gets the connections as long as it is heard. When it ends, the kernel gives them to
+ * whoever is left, so no moment is without an answer. The next member comes second, and gets none until it says that it knows enough to
+ * answer: this one listens anew then, and is the second again.
+ */
+
+import type { Clock } from "../../base/clock.ts";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { HEALTH_CHECKS } from "../../cluster/status/health.ts";
+import type { HealthNotice, HealthPlace } from "../../cluster/status/health-notice.ts";
+import { NextRelease } from "../process/next-release.ts";
+import { ConnectionLimit } from "./connection-limit.ts";
+import { giveConnectionsTo, type Listener, openSharedPort, type SharedPort } from "./shared-port.ts";
+import { type KnownAlone, viewAlone } from "./view-alone.ts";
+
+export interface HealthResponderOptions {
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly known: (server: string | null) => Omit<KnownAlone, "silentMs">;
+  /** Names the PostgreSQL that runs; null: none does. */
+  readonly server: () => string | null;
+}
+
+const TICK_MS = 100;
+/** A load balancer gives a server up that does not answer three times, half a second each: it is to be answered the third time. */
+const SILENCE_MS = 700;
+/** This process stood still for so long itself: what the member said meanwhile has not been read yet. */
+const OWN_PAUSE_MS = 400;
+
+interface Told extends HealthNotice {
+  /** The PostgreSQL that ran then. */
+  readonly server: string | null;
+}
+
+export class HealthResponder {
+  readonly #options: HealthResponderOptions;
+  #place: HealthPlace | null = null;
+  #ports: readonly SharedPort[] = [];
+  /** The connection over which the member speaks; null: it is gone. */
+  #line: number | null = null;
+  #told: Told | null = null;
+  #heardAtMs = 0;
+  #tickedAtMs = 0;
+  readonly #next = new NextRelease();
+  #given: Listener = "first";
+  #problem: string | null = null;
+  #timer: Timer | null = null;
+  readonly #connectionLimit: ConnectionLimit;
+
+  constructor(options: HealthResponderOptions) {
+    this.#options = options;
+    this.#connectionLimit = new ConnectionLimit({ ports: () => this.sharedPorts, log: options.log });
+  }
+
+  /** Where this process listens now. */
+  get sharedPorts(): readonly number[] {
+    if (this.#ports.length === 0) return [];
+    return [this.#place?.secure, this.#place?.plain].flatMap((each) => (each == null ? [] : [each.port]));
+  }
+
+  /** The member listens there, and answers from now on. */
+  share(place: HealthPlace | null, line: number): void {
+    this.#close();
+    this.#place = place;
+    this.#line = place === null ? null : line;
+    this.#noteHeard();
+    this.#open();
+    this.#steer();
+    this.#timer ??= setInterval(() => this.#tick(), TICK_MS);
+  }
+
+  hear(notice: HealthNotice, line: number): void {
+    if (line !== this.#line) return;
+    this.#told = { ...notice, server: this.#options.server() };
+    this.#noteHeard();
+    this.#steer();
+  }
+
+  /** A connection ended. */
+  left(line: number): void {
+    if (line !== this.#line) return;
+    this.#line = null;
+    this.#options.log.info("supervisor.health.answers", { why: "the member is gone" });
+    this.#tick();
+  }
+
+  close(): void {
+    if (this.#timer !== null) clearInterval(this.#timer);
+    this.#timer = null;
+    this.#connectionLimit.stop();
+    this.#close();
+  }
+
+  #noteHeard(): void {
+    this.#heardAtMs = this.#options.clock.nowMs();
+  }
+
+  #tick(): void {
+    const nowMs = this.#options.clock.nowMs();
+    if (nowMs - this.#tickedAtMs > OWN_PAUSE_MS)
+      this.#heardAtMs = Math.max(this.#heardAtMs, nowMs - OWN_PAUSE_MS);
+    this.#tickedAtMs = nowMs;
+    this.#steer();
+    if (this.#place === null) return;
+    void this.#next.look(this.#place.program);
+    if (this.#line !== null) return;
+    if (this.#next.sharesPorts) {
+      if (this.#ports.length === 0) this.#open();
+      return;
+    }
+    this.#options.log.info("supervisor.health.lets-go", { why: "the next member's release shares no ports" });
+    this.#close();
+    this.#place = null;
+  }
+
+  /** A member that is there and says nothing gets no connection. Without one, whoever comes next has to ask for them. */
+  #steer(): void {
+    const isSilent = this.#line !== null && this.#options.clock.nowMs() - this.#heardAtMs > SILENCE_MS;
+    const wanted = isSilent ? "second" : "first";
+    if (wanted === this.#given || this.#ports.length === 0) return;
+    giveConnectionsTo(wanted);
+    this.#given = wanted;
+    this.#options.log.info("supervisor.health.steered", { isMemberSilent: isSilent });
+  }
+
+  #open(): void {
+    if (this.#place === null) return;
+    const { secure, plain } = this.#place;
+    const answer = (request: Request): Response => this.#answer(request);
+    const opened: SharedPort[] = [];
+    try {
+      if (secure !== null) opened.push(openSharedPort({ ...secure, answer }));
+      if (plain !== null) opened.push(openSharedPort({ ...plain, certificates: null, answer }));
+      giveConnectionsTo("first");
+      this.#given = "first";
+      this.#ports = opened;
+      this.#problem = null;
+    } catch (error) {
+      for (const port of opened) port.close();
+      // A member that runs as another system user shares no port with us: it is tried again once that is gone.
+      const problem = messageOf(error);
+      if (problem !== this.#problem) this.#options.log.info("supervisor.health.not-shared", { problem });
+      this.#problem = problem;
+    }
+  }
+
+  #close(): void {
+    for (const port of this.#ports) port.close();
+    this.#ports = [];
+  }
+
+  #answer(request: Request): Response {
+    // Of a request without a host, as HAProxy sends it, the runtime gives the path alone.
+    const { pathname, searchParams } = new URL(request.url, "http://localhost");
+    const check = Object.hasOwn(HEALTH_CHECKS, pathname) ? HEALTH_CHECKS[pathname] : undefined;
+    if (check === undefined || !["GET", "HEAD", "OPTIONS"].includes(request.method)) return memberIsAway();
+    const headers = { "cache-control": "no-store", "x-content-type-options": "nosniff", connection: "close" };
+    const told = this.#told;
+    const silentMs = this.#options.clock.nowMs() - this.#heardAtMs;
+    try {
+      const view =
+        told?.view == null ? null : viewAlone(told.view, { ...this.#options.known(told.server), silentMs });
+      const { isOk, reason } = check(view, searchParams, "the member does not answer: its supervisor does");
+      const status = isOk ? 200 : 503;
+      if (request.method !== "GET") return new Response(null, { status, headers });
+      return Response.json({ ...told?.body, reason }, { status, headers });
+    } catch (error) {
+      // A member of another release told it otherwise.
+      this.#options.log.warn("supervisor.health.not-understood", { error: String(error) });
+      return memberIsAway();
+    }
+  }
+}
+
+/** As the member itself says it while it starts. */
+function memberIsAway(): Response {
+  const problem = {
+    type: "urn:guacamole:problem:starting",
+    title: "Not available now",
+    status: 503,
+    code: "starting",
+    detail: "This member does not run, or starts. Nothing was done.",
+    hint: "Try again in a moment, or ask another member.",
+  };
+  const headers = { "content-type": "application/problem+json", "retry-after": "1", connection: "close" };
+  return new Response(`${JSON.stringify(problem)}\n`, { status: 503, headers });
+}

@@ -1,0 +1,65 @@
+import type { Epoch } from "../../base/ids.ts";
+import { type PostgresStatus, type Promises, servedAs } from "../../cluster/observation.ts";
+import { type HealthView, reignsUnderLease } from "../../cluster/status/health.ts";
+import { isWritable } from "../../cluster/status/writable.ts";
+import type { ExistingData } from "../../cluster/takeover/existing-data.ts";
+
+/** What the supervisor knows without its member. */
+export interface KnownAlone {
+  /** The PostgreSQL runs that the member told of. */
+  readonly isSameServer: boolean;
+  readonly hasStandbySignal: boolean;
+  readonly promises: Promises;
+  /** PostgreSQL may reign under a lease of this epoch. Null: it has none. */
+  readonly leasedEpoch: Epoch | null;
+  /** How long the member has been silent. */
+  readonly silentMs: number;
+  /** Whether a process of PostgreSQL sends WAL still, by its id. */
+  readonly isSending: (pid: number) => boolean;
+  /** What a server that is not taken over yet is now. Absent: that is not known. */
+  readonly existingServes?: () => ExistingData["serves"];
+}
+
+/**
+ * How long a primary that acknowledges alone, without a lease, is believed in beside members that a person may have appointed: nothing here
+ * would show that.
+ */
+const UNWITNESSED_MS_MAX = 60_000;
+
+/**
+ * What the member told last, as far as it still is so: what load balancers are answered while the member is silent.
+ *
+ * A reign ends only after so many of its standbys have pledged that too few are left for a commit, and who pledges ends its stream first.
+ * So while enough streams stand that the member saw, this primary reigns. One that came later may be anybody's, and does not count.
+ */
+export function viewAlone(told: HealthView, known: KnownAlone): HealthView {
+  const { self, state } = told;
+  if (self === null) return { ...told, isPrimarySeen: false };
+  const postgres = postgresAlone(told, servedAs(self.postgres), known);
+  return {
+    ...told,
+    self: { ...self, postgres, promises: known.promises },
+    isPrimarySeen: false,
+    mayBeOver: !isWritable(state, told.selfId, postgres),
+  };
+}
+
+function postgresAlone({ state }: HealthView, told: PostgresStatus, known: KnownAlone): PostgresStatus {
+  if (told.kind === "foreign") {
+    const { existing, detail } = told;
+    if (existing === undefined || known.existingServes === undefined) return { kind: "foreign", detail };
+    return { ...told, existing: { ...existing, serves: known.existingServes() } };
+  }
+  if (told.kind !== "primary" && told.kind !== "standby") return told;
+  if (!known.isSameServer) return { kind: "unresponsive", detail: "it ended, and its member is silent" };
+  if (told.kind === "standby")
+    return known.hasStandbySignal ? told : { kind: "starting", detail: "it is being promoted" };
+  const unknown = (detail: string): PostgresStatus => ({ kind: "unresponsive", detail });
+  const { reign } = state;
+  if (reignsUnderLease(state) && known.leasedEpoch !== reign?.epoch) return unknown("its lease is over");
+  const hasOthers = state.members.filter(({ kind }) => kind === "data").length > 1;
+  if (reign?.cohort.k === 0 && !reignsUnderLease(state) && hasOthers && known.silentMs > UNWITNESSED_MS_MAX)
+    return unknown("its member has been silent for long, and no standby shows that it is still primary");
+  const standbys = told.standbys.filter(({ pid }) => pid !== undefined && known.isSending(pid));
+  return { ...told, standbys };
+}

@@ -1,0 +1,140 @@
+import { err, ok, type Result } from "../../base/result.ts";
+import type { MachineRequest } from "../../cluster/machine-request.ts";
+import type { ExistingServer } from "../../cluster/takeover/existing-server.ts";
+import type { FormerWays } from "../../cluster/takeover/former-starts.ts";
+import { obstaclesOf } from "../../cluster/takeover/servers.ts";
+import { markDataDirectory, ownDirectory } from "../../postgres/data-directory.ts";
+import { directoryId, postgresIn } from "../../postgres/own-processes.ts";
+import { baseFilesOf, installBaseFiles, stageBaseFiles } from "../../postgres/takeover/base-file.ts";
+import { readExistingServer, writeCheckpoint } from "../../postgres/takeover/existing-server.ts";
+import { closeFormerWays, completeClosing, findFormerWays, prepareClosing } from "../former/closing.ts";
+import { readPidFile } from "../postmaster.ts";
+import { RequestRefused } from "../socket/refused.ts";
+import { type ExistingDataOptions, takeOverStandby } from "./existing-standby.ts";
+import { managerOf, serviceOf } from "./other-manager.ts";
+import { hasPatroniFile } from "./patroni-files.ts";
+
+const UNDER_PATRONI =
+  ". Patroni writes that file: put the line first into postgresql.pg_hba of patroni.yml on each host, and run 'patronictl reload CLUSTER'; or, where patroni.yml has no such list, into that of 'patronictl edit-config'. Where neither has one, edit the file, and reload";
+
+/** Sessions are ended; what takes time is the last checkpoint. */
+const STOP_MS_MAX = 60_000;
+
+/** A PostgreSQL that ran in the data directory before guacamole came: looked at, and taken over. */
+export class ExistingData {
+  readonly #options: ExistingDataOptions;
+
+  constructor(options: ExistingDataOptions) {
+    this.#options = options;
+  }
+
+  /** @throws {RequestRefused} `not-running`, or `unavailable` with PostgreSQL's reason for letting nobody in. */
+  async describe(): Promise<ExistingServer> {
+    const { paths, installation } = this.#options;
+    const directory = directoryId(paths.dataDirectory);
+    const file = readPidFile(paths.dataDirectory);
+    if (directory === null || file === null || postgresIn(directory, file.pid) === null)
+      throw new RequestRefused(
+        "not-running",
+        `no PostgreSQL runs in ${paths.dataDirectory}. Start it as before: its settings and rules are read from the running server`,
+      );
+    if (file.socket === null)
+      throw new RequestRefused(
+        "unavailable",
+        "the running PostgreSQL has no Unix socket (unix_socket_directories)",
+      );
+    const read = await readExistingServer(installation.binDirectory, file.socket);
+    if (!read.ok && /database "postgres" (does not exist|is not currently accepting)/.test(read.error))
+      throw new RequestRefused(
+        "unavailable",
+        "members need the database postgres, which is missing or takes no connections. Run in another one: CREATE DATABASE postgres, or ALTER DATABASE postgres ALLOW_CONNECTIONS true",
+      );
+    if (!read.ok)
+      throw new RequestRefused(
+        "unavailable",
+        `the running PostgreSQL does not let guacamole in as 'postgres' over its Unix socket: ${read.error}. Its pg_hba.conf needs this line first: local all postgres peer${hasPatroniFile(paths.dataDirectory) ? UNDER_PATRONI : ""}`,
+      );
+    const server = read.value;
+    if (Number.parseInt(server.version, 10) !== installation.major)
+      throw new RequestRefused(
+        "unavailable",
+        `PostgreSQL ${server.version} runs there, but the programs are PostgreSQL ${installation.major}'s; set postgres.bin-dir`,
+      );
+    return { ...server, service: serviceOf(file.pid), manager: managerOf(paths.dataDirectory) };
+  }
+
+  /** As `describe`, with the refusal as a result: a standby need not run, or let guacamole in. */
+  tryDescribe(): Promise<Result<ExistingServer, string>> {
+    return this.describe().then(ok, (error: unknown) => {
+      if (error instanceof RequestRefused) return err(error.message);
+      throw error;
+    });
+  }
+
+  /** @param configFile that of the running server. */
+  formerWays(configFile?: string): Promise<FormerWays> {
+    return findFormerWays(this.#options.paths, configFile);
+  }
+
+  /** On a host whose data is the cluster's. @throws {RequestRefused} with what stays open. */
+  async closeFormerWays(): Promise<void> {
+    try {
+      await closeFormerWays(this.#options);
+    } finally {
+      this.#options.configuration.apply();
+    }
+  }
+
+  /** @throws {RequestRefused} while a takeover has left a former way open. */
+  beforeStart(): Promise<void> {
+    const { paths } = this.#options;
+    if (ownDirectory(paths.dataDirectory) !== null) installBaseFiles(paths);
+    return completeClosing(this.#options);
+  }
+
+  /**
+   * Makes the data the cluster's and stops the server that runs on it: it starts again as every member's does. A takeover that was cut
+   * short leaves a server that can be started as before, or marked data, which gets its files and has its former ways closed before the next start.
+   *
+   * @throws {RequestRefused} where it cannot be taken over as it is; nothing was changed then.
+   */
+  async takeOver({
+    clusterId,
+    asStandby,
+    inSpec = [],
+  }: Extract<MachineRequest, { kind: "take-over" }>): Promise<void> {
+    const { paths, installation, data, postmaster, log } = this.#options;
+    const contents = data.contents();
+    if (contents.kind === "absent")
+      throw new RequestRefused("unavailable", `there is no data in ${paths.dataDirectory}`);
+    if (contents.kind === "ours" && contents.clusterId !== clusterId)
+      throw new RequestRefused("foreign", `it is the data of another cluster, ${contents.clusterId}`);
+    if (asStandby !== undefined) {
+      if (contents.kind !== "foreign") return;
+      const server = await this.tryDescribe();
+      await takeOverStandby(
+        this.#options,
+        clusterId,
+        asStandby,
+        server.ok ? server.value.configFile : undefined,
+      );
+      return;
+    }
+    if (contents.kind !== "ours") {
+      const server = await this.describe();
+      const obstacles = obstaclesOf(server);
+      if (obstacles.length > 0) throw new RequestRefused("unavailable", obstacles.join(" "));
+      await prepareClosing(paths, server.configFile);
+      // The last checkpoint is part of the shutdown, while nobody can write: it is to have little left to do.
+      const socket = readPidFile(paths.dataDirectory)?.socket ?? null;
+      if (socket !== null) await writeCheckpoint(installation.binDirectory, socket);
+      stageBaseFiles(paths, baseFilesOf(server.settings, inSpec));
+      markDataDirectory(paths.dataDirectory, clusterId);
+      log.info("supervisor.data.taken-over", { version: server.version, service: server.service });
+    }
+    installBaseFiles(paths);
+    await closeFormerWays(this.#options);
+    if (!(await postmaster.stop("fast", STOP_MS_MAX)))
+      throw new RequestRefused("unavailable", "the server that ran there does not end");
+  }
+}

@@ -1,0 +1,124 @@
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
+import { assert } from "../../base/assert.ts";
+import type { Clock } from "../../base/clock.ts";
+import type { ClusterId } from "../../base/ids.ts";
+import type { Log } from "../../base/log.ts";
+import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
+import {
+  KEPT_AS_IT_IS,
+  type StandbyToBe,
+  TO_HAVE_IT_CLONED,
+  whyNoStandby,
+} from "../../cluster/takeover/existing-data.ts";
+import { renameDurably } from "../../disk/durable-file.ts";
+import { markDataDirectory } from "../../postgres/data-directory.ts";
+import { installBaseFiles, stageBaseFiles } from "../../postgres/takeover/base-file.ts";
+import { askPrimary, type PrimaryAnswer, readStandby } from "../../postgres/takeover/existing-standby.ts";
+import type { Installation } from "../../postgres/versions.ts";
+import type { Configuration } from "../configuration.ts";
+import type { CurrentTask } from "../current-task.ts";
+import type { PromiseBook } from "../failover/fencing-state.ts";
+import { refusePledged, withWal } from "../failover/fencing-state.ts";
+import { closeFormerWays, prepareClosing } from "../former/closing.ts";
+import type { LocalData } from "../local-data.ts";
+import type { Postmaster } from "../postmaster.ts";
+import { RequestRefused, refuseIf } from "../socket/refused.ts";
+import type { StatePaths } from "../state-directory.ts";
+import { managerOf } from "./other-manager.ts";
+
+/** What works on data that ran before guacamole. */
+export interface ExistingDataOptions {
+  readonly paths: StatePaths;
+  readonly installation: Installation;
+  readonly promises: PromiseBook;
+  readonly configuration: Configuration;
+  readonly data: LocalData;
+  readonly bench: CurrentTask;
+  readonly postmaster: Postmaster;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+/** A restartpoint may take long. */
+const STOP_MS_MAX = 60_000;
+
+/**
+ * Makes a standby that ran before guacamole the cluster's, without a copy. Its server is stopped only once the primary has let this host in,
+ * and has shown that the standby's WAL is its own (E1, E2).
+ *
+ * Interrupted, it leaves data that is either unmarked, and looked at again, or the cluster's.
+ *
+ * @param configFile that of the running server, if it says.
+ * @throws {RequestRefused} with the reason. The data stays as it is.
+ */
+export async function takeOverStandby(
+  options: ExistingDataOptions,
+  clusterId: ClusterId,
+  standby: StandbyToBe,
+  configFile: string | undefined,
+): Promise<void> {
+  const { paths, data, postmaster, promises, configuration, bench, log } = options;
+  const { dataDirectory } = paths;
+  refuseIf(refusePledged(promises.current, standby.epoch));
+  configuration.requireCertificates();
+  const manager = managerOf(dataDirectory);
+  if (manager !== null)
+    throw new RequestRefused(
+      "foreign",
+      `${manager} still manages the PostgreSQL in ${dataDirectory}: stop and disable it`,
+    );
+  const { signal } = bench.beginCancellable(standby.epoch);
+  try {
+    const { files } = await requireSameHistory(options, standby, signal);
+    await prepareClosing(paths, configFile);
+    if (signal.aborted) throw new RequestRefused("pledged", "it was cancelled");
+    if (!(await postmaster.endStranger(STOP_MS_MAX)))
+      throw new RequestRefused("running", "the standby that runs there does not end");
+    // It may have received more, or have been promoted.
+    await requireSameHistory(options, standby, signal);
+    // From here on nothing comes in between.
+    refuseIf(refusePledged(promises.current, standby.epoch));
+    assert(postmaster.strangerPid === null, "only data on which no server works changes hands");
+    stageBaseFiles(paths, files);
+    dropSlots(dataDirectory, standby.staleSlots ?? []);
+    // First: marked data of no epoch would be cloned.
+    promises.keep(withWal(promises.current, standby));
+    markDataDirectory(dataDirectory, clusterId);
+    installBaseFiles(paths);
+    data.forgetControl();
+    data.forgetNoted();
+    log.info("supervisor.standby.taken-over", { epoch: standby.epoch });
+    await closeFormerWays(options);
+  } finally {
+    bench.finish();
+  }
+}
+
+async function requireSameHistory(
+  { paths, installation, configuration }: ExistingDataOptions,
+  standby: StandbyToBe,
+  signal: AbortSignal,
+): Promise<PrimaryAnswer> {
+  const { binDirectory } = installation;
+  const kept = (why: string) =>
+    new RequestRefused("foreign", `${paths.dataDirectory} ${KEPT_AS_IT_IS}: ${why}. ${TO_HAVE_IT_CLONED}`);
+  const read = await readStandby(binDirectory, paths.dataDirectory);
+  if (read === null) throw kept("its control file or its WAL cannot be read");
+  const why = whyNoStandby(read.data, standby);
+  if (why !== null) throw kept(why);
+  const [database] = MEMBER_DATABASES;
+  const connection = configuration.connection(standby.source, "guacamole_take_over", database);
+  const answer = await askPrimary(binDirectory, connection, read, signal);
+  if (!answer.ok) throw new RequestRefused("unavailable", `the primary was not asked: ${answer.error}`);
+  if (!answer.value.hasWal)
+    throw kept("the cluster's primary does not have its newest WAL, or has it no longer");
+  return answer.value;
+}
+
+/** SQL cannot drop a slot that PostgreSQL has copied. At its start PostgreSQL removes those whose directories end in `.tmp`. */
+function dropSlots(dataDirectory: string, names: readonly string[]): void {
+  const slots = join(dataDirectory, "pg_replslot");
+  for (const name of readdirSync(slots).filter((each) => names.includes(each)))
+    renameDurably(join(slots, name), join(slots, `${name}.tmp`));
+}

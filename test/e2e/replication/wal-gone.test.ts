@@ -1,0 +1,106 @@
+/**
+ * WAL that the primary has no more: by default it keeps half a gigabyte of what its standbys have had, here nothing, so that a few
+ * megabytes are enough.
+ */
+
+import { expect } from "bun:test";
+import { readFileSync } from "node:fs";
+import type { LocalMember } from "../../../src/demo/local-cluster.ts";
+import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
+
+/** Several segments. */
+const FILL = "insert into filling select repeat('x', 1000) from generate_series(1, 40000)";
+
+describeLife(
+  "WAL that is gone from the primary",
+  () => makeCluster(3),
+  (part) => {
+    part("is kept only as long as the parameters say", async (life) => {
+      await life.bringUp();
+      await life.startWriting();
+      const primary = await life.primary();
+      expect(await life.ask(primary, "config", "set", "wal_keep_size=0")).toMatchObject({ exitCode: 0 });
+      for (const member of life.cluster.members)
+        await life.until(`${member.name} keeps none`, async () => {
+          return (await life.sql(member, "show wal_keep_size")) === "0";
+        });
+      await life.sql(primary, "create table filling (line text)");
+    });
+
+    part("from before a fork is not needed to rewind a standby", async (life) => {
+      const former = await life.primary();
+      await life.ledger.stop();
+      const redo = await slowCheckpoint(life, former);
+      for (const standby of await life.standbys()) await life.cluster.killEverything(standby);
+      const answer = life.sql(former, "insert into filling values ('acknowledged by nobody')");
+      await life.until("the row is flushed, and waits for a standby", async () => {
+        const waiting =
+          "select count(*) from pg_stat_activity where wait_event = 'SyncRep' and query like '%nobody%'";
+        return (await life.sql(former, waiting)) === "1";
+      });
+      await life.cluster.killEverything(former);
+      expect(await answer).toContain("server closed the connection unexpectedly");
+
+      const others = life.cluster.members.filter((member) => member !== former);
+      await Promise.all(others.map((member) => life.cluster.start(member)));
+      const successor = await life.successorOf(former);
+      await untilGone(life, successor, redo);
+      await life.cluster.start(former);
+      await life.untilWhole();
+      expect(life.countEvents(former, "supervisor.rewind.started")).toBe(1);
+      expect(life.countEvents(former, "supervisor.rewind.wal-put-back")).toBe(1);
+      expect(life.countEvents(former, "supervisor.clone.started")).toBe(0);
+      await life.expectNothingLost();
+    });
+
+    part("while a standby was away makes the standby clone itself again", async (life) => {
+      const [standby] = await life.standbys();
+      if (standby === undefined) throw new Error("there is no standby");
+      const clones = life.countEvents(standby, "supervisor.clone.started");
+      const primary = await life.primary();
+      const at = await life.sql(standby, "select pg_last_wal_replay_lsn()");
+      await life.cluster.killEverything(standby);
+      await life.sql(primary, FILL);
+      await untilGone(life, primary, at);
+      await life.cluster.start(standby);
+      await life.until("it is built anew", async () => {
+        return life.countEvents(standby, "supervisor.clone.started") === clones + 1;
+      });
+      await life.untilWhole();
+      expect(readFileSync(standby.logPath, "utf8")).toContain("which the primary no longer has");
+      await life.until("it has the rows that it missed", async () => {
+        return (await life.sql(standby, "select count(*) > 80000 from filling")) === "t";
+      });
+      await life.expectNothingLost();
+    });
+  },
+);
+
+/**
+ * Writes go on while the checkpoint is made: recovery from it begins segments before its record. (PostgreSQL's own pg_rewind keeps
+ * what follows the record.) @returns where recovery begins.
+ */
+async function slowCheckpoint(life: ClusterLife, primary: LocalMember): Promise<string> {
+  await life.sql(primary, FILL);
+  // A backup begins with a checkpoint that is spread over minutes, until the target for its completion is lowered.
+  const checkpoint = life.sql(primary, "select pg_backup_start('slow', fast => false)");
+  await life.until("the checkpoint has begun", async () => {
+    const pausing = "select count(*) from pg_stat_activity where wait_event = 'CheckpointWriteDelay'";
+    return (await life.sql(primary, pausing)) === "1";
+  });
+  await life.sql(primary, FILL);
+  await life.command("config", "set", "checkpoint_completion_target=0");
+  await checkpoint;
+  const isLong = "select checkpoint_lsn - redo_lsn > 3 * (4 << 20) from pg_control_checkpoint()";
+  expect(await life.sql(primary, isLong)).toBe("t");
+  return life.sql(primary, "select redo_lsn from pg_control_checkpoint()");
+}
+
+/** A checkpoint ends what nobody needs that it knows of; the first of a reign comes by itself. */
+async function untilGone(life: ClusterLife, primary: LocalMember, lsn: string): Promise<void> {
+  await life.until(`${primary.name} has given up the WAL at ${lsn}`, async () => {
+    await life.sql(primary, "checkpoint");
+    const gone = `select min(substr(name, 9)) > substr(pg_walfile_name('${lsn}'), 9) from pg_ls_waldir() where length(name) = 24`;
+    return (await life.sql(primary, gone)) === "t";
+  });
+}

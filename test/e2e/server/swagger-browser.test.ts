@@ -1,0 +1,103 @@
+/**
+ * Swagger UI as a person meets it: a real browser opens a member's address, finds the way, shows a token, and tries things
+ * out. Debian's `chromium`; CHROMIUM may name another.
+ */
+
+import { expect } from "bun:test";
+import { type Browser, chromium, type Locator, type Page } from "playwright-core";
+import { describeLife, makeCluster } from "../../support/cluster-life.ts";
+import { WAIT_MS_MAX } from "../../support/limits.ts";
+import { remember, removed } from "../../support/runner/left-behind.ts";
+
+const CHROMIUM = process.env["CHROMIUM"] ?? Bun.which("chromium");
+/** It asks nobody for updates or anything else. */
+const QUIET = ["--disable-background-networking", "--disable-component-update", "--disable-sync"];
+
+describeLife(
+  "Swagger UI in a browser",
+  () => makeCluster(1),
+  (part) => {
+    part("opens from the member's address, is complete, and executes requests", async (life) => {
+      await life.form("orders");
+      const origin = `https://127.0.0.1:${life.cluster.member("m1").apiPort}`;
+      await withBrowser(async (browser) => {
+        const page = await browser.newPage({ ignoreHTTPSErrors: true });
+        page.setDefaultTimeout(WAIT_MS_MAX);
+        expect((await page.goto(origin))?.status()).toBe(503);
+        const complaints = listen(page, origin);
+        await page.click("a[href='/swagger']");
+        await page.waitForSelector(".opblock-tag");
+        expect(await page.locator(".opblock").count()).toBe(0);
+        // Of a long page only what is in sight exists.
+        for (const group of ["cluster", "members"]) await page.click(`.opblock-tag[data-tag="${group}"]`);
+        await page.waitForSelector(".opblock");
+        expect(complaints).toEqual([]);
+
+        const read = operation(page, "get", "/v1/cluster");
+        expect(await execute(read)).toContain("401");
+        await page.click("button.authorize");
+        await page.fill(".auth-container input", life.token);
+        await page.click(".auth-btn-wrapper button.authorize");
+        await page.click(".btn-done");
+        expect(await execute(read)).toContain('"name": "orders"');
+
+        // The examples, as they stand: of a cluster that has more members than this one.
+        const topology = operation(page, "patch", "/v1/topology");
+        expect(await execute(topology)).toContain("2 is more than the number of standbys (0)");
+        const member = operation(page, "patch", "/v1/members/{name}");
+        expect(await execute(member)).toContain("Members are: m1.");
+        await member.getByPlaceholder("name").fill("m1");
+        expect(await execute(member)).toContain('"zone": "a"');
+        // The browser itself tells of answers that are refusals.
+        expect(complaints.filter((each) => !/status of 4\d\d/.test(each))).toEqual([]);
+      });
+    });
+  },
+  CHROMIUM === null ? "no chromium here" : null,
+);
+
+async function withBrowser(use: (browser: Browser) => Promise<void>): Promise<void> {
+  const browser = await chromium.launch({
+    executablePath: CHROMIUM ?? "chromium",
+    // As root it runs in no sandbox of its own.
+    args: process.getuid?.() === 0 ? [...QUIET, "--no-sandbox"] : QUIET,
+  });
+  const open = { remove: () => browser.close() };
+  remember(open);
+  try {
+    await use(browser);
+  } finally {
+    await browser.close();
+    removed(open);
+  }
+}
+
+/** What a page should have none of: errors, what its policy forbids, and requests to anywhere else. */
+function listen(page: Page, origin: string): string[] {
+  const complaints: string[] = [];
+  page.on("console", (message) => {
+    if (message.type() === "error") complaints.push(message.text());
+  });
+  page.on("pageerror", (error) => complaints.push(error.message));
+  page.on("request", (request) => {
+    const url = request.url();
+    if (!url.startsWith(`${origin}/`) && !url.startsWith("data:")) complaints.push(`asked ${url}`);
+  });
+  return complaints;
+}
+
+function operation(page: Page, method: string, path: string): Locator {
+  return page.locator(`.opblock-${method}`, { has: page.locator(`[data-path="${path}"]`) });
+}
+
+/** Sends what stands there. @returns the answer, as it is shown. */
+async function execute(shown: Locator): Promise<string> {
+  if (!(await shown.locator(".opblock-body").isVisible())) {
+    await shown.locator(".opblock-summary-control").click();
+    await shown.locator(".try-out__btn").click();
+  } else {
+    await shown.locator(".btn-clear").click();
+  }
+  await shown.locator("button.execute").click();
+  return (await shown.locator(".live-responses-table .response").textContent()) ?? "";
+}

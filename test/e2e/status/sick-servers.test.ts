@@ -1,0 +1,218 @@
+/** Servers that run while applications cannot work: they are restarted, replaced or passed over, and `status` names the cause. */
+
+import { expect } from "bun:test";
+import { cpSync, existsSync, readdirSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { dirname, join } from "node:path";
+import type { LocalMember } from "../../../src/demo/local-cluster.ts";
+import { type ClusterLife, describeLife, makeCluster, newestPostgres } from "../../support/cluster-life.ts";
+
+const LOCALE = "/usr/lib/locale/C.utf8";
+/** PostgreSQL works in its data directory, so each host has locales of its own. */
+const HOST = { address: "127.0.0.1", enter: ["env", "LOCPATH=../locales"] };
+const localesOf = ({ dataDirectory }: LocalMember) => join(dirname(dataDirectory), "locales");
+
+/** As systemd's RemoveIPC does. */
+function removeSharedMemory(life: ClusterLife, member: LocalMember): void {
+  const pid = life.cluster.postmasterPid(member);
+  const parentOf = (each: string) => /\) \S (\d+)/.exec(textOf(`/proc/${each}/stat`))?.[1];
+  const processes = readdirSync("/proc").filter(
+    (each) => /^\d+$/.test(each) && parentOf(each) === String(pid),
+  );
+  const maps = processes.map((each) => textOf(`/proc/${each}/maps`)).join("");
+  for (const file of new Set(maps.match(/\/dev\/shm\/PostgreSQL\.\d+/g))) rmSync(file, { force: true });
+}
+
+/** Empty: the process has ended. */
+function textOf(path: string): string {
+  try {
+    return readFileSync(path, "utf8");
+  } catch (error) {
+    if (["ENOENT", "ESRCH"].includes((error as NodeJS.ErrnoException).code ?? "")) return "";
+    throw error;
+  }
+}
+
+async function warning(life: ClusterLife, code: string) {
+  const { warnings } = await life.seen(`there is the warning ${code}`, (seen) =>
+    seen.warnings.some((each) => each.code === code),
+  );
+  return warnings.find((each) => each.code === code);
+}
+
+async function untilCalm(life: ClusterLife): Promise<void> {
+  await life.seen(
+    "nothing is wrong",
+    (seen) => seen.warnings.length === 0 && seen.reign?.cohort.standbys.length === 2,
+  );
+  await life.untilWhole();
+  await life.untilWritesGoOn();
+  await life.expectNothingLost();
+}
+
+const isHealthy = async (life: ClusterLife, member: LocalMember, path: string) =>
+  (await fetch(`https://127.0.0.1:${member.apiPort}${path}`, { tls: { rejectUnauthorized: false } })).ok &&
+  life.cluster.postmasterPid(member) !== null;
+
+describeLife(
+  "servers that run, and do not serve",
+  () => makeCluster(3, newestPostgres(), [HOST, HOST, HOST]),
+  (part) => {
+    part("a smart shutdown does not wait for guacamole's own sessions", async (life) => {
+      await life.bringUp();
+      const primary = await life.primary();
+      const pid = life.cluster.postmasterPid(primary);
+      if (pid === null) throw new Error("it does not run");
+      process.kill(pid, "SIGTERM");
+      expect(await life.successorOf(primary)).not.toBe(primary);
+      await life.untilWhole();
+    });
+
+    part(
+      "a primary without its shared memory is not called writable, and is replaced after a pause",
+      async (life) => {
+        await life.startWriting();
+        const primary = await life.primary();
+        // The statistics of some hundred tables need a segment of their own.
+        await life.sql(
+          primary,
+          "DO $$ BEGIN FOR n IN 1..600 LOOP EXECUTE format('CREATE TABLE t%s (a int PRIMARY KEY)', n); END LOOP; END $$",
+        );
+        await life.command("pause", "--reason", "to look at it");
+        await life.until("nobody gets in", async () => {
+          removeSharedMemory(life, primary);
+          return (await life.sql(primary, "SELECT 1")).includes("shared memory");
+        });
+        expect((await warning(life, "sessions-refused"))?.hint).toContain("RemoveIPC");
+        await life.seen("it is not writable", ({ isWritable }) => !isWritable);
+        expect(await isHealthy(life, primary, "/primary")).toBe(false);
+        await life.command("resume");
+        await life.successorOf(primary);
+        await untilCalm(life);
+      },
+    );
+
+    part("all three get new sockets after a cleaner has been there", async (life) => {
+      const sockets = life.cluster.members.map((each) =>
+        join(each.socketDirectory, `.s.PGSQL.${each.postgresPort}`),
+      );
+      for (const socket of sockets) rmSync(socket);
+      await life.until("the sockets are back", async () => sockets.every((socket) => existsSync(socket)));
+      await untilCalm(life);
+    });
+
+    part("a fault that all servers have is a warning, and no failover", async (life) => {
+      const { reign } = await life.now();
+      const files = life.cluster.members.map(({ dataDirectory }) =>
+        join(dataDirectory, "global", "pg_filenode.map"),
+      );
+      for (const file of files) renameSync(file, `${file}.away`);
+      await life.seen(
+        "the leader holds",
+        ({ decision }) => decision?.reason === "not-taking-connections" && decision.wayOut !== null,
+      );
+      expect((await warning(life, "sessions-refused"))?.text).toContain("pg_filenode.map");
+      // The primary first: standbys that are well before it would take over.
+      const isOfPrimary = (file: string) =>
+        file.startsWith(life.cluster.member(reign?.primary ?? "").dataDirectory);
+      for (const file of files.filter(isOfPrimary)) renameSync(`${file}.away`, file);
+      await life.seen("it is writable", ({ isWritable }) => isWritable);
+      for (const file of files.filter((each) => !isOfPrimary(each))) renameSync(`${file}.away`, file);
+      await untilCalm(life);
+      expect((await life.now()).reign?.epoch).toBe(reign?.epoch);
+    });
+
+    part("a standby without a database's locale gets no readers, and is passed over", async (life) => {
+      const primary = await life.primary();
+      const [lacking, sound] = await life.standbys();
+      if (lacking === undefined || sound === undefined) throw new Error("two standbys");
+      const install = (member: LocalMember) =>
+        cpSync(LOCALE, join(localesOf(member), "xx_XX.utf8"), { recursive: true });
+      for (const member of [primary, sound]) install(member);
+      await life.command("member", "set", lacking.name, "--failover-priority", "10");
+      expect(
+        await life.sql(
+          primary,
+          "CREATE DATABASE shop TEMPLATE template0 ENCODING 'UTF8' LOCALE 'xx_XX.utf8'",
+        ),
+      ).toBe("");
+
+      await life.seen(
+        "commits do not rest on it",
+        ({ reign }) => reign?.cohort.standbys.join() === sound.name && reign.pendingCohort === null,
+      );
+      expect((await warning(life, "database-unusable"))?.text).toContain(
+        `shop cannot be used on ${lacking.name}`,
+      );
+      await life.until("it gets no readers", async () => !(await isHealthy(life, lacking, "/replica")));
+      expect(await isHealthy(life, sound, "/replica")).toBe(true);
+      const refused = await life.ask(primary, "switchover", lacking.name);
+      expect([refused.exitCode, refused.stderr]).toEqual([
+        3,
+        expect.stringContaining("cannot use the database shop"),
+      ]);
+      for (const { name } of [sound, lacking]) await life.command("member", "restart", name);
+      await life.seen(
+        "it is left out again",
+        ({ reign }) => reign?.cohort.standbys.join() === sound.name && reign.pendingCohort === null,
+      );
+      await life.cluster.killEverything(primary);
+      expect(await life.successorOf(primary)).toBe(sound);
+
+      // Now neither standby has it.
+      rmSync(localesOf(primary), { recursive: true });
+      await life.cluster.start(primary);
+      await life.untilWhole();
+      await life.seen(
+        "both are unfit",
+        ({ reign, warnings }) =>
+          reign?.cohort.standbys.length === 2 &&
+          reign.pendingCohort === null &&
+          warnings.some(({ text }) => [primary, lacking].every(({ name }) => text.includes(name))),
+      );
+      expect(await life.command("explain", "--if", `${sound.name} lost`)).toContain("No automatic failover");
+      await life.cluster.killEverything(sound);
+      const { decision } = await life.seen(
+        "the leader holds",
+        (seen) => seen.decision?.reason === "successor-unfit" && seen.decision.wayOut !== null,
+      );
+      expect(decision?.wayOut).toContain("'guacamole failover --accept-loss'");
+      const { stderr } = await life.ask(lacking, "failover", "--accept-loss");
+      expect(stderr).toContain("no acknowledged commit, but");
+      const [, token = ""] = /add --accept-loss (\S+)/.exec(stderr) ?? [];
+      expect(await life.ask(lacking, "failover", "--accept-loss", token)).toMatchObject({ exitCode: 0 });
+      await life.successorOf(sound);
+      await life.cluster.start(sound);
+
+      for (const member of [primary, lacking]) install(member);
+      await untilCalm(life);
+      for (const member of await life.standbys())
+        expect(await isHealthy(life, member, "/replica")).toBe(true);
+    });
+
+    part("under a lease, a primary whose member comes late is appointed again", async (life) => {
+      const primary = await life.primary();
+      await primary.api.patch("/v1/topology", {
+        durability: { mode: "async", maxLagBytes: 16_777_216 },
+        failover: { restartMsMax: 300_000 },
+      });
+      const { reign } = await life.seen(
+        "it acknowledges alone",
+        (seen) => seen.reign?.cohort.k === 0 && seen.reign.pendingCohort === null,
+      );
+      // The member that the supervisor starts finds no configuration.
+      renameSync(primary.configPath, `${primary.configPath}.away`);
+      await life.cluster.killMemberProcess(primary);
+      await life.seen("the leader waits for it", ({ decision }) => decision?.reason === "primary-restarting");
+      renameSync(`${primary.configPath}.away`, primary.configPath);
+      await life.cluster.start(primary);
+      const after = await life.seen(
+        "writes go on",
+        (seen) => seen.isWritable && seen.reign?.epoch !== reign?.epoch,
+      );
+      expect(after.reign?.primary).toBe(primary.name);
+      await life.untilWritesGoOn();
+      await life.expectNothingLost();
+    });
+  },
+  existsSync(LOCALE) ? null : `there is no ${LOCALE}`,
+);

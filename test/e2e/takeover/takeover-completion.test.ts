@@ -1,0 +1,97 @@
+/** A server that release 0.3.0 took over, after the upgrade: one command puts its settings into the spec, and closes its former service. */
+import { afterAll, expect } from "bun:test";
+import { describeLife, makeCluster, newestPostgres, socketOf } from "../../support/cluster-life.ts";
+import { InstalledBinary, testedRelease } from "../../support/releases/installed-binary.ts";
+import { releasedBinary } from "../../support/releases/released-binary.ts";
+import { LATEST_RELEASE, whyNoHistory } from "../../support/releases/releases.ts";
+import { commandOf, postmastersOf, stopMember } from "../../support/releases/upgrade-steps.ts";
+import { runAs, startOldPrimary } from "../../support/takeover/old-servers.ts";
+import { runBinary, testedBinary } from "../../support/tested-binary.ts";
+
+const installed = new InstalledBinary(testedBinary());
+afterAll(() => installed.remove());
+
+describeLife(
+  `a takeover by release ${LATEST_RELEASE.version}`,
+  () => {
+    installed.replace(releasedBinary(LATEST_RELEASE));
+    return makeCluster(3, newestPostgres(), undefined, installed.path);
+  },
+  (part) => {
+    part("leaves the settings out of the spec, also after the upgrade", async (life) => {
+      const primary = life.cluster.member("m1");
+      startOldPrimary(life, primary, "local all all trust\n", {
+        settings: [
+          "max_connections = 150",
+          "tcp_keepalives_idle = 60",
+          "app.motto = 'ours'",
+          "restore_command = 'test -f /nowhere/%f'",
+          "work_mem = 5MB",
+          "geqo_effort = 7",
+        ],
+      });
+      await life.form("orders");
+      const adopt = (option: string) =>
+        runBinary(installed.path, "adopt", "m1", option, "--socket", socketOf(primary));
+      await life.until("the member has found it", async () => (await adopt("--dry-run")).exitCode === 0);
+      expect(await adopt("--yes")).toMatchObject({ exitCode: 0 });
+      await life.untilWhole();
+      await commandOf(LATEST_RELEASE, life, "config", "set", "work_mem=6MB");
+      await commandOf(LATEST_RELEASE, life, "config", "set", "geqo_effort=9", "--member", "m3");
+
+      installed.replace(testedBinary());
+      for (const member of life.cluster.members) {
+        await stopMember(member);
+        await life.cluster.start(member);
+        await life.untilOfRelease(member, await testedRelease());
+        await life.untilWhole();
+      }
+      await life.sql(await life.primary(), "ALTER SYSTEM SET random_page_cost = 1.5");
+      await life.sql(await life.primary(), "SELECT pg_reload_conf()");
+      await life.sql(await life.primary(), "ALTER SYSTEM SET shared_buffers = '200MB'");
+      await life.sql(await life.primary(), "SELECT pg_create_physical_replication_slot('barman')");
+      expect(await life.command("spec", "export")).not.toContain("max_connections");
+    });
+
+    part("is completed by one command, which restarts nothing and can be repeated", async (life) => {
+      const postmasters = postmastersOf(life);
+      const socketsWithoutUs = () =>
+        life.cluster.members.map(({ dataDirectory }) =>
+          runAs(life, "postgres", "-D", dataDirectory, "-C", "unix_socket_directories"),
+        );
+      const plan = await life.command("adopt", "--complete", "--dry-run");
+      expect(plan).toContain("max_connections: in the data directory -> in the spec: 150");
+      expect(plan).toContain("random_page_cost: 4 -> 1.5");
+      expect(plan).toContain("not in force: shared_buffers = 200MB");
+      expect(plan).toContain("max_slot_wal_keep_size=-1");
+      expect(plan).toContain("starts none without guacamole");
+      expect(plan).toMatch(/may have lost the values of.*tcp_keepalives_idle/);
+      expect(socketsWithoutUs().join()).not.toContain("only guacamole");
+
+      expect(await life.command("adopt", "--complete")).toEndWith("The takeover is complete.\n");
+      const { postgres } = Bun.YAML.parse(await life.command("spec", "export")) as {
+        postgres: { parameters: { cluster: Record<string, string>; members: object } };
+      };
+      expect(postgres.parameters.cluster).toMatchObject({
+        "app.motto": "ours",
+        geqo_effort: "7",
+        max_connections: "150",
+        random_page_cost: "1.5",
+        restore_command: "test -f /nowhere/%f",
+        work_mem: "6MB",
+      });
+      expect(Object.keys(postgres.parameters.cluster)).not.toContain("tcp_keepalives_idle");
+      expect(postgres.parameters.members).toEqual({ m3: { geqo_effort: "9" } });
+      expect(socketsWithoutUs()).toEqual(Array(3).fill("/only guacamole starts this server"));
+      const [standby = await life.primary()] = await life.standbys();
+      await life.until(
+        "a standby has it",
+        async () => (await life.sql(standby, "SHOW random_page_cost")) === "1.5",
+      );
+      expect(await life.command("adopt", "--complete", "--dry-run")).not.toContain("This changes");
+      expect((await life.untilWhole()).members.flatMap(({ pendingRestart }) => pendingRestart)).toEqual([]);
+      expect(postmastersOf(life)).toEqual(postmasters);
+    });
+  },
+  whyNoHistory(LATEST_RELEASE),
+);

@@ -1,0 +1,126 @@
+/** Restores that meet trouble on the host: no data is lost, and the supervisor goes on. */
+
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { existsSync, linkSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { mountRefusal } from "../../support/hosts/small-disk.ts";
+import { WAIT_MS_MAX } from "../../support/limits.ts";
+import { epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
+import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
+import { until } from "../../support/until.ts";
+
+const target = { kind: "latest", value: "" } as const;
+const noMount = mountRefusal();
+const [installation] = postgresMajors();
+
+describe.skipIf(noMount !== null)(
+  `a disk is mounted at the data directory${noMount === null ? "" : ` (${noMount})`}`,
+  () => {
+    let farm: PostgresFarm;
+    let m1: TestServer;
+
+    beforeAll(async () => {
+      if (installation === undefined) throw new Error("there is a PostgreSQL to test with");
+      farm = await PostgresFarm.create(installation);
+      m1 = await farm.addPrimary("m1");
+      await m1.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
+      const { dataDirectory } = m1.paths;
+      Bun.spawnSync(["mount", "--bind", dataDirectory, dataDirectory]);
+    });
+
+    afterAll(async () => {
+      Bun.spawnSync(["umount", "--lazy", m1.paths.dataDirectory]);
+      await farm.remove();
+    });
+
+    test("a restore is refused before anything is copied", async () => {
+      const source = { kind: "command", value: "mkdir %p" } as const;
+      const restore = { target, source, restoreCommand: "false" };
+      expect(await m1.refusal({ kind: "begin-restore", restore })).toBe("unavailable");
+      expect(existsSync(m1.paths.restoreDirectory)).toBe(false);
+    });
+
+    test("a supervisor that died before the exchange gives it up", async () => {
+      await m1.endSupervisor("SIGKILL");
+      m1.runAsOwner(["cp", "-a", m1.paths.dataDirectory, m1.paths.restoreDirectory]);
+      const position = { timeline: 1, lsn: "0/3000000" };
+      const kept = { phase: "moving", target, reached: null, position, problem: null };
+      writeFileSync(m1.paths.restoreFile, JSON.stringify(kept));
+      await m1.supervise();
+      const answer = await m1.restore({ kind: "describe-restore" });
+      expect(answer).toMatchObject({ phase: "failed", keptIn: null });
+      expect(answer?.problem).toContain("could not be put in place: EBUSY");
+      expect(existsSync(join(m1.paths.dataDirectory, "PG_VERSION"))).toBe(true);
+      await m1.ask({ kind: "start", epoch: epoch(1) });
+    });
+  },
+);
+
+describe("data that only a clone can repair", () => {
+  let farm: PostgresFarm;
+  let m1: TestServer;
+
+  beforeAll(async () => {
+    if (installation === undefined) throw new Error("there is a PostgreSQL to test with");
+    farm = await PostgresFarm.create(installation);
+    m1 = await farm.addPrimary("m1");
+  });
+
+  afterAll(async () => {
+    await farm.remove();
+  });
+
+  test("counts no more once somebody has restored a backup in its place", async () => {
+    const { dataDirectory, rewindMarkFile, distrustedFile } = m1.paths;
+    const backup = `${dataDirectory}.backup`;
+    m1.sql("CREATE TABLE kept AS SELECT 1 AS x");
+    const from = ["-h", m1.socketDirectory, "-p", String(m1.port), "-U", "postgres"];
+    m1.runAsOwner([join(m1.binDirectory, "pg_basebackup"), "-D", backup, "-c", "fast", ...from]);
+    await m1.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
+    await m1.endSupervisor("SIGKILL");
+
+    const directory = { kind: "foreign", detail: "half rewound" };
+    writeFileSync(rewindMarkFile, JSON.stringify({ reason: "a rewind was interrupted", directory }));
+    linkSync(join(dataDirectory, "global", "pg_control"), distrustedFile);
+    await m1.supervise();
+    expect(await m1.look()).toMatchObject({ needsClone: "a rewind was interrupted" });
+
+    rmSync(dataDirectory, { recursive: true });
+    renameSync(backup, dataDirectory);
+    const { needsClone, foundRestore } = await m1.look();
+    expect(needsClone).toBeNull();
+    expect(foundRestore?.foundBy).toContain("which this member had");
+  });
+});
+
+test("a backup that was recovered by itself raises no alarm once the right data is back", async () => {
+  if (installation === undefined) throw new Error("there is a PostgreSQL to test with");
+  const farm = await PostgresFarm.create(installation);
+  try {
+    const m1 = await farm.addPrimary("m1");
+    const { dataDirectory } = m1.paths;
+    await m1.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
+    m1.runAsOwner(["cp", "-a", dataDirectory, `${dataDirectory}.right`]);
+    m1.runAsOwner(["touch", join(dataDirectory, "recovery.signal")]);
+    expect(await m1.refusal({ kind: "start", epoch: epoch(1) })).toBe("unavailable");
+    const phase = await until("its recovery has ended", async () => {
+      const { phase: now = null } = (await m1.look()).foundRestore ?? {};
+      return now === "recovering" ? null : now;
+    });
+
+    // A second one cannot be recovered, and is not taken as it is.
+    m1.runAsOwner(["cp", "-a", `${dataDirectory}.right`, dataDirectory]);
+    m1.runAsOwner(["touch", join(dataDirectory, "recovery.signal")]);
+    for (const kind of ["start", "adopt-restored"] as const)
+      expect(await m1.refusal({ kind, epoch: epoch(1) })).toBe("unavailable");
+    expect((await m1.look()).foundRestore?.problem).toContain("'guacamole restore forget' removes");
+    rmSync(dataDirectory, { recursive: true });
+
+    renameSync(`${dataDirectory}.right`, dataDirectory);
+    const { foundRestore, isRestored } = await m1.ask({ kind: "start", epoch: epoch(1) });
+    expect({ foundRestore, isRestored }).toEqual({ foundRestore: undefined, isRestored: undefined });
+    expect(await m1.restore({ kind: "describe-restore" })).toMatchObject({ phase });
+  } finally {
+    await farm.remove();
+  }
+});

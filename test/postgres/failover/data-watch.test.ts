@@ -1,0 +1,128 @@
+/** What a member's data was is compared with what is there, while the same data is noted again. */
+
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import { existsSync, readFileSync, renameSync, utimesSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Lsn } from "../../../src/base/lsn.ts";
+import type { NotedData } from "../../../src/cluster/failover/noted-data.ts";
+import { MARKER, readMarker } from "../../../src/postgres/data-directory.ts";
+import { readDataTrace } from "../../../src/postgres/failover/data-trace.ts";
+import { DataWatch } from "../../../src/supervisor/failover/data-watch.ts";
+import { PromiseBook } from "../../../src/supervisor/failover/fencing-state.ts";
+import type { Other } from "../../../src/supervisor/local-data.ts";
+import { WAIT_MS_MAX } from "../../support/limits.ts";
+import { realClock, stderrLog } from "../../support/postgres/postgres-clock.ts";
+import { epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
+import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
+
+let farm: PostgresFarm;
+let server: TestServer;
+
+beforeAll(async () => {
+  const [installation] = postgresMajors();
+  if (installation === undefined) throw new Error("there is no PostgreSQL");
+  farm = await PostgresFarm.create(installation);
+  server = await farm.addPrimary("m1");
+  await server.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
+});
+afterAll(() => farm.remove());
+
+/** What the supervisor has noted; somebody may note something else at any time. */
+class Notes {
+  noted: NotedData | null = null;
+  other: Other | null = null;
+  readonly needsClone = null;
+  readonly isDistrusted = false;
+
+  note(noted: NotedData): void {
+    this.noted = noted;
+  }
+}
+
+function watch(data: Notes): DataWatch {
+  return new DataWatch({
+    paths: server.paths,
+    installation: farm.installation,
+    promises: new PromiseBook(server.paths.promisesFile),
+    data,
+    isChanging: () => false,
+    isRunning: () => false,
+    remainsStandby: () => false,
+    hasStranger: () => false,
+    isFollowing: () => false,
+    clock: realClock,
+    log: stderrLog,
+  });
+}
+
+const changeControlFile = () => {
+  const now = new Date();
+  utimesSync(join(server.paths.dataDirectory, "global", "pg_control"), now, now);
+};
+
+test("a note that is written meanwhile makes no other data of it", async () => {
+  const notes = new Notes();
+  const watching = watch(notes);
+  const look = () => watching.look();
+  await look();
+  const { noted } = notes;
+  if (noted?.page == null) throw new Error("its WAL has pages");
+  expect(noted.walEpoch).toBe(epoch(1));
+
+  changeControlFile();
+  const looked = look();
+  notes.note({ ...noted, page: { lsn: (noted.page.lsn - 8_192) as Lsn, hash: "of the page before" } });
+  await looked;
+  expect(notes.other).toBeNull();
+
+  notes.note({ ...noted, page: { ...noted.page, hash: "of other data" } });
+  changeControlFile();
+  await look();
+  expect(notes.other?.why).toContain("is other than this member had");
+});
+
+test("a copy that is under way is other data only until it is complete, and nothing is written for it", async () => {
+  const { dataDirectory, stateDirectory, promisesFile } = server.paths;
+  const notes = new Notes();
+  const watching = watch(notes);
+  await watching.look();
+  const written = () => [readMarker(dataDirectory), readFileSync(promisesFile, "utf8"), notes.noted];
+  const before = written();
+  expect(readFileSync(promisesFile, "utf8")).toContain(`"dataId":"${readMarker(dataDirectory)?.dataId}"`);
+
+  const [marker, away] = [join(dataDirectory, MARKER), join(stateDirectory, "away")];
+  renameSync(marker, away);
+  await watching.lookAnew();
+  const { other } = notes;
+  const wasMarked = existsSync(marker);
+  renameSync(away, marker);
+  expect({ why: other?.why, wasMarked }).toEqual({ why: "it has no guacamole.json", wasMarked: false });
+  expect(written()).toEqual(before);
+  await watching.lookAnew();
+  expect(notes.other).toBeNull();
+});
+
+test("a standby that does not run is not noted: told to promote just before, it may still end as a primary", async () => {
+  writeFileSync(join(server.paths.dataDirectory, "standby.signal"), "");
+  await server.ask({ kind: "start", epoch: epoch(1) });
+  await server.probed("standby");
+  await server.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
+  const notes = new Notes();
+  await watch(notes).look();
+  expect(notes.noted).toBeNull();
+});
+
+test("data is read again if its control file changes meanwhile, as when a clone starts", async () => {
+  const { dataDirectory, stateDirectory } = server.paths;
+  const { binDirectory } = farm.installation;
+  const other = await farm.addPrimary("m2");
+  await other.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
+  const script = `#!/bin/sh
+    "${binDirectory}/pg_controldata" "$@"
+    cp "${other.paths.dataDirectory}/global/pg_control" "${dataDirectory}/global"`;
+  writeFileSync(join(stateDirectory, "pg_controldata"), script, { mode: 0o755 });
+  const before = await readDataTrace(binDirectory, dataDirectory);
+  const read = await readDataTrace(stateDirectory, dataDirectory);
+  expect(read).not.toEqual(before);
+  expect(read).toEqual(await readDataTrace(binDirectory, dataDirectory));
+});

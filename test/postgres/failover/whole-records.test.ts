@@ -1,0 +1,65 @@
+/** Where the last whole record ends is read from the WAL's pages, and `pg_waldump` says whether that is right. */
+import { expect, test } from "bun:test";
+import { join } from "node:path";
+import type { TimelineId } from "../../../src/base/ids.ts";
+import { formatLsn, type Lsn, parseLsn } from "../../../src/base/lsn.ts";
+import { endOfWalPages } from "../../../src/postgres/wal/wal-pages.ts";
+import { endOfWholeRecords } from "../../../src/postgres/wal/whole-records.ts";
+import { WAIT_MS_MAX } from "../../support/limits.ts";
+import { PostgresFarm } from "../../support/postgres/postgres-farm.ts";
+import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
+
+const FORM = { segmentBytes: 16 * 2 ** 20, pageBytes: 8_192 };
+
+function lsnOf(text: string): Lsn {
+  const parsed = parseLsn(text);
+  if (!parsed.ok) throw new Error(parsed.error);
+  return parsed.value;
+}
+
+/** A record that begins a page stands behind its header, and the one before it ends with the page before. */
+function endBefore(start: number): number {
+  const header = start % FORM.segmentBytes < FORM.pageBytes ? 40 : 24;
+  return start % FORM.pageBytes === header ? start - header : start;
+}
+
+test.each(postgresMajors().map((installation) => [installation.major, installation] as const))(
+  "PostgreSQL %d: at the end of each page, with small records and with some that span pages and segments",
+  async (_major, installation) => {
+    const farm = await PostgresFarm.create(installation);
+    try {
+      const server = await farm.addPrimary("m1");
+      server.sql("SELECT pg_create_physical_replication_slot('keeps_wal', true)");
+      const from = lsnOf(server.sql("SELECT pg_current_wal_insert_lsn()"));
+      const timeline = Number.parseInt(
+        server.sql("SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)"),
+        16,
+      ) as TimelineId;
+      server.sql(`SELECT count(pg_logical_emit_message(true, 'test',
+        repeat('x', CASE WHEN n % 1000 = 0 THEN 500000 ELSE n * 37 % 700 END))) FROM generate_series(1, 20000) n`);
+      const to = lsnOf(server.sql("SELECT pg_current_wal_flush_lsn()"));
+      await server.ask({ kind: "stop", mode: "immediate", deadlineMs: WAIT_MS_MAX });
+
+      const wal = join(server.paths.dataDirectory, "pg_wal");
+      const range = ["-p", wal, "-t", String(timeline), "-s", formatLsn(from), "-e", formatLsn(to)];
+      const dump = Bun.spawnSync([join(installation.binDirectory, "pg_waldump"), ...range]).stdout.toString();
+      const ends = [...dump.matchAll(/ lsn: (\S+),/g)].map(([, start = ""]) => endBefore(lsnOf(start)));
+      const [first = 0, last = 0] = [ends[0], ends.at(-1)];
+      expect(Math.floor(last / FORM.segmentBytes)).toBeGreaterThan(Math.floor(first / FORM.segmentBytes));
+      const pageEnds = [];
+      for (
+        let lsn = (Math.floor(first / FORM.pageBytes) + 1) * FORM.pageBytes;
+        lsn < last;
+        lsn += FORM.pageBytes
+      )
+        pageEnds.push(lsn as Lsn);
+      const expected = pageEnds.map((lsn) => ends.findLast((end) => end <= lsn) as Lsn);
+      expect(pageEnds.map((lsn) => endOfWholeRecords(wal, { timeline, lsn }, FORM))).toEqual(expected);
+      // Some records end with their page.
+      expect(expected.some((end) => end % FORM.pageBytes === 0)).toBe(true);
+      expect(endOfWalPages(wal, FORM)).toBeGreaterThanOrEqual(to);
+    } finally {
+      await farm.remove();
+    }
+  },
+);

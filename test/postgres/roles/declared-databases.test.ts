@@ -1,0 +1,164 @@
+/** Declared databases, and what is in them, on real PostgreSQL. */
+import { beforeAll, expect, test } from "bun:test";
+import type { CatalogFailure } from "../../../src/cluster/roles/catalog.ts";
+import {
+  changedDeclaration,
+  type DatabaseSpec,
+  type DeclaredSpec,
+  insideQuestions,
+} from "../../../src/cluster/roles/declared.ts";
+import type { CatalogPlan } from "../../../src/decision/roles/catalog-step.ts";
+import { planCatalog } from "../../../src/decision/roles/plan-catalog.ts";
+import { describePrimary } from "../../support/postgres/one-primary.ts";
+import { until } from "../../support/until.ts";
+
+type Wishes = Readonly<Record<string, Omit<DatabaseSpec, "since">>>;
+
+describePrimary((primary) => {
+  function declared(databases: Wishes): DeclaredSpec {
+    const spec = changedDeclaration(undefined, { databases }, 1);
+    if (spec === null) throw new Error("nothing is declared");
+    return spec;
+  }
+
+  async function planned(databases: Wishes): Promise<CatalogPlan> {
+    const spec = declared(databases);
+    return planCatalog(spec, await primary.catalog.read(insideQuestions(spec)));
+  }
+
+  async function carriedOut(databases: Wishes): Promise<readonly (CatalogFailure | null)[]> {
+    const { steps } = await planned(databases);
+    return primary.catalog.run(steps.map(({ statement }) => statement));
+  }
+
+  /** Once for the database, once for what is in it: then there is nothing left. */
+  async function converge(databases: Wishes): Promise<void> {
+    for (let pass = 0; pass < 2; pass += 1)
+      expect((await carriedOut(databases)).filter((each) => each !== null)).toEqual([]);
+    expect(await planned(databases)).toEqual({ steps: [], impossible: [] });
+  }
+
+  beforeAll(() => {
+    primary.server.sql("CREATE ROLE sales; CREATE ROLE app LOGIN");
+  });
+
+  test("creates a database with all that was declared, and then finds nothing to do", async () => {
+    await converge({
+      orders: {
+        owner: "sales",
+        connectionLimit: 9,
+        settings: { search_path: "reports, public", work_mem: "5MB" },
+        privileges: { public: [], app: ["connect", "temporary"] },
+        schemas: {
+          reports: { owner: "sales", privileges: { app: ["usage"] } },
+          public: { privileges: { public: [] } },
+          'od"d schema': {},
+        },
+      },
+      'od"d \\name': { encoding: "LATIN1", locale: "C" },
+    });
+    expect(
+      primary.server.sql("SELECT datdba::regrole, datconnlimit FROM pg_database WHERE datname = 'orders'"),
+    ).toBe("sales|9");
+    expect(primary.server.sql("SELECT has_database_privilege('app', 'orders', 'connect,create')")).toBe("t");
+    expect(primary.server.sql("SELECT has_database_privilege('app', 'orders', 'create')")).toBe("f");
+    expect(primary.sqlIn("orders", "SELECT has_schema_privilege('app', 'reports', 'usage')")).toBe("t");
+    expect(primary.sqlIn("orders", "SELECT has_schema_privilege('app', 'public', 'usage')")).toBe("f");
+    expect(primary.sqlIn("orders", "SHOW search_path")).toBe("reports, public");
+  });
+
+  test("installs an extension where a person would: on the database's own search path", async () => {
+    const available = primary.server.sql("SELECT name FROM pg_available_extensions").split("\n");
+    // Some packages of PostgreSQL have hardly any extension.
+    const usual = ["hstore", "citext", "pgcrypto"].filter((name) => available.includes(name));
+    await converge({
+      usual: { extensions: Object.fromEntries(usual.map((name) => [name, {}])) },
+      own: {
+        settings: { search_path: '"$user", none, "my Apps", public' },
+        schemas: { "my Apps": {} },
+        extensions: Object.fromEntries(usual.slice(0, 1).map((name) => [name, {}])),
+      },
+    });
+    const places =
+      "SELECT extname, nspname FROM pg_extension JOIN pg_namespace n ON n.oid = extnamespace ORDER BY 1";
+    const ofAll = [...usual.map((name) => `${name}|public`), "plpgsql|pg_catalog"];
+    expect(primary.sqlIn("usual", places).split("\n")).toEqual(ofAll.sort());
+    for (const name of usual.slice(0, 1)) expect(primary.sqlIn("own", places)).toContain(`${name}|my Apps`);
+    await converge({ usual: { isAbsent: true }, own: { isAbsent: true } });
+  });
+
+  test("changes nothing that was not declared, and notices changes by hand inside a database", async () => {
+    primary.sqlIn("orders", "CREATE SCHEMA theirs; GRANT CREATE ON SCHEMA reports TO app");
+    primary.server.sql("ALTER DATABASE orders SET statement_timeout = '1s'");
+    await converge({ orders: { owner: "app", settings: { work_mem: null } } });
+    expect(
+      primary.sqlIn("orders", "SELECT nspowner::regrole FROM pg_namespace WHERE nspname = 'theirs'"),
+    ).toBe("postgres");
+    expect(primary.server.sql("SELECT setconfig FROM pg_db_role_setting WHERE setrole = 0")).toContain(
+      "statement_timeout=1s",
+    );
+    const database: Wishes = { orders: { schemas: { reports: { privileges: { app: ["usage"] } } } } };
+    expect((await planned(database)).steps.map(({ statement }) => statement.kind)).toEqual(["revoke-schema"]);
+    await converge(database);
+  });
+
+  test("creates and drops extensions, and reports those that the server does not have", async () => {
+    await converge({ orders: { extensions: { plpgsql: null } } });
+    expect(primary.sqlIn("orders", "SELECT count(*) FROM pg_extension")).toBe("0");
+    await converge({ orders: { extensions: { plpgsql: {} } } });
+    const { impossible } = await planned({ orders: { extensions: { no_such_thing: {} } } });
+    expect(impossible[0]?.reason).toContain("The extension no_such_thing is missing");
+    const moved = await carriedOut({ orders: { extensions: { plpgsql: { schema: "reports" } } } });
+    expect(moved[0]).toMatchObject({ isPassing: false });
+    const newer = await carriedOut({ orders: { extensions: { plpgsql: { version: "99" } } } });
+    expect(newer[0]?.message).toContain("no update path");
+  });
+
+  test("drops nothing that is in use or not empty", async () => {
+    primary.sqlIn("orders", "CREATE TABLE reports.t ()");
+    const kept = await carriedOut({ orders: { schemas: { reports: null } } });
+    expect(kept[0]).toMatchObject({ isPassing: false, message: expect.stringContaining("depend on it") });
+    primary.sqlIn("orders", "DROP TABLE reports.t");
+    await converge({ orders: { schemas: { reports: null, theirs: null } } });
+    const session = Bun.spawn(
+      [
+        `${primary.server.binDirectory}/psql`,
+        "-Xqc",
+        "SELECT pg_sleep('infinity')",
+        `host=${primary.server.socketDirectory} port=${primary.server.port} user=postgres dbname=orders options=-cstatement_timeout=0`,
+      ],
+      { stdout: "ignore", stderr: "ignore" },
+    );
+    await until("somebody is connected", async () =>
+      primary.server.sql(
+        "SELECT count(*) FROM pg_stat_activity WHERE datname = 'orders' AND wait_event = 'PgSleep'",
+      ) === "1"
+        ? true
+        : null,
+    );
+    const dropped = await carriedOut({ orders: { isAbsent: true } });
+    expect(dropped[0]).toMatchObject({
+      isPassing: true,
+      message: expect.stringContaining("other session"),
+    });
+    primary.server.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = 'orders'");
+    await session.exited;
+    await converge({ orders: { isAbsent: true }, 'od"d \\name': { isAbsent: true } });
+    expect(primary.server.sql("SELECT count(*) FROM pg_database")).toBe("3");
+  });
+
+  test("a trap that a database's owner has set does not affect guacamole's superuser sessions", async () => {
+    await converge({ trap: { owner: "app" } });
+    primary.server.sql(
+      "ALTER DATABASE trap SET role = 'app'; ALTER DATABASE trap SET search_path = 'evil, pg_catalog'",
+    );
+    primary.server.sql(
+      "ALTER DATABASE trap SET default_transaction_read_only = on; ALTER DATABASE trap SET synchronous_commit = on",
+    );
+    primary.sqlIn("trap", "SET role = 'app'; SET default_transaction_read_only = off; CREATE SCHEMA evil");
+    await converge({ trap: { schemas: { ours: {} } } });
+    expect(primary.sqlIn("trap", "SELECT nspowner::regrole FROM pg_namespace WHERE nspname = 'ours'")).toBe(
+      "postgres",
+    );
+  });
+});

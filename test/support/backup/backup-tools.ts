@@ -1,0 +1,107 @@
+/** The two ways to back up a cluster whose members share one host. */
+import { expect } from "bun:test";
+import { chownSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { LocalCluster, LocalMember } from "../../../src/demo/local-cluster.ts";
+import { postgresUser } from "../../../src/demo/postgres-user.ts";
+import { type ClusterLife, makeCluster } from "../cluster-life.ts";
+import { postgresMajors } from "../postgres/postgres-majors.ts";
+import { bareEnvironment } from "../tested-binary.ts";
+
+export interface BackupTool {
+  readonly name: string;
+  /** Why it cannot run here. Null: it can. */
+  readonly refusal: string | null;
+  makeCluster(): LocalCluster;
+  /** Of a cluster that is up. */
+  setUp(life: ClusterLife): Promise<void>;
+  backUp(life: ClusterLife): Promise<void>;
+  /** The options of `restore begin` that bring the backup. */
+  source(life: ClusterLife): readonly string[];
+}
+
+export const archiveOf = ({ cluster }: ClusterLife) => join(cluster.root, "archive");
+
+export const OWN_BACKUPS: BackupTool = {
+  name: "guacamole's own backups",
+  refusal: null,
+  makeCluster() {
+    const cluster = makeCluster(3);
+    const key = `backup-dir = "${makeOwned(join(cluster.root, "backups"))}"\n`;
+    for (const { configPath } of cluster.members)
+      writeFileSync(
+        configPath,
+        readFileSync(configPath, "utf8").replace("[postgres]\n", `[postgres]\n${key}`),
+      );
+    return cluster;
+  },
+  setUp(life) {
+    const archive = makeOwned(archiveOf(life));
+    return archiveBy(life, `test ! -f ${archive}/%f && cp %p ${archive}/%f`, `cp ${archive}/%f %p`);
+  },
+  async backUp(life) {
+    await life.command("backup", "create");
+  },
+  source: () => [],
+};
+
+const PROGRAM = Bun.which("pgbackrest");
+/** Debian's pgBackRest knows Debian's PostgreSQL, and not each later major. */
+const DEBIANS = postgresMajors().find(({ binDirectory }) => binDirectory.startsWith("/usr/lib/postgresql/"));
+
+export const PGBACKREST: BackupTool = {
+  name: "pgBackRest",
+  refusal: PROGRAM === null || DEBIANS === undefined ? "pgbackrest or Debian's PostgreSQL is missing" : null,
+  makeCluster: () => makeCluster(3, DEBIANS),
+  async setUp(life) {
+    const { root } = life.cluster;
+    const places = ["repo1-path", "log-path", "lock-path", "spool-path"].map(
+      (key) => `${key}=${makeOwned(join(root, `pgbackrest-${key}`))}`,
+    );
+    const lines = [
+      "[global]",
+      ...places,
+      "start-fast=y",
+      "compress-type=lz4",
+      "[orders]",
+      "pg1-user=postgres",
+      "",
+    ];
+    writeFileSync(join(root, "pgbackrest.conf"), lines.join("\n"));
+    pgbackrest(life, await life.primary(), "stanza-create");
+    // Each host has its own configuration file, which names the member's data directory. Here they share one.
+    const own = `${commandOf(life)} --pg1-path="$(pwd | sed 's/.restored$//')"`;
+    await archiveBy(life, `${own} archive-push %p`, `${own} archive-get %f "%p"`);
+  },
+  async backUp(life) {
+    pgbackrest(life, await life.primary(), "backup", "--type=full");
+  },
+  source: (life) => ["--command", `${commandOf(life)} --pg1-path=%p --type=none restore`],
+};
+
+async function archiveBy(life: ClusterLife, archiveCommand: string, restoreCommand: string): Promise<void> {
+  const commands = [`archive_command=${archiveCommand}`, `restore_command=${restoreCommand}`];
+  await life.command("config", "set", "archive_mode=on", ...commands, "--restart");
+  await life.untilWhole();
+}
+
+function makeOwned(directory: string): string {
+  const { uid, gid } = postgresUser();
+  mkdirSync(directory, { mode: 0o700 });
+  chownSync(directory, uid, gid);
+  return directory;
+}
+
+const commandOf = ({ cluster }: ClusterLife) =>
+  `${PROGRAM} --config=${join(cluster.root, "pgbackrest.conf")} --stanza=orders`;
+
+/** As its system user, for this member. It must succeed. */
+export function pgbackrest(life: ClusterLife, member: LocalMember, ...args: readonly string[]): void {
+  const connection = [`--pg1-socket-path=${member.socketDirectory}`, `--pg1-port=${member.postgresPort}`];
+  const server = [`--pg1-path=${member.dataDirectory}`, ...(args.includes("restore") ? [] : connection)];
+  const { uid, gid } = postgresUser();
+  const command = [...commandOf(life).split(" "), ...server, ...args];
+  const run = Bun.spawnSync(command, { uid, gid, cwd: "/", env: bareEnvironment() });
+  const errors = run.success ? "" : `${run.stdout.toString()}${run.stderr.toString()}`;
+  expect({ args, errors }).toEqual({ args, errors: "" });
+}

@@ -1,0 +1,145 @@
+/** Three members as containers: the pairs of src/packaging/containers/compose.yaml, each on a network address of its own. */
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { parse } from "yaml";
+import type { ClusterDocument } from "../../../src/api/status/cluster-documents.ts";
+import { ApiClient } from "../../../src/cli/client/client.ts";
+import { mountPointsUnder } from "../../../src/disk/mount-point.ts";
+import { createLedgerDatabase } from "../../../src/postgres/ledger-writer.ts";
+import { ClusterStory, LOGIN } from "../cluster-story.ts";
+import { remember, removed } from "../runner/left-behind.ts";
+import { ROOT } from "../source-tree.ts";
+import { NamespaceNetwork } from "./network-namespaces.ts";
+import { PodImages } from "./pod-images.ts";
+
+const FILE = join(ROOT, "src/packaging/containers/compose.yaml");
+const POSTGRES_PORT = 5432;
+const CGROUPS = "guacamole-pods";
+
+interface Service {
+  readonly image: string;
+  readonly user: string;
+  readonly read_only: boolean;
+  readonly tmpfs: readonly string[];
+  readonly hostname?: string;
+  readonly network_mode?: string;
+  readonly environment?: Readonly<Record<string, string>>;
+  readonly volumes: readonly string[];
+}
+
+export class PodCluster extends ClusterStory {
+  readonly directory = mkdtempSync(join(tmpdir(), "guacamole-pods-"));
+  readonly images = new PodImages(this.directory);
+  readonly #network = new NamespaceNetwork(3);
+
+  constructor() {
+    super();
+    remember(this);
+  }
+
+  /** The names of the hosts. */
+  get names(): readonly string[] {
+    return ["db1", "db2", "db3"];
+  }
+
+  /** Starts a service of the file, with this image. */
+  run(name: string, image: string): void {
+    const service = this.#services(image)[name];
+    if (service === undefined) throw new Error(`the file has no service '${name}'`);
+    const host = service.network_mode?.replace("service:", "") ?? name;
+    const namespace = this.#network.hosts[this.names.indexOf(host)]?.name;
+    this.images.podman(
+      ...[
+        "run",
+        "--detach",
+        "--name",
+        name,
+        `--cgroup-parent=/${CGROUPS}`,
+        `--network=ns:/run/netns/${namespace}`,
+      ],
+      ...["--user", service.user, ...(service.read_only ? ["--read-only"] : [])],
+      ...service.tmpfs.map((place) => `--tmpfs=${place}`),
+      ...service.volumes.map((volume) => `--volume=${volume}`),
+      ...Object.entries(service.environment ?? {}).map(([key, value]) => `--env=${key}=${value}`),
+      ...this.#network.hosts.map(({ address }, index) => `--add-host=${this.names[index]}:${address}`),
+      service.image,
+    );
+  }
+
+  /** The containers are gone at once, and their volumes stay. */
+  kill(...names: readonly string[]): void {
+    this.images.podman("rm", "--force", "--time=0", ...names);
+  }
+
+  #services(image: string): Readonly<Record<string, Service | undefined>> {
+    const text = readFileSync(FILE, "utf8")
+      .replaceAll(/\$\{GUACAMOLE_IMAGE:-[^}]*\}/g, image)
+      .replaceAll(/\$\{GUACAMOLE_SECRET:\?[^}]*\}/g, "only-for-these-three-members");
+    return (parse(text, { merge: true }) as { services: Record<string, Service> }).services;
+  }
+
+  async startWriting(): Promise<void> {
+    const { reign } = await this.untilWhole();
+    const number = this.names.indexOf(reign?.primary ?? "") + 1;
+    const socketDirectory = this.images.volume(`sockets${number}`);
+    await createLedgerDatabase({ ...LOGIN, socketDirectory, port: POSTGRES_PORT });
+    await this.writeTo(
+      this.#network.hosts.map(({ address }, index) => ({
+        name: this.names[index] ?? "",
+        host: address,
+        port: POSTGRES_PORT,
+      })),
+    );
+  }
+
+  async seenByAny(): Promise<ClusterDocument | null> {
+    for (const [index] of this.names.entries()) {
+      const path = join(this.images.volume(`member${index + 1}`), "api.sock");
+      const api = new ApiClient({ token: null, targets: [{ kind: "unix", path }] });
+      try {
+        const seen = await api.get<ClusterDocument>("/v1/cluster", 2_000);
+        if (seen.raft.leader !== null) return seen;
+      } catch (error) {
+        // Nobody is there (yet, or any more).
+        if (!(error instanceof Error) || error.name !== "CliError") throw error;
+      }
+    }
+    return null;
+  }
+
+  protected async printLogs(part: string): Promise<void> {
+    const names = this.images.podman("ps", "--all", "--format={{.Names}}").split("\n");
+    for (const name of names.filter(Boolean))
+      process.stdout.write(
+        `\n'${part}' failed; what ${name} says:\n${this.images.podman("logs", "--tail=30", name)}\n`,
+      );
+  }
+
+  protected async removeCluster(): Promise<void> {
+    this.images.podman("rm", "--all", "--force", "--time=0");
+    // For each container that ended podman cleans up once more, on its own, and mounts its storage for that.
+    await this.until("podman has cleaned up", async () => !this.images.isBusy());
+    // One in each hierarchy of the kernel's.
+    const cgroups = [
+      "find",
+      "/sys/fs/cgroup",
+      "-depth",
+      "-type",
+      "d",
+      "-path",
+      `*/${CGROUPS}*`,
+      "-exec",
+      "rmdir",
+      "{}",
+      ";",
+    ];
+    Bun.spawnSync(cgroups, { stderr: "ignore" });
+    // podman leaves its storage mounted if it was at work when its containers went.
+    for (const place of mountPointsUnder(this.directory).toReversed())
+      Bun.spawnSync(["umount", "--lazy", place]);
+    rmSync(this.directory, { recursive: true, force: true });
+    this.#network.remove();
+    removed(this);
+  }
+}

@@ -1,0 +1,44 @@
+/**
+ * The supervisor as a process, for tests that need no compiled binary: `supervise --socket … --data-dir … --bin-dir …`. Its release is
+ * what `SUPERVISOR_RELEASE` says.
+ */
+
+import { parseArgs } from "node:util";
+import { parseWatchdogMode } from "../../../src/supervisor/failover/watchdog.ts";
+import { runSupervisor } from "../../../src/supervisor/supervise.ts";
+import { realClock, stderrLog } from "./postgres-clock.ts";
+
+const { values } = parseArgs({
+  args: process.argv.slice(2),
+  options: {
+    socket: { type: "string" },
+    "data-dir": { type: "string" },
+    "bin-dir": { type: "string" },
+    watchdog: { type: "string" },
+    "watchdog-device": { type: "string" },
+    replace: { type: "boolean" },
+  },
+});
+const shutdown = new AbortController();
+process.on("SIGTERM", () => shutdown.abort());
+try {
+  await runSupervisor({
+    dataDirectory: values["data-dir"] ?? "",
+    binDirectory: values["bin-dir"] ?? "",
+    socketPath: values.socket ?? null,
+    clock: realClock,
+    log: stderrLog,
+    shutdown: shutdown.signal,
+    isContainer: false,
+    watchdog: {
+      mode: parseWatchdogMode(values.watchdog ?? "off") ?? "off",
+      device: values["watchdog-device"] ?? "/dev/null",
+    },
+    release: process.env["SUPERVISOR_RELEASE"] ?? "of the tests",
+    isReplacement: values.replace === true,
+  });
+  process.exit(0);
+} catch (error) {
+  process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n`);
+  process.exit(1);
+}

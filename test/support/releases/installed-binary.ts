@@ -1,0 +1,72 @@
+/** A binary that is replaced while members run from it, as a package manager does it. */
+import {
+  chmodSync,
+  copyFileSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { guacamole, testedBinary } from "../tested-binary.ts";
+
+export class InstalledBinary {
+  readonly path: string;
+  readonly #directory: string;
+
+  constructor(binary: string) {
+    this.#directory = mkdtempSync(join(tmpdir(), "guacamole-installed-"));
+    chmodSync(this.#directory, 0o755);
+    this.path = join(this.#directory, "guacamole");
+    this.replace(binary);
+  }
+
+  /** Processes that run keep the file that they were started from. */
+  replace(binary: string): void {
+    copyFileSync(binary, `${this.path}.new`);
+    chmodSync(`${this.path}.new`, 0o755);
+    this.#putInPlace();
+  }
+
+  /** @returns the release that it says it is. */
+  async replaceByAnotherBuild(): Promise<string> {
+    const release = await writeAnotherBuild(`${this.path}.new`);
+    this.#putInPlace();
+    return release;
+  }
+
+  remove(): void {
+    rmSync(this.#directory, { recursive: true, force: true });
+  }
+
+  #putInPlace(): void {
+    renameSync(`${this.path}.new`, this.path);
+  }
+}
+
+/** Version and commit of the tested binary. */
+export async function testedRelease(): Promise<string> {
+  const { stdout } = await guacamole("version");
+  return stdout.replace(/^guacamole /, "").trim();
+}
+
+/**
+ * The tested binary under the name of another build: members and supervisors take it for another release.
+ *
+ * @returns the release that it says it is.
+ */
+export async function writeAnotherBuild(file: string): Promise<string> {
+  const release = await testedRelease();
+  const commit = /\((.+)\)/.exec(release)?.[1];
+  if (commit === undefined) throw new Error(`no commit is in '${release}'`);
+  // As long as the former one, because the places of everything in the file stay.
+  const other = commit.replace(/^./, (first) => (first === "0" ? "1" : "0"));
+  const program = readFileSync(testedBinary());
+  let at = program.indexOf(commit);
+  if (at < 0) throw new Error(`${testedBinary()} does not contain its commit`);
+  for (; at >= 0; at = program.indexOf(commit, at + commit.length)) program.write(other, at, "latin1");
+  writeFileSync(file, program, { mode: 0o755 });
+  return release.replace(commit, other);
+}

@@ -1,0 +1,136 @@
+/** Lives with what the first release does not know (`first-release/lives.ts`), and any life at another feature level. */
+import type { ClusterId, LogIndex } from "../../../src/base/ids.ts";
+import type { Change } from "../../../src/cluster/command.ts";
+import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
+import {
+  appointed,
+  type EntryRequest,
+  epoch,
+  FOR_EVER_MS,
+  formed,
+  generation,
+  id,
+  initialized,
+  joined,
+  Life,
+  member,
+  position,
+  promoted,
+  timeline,
+} from "../first-release/life.ts";
+
+/** What is proposed in this life, in a cluster that was formed at this level. */
+export function requestsAt(featureLevel: number, { requests }: Life): readonly EntryRequest[] {
+  return requests.map((request) => {
+    if (request.kind !== "command" || request.command.change.kind !== "form") return request;
+    const change = { ...request.command.change, featureLevel };
+    return { ...request, command: { ...request.command, change } };
+  });
+}
+
+export function livesOfLevel5(): Readonly<Record<string, Life>> {
+  const raised = new Life().leader(formed(4), { kind: "raise-feature-level", level: 5 });
+  return { raised, stops: stopsLife(), "take-over": takeOverLife(), replication: replicationLife() };
+}
+
+export function livesOfLevel6(): Readonly<Record<string, Life>> {
+  return { "going-on": goingOnLife(), restore: restoreLife() };
+}
+
+function restoreLife(): Life {
+  const [memberId, operationId] = [id(2), "op-restore"];
+  const shown = { epoch: epoch(1), memberId, position: position(3, 4_096), expiresAtMs: FOR_EVER_MS };
+  return threeMembers()
+    .leader(promoted(1), { kind: "raise-feature-level", level: 6 })
+    .ann(
+      {
+        kind: "begin-host-operation",
+        operationId,
+        operationKind: "restore",
+        memberId,
+        detail: "to time 2027-01-31 14:03",
+        attempt: "1",
+      },
+      { kind: "accept-loss", ...shown, isRestored: true },
+    )
+    .ann({ kind: "reinitialize-member", memberId: id(3), operationId: "op-reinit", dataId: "given-up" })
+    .leader({ kind: "ask-password", memberId: id(3), isAsked: true })
+    .leader({ kind: "note-replay-freed", memberId: id(3), how: "terminate", sessions: ["process 7"] })
+    .leader(appointed(2, 1, []));
+}
+
+function goingOnLife(): Life {
+  const clusterId = "22222222-2222-4222-8222-222222222222" as ClusterId;
+  const continues = { timeline: timeline(2), epoch: epoch(1) };
+  return threeMembers().leader(
+    promoted(1),
+    { kind: "raise-feature-level", level: 6 },
+    { kind: "recover-group", clusterId, memberId: id(1), makePrimary: false, epoch: epoch(5_000) },
+    { ...appointed(1, 4_999, []), continues } as Change,
+  );
+}
+
+function threeMembers(): Life {
+  return new Life().leader(
+    formed(5),
+    ...joined(member(2)),
+    ...joined(member(3)),
+    ...initialized(),
+    appointed(1, 0, [2, 3]),
+  );
+}
+
+function stopsLife(): Life {
+  const memberId = id(3);
+  return threeMembers().leader(
+    { kind: "stop-member", memberId, operationId: "op-stop", reason: "new disk" },
+    { kind: "start-member", memberId, operationId: "op-start" },
+  );
+}
+
+function takeOverLife(): Life {
+  const memberId = id(1);
+  const addresses = { apiAddress: "h:1", peerAddress: "h:2", postgresAddress: "h:3" };
+  const options = { encoding: "UTF8", locale: "C.UTF-8", isExisting: true } as const;
+  return new Life()
+    .leader(
+      formed(5),
+      { kind: "move-member", memberId, addresses },
+      { kind: "note-log", memberId, index: 2 as LogIndex },
+      { kind: "initialize", memberId, operationId: "op-1", options },
+      { kind: "record-powerful-roles", roles: { postgres: ["postgres"] } },
+    )
+    .ann({ kind: "create-token", tokenId: "t-dba", secretHash: "02", scope: "dba" });
+}
+
+function replicationLife(): Life {
+  const replication = {
+    slots: ["nightly_backup"],
+    memberSlots: true,
+    upstreams: { m2: "m3" },
+    delays: { m3: { ms: 3_600_000 } },
+    cloneRateMax: 1_000_000,
+  };
+  const source = { hosts: ["10.1.0.1:5432"], database: "sales", user: "reader" };
+  const databases = {
+    sales: { publications: { orders: { allTables: true } }, logicalSlots: { warehouse: {} } },
+    reports: { subscriptions: { orders: { source, password: "never shown", publications: ["orders"] } } },
+  };
+  const restored: Change = {
+    kind: "accept-loss",
+    epoch: epoch(1),
+    memberId: id(2),
+    position: position(1, 4_096),
+    expiresAtMs: FOR_EVER_MS,
+    isRestored: true,
+  };
+  return threeMembers()
+    .leader(promoted(1))
+    .ann(
+      { kind: "change-spec", generation: generation(1), spec: { ...DEFAULT_SPEC, replication } },
+      { kind: "declare", generation: generation(2), changes: { databases } },
+      { kind: "change-spec", generation: generation(3), spec: DEFAULT_SPEC, keepsDeclared: true },
+    )
+    .leader({ kind: "forget-slots", slots: [{ name: "nightly_backup", generation: generation(4) }] })
+    .ann(restored);
+}

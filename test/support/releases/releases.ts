@@ -1,0 +1,22 @@
+/** The releases that are out there and cannot be changed any more. Tests of what every later release owes them go through this list. */
+import { ROOT } from "../source-tree.ts";
+
+export interface Release {
+  readonly version: string;
+  readonly commit: string;
+  readonly featureLevel: number;
+}
+
+export const FIRST_RELEASE: Release = { version: "0.2.0", commit: "e14cd68ab0ea", featureLevel: 4 };
+export const LATEST_RELEASE: Release = { version: "0.3.0", commit: "3d2c3ade7022", featureLevel: 5 };
+
+/** The oldest first. */
+export const RELEASES: readonly Release[] = [FIRST_RELEASE, LATEST_RELEASE];
+
+/** Why its code is not here: a copy of the sources without their history. Null: it is. */
+export function whyNoHistory({ commit }: Release): string | null {
+  const isThere =
+    Bun.which("git") !== null &&
+    Bun.spawnSync(["git", "-C", ROOT, "cat-file", "-e", `${commit}^{commit}`]).exitCode === 0;
+  return isThere ? null : `the history of the repository is not here, and with it not ${commit}`;
+}

@@ -1,0 +1,58 @@
+/** What an operator does in an upgrade and on the way back: the binary is replaced, and one member after the other is started again. */
+import { expect } from "bun:test";
+import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
+import type { LocalMember } from "../../../src/demo/local-cluster.ts";
+import { type ClusterLife, socketOf } from "../cluster-life.ts";
+import { bareEnvironment, runBinary, testedBinary } from "../tested-binary.ts";
+import type { InstalledBinary } from "./installed-binary.ts";
+import { releasedBinary } from "./released-binary.ts";
+import type { Release } from "./releases.ts";
+
+export function postmastersOf({ cluster }: ClusterLife): readonly (number | null)[] {
+  return cluster.members.map((member) => cluster.postmasterPid(member));
+}
+
+export async function stopMember(member: LocalMember): Promise<void> {
+  member.process?.kill("SIGTERM");
+  await member.process?.exited;
+}
+
+/** A command of the release's own command line on the primary's host, where it must succeed. @returns what it printed. */
+export async function commandOf(
+  release: Release,
+  life: ClusterLife,
+  ...args: readonly string[]
+): Promise<string> {
+  const socket = socketOf(await life.primary());
+  const { exitCode, stdout, stderr } = await runBinary(releasedBinary(release), ...args, "--socket", socket);
+  if (exitCode !== 0)
+    throw new Error(`'guacamole ${args.join(" ")}' of ${release.version} ended with ${exitCode}: ${stderr}`);
+  return stdout;
+}
+
+/** Finishes the upgrade, and shows on one member that there is no way back any more. It runs this build again afterwards. */
+export async function finishUpgrade(
+  life: ClusterLife,
+  installed: InstalledBinary,
+  from: Release,
+  member: LocalMember,
+): Promise<void> {
+  await life.until("the status says that the way back is open", async () =>
+    (await life.ask(member, "status")).stdout.includes("a downgrade is possible until"),
+  );
+  const finished = await life.ask(member, "upgrade", "finish", "--output", "json");
+  expect(JSON.parse(finished.stdout)).toMatchObject({ featureLevel: FEATURE_LEVEL, finishesAt: null });
+  await life.untilWhole();
+  installed.replace(releasedBinary(from));
+  await stopMember(member);
+  const old = Bun.spawn([...member.host.enter, installed.path, "run", "--config", member.configPath], {
+    env: bareEnvironment(),
+    stdout: "ignore",
+    stderr: "pipe",
+  });
+  expect(await old.stderr.text()).toContain(`feature level ${FEATURE_LEVEL}`);
+  expect(await old.exited).not.toBe(0);
+  installed.replace(testedBinary());
+  await life.cluster.start(member);
+  await life.untilWhole();
+}

@@ -1,0 +1,91 @@
+/**
+ * Started by root, the tests with a real PostgreSQL run programs and sources of this repository as PostgreSQL's system user,
+ * who cannot read a clone in root's home, or one that was made under `umask 077`. They run in an open copy of it then.
+ */
+
+import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync } from "node:fs";
+import { join, relative } from "node:path";
+import { type PostgresUser, postgresUser, succeedsAs } from "../../../src/demo/postgres-user.ts";
+import { makeReachablePlace } from "../../../src/demo/reachable.ts";
+import { DEBIAN_BASE } from "../hosts/debian-base.ts";
+import { fetchPostgres } from "../postgres/fetch-postgres.ts";
+import { ROOT } from "../source-tree.ts";
+import { removeAfterExit } from "./janitor.ts";
+
+export interface Clone {
+  readonly directory: string;
+  /** Where something that lies in our clone lies in this one; what lies elsewhere stays there. */
+  readonly locate: (path: string) => string;
+  readonly remove: () => void;
+}
+
+/** Ours, as it is. */
+export const ownClone: Clone = { directory: ROOT, locate: (path) => path, remove: () => {} };
+/** One file of each hand that makes a clone: git or tar, the installation of packages, the build. */
+const SPOTS = [
+  "test/support/postgres/postgres-supervise.ts",
+  "node_modules/postgres/package.json",
+  "dist/guacamole",
+];
+/** History, caches, reports: nothing of them is run. */
+const NOT_COPIED: readonly string[] = [".git", ".tools", "coverage"];
+/** Only root reads them. Without the history and Debian, the tests of upgrades and of the manual would be skipped. */
+const LINKED: readonly string[] = [".git", ".tools/micromamba", relative(ROOT, DEBIAN_BASE)];
+const BUN = ".tools/node_modules";
+const FETCHED = "postgresql-";
+
+/**
+ * Our clone where PostgreSQL's user can read it, else a copy that has to be removed.
+ *
+ * @throws {Error} saying what is missing, and what to do.
+ */
+export function openClone(): Clone {
+  if (process.getuid?.() !== 0) return ownClone;
+  const user = postgresUser();
+  if (isOpenTo(user)) return ownClone;
+  process.stdout.write(
+    `tests: ${ROOT} is closed to the user '${user.name}': the tests run in an open copy\n`,
+  );
+  const directory = makeReachablePlace(user, "guacamole-clone-");
+  removeAfterExit(directory);
+  const remove = (): void => rmSync(directory, { recursive: true, force: true });
+  try {
+    const sources = readdirSync(ROOT).filter((name) => !NOT_COPIED.includes(name));
+    mkdirSync(join(directory, ".tools"));
+    for (const path of [...sources, BUN]) run(["cp", "-R", join(ROOT, path), join(directory, path)]);
+    for (const path of LINKED) symlinkSync(join(ROOT, path), join(directory, path));
+    // Out of the same cache, since an installation cannot be copied.
+    for (const major of fetchedMajors()) fetchPostgres(major, join(directory, ".tools"));
+    run(["chmod", "-R", "go=rX", directory]);
+  } catch (error) {
+    remove();
+    throw error;
+  }
+  return { directory, locate: (path) => locateIn(directory, path), remove };
+}
+
+function isOpenTo(user: PostgresUser): boolean {
+  const servers = fetchedMajors().map((major) => join(".tools", `${FETCHED}${major}`));
+  const files = [...SPOTS, BUN, ...servers]
+    .map((path) => join(ROOT, path))
+    .filter((file) => existsSync(file));
+  return (
+    files.every((file) => succeedsAs(user, ["test", "-r", file])) &&
+    succeedsAs(user, [process.execPath, "--version"])
+  );
+}
+
+function fetchedMajors(): readonly string[] {
+  const names = readdirSync(join(ROOT, ".tools"));
+  return names.filter((name) => name.startsWith(FETCHED)).map((name) => name.slice(FETCHED.length));
+}
+
+function locateIn(directory: string, path: string): string {
+  const inside = relative(ROOT, path);
+  return inside.startsWith("..") ? path : join(directory, inside);
+}
+
+function run(command: readonly string[]): void {
+  const done = Bun.spawnSync([...command], { stderr: "pipe" });
+  if (!done.success) throw new Error(done.stderr.toString().trim());
+}

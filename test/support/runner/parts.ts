@@ -1,0 +1,268 @@
+/**
+ * Which tests belong to `make check`, to `make test` and to each part of `make test-long`. docs/development.md says what they
+ * hold; test/tidy/parts.test.ts, that none is forgotten.
+ */
+
+import { listFiles } from "../source-tree.ts";
+
+/** One run of `bun test`. */
+export interface TestRun {
+  /** A folder or a file. */
+  readonly path: string;
+  /** Only tests whose names match it. */
+  readonly only?: string;
+  readonly environment?: Readonly<Record<string, string>>;
+}
+
+/** What runs beside each other; in each lane one run comes after the other. */
+export type Lanes = readonly (readonly TestRun[])[];
+
+const paths = (...all: readonly string[]): readonly TestRun[] => all.map((path) => ({ path }));
+
+export const allBut = (title: string): string => `^(?!.*(?:${title}))`;
+
+const RAFT_HISTORIES = "test/simulation/raft/raft-simulation.test.ts";
+const HISTORIES = "test/simulation/control-plane/control-plane.test.ts";
+/** Without themes, which take many histories to show anything. */
+const GENERAL = "F1 to F10: |same seed";
+/** About half of the work. */
+const HALF_OF_HISTORIES = "F1 to F10: |with a theme";
+const RAFT_BUGS = "test/simulation/raft/known-bugs.test.ts";
+const FAULTS = "test/faults/faults.test.ts";
+/** On hosts that are made before, because tests have no network. */
+const PACKAGES = "test/packages";
+const MANUAL = "test/manual";
+/** Their tests start a real PostgreSQL, as its own system user where root runs them. */
+const REAL_FOLDERS: readonly string[] = ["test/postgres", "test/e2e", "test/faults", "test/soak", MANUAL];
+const ONE_OF_EACH_KIND = "by itself: (one of each kind|power cuts)";
+const UPGRADE = "test/e2e/members/upgrade.test.ts";
+/** Each waits for a lease to end. `make test` has that of the first release, whose supervisor cannot hand over. */
+const LATER_LEASES = "release (?!0\\.2\\.0).*under a lease";
+const NEWEST = { GUACAMOLE_TEST_MAJORS: "newest" };
+
+const units = (...names: readonly string[]): readonly TestRun[] =>
+  paths(...names.map((name) => `test/unit/${name}`));
+
+/** The longest first. */
+const LIGHT_UNITS = units(
+  "decision",
+  "raft",
+  "cluster",
+  "supervisor",
+  "agent",
+  "postgres",
+  "founding",
+  "support",
+  "base",
+  "demo",
+  "disk",
+  "faults",
+  "packaging",
+  "soak",
+);
+/** Without their exhaustive tests; the part `releases` runs them whole. */
+const HEAVY_UNITS: readonly TestRun[] = [
+  { path: "test/unit/consensus", only: allBut("agree in every mixture") },
+  {
+    path: "test/unit/store",
+    only: allBut("(one more letter|at feature level 4 entries|hashes are the same.*limits)"),
+    environment: { GUACAMOLE_FLIP_STEP: "701" },
+  },
+  { path: "test/unit/cli", only: allBut("the largest number of roles") },
+];
+const SMALL_SIMULATIONS: readonly TestRun[] = [
+  { path: "test/simulation/raft", environment: { SEEDS: "20" } },
+  { path: HISTORIES, only: GENERAL, environment: { CLUSTER_SEEDS: "6" } },
+];
+
+export const CHECK: Lanes = [
+  [...paths("test/scenarios"), ...SMALL_SIMULATIONS],
+  [...paths("test/tidy", "test/transcripts"), ...LIGHT_UNITS],
+];
+
+/** By the names of their files, in whichever subject's folder they lie. */
+function e2e(...names: readonly string[]): readonly TestRun[] {
+  const all = listFiles().filter(({ path }) => path.startsWith("test/e2e/"));
+  return names.map((name) => {
+    const [file, ...others] = all.filter(({ path }) => path.endsWith(`/${name}.test.ts`));
+    if (file === undefined || others.length > 0)
+      throw new Error(`test/e2e has not exactly one ${name}.test.ts`);
+    return { path: file.path };
+  });
+}
+
+/** Whole clusters in `make test`: what nothing else shows, or what somebody sees first. */
+const TELLING_LIVES = e2e(
+  "life-of-a-cluster",
+  "consensus-partitions",
+  "demo",
+  "forming",
+  "surface",
+  "divergence",
+  "failover",
+  "outlived-lease",
+  "who-may-do-what",
+);
+
+/** Short runs come last, where the other lane can take them over. */
+export const TEST: Lanes = [
+  [
+    { path: "test/postgres", environment: { ...NEWEST, MANY_ROLES: "200" } },
+    { path: UPGRADE, only: allBut(LATER_LEASES), environment: NEWEST },
+    ...TELLING_LIVES.map((run) => ({ ...run, environment: NEWEST })),
+  ],
+  [
+    ...paths("test/tidy", "test/transcripts", "test/scenarios"),
+    { path: RAFT_HISTORIES, environment: { SEEDS: "100" } },
+    ...paths("test/simulation/raft/disk.test.ts", "test/simulation/raft/config-rules.test.ts"),
+    ...paths("test/simulation/founding"),
+    { path: RAFT_BUGS, environment: { SEEDS: "20" } },
+    { path: HISTORIES, environment: { CLUSTER_SEEDS: "16" } },
+    ...paths("test/simulation/control-plane/sabotages.test.ts"),
+    { path: FAULTS, only: ONE_OF_EACH_KIND },
+    ...HEAVY_UNITS,
+    ...units("api", "main", "peer"),
+    ...LIGHT_UNITS,
+  ],
+];
+
+/** Whole clusters in two lanes, the longest first. */
+function lives(...names: readonly string[]): Lanes {
+  return [0, 1].map((lane) => e2e(...names).filter((_, at) => at % 2 === lane));
+}
+
+/** Files on Debian hosts, in one lane. Each makes the hosts' network, and so needs an enclosure of its own. */
+function onHosts(folder: string, ...names: readonly string[]): Lanes {
+  return [paths(...names.map((name) => `${folder}/${name}.test.ts`))];
+}
+
+/** The rest, by the names that `make test-long PART=…` takes. Each ends in about ten minutes on two quiet cores: cut one that grows. */
+export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
+  histories: [HALF_OF_HISTORIES, allBut(HALF_OF_HISTORIES)].map((only) => [
+    { path: HISTORIES, only, environment: { CLUSTER_SEEDS: "672" } },
+  ]),
+  raft: [
+    [{ path: RAFT_BUGS, environment: { SEEDS: "500" } }],
+    [{ path: RAFT_HISTORIES, environment: { SEEDS: "500" } }, ...e2e("consensus-crashes", "consensus-disks")],
+  ],
+  releases: [
+    paths(...HEAVY_UNITS.map(({ path }) => path)),
+    [...e2e("upgrade-with-replication"), { path: UPGRADE, only: LATER_LEASES }],
+  ],
+  access: lives(
+    ...["break-glass", "declared-roles", "own-certificates", "authority", "certificates"],
+    ...["role-certificates", "access", "existing-certificates", "swagger-browser", "fuzzed-api"],
+    ...["scopes-in-effect", "bad-input", "local-access", "client-certificates", "identity"],
+    ...["syslog-daemon", "crowded-api"],
+  ),
+  operations: lives(
+    ...["load-balancer", "spec", "said-and-done", "planned-restarts", "parameters", "new-addresses"],
+    ...["membership", "automatic-initialization", "side-by-side", "stale-reads", "hooks"],
+    "patroni-scenarios",
+  ),
+  recovery: lives(
+    ...["archive", "restore-ledger", "restores", "tablespace-restore", "restored-by-hand"],
+    ...["set-back-data", "recover-group", "wal-gone", "other-disks", "accepted-loss", "late-data"],
+  ),
+  replication: [
+    [
+      {
+        path: "test/e2e/replication/logical-replication.test.ts",
+        environment: { GUACAMOLE_TEST_MAJORS: "17,18", CHANGES_OF_PRIMARY: "10" },
+      },
+      ...e2e("replication-slots", "paused-subscriptions"),
+    ],
+    e2e("upstreams", "random-declarations", "delayed-standby"),
+  ],
+  takeovers: lives(
+    ...["former-start", "existing-replication", "takeover-plan"],
+    ...["existing-database", "existing-standbys", "takeover-completion"],
+  ),
+  majors: [
+    [{ path: "test/postgres", environment: { GUACAMOLE_TEST_MAJORS: "between" } }],
+    [
+      { path: "test/postgres", environment: { GUACAMOLE_TEST_MAJORS: "oldest" } },
+      { path: "test/e2e/failover/failover.test.ts", environment: { GUACAMOLE_TEST_MAJORS: "others" } },
+    ],
+  ],
+  faults: [
+    [{ path: FAULTS, only: allBut(ONE_OF_EACH_KIND) }, ...paths("test/faults/break-glass.test.ts")],
+    e2e("remedies", "sick-servers", "host-changes", "cut-off", "full-disks", "trouble"),
+  ],
+  packages: [[...onHosts(PACKAGES, "containers"), ...onHosts(MANUAL, "install")].flat()],
+
+  // The manual: from the installation to daily work.
+  "manual-basics": onHosts(MANUAL, "daily-work", "readme", "connect", "first-day"),
+
+  // The manual: backups, replication and security.
+  "manual-recipes": onHosts(
+    MANUAL,
+    ...["backup-and-restore", "pgbackrest", "lone-member", "replication", "logical-replication", "security"],
+  ),
+
+  // The manual: existing databases.
+  "manual-moves": onHosts(
+    MANUAL,
+    ...["existing-databases", "from-patroni", "from-patroni-to-8008", "from-repmgr", "from-pg-auto-failover"],
+  ),
+
+  // The manual: upgrades and maintenance.
+  "manual-upgrades": onHosts(
+    MANUAL,
+    "upgrades-and-maintenance",
+    "major-version",
+    "upgrade-guacamole",
+    "copy-data",
+    "patroni-counterparts",
+  ),
+
+  // The random operator.
+  soak: [paths("test/soak")],
+};
+
+/** What each name on the command line stands for; null: it is none of these, but a path. */
+export function lanesOf(name: string): Lanes | null {
+  if (name === "check") return CHECK;
+  if (name === "test") return TEST;
+  return Object.hasOwn(LONG_PARTS, name) ? (LONG_PARTS[name] ?? null) : null;
+}
+
+/** What a path on the command line stands for: one run, but one for each file on Debian hosts. */
+export function runsOf(path: string): readonly TestRun[] {
+  const folder = `${path.replace(/^\.\/|\/$/g, "")}/`;
+  const inside = listFiles().filter((file) => file.path.startsWith(folder) && file.path.endsWith(".test.ts"));
+  return needsDebian({ path }) && inside.length > 0 ? paths(...inside.map((file) => file.path)) : [{ path }];
+}
+
+/** The runs of each lane, and after them the last ones that another lane has not begun: on every machine all end together. */
+export function shareOut(lanes: Lanes): readonly IterableIterator<TestRun>[] {
+  const waiting = lanes.map((lane) => [...lane]);
+  return waiting.map(function* (own) {
+    const next = () => own.shift() ?? waiting.find(({ length }) => length > 0)?.pop();
+    for (let run = next(); run !== undefined; run = next()) yield run;
+  });
+}
+
+/** Whether a run needs Debian hosts. */
+export function needsDebian({ path }: TestRun): boolean {
+  return path.includes(PACKAGES) || path.includes(MANUAL);
+}
+
+export function startsServers({ path }: TestRun): boolean {
+  return REAL_FOLDERS.some((real) => path.includes(real));
+}
+
+/**
+ * One of the long parts, by a commit's hash: each commit has one, and many commits have all.
+ *
+ * @param hasDebian Debian hosts can be made on this machine.
+ */
+export function partOfCommit(hash: string, hasDebian: boolean): string {
+  const names = Object.entries(LONG_PARTS)
+    .filter(([, lanes]) => lanes.flat().length > 0)
+    .filter(([, lanes]) => hasDebian || !lanes.flat().some(needsDebian))
+    .map(([name]) => name);
+  const name = names[Number.parseInt(hash.slice(0, 8), 16) % names.length];
+  if (name === undefined) throw new Error(`'${hash}' is no hash of a commit`);
+  return name;
+}

@@ -1,0 +1,184 @@
+import { expect, test } from "bun:test";
+import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
+import type { MemberId } from "../../../../src/base/ids.ts";
+import { err, ok } from "../../../../src/base/result.ts";
+import { apply } from "../../../../src/cluster/apply.ts";
+import type { RestoreRequest } from "../../../../src/cluster/backup/restore.ts";
+import type { Change } from "../../../../src/cluster/command.ts";
+import { isBusy } from "../../../../src/cluster/history/operations.ts";
+import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import type { Operation } from "../../../../src/cluster/state.ts";
+import { followHostOperation } from "../../../../src/decision/backup/follow-host-operation.ts";
+import {
+  ADMIN,
+  applyCommands,
+  createFake,
+  M2,
+  M3,
+  OPERATOR,
+  PRIMARY,
+  pollingClock,
+  read,
+  reignOf,
+  request,
+  stateOf,
+  VIEWER,
+} from "../fixture.ts";
+
+const NOW_MS = Date.parse("2027-02-01T00:00:00Z");
+const REPORT = {
+  phase: "copying",
+  target: { kind: "latest", value: "" },
+  reached: null,
+  position: null,
+  problem: null,
+  keptIn: null,
+} as const;
+
+/** @returns also the questions that change something on a host. */
+function cluster(featureLevel = 6) {
+  const fake = createFake({ clock: { ...pollingClock(), wallMs: () => NOW_MS } });
+  const spec = {
+    ...DEFAULT_SPEC,
+    postgres: { parameters: { cluster: { restore_command: "KEY=hunter2 fetch %f %p" } } },
+  };
+  fake.state = stateOf({
+    featureLevel,
+    spec: spec as never,
+    reign: reignOf({ lineage: { timeline: PRIMARY.timeline, ancestors: [] } }),
+  });
+  applyCommands(fake);
+  const asked: { readonly memberId: MemberId; readonly restore?: RestoreRequest }[] = [];
+  fake.restore = (memberId, question) => {
+    if (question.kind !== "describe-restore") asked.push({ memberId, ...question });
+    const [begun] = asked;
+    const output =
+      question.kind === "describe-restore" && question.withOutput === true ? { output: "hunter2" } : {};
+    return ok(
+      begun?.memberId === memberId
+        ? { ...REPORT, operationId: begun.restore?.operationId ?? "", ...output }
+        : null,
+    );
+  };
+  return { fake, asked };
+}
+
+test.each([
+  ["2027-02-30 25:61", "is not a valid time"],
+  ["31.01.2027 14:03", "is not a time"],
+  ["2027-02-01 00:01", "is in the future"],
+])("the target %s is refused before anything is copied", async (to, why) => {
+  const { fake, asked } = cluster();
+  const answer = await request(fake, "POST", "/v1/restore", { to, from: "/backup" });
+  expect([answer.status, (await read<ProblemDocument>(answer)).detail]).toEqual([
+    422,
+    expect.stringContaining(why),
+  ]);
+  expect([asked, fake.state?.operations]).toEqual([[], []]);
+});
+
+test.each(["14:03", "14:03:00.000001", "14:03Z", "14:03 UTC", "15:03+01", "15:03 +01:00", "13:03:00-0100"])(
+  "the time %s is read as PostgreSQL reads it",
+  async (time) => {
+    const { fake, asked } = cluster();
+    await request(fake, "POST", "/v1/restore", { to: `2027-01-31 ${time}`, from: "/backup" });
+    expect(asked[0]?.restore?.atMs).toBe(Date.parse("2027-01-31T14:03:00Z"));
+  },
+);
+
+test("a repeated request restores once, and the record has no command (R6, R7)", async () => {
+  const { fake, asked } = cluster();
+  const send = () =>
+    request(
+      fake,
+      "POST",
+      "/v1/restore",
+      { latest: true, command: "KEY=hunter2 bring %p" },
+      { "idempotency-key": "k" },
+    );
+  const first = await read<{ operation: string }>(await send());
+  fake.outcomes.set(first.operation, { ok: true });
+  expect(await read<object>(await send())).toMatchObject({ member: "m3", operation: first.operation });
+  expect(asked.length).toBe(1);
+  expect(fake.state?.operations).toMatchObject([{ id: first.operation, kind: "restore", memberId: M3 }]);
+  expect(JSON.stringify(fake.commands)).not.toContain("hunter2");
+  expect(isBusy(fake.state ?? stateOf(), M3)).toBe(false);
+  const sees = async (token: string) =>
+    (await (await request(fake, "GET", "/v1/restore", undefined, {}, token)).text()).includes("hunter2");
+  expect([await sees(VIEWER), await sees(OPERATOR), await sees(ADMIN)]).toEqual([false, false, true]);
+});
+
+test("of two requests with one key at the same time, one restores (R6)", async () => {
+  const { fake, asked } = cluster();
+  const send = () =>
+    request(fake, "POST", "/v1/restore", { latest: true, from: "/backup" }, { "idempotency-key": "k" });
+  const answers = await Promise.all([send(), send()]);
+  expect([answers.map(({ status }) => status).sort(), asked.length]).toEqual([[202, 409], 1]);
+  expect(fake.state?.operations).toMatchObject([{ status: "running" }]);
+});
+
+test("members of 0.3.0 get no entry that they do not know", async () => {
+  const { fake, asked } = cluster(5);
+  expect((await request(fake, "POST", "/v1/restore", { latest: true, from: "/backup" })).status).toBe(202);
+  expect([asked.length, fake.state?.operations]).toEqual([1, []]);
+});
+
+test("a primary that cannot be asked for its last WAL is no sign that the archive has it (R2)", async () => {
+  const { fake, asked } = cluster();
+  Object.assign(fake.ports, { prepare: async () => err("too many clients") });
+  const refused = await request(fake, "POST", "/v1/restore", { latest: true, from: "/backup" });
+  expect([(await read<ProblemDocument>(refused)).code, asked]).toEqual(["archive-behind", []]);
+  await request(fake, "POST", "/v1/restore", { latest: true, from: "/backup", acceptShorter: true });
+  expect(asked[0]?.restore).toMatchObject({ endLsn: PRIMARY.writtenLsn, isEndUnknown: true });
+});
+
+test("without a majority no data changes places", async () => {
+  const { fake, asked } = cluster(5);
+  fake.barrier = { kind: "no-leader", reason: "alone" } as never;
+  expect((await request(fake, "POST", "/v1/restore/adopt", { member: "m2" })).status).toBe(503);
+  expect(asked).toEqual([]);
+});
+
+test("hourly backups push no other operation out", () => {
+  let { state } = cluster().fake;
+  const run = (change: Change & { readonly operationId: string }) => {
+    ({ state } = apply(state, { id: `${change.kind} ${change.operationId}`, atMs: 0, by: "ann", change }));
+  };
+  const begin = { kind: "begin-host-operation", memberId: M2, detail: "", attempt: "" } as const;
+  run({ ...begin, operationId: "restore", operationKind: "restore" });
+  for (let hour = 0; hour < 100; hour += 1) {
+    run({ ...begin, operationId: `${hour}`, operationKind: "backup" });
+    run({ kind: "finish-operation", operationId: `${hour}`, status: "succeeded", message: "" });
+  }
+  expect(state?.operations[0]?.id).toBe("restore");
+});
+
+test("a backup has succeeded only if it is there, and work that nobody reports fails (R6)", () => {
+  const operation = { id: "op", kind: "backup", memberId: M2, phase: "copying" } as Operation;
+  const report = {
+    directory: "/backup",
+    backups: [],
+    running: null,
+    problem: null,
+    begun: { name: "b", operationId: "op" },
+  };
+  const step = (over: object) =>
+    followHostOperation({
+      operation,
+      reign: null,
+      backups: report,
+      restore: null,
+      seenForMs: 0,
+      silentForMs: 0,
+      ...over,
+    });
+  expect(step({})).toMatchObject({ status: "failed", message: "b is not in /backup" });
+  expect(step({ backups: { ...report, backups: [{ name: "b" }] } })).toMatchObject({ status: "succeeded" });
+  const running = { ...report, running: { name: "b", doneBytes: 2 ** 20, totalBytes: 2 ** 22 } };
+  expect(step({ backups: running })).toBeNull();
+  expect(step({ backups: running, silentForMs: 10_000 })).toMatchObject({ message: "1 of 4 MB copied" });
+  expect(step({ backups: null })).toMatchObject({ status: "failed" });
+  const starting = { backups: null, operation: { ...operation, phase: "starting" } };
+  expect(step(starting)).toBeNull();
+  expect(step({ ...starting, seenForMs: 120_000 })).toMatchObject({ status: "failed" });
+});

@@ -1,0 +1,59 @@
+import { describe, expect, test } from "bun:test";
+import { describeEvent } from "../../../../src/api/history/describe-event.ts";
+import { lineText } from "../../../../src/api/http/line-sentences.ts";
+import { outcomeProblem } from "../../../../src/api/http/problem.ts";
+import type { RefusalCode } from "../../../../src/cluster/command.ts";
+
+const AT = { id: 7, atMs: 0 };
+const cohort = { epoch: 1, standbys: "m2, m3", k: 1, isLeased: false };
+const scheduled = { from: "m1", to: null, dueAtMs: 9, operation: "s", by: "ann" };
+
+describe("a code in the cluster state", () => {
+  test("is shown as a sentence, with the fields of older releases", () => {
+    expect(describeEvent({ ...AT, name: "cohort.changed", fields: { ...cohort, by: "leader" } })).toEqual({
+      id: 7,
+      name: "cohort.changed",
+      at: "1970-01-01T00:00:00.000Z",
+      message: "commits wait for any 1 of m2, m3",
+      fields: { ...cohort, cohort: "any 1 of m2, m3", by: "leader" },
+    });
+    const { message, fields } = describeEvent({ ...AT, name: "switchover.scheduled", fields: scheduled });
+    expect(message).toBe("ann scheduled a switchover from m1 to the best standby at that time");
+    expect(fields["to"]).toBe("the best standby at that time");
+    const changed = { generation: 2, durability: "sync", changed: "timing.leaseMs", unnamed: 3, by: "ann" };
+    expect(describeEvent({ ...AT, name: "spec.changed", fields: changed }).fields["changed"]).toBe(
+      "timing.leaseMs and 3 more",
+    );
+  });
+
+  test("is shown unchanged if an older release wrote a sentence", () => {
+    const stored = { ...AT, name: "cohort.changed", message: "as it was", fields: { cohort: "none" } };
+    expect(describeEvent(stored)).toMatchObject({ message: "as it was", fields: { cohort: "none" } });
+    expect(lineText({ atMs: 0, message: "as it was" })).toBe("as it was");
+    const refused = { ok: false, code: "not-paused", message: "as it was", hint: null } as const;
+    expect(outcomeProblem(refused).toDocument()).toMatchObject({ status: 409, detail: "as it was" });
+  });
+
+  // The second is a property that every object has.
+  test.each(["primary.blessed", "constructor"])(
+    "is shown as the code if only a newer release knows it: %s",
+    (code) => {
+      const fields = { member: "m1", epoch: 3 };
+      const shown = `${code} (member: m1, epoch: 3)`;
+      expect(describeEvent({ ...AT, name: code, fields })).toMatchObject({ message: shown, fields });
+      expect(lineText({ atMs: 0, code, fields })).toBe(shown);
+      expect(lineText({ atMs: 0, code, fields: {} })).toBe(code);
+      const problem = outcomeProblem({ ok: false, code: code as RefusalCode }).toDocument();
+      expect(problem).toMatchObject({ status: 409, code, detail: `It was refused: ${code}.` });
+    },
+  );
+
+  test("for an exception in the rules is an internal error, not the caller's", () => {
+    const { status, code, hint } = outcomeProblem({ ok: false, code: "command-failed" }).toDocument();
+    expect({ status, code, hint }).toEqual({
+      status: 500,
+      code: "command-failed",
+      hint: expect.stringContaining("each member's log"),
+    });
+  });
+});

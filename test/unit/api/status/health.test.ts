@@ -1,0 +1,375 @@
+import { describe, expect, test } from "bun:test";
+import { createApi } from "../../../../src/api/server/create-api.ts";
+import { parseByteSize } from "../../../../src/base/byte-size.ts";
+import type { Epoch } from "../../../../src/base/ids.ts";
+import type { Member } from "../../../../src/cluster/member.ts";
+import type { PrimaryStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
+import type { Reign } from "../../../../src/cluster/state.ts";
+import { HEALTH_CHECKS, HEALTH_MEANINGS } from "../../../../src/cluster/status/health.ts";
+import {
+  createFake,
+  type Fake,
+  M1,
+  M2,
+  M3,
+  memberOf,
+  PRIMARY,
+  reignOf,
+  STANDBY,
+  stateOf,
+  statusOf,
+} from "../fixture.ts";
+
+async function codes(fake: Fake, paths: readonly string[], method = "GET"): Promise<Record<string, number>> {
+  const api = createApi(fake.ports);
+  const entries = await Promise.all(
+    paths.map(async (path): Promise<[string, number]> => {
+      const response = await api.handle(new Request(`http://localhost${path}`, { method }), "network");
+      return [path, response.status];
+    }),
+  );
+  return Object.fromEntries(entries);
+}
+
+const AS_PRIMARY = ["/", "/primary", "/read-write", "/leader"];
+
+function standby(): Fake {
+  const fake = createFake();
+  fake.selfId = M2;
+  fake.local = statusOf(M2, STANDBY);
+  const zoned = (tags: Member["tags"]): Member["tags"] => ({ ...tags, zone: "a" });
+  if (fake.state !== null) {
+    const members = fake.state.members.map((each) => ({ ...each, tags: zoned(each.tags) }));
+    fake.state = { ...fake.state, members };
+  }
+  fake.observations.set(M1, {
+    status: statusOf(M1, PRIMARY),
+    statusAtMs: 90,
+    heardAtMs: 95,
+    isConnected: true,
+  });
+  return fake;
+}
+
+describe("health checks on the primary", () => {
+  test("accept writes", async () => {
+    const paths = [
+      ...AS_PRIMARY,
+      "/read-only",
+      "/health",
+      "/liveness",
+      "/readiness",
+      "/replica",
+      "/sync",
+      "/async",
+      "/standby-leader",
+    ];
+    for (const method of ["GET", "HEAD", "OPTIONS"]) {
+      expect(await codes(createFake(), paths, method)).toEqual({
+        "/": 200,
+        "/primary": 200,
+        "/read-write": 200,
+        "/leader": 200,
+        "/read-only": 200,
+        "/health": 200,
+        "/liveness": 200,
+        "/readiness": 200,
+        "/replica": 503,
+        "/sync": 503,
+        "/async": 503,
+        "/standby-leader": 503,
+      });
+    }
+  });
+
+  test("do not accept writes while it is appointed and still in recovery: /leader does, /primary does not", async () => {
+    const fake = createFake();
+    fake.local = statusOf(M1, STANDBY);
+    expect(await codes(fake, [...AS_PRIMARY, "/replica"])).toEqual({
+      "/": 503,
+      "/primary": 503,
+      "/read-write": 503,
+      "/leader": 200,
+      "/replica": 503,
+    });
+  });
+
+  test("do not send anybody there while it is cut off, although standbys seem to stream", async () => {
+    const fake = createFake();
+    fake.local = { ...statusOf(M1, PRIMARY), reason: "cut-off" };
+    expect(await codes(fake, ["/", "/primary", "/read-write", "/read-only", "/health"])).toEqual({
+      "/": 503,
+      "/primary": 503,
+      "/read-write": 503,
+      "/read-only": 503,
+      "/health": 200,
+    });
+  });
+
+  describe("with a supervisor that does not answer", () => {
+    const hung = (bySql: PrimaryStatus | StandbyStatus): Fake => {
+      const fake = createFake();
+      fake.local = statusOf(M1, { kind: "unknown", detail: "no answer", bySql });
+      return fake;
+    };
+    const paths = ["/", "/primary", "/read-write", "/health", "/readiness"];
+
+    test("still accept writes", async () => {
+      expect(await codes(hung(PRIMARY), paths)).toEqual(Object.fromEntries(paths.map((path) => [path, 200])));
+      expect(await codes(hung(STANDBY), ["/primary", "/health"])).toEqual({
+        "/primary": 503,
+        "/health": 200,
+      });
+    });
+
+    test("know that standbys are close", async () => {
+      const fake = standby();
+      fake.observations.set(M1, {
+        status: statusOf(M1, { kind: "unknown", detail: "no answer", bySql: PRIMARY }),
+        statusAtMs: 90,
+        heardAtMs: 95,
+        isConnected: true,
+      });
+      expect(await codes(fake, ["/replica?lag=100MB"])).toEqual({ "/replica?lag=100MB": 200 });
+    });
+
+    test("do not accept writes under a lease, because nobody renews it", async () => {
+      const fake = hung(PRIMARY);
+      fake.state = stateOf({ reign: reignOf({ cohort: { standbyIds: [], k: 0, isLeased: true } }) });
+      expect(await codes(fake, ["/primary"])).toEqual({ "/primary": 503 });
+    });
+  });
+
+  const fence = { reason: "lost", preferredId: null, fencedAtWallMs: 1 };
+  const pledged = { newestEpoch: 3 as Epoch, pledgedEpoch: 3 as Epoch, walEpoch: 3 as Epoch, timelines: [] };
+  const newer = { newestEpoch: 4 as Epoch, pledgedEpoch: 2 as Epoch, walEpoch: 3 as Epoch, timelines: [] };
+  const cases: readonly [string, (fake: Fake) => void][] = [
+    [
+      "the reign is fenced",
+      (fake) => {
+        fake.state = stateOf({ reign: reignOf({ fence }) });
+      },
+    ],
+    [
+      "another one is appointed",
+      (fake) => {
+        fake.state = stateOf({ reign: reignOf({ primaryId: M3 }) });
+      },
+    ],
+    [
+      "its supervisor pledged",
+      (fake) => {
+        fake.local = statusOf(M1, PRIMARY, { promises: pledged });
+      },
+    ],
+    [
+      "its supervisor knows a newer epoch",
+      (fake) => {
+        fake.local = statusOf(M1, PRIMARY, { promises: newer });
+      },
+    ],
+    [
+      "PostgreSQL is gone",
+      (fake) => {
+        fake.local = statusOf(M1, { kind: "unresponsive", detail: "" });
+      },
+    ],
+    [
+      "it has not looked yet",
+      (fake) => {
+        fake.local = null;
+      },
+    ],
+    [
+      "it belongs to no cluster",
+      (fake) => {
+        fake.state = null;
+      },
+    ],
+  ];
+  test.each(cases)("refuse writes if %s", async (_name, change) => {
+    const fake = createFake();
+    change(fake);
+    const found = await codes(fake, ["/", "/primary", "/read-write"]);
+    expect(found).toEqual({ "/": 503, "/primary": 503, "/read-write": 503 });
+  });
+
+  describe("while a commit would wait because too few standbys stream", () => {
+    const alone = (reign: Partial<Reign>): Fake => {
+      const fake = createFake();
+      fake.local = statusOf(M1, { ...PRIMARY, standbys: [] });
+      fake.state = stateOf({ reign: reignOf(reign) });
+      return fake;
+    };
+    const lineage = { timeline: PRIMARY.timeline, ancestors: [] };
+
+    test("refuse writes and accept reads", async () => {
+      expect(await codes(alone({ lineage }), ["/primary", "/leader", "/read-only", "/replica"])).toEqual({
+        "/primary": 503,
+        "/leader": 200,
+        "/read-only": 200,
+        "/replica": 503,
+      });
+    });
+
+    test("refuse reads too, until a standby has everything that the epoch began with", async () => {
+      const inherited = { lineage, inheritedRules: [{ standbyIds: [M1, M3], k: 1 }] };
+      expect(await codes(alone(inherited), ["/read-only"])).toEqual({ "/read-only": 503 });
+      expect(await codes(alone({ lineage: null }), ["/read-only"])).toEqual({ "/read-only": 503 });
+    });
+  });
+});
+
+describe("health checks on a standby", () => {
+  test("accept reads, within the requested lag", async () => {
+    expect(
+      await codes(standby(), [
+        ...AS_PRIMARY,
+        "/replica",
+        "/read-only",
+        "/readiness",
+        "/quorum",
+        "/sync",
+        "/async",
+        "/replica?lag=2000",
+        "/replica?lag=1999",
+        "/replica?lag=2kB",
+        "/replica?lag=nonsense",
+        "/readiness?lag=1500",
+        "/readiness?lag=1500&mode=write",
+        "/replica?tag_nofailover=false",
+        "/replica?tag_nofailover=true",
+        "/replica?tag_toString=x",
+        "/replica?tag_zone=A",
+        "/replica?tag_zone=b",
+        "/replica?tag_nosync=true",
+        "/replica?replication_state=streaming",
+      ]),
+    ).toEqual({
+      "/": 503,
+      "/primary": 503,
+      "/read-write": 503,
+      "/leader": 503,
+      "/replica": 200,
+      "/read-only": 200,
+      "/readiness": 200,
+      "/quorum": 200,
+      "/sync": 503,
+      "/async": 503,
+      "/replica?lag=2000": 200,
+      "/replica?lag=1999": 503,
+      "/replica?lag=2kB": 200,
+      "/replica?lag=nonsense": 503,
+      "/readiness?lag=1500": 503,
+      "/readiness?lag=1500&mode=write": 200,
+      "/replica?tag_nofailover=false": 200,
+      "/replica?tag_nofailover=true": 503,
+      "/replica?tag_toString=x": 503,
+      "/replica?tag_zone=A": 200,
+      "/replica?tag_zone=b": 503,
+      "/replica?tag_nosync=true": 503,
+      "/replica?replication_state=streaming": 200,
+    });
+  });
+
+  describe("whose primary is not heard", () => {
+    const BEHIND = "/replica?lag=2000";
+    const NEAR = "/replica?lag=1999";
+
+    test("compare with the last known position of the primary", async () => {
+      const fake = standby();
+      const api = createApi(fake.ports);
+      const ask = async (path: string) =>
+        (await api.handle(new Request(`http://localhost${path}`), "network")).status;
+      expect([await ask(BEHIND), await ask(NEAR)]).toEqual([200, 503]);
+      fake.observations.clear();
+      expect([await ask(BEHIND), await ask(NEAR)]).toEqual([200, 503]);
+    });
+
+    test("compare with the standby's own position if none was known, so that readers stay", async () => {
+      const fake = standby();
+      fake.observations.clear();
+      expect(await codes(fake, ["/replica", "/replica?lag=1000", "/replica?lag=999", "/readiness"])).toEqual({
+        "/replica": 200,
+        "/replica?lag=1000": 200,
+        "/replica?lag=999": 503,
+        "/readiness": 200,
+      });
+    });
+
+    test("report it as ready although it does not stream; if the primary is heard they do not", async () => {
+      const fake = standby();
+      fake.local = statusOf(M2, { ...STANDBY, walReceiver: null });
+      expect(await codes(fake, ["/readiness"])).toEqual({ "/readiness": 503 });
+      fake.observations.clear();
+      expect(await codes(fake, ["/readiness"])).toEqual({ "/readiness": 200 });
+    });
+  });
+
+  test("/sync if each commit waits for it, /async if none does", async () => {
+    const fake = standby();
+    fake.state = stateOf({ reign: reignOf({ cohort: { standbyIds: [M2], k: 1 } }) });
+    expect(await codes(fake, ["/sync", "/quorum", "/async"])).toEqual({
+      "/sync": 200,
+      "/quorum": 503,
+      "/async": 503,
+    });
+    fake.state = stateOf({ reign: reignOf({ cohort: { standbyIds: [M3], k: 1 } }) });
+    expect(await codes(fake, ["/sync", "/quorum", "/async"])).toEqual({
+      "/sync": 503,
+      "/quorum": 503,
+      "/async": 200,
+    });
+  });
+});
+
+test("a member without a cluster is alive but not ready, and its reads answer", async () => {
+  const fake = createFake();
+  fake.state = null;
+  expect(
+    await codes(fake, ["/liveness", "/readiness", "/health", "/patroni", "/cluster", "/history"]),
+  ).toEqual({
+    "/liveness": 200,
+    "/readiness": 503,
+    "/health": 503,
+    "/patroni": 200,
+    "/cluster": 200,
+    "/history": 200,
+  });
+});
+
+test("a witness is ready without a PostgreSQL", async () => {
+  const fake = createFake();
+  fake.selfId = M3;
+  fake.local = statusOf(M3, { kind: "witness" });
+  fake.state = stateOf({ members: [memberOf(M1, "m1"), memberOf(M3, "m3", { kind: "witness" })] });
+  expect(await codes(fake, ["/readiness", "/health", "/replica"])).toEqual({
+    "/readiness": 200,
+    "/health": 503,
+    "/replica": 503,
+  });
+});
+
+test("the liveness check names the loop that hangs", async () => {
+  const fake = createFake({ stalledReason: () => "the member loop has not turned for 30 s" });
+  expect(await codes(fake, ["/liveness"])).toEqual({ "/liveness": 503 });
+});
+
+test.each([
+  ["0", 0],
+  ["16kB", 16384],
+  ["10MB", 10485760],
+  ["1 GB", 2 ** 30],
+  ["-1", null],
+  ["1.5MB", 1572864],
+  ["16 mb", 16777216],
+  ["MB", null],
+  ["10XB", null],
+])("a size: %s", (text, bytes) => {
+  const size = parseByteSize(text);
+  expect(size.ok ? size.value : null).toBe(bytes);
+});
+
+test("every health path has a description of its 200", () => {
+  expect(Object.keys(HEALTH_MEANINGS).sort()).toEqual(Object.keys(HEALTH_CHECKS).sort());
+});

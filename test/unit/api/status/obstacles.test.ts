@@ -1,0 +1,111 @@
+import { expect, test } from "bun:test";
+import { type ClusterSnapshot, writability } from "../../../../src/api/http/cluster-snapshot.ts";
+import { describeLostSlots } from "../../../../src/api/replication/describe-lost-slots.ts";
+import { describeObstacles, wayPastObstacles } from "../../../../src/api/status/describe-obstacles.ts";
+import { describeWarnings } from "../../../../src/api/status/warnings.ts";
+import type { MemberStatus } from "../../../../src/cluster/observation.ts";
+import { type IdAges, wraparoundOf } from "../../../../src/cluster/status/obstacles.ts";
+import { createFake, M1, M2, M3, observed, PRIMARY, STANDBY, stateOf, statusOf } from "../fixture.ts";
+
+/** m1 is primary, and m3 answers. */
+function seeing(m1: Partial<MemberStatus>, m2: Partial<MemberStatus> = {}, isM2Connected = true) {
+  const observations = new Map([
+    [M1, observed(statusOf(M1, PRIMARY, m1))],
+    [M2, observed(statusOf(M2, STANDBY, m2), { isConnected: isM2Connected })],
+  ]);
+  return { selfId: M3, selfStatus: null, state: stateOf(), observations } as unknown as ClusterSnapshot;
+}
+
+const codesOf = (snapshot: ClusterSnapshot) => describeObstacles(snapshot).map(({ code }) => code);
+const upstream = { address: "m1.test:5432", why: "certificate has expired" };
+const names = [{ host: "m1.test", why: "ENOTFOUND" }];
+
+test("where commits wait for standbys, what keeps these away is the way out, and it is said once", () => {
+  expect(wayPastObstacles(seeing({}), "quorum-lost", "usual")).toBe("usual");
+  const refused = seeing({}, { obstacles: { upstream } });
+  expect(describeObstacles(refused)[0]?.text).toContain("certificate has expired");
+  expect(wayPastObstacles(refused, "commits-stalled", "usual")).toContain("Let the standbys connect to m1");
+  expect(wayPastObstacles(refused, "paused", "usual")).toBe("usual");
+  const unresolved = seeing({}, { obstacles: { upstream, names } });
+  expect(codesOf(unresolved)).toEqual(["name-unresolved"]);
+  expect(wayPastObstacles(unresolved, "quorum-lost", "usual")).toContain("host name of m1");
+});
+
+test("nothing is said by an old report, or of a primary that does not run", () => {
+  expect(codesOf(seeing({}, { obstacles: { upstream, names } }, false))).toEqual([]);
+  const starting = { postgres: { kind: "starting", detail: "" } } as const;
+  expect(codesOf(seeing(starting, { obstacles: { upstream } }))).toEqual([]);
+});
+
+test("a long recovery is named before the advice to start members, and a paused one is not", () => {
+  const way = (postgres: MemberStatus["postgres"], isConnected = true) =>
+    wayPastObstacles(seeing({}, { postgres }, isConnected), "waiting-for-pledges", "usual");
+  expect(way({ ...STANDBY, isReplayingOwnWal: true })).toMatch(/^Wait: PostgreSQL on m2 .* usual$/);
+  expect(way({ kind: "starting", detail: "" })).toStartWith("Wait");
+  expect(way({ kind: "starting", detail: "" }, false)).toBe("usual");
+  expect(way({ ...STANDBY, isReplayingOwnWal: true, isPaused: true })).toBe("usual");
+});
+
+test("a start that fails by ALTER SYSTEM is not blamed on the cluster's parameters", () => {
+  const startProblem = 'unrecognized configuration parameter "x" in file "/d/postgresql.auto.conf" line 3';
+  const snapshot = { ...seeing({}, { startProblem }), raft: createFake().ports.consensus()?.raft };
+  const warnings = describeWarnings(snapshot as ClusterSnapshot, "2027-01-01T00:00:00Z");
+  expect(warnings.find(({ code }) => code === "start-refused")?.hint).toStartWith("Remove that line");
+});
+
+test("a full disk chooses the hint of a start that fails, and the way out where commits wait", () => {
+  const hintOf = (over: Partial<MemberStatus>) => {
+    const snapshot = { ...seeing({}, over), raft: createFake().ports.consensus()?.raft };
+    const warnings = describeWarnings(snapshot as ClusterSnapshot, "2027-01-01T00:00:00Z");
+    return warnings.find(({ code }) => code === "start-refused")?.hint;
+  };
+  const full = {
+    path: "/d",
+    lacks: "bytes",
+    freeBytes: 0,
+    usedBytes: 1,
+    freeInodes: 1,
+    totalInodes: 2,
+  } as const;
+  const ofWal = { lowDisks: [{ ...full, places: ["wal"] }] } as const;
+  const ofBackups = { lowDisks: [{ ...full, places: ["backups"] }] } as const;
+  expect(hintOf({ startProblem: "could not write lock file: No space left on device" })).toContain(
+    "free space",
+  );
+  expect(hintOf({ ...ofWal, startProblem: "in another language" })).toContain("free space");
+  expect(hintOf({ ...ofBackups, startProblem: "no huge pages" })).toStartWith("Correct the parameter");
+  const way = (snapshot: ClusterSnapshot) => wayPastObstacles(snapshot, "quorum-lost", "usual");
+  expect(way(seeing({}, ofWal))).toBe("Enlarge the full disk of m2, or free space on it. Otherwise: usual");
+  expect([way(seeing({}, ofBackups)), way(seeing({}, ofWal, false))]).toEqual(["usual", "usual"]);
+});
+
+function ages(transaction: number, multixact = 0, holderAge = transaction): IdAges {
+  return {
+    transaction: { database: "orders", age: transaction },
+    multixact: { database: "queue", age: multixact },
+    holder: { kind: "prepared", name: "it's", database: "orders", age: holderAge },
+  };
+}
+
+function near(of: IdAges): ClusterSnapshot {
+  const wraparound = wraparoundOf(of);
+  return seeing(wraparound === null ? {} : { obstacles: { wraparound } });
+}
+
+test("a wraparound is told before it stops writes, with what is to blame", () => {
+  expect(codesOf(near(ages(200e6)))).toEqual([]);
+  expect(describeObstacles(near(ages(2e9)))[0]?.hint).toContain("ROLLBACK PREPARED 'it''s'");
+  expect(describeObstacles(near(ages(2e9, 0, 50)))[0]?.hint).not.toContain("PREPARED");
+  expect(describeObstacles(near(ages(0, 2e9)))[0]?.text).toMatch(/multixact IDs.*queue/);
+  expect(writability(near(ages(2e9))).reason).not.toContain("wraparound");
+  expect(writability(near(ages(0, 2_145e6))).reason).not.toContain("wraparound");
+  expect(writability(near(ages(2_145e6))).isWritable).toBe(false);
+  expect(writability(near(ages(2_145e6))).reason).toContain("wraparound");
+});
+
+test("an invalidated logical slot is a warning on the primary, and its copy on a standby is none", () => {
+  const slot = { name: "feed", database: "orders", isActive: false, isKept: true, isLost: true };
+  const logical = { membersWithSlot: [], slots: [slot] };
+  expect(describeLostSlots(seeing({ logical }))[0]?.hint).toContain("pg_drop_replication_slot('feed') on m1");
+  expect(describeLostSlots(seeing({}, { logical }))).toEqual([]);
+});

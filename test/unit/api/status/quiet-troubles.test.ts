@@ -1,0 +1,47 @@
+/** Warnings of read-only sessions and of slots, where every server is healthy. */
+import { expect, test } from "bun:test";
+import type { ClusterSnapshot } from "../../../../src/api/http/cluster-snapshot.ts";
+import { describeWarnings } from "../../../../src/api/status/warnings.ts";
+import type { MemberStatus } from "../../../../src/cluster/observation.ts";
+import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { M1, M2, M3, observed, PRIMARY, STANDBY, stateOf, statusOf } from "../fixture.ts";
+
+/** As the primary m1 sees it, where it and m2 report this. */
+function warningsOf(code: string, told: Partial<MemberStatus>, spec: Partial<ClusterState["spec"]> = {}) {
+  const state = stateOf();
+  const snapshot = {
+    selfId: M1,
+    selfStatus: statusOf(M1, PRIMARY, told),
+    state: { ...state, spec: { ...state.spec, ...spec } },
+    raft: { leaderId: M1, voterIds: [M1, M2, M3] },
+    observations: new Map([[M2, observed(statusOf(M2, STANDBY, told))]]),
+  } as unknown as ClusterSnapshot;
+  return describeWarnings(snapshot, "2027-01-01T00:00:00Z").filter((each) => each.code === code);
+}
+
+test("guacamole's own file warns once if it is configured so, and not for standbys or a primary that is cut off", () => {
+  const told = { readOnly: { file: "/srv/data.guacamole/postgresql.conf", overrides: [] } };
+  const on = { default_transaction_read_only: "on" };
+  const warned = (parameters: object) =>
+    warningsOf("read-only-by-default", told, { postgres: { parameters } });
+  expect(warned({ cluster: on })).toMatchObject([{ text: expect.stringContaining("the primary refuses") }]);
+  expect(warned({ standby: on })).toEqual([]);
+  expect(warned({})).toEqual([]);
+});
+
+test("lost slots that were made by hand are told", () => {
+  const lostSlots = [{ name: "barman" }, { name: "cdc", database: "shop" }];
+  expect(warningsOf("slot-lost", { lostSlots }).map(({ text }) => text)).toEqual([
+    expect.stringContaining("the replication slot barman"),
+    expect.stringContaining("the logical replication slot cdc"),
+  ]);
+});
+
+test("nobody is advised to declare a slot that is declared", () => {
+  const idleSlots = [{ name: "cdc", database: "shop", keptBytes: 2 ** 31 }];
+  const declared = { revision: 1, databases: { shop: { since: 1, logicalSlots: { cdc: {} } } } };
+  expect(warningsOf("slot-unused", { idleSlots }, { declared }).map(({ hint }) => hint)).toEqual([
+    expect.stringContaining("'guacamole slot remove cdc'"),
+    expect.stringMatching(/on m2\. It is declared, so each primary gets its own\.$/),
+  ]);
+});

@@ -1,0 +1,93 @@
+import { expect, test } from "bun:test";
+import { describeForeignTimeline } from "../../../../src/api/backup/describe-archive.ts";
+import type { ClusterSnapshot } from "../../../../src/api/http/cluster-snapshot.ts";
+import { describeKeptData } from "../../../../src/api/members/describe-kept-data.ts";
+import { describeAdvice, describeWarnings } from "../../../../src/api/status/warnings.ts";
+import type { LogIndex } from "../../../../src/base/ids.ts";
+import type { Lsn } from "../../../../src/base/lsn.ts";
+import type { ClusterState } from "../../../../src/cluster/state.ts";
+import {
+  createFake,
+  M1,
+  M2,
+  M3,
+  memberOf,
+  observed,
+  PRIMARY,
+  STANDBY,
+  stateOf,
+  statusOf,
+} from "../fixture.ts";
+
+test("a lost majority is reported with the way out, and an election is not", () => {
+  const consensus = createFake().ports.consensus();
+  if (consensus === null) throw new Error("the fake member belongs to a cluster");
+  const seen = (ids: readonly string[], leaderId: ClusterSnapshot["raft"]["leaderId"]) => {
+    const heard = [M2, M3].filter((id) => ids.includes(id));
+    const snapshot: ClusterSnapshot = {
+      selfId: M1,
+      selfStatus: null,
+      state: stateOf(),
+      raft: { ...consensus.raft, role: "follower", leaderId },
+      appliedIndex: 1,
+      observations: new Map(heard.map((id) => [id, observed(statusOf(id, PRIMARY))])),
+      nowMs: 0,
+    };
+    return describeWarnings(snapshot, "2027-01-01T00:00:00Z").filter(({ code }) => code === "majority-lost");
+  };
+  expect(seen([], null)).toMatchObject([{ hint: expect.stringContaining("recover set-address m1=ADDRESS") }]);
+  expect(seen([M2], null)).toEqual([]);
+  expect(seen([], M2)).toEqual([]);
+});
+
+test("of a cluster that does not require TLS let in clients without TLS, and status says how to change that", () => {
+  const state = stateOf();
+  const advice = (of: ClusterState) =>
+    describeAdvice({ state: of, observations: new Map() } as unknown as ClusterSnapshot);
+  // Not `toMatchObject`: it writes its matchers into the object, which all answers share.
+  expect(advice(state).map(({ hint }) => hint)).toEqual([expect.stringContaining("hba change 3 hostssl")]);
+  expect(advice({ ...state, requiresTls: true })).toEqual([]);
+  expect(advice({ ...state, spec: { ...state.spec, access: { revision: 2, hba: [] } } })).toEqual([]);
+});
+
+test("another server's timeline in the archive is reported with the files to move", () => {
+  const hints = (over: Parameters<typeof statusOf>[2], leaderId: string | null = M2) =>
+    describeForeignTimeline({
+      raft: { leaderId },
+      selfId: M2,
+      state: stateOf(),
+      observations: new Map([[M1, observed(statusOf(M1, PRIMARY, over))]]),
+    } as unknown as ClusterSnapshot)
+      .map(({ hint }) => hint)
+      .join();
+  const foreign = (foreignFrom: string) => hints({ archive: { lastWal: null, foreignFrom } });
+  const refused = (wal: string) => hints({ archiveFailure: { wal, lastTakenAt: null } });
+  expect(foreign("00000004.history")).toContain(
+    "stop it, and move all files whose names begin with 00000004",
+  );
+  expect(foreign("00000003.history")).toContain("alone, move all files whose names begin with 00000003");
+  expect(foreign("000000030000000000000007")).toContain("move 000000030000000000000007 and all later");
+  // A primary that is cut off sees its successor's timeline.
+  expect(hints({ archive: { lastWal: null, foreignFrom: "00000004.history" } }, null)).toBe("");
+  expect(refused("00000003.history")).toContain("If the archive has 00000003.history already");
+  expect([refused("00000002.history"), refused("000000030000000000000007"), hints({})]).toEqual(["", "", ""]);
+});
+
+test("data that is kept for an operator is reported, but not by a status from before its note", () => {
+  const behind = { ...STANDBY, walReceiver: null };
+  const { promises } = statusOf(M2, behind);
+  const position = {
+    epoch: promises.walEpoch,
+    timeline: behind.timeline,
+    lsn: (behind.receivedLsn + 8) as Lsn,
+  };
+  const noted = memberOf(M2, "m2", { logIndex: 7 as LogIndex, noted: { dataId: "own", position } });
+  const codes = (over: Parameters<typeof statusOf>[2]) =>
+    describeKeptData({
+      state: stateOf({ members: [memberOf(M1, "m1"), noted] }),
+      observations: new Map([[M2, observed(statusOf(M2, behind, over))]]),
+    } as unknown as ClusterSnapshot).map(({ code }) => code);
+  expect(codes({ logIndex: 8 as LogIndex })).toEqual(["restored-by-hand"]);
+  expect(codes({ logIndex: 7 as LogIndex })).toEqual([]);
+  expect(codes({ reason: "delayed-data-kept" })).toEqual(["delayed-data-kept"]);
+});

@@ -1,0 +1,104 @@
+import { afterEach, beforeEach, describe, expect, test } from "bun:test";
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { ApiProblem, inSteps } from "../../../../src/api/http/problem.ts";
+import { err, ok } from "../../../../src/base/result.ts";
+import { isChange } from "../../../../src/cli/client/after-change.ts";
+import { ApiClient } from "../../../../src/cli/client/client.ts";
+import { applyCommands, CONNECTIONS, WORK_MEM } from "../../api/fixture.ts";
+import { type FakeMember, startFakeMember } from "../fake-member.ts";
+
+let member: FakeMember;
+let isPending = false;
+beforeEach(async () => {
+  member = await startFakeMember();
+  isPending = false;
+  applyCommands(member.fake);
+  Object.assign(member.fake.ports, {
+    serverSettings: async () =>
+      ok({
+        settings: [WORK_MEM, { ...CONNECTIONS, pendingRestart: isPending }],
+        prefixes: [],
+        fileErrors: [],
+        takenOut: [],
+      }),
+    tryParameters: async () => ({ kind: "fits" }),
+  });
+});
+afterEach(() => member.close());
+
+describe("config set --restart", () => {
+  test("succeeds, and announces no restart, if the servers run with the value already", async () => {
+    const argv = ["config", "set", `max_connections=${CONNECTIONS.setting}`, "--restart"];
+    for (const { code, out, err } of [await member.guacamole(argv), await member.guacamole(argv)]) {
+      expect({ code, err }).toEqual({ code: 0, err: "No restart is needed.\n" });
+      expect(out).not.toContain("pending");
+    }
+  });
+
+  test("5: the value is set, and the restart that it needs is refused", async () => {
+    isPending = true;
+    const { code, err } = await member.guacamole(["config", "set", "max_connections=200", "--restart"]);
+    expect(code).toBe(5);
+    expect(err).toContain("An earlier step was carried out, and stays.");
+  });
+
+  test("3: the value itself is refused", async () => {
+    expect((await member.guacamole(["config", "set", "work_mem=many", "--restart"])).code).toBe(3);
+  });
+});
+
+test("6: no member answers after the change", async () => {
+  member.onSleep = () => Object.assign(member.fake.ports, { consensus: () => null });
+  const { code, err } = await member.guacamole(["config", "set", "work_mem=64MB", "-o", "json"]);
+  expect(code).toBe(6);
+  expect(JSON.parse(err)).toMatchObject({ status: 503, isPartlyDone: true });
+});
+
+test("release: 3 before PostgreSQL is stopped, 5 afterwards", async () => {
+  expect((await member.guacamole(["release", "--yes"])).code).toBe(3);
+  const late = await member.guacamole(["release", "--yes"], {
+    release: async (_, onChange) => {
+      onChange?.();
+      return err("the supervisor still runs");
+    },
+  });
+  expect(late.code).toBe(5);
+});
+
+test("5: a member refuses the second step of one request", async () => {
+  const refusal = new ApiProblem({ status: 409, code: "stale-epoch", detail: "No." });
+  const consensus = () => {
+    throw marked;
+  };
+  const marked = await inSteps(async (onChange) => {
+    onChange();
+    throw refusal;
+  }).catch((error: unknown) => error);
+  Object.assign(member.fake.ports, { consensus });
+  expect((await member.guacamole(["member", "set", "m2", "--zone", "a"])).code).toBe(5);
+  await expect(inSteps(() => Promise.reject(refusal))).rejects.toBe(refusal);
+});
+
+test("6: a member refuses what another one may have carried out", async () => {
+  const directory = await mkdtemp(join(tmpdir(), "cli-"));
+  const mute = join(directory, "mute.sock");
+  const server = Bun.listen({ unix: mute, socket: { data: (socket) => void socket.end() } });
+  try {
+    const targets = [mute, member.socketPath].map((path) => ({ kind: "unix" as const, path }));
+    const sent = new ApiClient({ targets, token: null }).delete("/v1/pause", { idempotencyKey: "key" });
+    await expect(sent).rejects.toMatchObject({ exitCode: 6 });
+  } finally {
+    server.stop(true);
+    await rm(directory, { recursive: true });
+  }
+});
+
+test.each([
+  ["PUT", "/v1/spec?declare=true", true],
+  ["DELETE", "/v1/access/roles/explain", true],
+  ["PUT", "/v1/spec?dryRun=true&declare=true", false],
+  ["POST", "/v1/access/hba/explain", false],
+  ["GET", "/v1/spec", false],
+])("%s %s is a change: %p", (method, path, expected) => expect(isChange(method, path)).toBe(expected));

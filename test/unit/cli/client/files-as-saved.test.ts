@@ -1,0 +1,246 @@
+/** Files and values as people, Windows and editors write them: the same result as of the clean one, or the reason why not. */
+import { afterEach, beforeEach, describe, expect, test } from "bun:test";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { HbaDocument } from "../../../../src/api/hba/access-documents.ts";
+import { ok } from "../../../../src/base/result.ts";
+import { resolveConnection } from "../../../../src/cli/client/connection.ts";
+import type { CliPorts } from "../../../../src/cli/client/ports.ts";
+import { parseSpecFile } from "../../../../src/cli/spec/read-spec.ts";
+import { socketPathIn } from "../../../../src/main/config/config-file.ts";
+import { ClientAuthority } from "../../../support/identity/client-authority.ts";
+import { applyCommands, stateOf } from "../../api/fixture.ts";
+import { type FakeMember, startFakeMember } from "../fake-member.ts";
+
+let member: FakeMember;
+let directory: string;
+beforeEach(async () => {
+  member = await startFakeMember();
+  member.fake.state = stateOf({ featureLevel: 4 });
+  applyCommands(member.fake);
+  Object.assign(member.fake.ports, {
+    serverSettings: async () => ok({ settings: [], prefixes: [], fileErrors: [], takenOut: [] }),
+    tryParameters: async () => ({ kind: "fits" }),
+  });
+  directory = mkdtempSync(join(tmpdir(), "saved-"));
+});
+afterEach(async () => {
+  await member.close();
+  rmSync(directory, { recursive: true });
+});
+
+const guacamole = (...argv: string[]) => member.guacamole(argv, { newId: () => crypto.randomUUID() });
+
+function save(name: string, contents: string | Uint8Array): string {
+  const file = join(directory, name);
+  writeFileSync(file, contents);
+  return file;
+}
+
+const LATIN1 = (text: string) => Buffer.from(text, "latin1");
+const UTF16 = (text: string) => Buffer.from(`\ufeff${text}`.replaceAll("\n", "\r\n"), "utf16le");
+
+describe("pg_hba.conf", () => {
+  const TEXT = '# who\thow\nhost all "Jürgen" 10.0.0.0/8 scram-sha-256\n';
+  const usersAfter = async (contents: string | Uint8Array) => {
+    const set = await guacamole("hba", "set", "--no-wait", "-o", "json", "--file", save("hba", contents));
+    return set.code === 0 ? (JSON.parse(set.out) as HbaDocument).rules.map(({ users }) => users) : set.err;
+  };
+
+  test.each([
+    ["clean", TEXT],
+    ["of Windows", `\ufeff${TEXT.replaceAll("\n", "\r\n")}`],
+    ["of PowerShell", UTF16(TEXT)],
+    ["of an old Macintosh", TEXT.replaceAll("\n", "\r")],
+  ])("%s", async (_name, contents) => {
+    expect(await usersAfter(contents)).toEqual([["Jürgen"]]);
+  });
+
+  test("in Latin-1 is refused with the line, and no letter is lost", async () => {
+    expect(await usersAfter(LATIN1(TEXT))).toContain("hba is not UTF-8 in line 2: save it as UTF-8");
+  });
+
+  test("with many errors is refused with all of them", async () => {
+    const { err } = await guacamole("hba", "set", "--file", save("hba", "host all all\n".repeat(3)));
+    expect(err).toContain(`${directory}/hba:1: the line ends before the address; and 2 more`);
+    for (const line of [2, 3]) expect(err).toContain(`\n  ${directory}/hba:${line}: the line ends before`);
+  });
+
+  test("that is far too large is refused before it is read completely", async () => {
+    expect(await usersAfter(Buffer.alloc(2 ** 21, "# x\n"))).toContain("hba is larger than 1 MiB");
+  });
+
+  test("with addresses that PostgreSQL never compares with a client's is accepted with a warning", async () => {
+    const file = save("hba", "host all a ::ffff:10.0.0.7/128 md5\nhost all b db1.example.com. md5\n");
+    const { code, out } = await guacamole("hba", "set", "--no-wait", "--file", file);
+    expect(code).toBe(0);
+    expect(out).toContain("rule 1: it never matches: PostgreSQL sees these clients by their IPv4 addresses");
+    expect(out).toContain("write 10.0.0.7/32");
+    expect(out).toContain("rule 2: it never matches: PostgreSQL compares names without a final dot");
+  });
+});
+
+describe("a spec", () => {
+  const read = (text: string) =>
+    parseSpecFile(text, "spec.yaml") as { readonly [section in "access" | "declared" | "postgres"]: object };
+
+  test("keeps names as they are written", () => {
+    const roles =
+      "{004711: {login: true}, 0815: {}, 1e3: {}, 1.10: {}, 12345678901234567890: {}, null: {}, yes: {}}";
+    const { declared } = read(`declared: {roles: ${roles}}`);
+    expect(Object.keys((declared as { roles: object }).roles).sort()).toEqual(
+      ["004711", "0815", "1e3", "1.10", "12345678901234567890", "null", "yes"].sort(),
+    );
+  });
+
+  test("keeps parameter values as they are written, and says where a number may be meant as a name", () => {
+    const { postgres, declared } = read(
+      "postgres: {parameters: {cluster: {log_file_mode: 0440, app.version: 1.10, work_mem: 4096}}}\ndeclared: {roles: {a: {connectionLimit: 5, settings: {x.y: 007}}}}",
+    );
+    expect(postgres).toEqual({
+      parameters: { cluster: { log_file_mode: "0440", "app.version": "1.10", work_mem: 4096 } },
+    });
+    expect(declared).toEqual({ roles: { a: { connectionLimit: 5, settings: { "x.y": "007" } } } });
+    expect(() => read("access:\n  rules: [{users: [0815]}]")).toThrow(
+      "spec.yaml: line 2, column 20: '0815' may be a number or a name",
+    );
+  });
+
+  test("can use its anchors any number of times, also for merging", () => {
+    const names = Array.from({ length: 500 }, (_, at) => `r${at}`);
+    const roles = names.map((name) => `    ${name}: {settings: *s}`).join("\n");
+    const { declared } = read(
+      `declared:\n  roles:\n    first: {settings: &s {work_mem: 8MB}}\n${roles}\n    last: {settings: {<<: *s, a.b: 1}}`,
+    );
+    expect((declared as { roles: object }).roles).toMatchObject({
+      r499: { settings: { work_mem: "8MB" } },
+      last: { settings: { work_mem: "8MB", "a.b": 1 } },
+    });
+  });
+
+  test("has its errors reported in words for people", () => {
+    expect(() => read("a: !vault x")).toThrow("spec.yaml: ");
+    expect(() => read("a: &n 5\nb: {<<: *n}")).toThrow(
+      "line 2, column 5: '<<' takes what *n holds, which is not a map",
+    );
+    expect(() => read("timing:\n  leaseMs: 5\n\u00a0 suspectMs: 2")).toThrow(
+      "spec.yaml: line 3, column 1: a no-break space (U+00A0) stands there",
+    );
+    expect(() => read("timing:\n  leaseMs: 5\u200b")).toThrow("a zero-width space (U+200B) stands there");
+  });
+
+  test.each([
+    ["of PowerShell", UTF16],
+    ["of Windows", (text: string) => `\ufeff${text.replaceAll("\n", "\r\n")}`],
+  ])("%s is applied like the clean one", async (_name, write) => {
+    const exported = await guacamole("spec", "export");
+    const applied = await guacamole("apply", "-f", save("spec.yaml", write(exported.out)));
+    expect(applied).toEqual({ code: 0, out: "Nothing to change (generation 1).\n", err: "" });
+  });
+
+  test("in Latin-1 is refused with its line", async () => {
+    const { code, err } = await guacamole(
+      "apply",
+      "-f",
+      save("s.yaml", LATIN1("declared:\n  roles: {jürgen: {}}\n")),
+    );
+    expect([code, err.includes("s.yaml is not UTF-8 in line 2")]).toEqual([2, true]);
+  });
+});
+
+describe("certificates", () => {
+  test("are read from a bundle with text around them", async () => {
+    const { pem } = await ClientAuthority.create([{ CN: ["Corp CA"] }]);
+    const bundle = `\ufeff# Corp Root\r\nBag Attributes\r\n    friendlyName: x\r\n${pem.replaceAll("\n", "\r\n")}`;
+    const set = await guacamole(
+      "client-certificate",
+      "set",
+      "--ca-file",
+      save("ca.pem", bundle),
+      "--map",
+      "ou=a:admin",
+    );
+    expect(set.err).toBe("");
+    expect(set.out).toContain("authority: CN=Corp CA");
+  });
+
+  test.each([
+    ["", "ca.crt holds no certificate in PEM: it is empty"],
+    ["hello", "ca.crt holds no certificate in PEM"],
+  ])("--ca of %j is refused with the reason", async (contents, reason) => {
+    const { code, err } = await guacamole(
+      "status",
+      "--endpoint",
+      "127.0.0.1:1",
+      "--ca",
+      save("ca.crt", contents),
+    );
+    expect([code, err.includes(reason)]).toEqual([2, true]);
+  });
+});
+
+describe("a client command with --config", () => {
+  test.each([
+    ["that does not exist", "none.toml"],
+    ["that is a directory", "."],
+  ])("%s ends with one sentence", async (_name, file) => {
+    const config = join(directory, file);
+    const over = { socketPathOf: async (path: string) => socketPathIn(path, {}) };
+    const { code, out, err } = await member.guacamole(["status", "--config", config], over);
+    expect([code, out]).toEqual([2, ""]);
+    expect(err).toStartWith(`guacamole: ${config} cannot be read: `);
+    expect(err.trimEnd().split("\n")).toHaveLength(1);
+  });
+});
+
+test("a request that the server refuses as too large was not answered by somebody else", async () => {
+  const unix = join(directory, "full.sock");
+  const server = Bun.serve({ unix, fetch: () => new Response(null, { status: 413 }) });
+  try {
+    const { err } = await member.guacamole(["switchover", "--yes"], { env: { GUACAMOLE_SOCKET: unix } });
+    expect(err).toContain("(HTTP 413); nothing was changed");
+  } finally {
+    await server.stop(true);
+  }
+});
+
+describe("values", () => {
+  const connection = (over: object, env = {}) =>
+    resolveConnection({ env } as unknown as CliPorts, { endpoint: ["m1"], ...over });
+
+  test("a token loses characters that were copied with it, and is refused if others remain", async () => {
+    expect((await connection({}, { GUACAMOLE_TOKEN: " gcm_abc\r" })).token).toBe("gcm_abc");
+    expect(connection({ token: "gcm_…" })).rejects.toThrow("character 5 of the token is '…'");
+    expect(connection({ token: "gcm\u200b_x" })).rejects.toThrow("a zero-width space (U+200B)");
+  });
+
+  test.each([
+    ["--calm", "15", "15s is in seconds, 15ms in milliseconds"],
+    ["--restart-max", "30", "30s is in seconds, 30ms in milliseconds"],
+    ["--disk-stall", "3", "3s is in seconds, 3ms in milliseconds"],
+  ])("topology set %s %s is refused with its possible meanings", async (option, value, reason) => {
+    const { code, err } = await guacamole("topology", "set", option, value);
+    expect([code, err.includes(reason)]).toEqual([2, true]);
+    expect(member.fake.commands).toEqual([]);
+  });
+
+  test("a plain number of milliseconds works as in release 0.2.0", async () => {
+    const { out } = await guacamole("topology", "set", "--calm", "15000", "-o", "json");
+    expect(JSON.parse(out).failover.calmMs).toBe(15_000);
+  });
+
+  test.each([
+    ["12.01.2026", "could be 12 January or 1 December 2026"],
+    ["90", "'90' has no unit"],
+    ["2026-02-30", "'2026-02-30' is not a valid date"],
+  ])("audit --since %s is refused", async (since, reason) => {
+    const { code, err } = await guacamole("audit", "--since", since);
+    expect([code, err]).toEqual([2, expect.stringContaining(reason)]);
+  });
+
+  test("a role's expiry is refused if it could mean two days", async () => {
+    const { code, err } = await guacamole("role", "set", "x", "--valid-until", "01/03/2027 10:00Z");
+    expect([code, err]).toEqual([3, expect.stringContaining("could be 1 March or 3 January 2027")]);
+  });
+});

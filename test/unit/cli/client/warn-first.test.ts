@@ -1,0 +1,99 @@
+/** What destroys or interrupts is said on a terminal, and waits for whoever wants to stop it. */
+import { afterEach, beforeEach, describe, expect, test } from "bun:test";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { CliPorts } from "../../../../src/cli/client/ports.ts";
+import { applyCommands } from "../../api/fixture.ts";
+import { type FakeMember, startFakeMember } from "../fake-member.ts";
+
+let member: FakeMember;
+let said: string;
+beforeEach(async () => {
+  member = await startFakeMember();
+  applyCommands(member.fake);
+  said = "";
+});
+afterEach(() => member.close());
+
+const keep = (text: string) => {
+  said += text;
+};
+const onTerminal: Partial<CliPorts> = {
+  terminal: { isInteractive: true, hasColors: false, widthMax: () => 80, out: keep, err: keep },
+};
+const generation = () => member.fake.state?.generation ?? 0;
+
+describe("on a terminal", () => {
+  const cases: readonly [readonly string[], string][] = [
+    [["database", "drop", "sales"], "drops the database sales with everything in it"],
+    [["role", "drop", "app"], "drops the role app"],
+    [["member", "reinit", "m2"], "replaces its data with a new copy"],
+    [["member", "remove", "m2"], "removes m2 from the cluster"],
+    [["member", "restart", "m2"], "restarts PostgreSQL on m2"],
+    [["restart"], "on all members, one after another"],
+    [["restart", "m2", "m3"], "on m2, m3, one after another"],
+    [["config", "set", "work_mem=1MB", "--restart"], "does a rolling restart"],
+    [["switchover", "m2"], "makes m2 primary"],
+    [["failover", "m2"], "replaces the primary"],
+    [["hba", "set", "--none"], "removes all rules"],
+    [["upgrade", "finish"], "a downgrade is impossible afterwards"],
+  ];
+  test.each(cases)(
+    "%p says what it will do, and Ctrl-C keeps it from being asked for",
+    async (argv, words) => {
+      const before = [member.fake.commands.length, member.fake.state] as const;
+      member.onSleep = () => member.interrupt.abort();
+      const { code } = await member.guacamole(argv, onTerminal);
+      expect(said).toContain(words);
+      expect(said).toEndWith("guacamole: Nothing was changed.\n");
+      expect(code).toBe(3);
+      expect([member.fake.commands.length, member.fake.state]).toEqual([...before]);
+    },
+  );
+
+  test("five seconds later it begins, and at once with Enter or --yes", async () => {
+    const slept: number[] = [];
+    const clock: CliPorts["clock"] = {
+      nowMs: () => 0,
+      wallMs: () => 0,
+      sleep: async (durationMs) => void slept.push(durationMs),
+    };
+    const drop = ["role", "drop", "app", "--no-wait"];
+    expect((await member.guacamole(drop, { ...onTerminal, clock })).code).toBe(0);
+    expect(slept).toEqual([5_000]);
+    const asleep = { ...clock, sleep: () => new Promise<void>(() => {}) };
+    const enter = { ...onTerminal, clock: asleep, enterPressed: async () => {} };
+    expect((await member.guacamole(drop, enter)).code).toBe(0);
+    said = "";
+    expect((await member.guacamole([...drop, "--yes"], { ...onTerminal, clock: asleep })).code).toBe(0);
+    expect(said).not.toContain("This drops");
+  });
+
+  test("a file that drops a database says which one", async () => {
+    const directory = await mkdtemp(join(tmpdir(), "drops-"));
+    const file = join(directory, "spec.yaml");
+    try {
+      await writeFile(file, "declared: {databases: {sales: {state: absent}, orders: {}}}\n");
+      const before = generation();
+      member.onSleep = () => member.interrupt.abort();
+      expect((await member.guacamole(["apply", "-f", file], onTerminal)).code).toBe(3);
+      expect(said).toContain("This drops databases with everything in them: sales.\n");
+      expect(generation()).toBe(before);
+    } finally {
+      await rm(directory, { recursive: true, force: true });
+    }
+  });
+});
+
+test("without a terminal nothing waits, and nothing is said", async () => {
+  const clock: CliPorts["clock"] = {
+    nowMs: () => 0,
+    wallMs: () => 0,
+    sleep: async () => {
+      throw new Error("a script waits");
+    },
+  };
+  const { code, err } = await member.guacamole(["role", "drop", "app", "--no-wait"], { clock });
+  expect([code, err]).toEqual([0, ""]);
+});

@@ -1,0 +1,53 @@
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import type { HostFinding } from "../../../../src/cli/members/host-finding.ts";
+import { type FakeMember, startFakeMember } from "../fake-member.ts";
+
+let member: FakeMember;
+beforeAll(async () => {
+  member = await startFakeMember();
+});
+afterAll(() => member.close());
+
+const GOOD: HostFinding = {
+  subject: "clock",
+  state: "good",
+  detail: "synchronized by a time service",
+  hint: null,
+};
+const DOUBTFUL: HostFinding = {
+  subject: "disk",
+  state: "doubtful",
+  detail: "/data: 1 MB free",
+  hint: "Mind: room.",
+};
+const WRONG: HostFinding = { subject: "ports", state: "wrong", detail: "8008 is taken", hint: null };
+
+const doctor = (findings: readonly HostFinding[], ...argv: readonly string[]) =>
+  member.guacamole(["doctor", ...argv], { examineHost: async () => findings });
+
+test("lists what is good and what to check, and says that the host is suitable", async () => {
+  expect(await doctor([GOOD, DOUBTFUL])).toEqual({
+    code: 0,
+    out: [
+      "ok     clock  synchronized by a time service",
+      "!      disk   /data: 1 MB free",
+      "              Mind: room.",
+      "",
+      "A member can run on this host.",
+      "",
+    ].join("\n"),
+    err: "",
+  });
+});
+
+test("exits with 5 if something is wrong", async () => {
+  const { code, out, err } = await doctor([GOOD, WRONG]);
+  expect(code).toBe(5);
+  expect(out).toEndWith("WRONG  ports  8008 is taken\n");
+  expect(err).toBe("guacamole: 1 of 2 checks failed\n");
+});
+
+test("prints everything for programs", async () => {
+  const { out } = await doctor([DOUBTFUL, WRONG], "--output", "json");
+  expect(JSON.parse(out)).toEqual([DOUBTFUL, WRONG]);
+});

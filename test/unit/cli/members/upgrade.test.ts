@@ -1,0 +1,21 @@
+import { expect, test } from "bun:test";
+import { applyCommands, M1, M2, M3, observed, PRIMARY, STANDBY, statusOf } from "../../api/fixture.ts";
+import { startFakeMember } from "../fake-member.ts";
+
+test("guacamole upgrade shows the releases and until when a downgrade is possible, and finish ends that", async () => {
+  const member = await startFakeMember();
+  applyCommands(member.fake);
+  const upgraded = { featureLevel: 5, release: "0.3.0 (b)", upgradedAtMs: 0 };
+  member.fake.local = statusOf(M1, PRIMARY, upgraded);
+  member.fake.observations = new Map(
+    [M2, M3].map((id) => [id, observed(statusOf(id, STANDBY, upgraded))] as const),
+  );
+  const { out } = await member.guacamole(["upgrade"]);
+  expect(out.split("\n").slice(0, 2)).toEqual(["MEMBER  RELEASE", "m1      0.3.0 (b)"]);
+  expect(out).toContain("A downgrade is possible until 1970-01-02T00:00:00.000Z.");
+  expect((await member.guacamole(["status"])).out).toContain("a downgrade is possible until 1970-01-02");
+  const finished = await member.guacamole(["upgrade", "finish"]);
+  expect([finished.code, finished.out.includes("downgrade")]).toEqual([0, false]);
+  expect(await member.guacamole(["upgrade", "finish"])).toMatchObject({ code: 3 });
+  await member.close();
+});

@@ -1,0 +1,119 @@
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import { ok } from "../../../../src/base/result.ts";
+import { tablesOf } from "../../../../src/cli/replication/publication-commands.ts";
+import { applyCommands, M1, M2, observed, PRIMARY, STANDBY, stateOf, statusOf } from "../../api/fixture.ts";
+import { type FakeMember, startFakeMember } from "../fake-member.ts";
+
+let member: FakeMember;
+
+function guacamole(argv: readonly string[]) {
+  return member.guacamole(argv, { newId: () => crypto.randomUUID() });
+}
+
+const sales = () => member.fake.state?.spec.declared?.databases?.["sales"];
+
+beforeAll(async () => {
+  member = await startFakeMember();
+  member.fake.state = stateOf({ featureLevel: 5 });
+  applyCommands(member.fake);
+  member.onSleep = () => {
+    const revision = member.fake.state?.spec.declared?.revision ?? null;
+    member.fake.declaredReport = () => ok({ revision, problems: [], corrected: [] });
+  };
+});
+
+afterAll(async () => {
+  await member.close();
+});
+
+test("tablesOf() reads tables with columns and conditions", () => {
+  expect(
+    tablesOf(["orders", "shop.lines(id, total) where total > 0", "people where country = 'NL'"]),
+  ).toEqual({
+    public: { orders: {}, people: { where: "country = 'NL'" } },
+    shop: { lines: { columns: ["id", "total"], where: "total > 0" } },
+  });
+  expect(() => tablesOf(["(id)"])).toThrow("is not a table");
+});
+
+test("tablesOf() takes names in double quotes as SQL does, and others with their case", () => {
+  expect(
+    tablesOf(['"Order Items"', 'Shop.Users(Id, "a, ""b"")" ,c d)', '"a.b"."c(d" where a\n  and "B"']),
+  ).toEqual({
+    public: { "Order Items": {} },
+    Shop: { Users: { columns: ["Id", 'a, "b")', "c d"] } },
+    "a.b": { "c(d": { where: 'a\n  and "B"' } },
+  });
+  for (const text of ['"open', '""', 'a("b)']) expect(() => tablesOf([text])).toThrow("is not a table");
+});
+
+test("guacamole publication: set, list, drop", async () => {
+  const set = await guacamole(["publication", "set", "sales", "orders", "--table", "orders", "lines(id)"]);
+  expect(set).toMatchObject({ code: 0, err: "" });
+  expect(set.out).toContain("orders; lines(id)");
+  expect(sales()?.publications).toEqual({
+    orders: { tables: { public: { orders: {}, lines: { columns: ["id"] } } } },
+  });
+  expect((await guacamole(["publication", "list"])).out).toContain("in-force");
+  const dropped = await guacamole(["publication", "drop", "sales", "orders"]);
+  expect(dropped.code).toBe(0);
+  expect(sales()?.publications).toEqual({ orders: null });
+  expect((await guacamole(["publication", "drop", "sales", "other"])).err).toContain(
+    "No publication 'other'",
+  );
+});
+
+test("a mistyped database is not created for a publication", async () => {
+  const { code, err } = await guacamole(["publication", "set", "salse", "orders", "--all-tables"]);
+  expect(code).toBe(3);
+  expect(err).toContain("There is no database 'salse'");
+  expect(member.fake.state?.spec.declared?.databases).not.toHaveProperty("salse");
+});
+
+test("guacamole subscription: set, change, list, and never show its password", async () => {
+  const from = ["--from", "10.1.0.1:5432,10.1.0.2:5432/shop", "--user", "reader", "--publication", "orders"];
+  expect(await guacamole(["subscription", "set", "sales", "copy", ...from])).toMatchObject({
+    code: 0,
+    err: "",
+  });
+  const wish = {
+    source: { hosts: ["10.1.0.1:5432", "10.1.0.2:5432"], database: "shop", user: "reader" },
+    publications: ["orders"],
+  };
+  expect(sales()?.subscriptions).toEqual({ copy: wish });
+  const { state } = member.fake;
+  const declared = state?.spec.declared;
+  const database = declared?.databases?.["sales"];
+  if (state == null || declared === undefined || database === undefined) throw new Error("it was declared");
+  const subscriptions = { copy: { ...wish, password: "kept-to-myself" } };
+  const databases = { sales: { ...database, subscriptions } };
+  member.fake.state = { ...state, spec: { ...state.spec, declared: { ...declared, databases } } };
+  expect(await guacamole(["subscription", "set", "sales", "copy", "--state", "paused"])).toMatchObject({
+    code: 0,
+  });
+  expect(sales()?.subscriptions?.["copy"]).toEqual({ ...wish, password: "kept-to-myself", isEnabled: false });
+  for (const command of [
+    ["subscription", "list"],
+    ["database", "show", "sales"],
+    ["spec", "export"],
+  ])
+    expect(
+      (await guacamole([...command, ...(command[0] === "spec" ? [] : ["--output", "json"])])).out,
+    ).not.toContain("kept-to-myself");
+  expect((await guacamole(["subscription", "set", "sales", "new"])).err).toContain(
+    "needs --from and --publication",
+  );
+});
+
+test("a switchover names the consumers that could not continue", async () => {
+  const slot = { name: "warehouse", database: "sales", isActive: true, isKept: true, isLost: false };
+  member.fake.local = statusOf(M1, PRIMARY, { logical: { membersWithSlot: [M2], slots: [slot] } });
+  const copy = (isKept: boolean) =>
+    observed(statusOf(M2, STANDBY, { logical: { membersWithSlot: [M1], slots: [{ ...slot, isKept }] } }));
+  const explained = async () => (await guacamole(["explain"])).out;
+  member.fake.observations = new Map([[M2, copy(false)]]);
+  expect(await explained()).toContain("If m2 became primary, these consumers");
+  expect((await guacamole(["slot", "list"])).out).toContain("warehouse");
+  member.fake.observations = new Map([[M2, copy(true)]]);
+  expect(await explained()).not.toContain("If m2 became primary, these consumers");
+});

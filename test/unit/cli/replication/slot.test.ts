@@ -1,0 +1,39 @@
+import { afterEach, beforeEach, expect, test } from "bun:test";
+import type { Lsn } from "../../../../src/base/lsn.ts";
+import { applyCommands, M1, PRIMARY, statusOf } from "../../api/fixture.ts";
+import { type FakeMember, startFakeMember } from "../fake-member.ts";
+
+let member: FakeMember;
+beforeEach(async () => {
+  member = await startFakeMember();
+  applyCommands(member.fake);
+  const { state } = member.fake;
+  if (state !== null) member.fake.state = { ...state, featureLevel: 5 };
+});
+afterEach(() => member.close());
+
+const EMPTY = { name: "backup", restartLsn: null, keptBytes: 0, isActive: false };
+
+test("slot add waits until the primary has it, and slot remove drops it", async () => {
+  const slot = { ...EMPTY, restartLsn: 16 as Lsn };
+  member.onSleep = () => {
+    member.fake.local = statusOf(M1, PRIMARY, { slots: { generation: 2, slots: [slot] } });
+  };
+  const added = await member.guacamole(["slot", "add", "backup"]);
+  expect([added.code, added.err]).toEqual([0, ""]);
+  expect(added.out.split("\n").slice(0, 3)).toEqual([
+    "SLOT    MEMBER  FROM  KEEPS  IN USE  READY  PROBLEM",
+    "backup  m1      0/10  0 B            yes",
+    "backup  m2      -     -",
+  ]);
+  expect((await member.guacamole(["slot", "remove", "backup"])).out).toContain("is being dropped");
+});
+
+test("slot add says why the primary does not have it", async () => {
+  const slot = { ...EMPTY, problem: "a logical replication slot has this name" };
+  member.fake.local = statusOf(M1, PRIMARY, { slots: { generation: 2, slots: [slot] } });
+  const { code, err } = await member.guacamole(["slot", "add", "backup"]);
+  expect(code).toBe(6);
+  expect(err).toContain("does not have it yet: a logical replication slot has this name.");
+  expect((await member.guacamole(["slot", "list", "--output", "json"])).code).toBe(0);
+});

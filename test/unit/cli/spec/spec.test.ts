@@ -1,0 +1,161 @@
+/** All that is wanted as a file: exported, applied, edited, and of parameters the way back. */
+import { afterEach, beforeEach, describe, expect, test } from "bun:test";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { ok } from "../../../../src/base/result.ts";
+import type { CliPorts } from "../../../../src/cli/client/ports.ts";
+import { applyCommands, CONNECTIONS, WORK_MEM } from "../../api/fixture.ts";
+import { type FakeMember, startFakeMember } from "../fake-member.ts";
+
+let member: FakeMember;
+let directory: string;
+let file: string;
+beforeEach(async () => {
+  member = await startFakeMember();
+  directory = await mkdtemp(join(tmpdir(), "spec-"));
+  file = join(directory, "spec.yaml");
+  applyCommands(member.fake);
+  const { state } = member.fake;
+  if (state !== null) member.fake.state = { ...state, featureLevel: 4 };
+  Object.assign(member.fake.ports, {
+    serverSettings: async () =>
+      ok({ settings: [WORK_MEM, CONNECTIONS], prefixes: [], fileErrors: [], takenOut: [] }),
+    tryParameters: async () => ({ kind: "fits" }),
+  });
+});
+afterEach(async () => {
+  await member.close();
+  await rm(directory, { recursive: true, force: true });
+});
+
+const guacamole = (argv: readonly string[], over?: Partial<CliPorts>) => member.guacamole(argv, over);
+const exported = async () => (await guacamole(["spec", "export"])).out;
+const generation = () => member.fake.state?.generation ?? 0;
+
+describe("a file of all settings", () => {
+  test("is readable, the same each time, and changes nothing if it is applied", async () => {
+    const text = await exported();
+    expect(text).toStartWith("# What is wanted of the cluster.");
+    expect(text).toContain("# How commits are kept ('guacamole topology').\ndurability:\n  mode: quorum\n");
+    expect(text).toContain("access: null\n");
+    await writeFile(file, text);
+    const { code, out } = await guacamole(["apply", "-f", file]);
+    expect({ code, out }).toEqual({ code: 0, out: "Nothing to change (generation 1).\n" });
+    expect(await exported()).toBe(text);
+  });
+
+  test("shows in a dry run what it would change, then changes it, with a reason", async () => {
+    await writeFile(file, "postgres: {parameters: {cluster: {work_mem: 64MB}}}\n");
+    const dry = await guacamole(["apply", "-f", file, "--dry-run"]);
+    expect(dry.out).toContain("postgres.parameters.cluster.work_mem: - -> 64MB");
+    expect(dry.out).toContain("Nothing was changed.");
+    expect({ code: dry.code, generation: generation() }).toEqual({ code: 7, generation: 1 as never });
+    const done = await guacamole(["apply", "-f", file, "--reason", "größer"]);
+    expect({ code: done.code, generation: generation() }).toEqual({ code: 0, generation: 2 as never });
+    expect((await guacamole(["apply", "-f", file, "--dry-run"])).code).toBe(0);
+    expect((await guacamole(["spec", "history"])).out).toContain("größer");
+    expect((await guacamole(["config", "history"])).out).toContain("work_mem: - -> 64MB");
+  });
+
+  test("may contain custom settings if they are declared, and says how otherwise", async () => {
+    await writeFile(file, "postgres: {parameters: {cluster: {app.tenant: 7}}}\n");
+    const refused = await guacamole(["apply", "-f", file]);
+    expect([refused.code, generation()]).toEqual([3, 1 as never]);
+    expect(refused.err).toContain("--declare");
+    expect((await guacamole(["apply", "-f", file, "--declare", "--dry-run"])).code).toBe(7);
+    expect((await guacamole(["apply", "-f", file, "--declare"])).code).toBe(0);
+    // Taken out and wanted again: it was no typing error then.
+    await guacamole(["config", "reset", "app.tenant"]);
+    expect((await guacamole(["spec", "rollback", "2"])).code).toBe(0);
+    expect(member.fake.state?.spec.postgres?.parameters?.cluster).toEqual({ "app.tenant": "7" });
+  });
+
+  test("2: not such a file, with the line; 3: the API refuses it", async () => {
+    const applied = async (text: string, ...more: readonly string[]) => {
+      await writeFile(file, text);
+      const { code, err } = await guacamole(["apply", "-f", file, ...more]);
+      return `${code} ${err}`;
+    };
+    expect(await applied("timing:\n  a: [1\nb: 2\n")).toMatch(/^2 .*line 3/s);
+    expect(await applied("timing: {}\ntiming: {}\n")).toMatch(/^2 .*unique/s);
+    expect(await applied("- 1\n")).toMatch(/^2 .*no sections/s);
+    expect(await applied("")).toMatch(/^2 .*no sections/s);
+    const aliases = "abcdefgh".split("").map((name, at, all) => {
+      const before = at === 0 ? "x" : `*${all[at - 1]}`;
+      return `${name}: &${name} [${Array.from({ length: 9 }, () => before).join(", ")}]`;
+    });
+    expect(await applied(`${aliases.join("\n")}\n`)).toMatch(/^2 .*aliases/s);
+    expect(await applied("timing: &a {b: *a}\n")).toMatch(/^2 .*aliases/s);
+    expect((await guacamole(["apply", "-f", join(directory, "none")])).code).toBe(2);
+    expect(await applied("nonsense: 1\n")).toMatch(/^3 .*nonsense: there is no such field/s);
+    expect(await applied("postgres: {parameters: {cluster: {work_mem: 1kB}}}\n")).toMatch(/^3 .*64 to/s);
+    expect(await applied("failover: null\n", "--if-generation", "9")).toMatch(/^3 .*generation 1/s);
+    expect(generation()).toBe(1);
+  });
+
+  test("is applied as exported with the largest number of roles, and refused clearly if one change is too large", async () => {
+    const { state } = member.fake;
+    if (state === null) throw new Error("there is no cluster");
+    const settings = { work_mem: "8MB", statement_timeout: "30s" };
+    const wish = { since: 1, login: true, validUntil: "2030-01-01T00:00:00.000Z", settings };
+    const roles = Object.fromEntries(Array.from({ length: 20_000 }, (_, at) => [`customer_${at}`, wish]));
+    member.fake.state = { ...state, spec: { ...state.spec, declared: { revision: 1, roles } } };
+    const text = await exported();
+    expect(text.length).toBeGreaterThan(2_000_000);
+    await writeFile(file, text);
+    const { out } = await guacamole(["apply", "-f", file]);
+    expect(out).toBe("Nothing to change (generation 1).\n");
+    const large = Array.from({ length: 1_500 }, (_, at) => `    r${at + 1}: *r`);
+    const comment = "x".repeat(900);
+    await writeFile(
+      file,
+      `declared:\n  roles:\n    r: &r {settings: {a.b: ${comment}}}\n${large.join("\n")}\n`,
+    );
+    const refused = await guacamole(["apply", "-f", file]);
+    expect([refused.code, generation()]).toEqual([3, 1 as never]);
+    expect(refused.err).toContain("the limit is 1 MiB");
+    // Roles that stay as they are count for nothing.
+    await writeFile(
+      file,
+      "failover: {onCrash: restart, restartMsMax: 1, calmMs: 1, crashLoopCount: 2, crashLoopMs: 1, diskStallMs: 500}",
+    );
+    expect((await guacamole(["apply", "-f", file])).code).toBe(0);
+  });
+
+  test("can be edited, edited again after an error, and stays if nothing was edited", async () => {
+    const asked: string[] = [];
+    const texts = ["work_mem: 1kB", "work_mem: 32MB"];
+    const edit = async (text: string) => {
+      asked.push(text);
+      return text.replace(/cluster: .*|work_mem: .*/, () =>
+        text.includes("cluster: {}") ? `cluster:\n      ${texts.shift()}` : `${texts.shift()}`,
+      );
+    };
+    const over = { edit, readLine: async () => "y" };
+    const { code, out, err } = await guacamole(["config", "edit", "--reason", "why"], over);
+    expect({ code, out }).toMatchObject({ code: 0, out: expect.stringContaining("work_mem: - -> 32MB") });
+    expect(err).toContain("64 to");
+    expect(asked[0]).not.toContain("durability");
+    // What was refused is there to be mended.
+    expect(asked[1]).toContain("work_mem: 1kB");
+    expect((await guacamole(["spec", "edit"], { edit: async (text) => text })).err).toContain("Nothing was");
+    expect((await guacamole(["spec", "edit"], { edit: async () => null })).code).toBe(5);
+    expect(generation()).toBe(2);
+  });
+
+  test("restores only the parameters of an earlier version", async () => {
+    await guacamole(["config", "set", "work_mem=64MB"]);
+    await guacamole(["config", "set", "work_mem=32MB"]);
+    await guacamole(["topology", "set", "--calm", "20s"]);
+    const { code, out } = await guacamole(["config", "rollback", "2"]);
+    expect({ code, out }).toMatchObject({ code: 0, out: expect.stringContaining("32MB -> 64MB") });
+    expect(member.fake.state?.spec).toMatchObject({
+      failover: { calmMs: 20_000 },
+      postgres: { parameters: { cluster: { work_mem: "64MB" } } },
+    });
+    expect((await guacamole(["spec", "history", "--limit", "1"])).out).toContain(
+      "parameters back to generation 2",
+    );
+  });
+});

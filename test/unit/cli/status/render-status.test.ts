@@ -1,0 +1,54 @@
+import { expect, test } from "bun:test";
+import { readSnapshot } from "../../../../src/api/http/cluster-snapshot.ts";
+import { describeCluster } from "../../../../src/api/status/describe-cluster.ts";
+import { renderStatus } from "../../../../src/cli/status/render-status.ts";
+import { createFake, M1, M2, M3, observed, PRIMARY, STANDBY, statusOf } from "../../api/fixture.ts";
+
+/** As m2 sees it, where the member of the primary, m1, says nothing. */
+function withSilentPrimary(standby: typeof STANDBY, heldMs = 60_000): string {
+  const fake = createFake();
+  fake.selfId = M2;
+  fake.local = statusOf(M2, standby);
+  const leading = { reason: "primary-silent-but-streaming", text: "m1 is silent", heldMs };
+  fake.observations = new Map([
+    [M1, observed(statusOf(M1, PRIMARY), { statusAtMs: -19_900, isConnected: false })],
+    [M3, observed(statusOf(M3, standby, { leading }))],
+  ]);
+  const snapshot = readSnapshot(fake.ports);
+  const raft = { ...snapshot.raft, leaderId: M3 };
+  return renderStatus(describeCluster({ ...snapshot, raft }, fake.ports, "local"));
+}
+
+test("a primary whose guacamole does not answer is writable as long as standbys stream from it", () => {
+  const shown = withSilentPrimary(STANDBY);
+  expect(shown).toContain("writable, but guacamole on m1 has not answered for 20 s");
+  expect(shown).not.toContain("NOT writable");
+  expect(shown).toContain("what helps: Start guacamole on the primary's host");
+});
+
+test("it is not where they receive nothing", () => {
+  expect(withSilentPrimary({ ...STANDBY, walReceiver: null })).toContain("NOT writable");
+  const walReceiver = { upstream: "m1.test:5432", status: "streaming", silentMs: 800 };
+  expect(withSilentPrimary({ ...STANDBY, walReceiver })).toContain("NOT writable");
+});
+
+test("nothing is advised in the first seconds of what may pass by itself", () => {
+  expect(withSilentPrimary({ ...STANDBY, walReceiver: null }, 4_000)).not.toContain("what helps");
+});
+
+test("a clone shows its rate, and how long the rest takes", () => {
+  const shownAfter = (copyingMs: number) => {
+    const fake = createFake();
+    const work = {
+      kind: "clone",
+      phase: "copying",
+      doneBytes: 2 ** 30,
+      totalBytes: 10 * 2 ** 30,
+      copyingMs,
+    } as const;
+    fake.observations = new Map([[M3, observed(statusOf(M3, STANDBY, { work }))]]);
+    return renderStatus(describeCluster(readSnapshot(fake.ports), fake.ports, "local"));
+  };
+  expect(shownAfter(20_000)).toContain("clone copying · 10 % of 10.0 GB, 51.2 MB/s, 3m left");
+  expect(shownAfter(500)).toContain("clone copying · 10 % of 10.0 GB\n");
+});

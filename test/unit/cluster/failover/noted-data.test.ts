@@ -1,0 +1,107 @@
+/** Other data in the place of a member's: what shows that it is not what the member had, and what a server does by itself. */
+import { describe, expect, test } from "bun:test";
+import { type FoundData, type NotedData, whyOther } from "../../../../src/cluster/failover/noted-data.ts";
+import { CLUSTER_ID } from "../../../support/postgres/postgres-farm.ts";
+import { epoch, lsn, SYSTEM, timeline } from "../../../support/situation.ts";
+
+const parent = { timeline: timeline(2), endLsn: lsn(50) };
+const NOTED: NotedData = {
+  systemIdentifier: SYSTEM,
+  checkpoint: { timeline: timeline(3), lsn: lsn(100) },
+  beganAt: lsn(50),
+  newestTimeline: timeline(3),
+  isPrimary: true,
+  clusterId: CLUSTER_ID,
+  walEpoch: epoch(4),
+  page: { lsn: lsn(104), hash: "ours" },
+};
+const STANDBY: NotedData = { ...NOTED, isPrimary: false };
+const SAME: FoundData = {
+  ...NOTED,
+  ancestors: [parent],
+  redoLsn: lsn(98),
+  isBackup: false,
+  isToRecover: false,
+  marker: { clusterId: CLUSTER_ID, dataId: "own" },
+  pages: [{ lsn: lsn(104), hash: "ours" }],
+};
+/** It has left timeline 3 at 120. */
+const LATER: FoundData = {
+  ...SAME,
+  checkpoint: { timeline: timeline(4), lsn: lsn(150) },
+  beganAt: lsn(120),
+  newestTimeline: timeline(4),
+  ancestors: [parent, { timeline: timeline(3), endLsn: lsn(120) }],
+};
+const ANOTHER = { marker: { clusterId: CLUSTER_ID, dataId: "another" } };
+const at = (number: number, position: number): Partial<FoundData> => ({
+  checkpoint: { timeline: timeline(number), lsn: lsn(position) },
+});
+
+describe("a server's own data", () => {
+  test.each<readonly [string, NotedData | null, FoundData]>([
+    ["as it was", NOTED, SAME],
+    ["a primary that went on", NOTED, { ...SAME, ...at(3, 130) }],
+    ["a primary that starts as a standby", NOTED, { ...SAME, isPrimary: false }],
+    [
+      "a primary that starts as a standby, and fetches its successor's history from the archive",
+      NOTED,
+      { ...SAME, isPrimary: false, newestTimeline: timeline(4) },
+    ],
+    ["a standby that followed to the next timeline", STANDBY, { ...LATER, isPrimary: false }],
+    [
+      "a newer copy of the primary that nobody has started",
+      STANDBY,
+      { ...LATER, ...ANOTHER, isBackup: true },
+    ],
+    ["with the marker of an older release", NOTED, { ...SAME, marker: { clusterId: CLUSTER_ID } }],
+    ["of which nothing is noted", null, SAME],
+    [
+      "which has removed the WAL that was noted",
+      NOTED,
+      { ...SAME, ...at(3, 130), redoLsn: lsn(128), pages: [] },
+    ],
+  ])("%s", (_what, noted, found) => {
+    expect(whyOther(noted, found, "own")).toBeNull();
+  });
+});
+
+describe("other data", () => {
+  test.each<readonly [string, NotedData | null, FoundData, string]>([
+    ["a backup that is still to be recovered", null, { ...SAME, isToRecover: true }, "recovery.signal"],
+    ["of an earlier time", NOTED, { ...SAME, ...at(3, 90) }, "it lacks WAL up to 3:0/64"],
+    ["of an earlier timeline", NOTED, { ...SAME, ...at(2, 130), ancestors: [] }, "it lacks WAL"],
+    [
+      "that left the timeline before this member's end",
+      NOTED,
+      { ...LATER, ancestors: [parent, { timeline: timeline(3), endLsn: lsn(80) }] },
+      "it lacks WAL",
+    ],
+    ["on another timeline of that number", NOTED, { ...SAME, beganAt: lsn(40) }, "it lacks WAL"],
+    ["recovered to the end and promoted", NOTED, LATER, "promoted without guacamole, on timeline 4"],
+    [
+      "a backup that was simply started",
+      NOTED,
+      { ...SAME, ...at(3, 130), pages: [{ lsn: lsn(104), hash: "theirs" }] },
+      "its WAL at 0/68 is other than this member had",
+    ],
+    ["a little older", NOTED, { ...SAME, pages: [] }, "it lacks WAL at 0/68"],
+    ["a standby's, promoted by hand", STANDBY, SAME, "promoted without guacamole, on timeline 3"],
+    ["another member's, however similar", NOTED, { ...SAME, ...ANOTHER }, "another directory"],
+    ["a backup that no note vouches for", null, { ...SAME, ...ANOTHER, isBackup: true }, "another directory"],
+    ["without a marker", NOTED, { ...SAME, marker: null }, "no guacamole.json"],
+    [
+      "that was started since",
+      NOTED,
+      { ...SAME, marker: { clusterId: CLUSTER_ID, foundBy: "it was so" } },
+      "it was so",
+    ],
+  ])("%s", (_what, noted, found, why) => {
+    expect(whyOther(noted, found, "own")?.why).toContain(why);
+  });
+
+  test("is marked for its start only if that removes the signs: a copy that lacks WAL may still be completed", () => {
+    expect(whyOther(STANDBY, SAME)?.isFading).toBe(true);
+    expect(whyOther(NOTED, { ...SAME, pages: [] })?.isFading).toBe(false);
+  });
+});

@@ -1,0 +1,143 @@
+import { describe, expect, test } from "bun:test";
+import { apply } from "../../../../src/cluster/apply.ts";
+import type { Change, Command } from "../../../../src/cluster/command.ts";
+import type { ConfigDrift } from "../../../../src/cluster/observation.ts";
+import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { clusterState, epoch, id, member } from "../../../support/situation.ts";
+
+const LEVEL_4 = clusterState({ featureLevel: 4 });
+const WANTED = {
+  kind: "schedule-switchover",
+  scheduleId: "s1",
+  primaryId: id("m1"),
+  targetId: id("m3"),
+  dueAtMs: 60_000,
+} as const;
+const BEGIN = {
+  kind: "begin-switchover",
+  targetId: id("m3"),
+  operationId: "s1",
+  epoch: epoch(1),
+  scheduleId: "s1",
+} as const;
+
+let commands = 0;
+
+function command(change: Change, by: string): Command {
+  commands += 1;
+  return { id: `c${commands}`, atMs: 1_000, by, change };
+}
+
+function accepted(state: ClusterState, change: Change, by = "ann") {
+  const applied = apply(state, command(change, by));
+  if (!applied.outcome.ok || applied.state === null) throw new Error("it was refused");
+  return { state: applied.state, events: applied.events.map(({ name, message }) => `${name}: ${message}`) };
+}
+
+function refusal(state: ClusterState, change: Change): string {
+  const applied = apply(state, command(change, "ann"));
+  expect(applied.state).toBe(state);
+  return applied.outcome.ok ? "accepted" : applied.outcome.code;
+}
+
+describe("a scheduled switchover", () => {
+  test("is stored with its author, and ends with the first command that starts it", () => {
+    const { state, events } = accepted(LEVEL_4, WANTED);
+    expect(state.scheduledSwitchover).toMatchObject({ id: "s1", by: "ann", dueAtMs: 60_000, atMs: 1_000 });
+    expect(events).toEqual(["switchover.scheduled: a switchover from m1 to m3 is scheduled by ann"]);
+    const begun = accepted(state, BEGIN, "leader");
+    expect(begun.state.scheduledSwitchover).toBeNull();
+    expect(begun.state.switchover).toMatchObject({ operationId: "s1", targetId: id("m3") });
+    expect(begun.state.operations.at(-1)).toMatchObject({ id: "s1", by: "ann", status: "running" });
+    expect(begun.events).toEqual(["switchover.begun: switchover from m1 to m3, as scheduled by ann"]);
+    expect(refusal(begun.state, BEGIN)).toBe("not-scheduled");
+  });
+
+  test("is cancelled, and then cannot start", () => {
+    const { state } = accepted(LEVEL_4, WANTED);
+    const cancel = { kind: "cancel-switchover", scheduleId: "s1", reason: null } as const;
+    const back = accepted(state, cancel, "bob");
+    expect(back.state.scheduledSwitchover).toBeNull();
+    expect(back.state.operations).toEqual([]);
+    expect(back.events[0]).toContain("was taken back by bob");
+    expect(refusal(back.state, BEGIN)).toBe("not-scheduled");
+    expect(refusal(back.state, cancel)).toBe("not-scheduled");
+    expect(refusal(state, { ...cancel, scheduleId: "s0" })).toBe("not-scheduled");
+  });
+
+  test("that was not possible is a failed operation with its reason", () => {
+    const { state } = accepted(LEVEL_4, WANTED);
+    const cancel = { kind: "cancel-switchover", scheduleId: "s1", reason: "m3 does not stream" } as const;
+    const ended = accepted(state, cancel, "leader");
+    expect(ended.state.scheduledSwitchover).toBeNull();
+    expect(ended.state.reign).toEqual(LEVEL_4.reign);
+    const operation = ended.state.operations.at(-1);
+    expect(operation).toMatchObject({ id: "s1", kind: "switchover", by: "ann", status: "failed" });
+    expect(operation?.log.at(-1)?.message).toBe("it was not done: m3 does not stream");
+    expect(ended.events).toEqual([
+      "switchover.not-done: the scheduled switchover from m1 to m3 was not done: m3 does not stream",
+    ]);
+  });
+
+  test("is refused if it can never happen", () => {
+    const { state } = accepted(LEVEL_4, WANTED);
+    const refused = (over: Partial<typeof WANTED> | object, before: ClusterState = LEVEL_4) =>
+      refusal(before, { ...WANTED, ...over });
+    expect(refused({ scheduleId: "s2" }, state)).toBe("scheduled-already");
+    expect(refused({ dueAtMs: 1_000 })).toBe("time-passed");
+    expect(refused({ primaryId: id("m2") })).toBe("stale-epoch");
+    expect(refused({ targetId: id("m1") })).toBe("member-unsuitable");
+    expect(refused({ targetId: id("m9") })).toBe("member-unknown");
+    expect(refused({}, { ...LEVEL_4, reign: null })).toBe("not-initialized");
+    expect(refused({}, { ...LEVEL_4, pauses: [{ reason: "storage", by: "ann", atMs: 0 }] })).toBe("paused");
+    const members = [member("m1"), member("m2"), member("m3", { isLeaving: true })];
+    expect(refused({}, { ...LEVEL_4, members })).toBe("member-leaving");
+  });
+
+  test("records whose epoch should end, for the hooks that run afterwards", () => {
+    const handsOver = { primaryId: id("m1"), epoch: epoch(1) };
+    const { state } = accepted(LEVEL_4, WANTED);
+    expect(accepted(state, BEGIN).state.operations.at(-1)).toMatchObject({ handsOver });
+    const cancel = { kind: "cancel-switchover", scheduleId: "s1", reason: "m3 does not stream" } as const;
+    expect(accepted(state, cancel).state.operations.at(-1)).toMatchObject({ handsOver });
+  });
+});
+
+describe("the result of a hook", () => {
+  const ran = {
+    kind: "note-hook",
+    hook: "after-switchover",
+    isOk: false,
+    attempts: 3,
+    detail: "no route",
+  } as const;
+
+  test("is an event and nothing else", () => {
+    const noted = accepted(LEVEL_4, { ...ran, memberId: id("m2") }, "m2");
+    expect(noted.state).toBe(LEVEL_4);
+    expect(noted.events).toEqual(["hook.failed: the hook after-switchover of m2 failed: no route"]);
+    const well = accepted(LEVEL_4, { ...ran, memberId: id("m2"), isOk: true, detail: "" }, "m2");
+    expect(well.events).toEqual(["hook.ran: the hook after-switchover of m2 ran"]);
+  });
+
+  test("is refused from an unknown member", () =>
+    expect(refusal(LEVEL_4, { ...ran, memberId: id("m9") })).toBe("member-unknown"));
+});
+
+test("roles that gained superuser power during break-glass access are an event", () => {
+  const change = { kind: "note-powerful-roles", role: "guacamole_bg_1", names: ["evil", "raised"] } as const;
+  expect(accepted(LEVEL_4, change, "m1").events).toEqual([
+    "break-glass.left-behind: while guacamole_bg_1 stood, these became as powerful as a superuser, and stay so: evil, raised",
+  ]);
+});
+
+test("a configuration that was changed by hand is an event, which says what happened to it", () => {
+  const told = (drift: ConfigDrift) =>
+    accepted(LEVEL_4, { kind: "note-drift", memberId: id("m2"), ...drift }, "m2").events[0];
+  expect(told({ place: "alter-system", names: ["jit", "work_mem"], isLeft: true })).toBe(
+    "config.drift: ALTER SYSTEM sets jit, work_mem on m2: it stays, and counts more than what is wanted",
+  );
+  expect(told({ place: "file", names: ["pg_hba.conf"], isLeft: false })).toBe(
+    "config.drift-undone: somebody had changed pg_hba.conf on m2: it was undone",
+  );
+});

@@ -1,0 +1,48 @@
+/** A declared logical slot is not made anew where its mark may have been lost. */
+import { expect, test } from "bun:test";
+import {
+  slotsAfterDeclaration,
+  slotsAtAppointment,
+} from "../../../../src/cluster/replication/slots-before-loss.ts";
+import type { ObservedLogical } from "../../../../src/cluster/roles/catalog.ts";
+import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { planDeclaredSlot } from "../../../../src/decision/replication/plan-declared-slots.ts";
+import { clusterState, id, reign } from "../../../support/situation.ts";
+
+const declared = (cdc: object | null) => ({
+  revision: 1,
+  databases: { sales: { since: 1, logicalSlots: { cdc } } },
+});
+const stateWith = (more: Partial<ClusterState>): ClusterState =>
+  clusterState({ featureLevel: 6, spec: { ...clusterState().spec, declared: declared({}) }, ...more });
+const leased = { reign: reign({ cohort: { k: 0, standbyIds: [], isLeased: true } }) };
+const accepted = { acceptedLoss: { memberId: id("m2") } as NonNullable<ClusterState["acceptedLoss"]> };
+
+test("the slots are named at a restore or an accepted loss, and at an async failover", () => {
+  for (const more of [accepted, leased])
+    expect(slotsAtAppointment(stateWith(more), id("m2"), false)).toEqual({ slotsBeforeLoss: ["cdc"] });
+});
+
+test("not where nothing is lost, nor below feature level 6", () => {
+  expect(slotsAtAppointment(stateWith({}), id("m2"), false)).toEqual({});
+  expect(slotsAtAppointment(stateWith(leased), id("m2"), true)).toEqual({});
+  expect(slotsAtAppointment(stateWith(leased), id("m1"), false)).toEqual({});
+  expect(slotsAtAppointment(stateWith({ ...accepted, featureLevel: 5 }), id("m2"), false)).toEqual({});
+});
+
+test("a slot stays named until it is removed", () => {
+  const state = stateWith({ slotsBeforeLoss: ["cdc"] });
+  expect(slotsAfterDeclaration(state, declared({}))).toEqual({ slotsBeforeLoss: ["cdc"] });
+  expect(slotsAfterDeclaration(state, declared(null))).toEqual({ slotsBeforeLoss: [] });
+});
+
+test("such a slot without a mark is lost, and another one is created", () => {
+  const observed = { slots: [], subscribedSlots: [], slotMarks: new Set() } as unknown as ObservedLogical;
+  const plan = (isBeforeLoss: boolean) =>
+    planDeclaredSlot(
+      { inside: "sales", slot: "cdc", observed, declaredSlots: new Set(["cdc"]), isBeforeLoss },
+      {},
+    );
+  expect(plan(true)).toMatchObject({ steps: [], unmet: [{ reason: expect.stringContaining("was lost") }] });
+  expect(plan(false).steps).toMatchObject([{ statement: { kind: "create-logical-slot" } }]);
+});

@@ -1,0 +1,25 @@
+import { expect, test } from "bun:test";
+import { TIMING_PROFILES, validateTiming } from "../../../../src/cluster/spec/spec.ts";
+
+test.each(Object.entries(TIMING_PROFILES))("the profile %s is valid", (_name, timing) => {
+  expect(validateTiming(timing)).toEqual({ ok: true, value: timing });
+});
+
+test.each(Object.entries(TIMING_PROFILES))(
+  "%s: a member is suspected only after several missed heartbeats",
+  (_name, timing) => {
+    expect(timing.suspectMs).toBeGreaterThanOrEqual(5 * timing.heartbeatMs);
+  },
+);
+
+test("an election timeout of a few heartbeats is refused, with the allowed value", () => {
+  const { lan } = TIMING_PROFILES;
+  expect(validateTiming({ ...lan, electionMsMin: 5 * lan.heartbeatMs - 1 })).toEqual({
+    ok: false,
+    error: "electionMsMin (374) must be at least five times heartbeatMs (75)",
+  });
+  expect(validateTiming({ ...lan, electionMsMax: lan.electionMsMin })).toEqual({
+    ok: false,
+    error: "electionMsMax (500) must be more than electionMsMin (500)",
+  });
+});

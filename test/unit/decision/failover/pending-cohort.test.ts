@@ -1,0 +1,57 @@
+/** m3 is being released, the primary waits for m2 alone already, and m2 receives nothing. */
+import { expect, test } from "bun:test";
+import type { PrimaryStatus } from "../../../../src/cluster/observation.ts";
+import { cohortNames, isWritable } from "../../../../src/cluster/status/writable.ts";
+import { decideCohort } from "../../../../src/decision/failover/decide-cohort.ts";
+import {
+  clusterState,
+  clusterView,
+  cohort,
+  id,
+  lsn,
+  member,
+  primary,
+  reign,
+  standby,
+} from "../../../support/situation.ts";
+
+const changing = reign({ cohort: cohort(1, "m2", "m3"), pendingCohort: cohort(1, "m2") });
+
+function stateWith(onQuorumLoss: "block" | "degrade") {
+  const { spec } = clusterState();
+  const members = [
+    member("m1"),
+    member("m2"),
+    member("m3", { tags: { ...member("m3").tags, isNoSync: true } }),
+  ];
+  return clusterState({
+    reign: changing,
+    members,
+    spec: { ...spec, durability: { mode: "quorum", synchronousStandbys: 1, onQuorumLoss } },
+  });
+}
+
+const waitingFor = (names: readonly string[], more: Partial<PrimaryStatus> = {}): PrimaryStatus =>
+  primary(1, ["m3"], {
+    synchronous: { names: cohortNames(stateWith("block"), cohort(1, ...names)), sinceLsn: lsn(90) },
+    ...more,
+  });
+
+test("a standby of the former cohort makes the primary writable only while that has the former setting", () => {
+  expect(isWritable(stateWith("block"), id("m1"), waitingFor(["m2", "m3"]))).toBe(true);
+  expect(isWritable(stateWith("block"), id("m1"), waitingFor(["m2"]))).toBe(false);
+});
+
+test.each([
+  ["degrade", 1_000, "cohort-weakening"],
+  ["degrade", 0, "cohort-settling"],
+  ["block", 1_000, "cohort-settling"],
+] as const)("with '%s' and a commit that has waited %d ms: %s", (onQuorumLoss, commitWaitMs, reason) => {
+  const postgres = waitingFor(["m2"], { commitWaitMs });
+  const seen = {
+    m1: { postgres },
+    m2: { postgres: standby({ walReceiver: null }) },
+    m3: { postgres: standby() },
+  };
+  expect(decideCohort(clusterView(stateWith(onQuorumLoss), seen), changing, postgres)?.reason).toBe(reason);
+});

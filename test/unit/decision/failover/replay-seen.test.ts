@@ -1,0 +1,21 @@
+import { expect, test } from "bun:test";
+import { seeReplay } from "../../../../src/decision/failover/replay-seen.ts";
+import { epoch, id, lsn, observation, pledgedStandby, reign } from "../../../support/situation.ts";
+
+const PROMOTING = reign({ lineage: null });
+const at = (replayed: number) =>
+  new Map([[id("m1"), observation("m1", { postgres: pledgedStandby(500, { replayedLsn: lsn(replayed) }) })]]);
+
+test("seeReplay() counts from the last progress of the appointed member", () => {
+  const first = seeReplay(null, PROMOTING, at(100), 1_000);
+  expect(first).toEqual({ epoch: epoch(1), replayedLsn: lsn(100), sinceMs: 1_000 });
+  const still = seeReplay(first, PROMOTING, at(100), 2_000);
+  expect(still).toBe(first);
+  expect(seeReplay(still, PROMOTING, new Map(), 2_500)).toBe(first);
+  expect(seeReplay(still, PROMOTING, at(101), 3_000)).toMatchObject({ sinceMs: 3_000 });
+  expect(seeReplay(still, reign({ lineage: null, epoch: epoch(2) }), at(50), 4_000)).toMatchObject({
+    replayedLsn: lsn(50),
+    sinceMs: 4_000,
+  });
+  expect(seeReplay(still, reign(), at(101), 5_000)).toBeNull();
+});

@@ -1,0 +1,179 @@
+/** Servers that refuse sessions, hosts that lack what a database needs, and a member that is only slow. */
+import { describe, expect, test } from "bun:test";
+import type { MemberStatus } from "../../../../src/cluster/observation.ts";
+import { DEFAULT_FAILOVER, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import type { DatabaseTrouble } from "../../../../src/cluster/status/database-troubles.ts";
+import type { RefusalCause } from "../../../../src/cluster/status/refusal.ts";
+import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
+import { LEASED_COHORT } from "../../../../src/decision/failover/choose-successor.ts";
+import {
+  clusterState,
+  clusterView,
+  cohort,
+  epoch,
+  id,
+  lsn,
+  member,
+  NOW_MS,
+  pledgedStandby,
+  primary,
+  reign,
+  standby,
+} from "../../../support/situation.ts";
+
+type More = Partial<MemberStatus>;
+
+const CALM = { connectionFailingMs: null, writeFailingMs: null, postmasterStoppedMs: null, detail: null };
+const refusing = (cause: RefusalCause, forMs = 5_000): More => ({
+  checks: { ...CALM, refusal: { cause, why: "no", forMs } },
+});
+const admitting = (agoMs = 500, replayedLsn = standby().receivedLsn): More => ({
+  checks: { ...CALM, admitted: { agoMs, replayedLsn } },
+});
+const having = (...kinds: readonly DatabaseTrouble["kind"][]): More => ({
+  databases: { troubles: kinds.map((kind) => ({ database: "shop", kind, name: "", why: "no" })) },
+});
+const ASYNC = { ...DEFAULT_SPEC, durability: { mode: "async", maxLagBytes: 2 ** 24 } } as const;
+
+function serving(m1: More, m2: More, m3 = m2, state = clusterState()) {
+  return decideCluster(
+    clusterView(state, {
+      m1: { postgres: primary(1, ["m2", "m3"]), more: m1 },
+      m2: { postgres: standby(), more: m2 },
+      m3: { postgres: standby(), more: m3 },
+    }),
+  );
+}
+
+const FENCED = { change: { kind: "fence", reason: "not-taking-connections", preferredId: null } };
+
+describe("a primary that refuses new sessions", () => {
+  test.each(["memory", "socket", "fault"] as const)("is replaced: %s", (cause) => {
+    expect(serving(refusing(cause), admitting())).toMatchObject(FENCED);
+    expect(serving(refusing(cause, 3_000), admitting())).toMatchObject({ reason: "steady" });
+  });
+
+  test.each(["full", "stopping", "socket-directory"] as const)("stays: %s", (cause) => {
+    expect(serving(refusing(cause, 600_000), admitting())).toMatchObject({ reason: "steady" });
+  });
+
+  test("stays with a fault that the standbys have, or may have by now", () => {
+    const held = { kind: "hold", reason: "not-taking-connections" };
+    expect(serving(refusing("fault", 600_000), refusing("fault"))).toMatchObject(held);
+    expect(serving(refusing("fault"), admitting(4_500))).toMatchObject(held);
+    expect(serving(refusing("fault"), admitting(500, lsn(1)))).toMatchObject(held);
+  });
+
+  test("waits for standbys that need a restart too, and then is restarted without them", () => {
+    expect(serving(refusing("memory"), refusing("memory"))).toMatchObject({ kind: "hold" });
+    expect(serving(refusing("memory", 15_000), refusing("memory"))).toMatchObject(FENCED);
+  });
+
+  test("keeps serving without its socket unless the others could do without it", () => {
+    expect(serving(refusing("socket", 600_000), admitting(), refusing("socket"))).toMatchObject({
+      reason: "steady",
+    });
+  });
+
+  test("is restarted if it is alone, but only where that helps", () => {
+    const state = clusterState({ members: [member("m1")], reign: reign({ cohort: cohort(0) }) });
+    const alone = (more: More) =>
+      decideCluster(clusterView(state, { m1: { postgres: primary(0, []), more } }, { selfId: id("m1") }));
+    expect(alone(refusing("memory"))).toMatchObject(FENCED);
+    expect(alone(refusing("fault"))).toMatchObject({ kind: "hold" });
+  });
+
+  test.each(["auto", "failover"] as const)(
+    "comes back first under a lease, because it alone may have commits: %s",
+    (onCrash) => {
+      const state = clusterState({
+        spec: { ...ASYNC, failover: { ...DEFAULT_FAILOVER, onCrash } },
+        reign: reign({ cohort: LEASED_COHORT }),
+      });
+      expect(serving(refusing("memory"), {}, {}, state)).toMatchObject({ change: { preferredId: id("m1") } });
+    },
+  );
+});
+
+describe("a standby whose host lacks something", () => {
+  const fence = { reason: "member-lost", preferredId: null, fencedAtWallMs: 0 };
+  const preferred = member("m2", { tags: { failoverPriority: 10, isNoFailover: false } });
+  const state = clusterState({ members: [member("m1"), preferred, member("m3")], reign: reign({ fence }) });
+  const promises = { pledgedEpoch: epoch(1) };
+  const afterLoss = (m1: More | null, m2: More, m3: More, behindBytes = 0) => {
+    const ahead = pledgedStandby();
+    const behind = { ...ahead, receivedLsn: lsn(ahead.receivedLsn - behindBytes) };
+    return decideCluster(
+      clusterView(state, {
+        ...(m1 === null ? {} : { m1: { postgres: primary(1, ["m2", "m3"]), more: m1, silentMs: 5_000 } }),
+        m2: { postgres: ahead, promises, more: m2 },
+        m3: { postgres: behind, promises, more: m3 },
+      }),
+    );
+  };
+  const appointed = (name: string) => ({ change: { kind: "appoint", memberId: id(name) } });
+
+  test.each(["login", "library", "collation", "version"] as const)("is passed over: %s", (kind) => {
+    expect(afterLoss(having(), having(kind), having())).toMatchObject(appointed("m3"));
+    expect(afterLoss(null, having(kind), having())).toMatchObject(appointed("m3"));
+  });
+
+  test("is not held to what the primary lacked, too", () => {
+    expect(afterLoss(having("library"), having("library"), having())).toMatchObject(appointed("m2"));
+    expect(afterLoss(null, having("library"), having("library"))).toMatchObject(appointed("m2"));
+  });
+
+  test("holds the failover if it alone has the last commits, unless it only sorts otherwise", () => {
+    expect(afterLoss(having(), having("login"), having(), 8)).toMatchObject({ reason: "successor-unfit" });
+    expect(afterLoss(having(), having("version"), having(), 8)).toMatchObject(appointed("m2"));
+  });
+
+  test("is not passed over under a lease either, if it has more commits", () => {
+    const leased = { ...state, spec: ASYNC, reign: reign({ fence, cohort: LEASED_COHORT }) };
+    const ahead = pledgedStandby();
+    const view = clusterView(leased, {
+      m2: { postgres: ahead, promises, more: having("library") },
+      m3: { postgres: { ...ahead, receivedLsn: lsn(ahead.receivedLsn - 8) }, promises, more: having() },
+    });
+    expect(decideCluster(view)).toMatchObject({ reason: "successor-unfit" });
+  });
+
+  test("is only chosen last if it lacks its socket", () => {
+    expect(afterLoss(having(), refusing("socket"), having())).toMatchObject(appointed("m3"));
+    expect(afterLoss(having(), refusing("socket"), having(), 8)).toMatchObject(appointed("m2"));
+  });
+
+  test("leaves the synchronous standbys while another one is there", () => {
+    expect(serving(having(), having("login"), having())).toMatchObject({
+      change: { cohort: cohort(1, "m3") },
+    });
+    expect(serving(having(), having("login"))).toMatchObject({ reason: "steady" });
+  });
+});
+
+describe("a primary whose lease ended while its member was silent", () => {
+  const seen = {
+    m1: { postgres: primary(0, []), silentMs: 4_000 },
+    m2: { postgres: pledgedStandby(), promises: { pledgedEpoch: epoch(1) } },
+    m3: { postgres: pledgedStandby(), promises: { pledgedEpoch: epoch(1) } },
+  };
+
+  test.each([
+    [NOW_MS - 500, id("m1")],
+    [NOW_MS - 3_000, null],
+    [NOW_MS - 60_000, null],
+  ])("is preferred only if PostgreSQL outlived the member this time", (streamedAtMs, preferredId) => {
+    const state = clusterState({ spec: ASYNC, reign: reign({ cohort: LEASED_COHORT }) });
+    expect(decideCluster(clusterView(state, seen, { streamedAtMs }))).toMatchObject({
+      change: { kind: "fence", preferredId },
+    });
+  });
+
+  test("is waited for, but not for ever", () => {
+    const fence = { reason: "member-lost", preferredId: id("m1"), fencedAtWallMs: 0 };
+    const state = clusterState({ spec: ASYNC, reign: reign({ cohort: LEASED_COHORT, fence }) });
+    const decidedAt = (ms: number) => decideCluster(clusterView(state, seen, { fenceSinceMs: NOW_MS - ms }));
+    expect(decidedAt(5_000)).toMatchObject({ reason: "primary-restarting" });
+    expect(decidedAt(11_000)).toMatchObject({ change: { kind: "appoint" } });
+  });
+});

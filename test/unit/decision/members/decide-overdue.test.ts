@@ -1,0 +1,125 @@
+import { expect, test } from "bun:test";
+import type { OperationKind } from "../../../../src/cluster/history/operation-kind.ts";
+import { isToBeReplaced } from "../../../../src/cluster/member.ts";
+import type { ClusterState, Operation } from "../../../../src/cluster/state.ts";
+import { hold } from "../../../../src/decision/cluster-decision.ts";
+import { decideOverdue, STILL_MS_MAX, WORK_MS_MAX } from "../../../../src/decision/members/decide-overdue.ts";
+import { NO_WAITS_SEEN, seeWaits, waitedMs } from "../../../../src/decision/members/waits-seen.ts";
+import {
+  clusterState,
+  clusterView,
+  epoch,
+  id,
+  member,
+  NOW_MS,
+  primary,
+  type Seen,
+  standby,
+} from "../../../support/situation.ts";
+
+function operation(kind: OperationKind): Operation {
+  const times = { startedAtMs: 0, finishedAtMs: null };
+  return {
+    id: "op1",
+    kind,
+    memberId: id("m3"),
+    by: "ann",
+    ...times,
+    status: "running",
+    phase: "begun",
+    log: [],
+  };
+}
+
+const STUCK: Seen = {
+  postgres: standby({ walReceiver: null }),
+  more: { reason: "disk-full", detail: "no space" },
+};
+
+function copying(doneBytes: number | null): Seen {
+  return { ...STUCK, more: { work: { kind: "clone", phase: "copying", doneBytes, totalBytes: 100 } } };
+}
+
+/** The message with which an operation about m3 ends after this time without progress. */
+function say(
+  kind: OperationKind,
+  passedMs: number,
+  m3: Seen = STUCK,
+  extra: Partial<ClusterState> = {},
+): string | null {
+  const state = clusterState({ operations: [operation(kind)], ...extra });
+  const view = clusterView(
+    state,
+    { m1: { postgres: primary(1, ["m2"]) }, m3 },
+    { leadingSinceMs: NOW_MS - passedMs },
+  );
+  const waitsSeen = seeWaits(NO_WAITS_SEEN, state, view.observations, NOW_MS - passedMs);
+  const decision = decideOverdue({ ...view, waitsSeen }, hold("steady"));
+  if (decision?.kind !== "propose") return null;
+  const { change } = decision;
+  if (change.kind === "abort-switchover") return `aborted: ${change.reason}`;
+  return change.kind === "finish-operation" ? `${change.status}: ${change.message}` : change.kind;
+}
+
+test.each(["switchover", "reinitialize", "remove", "stop", "start"] as const)(
+  "an operation of the kind %s ends without progress, with what it waits for",
+  (kind) => {
+    expect(say(kind, STILL_MS_MAX - 1)).toBeNull();
+    expect(say(kind, STILL_MS_MAX)).toMatch(
+      /^failed: no progress for 180 s: .*m3 says: The disk is full. \(no space\)$/,
+    );
+  },
+);
+
+test("a switchover whose primary does not stop is taken back", () => {
+  const switchover = { operationId: "op1", epoch: epoch(1), targetId: id("m3") };
+  expect(say("switchover", STILL_MS_MAX, STUCK, { switchover })).toMatch(/^aborted: .*has not shut down/);
+});
+
+test("work that shows no progress, and an initialization, have longer", () => {
+  for (const kind of ["reinitialize", "start", "initialize"] as const) {
+    expect(say(kind, WORK_MS_MAX - 1, copying(null))).toBeNull();
+    expect(say(kind, WORK_MS_MAX, copying(null))).toStartWith("failed");
+  }
+});
+
+test("an initialization is undone only while it has made nothing", () => {
+  const none = { systemIdentifier: null, reign: null };
+  expect(say("initialize", WORK_MS_MAX, { postgres: { kind: "absent" } }, none)).toContain(
+    "can be initialized again",
+  );
+  expect(say("initialize", WORK_MS_MAX, STUCK, none)).toBeNull();
+});
+
+test("a backup ends if it stands still or its host is gone, and is not said to have failed there", () => {
+  expect(say("backup", WORK_MS_MAX - 1)).toBeNull();
+  expect(say("backup", WORK_MS_MAX)).toContain("stands still");
+  expect(say("restore", WORK_MS_MAX)).toBeNull();
+  expect(say("backup", STILL_MS_MAX, { ...STUCK, silentMs: STILL_MS_MAX })).toContain(
+    "the result is not known",
+  );
+});
+
+test("a copy that grows is progress, and one that begins again and again is not", () => {
+  const state = clusterState({ operations: [operation("reinitialize")] });
+  const waited = (...looks: readonly (number | null)[]) => {
+    const waitsSeen = looks.reduce(
+      (seen, bytes, at) => seeWaits(seen, state, clusterView(state, { m3: copying(bytes) }).observations, at),
+      NO_WAITS_SEEN,
+    );
+    return waitedMs({ waitsSeen, nowMs: looks.length - 1 }, "op1");
+  };
+  expect(waited(0, 10, 20)).toBe(0);
+  expect(waited(0, 10, 10, 10)).toBe(2);
+  expect(waited(null, 0, null, 0)).toBe(3);
+  const attempts = (count: number) => Array.from({ length: count }, () => [null, 0, 10, 20]).flat();
+  expect(waited(...attempts(2))).toBe(0);
+  expect(waited(...attempts(20))).toBeGreaterThan(40);
+});
+
+test("data is replaced on request also if an earlier copy that never streamed has left its old data", () => {
+  const asked = member("m3", { data: "replace", givenUpDataId: "second" });
+  expect(isToBeReplaced(asked, "second", true)).toBe(true);
+  expect(isToBeReplaced(asked, "third", false)).toBe(false);
+  expect(isToBeReplaced(member("m3", { data: "replace" }), "second", true)).toBe(false);
+});

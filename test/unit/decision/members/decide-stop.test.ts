@@ -1,0 +1,164 @@
+import { describe, expect, test } from "bun:test";
+import { err } from "../../../../src/base/result.ts";
+import type { StoppedMember } from "../../../../src/cluster/member.ts";
+import type { ClusterState, Operation } from "../../../../src/cluster/state.ts";
+import type { ClusterView } from "../../../../src/decision/cluster-view.ts";
+import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
+import {
+  clusterState,
+  clusterView,
+  cohort,
+  id,
+  member,
+  NOW_MS,
+  primary,
+  reign,
+  type Seen,
+  standby,
+} from "../../../support/situation.ts";
+
+const NAMES = ["m1", "m2", "m3"] as const;
+
+function operation(kind: Operation["kind"], name: string, over: Partial<Operation> = {}): Operation {
+  return {
+    id: "op1",
+    kind,
+    memberId: id(name),
+    by: "ann",
+    startedAtMs: NOW_MS,
+    finishedAtMs: null,
+    status: "running",
+    phase: "stopping",
+    log: [],
+    ...over,
+  };
+}
+
+interface Situation {
+  readonly stopped?: string;
+  readonly more?: Partial<StoppedMember>;
+  readonly cohort?: readonly string[];
+  readonly seen?: Readonly<Record<string, Seen>>;
+  readonly operations?: readonly Operation[];
+  readonly state?: Partial<ClusterState>;
+  readonly view?: Partial<ClusterView>;
+}
+
+/** What the leader m2 decides while `stopped` is to stop. */
+function say(situation: Situation): string {
+  const { stopped = "", cohort: names = ["m2", "m3"], seen = {}, more = {}, view = {} } = situation;
+  const state = clusterState({
+    members: NAMES.map((name) =>
+      member(name, name === stopped ? { stopped: { by: "ann", atMs: 0, ...more } } : {}),
+    ),
+    reign: reign({ cohort: cohort(1, ...names) }),
+    operations: situation.operations ?? [operation("stop", stopped)],
+    ...situation.state,
+  });
+  const all: Record<string, Seen> = {
+    m1: { postgres: primary(1, names) },
+    m2: { postgres: standby() },
+    m3: { postgres: standby() },
+    ...seen,
+  };
+  const decision = decideCluster(clusterView(state, all, view));
+  if (decision.kind !== "propose") return `${decision.kind}: ${decision.reason}`;
+  const { change } = decision;
+  if (change.kind === "finish-operation") return `${change.status}: ${change.message}`;
+  if (change.kind === "begin-switchover") return `switchover to m${Number(change.targetId.slice(-12))}`;
+  return change.kind;
+}
+
+const DOWN: Seen = {
+  postgres: {
+    kind: "stopped",
+    systemIdentifier: "7000000000000000001",
+    timeline: 2 as never,
+    checkpointLsn: 1 as never,
+    isClean: true,
+  },
+  more: { reason: "stopped-by-operator" },
+};
+
+describe("a standby that is to stop", () => {
+  test("leaves the cohort first, and the stop ends when its PostgreSQL has", () => {
+    expect(say({ stopped: "m3" })).toBe("change-cohort");
+    expect(say({ stopped: "m3", cohort: ["m2"] })).toBe("hold: steady");
+    expect(say({ stopped: "m3", cohort: ["m2"], seen: { m3: DOWN } })).toBe(
+      "succeeded: PostgreSQL on m3 is stopped",
+    );
+  });
+
+  test("stays in the cohort while too few others stream", () => {
+    const seen = { m1: { postgres: primary(1, ["m3"]) }, m2: { postgres: standby({ walReceiver: null }) } };
+    expect(say({ stopped: "m3", seen })).toBe("hold: removal-would-block");
+  });
+
+  test("is not waited for if it does not answer", () => {
+    const seen = { m3: { ...DOWN, silentMs: 20_000 } };
+    expect(say({ stopped: "m3", cohort: ["m2"], seen })).toStartWith("succeeded: m3 does not answer");
+  });
+
+  test("no longer leads the Raft group when its host is to be switched off", () => {
+    const away = { stopped: "m2", more: { isHostAway: true as const }, cohort: ["m3"], seen: { m2: DOWN } };
+    expect(say(away)).toBe("transfer-leadership: leader-in-maintenance");
+    expect(say({ ...away, view: { selfId: id("m3") } })).toBe(
+      "succeeded: PostgreSQL on m2 is stopped; its host can be switched off",
+    );
+  });
+});
+
+describe("a primary that is to stop", () => {
+  const before = operation("switchover", "m2", { id: "op1-switchover-1", status: "failed" });
+
+  test("hands over first, once", () => {
+    expect(say({ stopped: "m1" })).toMatch(/^switchover to m[23]$/);
+    const operations = [operation("stop", "m1"), before];
+    expect(say({ stopped: "m1", operations })).toStartWith("failed: m1 stays primary: the switchover");
+  });
+
+  test("stays primary if nobody can take over, after a moment", () => {
+    const noFailover = { tags: { ...member("m2").tags, isNoFailover: true } };
+    const members = [
+      member("m1", { stopped: { by: "ann", atMs: 0 } }),
+      member("m2", noFailover),
+      member("m3", noFailover),
+    ];
+    expect(say({ stopped: "m1", state: { members } })).toBe("hold: stop-waiting");
+    const late = [operation("stop", "m1", { startedAtMs: NOW_MS - 60_000 })];
+    expect(say({ stopped: "m1", state: { members }, operations: late })).toStartWith(
+      "failed: m1 stays primary: m2 has the tag no-failover",
+    );
+  });
+
+  test("stays primary if its hook refuses", () => {
+    const guarded = { guardsSwitchover: true, last: null };
+    const seen = { m1: { postgres: primary(1, ["m2", "m3"]), more: { hooks: guarded } } };
+    expect(say({ stopped: "m1", seen })).toBe("ask-hand-over: switchover-asking");
+    const asked = { scheduleId: "op1-switchover-1", primaryId: id("m1"), targetId: id("m2") };
+    const handOver = { question: asked, answer: err("a batch runs") };
+    expect(say({ stopped: "m1", seen, view: { handOver } })).toContain("a batch runs");
+  });
+});
+
+describe("a member that is started again", () => {
+  const operations = [operation("start", "m3")];
+  const late = [operation("start", "m3", { startedAtMs: NOW_MS - 600_000 })];
+  const lost = { m1: { postgres: primary(1, ["m2"]) }, m3: { postgres: standby({ walReceiver: null }) } };
+
+  test("is done when it streams", () => {
+    expect(say({ operations })).toBe("succeeded: m3 runs");
+    expect(say({ operations, seen: lost, cohort: ["m2"] })).toBe("hold: steady");
+  });
+
+  test("is given up with its reason, unless it is being rebuilt", () => {
+    const more = { reason: "disk-full", detail: "no room for WAL" };
+    const seen = { ...lost, m3: { ...lost.m3, more } };
+    expect(say({ operations: late, seen, cohort: ["m2"] })).toBe(
+      "failed: m3 does not stream yet, and goes on trying: The disk is full. no room for WAL",
+    );
+    const work = { kind: "clone", phase: "copying", doneBytes: null, totalBytes: null } as const;
+    const cloning = { ...lost, m3: { ...lost.m3, more: { work } } };
+    expect(say({ operations: late, seen: cloning, cohort: ["m2"] })).toBe("hold: steady");
+  });
+});

@@ -1,0 +1,182 @@
+import { describe, expect, test } from "bun:test";
+import type { LateStatus, PostgresStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
+import { DELAY_MS_MAX } from "../../../../src/cluster/replication/delays.ts";
+import { DEFAULT_SPEC, type Delay } from "../../../../src/cluster/spec/spec.ts";
+import {
+  delayInForce,
+  followingSettings,
+  standbySettings,
+} from "../../../../src/decision/desired-settings.ts";
+import type { MemberView } from "../../../../src/decision/member-view.ts";
+import { decideDelayed } from "../../../../src/decision/replication/decide-delayed.ts";
+import {
+  clusterState,
+  cohort,
+  epoch,
+  id,
+  lsn,
+  observation,
+  primary,
+  promises,
+  reign,
+  SYSTEM,
+  standby,
+  timeline,
+} from "../../../support/situation.ts";
+
+const HOUR_MS = 3_600_000;
+const LATE: Delay = { ms: HOUR_MS };
+const UNTIL: Delay = { ms: HOUR_MS, untilMs: 501 };
+const FETCH = "cp /wal/%f %p";
+const FAILOVER_AT_MS = 400;
+
+const late = (extra: Partial<LateStatus> = {}, others: Partial<StandbyStatus> = {}): StandbyStatus =>
+  standby({ walReceiver: null, late: { untilMs: null, replayedAtMs: 300, ...extra }, ...others });
+
+const stopped = (on: number): PostgresStatus => ({
+  kind: "stopped",
+  systemIdentifier: SYSTEM,
+  timeline: timeline(on),
+  checkpointLsn: lsn(40),
+  isClean: true,
+});
+
+/** m2 is delayed. The primary is on timeline 2, and the archive has WAL of timeline `archived`. */
+function view(
+  postgres: PostgresStatus,
+  delay: Delay,
+  extra: Partial<MemberView> = {},
+  archived = 2,
+): MemberView {
+  const spec = {
+    ...DEFAULT_SPEC,
+    postgres: { parameters: { cluster: { restore_command: FETCH } } },
+    replication: { delays: { m2: delay } },
+  };
+  const seen = observation("m1", { postgres: primary(1, ["m3"]) });
+  const archive = { lastWal: `0000000${archived}0000000000000003` };
+  return {
+    state: clusterState({
+      spec,
+      reign: reign({ cohort: cohort(1, "m3"), appointedAtWallMs: FAILOVER_AT_MS }),
+    }),
+    selfId: id("m2"),
+    postgres,
+    promises: promises(),
+    needsClone: null,
+    hasStandbySignal: true,
+    lease: null,
+    unansweredMs: null,
+    startingMs: null,
+    isDiskFull: false,
+    hasAside: false,
+    reignKnownMs: 10_000,
+    fenceKnownMs: null,
+    failedStarts: 0,
+    settingsHash: null,
+    hashSettings: (settings) => JSON.stringify(settings),
+    local: { listenAddresses: "127.0.0.1", port: 5432, socketDirectory: "/run" },
+    observations: new Map(),
+    primary: { ...seen, status: { ...seen.status, archive } },
+    ...extra,
+  };
+}
+
+const replayOf = (seen: MemberView) => followingSettings(seen, id("m1")).late;
+const HALTED = { ms: DELAY_MS_MAX, restoreCommand: "exit 1" };
+
+function told(postgres: StandbyStatus, delay: Delay | null): string | null {
+  const plan = decideDelayed(postgres, delay);
+  return plan === null || plan === "restart" ? plan : plan.detail;
+}
+
+const PAST = "it is past the chosen moment, and cannot go back: it stays where it is";
+const THERE = { untilMs: 501, replayedAtMs: 501 };
+
+test.each<readonly [string, StandbyStatus, Delay | null, string | null]>([
+  ["replays at once", standby(), null, null],
+  ["still streams", standby(), LATE, "its delay begins with the next commit"],
+  ["is late", late(), LATE, "1h late"],
+  ["goes to a moment", late(), UNTIL, "restart"],
+  ["has replayed no commit since its start", late({ replayedAtMs: null }), UNTIL, "restart"],
+  ["is on its way there", late({ untilMs: 501 }), UNTIL, "replays up to the chosen moment"],
+  ["is there", late(THERE, { isPaused: true }), UNTIL, "stays at the chosen moment"],
+  [
+    "is there, in the middle of a DROP",
+    late({ ...THERE, hasLocks: true }, { isPaused: true }),
+    UNTIL,
+    "stays at the chosen moment; an open transaction locks a table, which cannot be read",
+  ],
+  ["replays on", late(THERE), LATE, "restart"],
+  ["ends its delay there", late(THERE), null, "restart"],
+  ["is past the moment", late({ replayedAtMs: 501 }), UNTIL, PAST],
+  ["was not late before", standby(), UNTIL, PAST],
+])("a standby that %s", (_title, seen, delay, wanted) => {
+  expect(told(seen, delay)).toBe(wanted);
+});
+
+test("a standby that becomes delayed streams until it has a commit to wait at", () => {
+  const upstreamOf = (postgres: StandbyStatus) => followingSettings(view(postgres, LATE), id("m1")).upstream;
+  const { walReceiver } = standby();
+  expect(upstreamOf(standby())).not.toBeNull();
+  expect(upstreamOf(late({}, { walReceiver }))).not.toBeNull();
+  expect(upstreamOf(late({ isWaiting: true }, { walReceiver }))).toBeNull();
+  expect(upstreamOf(late())).toBeNull();
+});
+
+describe("a chosen moment", () => {
+  test("is left out after a failed start, and then no commit is replayed", () => {
+    expect(replayOf(view(stopped(2), UNTIL))).toEqual({ ...UNTIL, restoreCommand: FETCH });
+    const halted = { ms: DELAY_MS_MAX, restoreCommand: FETCH };
+    expect(replayOf(view(stopped(2), UNTIL, { failedStarts: 1 }))).toEqual(halted);
+    expect(replayOf(view(late({ replayedAtMs: 600 }), UNTIL))).toEqual(halted);
+  });
+
+  test("is not left by a promotion: there the archive's command fails, but not for a start", () => {
+    const there = late(THERE, { isPaused: true });
+    expect(replayOf(view(there, UNTIL))?.restoreCommand).toEndWith("exit 255");
+    expect(replayOf(view(there, LATE))?.restoreCommand).toBe(FETCH);
+    expect(replayOf(view(there, { ...UNTIL, untilMs: 900 }))?.restoreCommand).toBe(FETCH);
+  });
+});
+
+describe("a delayed standby whose timeline was left", () => {
+  const behind = (extra: Partial<LateStatus> = {}, others: Partial<StandbyStatus> = {}) =>
+    late({ knownTimeline: timeline(1), upMs: 60_000, ...extra }, { timeline: timeline(1), ...others });
+  const stepOf = (seen: MemberView) => delayInForce(seen)?.fork ?? null;
+
+  test("replays nothing until the archive has WAL of the new one", () => {
+    for (const postgres of [behind(), behind({ knownTimeline: timeline(2) }), stopped(1)])
+      expect(replayOf(view(postgres, LATE, {}, 1))).toEqual(HALTED);
+    expect(replayOf(view(stopped(1), UNTIL, {}, 1))).toEqual(HALTED);
+    expect(standbySettings(view(stopped(1), LATE), null).late).toEqual({ ms: DELAY_MS_MAX });
+  });
+
+  test("is then restarted once, with the archive", () => {
+    const known = { knownTimeline: timeline(2) };
+    for (const postgres of [behind(), behind({ ...known, isHalted: true })]) {
+      const seen = view(postgres, LATE);
+      expect(decideDelayed(postgres, delayInForce(seen))).toBe("restart");
+      expect(replayOf(seen)).toEqual({ ...LATE, restoreCommand: FETCH });
+    }
+    expect(stepOf(view(behind(known), LATE))).toBeNull();
+    expect(stepOf(view(behind({ ...known, isHalted: true }), { ms: DELAY_MS_MAX }))).toBeNull();
+  });
+
+  test("records the epoch first, if its member was away", () => {
+    const away = { promises: promises({ walEpoch: epoch(0) }) };
+    expect(replayOf(view(behind(), LATE, away))).toEqual(HALTED);
+  });
+
+  test("gets no WAL, and is restarted ever more rarely, while it does not find the new one", () => {
+    expect(replayOf(view(behind({ upMs: 4_000 }), LATE))).toEqual({ ...LATE, restoreCommand: "exit 1" });
+    expect(stepOf(view(behind({ upMs: 6_000 }), LATE))).toBe("restart");
+    expect(stepOf(view(behind({ upMs: 6_000 }), LATE, { reignKnownMs: 20_000 }))).toBe("retry-later");
+  });
+
+  test("goes to a moment before the failover without waiting, and is left alone there", () => {
+    const before = { ms: HOUR_MS, untilMs: FAILOVER_AT_MS - 1 };
+    expect(replayOf(view(stopped(1), before, {}, 1))).toEqual({ ...before, restoreCommand: FETCH });
+    expect(stepOf(view(behind({ untilMs: before.untilMs }, { isPaused: true }), before))).toBeNull();
+  });
+});
