@@ -332,16 +332,7 @@ export class Supervisor {
   }
 
   #carryOut(
-    request: Exclude<
-      SupervisorWork,
-      {
-        kind:
-          | HostQuestion["kind"]
-          | ArchiveRequest["kind"]
-          | BackupQuestion["kind"]
-          | RestoreQuestion["kind"];
-      }
-    >,
+    request: Exclude<SupervisorWork, HostQuestion | ArchiveRequest | BackupQuestion | RestoreQuestion>,
     maySpeak: () => boolean,
   ): Promise<void> | void {
     const { stopCount } = this.#bench;
