@@ -69,7 +69,32 @@ describe("the designs", () => {
   test("name only existing tests in their invariants", () => {
     expect(designs.flatMap((design) => missingTests(design, testTexts, allFiles))).toEqual([]);
   });
+
+  test.each(["raft-scenarios.md", "patroni-scenarios.md"])("name only existing tests in %s", (name) => {
+    const rows = texts.find(({ path }) => path === `roadmap/tables/${name}`)?.text.split("\n") ?? [];
+    expect(rows.flatMap(namesInLastColumn).length).toBeGreaterThan(LEAST_MAPPED);
+    expect(rows.flatMap((row) => missingInRow(row, testTexts, allFiles))).toEqual([]);
+  });
 });
+
+/** In the last column, a title belongs to the file before it. One that ends in `…` is the beginning of a title. */
+function missingInRow(
+  row: string,
+  tests: readonly SourceFile[],
+  files: readonly string[],
+): readonly string[] {
+  let text = "";
+  return namesInLastColumn(row).filter((name) => {
+    if (!name.startsWith("test/")) return !text.includes(name.replace(/ ?…$/, ""));
+    text = tests.find(({ path }) => path === name)?.text ?? "";
+    return !files.includes(name);
+  });
+}
+
+function namesInLastColumn(row: string): readonly string[] {
+  const column = row.startsWith("| ") ? (row.split(" | ").at(-1) ?? "") : "";
+  return [...column.matchAll(/`([^`]+)`/g)].map(([, name = ""]) => name);
+}
 
 /** Of a row: a file without its folder lies in the folder of the one before. */
 function namedFiles(row: string): readonly string[] {
@@ -129,6 +154,8 @@ describe("each check finds what was planted", () => {
     const row = "| A1 | pledges stay | `keeps its pledge`, `keeps nothing` |";
     const text = `## Invariants\n\n${row}\n\n## Alternatives\n`;
     expect(missingTests({ path: "roadmap/a.md", text }, tests, [])).toEqual(["roadmap/a.md: keeps nothing"]);
+    const cited = "| etcd | a | `test/unit/a.test.ts`: `keeps its …`, `keeps nothing`; `test/b.txt` |";
+    expect(missingInRow(cited, tests, ["test/unit/a.test.ts"])).toEqual(["keeps nothing", "test/b.txt"]);
   });
 });
 
@@ -139,10 +166,9 @@ function missingTests(
   files: readonly string[],
 ): readonly string[] {
   const invariants = /^## Invariants\n(.*?)^## /ms.exec(text)?.[1] ?? "";
-  const rows = invariants.split("\n").filter((line) => line.startsWith("| "));
-  const names = rows.flatMap((row) => [...(row.split(" | ").at(-1) ?? "").matchAll(/`([^`]+)`/g)]);
-  return names
-    .map(([, name = ""]) => name)
+  return invariants
+    .split("\n")
+    .flatMap(namesInLastColumn)
     .filter(
       (name) =>
         !files.includes(name) && !tests.some((file) => file.path === name || file.text.includes(name)),
