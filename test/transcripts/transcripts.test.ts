@@ -6,13 +6,13 @@
 import { describe, expect, test } from "bun:test";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { play } from "./play.ts";
+import { play } from "./runner/play.ts";
 
 const LEAST_TRANSCRIPTS = 45;
 const LEAST_WORDS_OF_PROSE = 25;
 const isRecording = process.env["RECORD"] === "1";
 
-const transcripts = readdirSync(import.meta.dir)
+const transcripts = readdirSync(import.meta.dir, { recursive: true, encoding: "utf8" })
   .filter((name) => name.endsWith(".txt"))
   .sort();
 

@@ -5,13 +5,13 @@
  * One seed decides everything that happens. After every event the safety invariants are checked.
  */
 import { isWritable } from "../../../src/cluster/status/writable.ts";
-import { Faults } from "./faults.ts";
+import { Faults } from "./faults/faults.ts";
+import { People } from "./faults/people.ts";
 import { Group } from "./group.ts";
 import { type Host, isAlive } from "./host.ts";
 import { Invariants } from "./invariants.ts";
 import type { ModelPostgres, WalRecord } from "./model-postgres.ts";
 import { BackupTool, Consumer } from "./model-slots.ts";
-import { People } from "./people.ts";
 import type { Sabotage } from "./sabotage.ts";
 import { type Theme, World } from "./world.ts";
 

@@ -1,5 +1,5 @@
 /** Plays a transcript: prose is kept, what came of a command last time is replaced by what comes of it now. */
-import type { MemberId } from "../../src/base/ids.ts";
+import type { MemberId } from "../../../src/base/ids.ts";
 import { Arguments } from "./arguments.ts";
 import { ARITHMETIC } from "./arithmetic.ts";
 import { COMMANDS } from "./commands.ts";

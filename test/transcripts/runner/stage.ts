@@ -1,8 +1,8 @@
-import { defined } from "../../src/base/assert.ts";
-import type { LogIndex, MemberId, Term } from "../../src/base/ids.ts";
-import type { EngineLimits } from "../../src/raft/engine/limits.ts";
-import type { ClusterConfig, Entry, Message } from "../../src/raft/engine/message.ts";
-import { MemoryLogStore } from "../support/consensus/memory-log-store.ts";
+import { defined } from "../../../src/base/assert.ts";
+import type { LogIndex, MemberId, Term } from "../../../src/base/ids.ts";
+import type { EngineLimits } from "../../../src/raft/engine/limits.ts";
+import type { ClusterConfig, Entry, Message } from "../../../src/raft/engine/message.ts";
+import { MemoryLogStore } from "../../support/consensus/memory-log-store.ts";
 import { Actor, at, TIMING } from "./actor.ts";
 import { entryText, messageText } from "./wording.ts";
 

@@ -2,18 +2,18 @@
  * What people do: change durability, pause failovers, end a reign, hand over now or later, take a loss, build a member anew,
  * replace one.
  */
-import type { MemberId, TimelineId } from "../../../src/base/ids.ts";
-import type { Lsn } from "../../../src/base/lsn.ts";
-import { whyNotDelays } from "../../../src/cluster/replication/delays.ts";
-import { whyNotUpstreams } from "../../../src/cluster/replication/upstreams.ts";
-import type { Durability } from "../../../src/cluster/spec/spec.ts";
-import { isNamedByReign, type Reign } from "../../../src/cluster/state.ts";
-import { member } from "../../support/situation.ts";
-import type { Group } from "./group.ts";
-import type { Host } from "./host.ts";
-import { admitted } from "./model-certificates.ts";
-import { TOOL } from "./model-slots.ts";
-import { CASCADES, type World } from "./world.ts";
+import type { MemberId, TimelineId } from "../../../../src/base/ids.ts";
+import type { Lsn } from "../../../../src/base/lsn.ts";
+import { whyNotDelays } from "../../../../src/cluster/replication/delays.ts";
+import { whyNotUpstreams } from "../../../../src/cluster/replication/upstreams.ts";
+import type { Durability } from "../../../../src/cluster/spec/spec.ts";
+import { isNamedByReign, type Reign } from "../../../../src/cluster/state.ts";
+import { member } from "../../../support/situation.ts";
+import type { Group } from "../group.ts";
+import type { Host } from "../host.ts";
+import { admitted } from "../model-certificates.ts";
+import { TOOL } from "../model-slots.ts";
+import { CASCADES, type World } from "../world.ts";
 
 const ASKED = "somebody asked";
 const TOKEN_MS = 1_000;

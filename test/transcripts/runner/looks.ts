@@ -1,7 +1,7 @@
 /** Looking at members without touching them. */
 import { isDeepStrictEqual } from "node:util";
-import type { MemberId } from "../../src/base/ids.ts";
-import type { EngineStatus, FollowerStatus } from "../../src/raft/engine/engine.ts";
+import type { MemberId } from "../../../src/base/ids.ts";
+import type { EngineStatus, FollowerStatus } from "../../../src/raft/engine/engine.ts";
 import { type Actor, roleText } from "./actor.ts";
 import type { Stage } from "./stage.ts";
 import { configText, entriesText, idText } from "./wording.ts";

@@ -2,12 +2,12 @@
  * Hosts that get new addresses: one, several, or all at once. Each member reports its own (F16). Where a member finds no majority any more,
  * somebody does what `guacamole status` says there, and it must help (F10).
  */
-import { describeWarnings } from "../../../src/api/status/warnings.ts";
-import { memberById } from "../../../src/cluster/state.ts";
-import { readMoves } from "../../../src/main/members/set-address-command.ts";
-import { withPeers } from "../../../src/store/identity.ts";
-import { addressesOf, type Host, isAlive } from "./host.ts";
-import type { World } from "./world.ts";
+import { describeWarnings } from "../../../../src/api/status/warnings.ts";
+import { memberById } from "../../../../src/cluster/state.ts";
+import { readMoves } from "../../../../src/main/members/set-address-command.ts";
+import { withPeers } from "../../../../src/store/identity.ts";
+import { addressesOf, type Host, isAlive } from "../host.ts";
+import type { World } from "../world.ts";
 
 /** So long the others may take to learn where a member is, while it runs and can reach who leads. */
 const REPORTED_MS_MAX = 20_000;

@@ -2,17 +2,17 @@
  * All hosts but one are given up, and an operator recovers the cluster there (F8): from what that host knows, or from an old backup of the
  * state. Later the others join again as new members, with their data and their supervisors' promises.
  */
-import type { MemberId } from "../../../src/base/ids.ts";
-import { apply } from "../../../src/cluster/apply.ts";
-import type { Change } from "../../../src/cluster/command.ts";
-import { recoveryChanges } from "../../../src/cluster/members/recover-group.ts";
-import { type ClusterState, memberById } from "../../../src/cluster/state.ts";
-import { member } from "../../support/situation.ts";
-import type { Group } from "./group.ts";
-import { addressesOf, type Host } from "./host.ts";
-import type { Invariants } from "./invariants.ts";
-import { admitted } from "./model-certificates.ts";
-import type { World } from "./world.ts";
+import type { MemberId } from "../../../../src/base/ids.ts";
+import { apply } from "../../../../src/cluster/apply.ts";
+import type { Change } from "../../../../src/cluster/command.ts";
+import { recoveryChanges } from "../../../../src/cluster/members/recover-group.ts";
+import { type ClusterState, memberById } from "../../../../src/cluster/state.ts";
+import { member } from "../../../support/situation.ts";
+import type { Group } from "../group.ts";
+import { addressesOf, type Host } from "../host.ts";
+import type { Invariants } from "../invariants.ts";
+import { admitted } from "../model-certificates.ts";
+import type { World } from "../world.ts";
 
 /** What an operator does to hosts. */
 export interface Switches {

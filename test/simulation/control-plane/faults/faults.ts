@@ -1,12 +1,13 @@
 /** What befalls hosts, processes, disks, clocks and the network between them. */
-import type { LogIndex } from "../../../src/base/ids.ts";
-import { memberById } from "../../../src/cluster/state.ts";
-import { needsLease } from "../../../src/decision/failover/quorum.ts";
+import type { LogIndex } from "../../../../src/base/ids.ts";
+import { memberById } from "../../../../src/cluster/state.ts";
+import { needsLease } from "../../../../src/decision/failover/quorum.ts";
+import type { Group } from "../group.ts";
+import type { Host } from "../host.ts";
+import type { Invariants } from "../invariants.ts";
+import { MemberProcess } from "../member-process.ts";
+import type { Theme, World } from "../world.ts";
 import { Copies } from "./copies.ts";
-import type { Group } from "./group.ts";
-import type { Host } from "./host.ts";
-import type { Invariants } from "./invariants.ts";
-import { MemberProcess } from "./member-process.ts";
 import { Moves } from "./moves.ts";
 import type { People } from "./people.ts";
 import { Recoveries } from "./recoveries.ts";
@@ -14,7 +15,6 @@ import { Restores } from "./restores.ts";
 import { Snapshots } from "./snapshots.ts";
 import { Volumes } from "./volumes.ts";
 import { WaysOut } from "./ways-out.ts";
-import type { Theme, World } from "./world.ts";
 
 const HOUR_MS = 3_600_000;
 /** A supervisor is there again before a lease that it held can be over. */

@@ -3,12 +3,12 @@
  * log is as it was. Such data must not count (F12), and must stay until an operator decides (F7).
  */
 
-import { epochOfTimeline } from "../../../src/cluster/failover/timelines.ts";
-import { memberById, rulesOf } from "../../../src/cluster/state.ts";
-import type { Group } from "./group.ts";
-import type { Host } from "./host.ts";
-import type { Volume } from "./model-supervisor.ts";
-import type { World } from "./world.ts";
+import { epochOfTimeline } from "../../../../src/cluster/failover/timelines.ts";
+import { memberById, rulesOf } from "../../../../src/cluster/state.ts";
+import type { Group } from "../group.ts";
+import type { Host } from "../host.ts";
+import type { Volume } from "../model-supervisor.ts";
+import type { World } from "../world.ts";
 
 const SNAPSHOT_SHARE = 0.02;
 const YOUNG_MS = 3_000;

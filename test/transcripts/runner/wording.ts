@@ -1,7 +1,7 @@
 /** Messages, entries and work of an engine in the words of a transcript: an entry is `term/index`, a term is `t2`. */
-import type { MemberId } from "../../src/base/ids.ts";
-import { decodeConfig } from "../../src/raft/engine/membership.ts";
-import type { ClusterConfig, Entry, EntryId, HardState, Message } from "../../src/raft/engine/message.ts";
+import type { MemberId } from "../../../src/base/ids.ts";
+import { decodeConfig } from "../../../src/raft/engine/membership.ts";
+import type { ClusterConfig, Entry, EntryId, HardState, Message } from "../../../src/raft/engine/message.ts";
 
 const TYPE_WIDTH = 12;
 

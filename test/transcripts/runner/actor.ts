@@ -1,9 +1,9 @@
-import { assert, defined } from "../../src/base/assert.ts";
-import type { LogIndex, MemberId } from "../../src/base/ids.ts";
-import { Engine, type EngineStatus, type Ready } from "../../src/raft/engine/engine.ts";
-import type { EngineLimits } from "../../src/raft/engine/limits.ts";
-import type { Message } from "../../src/raft/engine/message.ts";
-import type { MemoryLogStore } from "../support/consensus/memory-log-store.ts";
+import { assert, defined } from "../../../src/base/assert.ts";
+import type { LogIndex, MemberId } from "../../../src/base/ids.ts";
+import { Engine, type EngineStatus, type Ready } from "../../../src/raft/engine/engine.ts";
+import type { EngineLimits } from "../../../src/raft/engine/limits.ts";
+import type { Message } from "../../../src/raft/engine/message.ts";
+import type { MemoryLogStore } from "../../support/consensus/memory-log-store.ts";
 import { configText, entriesText, hardText, idText, messageText } from "./wording.ts";
 
 export const TIMING = { heartbeatTicks: 5, electionTicksMin: 10, electionTicksMax: 20 };

@@ -2,9 +2,9 @@
  * Hosts that were copied, and their copies switched on: each receives WAL under the name of its original, and PostgreSQL counts either.
  * What a copy alone acknowledged is not found again, so that one thing is asked: that nobody counts on it for long (F14).
  */
-import type { Host } from "./host.ts";
-import { ModelPostgres } from "./model-postgres.ts";
-import type { World } from "./world.ts";
+import type { Host } from "../host.ts";
+import { ModelPostgres } from "../model-postgres.ts";
+import type { World } from "../world.ts";
 
 /** So long a copy may count while the primary's member runs and somebody leads. */
 const FOUND_MS_MAX = 20_000;

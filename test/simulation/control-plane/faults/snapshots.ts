@@ -2,10 +2,10 @@
  * Hosts that are set back to a snapshot. Such a host has forgotten what it acknowledged, so the others must refuse it (F14), and somebody
  * replaces it, as its message says.
  */
-import type { LogIndex } from "../../../src/base/ids.ts";
-import { memberById } from "../../../src/cluster/state.ts";
-import type { Host } from "./host.ts";
-import type { World } from "./world.ts";
+import type { LogIndex } from "../../../../src/base/ids.ts";
+import { memberById } from "../../../../src/cluster/state.ts";
+import type { Host } from "../host.ts";
+import type { World } from "../world.ts";
 
 /** So long somebody must have led while the host was off who had heard of it: only such a leader can note the end of its log. */
 const LED_MS_MIN = 8_000;

@@ -1,8 +1,8 @@
 /** Commands that need no group: what configurations and quorums come to. */
-import type { LogIndex, MemberId } from "../../src/base/ids.ts";
-import { planConfig } from "../../src/raft/engine/config-change.ts";
-import type { ClusterConfig } from "../../src/raft/engine/message.ts";
-import { isJoint, quorumIndex, voteOutcome, votersOf } from "../../src/raft/engine/quorum.ts";
+import type { LogIndex, MemberId } from "../../../src/base/ids.ts";
+import { planConfig } from "../../../src/raft/engine/config-change.ts";
+import type { ClusterConfig } from "../../../src/raft/engine/message.ts";
+import { isJoint, quorumIndex, voteOutcome, votersOf } from "../../../src/raft/engine/quorum.ts";
 import type { Arguments } from "./arguments.ts";
 import { configText } from "./wording.ts";
 

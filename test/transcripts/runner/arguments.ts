@@ -1,7 +1,7 @@
-import type { MemberId } from "../../src/base/ids.ts";
-import type { EngineLimits } from "../../src/raft/engine/limits.ts";
-import { DEFAULT_LIMITS } from "../../src/raft/engine/limits.ts";
-import type { ClusterConfig } from "../../src/raft/engine/message.ts";
+import type { MemberId } from "../../../src/base/ids.ts";
+import type { EngineLimits } from "../../../src/raft/engine/limits.ts";
+import { DEFAULT_LIMITS } from "../../../src/raft/engine/limits.ts";
+import type { ClusterConfig } from "../../../src/raft/engine/message.ts";
 import type { Link } from "./stage.ts";
 
 /** The words after a command: some name things, some set values (`voters=m1,m2`). Every one must be understood. */

@@ -2,12 +2,12 @@
  * Hosts that are lost for good, and an operator who reads why the leader waits and does what is printed beside it. Whatever is printed must
  * end the wait (F10).
  */
-import type { ClusterSpec } from "../../../src/cluster/spec/spec.ts";
-import type { ClusterState } from "../../../src/cluster/state.ts";
-import { reasonOf } from "../../../src/main/failover/explain.ts";
-import type { Group } from "./group.ts";
-import { type Host, isAlive } from "./host.ts";
-import type { World } from "./world.ts";
+import type { ClusterSpec } from "../../../../src/cluster/spec/spec.ts";
+import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { reasonOf } from "../../../../src/main/failover/explain.ts";
+import type { Group } from "../group.ts";
+import { type Host, isAlive } from "../host.ts";
+import type { World } from "../world.ts";
 
 /** So long somebody waits for what may continue, or be given up, by itself. */
 const READING_MS = 40_000;

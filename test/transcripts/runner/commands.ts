@@ -1,9 +1,9 @@
 /** What a transcript can say. Each command tells the stage what came of it. */
-import type { MemberId } from "../../src/base/ids.ts";
-import type { ConfigAnswer } from "../../src/raft/engine/config-change.ts";
-import type { ProposeAnswer } from "../../src/raft/engine/engine.ts";
-import type { ReadAnswer } from "../../src/raft/engine/reads.ts";
-import type { TransferAnswer } from "../../src/raft/engine/transfer.ts";
+import type { MemberId } from "../../../src/base/ids.ts";
+import type { ConfigAnswer } from "../../../src/raft/engine/config-change.ts";
+import type { ProposeAnswer } from "../../../src/raft/engine/engine.ts";
+import type { ReadAnswer } from "../../../src/raft/engine/reads.ts";
+import type { TransferAnswer } from "../../../src/raft/engine/transfer.ts";
 import { type Actor, at, TIMING } from "./actor.ts";
 import type { Arguments } from "./arguments.ts";
 import { expectStatus, tellLogs, tellStatuses } from "./looks.ts";

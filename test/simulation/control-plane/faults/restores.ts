@@ -2,12 +2,12 @@
  * Hosts on which somebody restores a backup by hand while they are off, and an operator who is asked about it (F7): she makes the data the
  * cluster's, or gives it up.
  */
-import type { TimelineId } from "../../../src/base/ids.ts";
-import type { Lsn } from "../../../src/base/lsn.ts";
-import type { Group } from "./group.ts";
-import type { Host } from "./host.ts";
-import { ModelPostgres } from "./model-postgres.ts";
-import type { World } from "./world.ts";
+import type { TimelineId } from "../../../../src/base/ids.ts";
+import type { Lsn } from "../../../../src/base/lsn.ts";
+import type { Group } from "../group.ts";
+import type { Host } from "../host.ts";
+import { ModelPostgres } from "../model-postgres.ts";
+import type { World } from "../world.ts";
 
 const ADOPTED_SHARE = 0.3;
 const THINKING_MS_MAX = 20_000;
