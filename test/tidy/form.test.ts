@@ -2,13 +2,29 @@
 
 import { describe, expect, test } from "bun:test";
 import { readFileSync, statSync } from "node:fs";
-import { basename, join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { listFiles, ROOT, readSource, type SourceFile } from "../support/source-tree.ts";
 
 const MOST_BYTES = 1024 * 1024;
 const LINES_MAX = 650;
 const LINES_USUAL = 200;
 const LEAST_FILES = 30;
+const FOLDER_FILES_MAX = 32;
+/** The API and the command line have a folder for each, under the same name. */
+const SUBJECTS: readonly string[] = [
+  "status",
+  "members",
+  "takeover",
+  "failover",
+  "replication",
+  "backup",
+  "parameters",
+  "hba",
+  "roles",
+  "identity",
+  "spec",
+  "history",
+];
 const KEBAB = /^[a-z0-9]+(?:-[a-z0-9]+)*(?:\.[a-z0-9-]+)*$/;
 /** Names that say where a thing lies instead of what it is. */
 const NAMELESS: readonly string[] = [
@@ -49,6 +65,25 @@ describe("files", () => {
 
   test("end in one line break, with no blank at a line's end, no tab in TypeScript, no mark of a merge", () => {
     expect(texts.flatMap(formFlaws)).toEqual([]);
+  });
+});
+
+describe("folders", () => {
+  const byFolder = Map.groupBy(found, ({ path }) => dirname(path));
+
+  test(`of the source and the tests have at most ${FOLDER_FILES_MAX} files`, () => {
+    const crowded = [...byFolder].filter(
+      ([folder, files]) => /^(?:src|test)\b/.test(folder) && files.length > FOLDER_FILES_MAX,
+    );
+    expect(crowded.map(([folder]) => folder)).toEqual([]);
+  });
+
+  test.each([
+    ["src/api", ["http", "server"]],
+    ["src/cli", ["client", "program"]],
+  ])("of %s are the subjects, and %j", (layer, shared) => {
+    const inside = [...byFolder.keys()].filter((folder) => folder.startsWith(`${layer}/`));
+    expect(new Set(inside.map((folder) => folder.split("/")[2]))).toEqual(new Set([...SUBJECTS, ...shared]));
   });
 });
 
