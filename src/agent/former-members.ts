@@ -6,7 +6,7 @@ import type { Clock } from "../base/clock.ts";
 import type { Log } from "../base/log.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 import { commonNameOf } from "../cluster/identity/common-name.ts";
-import { Turning } from "./wakeable-loop.ts";
+import { WakeableLoop } from "./wakeable-loop.ts";
 
 export interface FormerMembersOptions {
   readonly consensus: Pick<Consensus, "state" | "onChange">;
@@ -23,20 +23,20 @@ const CALM_MS = 60_000;
 
 export class FormerMembers {
   readonly #options: FormerMembersOptions;
-  readonly #turning: Turning;
+  readonly #loop: WakeableLoop;
   #seen: string | undefined;
 
   constructor(options: FormerMembersOptions) {
     this.#options = options;
-    this.#turning = new Turning(options.clock, () => this.#turn());
+    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
   }
 
   start(): void {
-    this.#turning.startWith(this.#options.consensus, () => this.#newest ?? "");
+    this.#loop.startWith(this.#options.consensus, () => this.#newest ?? "");
   }
 
   stop(): Promise<void> {
-    return this.#turning.stop();
+    return this.#loop.stop();
   }
 
   get #newest(): string | undefined {

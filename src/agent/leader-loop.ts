@@ -33,7 +33,7 @@ import { NO_RESTART_SEEN, type RestartSeen, seeRestart } from "../decision/membe
 import { NO_WAITS_SEEN, seeWaits, type WaitsSeen } from "../decision/members/waits-seen.ts";
 import { REASONS, type Reason } from "../decision/reasons.ts";
 import { type LeaseGrant, LeaseGrants } from "./failover/lease-grants.ts";
-import { Turning } from "./wakeable-loop.ts";
+import { WakeableLoop } from "./wakeable-loop.ts";
 
 export interface LeaderLoopOptions {
   readonly selfId: MemberId;
@@ -62,7 +62,7 @@ const VOTER_SILENT_MS_MAX = 5 * 60_000;
 
 export class LeaderLoop {
   readonly #options: LeaderLoopOptions;
-  readonly #turning: Turning;
+  readonly #loop: WakeableLoop;
   #unsubscribe: () => void = () => {};
   #configAskedAtMs = Number.NEGATIVE_INFINITY;
   #isConfigWanted = false;
@@ -85,7 +85,7 @@ export class LeaderLoop {
   constructor(options: LeaderLoopOptions) {
     this.#options = options;
     this.#grants = new LeaseGrants(options);
-    this.#turning = new Turning(options.clock, () => this.#turn());
+    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
   }
 
   /** The leader's last decision with its reason. Null: another member leads. */
@@ -105,14 +105,14 @@ export class LeaderLoop {
     this.#unsubscribe = this.#options.consensus.onChange(() => {
       this.#noteLeader();
       this.#noteReign();
-      if (this.#isLeading()) this.#turning.wake();
+      if (this.#isLeading()) this.#loop.wake();
     });
-    this.#turning.start();
+    this.#loop.start();
   }
 
   async stop(): Promise<void> {
     this.#unsubscribe();
-    await this.#turning.stop();
+    await this.#loop.stop();
   }
 
   #isLeading(): boolean {
@@ -265,7 +265,7 @@ export class LeaderLoop {
     const answer = await this.#options.mayHandOver(question.primaryId, question.targetId);
     if (this.#handOver?.question !== question) return;
     this.#handOver = { question, answer };
-    this.#turning.wake();
+    this.#loop.wake();
   }
 
   /** @returns 0 if the command was applied (there may be more to do), otherwise a pause. */

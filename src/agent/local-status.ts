@@ -8,11 +8,11 @@ import { givenAccess } from "../cluster/hba/hba-own.ts";
 import type {
   AccessStatus,
   DiskStatus,
+  FencingState,
   MemberStatus,
   PostgresStatus,
   PostmasterState,
   PrimaryStatus,
-  Promises,
   Reach,
   Recovery,
   StandbyStatus,
@@ -28,7 +28,7 @@ import type { OutsideView } from "./status/outside-view.ts";
 
 export interface LocalStatus {
   readonly postgres: PostgresStatus;
-  readonly promises: Promises;
+  readonly promises: FencingState;
   readonly work: WorkProgress | null;
   readonly needsClone: string | null;
   readonly hasAside: boolean;
@@ -79,7 +79,7 @@ const SUPERVISOR_DEADLINE_MS = 2_000;
 const PROBE_DEADLINE_MS = 1_000;
 const FROZEN_DEADLINE_MS = 100;
 
-export const NO_PROMISES: Promises = {
+export const INITIAL_FENCING_STATE: FencingState = {
   newestEpoch: EPOCH_ZERO,
   pledgedEpoch: EPOCH_ZERO,
   walEpoch: EPOCH_ZERO,
@@ -347,7 +347,7 @@ const OLD_SUPERVISOR: AccessStatus = {
 
 /** What is known of a PostgreSQL that nobody looked at. */
 export const NOTHING_SEEN: Omit<LocalStatus, "postgres"> = {
-  promises: NO_PROMISES,
+  promises: INITIAL_FENCING_STATE,
   work: null,
   needsClone: null,
   hasAside: false,

@@ -1,8 +1,8 @@
 /**
  * The member's loop: look at the local PostgreSQL, tell the cluster, decide, act; and again when something happened.
  *
- * It never waits inside a turn for something to come true. Long work (a clone) runs beside the loop, and only a promise
- * (a pledge, an immediate stop) may overtake it.
+ * It never waits inside a turn for something to come true. Long work (a clone) runs beside the loop, and only a pledge or an
+ * immediate stop may overtake it.
  */
 
 import type { Clock } from "../base/clock.ts";
@@ -15,10 +15,10 @@ import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
 import type {
   CertificatesStatus,
   DeclaredStatus,
+  FencingState,
   MemberStatus,
   Observation,
   PrimaryStatus,
-  Promises,
   SpecInForce,
   SupervisorStatus,
   SyslogStatus,
@@ -46,8 +46,8 @@ import { PrimaryWatch } from "./failover/primary-watch.ts";
 import { SynchronousWatch } from "./failover/synchronous-watch.ts";
 import {
   accessStatus,
+  INITIAL_FENCING_STATE,
   type LocalStatus,
-  NO_PROMISES,
   NOTHING_SEEN,
   readLocalStatus,
   type WatchPrimary,
@@ -62,7 +62,7 @@ import { RetryLater } from "./retry-later.ts";
 import { endsServer, keyOf, mayOvertake } from "./running-plans.ts";
 import { HealthChecks } from "./status/health-checks.ts";
 import { OutsideView, witnessesOf } from "./status/outside-view.ts";
-import { Turning } from "./wakeable-loop.ts";
+import { WakeableLoop } from "./wakeable-loop.ts";
 
 export interface MemberLoopOptions {
   readonly selfId: MemberId;
@@ -135,7 +135,7 @@ interface Running {
 
 export class MemberLoop {
   readonly #options: MemberLoopOptions;
-  readonly #turning: Turning;
+  readonly #loop: WakeableLoop;
   readonly #retryLater = new RetryLater();
   readonly #unsubscribe: (() => void)[] = [];
   #running: Running | null = null;
@@ -149,8 +149,8 @@ export class MemberLoop {
   readonly #checks: HealthChecks | null;
   #unansweredSinceMs: number | null = null;
   #startingSinceMs: number | null = null;
-  /** As the supervisor said them last: they never go back, and so hold while it does not answer. */
-  #promises: Promises = NO_PROMISES;
+  /** As the supervisor last reported it: it never goes back, and so holds while it does not answer. */
+  #fencingState: FencingState = INITIAL_FENCING_STATE;
   /** When the first look began that the supervisor, or PostgreSQL, did not answer. */
   #silentSinceMs: number | null = null;
   readonly #cutOff = new CutOffWatch();
@@ -192,8 +192,8 @@ export class MemberLoop {
   constructor(options: MemberLoopOptions) {
     this.#options = options;
     const { local, clock } = options;
-    this.#checks = local === null ? null : new HealthChecks(local.probe, clock, () => this.#turning.wake());
-    this.#turning = new Turning(options.clock, async () => {
+    this.#checks = local === null ? null : new HealthChecks(local.probe, clock, () => this.#loop.wake());
+    this.#loop = new WakeableLoop(options.clock, async () => {
       const delayMs = await this.#turn();
       this.#turnedAtMs = options.clock.nowMs();
       return delayMs;
@@ -218,7 +218,7 @@ export class MemberLoop {
     const response = await local.supervisor.request(request, LEASE_DEADLINE_MS);
     if (!response.ok) log.warn("member.lease-refused", { epoch, code: response.code, why: response.message });
     // Somebody may be waiting for it to reign.
-    if (this.#awaited.reason === "waiting-for-lease") this.#turning.wake();
+    if (this.#awaited.reason === "waiting-for-lease") this.#loop.wake();
   }
 
   start(): void {
@@ -231,16 +231,16 @@ export class MemberLoop {
             this.#status?.postgres.kind === "starting" || this.#running?.plan.reason === "starting";
           if (event.kind === "postmaster-exited") this.#down.noteStop(this.#options.clock.nowMs());
           this.#failedStarts.note(event, wasStarting, this.#isOutOfSpace);
-          this.#turning.wake();
+          this.#loop.wake();
         }),
       );
     }
-    this.#turning.start();
+    this.#loop.start();
   }
 
   async stop(): Promise<void> {
     for (const unsubscribe of this.#unsubscribe) unsubscribe();
-    await this.#turning.stop();
+    await this.#loop.stop();
   }
 
   /** Heartbeats and WAL positions are no news: a new state is, another leader, a connection, a primary that changed. */
@@ -249,7 +249,7 @@ export class MemberLoop {
     const others = newsOf(this.#options.consensus, this.#primary(), this.#options.selfId);
     if (state === this.#seen?.state && others === this.#seen.others) return;
     this.#seen = { state, others };
-    this.#turning.wake();
+    this.#loop.wake();
   }
 
   #primary(): Observation | null {
@@ -274,10 +274,10 @@ export class MemberLoop {
     const wantsWal = primaryWal !== null && this.streaming.isLookDue(this.#options.clock.nowMs());
     const seen =
       local === null ? WITNESS : await readLocalStatus(local, watch, { wantsWal, outside: this.#outside });
-    if (seen.postgres.kind !== "unknown") this.#promises = seen.promises;
+    if (seen.postgres.kind !== "unknown") this.#fencingState = seen.promises;
     this.#outside.note(seen.postgres, seen.instance);
     const postgres = this.streaming.note(seen.postgres, this.#options.clock.nowMs());
-    const status: LocalStatus = { ...seen, postgres, promises: this.#promises };
+    const status: LocalStatus = { ...seen, postgres, promises: this.#fencingState };
     if (status.postgres.kind === "standby" || status.postgres.kind === "primary") this.#failedStarts.forget();
     if (status.postgres.kind === "standby" && status.postgres.walReceiver?.status === "streaming")
       this.#fetches = 0;
@@ -523,7 +523,7 @@ export class MemberLoop {
     if (delayMs > 0) return Math.min(delayMs, paceMs);
     const promise = this.#perform(plan, key, local).finally(() => {
       if (this.#running?.promise === promise) this.#running = null;
-      this.#turning.wake();
+      this.#loop.wake();
     });
     this.#running = { plan, promise };
     return BUSY_MS;
@@ -560,7 +560,7 @@ export class MemberLoop {
   /** Whether another look, at what is agreed by now, says the same, and nothing has overtaken the plan. */
   async #isDecidedAgain(plan: Plan, key: string): Promise<boolean> {
     this.#deciding ??= Promise.withResolvers();
-    this.#turning.wake();
+    this.#loop.wake();
     const decided = await this.#deciding.promise;
     return keyOf(decided) === key && this.#running?.plan === plan;
   }

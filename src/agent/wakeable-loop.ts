@@ -9,7 +9,7 @@ const WOKEN = "woken";
  *
  * Turns never overlap. All wake-ups during a turn lead to one more.
  */
-export class Turning {
+export class WakeableLoop {
   readonly #clock: Clock;
   readonly #turn: () => Promise<number>;
   readonly #stop = new AbortController();

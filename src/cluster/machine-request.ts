@@ -10,7 +10,7 @@ import type { StandbyToBe } from "./takeover/existing-data.ts";
  *
  * Each is idempotent; each that could give PostgreSQL a role carries the epoch, and one older than the newest seen (kept on
  * disk) is refused with `stale-epoch`. Each that lets WAL of a reign in carries the reign's `timelines` too, which are kept
- * with the promises (`cluster/failover/timelines.ts`).
+ * in the fencing state (`cluster/failover/timelines.ts`).
  */
 export type MachineRequest =
   /** Refused (`not-empty`) unless the data directory is absent or empty. Data checksums are on. */
@@ -111,7 +111,7 @@ export type MachineRequest =
   /** PostgreSQL may reign under `epoch` without a lease from now on: commits are guarded by standbys again. */
   | { readonly kind: "release-lease"; readonly epoch: Epoch }
   /**
-   * Promises, durably and before answering, to receive no WAL under `epoch` or an older one: writes the promise, takes
+   * Pledges, durably and before answering, to receive no WAL under `epoch` or an older one: writes the pledge, takes
    * the upstream out of the configuration, reloads.
    */
   | { readonly kind: "pledge"; readonly epoch: Epoch }

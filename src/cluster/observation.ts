@@ -36,7 +36,7 @@ export interface MemberStatus {
   /** The log on the member's disk reaches at least this entry. Absent: an older release. */
   readonly logIndex?: LogIndex;
   readonly postgres: PostgresStatus;
-  readonly promises: Promises;
+  readonly promises: FencingState;
   /** The data directory was replaced, and the old data is still kept. */
   readonly isRebuilt: boolean;
   /**
@@ -343,8 +343,8 @@ export interface Leading {
   readonly voters?: { readonly reason: string; readonly text: string };
 }
 
-/** Promises that the supervisor has written to disk and never breaks (F3). */
-export interface Promises {
+/** The epochs that the supervisor has written to disk, and never goes back behind (F3). Its field and its file are named `promises`. */
+export interface FencingState {
   /** The newest epoch that the supervisor has seen. It refuses commands for older ones. */
   readonly newestEpoch: Epoch;
   /** The supervisor has promised to receive no more WAL of this epoch or an older one. */

@@ -56,7 +56,7 @@ import { decideAfterRecovery } from "./members/going-on.ts";
 import type { Reason } from "./reasons.ts";
 import { decideSlots } from "./replication/decide-slots.ts";
 import { awaitReplay } from "./replication/held-replay.ts";
-import { isFed } from "./replication/receives-wal.ts";
+import { isReceivingWal } from "./replication/receives-wal.ts";
 import { decideEnd } from "./roles/decide-break-glass.ts";
 import { decideTakeoverEnd } from "./takeover/takeover-end.ts";
 
@@ -379,7 +379,7 @@ function decidePhase(view: ClusterView, reign: Reign, primary: PrimaryStatus): C
       : null;
   if (hasPhase(record, "rejoined")) return null;
   const others = runningDataMembers(view.state).filter(({ id }) => id !== reign.primaryId);
-  const areAllBack = others.every((member) => isFed(view, reign, primary, member));
+  const areAllBack = others.every((member) => isReceivingWal(view, reign, primary, member));
   return areAllBack ? tell("rejoined") : null;
 }
 
@@ -404,7 +404,7 @@ function decideData(view: ClusterView, reign: Reign, primary: PrimaryStatus): Cl
     const { id, data } = member;
     if (data === "ready") return false;
     if (id === reign.primaryId) return true;
-    const isStreaming = isFed(view, reign, primary, member);
+    const isStreaming = isReceivingWal(view, reign, primary, member);
     return isStreaming && heardStandby(view, id) !== null && !isAboutToBeReplaced(view, id);
   });
   return ready === undefined ? null : propose({ kind: "mark-data-ready", memberId: ready.id }, "data-ready");
@@ -415,7 +415,7 @@ function decideOperations(view: ClusterView, reign: Reign, primary: PrimaryStatu
   for (const operation of view.state.operations) {
     if (operation.status !== "running") continue;
     const decision = decideOperation(view, operation, isServing, (member) =>
-      isFed(view, reign, primary, member),
+      isReceivingWal(view, reign, primary, member),
     );
     if (decision !== null) return decision;
   }

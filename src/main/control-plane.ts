@@ -89,7 +89,7 @@ export interface ControlPlane extends CalledMember {
 }
 
 /** What the process has already. */
-export interface Surroundings {
+export interface Dependencies {
   readonly memberId: MemberId;
   readonly readyFromIndex: LogIndex;
   readonly listener: ApiListener;
@@ -107,14 +107,14 @@ export interface Surroundings {
 /** Resolves with everything running. @throws {CannotStart} with everything closed again, so that it can be called once more. */
 export async function startControlPlane(
   options: MemberProcessOptions,
-  surroundings: Surroundings,
+  dependencies: Dependencies,
 ): Promise<ControlPlane> {
   const { postgres } = options.config;
   const supervisor =
     postgres === null ? null : linkSupervisor(options, postgres, supervisorStart(options, postgres));
-  const consensus = await openConsensus(options, surroundings);
+  const consensus = await openConsensus(options, dependencies);
   try {
-    return await startLoops(options, surroundings, consensus, supervisor);
+    return await startLoops(options, dependencies, consensus, supervisor);
   } catch (error) {
     supervisor?.close();
     await consensus.close();
@@ -125,13 +125,13 @@ export async function startControlPlane(
 /** No loop is started before the last step that can fail. */
 async function startLoops(
   options: MemberProcessOptions,
-  surroundings: Surroundings,
+  dependencies: Dependencies,
   consensus: MemberConsensus,
   supervisor: SupervisorLink | null,
 ): Promise<ControlPlane> {
   const { config, clock, log, version } = options;
-  const { memberId, listener, certificateListener, own, syslogForwarder } = surroundings;
-  const certificates = keepCertificates(options, surroundings, consensus, supervisor);
+  const { memberId, listener, certificateListener, own, syslogForwarder } = dependencies;
+  const certificates = keepCertificates(options, dependencies, consensus, supervisor);
   // Before anything is said to anybody: after a long absence the certificate may have ended.
   await certificates.look();
   const material = apiTls(readMemberTls(config.dataDir), own?.present ?? null);
@@ -425,7 +425,7 @@ export async function stopLoops({
 
 async function openConsensus(
   { config, clock, log, version }: MemberProcessOptions,
-  { memberId, readyFromIndex, onFatal, signal }: Surroundings,
+  { memberId, readyFromIndex, onFatal, signal }: Dependencies,
 ): Promise<MemberConsensus> {
   const { certificatePem, privateKeyPem, caPem } = readMemberTls(config.dataDir);
   const consensus = await startConsensus({
@@ -463,7 +463,7 @@ function openClientCertificateListener(
 
 function keepCertificates(
   { config, clock, log }: MemberProcessOptions,
-  { memberId, listener, certificateListener, own }: Surroundings,
+  { memberId, listener, certificateListener, own }: Dependencies,
   consensus: MemberConsensus,
   supervisor: SupervisorLink | null,
 ): CertificateKeeper {

@@ -3,7 +3,7 @@
  */
 import { type LogIndex, type MemberId, parseMemberId } from "../base/ids.ts";
 import type { StateHash } from "../cluster/consensus.ts";
-import type { MemberStatus, PostgresStatus, Promises } from "../cluster/observation.ts";
+import type { FencingState, MemberStatus, PostgresStatus } from "../cluster/observation.ts";
 import { MalformedError } from "./malformed.ts";
 
 /** Measurements of a member's host and its applied state, which it sends with each status. */
@@ -113,7 +113,7 @@ function parseStatus(value: unknown): MemberStatus {
     }
   }
   const promises = record(status["promises"], "a status' promises");
-  counts(promises, ["newestEpoch", "pledgedEpoch", "walEpoch"] satisfies readonly (keyof Promises)[]);
+  counts(promises, ["newestEpoch", "pledgedEpoch", "walEpoch"] satisfies readonly (keyof FencingState)[]);
   return value as MemberStatus;
 }
 

@@ -1,6 +1,6 @@
 /**
- * How a member gets into its own PostgreSQL, whatever people do to roles and databases: which ways there are, which one is taken, and
- * why none before it is.
+ * How a member logs in to its own PostgreSQL, whatever people do to roles and databases: the logins in their order, the one in use, and
+ * why those before it are refused.
  */
 import postgres from "postgres";
 import type { Clock } from "../base/clock.ts";
@@ -11,7 +11,7 @@ import { refusalOf } from "./status/refusals.ts";
 
 export const SUPERUSER = "postgres";
 
-export interface WayIn {
+export interface Login {
   readonly user: string;
   readonly database: string;
   /**
@@ -21,7 +21,7 @@ export interface WayIn {
   readonly isWalSender?: true;
 }
 
-const WAYS: readonly WayIn[] = [
+const LOGINS: readonly Login[] = [
   { user: SUPERUSER, database: "postgres" },
   { user: SUPERUSER, database: "template1" },
   { user: SUPERUSER, database: "postgres", isWalSender: true },
@@ -29,7 +29,7 @@ const WAYS: readonly WayIn[] = [
   { user: REPLICATION_ROLE, database: "template1", isWalSender: true },
 ];
 
-/** Each way that is refused is a line in PostgreSQL's log: the first ones are tried again this often while a later one works. */
+/** Each login that is refused is a line in PostgreSQL's log: the first ones are tried again this often while a later one works. */
 const FIRST_AGAIN_MS = 60_000;
 /** The same if the refusal is not about our login: that is a warning, which has to end soon after its cause. */
 const TROUBLE_AGAIN_MS = 2_000;
@@ -50,24 +50,28 @@ export const STALE: ReadonlySet<string> = new Set([
   "EPIPE",
 ]);
 
-/** PostgreSQL answers, and does not let the member in. */
-export class ShutOut extends Error {
-  override readonly name = "ShutOut";
+/** PostgreSQL answers, and refuses every login of the member. */
+export class AllLoginsRefused extends Error {
+  override readonly name = "AllLoginsRefused";
 }
 
-/** The way is open, and its role may not see what is asked. */
-export class NotTrusted extends Error {
-  override readonly name = "NotTrusted";
+/** The login works, but its role may not see the queried values. */
+export class LacksPrivilege extends Error {
+  override readonly name = "LacksPrivilege";
 }
 
 export class LoginFallbacks {
   readonly #clock: Clock;
-  /** The first that let us in last. */
-  #open = 0;
-  /** What was said on each way that did not. */
-  readonly #refusals = new Map<WayIn, { readonly why: string; readonly refusal: Refusal | null }>();
+  /** The index of the login that worked last. */
+  #current = 0;
+  /** PostgreSQL's error for each refused login. */
+  readonly #refusals = new Map<Login, { readonly why: string; readonly refusal: Refusal | null }>();
   #triedFirstAtMs = Number.NEGATIVE_INFINITY;
-  #shut: { readonly error: ShutOut; readonly untilMs: number; readonly pauseMs: number } | null = null;
+  #allRefused: {
+    readonly error: AllLoginsRefused;
+    readonly untilMs: number;
+    readonly pauseMs: number;
+  } | null = null;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -75,98 +79,99 @@ export class LoginFallbacks {
 
   /** Where the superuser gets in, as far as that is known. */
   get database(): string {
-    const way = WAYS[this.#open];
-    return way?.user === SUPERUSER ? way.database : "postgres";
+    const login = LOGINS[this.#current];
+    return login?.user === SUPERUSER ? login.database : "postgres";
   }
 
   /** Null: the superuser gets in, or others do not either. */
   get problem(): EntryProblem | null {
-    const isSuperuser = this.#shut === null && WAYS[this.#open]?.user === SUPERUSER;
+    const isSuperuser = this.#allRefused === null && LOGINS[this.#current]?.user === SUPERUSER;
     const [first] = this.#refusals.values();
     if (isSuperuser || first === undefined || first.refusal !== null) return null;
     return { why: first.why, remedy: remedyFor(first.why) };
   }
 
-  /** What others are told, too. A fault counts only if no way is open: it may be of one database. Null: nothing. */
+  /** A refusal that other clients get, too. A fault counts only if no login works: it may be of one database. Null: none. */
   get refusal(): Refusal | null {
-    const told = [...this.#refusals.values()].flatMap(({ refusal }) => refusal ?? []);
-    const of = (cause: Refusal["cause"]) => told.find((each) => each.cause === cause);
-    return of("memory") ?? (this.#shut === null ? null : of("fault")) ?? of("full") ?? null;
+    const refusals = [...this.#refusals.values()].flatMap(({ refusal }) => refusal ?? []);
+    const of = (cause: Refusal["cause"]) => refusals.find((each) => each.cause === cause);
+    return of("memory") ?? (this.#allRefused === null ? null : of("fault")) ?? of("full") ?? null;
   }
 
-  /** Another server runs now: what the one before said of itself is not held against it. */
+  /** Another server runs now: the refusals of the previous one no longer count. */
   noteNewServer(): void {
     if (this.refusal === null) return;
     this.#refusals.clear();
-    this.#open = 0;
-    this.#shut = null;
+    this.#current = 0;
+    this.#allRefused = null;
   }
 
-  /** Whether there is a better way by now than the one that was taken. */
-  isBetterThan(way: WayIn): boolean {
-    return this.#shut === null && this.#open < WAYS.indexOf(way);
+  /** Whether there is a better login by now than this one. */
+  isBetterThan(login: Login): boolean {
+    return this.#allRefused === null && this.#current < LOGINS.indexOf(login);
   }
 
   /**
-   * Takes the first way on which `enter` gets what it wants.
+   * Uses the first login with which `enter` succeeds.
    *
-   * @param enter rejects with what PostgreSQL says, where it says something.
-   * @throws {ShutOut} where PostgreSQL refuses it on each; whatever else `enter` rejects with.
+   * @param enter rejects with PostgreSQL's error, if there is one.
+   * @throws {AllLoginsRefused} where PostgreSQL refuses every login; whatever else `enter` rejects with.
    */
-  async take<T>(enter: (way: WayIn) => Promise<T>, needsSuperuser = false): Promise<T> {
+  async take<T>(enter: (login: Login) => Promise<T>, needsSuperuser = false): Promise<T> {
     const nowMs = this.#clock.nowMs();
-    if (!needsSuperuser && this.#shut !== null && nowMs < this.#shut.untilMs) throw this.#shut.error;
+    if (!needsSuperuser && this.#allRefused !== null && nowMs < this.#allRefused.untilMs)
+      throw this.#allRefused.error;
     const againMs = this.refusal === null ? FIRST_AGAIN_MS : TROUBLE_AGAIN_MS;
     const isFirstDue = needsSuperuser || nowMs - this.#triedFirstAtMs >= againMs;
     if (isFirstDue) this.#triedFirstAtMs = nowMs;
-    const from = isFirstDue || this.#shut !== null ? 0 : this.#open;
-    for (const way of WAYS.slice(from)) {
-      if (needsSuperuser && way.user !== SUPERUSER) break;
+    const from = isFirstDue || this.#allRefused !== null ? 0 : this.#current;
+    for (const login of LOGINS.slice(from)) {
+      if (needsSuperuser && login.user !== SUPERUSER) break;
       try {
-        const result = await enter(way);
-        this.#isOpen(way);
+        const result = await enter(login);
+        this.#noteAccepted(login);
         return result;
       } catch (error) {
         if (!isRefusal(error)) throw error;
         const refusal = refusalOf(error);
-        this.#refusals.set(way, { why: refusal?.why ?? whyRefused(way, error), refusal });
+        this.#refusals.set(login, { why: refusal?.why ?? whyRefused(login, error), refusal });
       }
     }
     const [first] = this.#refusals.values();
-    const error = new ShutOut(first?.why ?? "PostgreSQL refuses the member");
-    if (!needsSuperuser) this.#isShut(error, nowMs);
+    const error = new AllLoginsRefused(first?.why ?? "PostgreSQL refuses the member");
+    if (!needsSuperuser) this.#noteAllRefused(error, nowMs);
     throw error;
   }
 
-  #isOpen(way: WayIn): void {
-    this.#open = WAYS.indexOf(way);
-    this.#shut = null;
-    for (const later of WAYS.slice(this.#open)) this.#refusals.delete(later);
+  #noteAccepted(login: Login): void {
+    this.#current = LOGINS.indexOf(login);
+    this.#allRefused = null;
+    for (const later of LOGINS.slice(this.#current)) this.#refusals.delete(later);
   }
 
-  #isShut(error: ShutOut, nowMs: number): void {
+  #noteAllRefused(error: AllLoginsRefused, nowMs: number): void {
     const isTrouble = [...this.#refusals.values()].some(({ refusal }) => refusal !== null);
     const pauseMs = Math.min(
       isTrouble ? TROUBLE_AGAIN_MS : NONE_AGAIN_MS_MAX,
-      2 * (this.#shut?.pauseMs ?? NONE_AGAIN_MS / 2),
+      2 * (this.#allRefused?.pauseMs ?? NONE_AGAIN_MS / 2),
     );
-    this.#shut = { error, untilMs: nowMs + pauseMs, pauseMs };
+    this.#allRefused = { error, untilMs: nowMs + pauseMs, pauseMs };
   }
 }
 
-/** The server is there and says no: whatever it is that people changed. */
+/** The server runs, and refuses this login. */
 function isRefusal(error: unknown): error is Error {
-  if (error instanceof NotTrusted) return true;
+  if (error instanceof LacksPrivilege) return true;
   return error instanceof postgres.PostgresError && !NOT_ACCEPTING.has(error.code) && !STALE.has(error.code);
 }
 
-/** What a superuser may not do, one that was made an ordinary role is refused first: of all things, a setting of its session. */
-function whyRefused({ user }: WayIn, error: Error): string {
-  const isDenied = error instanceof NotTrusted || ("code" in error && error.code === "42501");
+/** A superuser that was made an ordinary role fails first on a setting of its session. */
+function whyRefused({ user }: Login, error: Error): string {
+  const isDenied = error instanceof LacksPrivilege || ("code" in error && error.code === "42501");
   return user === SUPERUSER && isDenied ? `role "${user}" is not a superuser` : error.message;
 }
 
-/** By what PostgreSQL says, where it says it in English; the last holds in any language. */
+/** By PostgreSQL's message, if that is in English; the last remedy holds in any language. */
 function remedyFor(why: string): string {
   if (/is not permitted to log in/.test(why)) return `ALTER ROLE ${SUPERUSER} LOGIN`;
   if (/is not a superuser/.test(why)) return `ALTER ROLE ${SUPERUSER} SUPERUSER`;

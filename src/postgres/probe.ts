@@ -19,13 +19,13 @@ import type { DatabaseTrouble } from "../cluster/status/database-troubles.ts";
 import type { Refusal } from "../cluster/status/refusal.ts";
 import { prepare } from "./backup/prepare.ts";
 import {
+  AllLoginsRefused,
+  LacksPrivilege,
+  type Login,
   LoginFallbacks,
   NOT_ACCEPTING,
-  NotTrusted,
-  ShutOut,
   STALE,
   SUPERUSER,
-  type WayIn,
 } from "./login-fallbacks.ts";
 import { OTHER_PASSWORD_QUERY, passwordStatements } from "./member-password.ts";
 import { mayStand, openSession, type SuperuserHome } from "./own-session.ts";
@@ -91,7 +91,7 @@ class DeadlinePassed extends Error {
  */
 export class Probe {
   readonly #options: ProbeOptions;
-  readonly #ways: LoginFallbacks;
+  readonly #logins: LoginFallbacks;
   #looking: Session | null = null;
   /** Only where each connection is written down. */
   #checking: (Session & { readonly sinceMs: number }) | null = null;
@@ -111,12 +111,12 @@ export class Probe {
 
   constructor(options: ProbeOptions) {
     this.#options = options;
-    this.#ways = new LoginFallbacks(options.clock);
+    this.#logins = new LoginFallbacks(options.clock);
   }
 
   /** As far as it is known. */
   get home(): SuperuserHome {
-    return { database: this.#ways.database, major: this.#major };
+    return { database: this.#logins.database, major: this.#major };
   }
 
   /**
@@ -127,14 +127,14 @@ export class Probe {
   async look(deadlineMs: number, instance = this.#instance): Promise<ProbedStatus> {
     if (instance !== this.#instance) {
       [this.#instance, this.#lostMemory, this.#full] = [instance, null, null];
-      this.#ways.noteNewServer();
+      this.#logins.noteNewServer();
     }
     const untilMs = this.#options.clock.nowMs() + deadlineMs;
     try {
       return await this.#lookOnce(untilMs);
     } catch (error) {
       this.#dropLooking();
-      if (error instanceof ShutOut) {
+      if (error instanceof AllLoginsRefused) {
         const [outside, refusal] = [await this.#lookFromOutside(untilMs), await this.#refusal(untilMs)];
         return { kind: "closed", detail: error.message, outside, ...(refusal === null ? {} : { refusal }) };
       }
@@ -207,8 +207,8 @@ export class Probe {
   /** As superuser, in a session of its own: it must end no other work. */
   #alone<T>(deadlineMs: number, work: (sql: postgres.Sql) => Promise<T>): Promise<T> {
     const untilMs = this.#options.clock.nowMs() + deadlineMs;
-    return this.#ways.take(async (way) => {
-      const sql = await this.#open(way, untilMs, 5);
+    return this.#logins.take(async (login) => {
+      const sql = await this.#open(login, untilMs, 5);
       try {
         return await this.#within(untilMs, work(sql));
       } finally {
@@ -246,7 +246,7 @@ export class Probe {
 
   /** Why applications do not get in. The databases that the member uses may be the only ones with a fault, so some of theirs are tried. */
   async #refusal(untilMs: number): Promise<Refusal | null> {
-    const told = this.#ways.refusal;
+    const told = this.#logins.refusal;
     if (told?.cause === "memory") this.#lostMemory = told;
     if (this.#lostMemory !== null || told?.cause !== "fault") return this.#lostMemory ?? told ?? this.#full;
     for (const database of this.#databases.filter((name) => name !== "postgres").slice(0, DATABASES_TRIED)) {
@@ -302,7 +302,7 @@ export class Probe {
     const ask = (sql: postgres.Sql): Promise<readonly Row[]> =>
       sql.unsafe<Row[]>(text, [...parameters], PREPARED);
     const standing = this.#looking;
-    if (standing?.way.user !== SUPERUSER || standing.way.isWalSender === true)
+    if (standing?.login.user !== SUPERUSER || standing.login.isWalSender === true)
       return this.#alone(deadlineMs, ask);
     return this.#within(this.#options.clock.nowMs() + deadlineMs, ask(standing.sql));
   }
@@ -315,11 +315,11 @@ export class Probe {
   async check(question: CheckQuestion, deadlineMs: number): Promise<CheckResult> {
     const untilMs = this.#options.clock.nowMs() + deadlineMs;
     try {
-      const checked = await this.#ways.take((way) => this.#checkBy(way, question, untilMs));
-      return { ...checked, entry: this.#ways.problem, refusal: await this.#refusal(untilMs) };
+      const checked = await this.#logins.take((login) => this.#checkBy(login, question, untilMs));
+      return { ...checked, entry: this.#logins.problem, refusal: await this.#refusal(untilMs) };
     } catch (error) {
-      if (error instanceof ShutOut)
-        return { ...UNKNOWN, entry: this.#ways.problem, refusal: await this.#refusal(untilMs) };
+      if (error instanceof AllLoginsRefused)
+        return { ...UNKNOWN, entry: this.#logins.problem, refusal: await this.#refusal(untilMs) };
       // If that fails, the next check tries again.
       if (refusalOf(error)?.cause === "stopping" && this.#looking !== null)
         await this.#within(untilMs, this.#looking.sql.unsafe(LEAVE_LAST_QUERY)).catch(ignoreClosed);
@@ -330,23 +330,23 @@ export class Probe {
   }
 
   /** Rejects where there is no connection, or nothing to be learnt by it. */
-  async #checkBy(way: WayIn, question: CheckQuestion, untilMs: number): Promise<CheckResult> {
+  async #checkBy(login: Login, question: CheckQuestion, untilMs: number): Promise<CheckResult> {
     const { clock } = this.#options;
-    const kept = this.#takeChecking(way);
+    const kept = this.#takeChecking(login);
     const session = kept ?? {
-      sql: await this.#open(way, untilMs, 2 * (LOGGED_MS / 1_000), withServersReadOnly),
-      way,
+      sql: await this.#open(login, untilMs, 2 * (LOGGED_MS / 1_000), withServersReadOnly),
+      login,
       sinceMs: clock.nowMs(),
     };
     const { sql } = session;
     let isKept = false;
     try {
       const [row] = await this.#within(untilMs, sql.unsafe<CheckRow[]>(CHECK_QUERY));
-      requireTrust(way, row);
+      requireTrust(login, row);
       if (question.withParameters || this.#full !== null)
         this.#full = await this.#within(untilMs, whyFull(sql));
-      const checked = await this.#checkFurther(sql, row, way, question, untilMs);
-      isKept = row.is_logged && mayStand(way.database) && checked.write !== "failed";
+      const checked = await this.#checkFurther(sql, row, login, question, untilMs);
+      isKept = row.is_logged && mayStand(login.database) && checked.write !== "failed";
       return kept === null ? { ...checked, isAdmitted: true } : checked;
     } finally {
       if (isKept) this.#checking = session;
@@ -355,11 +355,11 @@ export class Probe {
   }
 
   /** The connection of a check before, where another would be one more line in a log. */
-  #takeChecking(way: WayIn): (Session & { readonly sinceMs: number }) | null {
+  #takeChecking(login: Login): (Session & { readonly sinceMs: number }) | null {
     const kept = this.#checking;
     this.#checking = null;
     if (kept === null) return null;
-    if (kept.way === way && this.#options.clock.nowMs() - kept.sinceMs < LOGGED_MS) return kept;
+    if (kept.login === login && this.#options.clock.nowMs() - kept.sinceMs < LOGGED_MS) return kept;
     kept.sql.end({ timeout: 0 }).catch(ignoreClosed);
     return null;
   }
@@ -367,7 +367,7 @@ export class Probe {
   async #checkFurther(
     sql: postgres.Sql,
     { lsn }: CheckRow,
-    way: WayIn,
+    login: Login,
     { isPrimary, withParameters }: CheckQuestion,
     untilMs: number,
   ): Promise<CheckResult> {
@@ -382,7 +382,7 @@ export class Probe {
       return { connection: "works", write: "failed", detail: `a write to WAL: ${messageOf(error)}` };
     }
     const write = isPrimary ? "works" : "unknown";
-    const isAsked = withParameters && way.isWalSender !== true;
+    const isAsked = withParameters && login.isWalSender !== true;
     const pending = isAsked ? await this.#pendingRestart(sql, untilMs) : {};
     return { connection: "works", write, detail: null, ...pending };
   }
@@ -448,21 +448,21 @@ export class Probe {
 
   async #lookOnce(untilMs: number): Promise<ProbedServer> {
     const standing = this.#looking;
-    if (standing !== null && !this.#ways.isBetterThan(standing.way)) {
+    if (standing !== null && !this.#logins.isBetterThan(standing.login)) {
       try {
         return await this.#lookBy(standing, untilMs);
       } catch (error) {
-        // Whatever was changed since it came in: another way may still be open.
-        if (!(error instanceof postgres.PostgresError || error instanceof NotTrusted)) throw error;
+        // Whatever was changed since it came in: another login may still work.
+        if (!(error instanceof postgres.PostgresError || error instanceof LacksPrivilege)) throw error;
         if (STALE.has(errorCode(error))) throw error;
       }
     }
-    return this.#ways.take(async (way) => {
-      const session = { way, sql: await this.#open(way, untilMs, 0) };
+    return this.#logins.take(async (login) => {
+      const session = { login, sql: await this.#open(login, untilMs, 0) };
       try {
         const seen = await this.#lookBy(session, untilMs);
         this.#dropLooking();
-        if (mayStand(way.database)) this.#looking = session;
+        if (mayStand(login.database)) this.#looking = session;
         else session.sql.end({ timeout: 0 }).catch(ignoreClosed);
         return seen;
       } catch (error) {
@@ -493,10 +493,10 @@ export class Probe {
     return null;
   }
 
-  async #lookBy({ sql, way }: Session, untilMs: number): Promise<ProbedServer> {
-    const how = way.isWalSender === true ? {} : PREPARED;
+  async #lookBy({ sql, login }: Session, untilMs: number): Promise<ProbedServer> {
+    const how = login.isWalSender === true ? {} : PREPARED;
     const [row] = await this.#within(untilMs, sql.unsafe<ProbeRow[]>(LOOK_QUERY, [], how));
-    requireTrust(way, row);
+    requireTrust(login, row);
     return parseProbeRow(row);
   }
 
@@ -507,8 +507,8 @@ export class Probe {
     work: (sql: postgres.Sql) => Promise<void>,
   ): Promise<void> {
     const untilMs = this.#options.clock.nowMs() + deadlineMs;
-    await this.#ways.take(async (way) => {
-      const sql = await this.#open(way, untilMs, 5);
+    await this.#logins.take(async (login) => {
+      const sql = await this.#open(login, untilMs, 5);
       this.#working?.end({ timeout: 0 }).catch(ignoreClosed);
       this.#working = sql;
       try {
@@ -544,21 +544,21 @@ export class Probe {
 
   /** A session of ours, once it is known what the server takes. Rejects with what it says where it says nothing else. */
   async #open(
-    way: WayIn,
+    login: Login,
     untilMs: number,
     idleTimeout: number,
     adapt = (settings: Readonly<Record<string, string>>) => settings,
   ): Promise<postgres.Sql> {
-    const place = { ...this.#options, ...way };
+    const place = { ...this.#options, ...login };
     const protocol: Readonly<Record<string, string>> =
-      way.isWalSender === true ? { replication: "database" } : {};
-    const settingsFor = way.user === SUPERUSER ? superuserSession : plainSession;
+      login.isWalSender === true ? { replication: "database" } : {};
+    const settingsFor = login.user === SUPERUSER ? superuserSession : plainSession;
     const onMajor = (major: number): void => {
       this.#major = major;
     };
     const open = () =>
       openSession(place, {
-        settings: { ...adapt(settingsFor(this.#major)), ...EVENTS_UNSEEN[way.user], ...protocol },
+        settings: { ...adapt(settingsFor(this.#major)), ...EVENTS_UNSEEN[login.user], ...protocol },
         idleTimeout,
         onMajor,
       });
@@ -578,7 +578,7 @@ export class Probe {
 
 interface Session {
   readonly sql: postgres.Sql;
-  readonly way: WayIn;
+  readonly login: Login;
 }
 
 const UNKNOWN: CheckResult = { connection: "unknown", write: "unknown", detail: null };
@@ -598,11 +598,11 @@ const EVENTS_UNSEEN: Readonly<Record<string, Readonly<Record<string, string>>>> 
 
 /** A role that may not see all is shown a server with nobody on it. */
 function requireTrust<R extends { readonly sees_all: boolean }>(
-  { user }: WayIn,
+  { user }: Login,
   row: R | undefined,
 ): asserts row is R {
   if (row === undefined) throw new Error("the query answers with no row");
-  if (!row.sees_all) throw new NotTrusted(`role "${user}" may not see what is asked`);
+  if (!row.sees_all) throw new LacksPrivilege(`role "${user}" may not see what is asked`);
 }
 
 async function writeLittle(sql: postgres.Sql): Promise<void> {
@@ -616,7 +616,7 @@ function describeFailure(error: unknown, deadlineMs: number): ProbedStatus {
   if (error instanceof DeadlinePassed) {
     return { kind: "unresponsive", detail: `PostgreSQL does not answer a query within ${deadlineMs} ms` };
   }
-  if (error instanceof ShutOut) return { kind: "closed", detail: error.message, outside: null };
+  if (error instanceof AllLoginsRefused) return { kind: "closed", detail: error.message, outside: null };
   return {
     kind: NOT_ACCEPTING.has(errorCode(error)) ? "starting" : "unresponsive",
     detail: messageOf(error),

@@ -29,7 +29,7 @@ import { UNCONFIGURED } from "../postgres/takeover/own-settings.ts";
 import { tryBeforeTakeover } from "../postgres/takeover/trial.ts";
 import type { Installation } from "../postgres/versions.ts";
 import {
-  type PromiseBook,
+  type FencingStore,
   refusePledged,
   refuseStale,
   withNewest,
@@ -52,7 +52,7 @@ interface KeptSettings {
 
 export interface ConfigurationOptions {
   readonly paths: StatePaths;
-  readonly promises: PromiseBook;
+  readonly fencing: FencingStore;
   readonly access: AccessRules;
   /** Lines for break-glass access, before the rules for applications. */
   readonly breakGlassRules: () => readonly string[];
@@ -71,7 +71,7 @@ export class Configuration {
   readonly guard: GuardKeeper;
   readonly #options: ConfigurationOptions;
   readonly #paths: StatePaths;
-  readonly #promises: PromiseBook;
+  readonly #fencing: FencingStore;
   readonly #autoConf = new AutoConfWatch();
   readonly #tolerated = new AutoConfWatch();
   #toldTolerated = "";
@@ -89,7 +89,7 @@ export class Configuration {
   constructor(options: ConfigurationOptions) {
     this.#options = options;
     this.#paths = options.paths;
-    this.#promises = options.promises;
+    this.#fencing = options.fencing;
     this.guard = new GuardKeeper(options.paths, options.log);
     this.#tls = new TlsFiles(options.paths, options.log);
     const kept = readJson(options.paths.settingsFile);
@@ -131,10 +131,10 @@ export class Configuration {
 
   configure(request: Extract<SupervisorRequest, { kind: "configure" }>): void {
     const { epoch, settings } = request;
-    const promises = this.#promises.current;
+    const state = this.#fencing.current;
     const isFollower = receivesWal(settings);
-    refuseIf(isFollower ? refusePledged(promises, epoch) : refuseStale(promises, epoch));
-    this.#promises.keep(isFollower ? withWal(promises, request) : withNewest(promises, epoch));
+    refuseIf(isFollower ? refusePledged(state, epoch) : refuseStale(state, epoch));
+    this.#fencing.keep(isFollower ? withWal(state, request) : withNewest(state, epoch));
     this.#isWritten = false;
     this.#kept = { settings, epoch };
     writeDurably(this.#paths.settingsFile, `${JSON.stringify(this.#kept)}\n`);
@@ -145,7 +145,7 @@ export class Configuration {
   get effective(): ManagedSettings | null {
     if (this.#kept === null) return null;
     const { settings, epoch } = this.#kept;
-    return epoch > this.#promises.current.pledgedEpoch ? settings : withoutSources(settings);
+    return epoch > this.#fencing.current.pledgedEpoch ? settings : withoutSources(settings);
   }
 
   /** Removes the keys for receiving WAL that was pledged away. It needs no disk space. */

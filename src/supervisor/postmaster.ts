@@ -76,7 +76,7 @@ const START_DEADLINE_MS = 10_000;
 const IMMEDIATE_DEADLINE_MS = 6_000;
 const KILL_DEADLINE_MS = 10_000;
 const LOG_TAIL_BYTES = 4096;
-/** What PostgreSQL does not start with: its group may read, and nobody else may do anything. */
+/** Modes with which PostgreSQL does not start: its group may only read, and others may do nothing. */
 const MODE_REFUSED = 0o027;
 const NOTHING_SAID = "the reason is in the log of its own log collector";
 
@@ -126,7 +126,7 @@ export class Postmaster {
     return own === null ? [] : allPostgresIn(own.directory);
   }
 
-  /** Finds a postmaster that somebody (an earlier life of ours) started, and watches it. */
+  /** Finds a postmaster that an earlier supervisor started, and watches it. */
   adopt(): void {
     if (this.#running !== null) return;
     const directory = ownDirectory(this.#options.dataDirectory);
@@ -403,7 +403,7 @@ export class Postmaster {
     return false;
   }
 
-  /** What is not ours is not ended; but while it works there, nobody is told that nothing does. */
+  /** A server that is not ours is not ended. While it runs there, the directory is not reported as idle. */
   async #strangerEnds(): Promise<boolean> {
     const { clock } = this.#options;
     const deadlineMs = clock.nowMs() + KILL_DEADLINE_MS;
@@ -461,10 +461,10 @@ function spawnDetached(
   }
 }
 
-/** Whoever has what PostgreSQL needs to be heard is left alone. */
-function withWayOut(said: string): string {
-  if (!/Address already in use|lock file ".*" already exists/.test(said)) return said;
-  return `${said}; another program has that address or socket and keeps it: end it, or set postgres.listen (and postgres.socket-dir) to one that is free`;
+/** Adds a hint if the port or the socket is in use. */
+function withWayOut(message: string): string {
+  if (!/Address already in use|lock file ".*" already exists/.test(message)) return message;
+  return `${message}; another program has that address or socket and keeps it: end it, or set postgres.listen (and postgres.socket-dir) to one that is free`;
 }
 
 interface PidFile {
@@ -493,7 +493,7 @@ export function parsePidFile(text: string): PidFile | null {
   };
 }
 
-/** Who runs in a data directory, as its own file says. Null: nobody, or the file is damaged. */
+/** The postmaster of a data directory, by its pid file. Null: there is none, or the file is damaged. */
 export function readPidFile(dataDirectory: string): PidFile | null {
   return readLock(join(dataDirectory, "postmaster.pid"));
 }
@@ -520,7 +520,7 @@ function removeStalePidFile(dataDirectory: string): void {
   const socketLockFile = socket === null ? null : join(socket.directory, `.s.PGSQL.${socket.port}.lock`);
   if (processState(pid) !== null && workingDirectoryOf(pid) === null) return;
   const lock = socketLockFile === null ? null : readLock(socketLockFile);
-  // Whoever has the id by now may be a PostgreSQL, too, and have that socket: its lock is of another start.
+  // The process that has the id by now may be a PostgreSQL on that socket, too: then its lock has another start time.
   if (socketLockFile !== null && lock?.pid === pid && lock.startedAtMs === startedAtMs)
     rmSync(socketLockFile, { force: true });
   rmSync(join(dataDirectory, "postmaster.pid"), { force: true });

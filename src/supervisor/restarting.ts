@@ -7,7 +7,7 @@ import { neededLimits } from "../postgres/parameters/standby-limits.ts";
 import type { Installation } from "../postgres/versions.ts";
 import type { Configuration } from "./configuration.ts";
 import type { CurrentTask } from "./current-task.ts";
-import { type PromiseBook, refusePledged, refuseStale } from "./failover/fencing-state.ts";
+import { type FencingStore, refusePledged, refuseStale } from "./failover/fencing-state.ts";
 import type { LeaseKeeper } from "./failover/lease-keeper.ts";
 import type { LocalData } from "./local-data.ts";
 import type { Postmaster } from "./postmaster.ts";
@@ -19,11 +19,11 @@ import type { StatePaths } from "./state-directory.ts";
 export interface RestartingParts {
   readonly paths: StatePaths;
   readonly installation: Installation;
-  readonly promises: PromiseBook;
+  readonly fencing: FencingStore;
   readonly configuration: Configuration;
   readonly postmaster: Postmaster;
   readonly data: LocalData;
-  readonly bench: CurrentTask;
+  readonly task: CurrentTask;
   readonly starting: Starting;
   readonly leases: LeaseKeeper;
   readonly log: Log;
@@ -53,16 +53,16 @@ export class Restarting {
     request: Extract<MachineRequest, { kind: "restart-in-place" }>,
     recheckAccess: () => Promise<void>,
   ): Promise<void> {
-    const { bench, configuration, installation, paths, log } = this.#parts;
+    const { task, configuration, installation, paths, log } = this.#parts;
     this.#requireReigning(request.epoch);
     const settings = this.#requireSettings();
-    const { stopCount } = bench;
+    const { stopCount } = task;
     await recheckAccess();
-    bench.begin("start", "restarting in place");
+    task.begin("start", "restarting in place");
     this.#isUnderWay = true;
     try {
       const isSame = () =>
-        JSON.stringify(configuration.effective) === settings && bench.stopCount === stopCount;
+        JSON.stringify(configuration.effective) === settings && task.stopCount === stopCount;
       if (!isSame()) throw new RequestRefused("unavailable", "its configuration is just being changed");
       configuration.apply();
       // Without the minimum that its data needs as a standby: a primary may start with less, and this is how a limit is lowered.
@@ -74,13 +74,13 @@ export class Restarting {
       await this.#begin(request, { command, commandOf }, isSame);
     } finally {
       this.#isUnderWay = false;
-      bench.finish();
+      task.finish();
     }
   }
 
   #requireReigning(epoch: Epoch): void {
-    const { promises, postmaster, paths } = this.#parts;
-    const { current } = promises;
+    const { fencing, postmaster, paths } = this.#parts;
+    const { current } = fencing;
     refuseIf(refusePledged(current, epoch));
     if (current.walEpoch !== epoch) throw new RequestRefused("stale-epoch", "its data is not of this epoch");
     postmaster.adopt();
@@ -120,11 +120,11 @@ export class Restarting {
     { command, commandOf }: StartCommands,
     isSame: () => boolean,
   ): Promise<void> {
-    const { starting, promises, leases, log } = this.#parts;
+    const { starting, fencing, leases, log } = this.#parts;
     if (needsLease) await leases.beginReign(epoch);
     else leases.reignIsOver();
     const isWanted = () => {
-      const { current } = promises;
+      const { current } = fencing;
       const isItsReign = refusePledged(current, epoch) === null && refuseStale(current, epoch) === null;
       const mayReign = !needsLease || leases.held?.epoch === epoch;
       return isItsReign && mayReign && isSame();

@@ -1,6 +1,6 @@
 import { join } from "node:path";
 import type { Log } from "../base/log.ts";
-import { renderRoomForWhatIsKept } from "../postgres/parameters/required-capacity.ts";
+import { renderRequiredCapacity } from "../postgres/parameters/required-capacity.ts";
 import { renderRaisedLimits, type StandbyLimits } from "../postgres/parameters/standby-limits.ts";
 import type { Configuration } from "./configuration.ts";
 
@@ -13,7 +13,7 @@ export interface StartCommandOptions {
 }
 
 /**
- * The command that starts PostgreSQL with the configuration, and with at least `needed` and room for what its data keeps, if the files
+ * The command that starts PostgreSQL with the configuration, and with at least `needed` and the capacity that its data requires, if the files
  * have less.
  *
  * @throws {RequestRefused} if nothing was configured yet.
@@ -27,8 +27,8 @@ export async function startCommand(
   const settings = configuration.written;
   if (settings === null) return [program, ...commandLine];
   const raised = [
-    // What is said last counts, and never is the less of the two.
-    ...(await renderRoomForWhatIsKept({ binDirectory, dataDirectory, commandLine, major })),
+    // The last option wins, and is never the smaller value.
+    ...(await renderRequiredCapacity({ binDirectory, dataDirectory, commandLine, major })),
     ...(await renderRaisedLimits({ binDirectory, dataDirectory, commandLine, settings, needed })),
   ];
   if (raised.length > 0) log.warn("supervisor.limits.raised", { to: raised.join(" ") });

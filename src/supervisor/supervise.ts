@@ -52,7 +52,7 @@ interface Connection {
 
 /** Below the 30 s that Kubernetes grants. An immediate stop follows, which takes at most six more. */
 const CONTAINER_STOP_MS = 20_000;
-/** Whoever connects has PostgreSQL load code. A member in another container connects as one of the group. */
+/** Any client of this socket can make PostgreSQL load code. A member in another container connects as one of the group. */
 const OWNER_UMASK = 0o177;
 const CONTAINER_UMASK = 0o117;
 /** The space in `sockaddr_un`, without the final zero. */
@@ -165,7 +165,7 @@ export async function runSupervisor(options: RunSupervisorOptions): Promise<void
     const stopped = await supervisor.handle({ kind: "stop", mode: "fast", deadlineMs: CONTAINER_STOP_MS });
     if (!stopped.ok) options.log.error("supervisor.stop.failed", { message: stopped.message });
   }
-  await supervisor.guardTerms(lock);
+  await supervisor.enforceDeadlines(lock);
   await supervisor.close();
   undertaker.stop();
   lock.release();
@@ -180,8 +180,8 @@ interface Services {
   readonly log: Log;
   readonly isContainer: boolean;
   /**
-   * True: the data's volume was mounted after this supervisor began. Its promises are not those of that data, and must not be written
-   * beside it. So it ends, and the next one reads the real ones.
+   * True: the data's volume was mounted after this supervisor began. Its fencing state is not that of the data, and must not be written
+   * beside it. So it ends, and the next one reads the real one.
    */
   readonly endIfCovered: () => boolean;
 }
@@ -260,7 +260,7 @@ function answer(
   const carryOut = async (): Promise<SupervisorResponse> => {
     if (request.kind === "hand-over") return handOver.answer(await supervisor.handle({ kind: "look" }));
     if (request.kind !== "list-shared-ports" && request.kind !== "share-health")
-      return supervisor.handle(request, () => lines.maySpeak(line));
+      return supervisor.handle(request, () => lines.isCurrentMember(line));
     if (request.kind === "share-health") health.share(request.place, line);
     const seen = await supervisor.handle({ kind: "look" });
     return seen.ok ? { ...seen, sharedPorts: health.sharedPorts } : seen;

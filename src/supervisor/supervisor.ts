@@ -20,7 +20,7 @@ import { Configuration } from "./configuration.ts";
 import { CurrentTask } from "./current-task.ts";
 import { DataWatch } from "./failover/data-watch.ts";
 import {
-  PromiseBook,
+  FencingStore,
   refusePledged,
   refuseStale,
   withNewest,
@@ -99,13 +99,13 @@ export class Supervisor {
   readonly #paths: StatePaths;
   readonly #installation: Programs;
   readonly #options: SupervisorOptions;
-  readonly #promises: PromiseBook;
+  readonly #fencing: FencingStore;
   readonly #configuration: Configuration;
   readonly #access: AccessRules;
   readonly #postmaster: Postmaster;
   readonly #data: LocalData;
   readonly #watch: DataWatch;
-  readonly #bench: CurrentTask;
+  readonly #task: CurrentTask;
   readonly #questions: HostQuestions;
   readonly #existing: ExistingData;
   readonly #cloning: Cloning;
@@ -125,14 +125,14 @@ export class Supervisor {
   #configuring: Promise<void> = Promise.resolve();
   #lastExit: SupervisorReport["lastExit"] = null;
 
-  /** Loads what was promised, finishes or undoes what an earlier life left half done, and finds PostgreSQL again. */
+  /** Loads the fencing state, finishes or undoes what an earlier life left half done, and finds PostgreSQL again. */
   constructor(options: SupervisorOptions) {
     const { paths, installation, superuserSystemUsers, clock, log } = options;
     this.#options = options;
     this.#paths = paths;
     this.#installation = installation;
-    const promises = new PromiseBook(paths.promisesFile);
-    this.#promises = promises;
+    const fencing = new FencingStore(paths.promisesFile);
+    this.#fencing = fencing;
     this.#access = new AccessRules({ paths, installation, superuserSystemUsers, log });
     this.#breakGlass = new BreakGlassAccess({
       file: paths.breakGlassFile,
@@ -150,7 +150,7 @@ export class Supervisor {
     });
     this.#configuration = new Configuration({
       paths,
-      promises,
+      fencing,
       access: this.#access,
       breakGlassRules: () => this.#breakGlass.rules,
       major: () => installation.major,
@@ -169,7 +169,7 @@ export class Supervisor {
     });
     this.#starting = new Starting({ configuration: this.#configuration, postmaster: this.#postmaster, log });
     this.#data = new LocalData({ paths, installation, postmaster: this.#postmaster, log });
-    this.#bench = new CurrentTask({
+    this.#task = new CurrentTask({
       programFile: paths.programFile,
       clock,
       log,
@@ -179,10 +179,10 @@ export class Supervisor {
     const parts = {
       paths,
       installation,
-      promises,
+      fencing,
       configuration: this.#configuration,
       data: this.#data,
-      bench: this.#bench,
+      task: this.#task,
       clock,
       log,
     };
@@ -202,7 +202,7 @@ export class Supervisor {
     });
     this.#watch = new DataWatch({
       ...parts,
-      isChanging: () => this.#bench.work !== null,
+      isChanging: () => this.#task.work !== null,
       isFollowing: () => this.#isFollowing,
       hasStranger: () => this.#postmaster.strangerPid !== null,
       isRunning: () => this.#postmaster.running !== null,
@@ -215,7 +215,7 @@ export class Supervisor {
     this.#logs = new LogRotation([paths.postgresLogFile, paths.supervisorLogFile], LOG_BYTES_MAX, log);
     const { dataDirectory } = paths;
     this.#walReach = new WalReach({ dataDirectory, data: this.#data, nowMs: () => clock.nowMs() });
-    this.#bench.endLeftOverProgram();
+    this.#task.endLeftOverProgram();
     this.#backups.recover();
     this.#cloning.recover();
     this.#rewinding.recover();
@@ -234,7 +234,7 @@ export class Supervisor {
       watchdog: options.watchdog,
       log,
       isPrimary: () => this.#postmaster.running !== null && !isStandby(paths.dataDirectory),
-      isPledged: (epoch) => epoch <= promises.current.pledgedEpoch,
+      isPledged: (epoch) => epoch <= fencing.current.pledgedEpoch,
       onReigning: ({ durationMs }) => options.memberGuard?.consider(durationMs),
       onEnded: (epoch) => options.onEvent({ kind: "lease-ended", epoch }),
     });
@@ -262,7 +262,7 @@ export class Supervisor {
     return {
       isSameServer: server !== null && server === this.server,
       hasStandbySignal: isStandby(this.#paths.dataDirectory),
-      promises: this.#promises.current,
+      promises: this.#fencing.current,
       leasedEpoch: this.#leases.held?.epoch ?? null,
       isSending: (pid) => postmaster !== undefined && parentOf(pid) === postmaster,
     };
@@ -272,19 +272,19 @@ export class Supervisor {
   async close(): Promise<void> {
     this.#leases.stopTicking();
     this.#breakGlass.stopTicking();
-    this.#bench.stopAll();
+    this.#task.stopAll();
     this.#backups.stop();
-    await this.#bench.idle();
+    await this.#task.idle();
     await this.#disks.stop(DISKS_STOP_MS);
     await this.#logs.stop();
     this.#postmaster.release();
   }
 
   /**
-   * PostgreSQL must not be left alone under a lease, or while somebody is let in for a while: holds it to that until the next
-   * supervisor does, which has `lock` then, or until it is over.
+   * PostgreSQL must not be left alone under a lease or a break-glass grant. Enforces their ends until they are over, or until the next
+   * supervisor has `lock`.
    */
-  async guardTerms(lock: StateLock): Promise<void> {
+  async enforceDeadlines(lock: StateLock): Promise<void> {
     this.#leases.stopTicking();
     this.#breakGlass.stopTicking();
     while ((this.#leases.isHolding || this.#breakGlass.isHolding) && lock.take()) {
@@ -295,15 +295,15 @@ export class Supervisor {
     }
   }
 
-  /** @param maySpeak false once whoever asked has a successor: then nothing is begun any more, and no rule is written. */
-  async handle(request: SupervisorWork, maySpeak = () => true): Promise<SupervisorResponse> {
+  /** @param isCurrentMember false once the requesting member process has a successor: then nothing is begun any more, and no rule is written. */
+  async handle(request: SupervisorWork, isCurrentMember = () => true): Promise<SupervisorResponse> {
     this.#options.memberGuard?.heard();
     try {
       if (isHostQuestion(request)) {
         const answer = await this.#questions.answer(request);
         return { ok: true, ...answer, look: await this.#look() };
       }
-      refuseSuperseded(maySpeak);
+      refuseSuperseded(isCurrentMember);
       if (isOfArchive(request)) {
         const answer = await this.#inherited.answer(request);
         if (request.kind === "forget-wal" && !this.#inherited.unarchived.isKept) this.#configuration.apply();
@@ -318,10 +318,10 @@ export class Supervisor {
         const answer = () => this.#restoring.answer(request);
         // Nothing may start, clone or rewind while the data changes places.
         const adopt = () => this.#watch.lookAnew().then(answer);
-        const restore = request.kind === "adopt-restored" ? this.#bench.enqueue(adopt) : answer();
+        const restore = request.kind === "adopt-restored" ? this.#task.enqueue(adopt) : answer();
         return { ok: true, ...(await restore), look: await this.#look() };
       }
-      await this.#carryOut(request, maySpeak);
+      await this.#carryOut(request, isCurrentMember);
       return { ok: true, look: await this.#look(request.kind === "look" ? request : {}) };
     } catch (error) {
       if (error instanceof RequestRefused) return { ok: false, code: error.code, message: error.message };
@@ -333,15 +333,15 @@ export class Supervisor {
 
   #carryOut(
     request: Exclude<SupervisorWork, HostQuestion | ArchiveRequest | BackupQuestion | RestoreQuestion>,
-    maySpeak: () => boolean,
+    isCurrentMember: () => boolean,
   ): Promise<void> | void {
-    const { stopCount } = this.#bench;
+    const { stopCount } = this.#task;
     switch (request.kind) {
       case "look":
         if (request.isStarting === true) this.#data.forgetControl();
         return this.#postmaster.adopt();
       case "configure":
-        return this.#configureInTurn(request, maySpeak);
+        return this.#configureInTurn(request, isCurrentMember);
       case "reload":
         return this.#reload();
       case "promote":
@@ -356,35 +356,35 @@ export class Supervisor {
         if (this.#configuration.installCertificates(request)) this.#postmaster.reload();
         return;
       case "extend-lease":
-        refuseIf(refusePledged(this.#promises.current, request.epoch));
+        refuseIf(refusePledged(this.#fencing.current, request.epoch));
         return this.#leases.extend(request);
       case "guard-break-glass":
         return this.#breakGlass.tell(request.grants);
       case "release-lease":
-        refuseIf(refusePledged(this.#promises.current, request.epoch));
+        refuseIf(refusePledged(this.#fencing.current, request.epoch));
         return this.#leases.release(request.epoch);
       case "hello":
         return this.#options.memberGuard?.introduce(request);
       case "initdb":
-        return this.#bench.enqueue(() => this.#cloning.initdb(request));
+        return this.#task.enqueue(() => this.#cloning.initdb(request));
       case "take-over":
-        return this.#bench.enqueue(() => this.#existing.takeOver(request));
+        return this.#task.enqueue(() => this.#existing.takeOver(request));
       case "close-former-ways":
-        return this.#bench.enqueue(() => this.#existing.closeFormerWays());
+        return this.#task.enqueue(() => this.#existing.closeFormerWays());
       case "clone":
-        return this.#bench.enqueue(() => this.#cloning.clone(request));
+        return this.#task.enqueue(() => this.#cloning.clone(request));
       case "rewind":
-        return this.#bench.enqueue(() => this.#rewinding.rewind(request));
+        return this.#task.enqueue(() => this.#rewinding.rewind(request));
       case "fetch-wal":
-        return this.#bench.enqueue(() => this.#fetching.fetch(request));
+        return this.#task.enqueue(() => this.#fetching.fetch(request));
       case "start":
-        return this.#bench.enqueue(() => this.#start(request.epoch, stopCount));
+        return this.#task.enqueue(() => this.#start(request.epoch, stopCount));
       case "restart-in-place":
-        return this.#bench.enqueue(() =>
+        return this.#task.enqueue(() =>
           this.#restarting.restartInPlace(request, () => this.#access.recheck()),
         );
       case "discard-aside":
-        return this.#bench.enqueue(() => this.#cloning.discardAside());
+        return this.#task.enqueue(() => this.#cloning.discardAside());
       default:
         return unreachable(request);
     }
@@ -399,8 +399,8 @@ export class Supervisor {
   }
 
   async #pledge(epoch: Epoch): Promise<void> {
-    this.#promises.keep(withPledge(this.#promises.current, epoch));
-    this.#bench.endUpTo(epoch);
+    this.#fencing.keep(withPledge(this.#fencing.current, epoch));
+    this.#task.endUpTo(epoch);
     this.#configuration.closeUpstreams();
     try {
       this.#configuration.apply();
@@ -439,16 +439,16 @@ export class Supervisor {
   /** One after the other: what was asked for first may take longer, and what was asked for last is to hold (F1). */
   #configureInTurn(
     request: Extract<SupervisorRequest, { kind: "configure" }>,
-    maySpeak: () => boolean,
+    isCurrentMember: () => boolean,
   ): Promise<void> {
-    const configured = this.#configuring.then(() => this.#configure(request, maySpeak));
+    const configured = this.#configuring.then(() => this.#configure(request, isCurrentMember));
     this.#configuring = configured.catch(() => undefined);
     return configured;
   }
 
   async #configure(
     request: Extract<SupervisorRequest, { kind: "configure" }>,
-    maySpeak: () => boolean,
+    isCurrentMember: () => boolean,
   ): Promise<void> {
     if (this.#restarting.isUnderWay)
       throw new RequestRefused("unavailable", "PostgreSQL is just being restarted with its present data");
@@ -464,9 +464,9 @@ export class Supervisor {
     // What its PostgreSQL cannot read it does not get, and all else it does: no rule holds up a promotion.
     await this.#access.settle(request.settings.access ?? null);
     // All of the above took its time, and the member may have ended: its successor has seen the rule for commits as it is (F1).
-    refuseSuperseded(maySpeak);
+    refuseSuperseded(isCurrentMember);
     // It says which reign's history the data is of. While other data takes its place, only who brings that can say (F1).
-    if (this.#bench.isReplacingData)
+    if (this.#task.isReplacingData)
       throw new RequestRefused("unavailable", "the data directory is just being cloned or rewound");
     if (receivesWal(request.settings)) this.#data.refuseOther("it follows nobody");
     this.#configuration.configure(request);
@@ -474,22 +474,22 @@ export class Supervisor {
 
   async #promote(request: Extract<SupervisorRequest, { kind: "promote" }>): Promise<void> {
     const { epoch } = request;
-    refuseIf(refusePledged(this.#promises.current, epoch));
+    refuseIf(refusePledged(this.#fencing.current, epoch));
     if (request.needsLease) {
       await this.#leases.beginReign(epoch);
       // A pledge may have come while the lease was written.
-      refuseIf(refusePledged(this.#promises.current, epoch));
+      refuseIf(refusePledged(this.#fencing.current, epoch));
     }
     await this.#data.completeWal();
     if (isStandby(this.#paths.dataDirectory)) await this.#inherited.unmark();
     // As above: what follows is one step.
-    refuseIf(refusePledged(this.#promises.current, epoch));
+    refuseIf(refusePledged(this.#fencing.current, epoch));
     this.#postmaster.adopt();
     const { running } = this.#postmaster;
     if (running === null) throw notRunning();
     this.#promotion.set(running);
     this.#restoring.noteAdopted();
-    this.#promises.keep(withWal(this.#promises.current, request));
+    this.#fencing.keep(withWal(this.#fencing.current, request));
     this.#data.forgetControl();
     if (!isStandby(this.#paths.dataDirectory)) return;
     // It died during its first promotion in this epoch, and was noted as a standby since: nobody would know it again as a primary.
@@ -502,14 +502,14 @@ export class Supervisor {
   async #start(epoch: Epoch, stopCountWhenAsked: number): Promise<void> {
     await this.#existing.beforeStart();
     await this.#watch.lookAnew();
-    refuseIf(refuseStale(this.#promises.current, epoch));
+    refuseIf(refuseStale(this.#fencing.current, epoch));
     this.#data.requireOurs("start");
     this.#data.requireTrusted("PostgreSQL is not started");
     this.#restoring.recoverOther();
     if (this.#isFollowing) this.#data.refuseOther("it follows nobody");
     this.#data.markOther();
     this.#configuration.requireCertificates();
-    this.#promises.keep(withNewest(this.#promises.current, epoch));
+    this.#fencing.keep(withNewest(this.#fencing.current, epoch));
     await this.#access.recheck();
     if (!this.#data.isRunning) this.#inherited.unarchived.keep();
     this.#configuration.apply();
@@ -518,9 +518,9 @@ export class Supervisor {
     const needed = neededLimits((await this.#data.readControl())?.limits);
     await this.#data.completeWal();
     const commandOf = () => startCommand({ ...parts, log: this.#options.log }, needed);
-    this.#bench.begin("start", "starting");
+    this.#task.begin("start", "starting");
     try {
-      const isWanted = () => this.#bench.stopCount === stopCountWhenAsked;
+      const isWanted = () => this.#task.stopCount === stopCountWhenAsked;
       this.#postmaster.adopt();
       const wasRunning = this.#postmaster.running !== null;
       const started = await this.#starting.start(
@@ -536,12 +536,12 @@ export class Supervisor {
         throw new RequestRefused("unavailable", "a stop came after this start");
       throw new RequestRefused("program-failed", started.error.message);
     } finally {
-      this.#bench.finish();
+      this.#task.finish();
     }
   }
 
   async #stop(mode: "fast" | "immediate", deadlineMs: number): Promise<void> {
-    this.#bench.stopAll();
+    this.#task.stopAll();
     this.#data.refuseStranger();
     if (!(await this.#postmaster.stop(mode, deadlineMs))) {
       throw new RequestRefused("unavailable", NO_END);
@@ -574,7 +574,7 @@ export class Supervisor {
     const stampMs = this.#options.hostTime.nowMs();
     const dataDirectory = await this.#data.inspect();
     this.#configuration.tellTolerated();
-    if (this.#bench.work === null) this.#configuration.guard.look();
+    if (this.#task.work === null) this.#configuration.guard.look();
     const { problem } = this.#starting;
     const { found } = this.#restoring;
     const presence = this.#watch.presence.current;
@@ -599,8 +599,8 @@ export class Supervisor {
       stampMs,
       lease: this.#leases.held,
       disks: this.#disks.status,
-      promises: this.#promises.current,
-      work: this.#bench.work,
+      promises: this.#fencing.current,
+      work: this.#task.work,
       settingsHash: this.#configuration.hash,
       ...this.#configuration.byHand,
       ...(problem === null ? {} : { startProblem: problem }),

@@ -9,9 +9,9 @@ import { renderSynchronousStandbyNames } from "../../src/cluster/failover/synchr
 import type { Ancestor } from "../../src/cluster/failover/timelines.ts";
 import type { ManagedSettings } from "../../src/cluster/managed-settings.ts";
 import type {
+  FencingState,
   MemberStatus,
   PostgresStatus,
-  Promises,
   StandbyConnection,
   SynchronousStatus,
 } from "../../src/cluster/observation.ts";
@@ -31,7 +31,7 @@ export interface ScriptedSurroundings {
   corrupted(what: string): void;
 }
 
-const NO_PROMISES: Promises = {
+const INITIAL_FENCING_STATE: FencingState = {
   newestEpoch: 0 as Epoch,
   pledgedEpoch: 0 as Epoch,
   walEpoch: 0 as Epoch,
@@ -49,7 +49,7 @@ export class ScriptedPostgres {
   runningConnections = 100;
   kind: "absent" | "stopped" | "standby" | "primary" = "absent";
   isUp = true;
-  promises: Promises = NO_PROMISES;
+  promises: FencingState = INITIAL_FENCING_STATE;
   wal: WalRecord[] = [];
   timeline = 1;
   ancestors: Ancestor[] = [];

@@ -5,11 +5,11 @@ import { renderSynchronousStandbyNames } from "../../src/cluster/failover/synchr
 import type { Member } from "../../src/cluster/member.ts";
 import { DEFAULT_TAGS } from "../../src/cluster/member.ts";
 import type {
+  FencingState,
   MemberStatus,
   Observation,
   PostgresStatus,
   PrimaryStatus,
-  Promises,
   StandbyStatus,
 } from "../../src/cluster/observation.ts";
 import { DEFAULT_SPEC } from "../../src/cluster/spec/spec.ts";
@@ -138,7 +138,7 @@ export function primary(
 
 export interface Seen {
   readonly postgres: PostgresStatus;
-  readonly promises?: Partial<Promises>;
+  readonly promises?: Partial<FencingState>;
   /** Milliseconds since it was heard. Default 10. */
   readonly silentMs?: number;
   readonly isConnected?: boolean;
@@ -147,7 +147,7 @@ export interface Seen {
   readonly more?: Partial<MemberStatus>;
 }
 
-export function promises(extra: Partial<Promises> = {}): Promises {
+export function promises(extra: Partial<FencingState> = {}): FencingState {
   return {
     newestEpoch: epoch(1),
     pledgedEpoch: epoch(0),

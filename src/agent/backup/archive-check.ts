@@ -38,7 +38,7 @@ import {
 } from "../../decision/backup/check-archive.ts";
 import { parseWalSegment, segmentName } from "../../postgres/wal/wal-segments.ts";
 import type { SupervisorRequest, SupervisorResponse } from "../../supervisor/socket/protocol.ts";
-import { Turning } from "../wakeable-loop.ts";
+import { WakeableLoop } from "../wakeable-loop.ts";
 
 /** Keeps the record through a restart of all members. */
 export interface CheckedWalStore {
@@ -75,7 +75,7 @@ const NO_LOOKS: Looks = { first: null, other: null, failedAtMs: null };
 /** Runs on every member with data. No turn waits for the archive or for the storage of backups: both may hang. */
 export class ArchiveCheck {
   readonly #options: ArchiveCheckOptions;
-  readonly #turning: Turning;
+  readonly #loop: WakeableLoop;
   #checked: CheckedWal | null;
   #stored: CheckedWal | null;
   #looks = NO_LOOKS;
@@ -89,7 +89,7 @@ export class ArchiveCheck {
 
   constructor(options: ArchiveCheckOptions) {
     this.#options = options;
-    this.#turning = new Turning(options.clock, async () => this.turn());
+    this.#loop = new WakeableLoop(options.clock, async () => this.turn());
     this.#checked = options.checkedStore.read();
     this.#stored = this.#checked;
     this.#backups = options.backupDirectory === null ? [] : null;
@@ -101,11 +101,11 @@ export class ArchiveCheck {
   }
 
   start(): void {
-    this.#turning.start();
+    this.#loop.start();
   }
 
   async stop(): Promise<void> {
-    await this.#turning.stop();
+    await this.#loop.stop();
   }
 
   /** @returns milliseconds until the next turn. */
@@ -195,7 +195,7 @@ export class ArchiveCheck {
     } finally {
       const tookMs = clock.nowMs() - beganAtMs;
       this.#fetchAtMs = clock.nowMs() + Math.min(PAUSE_MS_MAX, Math.max(PAUSE_MS_MIN, tookMs));
-      this.#turning.wake();
+      this.#loop.wake();
     }
   }
 

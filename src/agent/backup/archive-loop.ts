@@ -28,7 +28,7 @@ import {
 import { decideUnarchived } from "../../decision/backup/decide-unarchived.ts";
 import type { SupervisorRequest, SupervisorResponse } from "../../supervisor/socket/protocol.ts";
 import type { SupervisorPort } from "../ports.ts";
-import { Turning } from "../wakeable-loop.ts";
+import { WakeableLoop } from "../wakeable-loop.ts";
 import { ArchiveCheck, type CheckedWalStore } from "./archive-check.ts";
 import { ForeignTimelineWatch } from "./foreign-timeline-watch.ts";
 
@@ -59,7 +59,7 @@ const CONFLICTS_TOLD = 5;
 
 export class ArchiveLoop {
   readonly #options: ArchiveLoopOptions;
-  readonly #turning: Turning;
+  readonly #loop: WakeableLoop;
   readonly #foreign: ForeignTimelineWatch;
   readonly #check: ArchiveCheck;
   /** Null: nothing is archived. */
@@ -88,7 +88,7 @@ export class ArchiveLoop {
 
   constructor(options: ArchiveLoopOptions) {
     this.#options = options;
-    this.#turning = new Turning(options.clock, () => this.#turn());
+    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
     this.#foreign = new ForeignTimelineWatch({
       ...options,
       ask: async (wal, restoreCommand) =>
@@ -109,13 +109,13 @@ export class ArchiveLoop {
   }
 
   start(): void {
-    this.#turning.start();
+    this.#loop.start();
     this.#check.start();
   }
 
   async stop(): Promise<void> {
     await this.#check.stop();
-    await this.#turning.stop();
+    await this.#loop.stop();
   }
 
   /** @returns milliseconds until the next look. */

@@ -8,7 +8,7 @@ import { isHostOperation } from "../../cluster/history/operation-kind.ts";
 import { memberName, type Operation } from "../../cluster/state.ts";
 import { followHostOperation, type HostOperationView } from "../../decision/backup/follow-host-operation.ts";
 import type { SupervisorPort } from "../ports.ts";
-import { Turning } from "../wakeable-loop.ts";
+import { WakeableLoop } from "../wakeable-loop.ts";
 
 export interface HostOperationsLoopOptions {
   readonly selfId: MemberId;
@@ -27,22 +27,22 @@ const DEADLINE_MS = 5_000;
 
 export class HostOperationsLoop {
   readonly #options: HostOperationsLoopOptions;
-  readonly #turning: Turning;
+  readonly #loop: WakeableLoop;
   /** By the id of a running operation. */
   readonly #times = new Map<string, { readonly seenAtMs: number; toldAtMs: number }>();
   #complaint: string | null = null;
 
   constructor(options: HostOperationsLoopOptions) {
     this.#options = options;
-    this.#turning = new Turning(options.clock, () => this.#turn());
+    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
   }
 
   start(): void {
-    this.#turning.startWith(this.#options.consensus, () => this.#running().at(-1)?.id ?? "");
+    this.#loop.startWith(this.#options.consensus, () => this.#running().at(-1)?.id ?? "");
   }
 
   async stop(): Promise<void> {
-    await this.#turning.stop();
+    await this.#loop.stop();
   }
 
   #running(): readonly Operation[] {

@@ -16,7 +16,7 @@ import {
   planLogicalSlots,
 } from "../../decision/replication/plan-logical-slots.ts";
 import type { LogicalSlotsPort } from "../ports.ts";
-import { Turning } from "../wakeable-loop.ts";
+import { WakeableLoop } from "../wakeable-loop.ts";
 import type { SlotLoopOptions } from "./slot-loop.ts";
 
 export interface LogicalSlotLoopOptions extends Omit<SlotLoopOptions, "server"> {
@@ -29,7 +29,7 @@ const DEADLINE_MS = 2_000;
 
 export class LogicalSlotLoop {
   readonly #options: LogicalSlotLoopOptions;
-  readonly #turning: Turning;
+  readonly #loop: WakeableLoop;
   #status: LogicalStatus | null = null;
   /** Without logical replication, what is left of it is dropped once. */
   #mayHaveSlots = true;
@@ -37,7 +37,7 @@ export class LogicalSlotLoop {
 
   constructor(options: LogicalSlotLoopOptions) {
     this.#options = options;
-    this.#turning = new Turning(options.clock, () => this.#turn());
+    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
   }
 
   /** Null: there is no logical replication, or nothing is known of its slots yet. */
@@ -47,14 +47,14 @@ export class LogicalSlotLoop {
 
   start(): void {
     const { consensus } = this.#options;
-    this.#turning.startWith(consensus, () => {
+    this.#loop.startWith(consensus, () => {
       const { reign, generation } = consensus.state;
       return `${generation} ${reign?.epoch} ${reign?.fence === null} ${reign?.lineage?.timeline}`;
     });
   }
 
   async stop(): Promise<void> {
-    await this.#turning.stop();
+    await this.#loop.stop();
   }
 
   /** @returns milliseconds until the next look. */

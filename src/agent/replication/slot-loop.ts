@@ -27,7 +27,7 @@ import {
 } from "../../decision/replication/plan-slots.ts";
 import { retentionView } from "../../decision/replication/retention-view.ts";
 import type { SlotsPort } from "../ports.ts";
-import { Turning } from "../wakeable-loop.ts";
+import { WakeableLoop } from "../wakeable-loop.ts";
 
 export interface SlotLoopOptions {
   readonly selfId: MemberId;
@@ -45,7 +45,7 @@ const DEADLINE_MS = 2_000;
 
 export class SlotLoop {
   readonly #options: SlotLoopOptions;
-  readonly #turning: Turning;
+  readonly #loop: WakeableLoop;
   #status: SlotsStatus | null = null;
   /** Slots for members may be left from before this member started, so it looks for them once even if none is wanted. */
   #mayRetain = true;
@@ -56,7 +56,7 @@ export class SlotLoop {
 
   constructor(options: SlotLoopOptions) {
     this.#options = options;
-    this.#turning = new Turning(options.clock, () => this.#turn());
+    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
   }
 
   /** Null: there is no such slot, or nothing is known yet. */
@@ -66,11 +66,11 @@ export class SlotLoop {
 
   start(): void {
     const { consensus } = this.#options;
-    this.#turning.startWith(consensus, () => String(consensus.state.generation));
+    this.#loop.startWith(consensus, () => String(consensus.state.generation));
   }
 
   async stop(): Promise<void> {
-    await this.#turning.stop();
+    await this.#loop.stop();
   }
 
   /** @returns milliseconds until the next look. */

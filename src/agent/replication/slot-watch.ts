@@ -19,10 +19,10 @@ export class SlotWatch {
 
   /** Adds what the standby was seen to do. Without a slot, or without a primary, the slot is not the reason. */
   note({ state, selfId, postgres, primary }: MemberView, nowMs: number): void {
-    const isFed = postgres.kind !== "standby" || postgres.walReceiver?.status === "streaming";
+    const isReceivingWal = postgres.kind !== "standby" || postgres.walReceiver?.status === "streaming";
     const hasSlot = primary?.status.logical?.membersWithSlot.includes(selfId) === true;
     const isServed = primary?.isConnected === true && primary.status.postgres.kind === "primary";
-    if (isFed || !hasSlot || !isServed || state.reign?.fence !== null) {
+    if (isReceivingWal || !hasSlot || !isServed || state.reign?.fence !== null) {
       this.#hungrySinceMs = null;
       return;
     }

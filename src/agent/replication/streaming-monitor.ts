@@ -30,14 +30,14 @@ export class StreamingMonitor {
   note<T extends PostgresStatus>(postgres: T, nowMs: number): T {
     const isStandby = postgres.kind === "standby" || postgres.kind === "starting";
     const receiver = postgres.kind === "standby" ? postgres.walReceiver : null;
-    const isFed = receiver?.status === "streaming";
+    const isReceivingWal = receiver?.status === "streaming";
     // A look may come long after the one before, which was the last to see the stream.
-    if (!isFed && this.#fed !== null && !hasLasted(this.#fed)) this.#refusals += 1;
-    this.#fed = isFed ? { sinceMs: this.#fed?.sinceMs ?? nowMs, untilMs: nowMs } : null;
+    if (!isReceivingWal && this.#fed !== null && !hasLasted(this.#fed)) this.#refusals += 1;
+    this.#fed = isReceivingWal ? { sinceMs: this.#fed?.sinceMs ?? nowMs, untilMs: nowMs } : null;
     const isOver = this.#fed !== null && hasLasted(this.#fed);
     this.#hungrySinceMs = !isStandby || isOver ? null : (this.#hungrySinceMs ?? nowMs);
     if (this.#hungrySinceMs === null) this.#refusals = 0;
-    if (!isFed || this.#refusals === 0) return postgres;
+    if (!isReceivingWal || this.#refusals === 0) return postgres;
     return { ...postgres, walReceiver: { ...receiver, status: "starting" } satisfies WalReceiver };
   }
 

@@ -8,7 +8,7 @@ import type { SubscriptionSample, SubscriptionTrouble } from "../../cluster/repl
 import type { DatabaseSpec } from "../../cluster/roles/declared.ts";
 import { maskedText } from "../../cluster/spec/secrets.ts";
 import { errorIn, type Progress, progressAfter } from "../../decision/replication/subscription-progress.ts";
-import { Turning } from "../wakeable-loop.ts";
+import { WakeableLoop } from "../wakeable-loop.ts";
 
 export interface SubscriptionWatchOptions {
   readonly consensus: Consensus;
@@ -33,7 +33,7 @@ const ERROR_MAX = 300;
 
 export class SubscriptionWatch {
   readonly #options: SubscriptionWatchOptions;
-  readonly #turning: Turning;
+  readonly #loop: WakeableLoop;
   #progress = new Map<number, Progress>();
   #troubles: readonly SubscriptionTrouble[] = [];
   #lookedAtMs = Number.NEGATIVE_INFINITY;
@@ -42,7 +42,7 @@ export class SubscriptionWatch {
 
   constructor(options: SubscriptionWatchOptions) {
     this.#options = options;
-    this.#turning = new Turning(options.clock, () => this.#turn());
+    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
   }
 
   get troubles(): readonly SubscriptionTrouble[] {
@@ -55,11 +55,11 @@ export class SubscriptionWatch {
   }
 
   start(): void {
-    this.#turning.start();
+    this.#loop.start();
   }
 
   async stop(): Promise<void> {
-    await this.#turning.stop();
+    await this.#loop.stop();
     await this.#options.catalog.close();
   }
 

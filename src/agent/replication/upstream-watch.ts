@@ -21,8 +21,8 @@ export class UpstreamWatch {
   /** Adds what the standby was seen to do, and what it was told with that. */
   note(view: MemberView, reign: Reign | null, nowMs: number): void {
     const { postgres } = view;
-    const isFed = postgres.kind !== "standby" || postgres.walReceiver?.status === "streaming";
-    const upstreamId = reign === null || isFed ? null : chooseUpstream(view, reign);
+    const isReceivingWal = postgres.kind !== "standby" || postgres.walReceiver?.status === "streaming";
+    const upstreamId = reign === null || isReceivingWal ? null : chooseUpstream(view, reign);
     if (upstreamId === null || upstreamId === reign?.primaryId) {
       this.#hungry = null;
       return;

@@ -26,7 +26,7 @@ import {
   decideLocalAccess,
 } from "../../decision/roles/decide-break-glass.ts";
 import type { SupervisorPort } from "../ports.ts";
-import { Turning } from "../wakeable-loop.ts";
+import { WakeableLoop } from "../wakeable-loop.ts";
 
 /** The break-glass roles on the local primary. Each method rejects on failure. */
 export interface BreakGlassRolesPort {
@@ -57,7 +57,7 @@ const NOTE_DEADLINE_MS = 10_000;
 
 export class BreakGlassLoop {
   readonly #options: BreakGlassLoopOptions;
-  readonly #turning: Turning;
+  readonly #loop: WakeableLoop;
   /** When this member first knew each grant to be open, by the monotonic clock. */
   readonly #knownSinceMs = new Map<string, number>();
   #status: BreakGlassStatus | null = null;
@@ -70,7 +70,7 @@ export class BreakGlassLoop {
 
   constructor(options: BreakGlassLoopOptions) {
     this.#options = options;
-    this.#turning = new Turning(options.clock, () => this.#turn());
+    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
   }
 
   /** This member's report. Null: there is nothing to report. */
@@ -80,7 +80,7 @@ export class BreakGlassLoop {
 
   start(): void {
     const { consensus } = this.#options;
-    this.#turning.startWith(consensus, () => {
+    this.#loop.startWith(consensus, () => {
       // A grant's time begins when it becomes known, also during a long turn.
       this.#noteOpen();
       const { breakGlass, reign } = consensus.state;
@@ -89,7 +89,7 @@ export class BreakGlassLoop {
   }
 
   stop(): Promise<void> {
-    return this.#turning.stop();
+    return this.#loop.stop();
   }
 
   #noteOpen(): void {
@@ -172,7 +172,7 @@ export class BreakGlassLoop {
     const asked = { address: null, request: `LOCAL break-glass ${what}` };
     const command = { id: `local-access-${id}`, atMs: clock.wallMs(), by: "local", change, asked };
     const noted = await consensus.propose(command, NOTE_DEADLINE_MS);
-    if (noted.kind === "applied") this.#turning.wake();
+    if (noted.kind === "applied") this.#loop.wake();
     else log.info("break-glass.local-not-noted", { why: noted.reason });
   }
 

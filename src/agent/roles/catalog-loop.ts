@@ -30,7 +30,7 @@ import { withoutRemovedSlots } from "../../decision/replication/plan-declared-sl
 import type { CatalogPlan, CatalogStep } from "../../decision/roles/catalog-step.ts";
 import { planCatalog } from "../../decision/roles/plan-catalog.ts";
 import type { CatalogPort } from "../ports.ts";
-import { Turning } from "../wakeable-loop.ts";
+import { WakeableLoop } from "../wakeable-loop.ts";
 
 export interface CatalogLoopOptions {
   readonly selfId: MemberId;
@@ -94,7 +94,7 @@ const NOTHING: DeclaredReport = { revision: null, problems: [], corrected: [] };
 
 export class CatalogLoop {
   readonly #options: CatalogLoopOptions;
-  readonly #turning: Turning;
+  readonly #loop: WakeableLoop;
   /** What was found when there was nothing to do any more: until one of the two changes, there is nothing again. */
   #settled: Settled | null = null;
   /** Everything that was said up to here was in force once: what differs now, somebody changed. */
@@ -111,7 +111,7 @@ export class CatalogLoop {
 
   constructor(options: CatalogLoopOptions) {
     this.#options = options;
-    this.#turning = new Turning(options.clock, () => this.#turn());
+    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
   }
 
   /** What was found last; only while this member's PostgreSQL is primary. */
@@ -158,14 +158,14 @@ export class CatalogLoop {
 
   start(): void {
     const { consensus } = this.#options;
-    this.#turning.startWith(consensus, () => {
+    this.#loop.startWith(consensus, () => {
       const { spec, reign } = consensus.state;
       return `${spec.declared?.revision} ${reign?.epoch} ${reign?.fence === null}`;
     });
   }
 
   async stop(): Promise<void> {
-    await this.#turning.stop();
+    await this.#loop.stop();
     await this.#options.catalog.close();
   }
 

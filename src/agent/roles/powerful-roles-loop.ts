@@ -12,7 +12,7 @@ import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import type { PowerfulRoles } from "../../cluster/roles/declared.ts";
 import { powerfulWithGroups } from "../../decision/roles/powerful-roles.ts";
 import type { CatalogPort } from "../ports.ts";
-import { Turning } from "../wakeable-loop.ts";
+import { WakeableLoop } from "../wakeable-loop.ts";
 
 export interface PowerfulRolesLoopOptions {
   readonly consensus: Consensus;
@@ -33,7 +33,7 @@ const IDLE_MS = 1_000;
 
 export class PowerfulRolesLoop {
   readonly #options: PowerfulRolesLoopOptions;
-  readonly #turning: Turning;
+  readonly #loop: WakeableLoop;
   /** Of the catalogs, and of what is declared, when what is agreed was seen to be right. */
   #settled: string | null = null;
   #isOpen = false;
@@ -41,19 +41,19 @@ export class PowerfulRolesLoop {
 
   constructor(options: PowerfulRolesLoopOptions) {
     this.#options = options;
-    this.#turning = new Turning(options.clock, () => this.#turn());
+    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
   }
 
   start(): void {
     const { consensus } = this.#options;
-    this.#turning.startWith(consensus, () => {
+    this.#loop.startWith(consensus, () => {
       const { spec, reign, featureLevel } = consensus.state;
       return [spec.access?.revision, spec.declared?.revision, reign?.epoch, featureLevel].join(" ");
     });
   }
 
   async stop(): Promise<void> {
-    await this.#turning.stop();
+    await this.#loop.stop();
     await this.#options.catalog.close();
   }
 

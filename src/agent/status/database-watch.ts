@@ -10,7 +10,7 @@ import {
   type DatabaseTrouble,
   TROUBLES_MAX,
 } from "../../cluster/status/database-troubles.ts";
-import { Turning } from "../wakeable-loop.ts";
+import { WakeableLoop } from "../wakeable-loop.ts";
 
 export interface DatabaseWatchOptions {
   readonly consensus: Pick<Consensus, "observations">;
@@ -42,7 +42,7 @@ interface Tried {
 
 export class DatabaseWatch {
   readonly #options: DatabaseWatchOptions;
-  readonly #turning: Turning;
+  readonly #loop: WakeableLoop;
   /** What was found holds for the host, and outlives a restart of PostgreSQL. */
   #tried = new Map<string, Tried>();
   #listedAtMs = Number.NEGATIVE_INFINITY;
@@ -51,7 +51,7 @@ export class DatabaseWatch {
 
   constructor(options: DatabaseWatchOptions) {
     this.#options = options;
-    this.#turning = new Turning(options.clock, () => this.#turn());
+    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
   }
 
   /** Null: nothing is known yet. */
@@ -60,11 +60,11 @@ export class DatabaseWatch {
   }
 
   start(): void {
-    this.#turning.start();
+    this.#loop.start();
   }
 
   stop(): Promise<void> {
-    return this.#turning.stop();
+    return this.#loop.stop();
   }
 
   async #turn(): Promise<number> {

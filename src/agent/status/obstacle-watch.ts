@@ -18,7 +18,7 @@ import {
 import { upstreamOf } from "../../decision/desired-settings.ts";
 import { TRY_UPSTREAM_MS_MAX } from "../../postgres/replication/try-upstream.ts";
 import type { SupervisorPort } from "../ports.ts";
-import { Turning } from "../wakeable-loop.ts";
+import { WakeableLoop } from "../wakeable-loop.ts";
 
 export interface ObstacleWatchOptions {
   readonly selfId: MemberId;
@@ -44,7 +44,7 @@ const AGES_MS = 60_000;
 export class ObstacleWatch {
   readonly #options: ObstacleWatchOptions;
   /** One for each question, because each can take seconds. */
-  readonly #turnings: readonly Turning[];
+  readonly #loops: readonly WakeableLoop[];
   #names: readonly UnresolvedName[] = [];
   /** The primary that this standby did not stream from at the last turn. */
   #missed: string | null = null;
@@ -55,7 +55,7 @@ export class ObstacleWatch {
   constructor(options: ObstacleWatchOptions) {
     this.#options = options;
     const turns = [() => this.#resolveNames(), () => this.#tryUpstream(), () => this.#readAges()];
-    this.#turnings = turns.map((turn) => new Turning(options.clock, turn));
+    this.#loops = turns.map((turn) => new WakeableLoop(options.clock, turn));
   }
 
   /** Null: there are none. */
@@ -70,12 +70,12 @@ export class ObstacleWatch {
   }
 
   start(): void {
-    for (const turning of this.#turnings) turning.start();
+    for (const loop of this.#loops) loop.start();
   }
 
   /** Does not wait for a question that is under way: its answer changes nothing, and the member's end would wait for a name server. */
   stop(): void {
-    for (const turning of this.#turnings) void turning.stop();
+    for (const loop of this.#loops) void loop.stop();
   }
 
   /** Open connections need no name, so nothing else shows this before a failover or a restart needs new ones. */

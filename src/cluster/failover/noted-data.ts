@@ -9,7 +9,7 @@ import type { Ancestor } from "./timelines.ts";
 /** In the data directory, so that it is copied and moved with the data. */
 export interface Marker {
   readonly clusterId: ClusterId;
-  /** As in `Promises`. Absent: the supervisor has not seen it yet, or is of an older release. */
+  /** As in `FencingState`. Absent: the supervisor has not seen it yet, or is of an older release. */
   readonly dataId?: string;
   /** Why it was other data than the member had, before a start removed the signs of that. Absent: it was not. */
   readonly foundBy?: string;
@@ -35,7 +35,7 @@ export interface WalPage {
 
 export interface NotedData extends DataTrace {
   readonly clusterId: ClusterId;
-  /** As in `Promises` at that time: whatever happens to the data in a later epoch is written down there. */
+  /** As in `FencingState` at that time: whatever happens to the data in a later epoch is written down there. */
   readonly walEpoch: Epoch;
   /** The newest page that was complete. Null: there was none. */
   readonly page: WalPage | null;
@@ -68,7 +68,7 @@ export interface OtherData {
  * Null: it is the same data as was noted, as far as anybody can tell.
  *
  * @param noted null: nothing was noted, or other data has been put there for a reason since.
- * @param dataId as in `Promises`.
+ * @param dataId as in `FencingState`.
  */
 export function whyOther(noted: NotedData | null, found: FoundData, dataId?: string): OtherData | null {
   const lasting = (why: string) => ({ why, isFading: found.marker === null });

@@ -23,7 +23,7 @@ export interface Ancestor {
   readonly endLsn: Lsn;
 }
 
-/** A member's record of its timelines, as in `Promises`. */
+/** A member's record of its timelines, as in `FencingState`. */
 interface KnownTimelines {
   readonly timelines: readonly TimelineEpoch[];
   /** The newest epoch in which the member received or wrote WAL. */

@@ -1,9 +1,9 @@
-/** What members tell of their hosts, for the record: an event each, and nothing else. */
+/** Reports of members about their hosts, for the history: an event each, and nothing else. */
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { type ClusterState, memberById } from "../state.ts";
 
-/** What came of a program that the host's owner has run at turns. */
+/** The result of a hook. */
 export function noteHook(state: ClusterState, command: Command, change: ChangeOf<"note-hook">): Applied {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
@@ -14,7 +14,7 @@ export function noteHook(state: ClusterState, command: Command, change: ChangeOf
   );
 }
 
-/** What somebody changed by hand in PostgreSQL's configuration, and what became of it. */
+/** A manual change of PostgreSQL's configuration, and whether it was undone. */
 export function noteDrift(state: ClusterState, command: Command, change: ChangeOf<"note-drift">): Applied {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
@@ -25,7 +25,7 @@ export function noteDrift(state: ClusterState, command: Command, change: ChangeO
 
 const SESSIONS_NAMED = 5;
 
-/** What a standby has ended, because commits waited for its replay. */
+/** The sessions that a standby has ended, because commits waited for its replay. */
 export function noteReplayFreed(
   state: ClusterState,
   command: Command,
@@ -38,7 +38,7 @@ export function noteReplayFreed(
   return accept(state, event(command, "replay.freed", { member: member.name, how, ...named }));
 }
 
-/** What a superuser for a while leaves behind for longer. */
+/** Privileged roles that a break-glass superuser has left behind. */
 export function notePowerfulRoles(
   state: ClusterState,
   command: Command,
@@ -49,7 +49,7 @@ export function notePowerfulRoles(
   return accept(state, event(command, "break-glass.left-behind", { role, names }));
 }
 
-/** Whom rules for connections let in by a password only, where nobody with the scope `admin` said them. */
+/** Privileged roles. They need a password under rules that no admin set. */
 export function recordPowerfulRoles(
   state: ClusterState,
   _command: Command,

@@ -9,7 +9,7 @@
 import type { Epoch, TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { epochOfTimeline, listedEpoch } from "../../cluster/failover/timelines.ts";
-import type { Promises, Recovery, StandbyStatus } from "../../cluster/observation.ts";
+import type { FencingState, Recovery, StandbyStatus } from "../../cluster/observation.ts";
 import type { Lineage, Reign } from "../../cluster/state.ts";
 
 export type Relation =
@@ -26,7 +26,7 @@ export type Relation =
 export interface OwnWal {
   readonly timeline: TimelineId;
   readonly replayedLsn: Lsn;
-  readonly promises: Pick<Promises, "timelines" | "walEpoch">;
+  readonly promises: Pick<FencingState, "timelines" | "walEpoch">;
 }
 
 /** Compares a member's WAL with the history of an epoch. The result says what the member can do with its data. */
@@ -129,7 +129,7 @@ function historyOf({ lineage, timelines, appointedAt }: Reign): readonly Timelin
  */
 export function hasReignedBefore(
   postgres: Pick<StandbyStatus, "timeline" | "isPromoting">,
-  { walEpoch }: Pick<Promises, "walEpoch">,
+  { walEpoch }: Pick<FencingState, "walEpoch">,
   reign: Reign,
 ): boolean {
   const appointedOn = reign.appointedAt?.timeline ?? FIRST_TIMELINE;

@@ -22,7 +22,7 @@ import { type ClusterView, heardStandby, isHeard, runningDataMembers } from "../
 import { askFirst, chooseTarget } from "../failover/hand-over.ts";
 import { judgePrimary } from "../failover/suspicion.ts";
 import { REASONS } from "../reasons.ts";
-import { isFed } from "../replication/receives-wal.ts";
+import { isReceivingWal } from "../replication/receives-wal.ts";
 import { PRIMARY_CHECKPOINT_MS_MAX } from "./planned-stops.ts";
 import { NO_RESTART_SEEN } from "./restart-seen.ts";
 import { waitedMs } from "./waits-seen.ts";
@@ -264,8 +264,8 @@ function whyNotBack(view: ClusterView, reign: Reign, member: Member): string | n
   if (standby === null) return "does not run as a standby";
   if (primary?.kind !== "primary") return "has no primary to follow";
   if (delayOf(state.spec, member.name) !== null)
-    return isFed(view, reign, primary, member) ? null : "does not follow the new primary yet";
-  if (!isFed(view, reign, primary, member) || standby.walReceiver?.status !== "streaming")
+    return isReceivingWal(view, reign, primary, member) ? null : "does not follow the new primary yet";
+  if (!isReceivingWal(view, reign, primary, member) || standby.walReceiver?.status !== "streaming")
     return "does not stream";
   if (status.promises.walEpoch !== reign.epoch || member.data !== "ready")
     return "does not follow the new primary yet";

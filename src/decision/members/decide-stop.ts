@@ -10,7 +10,7 @@ import { type ClusterView, isHeard, isHostAway, silentMs } from "../cluster-view
 import { PATIENCE_MS, whyNoSwitchover } from "../failover/decide-schedule.ts";
 import { askFirst, chooseTarget } from "../failover/hand-over.ts";
 import { REASONS, type Reason } from "../reasons.ts";
-import { isFed } from "../replication/receives-wal.ts";
+import { isReceivingWal } from "../replication/receives-wal.ts";
 
 /** A member that says nothing for so long stops its PostgreSQL when it is back. */
 const SILENT_MS_MAX = 10_000;
@@ -101,7 +101,9 @@ function decideStarting(
   const primary = view.observations.get(reign.primaryId)?.status.postgres;
   const isBack =
     primary?.kind === "primary" &&
-    (id === reign.primaryId ? isWritable(view.state, id, primary) : isFed(view, reign, primary, member));
+    (id === reign.primaryId
+      ? isWritable(view.state, id, primary)
+      : isReceivingWal(view, reign, primary, member));
   if (isBack) return end(operation, "succeeded", `${name} runs`);
   const status = isHeard(view, id) ? view.observations.get(id)?.status : undefined;
   const isLate = view.nowWallMs - operation.startedAtMs >= START_MS_MAX;

@@ -6,7 +6,7 @@
  */
 
 import { endsFor } from "../../cluster/members/recover-group.ts";
-import type { Promises } from "../../cluster/observation.ts";
+import type { FencingState } from "../../cluster/observation.ts";
 import { isLeased } from "../../cluster/spec/spec.ts";
 import { type Cohort, memberName, type Reign } from "../../cluster/state.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
@@ -81,6 +81,6 @@ export function decideGoingOn(view: SurvivorView): Plan | null {
 }
 
 /** Its data is what its supervisor has recorded, and it has not promised that its epoch is over. */
-function mayGoOn({ promises, isRestored }: { promises: Promises; isRestored?: boolean }): boolean {
+function mayGoOn({ promises, isRestored }: { promises: FencingState; isRestored?: boolean }): boolean {
   return isRestored !== true && promises.pledgedEpoch < promises.walEpoch;
 }

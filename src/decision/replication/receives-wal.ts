@@ -7,7 +7,12 @@ import { type ClusterView, heardStandby, isHeard } from "../cluster-view.ts";
 import { standbyOf } from "./choose-upstream.ts";
 
 /** Whether WAL of the epoch arrives at a standby: from the primary, or from the member that it should follow. */
-export function isFed(view: ClusterView, reign: Reign, { standbys }: PrimaryStatus, member: Member): boolean {
+export function isReceivingWal(
+  view: ClusterView,
+  reign: Reign,
+  { standbys }: PrimaryStatus,
+  member: Member,
+): boolean {
   const name = standbyNameOf(view.state, member.id);
   if (standbys.some((each) => each.name === name && each.state === "streaming")) return true;
   const observation = view.observations.get(member.id);

@@ -8,7 +8,7 @@
 
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { Turning } from "../../agent/wakeable-loop.ts";
+import { WakeableLoop } from "../../agent/wakeable-loop.ts";
 import { describeChange } from "../../api/history/describe-audit.ts";
 import type { AuditRecordDocument } from "../../api/history/event-documents.ts";
 import type { Clock } from "../../base/clock.ts";
@@ -55,7 +55,7 @@ interface Source {
 
 export class SyslogForwarder {
   readonly #options: SyslogForwarderOptions;
-  readonly #turning: Turning;
+  readonly #loop: WakeableLoop;
   readonly #target: string;
   readonly #waiting: AuditRecordDocument[] = [];
   #source: Source | null = null;
@@ -73,7 +73,7 @@ export class SyslogForwarder {
   constructor(options: SyslogForwarderOptions) {
     this.#options = options;
     this.#target = syslogTargetName(options.config.target);
-    this.#turning = new Turning(options.clock, () => this.#turn());
+    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
   }
 
   get status(): SyslogStatus {
@@ -86,7 +86,7 @@ export class SyslogForwarder {
   }
 
   start(): void {
-    this.#turning.start();
+    this.#loop.start();
   }
 
   /** From now on changes are sent too. */
@@ -96,9 +96,9 @@ export class SyslogForwarder {
     this.#unsubscribe = consensus.onChange(() => {
       if (consensus.appliedIndex === appliedIndex) return;
       appliedIndex = consensus.appliedIndex;
-      if (this.#problem === null) this.#turning.wake();
+      if (this.#problem === null) this.#loop.wake();
     });
-    this.#turning.wake();
+    this.#loop.wake();
   }
 
   /** Adds an entry that no other member knows. */
@@ -108,7 +108,7 @@ export class SyslogForwarder {
       this.#waiting.shift();
       this.#lost += 1;
     }
-    if (this.#problem === null) this.#turning.wake();
+    if (this.#problem === null) this.#loop.wake();
   }
 
   async stop(): Promise<void> {
@@ -116,7 +116,7 @@ export class SyslogForwarder {
     this.#source = null;
     this.#unsubscribe();
     this.#link?.close();
-    await this.#turning.stop();
+    await this.#loop.stop();
     this.#link?.close();
   }
 

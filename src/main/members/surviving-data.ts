@@ -3,9 +3,9 @@ import { existsSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import type { NewGroupRequest } from "../../cli/members/recover-ports.ts";
-import type { Promises } from "../../cluster/observation.ts";
+import type { FencingState } from "../../cluster/observation.ts";
 import { identifierOf, majorOfData } from "../../postgres/data-directory.ts";
-import { NO_PROMISES, parsePromises } from "../../supervisor/failover/fencing-state.ts";
+import { INITIAL_FENCING_STATE, parseFencingState } from "../../supervisor/failover/fencing-state.ts";
 import { type StatePaths, statePaths } from "../../supervisor/state-directory.ts";
 import { defaultSocketPath } from "../../supervisor/supervise.ts";
 import { loadMemberConfig } from "../config/config-file.ts";
@@ -13,7 +13,7 @@ import { loadMemberConfig } from "../config/config-file.ts";
 export interface SurvivingData {
   /** Why it cannot be primary, as a clause. Null: nothing shows that. */
   readonly problem: string | null;
-  readonly promises: Promises;
+  readonly promises: FencingState;
 }
 
 /** Null: no configuration says where the data of this member is, or it cannot be seen from here. */
@@ -32,11 +32,11 @@ export function lookAtSurvivor(
   const { promisesFile } = paths;
   try {
     const promises = existsSync(promisesFile)
-      ? parsePromises(readFileSync(promisesFile, "utf8"), promisesFile)
-      : NO_PROMISES;
+      ? parseFencingState(readFileSync(promisesFile, "utf8"), promisesFile)
+      : INITIAL_FENCING_STATE;
     return { problem: whyUnusable(paths, systemIdentifier), promises };
   } catch (error) {
-    return { problem: messageOf(error), promises: NO_PROMISES };
+    return { problem: messageOf(error), promises: INITIAL_FENCING_STATE };
   }
 }
 

@@ -4,7 +4,7 @@
  * The cluster state says which servers ask for the password. Each of them and all who connect to it follow that one fact, and the
  * supervisor uses the owner's files only together with it.
  */
-import { Turning } from "../../agent/wakeable-loop.ts";
+import { WakeableLoop } from "../../agent/wakeable-loop.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { MemberId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
@@ -59,7 +59,7 @@ const IDLE_MS = 3_600_000;
 
 export class OwnTlsKeeper {
   readonly #options: OwnTlsKeeperOptions;
-  readonly #turning: Turning;
+  readonly #loop: WakeableLoop;
   /** The last usable contents. Null: there were none in this process. */
   #shown: Shown | null = null;
   #clients: Clients | null = null;
@@ -71,7 +71,7 @@ export class OwnTlsKeeper {
 
   constructor(options: OwnTlsKeeperOptions) {
     this.#options = options;
-    this.#turning = new Turning(options.clock, () => this.#turn());
+    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
   }
 
   /** What the members' role must have. Null: nobody asks for a password. */
@@ -102,7 +102,7 @@ export class OwnTlsKeeper {
 
   start(): void {
     const { consensus, selfId } = this.#options;
-    this.#turning.startWith(consensus, () => {
+    this.#loop.startWith(consensus, () => {
       const { state } = consensus;
       const { featureLevel, clusterId, removed, authority, reign } = state;
       const self = memberById(state, selfId);
@@ -119,7 +119,7 @@ export class OwnTlsKeeper {
   }
 
   stop(): Promise<void> {
-    return this.#turning.stop();
+    return this.#loop.stop();
   }
 
   get #change() {

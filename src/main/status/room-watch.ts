@@ -1,6 +1,6 @@
 /** Notices disks of this host that are full, or nearly so. Nothing waits for it, and it waits for no disk. */
 import { realpath, stat, statfs } from "node:fs/promises";
-import { Turning } from "../../agent/wakeable-loop.ts";
+import { WakeableLoop } from "../../agent/wakeable-loop.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
@@ -42,7 +42,7 @@ export class RoomWatch {
   readonly #paths: MemberPaths;
   readonly #clock: Clock;
   readonly #log: Log;
-  readonly #turning: Turning;
+  readonly #loop: WakeableLoop;
   readonly #lanes: readonly Lane[];
   readonly #stop = new AbortController();
   /** By device, like `#measured`. */
@@ -59,7 +59,7 @@ export class RoomWatch {
     const places: Lane["places"][] = [() => localPlaces(paths)];
     if (backups !== null) places.push(async () => [["backups", backups]]);
     this.#lanes = places.map((each) => ({ places: each, seen: [], isBusy: false }));
-    this.#turning = new Turning(clock, async () => {
+    this.#loop = new WakeableLoop(clock, async () => {
       for (const lane of this.#lanes) if (!lane.isBusy) void this.#look(lane);
       return this.#low.size === 0 ? CALM_MS : LOW_MS;
     });
@@ -77,12 +77,12 @@ export class RoomWatch {
 
   /** It looks at once when the Raft log meets a full disk: the others should know before this member may have to end. */
   start(consensus: Pick<Consensus, "raft" | "onChange">): void {
-    this.#turning.startWith(consensus, () => (consensus.raft.isDiskFull === true ? "full" : ""));
+    this.#loop.startWith(consensus, () => (consensus.raft.isDiskFull === true ? "full" : ""));
   }
 
   stop(): Promise<void> {
     this.#stop.abort();
-    return this.#turning.stop();
+    return this.#loop.stop();
   }
 
   /** Never rejects. */

@@ -1,7 +1,6 @@
 /**
- * What a data directory keeps that PostgreSQL does not start without room for: replication slots, the progress of subscriptions, and
- * transactions that were prepared. A configuration that forbids one of them is refused where it is wanted, and raised where it is
- * there already.
+ * The capacity without which PostgreSQL does not start on a data directory: for its replication slots, the progress of its subscriptions,
+ * and its prepared transactions. A new configuration with less is refused, and one that is in place already is raised.
  *
  * @see `StartupReplicationSlots`, `StartupReplicationOrigin` and `RecoverPreparedTransactions` in PostgreSQL's source
  */
@@ -10,12 +9,12 @@ import { join } from "node:path";
 import { decodesOnDemand } from "../../cluster/replication/logical-slots.ts";
 import { runProgram } from "../program.ts";
 
-/** A parameter, what it has to be at least, and for what. */
-export interface Need {
+/** The least value of a parameter. */
+export interface Requirement {
   readonly name: string;
   readonly least: string;
   readonly isMet: (value: string) => boolean;
-  /** What is in the way, by name. */
+  /** Names the objects that require it. */
   readonly why: string;
 }
 
@@ -34,8 +33,8 @@ const ORIGIN_BYTES = 16;
 const AROUND_ORIGINS_BYTES = 8;
 const NAMED_MAX = 5;
 
-/** What this data needs of the configuration, to be started with it. A parameter may be named more than once. */
-export function needsOf(dataDirectory: string, major: number): readonly Need[] {
+/** The least values with which this data starts. A parameter may be named more than once. */
+export function requiredCapacity(dataDirectory: string, major: number): readonly Requirement[] {
   const slots = slotsIn(dataDirectory);
   const logical = slots.filter(({ isLogical }) => isLogical);
   const origins = originsIn(dataDirectory);
@@ -53,7 +52,7 @@ export function needsOf(dataDirectory: string, major: number): readonly Need[] {
   ];
 }
 
-function logicalWal(slots: readonly Slot[]): Need {
+function logicalWal(slots: readonly Slot[]): Requirement {
   return {
     name: "wal_level",
     least: "logical",
@@ -62,7 +61,7 @@ function logicalWal(slots: readonly Slot[]): Need {
   };
 }
 
-function atLeast(name: string, count: number, what: string): readonly Need[] {
+function atLeast(name: string, count: number, what: string): readonly Requirement[] {
   if (count === 0) return [];
   const why = `${name} must be ${count} or more for ${what}`;
   return [{ name, least: String(count), isMet: (value) => Number(value) >= count, why }];
@@ -73,8 +72,8 @@ function listed(slots: readonly Slot[]): string {
   return `${names.join(", ")}${slots.length > NAMED_MAX ? ` and ${slots.length - NAMED_MAX} more` : ""}`;
 }
 
-/** Arguments of `postgres` that raise what its files say too little of. */
-export async function renderRoomForWhatIsKept(options: {
+/** Arguments of `postgres` that raise the parameters that are too low in its files. */
+export async function renderRequiredCapacity(options: {
   readonly binDirectory: string;
   readonly dataDirectory: string;
   readonly major: number;
@@ -83,7 +82,7 @@ export async function renderRoomForWhatIsKept(options: {
 }): Promise<readonly string[]> {
   const { binDirectory, dataDirectory, major, commandLine } = options;
   const raised = new Map<string, string>();
-  for (const { name, least, isMet } of needsOf(dataDirectory, major)) {
+  for (const { name, least, isMet } of requiredCapacity(dataDirectory, major)) {
     const command = [join(binDirectory, "postgres"), ...commandLine, "-C", name];
     const asked = raised.get(name) ?? (await valueBy(command));
     // Files that cannot be read: the start itself says why.

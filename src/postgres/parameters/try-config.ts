@@ -19,7 +19,7 @@ import { namesInSetting } from "../../cluster/parameters/setting-list.ts";
 import { type ProgramFailure, runProgram } from "../program.ts";
 import { hasReachedData, layOutWithoutWal } from "./dry-start.ts";
 import { type ConfigPlaces, renderCommandLine, renderPostgresqlConf } from "./render-config.ts";
-import { needsOf } from "./required-capacity.ts";
+import { requiredCapacity } from "./required-capacity.ts";
 
 const TRIAL_DEADLINE_MS = 8_000;
 const MEGABYTE = 2 ** 20;
@@ -142,7 +142,7 @@ async function whyNoLog(trial: TrialUnderWay): Promise<string | null> {
 /** Only of what is changed: a start raises what is too little already, and no other change is to be refused for it. */
 async function whyNoRoomForWhatIsKept(trial: TrialUnderWay): Promise<string | null> {
   const changed = changedNames(trial);
-  for (const need of needsOf(trial.places.dataDirectory, trial.places.major)) {
+  for (const need of requiredCapacity(trial.places.dataDirectory, trial.places.major)) {
     if (!changed.includes(need.name)) continue;
     const value = await ask(trial, need.name);
     if (value.ok && !need.isMet(value.value)) return need.why;

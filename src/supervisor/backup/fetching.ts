@@ -26,7 +26,7 @@ import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
 import type { ControlData } from "../../postgres/control-data.ts";
 import { parseWalSegment, type WalSegment } from "../../postgres/wal/wal-segments.ts";
 import type { CurrentTask } from "../current-task.ts";
-import { type PromiseBook, refusePledged } from "../failover/fencing-state.ts";
+import { type FencingStore, refusePledged } from "../failover/fencing-state.ts";
 import type { LocalData } from "../local-data.ts";
 import { bytesIn } from "../replication/clone-room.ts";
 import { RequestRefused, refuseIf } from "../socket/refused.ts";
@@ -34,9 +34,9 @@ import type { StatePaths } from "../state-directory.ts";
 
 export interface FetchingOptions {
   readonly paths: StatePaths;
-  readonly promises: PromiseBook;
+  readonly fencing: FencingStore;
   readonly data: LocalData;
-  readonly bench: CurrentTask;
+  readonly task: CurrentTask;
   /** Stops the standby that runs here. @throws {RequestRefused} if it is a primary. */
   readonly endStandby: () => Promise<void>;
   readonly log: Log;
@@ -61,14 +61,14 @@ export class Fetching {
 
   /** A standby that runs is stopped when all files are here. @throws {RequestRefused} `pledged` if a pledge or a stop came first. */
   async fetch(request: FetchRequest): Promise<void> {
-    const { promises, data, bench, endStandby, log } = this.#options;
-    refuseIf(refusePledged(promises.current, request.epoch));
+    const { fencing, data, task, endStandby, log } = this.#options;
+    refuseIf(refusePledged(fencing.current, request.epoch));
     data.requireOurs("complete");
     const control = await data.readControl();
     if (control === null) throw new RequestRefused("unavailable", "the control file cannot be read");
     const segments = segmentsBetween(request, request.fromLsn, request.toLsn, control.walSegmentBytes);
-    const { signal } = bench.beginCancellable(request.epoch);
-    bench.begin("start", PHASE);
+    const { signal } = task.beginCancellable(request.epoch);
+    task.begin("start", PHASE);
     try {
       const totalBytes = segments.length * control.walSegmentBytes;
       await this.#requireWorth(totalBytes);
@@ -77,13 +77,13 @@ export class Fetching {
       for (const [index, segment] of segments.entries()) {
         await this.#bring(segment, control, request.restoreCommand, signal);
         const doneBytes = (index + 1) * control.walSegmentBytes;
-        bench.progressed("start", PHASE, { doneBytes, totalBytes });
+        task.progressed("start", PHASE, { doneBytes, totalBytes });
       }
       syncDirectory(this.#place);
       await endStandby();
       data.requireStopped();
       // From here on nothing comes in between.
-      refuseIf(refusePledged(promises.current, request.epoch));
+      refuseIf(refusePledged(fencing.current, request.epoch));
       for (const { name } of segments) {
         setArchiveMark(this.#walDirectory, name, "done");
         renameSync(join(this.#place, name), join(this.#walDirectory, name));
@@ -92,7 +92,7 @@ export class Fetching {
       log.info("supervisor.wal.fetched", { files: segments.length });
     } finally {
       rmSync(this.#place, { recursive: true, force: true });
-      bench.finish();
+      task.finish();
     }
   }
 

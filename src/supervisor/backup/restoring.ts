@@ -27,7 +27,7 @@ import { readDataTrace } from "../../postgres/failover/data-trace.ts";
 import { allPostgresIn, directoryId, signalOwn } from "../../postgres/own-processes.ts";
 import { hasInAutoConf } from "../../postgres/parameters/auto-conf.ts";
 import { newestHistory } from "../../postgres/wal/timeline-history.ts";
-import type { PromiseBook } from "../failover/fencing-state.ts";
+import type { FencingStore } from "../failover/fencing-state.ts";
 import { readJson } from "../json-file.ts";
 import type { LocalData, Other } from "../local-data.ts";
 import { endLeftProgram } from "../process/left-program.ts";
@@ -44,11 +44,11 @@ import { removeDroppedTablespaces } from "./restore-tablespaces.ts";
 export interface RestoringOptions {
   readonly paths: StatePaths;
   readonly installation: Programs;
-  readonly promises: PromiseBook;
+  readonly fencing: FencingStore;
   readonly data: LocalData;
   /** The cluster's `restore_command`. Null: there is none. */
   readonly restoreCommand: () => string | null;
-  /** Promises to take no part in this epoch. */
+  /** Pledges to take no part in this epoch. */
   readonly pledge: (epoch: Epoch) => Promise<void>;
   /** Stops the standby that runs here. @throws {RequestRefused} if it is a primary. */
   readonly endStandby: () => Promise<void>;
@@ -181,7 +181,7 @@ export class Restoring {
     const { phase, position = null } = this.#kept ?? {};
     if (phase !== "in-place" || position === null) return false;
     // A clone, or a reign that was followed, has replaced this entry.
-    const { timelines } = this.#options.promises.current;
+    const { timelines } = this.#options.fencing.current;
     return timelines.some(({ timeline, epoch }) => timeline === position.timeline && epoch === EPOCH_ZERO);
   }
 
@@ -333,10 +333,10 @@ export class Restoring {
   /** The cluster is to have the recovered data: this member's data changes places with it. */
   async #replaceData(request: Adoption): Promise<void> {
     const { epoch, isGivenUp, takenTimeline = 0 as TimelineId } = request;
-    const { data, promises } = this.#options;
+    const { data, fencing } = this.#options;
     this.recoverOther();
     // The request may have waited for a clone, which has replaced the data that was doubted.
-    const isSameData = request.dataId === promises.current.dataId;
+    const isSameData = request.dataId === fencing.current.dataId;
     const other = data.other ?? (await this.#doubted(isSameData ? request.doubt : undefined));
     const hasCopy = ["copying", "recovering", "ready"].includes(this.#kept?.phase ?? "");
     if (other !== null && hasCopy && isGivenUp !== true)
@@ -384,10 +384,10 @@ export class Restoring {
 
   /** The data in place, if only the cluster knows that it is not what the member had. */
   async #doubted(doubt: string | undefined): Promise<Taken | null> {
-    const { promises, data, installation } = this.#options;
+    const { fencing, data, installation } = this.#options;
     // Members of 0.3.0 name no doubt.
     const why =
-      doubt ?? (promises.current.newestEpoch === EPOCH_ZERO ? "the promises beside it are missing" : null);
+      doubt ?? (fencing.current.newestEpoch === EPOCH_ZERO ? "the promises beside it are missing" : null);
     const contents = data.contents();
     if (why === null || this.isUnadopted || contents.kind !== "ours") return null;
     const read = await readDataTrace(installation.binDirectory, this.#paths.dataDirectory);
@@ -470,8 +470,8 @@ export class Restoring {
 
   /** Of no epoch: nobody follows it, and no failover takes it for the newest, unless a person says that it counts. */
   #countAsRestored({ timeline }: Position): void {
-    const { data, promises } = this.#options;
-    promises.keep({ ...promises.current, timelines: [{ timeline, epoch: EPOCH_ZERO }] });
+    const { data, fencing } = this.#options;
+    fencing.keep({ ...fencing.current, timelines: [{ timeline, epoch: EPOCH_ZERO }] });
     data.forgetControl();
     data.trust();
   }

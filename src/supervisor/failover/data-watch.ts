@@ -16,13 +16,13 @@ import { type ReadTrace, readDataTrace } from "../../postgres/failover/data-trac
 import type { Installation } from "../../postgres/versions.ts";
 import type { LocalData } from "../local-data.ts";
 import type { StatePaths } from "../state-directory.ts";
-import type { PromiseBook } from "./fencing-state.ts";
+import type { FencingStore } from "./fencing-state.ts";
 import { PresenceBook } from "./presence.ts";
 
 export interface DataWatchOptions {
   readonly paths: StatePaths;
   readonly installation: Installation;
-  readonly promises: PromiseBook;
+  readonly fencing: FencingStore;
   readonly data: Pick<LocalData, "isDistrusted" | "needsClone" | "note" | "noted" | "other">;
   /** The data is being replaced or repaired. */
   readonly isChanging: () => boolean;
@@ -81,7 +81,7 @@ export class DataWatch {
 
   /** It waits for the disk only if the data may be another. */
   async #look(): Promise<void> {
-    const { data, promises, clock, isChanging, hasStranger, isRunning } = this.#options;
+    const { data, fencing, clock, isChanging, hasStranger, isRunning } = this.#options;
     const file = this.#controlFile();
     if (isChanging()) return;
     if (file === null || data.isDistrusted || hasStranger()) {
@@ -90,7 +90,7 @@ export class DataWatch {
       return;
     }
     const isSame = file.inode === this.#checked.inode;
-    const everyMs = promises.current.dataId === undefined ? WITHOUT_ID_EVERY_MS : EVERY_MS;
+    const everyMs = fencing.current.dataId === undefined ? WITHOUT_ID_EVERY_MS : EVERY_MS;
     const isDue = clock.nowMs() - this.#readAtMs >= everyMs;
     const isUnchanged = isSame && (isRunning() || file.writtenAtMs === this.#checked.writtenAtMs);
     if (isUnchanged && !isDue) return;
@@ -102,13 +102,13 @@ export class DataWatch {
   }
 
   async #check(file: ControlFile): Promise<void> {
-    const { data, promises, clock, log } = this.#options;
+    const { data, fencing, clock, log } = this.#options;
     // A note of the running server may still be written meanwhile, with a page that was not looked for.
     const before = data.noted;
     const read = await this.#read(file, before);
     if (read === null) return;
     const { found } = read;
-    const { walEpoch, dataId } = promises.current;
+    const { walEpoch, dataId } = fencing.current;
     // Of this very system, in the epoch whose WAL the member has. Otherwise the note says nothing of the data.
     const isOfData = before?.systemIdentifier === found.systemIdentifier && before.walEpoch === walEpoch;
     const noted = isOfData ? before : null;
@@ -146,30 +146,30 @@ export class DataWatch {
   }
 
   async #noteRunning(): Promise<void> {
-    const { promises, paths, isChanging, isFollowing, clock } = this.#options;
-    const { walEpoch } = promises.current;
+    const { fencing, paths, isChanging, isFollowing, clock } = this.#options;
+    const { walEpoch } = fencing.current;
     const read = await this.#read(this.#checked, null);
     if (read === null) return;
     // What is noted must survive a power failure, or the data would seem to be another.
     for (const file of [join(paths.dataDirectory, "global", "pg_control"), read.newest?.file])
       if (file !== undefined) await syncPath(file);
     const isSame = this.#controlFile()?.inode === this.#checked.inode && !isChanging();
-    if (!isSame || walEpoch !== promises.current.walEpoch) return;
+    if (!isSame || walEpoch !== fencing.current.walEpoch) return;
     this.#note(read);
     // Unknown data follows nobody. So its gap stays the newest one, however often the host restarts.
     if (read.found.isPrimary || isFollowing()) await this.presence.see(Math.floor(clock.wallMs()));
   }
 
   #note({ found, newest }: ReadTrace): void {
-    const { data, promises, paths, remainsStandby } = this.#options;
+    const { data, fencing, paths, remainsStandby } = this.#options;
     const { systemIdentifier, checkpoint, beganAt, newestTimeline, isPrimary, marker } = found;
-    const { walEpoch } = promises.current;
+    const { walEpoch } = fencing.current;
     if (marker === null) return;
     const { clusterId } = marker;
-    // Promises without a record of WAL are about no data yet.
+    // A fencing state without a record of WAL is about no data yet.
     if (walEpoch !== EPOCH_ZERO) {
-      const dataId = promises.current.dataId ?? marker.dataId ?? randomUUID();
-      promises.keep({ ...promises.current, dataId });
+      const dataId = fencing.current.dataId ?? marker.dataId ?? randomUUID();
+      fencing.keep({ ...fencing.current, dataId });
       if (marker.dataId !== dataId) markDataDirectory(paths.dataDirectory, clusterId, { dataId });
     }
     // With its first start a server goes back to where the backup began, and with its promotion it becomes another.

@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { EPOCH_ZERO, type Epoch, type TimelineId } from "../../base/ids.ts";
 import { parseJson } from "../../base/nesting.ts";
 import type { TimelineEpoch } from "../../cluster/failover/timelines.ts";
-import type { Promises } from "../../cluster/observation.ts";
+import type { FencingState } from "../../cluster/observation.ts";
 import { reserveRoom, writeReserved } from "../../disk/durable-file.ts";
 import type { SupervisorErrorCode } from "../socket/protocol.ts";
 
@@ -15,7 +15,7 @@ export interface Refusal {
   readonly message: string;
 }
 
-export const NO_PROMISES: Promises = {
+export const INITIAL_FENCING_STATE: FencingState = {
   newestEpoch: EPOCH_ZERO,
   pledgedEpoch: EPOCH_ZERO,
   walEpoch: EPOCH_ZERO,
@@ -23,49 +23,49 @@ export const NO_PROMISES: Promises = {
 };
 
 /** Refuses requests of an epoch that has a successor. */
-export function refuseStale(promises: Promises, epoch: Epoch): Refusal | null {
-  if (epoch >= promises.newestEpoch) return null;
+export function refuseStale(state: FencingState, epoch: Epoch): Refusal | null {
+  if (epoch >= state.newestEpoch) return null;
   return {
     code: "stale-epoch",
-    message: `epoch ${epoch} is over: epoch ${promises.newestEpoch} was seen here`,
+    message: `epoch ${epoch} is over: epoch ${state.newestEpoch} was seen here`,
   };
 }
 
 /** After a pledge, no WAL of that epoch is received, and no server is promoted in it. */
-export function refusePledged(promises: Promises, epoch: Epoch): Refusal | null {
-  const stale = refuseStale(promises, epoch);
+export function refusePledged(state: FencingState, epoch: Epoch): Refusal | null {
+  const stale = refuseStale(state, epoch);
   if (stale !== null) return stale;
-  if (epoch > promises.pledgedEpoch) return null;
+  if (epoch > state.pledgedEpoch) return null;
   return {
     code: "pledged",
-    message: `this member pledged to take no part in epoch ${promises.pledgedEpoch} or an older one`,
+    message: `this member pledged to take no part in epoch ${state.pledgedEpoch} or an older one`,
   };
 }
 
 /** After this supervisor has heard of an epoch. */
-export function withNewest(promises: Promises, epoch: Epoch): Promises {
-  return { ...promises, newestEpoch: later(promises.newestEpoch, epoch) };
+export function withNewest(state: FencingState, epoch: Epoch): FencingState {
+  return { ...state, newestEpoch: later(state.newestEpoch, epoch) };
 }
 
 /** After a pledge for `epoch` and all older ones. */
-export function withPledge(promises: Promises, epoch: Epoch): Promises {
-  return { ...withNewest(promises, epoch), pledgedEpoch: later(promises.pledgedEpoch, epoch) };
+export function withPledge(state: FencingState, epoch: Epoch): FencingState {
+  return { ...withNewest(state, epoch), pledgedEpoch: later(state.pledgedEpoch, epoch) };
 }
 
 /** Before WAL of an epoch is received: the epoch, and which epochs wrote its earlier timelines. */
 export function withWal(
-  promises: Promises,
+  state: FencingState,
   reign: { readonly epoch: Epoch; readonly timelines: readonly TimelineEpoch[] },
-): Promises {
-  if (reign.epoch < promises.walEpoch) return withNewest(promises, reign.epoch);
-  return { ...withNewest(promises, reign.epoch), walEpoch: reign.epoch, timelines: reign.timelines };
+): FencingState {
+  if (reign.epoch < state.walEpoch) return withNewest(state, reign.epoch);
+  return { ...withNewest(state, reign.epoch), walEpoch: reign.epoch, timelines: reign.timelines };
 }
 
 /** After a clone has taken the place of the data. @param notedId what the Raft log knows as this member's directory. */
-export function withNewData(promises: Promises, dataId: string, notedId?: string): Promises {
-  const ids = [...(promises.formerDataIds ?? []), promises.dataId, notedId].filter((id) => id !== undefined);
+export function withNewData(state: FencingState, dataId: string, notedId?: string): FencingState {
+  const ids = [...(state.formerDataIds ?? []), state.dataId, notedId].filter((id) => id !== undefined);
   const formerDataIds = [...new Set(ids.reverse())].slice(0, FORMER_IDS_MAX).reverse();
-  return { ...promises, dataId, ...(formerDataIds.length === 0 ? {} : { formerDataIds }) };
+  return { ...state, dataId, ...(formerDataIds.length === 0 ? {} : { formerDataIds }) };
 }
 
 /** The Raft log notes a new directory as soon as it streams, so few clones come in between. */
@@ -76,37 +76,39 @@ function later(a: Epoch, b: Epoch): Epoch {
 }
 
 /** The pledges on disk and in memory. */
-export class PromiseBook {
+export class FencingStore {
   readonly #file: string;
-  #promises: Promises;
+  #state: FencingState;
 
   /** @throws {Error} if the file is damaged: without its pledges a supervisor must not act. */
   constructor(file: string) {
     this.#file = file;
-    this.#promises = existsSync(file) ? parsePromises(readFileSync(file, "utf8"), file) : NO_PROMISES;
+    this.#state = existsSync(file)
+      ? parseFencingState(readFileSync(file, "utf8"), file)
+      : INITIAL_FENCING_STATE;
     this.#reserve();
   }
 
-  get current(): Promises {
-    return this.#promises;
+  get current(): FencingState {
+    return this.#state;
   }
 
   /** On return the pledges survive every crash. */
-  keep(promises: Promises): void {
-    if (JSON.stringify(promises) === JSON.stringify(this.#promises)) return;
-    writeReserved(this.#file, `${JSON.stringify(promises)}\n`, 0o600);
-    this.#promises = promises;
+  keep(state: FencingState): void {
+    if (JSON.stringify(state) === JSON.stringify(this.#state)) return;
+    writeReserved(this.#file, `${JSON.stringify(state)}\n`, 0o600);
+    this.#state = state;
     this.#reserve();
   }
 
   /** A pledge must be possible on a full disk too: a failover may wait for this member. */
   #reserve(): void {
-    reserveRoom(this.#file, JSON.stringify(this.#promises).length, 0o600);
+    reserveRoom(this.#file, JSON.stringify(this.#state).length, 0o600);
   }
 }
 
 /** @throws {Error} with the name of the file. */
-export function parsePromises(text: string, file: string): Promises {
+export function parseFencingState(text: string, file: string): FencingState {
   const damaged = new Error(
     `${file} is damaged. It contains the promises of this member, so nothing happens without it. ` +
       "Restore it, or remove the data directory and the file, and let the member be cloned again",
@@ -123,7 +125,7 @@ export function parsePromises(text: string, file: string): Promises {
   const { newestEpoch, pledgedEpoch, walEpoch, timelines } = value;
   if (!isEpoch(newestEpoch) || !isEpoch(pledgedEpoch) || !isEpoch(walEpoch)) throw damaged;
   if (!Array.isArray(timelines) || !timelines.every(isTimelineEpoch)) throw damaged;
-  const { dataId, formerDataIds } = value as Pick<Promises, "dataId" | "formerDataIds">;
+  const { dataId, formerDataIds } = value as Pick<FencingState, "dataId" | "formerDataIds">;
   if (dataId !== undefined && typeof dataId !== "string") throw damaged;
   if (formerDataIds !== undefined && !Array.isArray(formerDataIds)) throw damaged;
   return {

@@ -6,7 +6,7 @@ import { patronisDataDir } from "../takeover/patroni-files.ts";
 import { isSamePlace, readSettings } from "./others-files.ts";
 
 /** What a process has, or a service would give it. */
-export interface Surroundings {
+export interface ProcessContext {
   /** Null: it is not known. */
   readonly environment: ReadonlyMap<string, string> | null;
   /** The working directory. Null: it is not known. */
@@ -44,34 +44,35 @@ function afterPythonOptions([first, ...rest]: readonly string[]): readonly strin
 }
 
 /** Several may run on a host. One whose data directory cannot be found out counts. */
-export function mayManage(command: ManagerCommand, around: Surroundings, dataDirectory: string): boolean {
-  const named = DATA_DIRECTORY[command.manager](command.args, around);
+export function mayManage(command: ManagerCommand, context: ProcessContext, dataDirectory: string): boolean {
+  const named = DATA_DIRECTORY[command.manager](command.args, context);
   if (named === false) return false;
-  const place = named === null ? null : placeOf(named, around);
+  const place = named === null ? null : placeOf(named, context);
   return place === null || isSamePlace(place, dataDirectory);
 }
 
 /** Null: it is not known. False: it has no configuration, and does not start. */
 type Named = string | null | false;
 
-const DATA_DIRECTORY: Readonly<Record<Manager, (args: readonly string[], around: Surroundings) => Named>> = {
-  patroni: patronisDirectory,
-  pg_autoctl: (args, { environment }) =>
-    optionIn(args, "-D", "--pgdata") ?? environment?.get("PGDATA") ?? null,
-  repmgrd: (args, around) => {
-    const file = optionIn(args, "-f", "--config-file");
-    const place = file === null ? null : placeOf(file, around);
-    return (place === null ? null : readSettings(place))?.settings.get("data_directory") ?? null;
-  },
-};
+const DATA_DIRECTORY: Readonly<Record<Manager, (args: readonly string[], context: ProcessContext) => Named>> =
+  {
+    patroni: patronisDirectory,
+    pg_autoctl: (args, { environment }) =>
+      optionIn(args, "-D", "--pgdata") ?? environment?.get("PGDATA") ?? null,
+    repmgrd: (args, context) => {
+      const file = optionIn(args, "-f", "--config-file");
+      const place = file === null ? null : placeOf(file, context);
+      return (place === null ? null : readSettings(place))?.settings.get("data_directory") ?? null;
+    },
+  };
 
 /** As Patroni's `config.py` has it: a file or a directory of files, else the YAML in a variable, and one variable over both. */
-function patronisDirectory(args: readonly string[], around: Surroundings): Named {
-  const { environment, isRunning } = around;
+function patronisDirectory(args: readonly string[], context: ProcessContext): Named {
+  const { environment, isRunning } = context;
   const overriding = environment?.get("PATRONI_POSTGRESQL_DATA_DIR");
   if (overriding !== undefined) return overriding;
   const path = args.find((arg) => arg !== "" && !arg.startsWith("-"));
-  const place = path === undefined ? undefined : placeOf(path, around);
+  const place = path === undefined ? undefined : placeOf(path, context);
   if (place === null) return null;
   if (place !== undefined && existsSync(place)) return patronisDataDir({ path: place });
   const inline = environment?.get("PATRONI_CONFIGURATION");
@@ -92,7 +93,7 @@ export function optionIn(args: readonly string[], short: string, long: string): 
 }
 
 /** A path of that program's, as this process reaches it. Null: it is relative to a directory that is not known. */
-export function placeOf(path: string, { directory, root }: Surroundings): string | null {
+export function placeOf(path: string, { directory, root }: ProcessContext): string | null {
   if (directory === null && !path.startsWith("/")) return null;
   return join(root, resolve(directory ?? "/", path));
 }

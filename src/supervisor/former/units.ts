@@ -5,7 +5,7 @@ import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { FormerUnit } from "../../cluster/takeover/former-starts.ts";
 import { debianClusterOf } from "./configurations.ts";
-import { managerCommandOf, mayManage, optionIn, placeOf, type Surroundings } from "./manager-command.ts";
+import { managerCommandOf, mayManage, optionIn, type ProcessContext, placeOf } from "./manager-command.ts";
 import { isSamePlace, textIn } from "./others-files.ts";
 
 const ANSWER_MS_MAX = 10_000;
@@ -104,7 +104,7 @@ function whatItRuns(name: string, all: Property, signs: UnitSigns): FormerUnit["
     for (const line of text?.split("\n") ?? []) assign(environment, wordsOf(line));
   }
   const directory = all("WorkingDirectory")[0]?.replace(/^[!-]/, "") ?? "/";
-  const around: Surroundings = {
+  const context: ProcessContext = {
     environment: isWhole ? environment : null,
     directory: directory.startsWith("/") ? directory : null,
     root: "/",
@@ -112,8 +112,8 @@ function whatItRuns(name: string, all: Property, signs: UnitSigns): FormerUnit["
   };
   for (const command of commandsOf(all("ExecStart"), environment)) {
     const managing = managerCommandOf(command);
-    if (managing !== null && mayManage(managing, around, signs.dataDirectory)) return managing.manager;
-    if (startsServer(command, around, signs))
+    if (managing !== null && mayManage(managing, context, signs.dataDirectory)) return managing.manager;
+    if (startsServer(command, context, signs))
       return name.startsWith("postgresql@") && isDebians(command) ? "debian" : "postgres";
   }
   return null;
@@ -171,7 +171,7 @@ function isDebians([program = ""]: readonly string[]): boolean {
   return basename(program) === "pg_ctlcluster";
 }
 
-function startsServer(command: readonly string[], around: Surroundings, signs: UnitSigns): boolean {
+function startsServer(command: readonly string[], context: ProcessContext, signs: UnitSigns): boolean {
   const [program = "", ...args] = command;
   const { dataDirectory, configFiles } = signs;
   const says = (text: string) => ` ${args.join(" ")} `.includes(` ${text} `);
@@ -190,9 +190,9 @@ function startsServer(command: readonly string[], around: Surroundings, signs: U
   // systemd shows arguments without their quotes.
   if (says(dataDirectory)) return true;
   const file = /config[-_]file=(\S+)/.exec(args.join(" "))?.[1];
-  const named = optionIn(args, "-D", "--pgdata") ?? around.environment?.get("PGDATA");
+  const named = optionIn(args, "-D", "--pgdata") ?? context.environment?.get("PGDATA");
   const [config, directory] = [file, named].map((path) =>
-    path === undefined ? null : placeOf(path, around),
+    path === undefined ? null : placeOf(path, context),
   );
   return (
     (directory != null &&

@@ -171,7 +171,7 @@ function withRights(
   return [setpriv, `--reuid=${uid}`, `--regid=${gid}`, "--init-groups", "--", ...command];
 }
 
-/** What the service may do for its hooks (`AmbientCapabilities=`) is nothing that PostgreSQL may. */
+/** PostgreSQL does not inherit the capabilities that the service has for its hooks (`AmbientCapabilities=`). */
 function withoutAmbient(command: readonly string[]): readonly string[] {
   const hasAny = /^CapAmb:\s*0*[1-9a-f]/m.test(readFileSync("/proc/self/status", "utf8"));
   return hasAny ? ["setpriv", "--inh-caps=-all", "--ambient-caps=-all", "--", ...command] : command;
@@ -196,7 +196,7 @@ export function systemUser(name: string): SystemUser {
   return user;
 }
 
-/** Where programs look for what is theirs: in root's they may not look. Empty: as whoever we are, or not known. */
+/** The user's `HOME`, so that programs do not read root's. Empty: the user stays the same, or its home is unknown. */
 function homeOf(identity: SystemUser | null): Record<string, string> {
   if (identity === null || Bun.which("getent") === null) return {};
   const entry = Bun.spawnSync(["getent", "passwd", identity.name]).stdout.toString().trim();

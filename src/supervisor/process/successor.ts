@@ -3,7 +3,7 @@ import { closeSync, existsSync, readFileSync } from "node:fs";
 import { assert } from "../../base/assert.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
-import { parsePromises } from "../failover/fencing-state.ts";
+import { parseFencingState } from "../failover/fencing-state.ts";
 import { stopBudgetMs, stopsAtMs } from "../failover/lease.ts";
 import { LeaseFile } from "../failover/lease-file.ts";
 import { connectSupervisor, type SupervisorClient } from "../socket/client.ts";
@@ -55,7 +55,7 @@ export async function takePlace(options: SuccessorOptions): Promise<LockHolder> 
   const { paths, socketPath, lock, clock, log } = options;
   // Problems that would prevent this one from starting must be found before the other is gone.
   if (existsSync(paths.promisesFile))
-    parsePromises(readFileSync(paths.promisesFile, "utf8"), paths.promisesFile);
+    parseFencingState(readFileSync(paths.promisesFile, "utf8"), paths.promisesFile);
   const before = findLockHolder(paths);
   if (before === null)
     throw new Error(

@@ -15,7 +15,7 @@ import { homeOf, placesForCopies, removeCopies, tablespacesOf } from "../../post
 import type { Configuration } from "../configuration.ts";
 import { type CurrentTask, requireSuccess } from "../current-task.ts";
 import {
-  type PromiseBook,
+  type FencingStore,
   refusePledged,
   withNewData,
   withNewest,
@@ -33,10 +33,10 @@ import { putWalInPlace, removeWalWork, separateWalOf, walWorkDirectory } from ".
 export interface CloningOptions {
   readonly paths: StatePaths;
   readonly installation: Programs;
-  readonly promises: PromiseBook;
+  readonly fencing: FencingStore;
   readonly configuration: Configuration;
   readonly data: LocalData;
-  readonly bench: CurrentTask;
+  readonly task: CurrentTask;
   /** Stops the standby that runs here. @throws {RequestRefused} if it is a primary, which is never replaced. */
   readonly endStandby: () => Promise<void>;
   readonly clock: Clock;
@@ -99,12 +99,12 @@ export class Cloning {
   }
 
   async initdb(request: Extract<SupervisorRequest, { kind: "initdb" }>): Promise<void> {
-    const { bench, data, installation } = this.#options;
+    const { task, data, installation } = this.#options;
     const contents = data.contents();
     if (contents.kind !== "absent")
       throw data.refuseNotEmpty(contents.kind === "foreign" ? contents.detail : null);
-    bench.begin("initdb", "making a new PostgreSQL");
-    const controller = bench.beginCancellable(null);
+    task.begin("initdb", "making a new PostgreSQL");
+    const controller = task.beginCancellable(null);
     try {
       const made = await runInitdb({
         binDirectory: installation.binDirectory,
@@ -113,11 +113,11 @@ export class Cloning {
         options: request.options,
         signal: controller.signal,
         stateDirectory: this.#paths.stateDirectory,
-        onStarted: (pid) => bench.noteProgram(pid),
+        onStarted: (pid) => task.noteProgram(pid),
       });
       requireSuccess(made);
     } finally {
-      bench.finish();
+      task.finish();
     }
   }
 
@@ -126,14 +126,14 @@ export class Cloning {
    * has every commit that this standby has acknowledged (F1).
    */
   async clone(request: CloneRequest): Promise<void> {
-    const { promises, data, bench, log, endStandby } = this.#options;
+    const { fencing, data, task, log, endStandby } = this.#options;
     this.#requireReplaceable(request);
-    promises.keep(withNewest(promises.current, request.epoch));
+    fencing.keep(withNewest(fencing.current, request.epoch));
     log.info("supervisor.clone.started", { epoch: request.epoch, replace: request.replace });
     const walDirectory = this.#keptWalDirectory();
-    const controller = bench.beginCancellable(request.epoch);
+    const controller = task.beginCancellable(request.epoch);
     // Until it is stopped, a running standby is reported as one.
-    if (!data.isRunning) bench.begin("clone", "asking the source");
+    if (!data.isRunning) task.begin("clone", "asking the source");
     const requireWanted = (): void => {
       if (controller.signal.aborted) throw new RequestRefused("unavailable", "the clone was cancelled");
     };
@@ -151,7 +151,7 @@ export class Cloning {
         await endStandby();
       }
       data.requireStopped();
-      bench.begin("clone", "waiting for a checkpoint");
+      task.begin("clone", "waiting for a checkpoint");
       data.markOther();
       if (request.fork !== undefined) await data.keepFork(request.fork);
       if (mustRemoveFirst) await this.#removeFirst(request, requireWanted);
@@ -170,7 +170,7 @@ export class Cloning {
       writeDurably(this.#paths.cloneMarkFile, `${JSON.stringify(mark)}\n`);
       this.#putInPlace();
     } finally {
-      bench.finish();
+      task.finish();
       // What appears under these names later is not this copy's.
       if (places.length > 0 && !places.some(existsSync)) removeDurably(this.#paths.clonePlacesFile);
     }
@@ -178,8 +178,8 @@ export class Cloning {
 
   /** @throws {RequestRefused} if a clone must not, or cannot, replace the present data. */
   #requireReplaceable({ epoch, replace }: CloneRequest): void {
-    const { promises, configuration, data } = this.#options;
-    refuseIf(refusePledged(promises.current, epoch));
+    const { fencing, configuration, data } = this.#options;
+    refuseIf(refusePledged(fencing.current, epoch));
     this.#requireAsideOurs();
     configuration.requireCertificates();
     const contents = data.contents();
@@ -195,7 +195,7 @@ export class Cloning {
     walDirectory: string | null,
     signal: AbortSignal,
   ): Promise<CloneRun> {
-    const { configuration, installation, bench, log } = this.#options;
+    const { configuration, installation, task, log } = this.#options;
     const { dataDirectory, cloneWorkDirectory, stateDirectory } = this.#paths;
     const connection = (database: string | null) =>
       configuration.connection(source, "guacamole_clone", database);
@@ -219,8 +219,8 @@ export class Cloning {
       rateMax: rateMax ?? null,
       signal,
       stateDirectory,
-      onStarted: (pid) => bench.noteProgram(pid),
-      onProgress: (progress) => bench.progressed("clone", "copying", progress),
+      onStarted: (pid) => task.noteProgram(pid),
+      onProgress: (progress) => task.progressed("clone", "copying", progress),
     };
   }
 
@@ -260,7 +260,7 @@ export class Cloning {
 
   /** Puts a complete clone in its place. After a crash it continues where it stopped. */
   #putInPlace(): void {
-    const { promises, data, installation, log } = this.#options;
+    const { fencing, data, installation, log } = this.#options;
     const read = readJson(this.#paths.cloneMarkFile);
     // The copy is complete, and its tablespaces are data from here on.
     if (!read.ok || read.value !== null) removeDurably(this.#paths.clonePlacesFile);
@@ -289,9 +289,9 @@ export class Cloning {
     }
     if (reign.walDirectory !== undefined) putWalInPlace(reign.walDirectory, dataDirectory, asideDirectory);
     installation.follow(dataDirectory);
-    const following = withWal(promises.current, reign);
+    const following = withWal(fencing.current, reign);
     const isNew = reign.dataId !== undefined && reign.dataId !== following.dataId;
-    promises.keep(isNew ? withNewData(following, reign.dataId, reign.formerDataId) : following);
+    fencing.keep(isNew ? withNewData(following, reign.dataId, reign.formerDataId) : following);
     data.forgetControl();
     data.trust();
     removeDurably(this.#paths.cloneMarkFile);

@@ -7,7 +7,7 @@ import { failedBeforeTouching, mayGoElsewhere, runRewind } from "../../postgres/
 import type { Installation } from "../../postgres/versions.ts";
 import type { Configuration } from "../configuration.ts";
 import { type CurrentTask, requireSuccess } from "../current-task.ts";
-import { type PromiseBook, refusePledged, withNewest, withWal } from "../failover/fencing-state.ts";
+import { type FencingStore, refusePledged, withNewest, withWal } from "../failover/fencing-state.ts";
 import type { LocalData } from "../local-data.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused, refuseIf } from "../socket/refused.ts";
@@ -17,10 +17,10 @@ import { separateWalOf } from "./separate-wal.ts";
 export interface RewindingOptions {
   readonly paths: StatePaths;
   readonly installation: Installation;
-  readonly promises: PromiseBook;
+  readonly fencing: FencingStore;
   readonly configuration: Configuration;
   readonly data: LocalData;
-  readonly bench: CurrentTask;
+  readonly task: CurrentTask;
   readonly log: Log;
 }
 
@@ -40,16 +40,16 @@ export class Rewinding {
   }
 
   async rewind(request: RewindRequest): Promise<void> {
-    const { promises, configuration, data, bench, installation, log } = this.#options;
-    refuseIf(refusePledged(promises.current, request.epoch));
+    const { fencing, configuration, data, task, installation, log } = this.#options;
+    refuseIf(refusePledged(fencing.current, request.epoch));
     data.requireStopped();
     configuration.requireCertificates();
     const clusterId = data.requireOurs("rewind");
     data.requireTrusted("not rewound");
     data.refuseOther("not rewound");
-    promises.keep(withNewest(promises.current, request.epoch));
+    fencing.keep(withNewest(fencing.current, request.epoch));
     configuration.apply();
-    bench.begin("rewind", "keeping the WAL after the fork");
+    task.begin("rewind", "keeping the WAL after the fork");
     try {
       const control = await data.readControl();
       if (control === null)
@@ -61,7 +61,7 @@ export class Rewinding {
       log.info("supervisor.rewind.started", { epoch: request.epoch, kept });
       const directory = await data.inspect();
       data.distrust("a rewind was interrupted, so the data directory is inconsistent", directory);
-      bench.progressed("rewind", "comparing", null);
+      task.progressed("rewind", "comparing", null);
       const rewindBy = (database: string) =>
         runRewind({
           binDirectory: installation.binDirectory,
@@ -69,8 +69,8 @@ export class Rewinding {
           configFile: this.#paths.configFile,
           source: configuration.connection(request.source, "guacamole_rewind", database),
           stateDirectory: this.#paths.stateDirectory,
-          onStarted: (pid) => bench.noteProgram(pid),
-          onProgress: (progress) => bench.progressed("rewind", "copying", progress),
+          onStarted: (pid) => task.noteProgram(pid),
+          onProgress: (progress) => task.progressed("rewind", "copying", progress),
         });
       const [first, second] = MEMBER_DATABASES;
       let rewound = await rewindBy(first);
@@ -83,12 +83,12 @@ export class Rewinding {
       if (rewound.ok && keptDirectory !== null) this.#putCommonBack(keptDirectory);
       ensureStandbySignal(this.#paths.dataDirectory);
       markDataDirectory(this.#paths.dataDirectory, clusterId);
-      if (rewound.ok) promises.keep(withWal(promises.current, request));
+      if (rewound.ok) fencing.keep(withWal(fencing.current, request));
       data.trust();
       requireSuccess(rewound);
     } finally {
       this.recover();
-      bench.finish();
+      task.finish();
     }
   }
 

@@ -12,13 +12,13 @@ export class MemberLines {
     return this.#accepted;
   }
 
-  /** This connection belongs to a member, so whoever had an earlier one is gone. */
+  /** This connection belongs to a member, so the member process of an earlier one is gone. */
   claim(line: number): void {
     this.#newest = Math.max(this.#newest, line);
   }
 
   /** False: a newer member process has spoken since. A connection that is newer still may belong to anybody. */
-  maySpeak(line: number): boolean {
+  isCurrentMember(line: number): boolean {
     return line >= this.#newest;
   }
 }

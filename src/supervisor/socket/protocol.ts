@@ -18,9 +18,9 @@ import type {
   AccessStatus,
   ConfigDrift,
   DiskStatus,
+  FencingState,
   PostmasterState,
   Presence,
-  Promises,
   Reach,
   WalReceiver,
   WorkProgress,
@@ -190,7 +190,7 @@ export interface SupervisorReport {
   /** Under which lease PostgreSQL may reign, and for how long still; null: it needs none, or has none. */
   readonly lease?: { readonly epoch: Epoch; readonly remainingMs: number } | null;
   readonly disks?: readonly DiskStatus[];
-  readonly promises: Promises;
+  readonly promises: FencingState;
   readonly work: WorkProgress | null;
   /**
    * Hash of the managed settings that the files on disk say; null: of none, not of all that was configured last, or ALTER SYSTEM or

@@ -22,7 +22,7 @@ export function notRunning(): RequestRefused {
 }
 
 /** @throws {RequestRefused} if a newer member process has spoken since. */
-export function refuseSuperseded(maySpeak: () => boolean): void {
-  if (maySpeak()) return;
+export function refuseSuperseded(isCurrentMember: () => boolean): void {
+  if (isCurrentMember()) return;
   throw new RequestRefused("unavailable", "the member that requested this has ended");
 }

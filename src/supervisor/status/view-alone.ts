@@ -1,5 +1,5 @@
 import type { Epoch } from "../../base/ids.ts";
-import { type PostgresStatus, type Promises, servedAs } from "../../cluster/observation.ts";
+import { type FencingState, type PostgresStatus, servedAs } from "../../cluster/observation.ts";
 import { type HealthView, reignsUnderLease } from "../../cluster/status/health.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
 import type { ExistingData } from "../../cluster/takeover/existing-data.ts";
@@ -9,7 +9,7 @@ export interface KnownAlone {
   /** The PostgreSQL runs that the member told of. */
   readonly isSameServer: boolean;
   readonly hasStandbySignal: boolean;
-  readonly promises: Promises;
+  readonly promises: FencingState;
   /** PostgreSQL may reign under a lease of this epoch. Null: it has none. */
   readonly leasedEpoch: Epoch | null;
   /** How long the member has been silent. */

@@ -18,7 +18,7 @@ import { askPrimary, type PrimaryAnswer, readStandby } from "../../postgres/take
 import type { Installation } from "../../postgres/versions.ts";
 import type { Configuration } from "../configuration.ts";
 import type { CurrentTask } from "../current-task.ts";
-import type { PromiseBook } from "../failover/fencing-state.ts";
+import type { FencingStore } from "../failover/fencing-state.ts";
 import { refusePledged, withWal } from "../failover/fencing-state.ts";
 import { closeFormerWays, prepareClosing } from "../former/closing.ts";
 import type { LocalData } from "../local-data.ts";
@@ -31,10 +31,10 @@ import { managerOf } from "./other-manager.ts";
 export interface ExistingDataOptions {
   readonly paths: StatePaths;
   readonly installation: Installation;
-  readonly promises: PromiseBook;
+  readonly fencing: FencingStore;
   readonly configuration: Configuration;
   readonly data: LocalData;
-  readonly bench: CurrentTask;
+  readonly task: CurrentTask;
   readonly postmaster: Postmaster;
   readonly clock: Clock;
   readonly log: Log;
@@ -58,9 +58,9 @@ export async function takeOverStandby(
   standby: StandbyToBe,
   configFile: string | undefined,
 ): Promise<void> {
-  const { paths, data, postmaster, promises, configuration, bench, log } = options;
+  const { paths, data, postmaster, fencing, configuration, task, log } = options;
   const { dataDirectory } = paths;
-  refuseIf(refusePledged(promises.current, standby.epoch));
+  refuseIf(refusePledged(fencing.current, standby.epoch));
   configuration.requireCertificates();
   const manager = managerOf(dataDirectory);
   if (manager !== null)
@@ -68,7 +68,7 @@ export async function takeOverStandby(
       "foreign",
       `${manager} still manages the PostgreSQL in ${dataDirectory}: stop and disable it`,
     );
-  const { signal } = bench.beginCancellable(standby.epoch);
+  const { signal } = task.beginCancellable(standby.epoch);
   try {
     const { files } = await requireSameHistory(options, standby, signal);
     await prepareClosing(paths, configFile);
@@ -78,12 +78,12 @@ export async function takeOverStandby(
     // It may have received more, or have been promoted.
     await requireSameHistory(options, standby, signal);
     // From here on nothing comes in between.
-    refuseIf(refusePledged(promises.current, standby.epoch));
+    refuseIf(refusePledged(fencing.current, standby.epoch));
     assert(postmaster.strangerPid === null, "only data on which no server works changes hands");
     stageBaseFiles(paths, files);
     dropSlots(dataDirectory, standby.staleSlots ?? []);
     // First: marked data of no epoch would be cloned.
-    promises.keep(withWal(promises.current, standby));
+    fencing.keep(withWal(fencing.current, standby));
     markDataDirectory(dataDirectory, clusterId);
     installBaseFiles(paths);
     data.forgetControl();
@@ -91,7 +91,7 @@ export async function takeOverStandby(
     log.info("supervisor.standby.taken-over", { epoch: standby.epoch });
     await closeFormerWays(options);
   } finally {
-    bench.finish();
+    task.finish();
   }
 }
 

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import type { ExistingData } from "../../cluster/takeover/existing-data.ts";
 import { isStandby } from "../../postgres/data-directory.ts";
 import { directoryId, postgresIn, readProcess } from "../../postgres/own-processes.ts";
-import { managerCommandOf, mayManage, type Surroundings } from "../former/manager-command.ts";
+import { managerCommandOf, mayManage, type ProcessContext } from "../former/manager-command.ts";
 import { ifSeen } from "../former/others-files.ts";
 import { readPidFile } from "../postmaster.ts";
 
@@ -24,14 +24,14 @@ export function lookAtExisting(dataDirectory: string, systemIdentifier: string):
 export function managerOf(dataDirectory: string): string | null {
   for (const pid of readdirSync("/proc").filter((name) => /^\d+$/.test(name))) {
     const command = managerCommandOf(readProcess(Number(pid), "cmdline")?.split("\0") ?? []);
-    if (command !== null && mayManage(command, surroundingsOf(pid), dataDirectory))
+    if (command !== null && mayManage(command, contextOf(pid), dataDirectory))
       return `${command.manager} (process ${pid})`;
   }
   return null;
 }
 
 /** Of another user's process only the command line is to be seen. */
-function surroundingsOf(pid: string): Surroundings {
+function contextOf(pid: string): ProcessContext {
   const variables = ifSeen(() => readFileSync(`/proc/${pid}/environ`, "utf8"))?.split("\0");
   const pairs = variables?.map(
     (each) => [each.split("=", 1)[0] ?? "", each.slice(each.indexOf("=") + 1)] as const,

@@ -8,7 +8,7 @@ import type { NotedData } from "../../../src/cluster/failover/noted-data.ts";
 import { MARKER, readMarker } from "../../../src/postgres/data-directory.ts";
 import { readDataTrace } from "../../../src/postgres/failover/data-trace.ts";
 import { DataWatch } from "../../../src/supervisor/failover/data-watch.ts";
-import { PromiseBook } from "../../../src/supervisor/failover/fencing-state.ts";
+import { FencingStore } from "../../../src/supervisor/failover/fencing-state.ts";
 import type { Other } from "../../../src/supervisor/local-data.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { realClock, stderrLog } from "../../support/postgres/postgres-clock.ts";
@@ -43,7 +43,7 @@ function watch(data: Notes): DataWatch {
   return new DataWatch({
     paths: server.paths,
     installation: farm.installation,
-    promises: new PromiseBook(server.paths.promisesFile),
+    fencing: new FencingStore(server.paths.promisesFile),
     data,
     isChanging: () => false,
     isRunning: () => false,

@@ -223,7 +223,7 @@ export class Invariants {
     return this.#appointments.some(({ epoch, isLossy }) => isLossy && epoch > since);
   }
 
-  // --- Promises (F3, F4) ---------------------------------------------------------------------------------------------
+  // --- Pledges (F3, F4) ----------------------------------------------------------------------------------------------
 
   /** F3: a pledge is never taken back, whatever happens to the process or the host. */
   #checkPledges(): void {

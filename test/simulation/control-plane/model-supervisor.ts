@@ -8,13 +8,13 @@ import type { MachineRequest } from "../../../src/cluster/machine-request.ts";
 import { type ManagedSettings, receivesWal, withoutSources } from "../../../src/cluster/managed-settings.ts";
 import type {
   DiskStatus,
+  FencingState,
   MemberStatus,
   Presence,
-  Promises,
   WorkProgress,
 } from "../../../src/cluster/observation.ts";
 import {
-  NO_PROMISES,
+  INITIAL_FENCING_STATE,
   refusePledged,
   refuseStale,
   withNewData,
@@ -65,7 +65,7 @@ export interface SupervisorWorld {
 /** The disk with the data directory and the supervisor's files. */
 export interface Volume {
   readonly data: DataFiles;
-  readonly promises: Promises;
+  readonly promises: FencingState;
   readonly aside: readonly WalRecord[] | null;
   readonly presence: Presence | null;
 }
@@ -106,7 +106,7 @@ export class ModelSupervisor {
   readonly #world: SupervisorWorld;
   /** Its process is there. */
   isRunning = true;
-  promises: Promises = NO_PROMISES;
+  promises: FencingState = INITIAL_FENCING_STATE;
   /** What a clone replaced, as long as it is kept. */
   aside: readonly WalRecord[] | null = null;
   needsClone: string | null = null;
@@ -226,7 +226,7 @@ export class ModelSupervisor {
   /** The host boots with this volume. Null: without any. */
   mount(volume: Volume | null): void {
     this.#postgres.mount(volume?.data ?? null);
-    this.promises = volume?.promises ?? NO_PROMISES;
+    this.promises = volume?.promises ?? INITIAL_FENCING_STATE;
     this.aside = volume?.aside ?? null;
     this.#presence = withGap(volume?.presence ?? null, this.#world.wallMs());
     this.#kept = null;
@@ -338,7 +338,7 @@ export class ModelSupervisor {
   }
 
   /** Sabotage: after a pledge, data without a record of its WAL counts as the oldest. */
-  #shownPromises(): Promises {
+  #shownPromises(): FencingState {
     const { promises } = this;
     if (!this.faults.takesUnknownForOldest || promises.walEpoch > 0 || promises.pledgedEpoch === 0)
       return promises;

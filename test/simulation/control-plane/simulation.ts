@@ -224,12 +224,12 @@ export class Simulation {
     );
     return others.every(
       ({ postgres }) =>
-        (postgres.isLate || this.#isFed(postgres, primary.postgres)) && postgres.corruption === null,
+        (postgres.isLate || this.#isReceivingWal(postgres, primary.postgres)) && postgres.corruption === null,
     );
   }
 
   /** From the primary, or from others that are. */
-  #isFed(postgres: ModelPostgres, primary: ModelPostgres): boolean {
+  #isReceivingWal(postgres: ModelPostgres, primary: ModelPostgres): boolean {
     let at: ModelPostgres | null = postgres;
     for (let steps = 0; at !== null && at !== primary && steps < this.#world.hosts.length; steps += 1)
       at = at.source?.isRunning === true && at.isReceivingFrom(at.source) ? at.source : null;

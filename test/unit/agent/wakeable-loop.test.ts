@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { Turning } from "../../../src/agent/wakeable-loop.ts";
+import { WakeableLoop } from "../../../src/agent/wakeable-loop.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 
 /** A clock whose sleeps end only when they are aborted. */
@@ -18,51 +18,51 @@ async function settle(): Promise<void> {
 test("wake-ups during a turn lead to exactly one more turn", async () => {
   let turns = 0;
   const gate = Promise.withResolvers<void>();
-  const turning = new Turning(frozen, async () => {
+  const loop = new WakeableLoop(frozen, async () => {
     turns += 1;
     if (turns === 1) await gate.promise;
     return 1_000;
   });
-  turning.start();
-  turning.wake();
-  turning.wake();
+  loop.start();
+  loop.wake();
+  loop.wake();
   await settle();
   expect(turns).toBe(1);
   gate.resolve();
   await settle();
   expect(turns).toBe(2);
-  await turning.stop();
+  await loop.stop();
 });
 
 test("turns never overlap", async () => {
   let inside = 0;
   let widest = 0;
-  const turning = new Turning(frozen, async () => {
+  const loop = new WakeableLoop(frozen, async () => {
     inside += 1;
     widest = Math.max(widest, inside);
     await Promise.resolve();
     inside -= 1;
     return 1_000;
   });
-  turning.start();
+  loop.start();
   for (let round = 0; round < 10; round += 1) {
-    turning.wake();
+    loop.wake();
     await settle();
   }
   expect(widest).toBe(1);
-  await turning.stop();
+  await loop.stop();
 });
 
 test("no turn starts after stop()", async () => {
   let turns = 0;
-  const turning = new Turning(frozen, async () => {
+  const loop = new WakeableLoop(frozen, async () => {
     turns += 1;
     return 1_000;
   });
-  turning.start();
+  loop.start();
   await settle();
-  await turning.stop();
-  turning.wake();
+  await loop.stop();
+  loop.wake();
   await settle();
   expect(turns).toBe(1);
 });

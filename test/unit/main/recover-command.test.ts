@@ -21,7 +21,7 @@ import { forceNewGroup, inspect, plan, restore } from "../../../src/main/members
 import { createAuthority } from "../../../src/peer/certificates.ts";
 import { formStore, loadIdentity } from "../../../src/store/identity.ts";
 import { storePaths } from "../../../src/store/marker.ts";
-import { NO_PROMISES } from "../../../src/supervisor/failover/fencing-state.ts";
+import { INITIAL_FENCING_STATE } from "../../../src/supervisor/failover/fencing-state.ts";
 import { tryLock } from "../../../src/supervisor/process/libc.ts";
 import { statePaths } from "../../../src/supervisor/state-directory.ts";
 import {
@@ -244,7 +244,7 @@ describe("recover force-new-group --make-primary looks at the data", () => {
     inDirectory(async (directory) => {
       const { paths, request } = await hostIn(directory);
       const newestEpoch = 2 ** 50;
-      writeFileSync(paths.promisesFile, JSON.stringify({ ...NO_PROMISES, newestEpoch }));
+      writeFileSync(paths.promisesFile, JSON.stringify({ ...INITIAL_FENCING_STATE, newestEpoch }));
       unwrap(await forceNewGroup(request));
       expect(stateIn(request.dataDir)?.reign?.epoch).toBeGreaterThan(newestEpoch);
     }));

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { err, ok, type Result } from "../../../src/base/result.ts";
 import { SupervisorRelease } from "../../../src/main/members/supervisor-release.ts";
-import { NO_PROMISES } from "../../../src/supervisor/failover/fencing-state.ts";
+import { INITIAL_FENCING_STATE } from "../../../src/supervisor/failover/fencing-state.ts";
 import type { SupervisorReport } from "../../../src/supervisor/socket/protocol.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
 
@@ -9,7 +9,7 @@ const LOOK: SupervisorReport = {
   postgresVersion: "18.0",
   dataDirectory: { kind: "absent" },
   postmaster: null,
-  promises: NO_PROMISES,
+  promises: INITIAL_FENCING_STATE,
   work: null,
   settingsHash: null,
   needsClone: null,

@@ -4,8 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Epoch, TimelineId } from "../../../src/base/ids.ts";
 import {
-  NO_PROMISES,
-  PromiseBook,
+  FencingStore,
+  INITIAL_FENCING_STATE,
   refusePledged,
   refuseStale,
   withNewest,
@@ -18,7 +18,7 @@ const epoch = (value: number): Epoch => value as Epoch;
 
 describe("the rules for pledges", () => {
   const timelines = [{ timeline: 2 as TimelineId, epoch: epoch(1) }];
-  const pledged = withPledge(withWal(NO_PROMISES, { epoch: epoch(3), timelines }), epoch(5));
+  const pledged = withPledge(withWal(INITIAL_FENCING_STATE, { epoch: epoch(3), timelines }), epoch(5));
 
   test("a pledge also sets the newest epoch, and does not change the WAL's", () => {
     expect(pledged).toEqual({ newestEpoch: epoch(5), pledgedEpoch: epoch(5), walEpoch: epoch(3), timelines });
@@ -49,8 +49,8 @@ describe("pledges on disk", () => {
 
   test("F3: a recorded pledge is there after a crash", () => {
     const file = join(directory, "promises.json");
-    new PromiseBook(file).keep(withPledge(NO_PROMISES, epoch(7)));
-    expect(new PromiseBook(file).current.pledgedEpoch).toBe(epoch(7));
+    new FencingStore(file).keep(withPledge(INITIAL_FENCING_STATE, epoch(7)));
+    expect(new FencingStore(file).current.pledgedEpoch).toBe(epoch(7));
     expect(existsSync(`${file}.new`)).toBe(false);
   });
 
@@ -59,13 +59,13 @@ describe("pledges on disk", () => {
     const disk = TinyDisk.mount(join(directory, "full"), 1);
     try {
       const file = join(disk.directory, "promises.json");
-      const book = new PromiseBook(file);
+      const book = new FencingStore(file);
       book.keep(withNewest(book.current, epoch(1)));
       disk.fill();
       expect(() => writeFileSync(join(disk.directory, "more"), "x")).toThrow("ENOSPC");
       for (const value of [1, 2, 3, 4, 5]) {
         book.keep(withPledge(book.current, epoch(value)));
-        expect(new PromiseBook(file).current.pledgedEpoch).toBe(epoch(value));
+        expect(new FencingStore(file).current.pledgedEpoch).toBe(epoch(value));
       }
     } finally {
       disk.unmount();
@@ -82,6 +82,6 @@ describe("pledges on disk", () => {
   ])("that are damaged (%p) never count as none", (text) => {
     const file = join(directory, "promises.json");
     writeFileSync(file, text);
-    expect(() => new PromiseBook(file)).toThrow("is damaged");
+    expect(() => new FencingStore(file)).toThrow("is damaged");
   });
 });

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Epoch } from "../../../src/base/ids.ts";
-import { NO_PROMISES } from "../../../src/supervisor/failover/fencing-state.ts";
+import { INITIAL_FENCING_STATE } from "../../../src/supervisor/failover/fencing-state.ts";
 import { HandOver } from "../../../src/supervisor/process/hand-over.ts";
 import type { SupervisorReport, SupervisorResponse } from "../../../src/supervisor/socket/protocol.ts";
 import { StateLock, statePaths } from "../../../src/supervisor/state-directory.ts";
@@ -18,7 +18,7 @@ const LOOK: SupervisorReport = {
   postgresVersion: "18.0",
   dataDirectory: { kind: "absent" },
   postmaster: null,
-  promises: NO_PROMISES,
+  promises: INITIAL_FENCING_STATE,
   work: null,
   settingsHash: null,
   needsClone: null,

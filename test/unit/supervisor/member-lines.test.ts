@@ -6,10 +6,10 @@ describe("the connection that speaks for a member", () => {
     const lines = new MemberLines();
     const [first, second] = [lines.open(), lines.open()];
     lines.claim(first);
-    expect(lines.maySpeak(first)).toBe(true);
+    expect(lines.isCurrentMember(first)).toBe(true);
     lines.claim(second);
-    expect(lines.maySpeak(first)).toBe(false);
-    expect(lines.maySpeak(second)).toBe(true);
+    expect(lines.isCurrentMember(first)).toBe(false);
+    expect(lines.isCurrentMember(second)).toBe(true);
   });
 
   test("is not replaced by an earlier process whose request is read late", () => {
@@ -17,15 +17,15 @@ describe("the connection that speaks for a member", () => {
     const [first, second] = [lines.open(), lines.open()];
     lines.claim(second);
     lines.claim(first);
-    expect(lines.maySpeak(first)).toBe(false);
-    expect(lines.maySpeak(second)).toBe(true);
+    expect(lines.isCurrentMember(first)).toBe(false);
+    expect(lines.isCurrentMember(second)).toBe(true);
   });
 
   test("is not replaced by a person who connects meanwhile, and whose requests are answered", () => {
     const lines = new MemberLines();
     const member = lines.open();
     lines.claim(member);
-    expect(lines.maySpeak(lines.open())).toBe(true);
-    expect(lines.maySpeak(member)).toBe(true);
+    expect(lines.isCurrentMember(lines.open())).toBe(true);
+    expect(lines.isCurrentMember(member)).toBe(true);
   });
 });

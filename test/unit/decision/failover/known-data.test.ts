@@ -11,7 +11,7 @@ import { chooseSuccessor, LEASED_COHORT } from "../../../../src/decision/failove
 import type { MemberView } from "../../../../src/decision/member-view.ts";
 import type { GroupView } from "../../../../src/decision/members/decide-config.ts";
 import { decideMembership } from "../../../../src/decision/members/decide-membership.ts";
-import { NO_PROMISES, withNewData } from "../../../../src/supervisor/failover/fencing-state.ts";
+import { INITIAL_FENCING_STATE, withNewData } from "../../../../src/supervisor/failover/fencing-state.ts";
 import { withGap, withLook } from "../../../../src/supervisor/failover/presence.ts";
 import {
   clusterState,
@@ -96,7 +96,7 @@ describe("a member's data", () => {
   });
 
   test("owes nothing to the note of a directory that a clone has replaced", () => {
-    const cloned = withNewData(withNewData(NO_PROMISES, "first", "own"), "second");
+    const cloned = withNewData(withNewData(INITIAL_FENCING_STATE, "first", "own"), "second");
     expect(doubt(pledged(60, { dataId: "second", formerDataIds: cloned.formerDataIds ?? [] }))).toBeNull();
   });
 

@@ -6,7 +6,7 @@ import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import { DEFAULT_TAGS } from "../../../../src/cluster/member.ts";
 import { type RecoveryRequest, recoveryChanges } from "../../../../src/cluster/members/recover-group.ts";
-import type { PostgresStatus, Promises } from "../../../../src/cluster/observation.ts";
+import type { FencingState, PostgresStatus } from "../../../../src/cluster/observation.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { relate } from "../../../../src/decision/failover/lineage.ts";
@@ -54,7 +54,7 @@ function appointed(state: ClusterState, m1: Seen): ClusterState {
   return after(state, decision.change);
 }
 
-function pledged(state: ClusterState, known: Partial<Promises> = {}): Seen {
+function pledged(state: ClusterState, known: Partial<FencingState> = {}): Seen {
   const ending = state.reign?.epoch ?? epoch(0);
   return { postgres: pledgedStandby(), promises: { ...known, newestEpoch: ending, pledgedEpoch: ending } };
 }
@@ -115,12 +115,12 @@ describe("a survivor that the state names as primary, and that does not run as o
 
 describe("a survivor that runs as primary", () => {
   const RUNNING = primary(1, []);
-  const goneOn = (known: Partial<Promises> = {}) =>
+  const goneOn = (known: Partial<FencingState> = {}) =>
     appointed(recovered(STATE), { postgres: RUNNING, promises: known });
   const plan = (
     state: ClusterState,
     postgres: PostgresStatus,
-    known: Partial<Promises> = {},
+    known: Partial<FencingState> = {},
     unansweredMs = 0,
   ) =>
     decideGoingOn({
@@ -158,7 +158,7 @@ describe("a survivor that runs as primary", () => {
 
   test("is followed by hosts that know its timeline under the old epoch, and by no others", () => {
     const present = { ...defined(goneOn().reign, "it was appointed"), lineage: reign().lineage };
-    const host = (line: number, known: Partial<Promises>) => ({
+    const host = (line: number, known: Partial<FencingState>) => ({
       timeline: timeline(line),
       replayedLsn: lsn(80),
       promises: promises(known),
