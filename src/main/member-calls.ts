@@ -7,7 +7,7 @@ import type { CatalogLoop } from "../agent/roles/catalog-loop.ts";
 import { type MemberId, parseMemberName } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
-import type { BackupQuestion, BackupReport, Preparation, WalEnd } from "../cluster/backup/backup.ts";
+import type { BackupReport, Preparation, WalEnd } from "../cluster/backup/backup.ts";
 import type { RestoreQuestion, RestoreReport } from "../cluster/backup/restore.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 import type { Fork } from "../cluster/failover/fork.ts";
@@ -195,7 +195,7 @@ export const BACKUPS: MemberCall<
       if (isNew) throw new Error("its configuration names no directory for backups (postgres.backup-dir)");
       return { backups: null };
     }
-    const question: BackupQuestion =
+    const question: SupervisorRequest =
       isNew === true
         ? { ...operation, kind: "make-backup", directory, member }
         : { kind: "list-backups", directory };

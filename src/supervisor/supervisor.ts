@@ -4,18 +4,16 @@ import type { Clock } from "../base/clock.ts";
 import type { Epoch } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
-import type { BackupQuestion } from "../cluster/backup/backup.ts";
-import type { RestoreQuestion } from "../cluster/backup/restore.ts";
 import { receivesWal } from "../cluster/managed-settings.ts";
 import type { WalReceiver } from "../cluster/observation.ts";
 import { USED_BY_GUACAMOLE } from "../cluster/parameters/parameter-rules.ts";
 import { isStandby, ownDirectory } from "../postgres/data-directory.ts";
 import { touchDataFile } from "../postgres/data-files.ts";
 import { neededLimits } from "../postgres/parameters/standby-limits.ts";
-import { Backups, isOfBackups } from "./backup/backups.ts";
+import { Backups } from "./backup/backups.ts";
 import { Fetching } from "./backup/fetching.ts";
-import { type ArchiveRequest, InheritedWal, isOfArchive } from "./backup/inherited-wal.ts";
-import { isOfRestore, Restoring } from "./backup/restoring.ts";
+import { InheritedWal } from "./backup/inherited-wal.ts";
+import { Restoring } from "./backup/restoring.ts";
 import { Configuration } from "./configuration.ts";
 import { CurrentTask } from "./current-task.ts";
 import { DataWatch } from "./failover/data-watch.ts";
@@ -43,13 +41,14 @@ import { Rewinding } from "./replication/rewinding.ts";
 import { type Look, WalReach } from "./replication/wal-reach.ts";
 import { Restarting } from "./restarting.ts";
 import { BreakGlassAccess } from "./roles/break-glass-access.ts";
-import { type HostQuestion, HostQuestions, isHostQuestion } from "./socket/host-questions.ts";
+import { type AnsweringParts, answerQuestion } from "./socket/answer-question.ts";
 import type {
   SupervisorEvent,
   SupervisorReport,
   SupervisorRequest,
   SupervisorResponse,
 } from "./socket/protocol.ts";
+import { isAboutHost, isQuestion, type Question } from "./socket/questions.ts";
 import { notRunning, RequestRefused, refuseIf, refuseSuperseded } from "./socket/refused.ts";
 import { startCommand } from "./start-command.ts";
 import { Starting } from "./starting.ts";
@@ -73,7 +72,7 @@ export interface SupervisorOptions {
   readonly memberGuard: MemberGuard | null;
 }
 
-/** What is asked of PostgreSQL and its data, and not of the process that looks after them. */
+/** Requests about PostgreSQL and its data, not about the supervisor's own process. */
 export type SupervisorWork = Exclude<
   SupervisorRequest,
   { kind: "hand-over" | "list-shared-ports" | "share-health" }
@@ -106,7 +105,7 @@ export class Supervisor {
   readonly #data: LocalData;
   readonly #watch: DataWatch;
   readonly #task: CurrentTask;
-  readonly #questions: HostQuestions;
+  readonly #answering: AnsweringParts;
   readonly #existing: ExistingData;
   readonly #cloning: Cloning;
   readonly #rewinding: Rewinding;
@@ -187,7 +186,6 @@ export class Supervisor {
       log,
     };
     this.#existing = new ExistingData({ ...parts, postmaster: this.#postmaster });
-    this.#questions = new HostQuestions({ ...parts, access: this.#access, existing: this.#existing });
     this.#cloning = new Cloning({ ...parts, endStandby: () => this.#endStandby() });
     this.#rewinding = new Rewinding(parts);
     this.#fetching = new Fetching({ ...parts, endStandby: () => this.#endStandby() });
@@ -211,6 +209,16 @@ export class Supervisor {
         return running !== null && !this.#promotion.isOn(running);
       },
     });
+    this.#answering = {
+      ...parts,
+      postmaster: this.#postmaster,
+      watch: this.#watch,
+      access: this.#access,
+      existing: this.#existing,
+      inherited: this.#inherited,
+      backups: this.#backups,
+      restoring: this.#restoring,
+    };
     this.#disks = new DiskWatch(paths, clock);
     this.#logs = new LogRotation([paths.postgresLogFile, paths.supervisorLogFile], LOG_BYTES_MAX, log);
     const { dataDirectory } = paths;
@@ -256,7 +264,7 @@ export class Supervisor {
     return isAwake ? `${running.pid} ${running.startTicks}` : null;
   }
 
-  /** What is known here without the member, which saw the PostgreSQL of that name. */
+  /** The supervisor's own view, for health checks without the member. `server`: the PostgreSQL that the member saw last. */
   knownAlone(server: string | null): Omit<KnownAlone, "silentMs"> {
     const postmaster = this.#postmaster.running?.pid;
     return {
@@ -299,27 +307,10 @@ export class Supervisor {
   async handle(request: SupervisorWork, isCurrentMember = () => true): Promise<SupervisorResponse> {
     this.#options.memberGuard?.heard();
     try {
-      if (isHostQuestion(request)) {
-        const answer = await this.#questions.answer(request);
-        return { ok: true, ...answer, look: await this.#look() };
-      }
-      refuseSuperseded(isCurrentMember);
-      if (isOfArchive(request)) {
-        const answer = await this.#inherited.answer(request);
-        if (request.kind === "forget-wal" && !this.#inherited.unarchived.isKept) this.#configuration.apply();
-        if (request.kind === "mark-wal" || request.kind === "forget-wal") this.#postmaster.reload();
-        return { ok: true, look: await this.#look(), ...answer };
-      }
-      if (isOfBackups(request)) {
-        const backups = await this.#backups.answer(request);
-        return { ok: true, look: await this.#look(), backups };
-      }
-      if (isOfRestore(request)) {
-        const answer = () => this.#restoring.answer(request);
-        // Nothing may start, clone or rewind while the data changes places.
-        const adopt = () => this.#watch.lookAnew().then(answer);
-        const restore = request.kind === "adopt-restored" ? this.#task.enqueue(adopt) : answer();
-        return { ok: true, ...(await restore), look: await this.#look() };
+      if (!isAboutHost(request)) refuseSuperseded(isCurrentMember);
+      if (isQuestion(request)) {
+        const answers = await answerQuestion(this.#answering, request);
+        return { ok: true, ...answers, look: await this.#look() };
       }
       await this.#carryOut(request, isCurrentMember);
       return { ok: true, look: await this.#look(request.kind === "look" ? request : {}) };
@@ -332,7 +323,7 @@ export class Supervisor {
   }
 
   #carryOut(
-    request: Exclude<SupervisorWork, HostQuestion | ArchiveRequest | BackupQuestion | RestoreQuestion>,
+    request: Exclude<SupervisorWork, Question>,
     isCurrentMember: () => boolean,
   ): Promise<void> | void {
     const { stopCount } = this.#task;
@@ -350,8 +341,6 @@ export class Supervisor {
         return this.#pledge(request.epoch);
       case "stop":
         return this.#stop(request.mode, request.deadlineMs);
-      case "try-parameters":
-        return this.#configuration.try(this.#installation.toTry(request.major), request.parameters);
       case "install-certificates":
         if (this.#configuration.installCertificates(request)) this.#postmaster.reload();
         return;
@@ -369,8 +358,6 @@ export class Supervisor {
         return this.#task.enqueue(() => this.#cloning.initdb(request));
       case "take-over":
         return this.#task.enqueue(() => this.#existing.takeOver(request));
-      case "close-former-ways":
-        return this.#task.enqueue(() => this.#existing.closeFormerWays());
       case "clone":
         return this.#task.enqueue(() => this.#cloning.clone(request));
       case "rewind":
@@ -436,7 +423,7 @@ export class Supervisor {
     return this.#promotion.isOn(running) || !isStandby(this.#paths.dataDirectory);
   }
 
-  /** One after the other: what was asked for first may take longer, and what was asked for last is to hold (F1). */
+  /** One after the other: the first request may take longer, and the last one must win (F1). */
   #configureInTurn(
     request: Extract<SupervisorRequest, { kind: "configure" }>,
     isCurrentMember: () => boolean,

@@ -47,15 +47,6 @@ export interface BackupReport {
   readonly begun?: { readonly name: string; readonly operationId: string };
 }
 
-export type BackupQuestion =
-  | {
-      readonly kind: "make-backup";
-      readonly directory: string;
-      readonly member: string;
-      readonly operationId?: string;
-    }
-  | { readonly kind: "list-backups"; readonly directory: string };
-
 /**
  * Asked of the primary. `close-wal`: if it archives, it commits and ends its WAL file. `checkpoint-tablespaces`: if a tablespace is newer than
  * the last checkpoint, it writes one.

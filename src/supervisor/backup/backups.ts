@@ -7,7 +7,7 @@ import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
-import type { Backup, BackupQuestion, BackupReport } from "../../cluster/backup/backup.ts";
+import type { Backup, BackupReport } from "../../cluster/backup/backup.ts";
 import type { ManagedSettings } from "../../cluster/managed-settings.ts";
 import { renameDurably, writeDurably } from "../../disk/durable-file.ts";
 import { readHead } from "../../disk/read-part.ts";
@@ -19,7 +19,7 @@ import { readJson } from "../json-file.ts";
 import { endLeftProgram, noteProgram } from "../process/left-program.ts";
 import type { Programs } from "../programs.ts";
 import { bytesIn } from "../replication/clone-room.ts";
-import type { SupervisorRequest } from "../socket/protocol.ts";
+import type { Question } from "../socket/questions.ts";
 import { notRunning, RequestRefused } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 
@@ -33,11 +33,6 @@ export interface BackupsOptions {
 }
 
 const INCOMPLETE = ".incomplete";
-
-/** Whether a request is answered by `Backups`. */
-export function isOfBackups(request: SupervisorRequest): request is BackupQuestion {
-  return request.kind === "make-backup" || request.kind === "list-backups";
-}
 
 /** Makes backups, one at a time, and beside all other work: nothing waits for one. */
 export class Backups {
@@ -71,9 +66,7 @@ export class Backups {
     }
   }
 
-  async answer(question: BackupQuestion): Promise<BackupReport> {
-    const { directory } = question;
-    if (question.kind === "make-backup") this.#begin(question);
+  async report(directory: string): Promise<BackupReport> {
     // That storage may hang: then one list waits for it, and no other work.
     this.#listing ??= this.#list(directory).finally(() => {
       this.#listing = null;
@@ -93,7 +86,7 @@ export class Backups {
     this.#stop.abort();
   }
 
-  #begin({ directory, member, operationId }: Extract<BackupQuestion, { kind: "make-backup" }>): void {
+  begin({ directory, member, operationId }: Question<"make-backup">): void {
     const { paths, server, clock, log } = this.#options;
     if (this.#running !== null)
       throw new RequestRefused("unavailable", `a backup is being made here already: ${this.#running.name}`);

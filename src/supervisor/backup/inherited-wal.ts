@@ -4,7 +4,6 @@
  */
 import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { unreachable } from "../../base/assert.ts";
 import { isSameJson } from "../../base/json-hash.ts";
 import type { Log } from "../../base/log.ts";
 import {
@@ -31,7 +30,7 @@ import { parseTimelineHistory } from "../../postgres/wal/timeline-history.ts";
 import { parseWalSegment, type WalForm } from "../../postgres/wal/wal-segments.ts";
 import { readJson } from "../json-file.ts";
 import type { LocalData } from "../local-data.ts";
-import type { SupervisorRequest, SupervisorResponse } from "../socket/protocol.ts";
+import type { Question } from "../socket/questions.ts";
 import { RequestRefused } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { UnarchivedWal } from "./unarchived-wal.ts";
@@ -42,30 +41,7 @@ export interface InheritedWalOptions {
   readonly log: Log;
 }
 
-type ArchiveAnswers = Pick<
-  Extract<SupervisorResponse, { ok: true }>,
-  "inheritedWal" | "unarchivedWal" | "archived" | "walProblem"
->;
-
-const KINDS = [
-  "note-archive",
-  "list-inherited-wal",
-  "mark-wal",
-  "ask-archive",
-  "check-wal",
-  "list-unarchived-wal",
-  "archive-wal",
-  "forget-wal",
-] as const;
-
-export type ArchiveRequest = Extract<SupervisorRequest, { kind: (typeof KINDS)[number] }>;
-
-type Fetch = Pick<Extract<ArchiveRequest, { kind: "ask-archive" }>, "wal" | "restoreCommand">;
-
-/** Whether a request is answered by `InheritedWal`. */
-export function isOfArchive(request: SupervisorRequest): request is ArchiveRequest {
-  return (KINDS as readonly string[]).includes(request.kind);
-}
+type Fetch = Omit<Question<"ask-archive">, "kind">;
 
 /** Keeps what is known of the archive, and the WAL that it may lack. */
 export class InheritedWal {
@@ -84,40 +60,19 @@ export class InheritedWal {
     this.#noted = read.ok ? (read.value as NotedArchive | null) : { lastWal: null, fromWal: null };
     this.unarchived = new UnarchivedWal({
       ...options,
-      fromWal: () => this.#noted?.fromWal ?? null,
-      ask: (wal, restoreCommand) => this.#ask({ wal, restoreCommand }),
+      fromWal: () => this.fromWal,
+      ask: (wal, restoreCommand) => this.ask({ wal, restoreCommand }),
     });
   }
 
-  async answer(request: ArchiveRequest): Promise<ArchiveAnswers> {
-    switch (request.kind) {
-      case "note-archive":
-        this.#note(request.archive);
-        return {};
-      case "list-inherited-wal":
-        return { inheritedWal: { files: await this.#list(), fromWal: this.#noted?.fromWal ?? null } };
-      case "mark-wal":
-        this.#mark(request);
-        return {};
-      case "ask-archive":
-        return { archived: await this.#ask(request) };
-      case "check-wal":
-        return { walProblem: await this.#check(request) };
-      case "list-unarchived-wal":
-        return { unarchivedWal: await this.unarchived.list() };
-      case "archive-wal":
-        return { archived: await this.unarchived.archive(request) };
-      case "forget-wal":
-        this.unarchived.forget(request.wal);
-        return {};
-      default:
-        return unreachable(request);
-    }
+  /** As in `NotedArchive`. */
+  get fromWal(): string | null {
+    return this.#noted?.fromWal ?? null;
   }
 
   /** How far the archive has all WAL, as the member knows it. Null: there is no archive. */
-  #note(archive: NotedArchive | null): void {
-    const known = this.#noted?.fromWal ?? null;
+  note(archive: NotedArchive | null): void {
+    const known = this.fromWal;
     // A gap that was seen here stays one, whatever a member knew before, until it is filled.
     const isFilled = archive?.filledBefore !== undefined && archive.filledBefore === known;
     const fromWal = isFilled ? archive.fromWal : laterWal(archive?.fromWal ?? null, known);
@@ -139,7 +94,7 @@ export class InheritedWal {
       if (files.length > 0) log.info("supervisor.wal.inherited", { files: files.length, first: files[0] });
       const fromWal = firstAfterGap(readdirSync(this.#walDirectory), history);
       if (fromWal === null) return;
-      this.#note({ lastWal: history.lastWal, fromWal });
+      this.note({ lastWal: history.lastWal, fromWal });
       log.error("supervisor.wal.lost-to-archive", { after: history.lastWal, before: fromWal });
     } catch (error) {
       log.error("supervisor.wal.inherited-unseen", { message: String(error) });
@@ -147,7 +102,7 @@ export class InheritedWal {
   }
 
   /** Of a primary: the files of earlier timelines that are not in the archive, as far as anybody knows, in their order. */
-  async #list(): Promise<readonly InheritedFile[]> {
+  async list(): Promise<readonly InheritedFile[]> {
     const history = await this.#history();
     if (history === null) return [];
     const marks = readArchiveMarks(this.#walDirectory);
@@ -163,14 +118,14 @@ export class InheritedWal {
   }
 
   /** `offered`: PostgreSQL archives it. `kept`: it stays, and nobody archives it now. `archived`: it may be removed. */
-  #mark({ wal, as }: Extract<ArchiveRequest, { kind: "mark-wal" }>): void {
+  mark({ wal, as }: Question<"mark-wal">): void {
     const marks = { offered: "ready", kept: null, archived: "done" } as const;
     setArchiveMark(this.#walDirectory, wal, marks[as]);
     syncArchiveMarks(this.#walDirectory);
   }
 
   /** Fetches a file from the archive, and compares it with the one here. */
-  #ask(request: Fetch): Promise<ArchiveAnswer> {
+  ask(request: Fetch): Promise<ArchiveAnswer> {
     const { wal } = request;
     return this.#withFetched(request, (fetched, form) => {
       if (fetched === null) return "absent";
@@ -182,7 +137,7 @@ export class InheritedWal {
   }
 
   /** Fetches a file that need not be here any more. Null: it is that file of this cluster. */
-  #check(request: Extract<ArchiveRequest, { kind: "check-wal" }>): Promise<string | null> {
+  check(request: Question<"check-wal">): Promise<string | null> {
     const { wal, ancestors } = request;
     return this.#withFetched(request, (fetched, form, systemIdentifier) => {
       if (fetched === null) return "the command fails, or brings no file";

@@ -7,7 +7,7 @@
 
 import { existsSync, rmSync } from "node:fs";
 import { rm } from "node:fs/promises";
-import { assert, unreachable } from "../../base/assert.ts";
+import { assert } from "../../base/assert.ts";
 import type { Clock } from "../../base/clock.ts";
 import { EPOCH_ZERO, type Epoch, type TimelineId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
@@ -33,7 +33,6 @@ import type { LocalData, Other } from "../local-data.ts";
 import { endLeftProgram } from "../process/left-program.ts";
 import type { Programs } from "../programs.ts";
 import { removeData } from "../replication/clone-room.ts";
-import type { SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { CommandFailed, copyBackup, removeCopy, requireFit } from "./restore-copy.ts";
@@ -68,17 +67,6 @@ type Taken = Omit<Other, "isFading">;
 /** Only the data from before is left of a restore. */
 const NO_RECORD = { phase: "adopted", target: null, reached: null, position: null, problem: null } as const;
 const RECOVERED_FIRST = "it is being recovered first; 'guacamole restore status' shows when it is ready";
-
-/** Whether a request is answered by `Restoring`. */
-export function isOfRestore(request: SupervisorRequest): request is RestoreQuestion {
-  const { kind } = request;
-  return (
-    kind === "begin-restore" ||
-    kind === "describe-restore" ||
-    kind === "adopt-restored" ||
-    kind === "forget-restore"
-  );
-}
 
 function keptOf({ why, found }: Taken): Kept & { readonly position: Position } {
   const position = { timeline: found.newestTimeline, lsn: found.checkpoint.lsn };
@@ -217,31 +205,25 @@ export class Restoring {
       problem:
         "the cluster went on without the restored data, and cloned this member. Begin the restore again",
     } as const;
-    const { takenTimeline, output, ...told } = this.#kept;
-    return { ...told, ...(isPassedOver ? over : {}), keptIn };
+    const { takenTimeline, output, ...report } = this.#kept;
+    return { ...report, ...(isPassedOver ? over : {}), keptIn };
   }
 
-  async answer(request: RestoreQuestion): Promise<{ readonly restore: RestoreReport | null }> {
-    switch (request.kind) {
-      case "begin-restore":
-        await this.#alone(() => this.#begin(request.restore));
-        break;
-      case "adopt-restored":
-        await this.#alone(() => this.#replaceData(request));
-        if (this.#kept !== null && request.takenTimeline !== undefined)
-          this.#keep({ ...this.#kept, takenTimeline: request.takenTimeline });
-        break;
-      case "forget-restore":
-        await this.#alone(() => this.#forget());
-        break;
-      case "describe-restore":
-        break;
-      default:
-        return unreachable(request);
-    }
-    return {
-      restore: await this.#describe(request.kind === "describe-restore" && request.withOutput === true),
-    };
+  async begin(request: RestoreRequest): Promise<RestoreReport | null> {
+    await this.#alone(() => this.#begin(request));
+    return this.describe();
+  }
+
+  async adopt(request: Adoption): Promise<RestoreReport | null> {
+    await this.#alone(() => this.#replaceData(request));
+    if (this.#kept !== null && request.takenTimeline !== undefined)
+      this.#keep({ ...this.#kept, takenTimeline: request.takenTimeline });
+    return this.describe();
+  }
+
+  async forget(): Promise<RestoreReport | null> {
+    await this.#alone(() => this.#forget());
+    return this.describe();
   }
 
   async #alone(change: () => Promise<void>): Promise<void> {
@@ -255,7 +237,7 @@ export class Restoring {
     }
   }
 
-  async #describe(withOutput: boolean): Promise<RestoreReport | null> {
+  async describe(withOutput = false): Promise<RestoreReport | null> {
     const { restoreDirectory } = this.#paths;
     // Beside unknown data, an operator waits for the restore that was asked for.
     const report = this.#isAsked ? this.#reportOfKept() : this.report;

@@ -1,19 +1,9 @@
 import type { ClusterId, Epoch, TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
-import type {
-  ArchiveAnswer,
-  InheritedFile,
-  NotedArchive,
-  UnarchivedWal,
-} from "../../cluster/backup/archive.ts";
-import type { BackupQuestion, BackupReport } from "../../cluster/backup/backup.ts";
-import type { FoundRestore, RestoreQuestion, RestoreReport } from "../../cluster/backup/restore.ts";
-import type { Fork } from "../../cluster/failover/fork.ts";
+import type { FoundRestore } from "../../cluster/backup/restore.ts";
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
-import type { AccessTrial } from "../../cluster/hba/access-trial.ts";
 import type { OwnTls, OwnTlsInUse } from "../../cluster/identity/own-tls.ts";
 import type { MachineRequest } from "../../cluster/machine-request.ts";
-import type { AccessLines, Upstream } from "../../cluster/managed-settings.ts";
 import type {
   AccessStatus,
   ConfigDrift,
@@ -25,15 +15,11 @@ import type {
   WalReceiver,
   WorkProgress,
 } from "../../cluster/observation.ts";
-import type { MachineFacts } from "../../cluster/parameters/machine-facts.ts";
-import type { Parameters } from "../../cluster/parameters/parameters.ts";
 import type { GuardedGrant, GuardedStatus } from "../../cluster/roles/break-glass.ts";
-import type { LocalAccess } from "../../cluster/roles/local-access.ts";
 import type { HealthNotice, HealthPlace } from "../../cluster/status/health-notice.ts";
 import type { Refusal } from "../../cluster/status/refusal.ts";
 import type { ExistingData } from "../../cluster/takeover/existing-data.ts";
-import type { ExistingServer } from "../../cluster/takeover/existing-server.ts";
-import type { HostFacts, Needs } from "../../cluster/takeover/host.ts";
+import type { Answers, Question } from "./questions.ts";
 
 /**
  * What a member may ask of the supervisor: newline-delimited JSON over a Unix socket, `{ id, request }` one way,
@@ -41,7 +27,8 @@ import type { HostFacts, Needs } from "../../cluster/takeover/host.ts";
  */
 export type SupervisorRequest =
   | MachineRequest
-  /** With `isStarting` the control file is read anew although PostgreSQL runs: SQL does not tell yet what it says. */
+  | Question
+  /** With `isStarting` the control file is read anew although PostgreSQL runs: SQL cannot report its content yet. */
   | {
       readonly kind: "look";
       readonly isStarting?: true;
@@ -53,7 +40,7 @@ export type SupervisorRequest =
       readonly wholeUpTo?: Position;
     }
   /**
-   * PostgreSQL may reign under `epoch` until `stampMs + durationMs` by this host's own time, of which a look said `stampMs`. An
+   * PostgreSQL may reign under `epoch` until `stampMs + durationMs` by this host's own time, which a look reported as `stampMs`. An
    * older stamp never shortens what stands, and one that is over by now extends nothing.
    */
   | {
@@ -62,7 +49,7 @@ export type SupervisorRequest =
       readonly stampMs: number;
       readonly durationMs: number;
     }
-  /** The member says who it is: while a lease is held, one that is frozen or gone is replaced. Only from the same host. */
+  /** The member's process: while a lease is held, one that is frozen or gone is replaced. Only from the same host. */
   | {
       readonly kind: "hello";
       readonly pid: number;
@@ -81,61 +68,11 @@ export type SupervisorRequest =
       /** Absent: it stays as it is. */
       readonly own?: OwnTls;
     }
-  /** Whether PostgreSQL would start with these parameters instead of those it has now: `program-failed`, with its words, if not. */
-  | { readonly kind: "try-parameters"; readonly parameters: Parameters; readonly major?: number | null }
-  /** Whether PostgreSQL would start with these: `program-failed`, with its words, if not. */
-  | { readonly kind: "try-own-tls"; readonly own: OwnTls }
-  /** Has PostgreSQL read rules for connections, beside the running server: the answer has `trial`. Nothing comes into force. */
-  | { readonly kind: "try-access"; readonly lines: AccessLines }
   /**
-   * Everybody who is let in for a while, all of them: until when each is, whatever becomes of the member, and which have ended.
-   * When it is answered, PostgreSQL has the rules, and the end is sure.
+   * All break-glass grants, with their ends, which the supervisor enforces even without the member. When it is answered, PostgreSQL has
+   * their rules.
    */
   | { readonly kind: "guard-break-glass"; readonly grants: readonly GuardedGrant[] }
-  /** Who came in on this host without asking anybody: the answer has `localAccess`. `told` names what need not be told again. */
-  | { readonly kind: "list-local-access"; readonly told: readonly string[] }
-  /** Connects to a server as a WAL receiver does, and receives nothing: the answer has `upstreamProblem` if that fails. */
-  | { readonly kind: "try-upstream"; readonly source: Upstream }
-  /** What the machine has: the answer has `machine`. */
-  | { readonly kind: "describe-machine" }
-  /** What the PostgreSQL that ran here before guacamole says of itself: the answer has `existing`. */
-  | { readonly kind: "describe-existing" }
-  /** All that the plan of a takeover needs to know of this host: the answer has `host`. */
-  | ({ readonly kind: "describe-host" } & Needs)
-  /** Closes the former ways to start data that is the cluster's, also beside a running server. Refused with what stays open. */
-  | { readonly kind: "close-former-ways" }
-  /** What was kept before rewinds: the answer has `forks`. */
-  | { readonly kind: "list-forks" }
-  /** How far the archive has all WAL. Null: there is no archive. */
-  | { readonly kind: "note-archive"; readonly archive: NotedArchive | null }
-  /** WAL of earlier timelines that may not be in the archive: the answer has `inheritedWal`. Of a primary. */
-  | { readonly kind: "list-inherited-wal" }
-  /** What becomes of such a file (`inherited-wal.ts`). */
-  | { readonly kind: "mark-wal"; readonly wal: string; readonly as: "offered" | "kept" | "archived" }
-  /** Compares such a file with what the archive has: the answer has `archived`. */
-  | { readonly kind: "ask-archive"; readonly wal: string; readonly restoreCommand: string }
-  /** Fetches a file of the history with these ancestors, and looks at it: the answer has `walProblem`. */
-  | {
-      readonly kind: "check-wal";
-      readonly wal: string;
-      readonly restoreCommand: string;
-      readonly ancestors: readonly Ancestor[];
-    }
-  /** WAL that this member had not archived when it was primary last: the answer has `unarchivedWal`. */
-  | { readonly kind: "list-unarchived-wal" }
-  /** Archives such a file, if the archive does not have it: the answer has `archived`. */
-  | {
-      readonly kind: "archive-wal";
-      readonly wal: string;
-      readonly archiveCommand: string;
-      readonly restoreCommand: string;
-    }
-  /** Such a file is not needed any more. */
-  | { readonly kind: "forget-wal"; readonly wal: string }
-  /** The answer has `backups`. */
-  | BackupQuestion
-  /** The answer has `restore`. */
-  | RestoreQuestion
   /** Where this supervisor answers load balancers, for a member that is about to listen there: the answer has `sharedPorts`. */
   | { readonly kind: "list-shared-ports" }
   /** The member answers load balancers there; the supervisor does when the member does not. Null: it lets go of the ports. */
@@ -148,14 +85,14 @@ export type SupervisorRequest =
   /** `fast` escalates to `immediate` after `deadlineMs`. Resolves once the postmaster is gone. */
   | { readonly kind: "stop"; readonly mode: "fast" | "immediate"; readonly deadlineMs: number };
 
-/** What the member says without waiting for an answer: `{ health }`. Only to a supervisor that took a `share-health` from it. */
+/** A message of the member that gets no answer: `{ health }`. Only to a supervisor that took a `share-health` from it. */
 export interface MemberNotice {
   readonly health: HealthNotice;
 }
 
-/** A supervisor outlives the member that started it: what may be absent is not said by every release. */
+/** A supervisor outlives the member that started it: not every release sends the optional fields. */
 export interface SupervisorReport {
-  /** Who answers: its process, and the version and commit of its binary. */
+  /** The supervisor's process, and the version and commit of its binary. */
   readonly supervisor?: { readonly pid: number; readonly release: string };
   readonly postgresVersion: string;
   readonly dataDirectory: DataDirectory;
@@ -169,7 +106,7 @@ export interface SupervisorReport {
     readonly isPromoted?: boolean;
     /** Absent: it has its Unix socket, or has made none yet. */
     readonly lostSocket?: Refusal;
-    /** By its processes; null: it has none. Only with `isStarting`. Absent: not asked for, or a release that does not say it. */
+    /** By its processes; null: it has none. Only with `isStarting`. Absent: not asked for, or an older release. */
     readonly walReceiver?: WalReceiver | null;
   } | null;
   /** Where the oldest WAL begins that a running primary has. Absent: it is none, or that is not known. */
@@ -205,19 +142,19 @@ export interface SupervisorReport {
   readonly startProblem?: string;
   /** Why this directory can only be mended by a clone, or null. */
   readonly needsClone: string | null;
-  /** PostgreSQL's files name a list of revoked certificates. Absent: it is of a release that knows no such thing. */
+  /** PostgreSQL's files name a list of revoked certificates. Absent in older releases. */
   readonly refusesRevoked?: boolean;
-  /** Absent: it is of a release that knows no such thing. */
+  /** Absent in older releases. */
   readonly ownTls?: OwnTlsInUse;
   /** Which rules for connections are in force, and why not those that are wanted. Nulls: guacamole's defaults, and no problem. */
   readonly access?: AccessStatus;
-  /** Who is let in for a while, and what has ended. Absent: it is of a release that knows no such thing. */
+  /** Break-glass grants, open and ended. Absent in older releases. */
   readonly breakGlass?: readonly GuardedStatus[];
   /** The timeline history of `ancestorsOf`, oldest first (from `pg_wal/*.history`). */
   readonly ancestors: readonly Ancestor[];
   /** While PostgreSQL runs the newest timeline that has a history, else that of the control file. Null without data. */
   readonly ancestorsOf: TimelineId | null;
-  /** Names the timeline `ancestorsOf`, whoever else has one of that number (`postgres/wal/timeline-mark.ts`). Absent: not known. */
+  /** Names the timeline `ancestorsOf`, unlike others of that number (`postgres/wal/timeline-mark.ts`). Absent: not known. */
   readonly timelineMark?: string;
   /** The last lines PostgreSQL wrote before it ended by itself, or null. */
   readonly lastExit: {
@@ -260,32 +197,17 @@ export type SupervisorErrorCode =
   | "unavailable";
 
 export type SupervisorResponse =
-  | {
+  | (Answers & {
       readonly ok: true;
       readonly look: SupervisorReport;
-      /** Where they were asked for. */
-      readonly forks?: readonly Fork[];
-      readonly trial?: AccessTrial;
-      readonly upstreamProblem?: string;
-      readonly machine?: MachineFacts;
-      readonly existing?: ExistingServer;
-      readonly host?: HostFacts;
-      readonly localAccess?: readonly LocalAccess[];
-      readonly inheritedWal?: { readonly files: readonly InheritedFile[]; readonly fromWal: string | null };
-      readonly unarchivedWal?: UnarchivedWal;
-      readonly archived?: ArchiveAnswer;
-      /** Null: the command returned that file of this cluster. It has nothing of the command or its output. */
-      readonly walProblem?: string | null;
-      readonly backups?: BackupReport;
-      readonly restore?: RestoreReport | null;
       /** Where this supervisor listens, beside the member or in its place. */
       readonly sharedPorts?: readonly number[];
-    }
+    })
   | { readonly ok: false; readonly code: SupervisorErrorCode; readonly message: string };
 
 /** Pushed to every connected member. */
 export type SupervisorEvent =
-  /** The postmaster ended, by whoever's hand. Sent within milliseconds. */
+  /** The postmaster ended, for any reason. Sent within milliseconds. */
   | {
       readonly kind: "postmaster-exited";
       readonly code: number | null;

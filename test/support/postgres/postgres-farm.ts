@@ -17,7 +17,7 @@ import { dirname, join, resolve } from "node:path";
 import { defined } from "../../../src/base/assert.ts";
 import type { ClusterId, Epoch, MemberId } from "../../../src/base/ids.ts";
 import type { Result } from "../../../src/base/result.ts";
-import type { BackupQuestion, BackupReport } from "../../../src/cluster/backup/backup.ts";
+import type { BackupReport } from "../../../src/cluster/backup/backup.ts";
 import type { RestoreQuestion, RestoreReport } from "../../../src/cluster/backup/restore.ts";
 import type { Fork } from "../../../src/cluster/failover/fork.ts";
 import type { AccessTrial } from "../../../src/cluster/hba/access-trial.ts";
@@ -42,6 +42,7 @@ import type {
   SupervisorRequest,
   SupervisorResponse,
 } from "../../../src/supervisor/socket/protocol.ts";
+import type { Question } from "../../../src/supervisor/socket/questions.ts";
 import { type StatePaths, statePaths } from "../../../src/supervisor/state-directory.ts";
 import { TinyDisk } from "../hosts/small-disk.ts";
 import { WAIT_MS_MAX } from "../limits.ts";
@@ -264,7 +265,7 @@ export class TestServer {
     return response.forks ?? [];
   }
 
-  async backups(question: BackupQuestion): Promise<BackupReport> {
+  async backups(question: Question<"make-backup" | "list-backups">): Promise<BackupReport> {
     const response = await this.#request(question);
     if (!response.ok) throw new Error(`${this.name}: ${response.message}`);
     return defined(response.backups, "a question about backups is answered with them");

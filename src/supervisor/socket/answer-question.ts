@@ -1,0 +1,123 @@
+/** The handler of each question in `questions.ts`. They run beside all other work, unless they join the queue of `task`. */
+import { listForks } from "../../postgres/failover/forks.ts";
+import { tryOwnTls } from "../../postgres/hba/access-trial.ts";
+import { tryUpstream } from "../../postgres/replication/try-upstream.ts";
+import type { Backups } from "../backup/backups.ts";
+import type { InheritedWal } from "../backup/inherited-wal.ts";
+import type { Restoring } from "../backup/restoring.ts";
+import type { Configuration } from "../configuration.ts";
+import type { CurrentTask } from "../current-task.ts";
+import type { DataWatch } from "../failover/data-watch.ts";
+import type { AccessRules } from "../hba/access-rules.ts";
+import { machineFacts } from "../parameters/machine.ts";
+import type { Postmaster } from "../postmaster.ts";
+import type { Programs } from "../programs.ts";
+import { moveTold, readTrace } from "../roles/local-trace.ts";
+import type { StatePaths } from "../state-directory.ts";
+import type { ExistingData } from "../takeover/existing-data.ts";
+import { readHostFacts } from "../takeover/host-facts.ts";
+import type { Answers, Question, QuestionKind } from "./questions.ts";
+import { RequestRefused } from "./refused.ts";
+
+/** The parts of the supervisor that handlers use. */
+export interface AnsweringParts {
+  readonly paths: StatePaths;
+  readonly installation: Programs;
+  readonly configuration: Configuration;
+  readonly postmaster: Postmaster;
+  readonly task: CurrentTask;
+  readonly watch: DataWatch;
+  readonly access: AccessRules;
+  readonly existing: ExistingData;
+  readonly inherited: InheritedWal;
+  readonly backups: Backups;
+  readonly restoring: Restoring;
+}
+
+type Handlers = {
+  readonly [Kind in QuestionKind]: (parts: AnsweringParts, question: Question<Kind>) => Promise<Answers>;
+};
+
+const HANDLERS: Handlers = {
+  "list-forks": async ({ paths, installation }) => ({
+    forks: await listForks(paths.forkedDirectory, installation.binDirectory),
+  }),
+  "try-access": async ({ access }, { lines }) => ({ trial: await access.try(lines) }),
+  "try-own-tls": async ({ paths, installation: { binDirectory, version } }, { own }) => {
+    const place = { ...paths, binDirectory, version, workDirectory: paths.stateDirectory };
+    const refusal = await tryOwnTls(place, own);
+    if (refusal !== null) throw new RequestRefused("program-failed", refusal);
+    return {};
+  },
+  "try-upstream": async ({ configuration, installation }, { source }) => {
+    const connection = configuration.connection(source, "guacamole", null);
+    const upstreamProblem = await tryUpstream(installation.binDirectory, connection);
+    return upstreamProblem === null ? {} : { upstreamProblem };
+  },
+  "describe-machine": async ({ paths }) => ({ machine: machineFacts(paths.dataDirectory) }),
+  "describe-existing": async ({ existing }) => ({ existing: await existing.describe() }),
+  "describe-host": async (parts, needs) => ({ host: await readHostFacts(parts.existing, parts, needs) }),
+  "list-local-access": async ({ paths }, { told }) => {
+    if (told.length > 0) moveTold(paths.localAccessDirectory, new Set(told));
+    return { localAccess: readTrace(paths.localAccessDirectory) };
+  },
+  "try-parameters": async ({ configuration, installation }, { major, parameters }) => {
+    await configuration.try(installation.toTry(major), parameters);
+    return {};
+  },
+  "close-former-ways": async ({ task, existing }) => {
+    await task.enqueue(() => existing.closeFormerWays());
+    return {};
+  },
+
+  "note-archive": async ({ inherited }, { archive }) => {
+    inherited.note(archive);
+    return {};
+  },
+  "list-inherited-wal": async ({ inherited }) => ({
+    inheritedWal: { files: await inherited.list(), fromWal: inherited.fromWal },
+  }),
+  "mark-wal": async ({ inherited, postmaster }, question) => {
+    inherited.mark(question);
+    postmaster.reload();
+    return {};
+  },
+  "ask-archive": async ({ inherited }, question) => ({ archived: await inherited.ask(question) }),
+  "check-wal": async ({ inherited }, question) => ({ walProblem: await inherited.check(question) }),
+  "list-unarchived-wal": async ({ inherited }) => ({ unarchivedWal: await inherited.unarchived.list() }),
+  "archive-wal": async ({ inherited }, question) => ({
+    archived: await inherited.unarchived.archive(question),
+  }),
+  "forget-wal": async ({ inherited: { unarchived }, configuration, postmaster }, { wal }) => {
+    unarchived.forget(wal);
+    if (!unarchived.isKept) configuration.apply();
+    postmaster.reload();
+    return {};
+  },
+
+  "make-backup": async ({ backups }, question) => {
+    backups.begin(question);
+    return { backups: await backups.report(question.directory) };
+  },
+  "list-backups": async ({ backups }, { directory }) => ({ backups: await backups.report(directory) }),
+
+  "begin-restore": async ({ restoring }, { restore }) => ({ restore: await restoring.begin(restore) }),
+  "describe-restore": async ({ restoring }, { withOutput }) => ({
+    restore: await restoring.describe(withOutput),
+  }),
+  // Nothing may start, clone or rewind while the data changes places.
+  "adopt-restored": ({ task, watch, restoring }, question) =>
+    task.enqueue(async () => {
+      await watch.lookAnew();
+      return { restore: await restoring.adopt(question) };
+    }),
+  "forget-restore": async ({ restoring }) => ({ restore: await restoring.forget() }),
+};
+
+/** @throws {RequestRefused} with the reason. */
+export function answerQuestion<Kind extends QuestionKind>(
+  parts: AnsweringParts,
+  question: Question<Kind>,
+): Promise<Answers> {
+  return HANDLERS[question.kind](parts, question);
+}

@@ -1,0 +1,185 @@
+/**
+ * Questions to the supervisor: each kind with the readers of its fields, from which its type and its parser follow. `answer-question.ts`
+ * has the handlers. The requests that give PostgreSQL its role are in `protocol.ts`.
+ */
+import type {
+  ArchiveAnswer,
+  InheritedFile,
+  NotedArchive,
+  UnarchivedWal,
+} from "../../cluster/backup/archive.ts";
+import type { BackupReport } from "../../cluster/backup/backup.ts";
+import type { RestoreReport } from "../../cluster/backup/restore.ts";
+import type { Fork } from "../../cluster/failover/fork.ts";
+import type { AccessTrial } from "../../cluster/hba/access-trial.ts";
+import type { MachineFacts } from "../../cluster/parameters/machine-facts.ts";
+import type { LocalAccess } from "../../cluster/roles/local-access.ts";
+import type { ExistingServer } from "../../cluster/takeover/existing-server.ts";
+import type { HostFacts } from "../../cluster/takeover/host.ts";
+import {
+  accessLines,
+  ancestors,
+  clusterId,
+  epoch,
+  type Fields,
+  flag,
+  lsn,
+  nullable,
+  type ObjectOf,
+  object,
+  optional,
+  orNull,
+  ownTls,
+  parameters,
+  record,
+  type Shape,
+  text,
+  texts,
+  timelineId,
+  upstream,
+  walFile,
+  whole,
+} from "./fields.ts";
+
+/** They change nothing of PostgreSQL, so a member process that has a successor gets an answer, too. */
+const ABOUT_HOST = {
+  /** The WAL that was kept before rewinds: the answer has `forks`. */
+  "list-forks": {},
+  /** Has PostgreSQL read rules for connections, beside the running server: the answer has `trial`. Nothing comes into force. */
+  "try-access": { lines: accessLines },
+  /** Whether PostgreSQL would start with these: `program-failed`, with its message, if not. */
+  "try-own-tls": { own: ownTls },
+  /** Connects to a server as a WAL receiver does, and receives nothing: the answer has `upstreamProblem` if that fails. */
+  "try-upstream": { source: upstream },
+  /** The hardware: the answer has `machine`. */
+  "describe-machine": {},
+  /** The PostgreSQL that ran here before guacamole: the answer has `existing`. */
+  "describe-existing": {},
+  /** All that the plan of a takeover needs to know of this host: the answer has `host`. */
+  "describe-host": { major: orNull(whole), directories: texts },
+  /** Uses of local access on this host: the answer has `localAccess`. `told` names those that are recorded already. */
+  "list-local-access": { told: texts },
+} satisfies Record<string, Shape>;
+
+const QUESTIONS = {
+  ...ABOUT_HOST,
+  /** Whether PostgreSQL would start with these parameters instead of its present ones: `program-failed`, with its message, if not. */
+  "try-parameters": { major: optional(nullable(whole)), parameters },
+  /** Closes the former ways to start data that is the cluster's, also beside a running server. Refused with what stays open. */
+  "close-former-ways": {},
+
+  /** How far the archive has all WAL. Null: there is no archive. */
+  "note-archive": { archive: nullable(notedArchive) },
+  /** WAL of earlier timelines that may not be in the archive: the answer has `inheritedWal`. Of a primary. */
+  "list-inherited-wal": {},
+  /** Sets the archive mark of such a file (`inherited-wal.ts`). */
+  "mark-wal": { as: walMark, wal: walFile },
+  /** Compares such a file with the archive's: the answer has `archived`. */
+  "ask-archive": { wal: walFile, restoreCommand: text },
+  /** Fetches a file of the history with these ancestors, and checks it: the answer has `walProblem`. */
+  "check-wal": { wal: walFile, restoreCommand: text, ancestors },
+  /** WAL that this member had not archived when it was primary last: the answer has `unarchivedWal`. */
+  "list-unarchived-wal": {},
+  /** Archives such a file, if the archive does not have it: the answer has `archived`. */
+  "archive-wal": { wal: walFile, archiveCommand: text, restoreCommand: text },
+  /** Such a file is not needed any more. */
+  "forget-wal": { wal: walFile },
+
+  // The answers have `backups`.
+  "make-backup": { directory: text, member: text, operationId: optional(text) },
+  "list-backups": { directory: text },
+
+  // `RestoreQuestion` describes these. The answers have `restore`.
+  "begin-restore": {
+    // Its values become arguments and a shell command, which the scope `admin` may give.
+    restore: object({
+      target: kindAndValue(["latest", "time", "lsn", "name"]),
+      source: kindAndValue(["directory", "command"]),
+      restoreCommand: text,
+      lastWal: optional(nullable(walFile)),
+      history: optional(object({ timeline: timelineId, ancestors })),
+      takenTimeline: optional(timelineId),
+      systemIdentifier: optional(text),
+      isEndUnknown: flag,
+      atMs: optional(whole),
+      endLsn: optional(lsn),
+      replacedAtMs: optional(whole),
+      operationId: optional(text),
+      acceptsShorter: flag,
+    }),
+  },
+  "describe-restore": { withOutput: flag },
+  "adopt-restored": {
+    epoch,
+    doubt: optional(text),
+    dataId: optional(text),
+    clusterId: optional(clusterId),
+    isGivenUp: flag,
+    takenTimeline: optional(timelineId),
+  },
+  "forget-restore": {},
+} satisfies Record<string, Shape>;
+
+/** The fields that questions add to the supervisor's response. */
+export interface Answers {
+  readonly forks?: readonly Fork[];
+  readonly trial?: AccessTrial;
+  readonly upstreamProblem?: string;
+  readonly machine?: MachineFacts;
+  readonly existing?: ExistingServer;
+  readonly host?: HostFacts;
+  readonly localAccess?: readonly LocalAccess[];
+  readonly inheritedWal?: { readonly files: readonly InheritedFile[]; readonly fromWal: string | null };
+  readonly unarchivedWal?: UnarchivedWal;
+  readonly archived?: ArchiveAnswer;
+  /** Null: the command returned that file of this cluster. It has nothing of the command or its output. */
+  readonly walProblem?: string | null;
+  readonly backups?: BackupReport;
+  readonly restore?: RestoreReport | null;
+}
+
+export type QuestionKind = keyof typeof QUESTIONS;
+
+export type Question<Kind extends QuestionKind = QuestionKind> = {
+  [Each in Kind]: { readonly kind: Each } & ObjectOf<(typeof QUESTIONS)[Each]>;
+}[Kind];
+
+export function isQuestionKind(kind: string): kind is QuestionKind {
+  return Object.hasOwn(QUESTIONS, kind);
+}
+
+export function isQuestion(request: { readonly kind: string }): request is Question {
+  return isQuestionKind(request.kind);
+}
+
+export function isAboutHost({ kind }: { readonly kind: string }): boolean {
+  return Object.hasOwn(ABOUT_HOST, kind);
+}
+
+/** @throws {Error} that names the first wrong field. */
+export function parseQuestion<Kind extends QuestionKind>(kind: Kind, fields: Fields): Question<Kind> {
+  return { kind, ...object(QUESTIONS[kind])(fields, "request") };
+}
+
+function notedArchive(value: unknown, name: string): NotedArchive {
+  const file = orNull(walFile);
+  const { filledBefore, ...noted } = object({ filledBefore: file, lastWal: file, fromWal: file })(
+    value,
+    name,
+  );
+  return filledBefore === null ? noted : { ...noted, filledBefore };
+}
+
+function walMark(value: unknown, name: string): "offered" | "kept" | "archived" {
+  if (value === "offered" || value === "kept" || value === "archived") return value;
+  throw new Error(`${name} must be 'offered', 'kept' or 'archived'`);
+}
+
+function kindAndValue<Kind extends string>(kinds: readonly Kind[]) {
+  return (value: unknown, name: string): { readonly kind: Kind; readonly value: string } => {
+    const fields = record(value, name);
+    const kind = kinds.find((each) => each === fields["kind"]);
+    if (kind === undefined) throw new Error("restore: its target or its source is of no known kind");
+    return { kind, value: text(fields["value"], `${name}.value`) };
+  };
+}
