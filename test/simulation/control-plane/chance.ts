@@ -2,8 +2,9 @@
 export class Chance {
   readonly #random: () => number;
 
-  constructor(seed: number) {
-    this.#random = mulberry32(seed);
+  /** Null: no chance. What is at least as likely as not happens, and each delay is the middle of its usual range. */
+  constructor(seed: number | null) {
+    this.#random = seed === null ? () => 0.499 : mulberry32(seed);
   }
 
   is(probability: number): boolean {

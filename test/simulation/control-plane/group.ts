@@ -14,7 +14,7 @@ import type {
   ProposeResult,
 } from "../../../src/cluster/consensus.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
-import { type Host, isAlive } from "./host.ts";
+import { endMember, type Host, isAlive } from "./host.ts";
 import type { Invariants } from "./invariants.ts";
 import { dishonestState, LeaderSabotage } from "./leader-sabotage.ts";
 import type { MemberProcess } from "./member-process.ts";
@@ -79,6 +79,7 @@ export class Group {
     this.#leading = process;
     world.leader = host;
     world.note(`${host.name} leads in term ${this.#term}`);
+    world.observer?.elected(host);
     // What the last leader proposed may have come to a majority that knows this one.
     for (const { command } of leftOver) if (world.chance.is(0.5)) this.#agree(command, "left over");
     host.known = world.end;
@@ -147,7 +148,7 @@ export class Group {
       const upTo = world.chance.is(0.8) ? heartbeat.upTo : (0 as LogIndex);
       const isRemoved = process.consensus.state.removed?.some(({ id }) => id === host.id) === true;
       world.send(leader, host, () => {
-        if (isRemoved && isAlive(host) && world.chance.is(0.3)) this.#leave(host);
+        if (isRemoved && isAlive(host) && world.chance.is(0.3)) this.leave(host);
         else host.process?.hears(() => host.process?.consensus.hearHeartbeat({ ...heartbeat, upTo }));
       });
     }
@@ -163,13 +164,12 @@ export class Group {
   }
 
   /** It hears that it was removed, stops its PostgreSQL and ends. */
-  #leave(host: Host): void {
+  leave(host: Host): void {
     if (!this.#world.hosts.includes(host)) return;
     this.#world.note(`${host.name} leaves`);
     host.postgres.crash();
     host.isUp = false;
-    host.process?.end();
-    host.process = null;
+    endMember(host);
     this.#world.removeHost(host);
   }
 
@@ -188,6 +188,7 @@ export class Group {
     if (by.process === null || !this.#leads(by, by.process)) return;
     this.#world.config = target;
     this.#world.note(`${target.voters.length} vote, ${target.learners.length} learn`);
+    this.#world.observer?.regrouped();
   }
 
   // --- Agreeing ------------------------------------------------------------------------------------------------------
@@ -254,14 +255,16 @@ export class Group {
   /** Somebody has something agreed, through whoever leads. @returns whether it was not refused. */
   agree(change: Change, by: string): boolean {
     const world = this.#world;
-    const command = { id: world.newCommandId(), atMs: world.wallMs(world.leader), by: "somebody", change };
+    const command = { id: world.newCommandId(), atMs: world.wallMs(world.leader), by: "operator", change };
     return this.#agree(command, by).ok;
   }
 
   #agree(command: Command, why: string): Outcome {
     const world = this.#world;
     const change = this.#sabotage.insteadOf(command.change);
-    const { state, outcome, events } = apply(world.latest, { ...command, change });
+    const applied = apply(world.latest, { ...command, change });
+    world.observer?.applied(command, applied, why);
+    const { state, outcome, events } = applied;
     if (state === null || !outcome.ok) return outcome;
     this.#invariants.agreed(change, state);
     if (change.kind === "end-restart-step") world.restarts += 1;

@@ -39,6 +39,18 @@ export function isAlive(host: Host): host is Host & { process: MemberProcess } {
   return host.isUp && host.process !== null && !host.process.isFrozen;
 }
 
+export function endMember(host: Host): void {
+  host.process?.end();
+  host.process = null;
+}
+
+export function losePower(host: Host): void {
+  host.isUp = false;
+  endMember(host);
+  host.postgres.losePower();
+  host.supervisor.losePower();
+}
+
 /** As its configuration file has them. */
 export function addressesOf({ address }: Pick<Host, "address">): MemberAddresses {
   return {

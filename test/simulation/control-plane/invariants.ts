@@ -74,8 +74,8 @@ export class Invariants {
   /** When servers acknowledged something, the last of them, by the server. */
   readonly #acknowledgedAt = new Map<string, readonly Moment[]>();
 
-  get acknowledgedCount(): number {
-    return this.#acknowledged.size;
+  get acknowledged(): readonly WalRecord[] {
+    return [...this.#acknowledged.keys()];
   }
 
   // --- Commits (F1, F2, F5, F6) --------------------------------------------------------------------------------------

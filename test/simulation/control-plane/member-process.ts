@@ -228,6 +228,7 @@ export class MemberProcess {
   #log(invariants: Invariants): Log {
     const tell = (event: string, { reason, ...fields }: LogFields = {}) => {
       if (typeof reason === "string") invariants.checkReason(reason);
+      this.#world.observer?.logged(this.#host, event, { reason: reason ?? null, ...fields });
       const rest = Object.values(fields).filter((value) => value !== null);
       this.#world.note(`${this.#host.name} ${event} ${[reason ?? "", ...rest].join(" ")}`);
     };

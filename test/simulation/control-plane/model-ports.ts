@@ -23,6 +23,7 @@ import type { Host } from "./host.ts";
 import type { Invariants } from "./invariants.ts";
 import type { MemberProcess } from "./member-process.ts";
 import { insteadOfRequest, MemberSabotage } from "./member-sabotage.ts";
+import type { ModelPostgres } from "./model-postgres.ts";
 import { type ChangeRequest, isMachineRequest, type Performed } from "./model-supervisor.ts";
 import type { World } from "./world.ts";
 
@@ -42,13 +43,18 @@ function delayMs({ chance, theme, isHealed }: World): number {
 const LOST_MEMORY = { cause: "memory", why: "could not open shared memory segment" } as const;
 
 const LIMIT = { running: 100, wanted: 100 };
-const LIMITS: ServerLimits = {
-  max_connections: LIMIT,
-  max_locks_per_transaction: LIMIT,
-  max_prepared_transactions: LIMIT,
-  max_wal_senders: LIMIT,
-  max_worker_processes: LIMIT,
-};
+
+/** Only `max_connections` ever changes. */
+function parametersOf({ maxConnections: { running, wanted } }: ModelPostgres): Partial<CheckResult> {
+  const limits: ServerLimits = {
+    max_connections: { running, wanted },
+    max_locks_per_transaction: LIMIT,
+    max_prepared_transactions: LIMIT,
+    max_wal_senders: LIMIT,
+    max_worker_processes: LIMIT,
+  };
+  return { pendingRestart: running === wanted ? [] : ["max_connections"], limits };
+}
 
 export class ModelSupervisorPort implements SupervisorPort {
   readonly #world: World;
@@ -94,6 +100,7 @@ export class ModelSupervisorPort implements SupervisorPort {
     const world = this.#world;
     const host = this.#host;
     const { boots } = host;
+    if (isMachineRequest(request)) world.observer?.acts(host, request);
     return new Promise((resolve, reject) => {
       const fail = (why: string) => this.#process.enter(() => reject(new Error(why)));
       world.later(host, deadlineMs, () => fail("no answer in time"));
@@ -206,7 +213,7 @@ export class ModelProbePort implements ProbePort {
         return { connection: "unknown", write: "unknown", detail: null, refusal: LOST_MEMORY };
       if (postgres.isClosed) return { connection: "unknown", write: "unknown", detail: null };
       isConnected = true;
-      const parameters = withParameters ? { pendingRestart: [], limits: LIMITS } : {};
+      const parameters = withParameters ? parametersOf(postgres) : {};
       if (!isPrimary) return { connection: "works", write: "unknown", detail: null, ...parameters };
       if (postgres.isDiskStuck) return null;
       return { connection: "works", write: "works", detail: null, ...parameters };
@@ -215,6 +222,7 @@ export class ModelProbePort implements ProbePort {
 
   async provision(deadlineMs: number): Promise<void> {
     const { postgres } = this.#host;
+    this.#world.observer?.acts(this.#host, { kind: "provision" });
     await this.#work(deadlineMs, () => {
       postgres.hasRoles = true;
     });
@@ -226,11 +234,13 @@ export class ModelProbePort implements ProbePort {
   }
 
   async endClients(_whose: string, deadlineMs: number): Promise<void> {
+    this.#world.observer?.acts(this.#host, { kind: "end-sessions" });
     await this.#work(deadlineMs, () => this.#invariants.letClientsGo(this.#host));
   }
 
   async checkpoint(deadlineMs: number): Promise<void> {
     const { postgres } = this.#host;
+    this.#world.observer?.acts(this.#host, { kind: "checkpoint" });
     await this.#work(deadlineMs, () => {
       if (postgres.kind === "primary") postgres.checkpointTimeline = postgres.timeline;
     });

@@ -109,6 +109,8 @@ export class ModelPostgres {
   hasStandbySignal = false;
   /** What the running server has read of its settings. */
   effective: ManagedSettings | null = null;
+  /** What its configuration asks for, what the running server has, and what the primary had that wrote its newest WAL. */
+  readonly maxConnections = { wanted: 100, running: 100, inWal: 100 };
   checkpointTimeline = 1;
   hasRoles = false;
   readonly slots = new Map<string, ModelSlot>();
@@ -206,6 +208,8 @@ export class ModelPostgres {
     this.server += 1;
     this.hasStandbySignal = true;
     this.effective = settings;
+    // A standby is not started with less than its WAL says.
+    this.maxConnections.running = Math.max(this.maxConnections.wanted, this.maxConnections.inWal);
     const { records, pace } = this.#world.replayAgain();
     this.replay.begin(this.wal.length, this.isFinal ? 0 : records, pace);
     // Before anything else a server syncs its directory.
@@ -222,6 +226,8 @@ export class ModelPostgres {
     this.isFinal = false;
     this.hasStandbySignal = false;
     this.effective = settings;
+    this.maxConnections.running = this.maxConnections.wanted;
+    this.maxConnections.inWal = this.maxConnections.running;
     return true;
   }
 
@@ -305,6 +311,7 @@ export class ModelPostgres {
       this.promotion = "none";
       this.hasStandbySignal = false;
       this.kind = "primary";
+      this.maxConnections.inWal = this.maxConnections.running;
       // The end of recovery is the first thing that stands on the new timeline.
       this.write({ id: -1, by: `${this.name}'s beginning`, server: this.server });
     }
@@ -536,6 +543,7 @@ export class ModelPostgres {
       this.corruption ??= `${this.name} followed ${upstream.name} on timeline ${this.timeline} over another history`;
     }
     this.corruption ??= upstream.corruption;
+    this.maxConnections.inWal = upstream.maxConnections.inWal;
     for (let at = this.wal.length; at < end; at += 1) {
       const record = upstream.wal[at];
       if (record !== undefined) this.wal.push(record);

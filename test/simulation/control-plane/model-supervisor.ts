@@ -112,6 +112,8 @@ export class ModelSupervisor {
   needsClone: string | null = null;
   /** Somebody restored its data by hand, and nobody has decided about it. */
   isRestored = false;
+  /** Somebody else's data stands in the data directory. */
+  isOccupied = false;
   /** Its volume is not the one that it had; `unnoticed`: no note shows that. Only the simulation knows. Null: it is. */
   otherVolume: "noticed" | "unnoticed" | null = null;
   /** So many starts to come fail. */
@@ -376,6 +378,7 @@ export class ModelSupervisor {
 
   #lookAtData(isStarting: boolean): DataDirectory {
     const { kind, isFinal, wal, system, timeline, consistentAt } = this.#postgres;
+    if (this.isOccupied) return { kind: "foreign", detail: "there is a PG_VERSION that nobody here wrote" };
     if (kind === "absent") return { kind };
     const at = consistentAt === null ? null : positionOf(consistentAt);
     return {

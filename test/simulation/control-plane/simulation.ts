@@ -13,10 +13,21 @@ import { Invariants } from "./invariants.ts";
 import type { ModelPostgres, WalRecord } from "./model-postgres.ts";
 import { BackupTool, Consumer } from "./model-slots.ts";
 import type { Sabotage } from "./sabotage.ts";
-import { type Theme, World } from "./world.ts";
+import { firstState, type Theme, World } from "./world.ts";
 
 /** So many clients write; each waits for its commit. */
 const WAITING_MAX = 150;
+
+/** Supervisors do what is due, and the invariants are checked. */
+export function afterEvent(world: World, invariants: Invariants): void {
+  for (const { isUp, name, supervisor } of world.hosts) {
+    if (isUp) supervisor.resume();
+    if (isUp && supervisor.tick()) world.note(`${name} stops PostgreSQL: its lease ends`);
+  }
+  invariants.acknowledge();
+  invariants.check();
+  world.throwWhatIsBroken();
+}
 
 export class Simulation {
   readonly #world: World;
@@ -36,7 +47,7 @@ export class Simulation {
   }
 
   constructor(seed: number, size: number, sabotage: Sabotage | "none", theme: Theme) {
-    this.#world = new World(seed, size, sabotage, theme);
+    this.#world = new World(seed, firstState(seed, size, theme), sabotage, theme);
     this.#invariants = new Invariants(this.#world);
     this.#tool = new BackupTool(this.#world);
     this.#consumer = new Consumer(this.#world);
@@ -52,7 +63,7 @@ export class Simulation {
   }
 
   get acknowledgedCount(): number {
-    return this.#invariants.acknowledgedCount;
+    return this.#invariants.acknowledged.length;
   }
 
   /** Appointments of members that no rule named. */
@@ -112,7 +123,7 @@ export class Simulation {
   step(hasFaults: boolean): void {
     const { chance } = this.#world;
     const passedMs = chance.is(0.02) ? 400 : 1 + chance.below(12);
-    this.#world.pass(passedMs, () => this.#afterEvent());
+    this.#world.pass(passedMs, () => afterEvent(this.#world, this.#invariants));
     this.#faults.pass(passedMs);
     const dice = chance.share();
     if (hasFaults && dice < 0.024) this.#faults.happen();
@@ -124,17 +135,7 @@ export class Simulation {
     if (this.#world.theme === "slots") this.#askPrimary((host) => this.#tool.receive(host));
     if (this.#world.theme === "consumers")
       this.#askPrimary((host) => this.#consumer.receive(host, this.#invariants));
-    this.#afterEvent();
-  }
-
-  #afterEvent(): void {
-    for (const { isUp, name, supervisor } of this.#world.hosts) {
-      if (isUp) supervisor.resume();
-      if (isUp && supervisor.tick()) this.#world.note(`${name} stops PostgreSQL: its lease ends`);
-    }
-    this.#invariants.acknowledge();
-    this.#invariants.check();
-    this.#world.throwWhatIsBroken();
+    afterEvent(this.#world, this.#invariants);
   }
 
   /** Somebody has PostgreSQL started again everywhere. */

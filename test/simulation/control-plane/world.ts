@@ -3,7 +3,10 @@
  *
  * Raft is taken for granted here (it has its own simulation): there is one log, and every member knows a beginning of it.
  */
-import type { LogIndex } from "../../../src/base/ids.ts";
+import type { LogIndex, MemberId } from "../../../src/base/ids.ts";
+import type { LogFields } from "../../../src/base/log.ts";
+import type { Applied } from "../../../src/cluster/apply.ts";
+import type { Command } from "../../../src/cluster/command.ts";
 import type { ConfigTarget } from "../../../src/cluster/consensus.ts";
 import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import { DEFAULT_TAGS } from "../../../src/cluster/member.ts";
@@ -16,7 +19,7 @@ import { addressesOf, type Host, hostMsOf, isAlive } from "./host.ts";
 import { admitted, areStrangers } from "./model-certificates.ts";
 import { ModelPostgres, type ModelWorld } from "./model-postgres.ts";
 import { TOOL } from "./model-slots.ts";
-import { ModelSupervisor } from "./model-supervisor.ts";
+import { type ChangeRequest, ModelSupervisor } from "./model-supervisor.ts";
 import { Network } from "./network.ts";
 import type { Sabotage } from "./sabotage.ts";
 
@@ -80,7 +83,7 @@ export const CASCADES: readonly Upstreams[] = [
 
 /** What they are about, release 0.2.0 does not know. */
 const SINCE_LEVEL_5: ReadonlySet<Theme> = new Set(["slots", "cascades", "consumers"]);
-const FIRST_AUTHORITY = { certificatePem: "authority 1", privateKeyPem: "" };
+export const FIRST_AUTHORITY = { certificatePem: "authority 1", privateKeyPem: "" };
 
 /** Of ten clusters two were formed by release 0.2.0, and two by 0.3.0. */
 function firstLevel(seed: number, theme: Theme): number {
@@ -89,6 +92,56 @@ function firstLevel(seed: number, theme: Theme): number {
 }
 
 const LEASE_MS = 3_000;
+
+/** What is agreed when a history begins. */
+export function firstState(seed: number, size: number, theme: Theme): ClusterState {
+  const plain = clusterState().spec;
+  // Shorter than usual, so that more of what befalls a host outlasts it.
+  const spec = { ...plain, timing: { ...plain.timing, leaseMs: LEASE_MS } };
+  const isLeased = theme === "leased" || seed % 3 === 1;
+  const hasArchive = theme === "cascades" || (theme === "short-wal" && seed % 2 === 1);
+  const postgres = { postgres: { parameters: { cluster: { restore_command: "archive" } } } };
+  return clusterState({
+    authority: FIRST_AUTHORITY,
+    spec: {
+      ...spec,
+      ...(isLeased ? { durability: { mode: "async", maxLagBytes: 1_000_000 } } : {}),
+      ...(hasArchive ? postgres : {}),
+      ...(theme === "consumers" ? { postgres: { parameters: { cluster: { wal_level: "logical" } } } } : {}),
+      ...(theme === "slots" ? { replication: { slots: [TOOL], memberSlots: seed % 2 === 0 } } : {}),
+      ...(theme === "cascades" ? { replication: { upstreams: CASCADES[size === 3 ? 0 : 1] ?? {} } } : {}),
+    },
+    // Some clusters come from an older release, and rise as soon as their members are heard.
+    featureLevel: firstLevel(seed, theme),
+    members: Array.from({ length: size }, (_, index) => {
+      const name = `m${index + 1}`;
+      const isNoFailover = theme === "losses" && index === seed % (size + 2);
+      const isNoSync = theme === "outsider" && index === size - 1;
+      const isCloneSource = theme === "cohorts" && name !== "m1";
+      const zone = index < 2 ? "a" : "b";
+      return member(name, {
+        data: "none",
+        tags: { ...DEFAULT_TAGS, isNoFailover, isNoSync, isCloneSource, zone },
+      });
+    }),
+    initialization: { memberId: id("m1"), operationId: "op", options: { encoding: "UTF8", locale: "C" } },
+    reign: null,
+    systemIdentifier: null,
+  });
+}
+
+/** What a member asks of its supervisor or its PostgreSQL. */
+export type MemberAction = ChangeRequest | { readonly kind: "provision" | "checkpoint" | "end-sessions" };
+
+/** Follows what happens, and changes nothing. */
+export interface Observer {
+  logged(host: Host, event: string, fields: LogFields): void;
+  acts(host: Host, action: MemberAction): void;
+  applied(command: Command, applied: Applied, why: string): void;
+  elected(host: Host): void;
+  regrouped(): void;
+}
+
 const WORK_MS = 50;
 const LONG_WORK_MS = 4_000;
 const TRACE_TOLD = 80;
@@ -112,6 +165,7 @@ export class World {
   leader: Host;
   /** Who votes, and who only learns. */
   config: ConfigTarget;
+  observer: Observer | null = null;
   isHealed = false;
   /** Hosts that will never come back. */
   readonly lost = new Set<Host>();
@@ -130,56 +184,21 @@ export class World {
   #operations = 0;
   #commands = 0;
 
-  constructor(seed: number, size: number, sabotage: Sabotage | "none", theme: Theme) {
+  /** @param state what is agreed at the beginning. Each of its members gets a host. */
+  constructor(seed: number | null, state: ClusterState, sabotage: Sabotage | "none", theme: Theme) {
     this.theme = theme;
     this.chance = new Chance(seed);
     this.network = new Network(this.chance);
     this.sabotage = sabotage;
-    const hosts = Array.from({ length: size }, () => this.addHost());
-    const plain = clusterState().spec;
-    // Shorter than usual, so that more of what befalls a host outlasts it.
-    const spec = { ...plain, timing: { ...plain.timing, leaseMs: LEASE_MS } };
-    const isLeased = theme === "leased" || seed % 3 === 1;
-    const hasArchive = theme === "cascades" || (theme === "short-wal" && seed % 2 === 1);
-    const postgres = { postgres: { parameters: { cluster: { restore_command: "archive" } } } };
-    this.states = [
-      clusterState({
-        authority: FIRST_AUTHORITY,
-        spec: {
-          ...spec,
-          ...(isLeased ? { durability: { mode: "async", maxLagBytes: 1_000_000 } } : {}),
-          ...(hasArchive ? postgres : {}),
-          ...(theme === "consumers"
-            ? { postgres: { parameters: { cluster: { wal_level: "logical" } } } }
-            : {}),
-          ...(theme === "slots" ? { replication: { slots: [TOOL], memberSlots: seed % 2 === 0 } } : {}),
-          ...(theme === "cascades" ? { replication: { upstreams: CASCADES[size === 3 ? 0 : 1] ?? {} } } : {}),
-        },
-        // Some clusters come from an older release, and rise as soon as their members are heard.
-        featureLevel: firstLevel(seed, theme),
-        members: hosts.map(({ name }, index) => {
-          const isNoFailover = theme === "losses" && index === seed % (size + 2);
-          const isNoSync = theme === "outsider" && name === hosts.at(-1)?.name;
-          const isCloneSource = theme === "cohorts" && name !== "m1";
-          const zone = index < 2 ? "a" : "b";
-          return member(name, {
-            data: "none",
-            tags: { ...DEFAULT_TAGS, isNoFailover, isNoSync, isCloneSource, zone },
-          });
-        }),
-        initialization: { memberId: id("m1"), operationId: "op", options: { encoding: "UTF8", locale: "C" } },
-        reign: null,
-        systemIdentifier: null,
-      }),
-    ];
+    const hosts = state.members.map(() => this.addHost());
+    this.states = [state];
     this.leader = this.chance.pick(hosts);
     this.config = { voters: hosts.map((host) => host.id), learners: [] };
   }
 
   /** A new machine, with nothing on it. */
-  addHost(): Host {
+  addHost(name = `m${this.#machines + 1}`, memberId: MemberId = id(name)): Host {
     this.#machines += 1;
-    const name = `m${this.#machines}`;
     // Up to 0.9 % fast or slow, which is a hundred times what clocks do, and two of them just within what is reckoned with.
     const clock = { offsetMs: this.chance.share() * 1e6, rate: 0.991 + this.chance.share() * 0.018 };
     const postgres = new ModelPostgres(
@@ -220,7 +239,7 @@ export class World {
     faults.takesUnknownForOldest = this.sabotage === "take-unknown-for-oldest";
     const host: Host = {
       name,
-      id: id(name),
+      id: memberId,
       postgres,
       supervisor,
       certificates: admitted({ authority: FIRST_AUTHORITY }),

@@ -3,7 +3,7 @@ import type { LogIndex } from "../../../../src/base/ids.ts";
 import { memberById } from "../../../../src/cluster/state.ts";
 import { needsLease } from "../../../../src/decision/failover/quorum.ts";
 import type { Group } from "../group.ts";
-import type { Host } from "../host.ts";
+import { endMember, type Host, losePower } from "../host.ts";
 import type { Invariants } from "../invariants.ts";
 import { MemberProcess } from "../member-process.ts";
 import type { Theme, World } from "../world.ts";
@@ -232,12 +232,9 @@ export class Faults {
   #powerOff(host: Host): void {
     if (!host.isUp) return;
     this.#world.note(`${host.name} dies`);
-    host.isUp = false;
     // How far it had got with what is agreed is synced with what comes next only.
     host.known = Math.max(0, host.known - this.#world.chance.below(UNSYNCED_MAX)) as LogIndex;
-    this.#endMember(host);
-    host.postgres.losePower();
-    host.supervisor.losePower();
+    losePower(host);
     this.#later(host, () => this.boot(host));
     if (this.#world.sabotage === "forget-pledges-at-a-crash") host.supervisor.forgetPledges();
   }
@@ -280,15 +277,10 @@ export class Faults {
     host.process = new MemberProcess(this.#world, this.#invariants, this.#group, host);
   }
 
-  #endMember(host: Host): void {
-    host.process?.end();
-    host.process = null;
-  }
-
   #killMember(host: Host): void {
     if (!host.isUp || host.process === null) return;
     this.#world.note(`${host.name}'s member killed`);
-    this.#endMember(host);
+    endMember(host);
     this.#world.later(host, this.#world.chance.share() * MEMBER_RESTART_MS, () => this.startMember(host));
   }
 
