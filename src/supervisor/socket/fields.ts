@@ -32,10 +32,12 @@ export function object<S extends Shape>(shape: S): Reader<ObjectOf<S>> {
   };
 }
 
+/** An absent field stays absent. */
 export function optional<Value>(read: Reader<Value>): Reader<Value | undefined> {
   return (value, name) => (value === undefined ? undefined : read(value, name));
 }
 
+/** The field must be there, and may be null. */
 export function nullable<Value>(read: Reader<Value>): Reader<Value | null> {
   return (value, name) => (value === null ? null : read(value, name));
 }
@@ -50,10 +52,12 @@ export function flag(value: unknown): true | undefined {
   return value === true ? true : undefined;
 }
 
+/** A position in the WAL, as a number. */
 export function lsn(value: unknown, name: string): Lsn {
   return whole(value, name) as Lsn;
 }
 
+/** An object, whose fields are not checked yet. */
 export function record(value: unknown, name: string): Fields {
   if (typeof value !== "object" || value === null || Array.isArray(value))
     throw new Error(`${name} must be an object`);
@@ -69,11 +73,13 @@ export function text(value: unknown, name: string): string {
   return value;
 }
 
+/** A list of `text`. */
 export function texts(value: unknown, name: string): readonly string[] {
   if (!Array.isArray(value)) throw new Error(`${name} must be a list`);
   return value.map((each) => text(each, name));
 }
 
+/** A safe integer from 0. */
 export function whole(value: unknown, name: string): number {
   if (typeof value !== "number" || !Number.isSafeInteger(value) || value < 0) {
     throw new Error(`${name} must be a whole number from 0`);
@@ -81,14 +87,17 @@ export function whole(value: unknown, name: string): number {
   return value;
 }
 
+/** Its error always names the field `epoch`. */
 export function epoch(value: unknown): Epoch {
   return whole(value, "epoch") as Epoch;
 }
 
+/** The number of a timeline. */
 export function timelineId(value: unknown, name: string): TimelineId {
   return whole(value, name) as TimelineId;
 }
 
+/** Its error always names the field `clusterId`. */
 export function clusterId(value: unknown): ClusterId {
   const parsed = parseClusterId(text(value, "clusterId"));
   if (!parsed.ok) throw new Error(parsed.error);
@@ -102,6 +111,7 @@ export function walFile(value: unknown, name: string): string {
   return file;
 }
 
+/** A timeline's history. */
 export function ancestors(value: unknown): readonly Ancestor[] {
   if (!Array.isArray(value)) throw new Error("ancestors must be a list");
   return value.map((each) => {
@@ -113,6 +123,7 @@ export function ancestors(value: unknown): readonly Ancestor[] {
   });
 }
 
+/** A server to connect to. */
 export function upstream(value: unknown, name: string): Upstream {
   const fields = record(value, name);
   return {
@@ -131,6 +142,7 @@ export function parameters(value: unknown): Parameters {
   return Object.fromEntries(entries);
 }
 
+/** Lines of `pg_hba.conf` and `pg_ident.conf`. */
 export function accessLines(value: unknown, name: string): AccessLines {
   const fields = record(value, name);
   return {
@@ -140,6 +152,7 @@ export function accessLines(value: unknown, name: string): AccessLines {
   };
 }
 
+/** The owner's certificates and the members' password. Absent parts stay absent. */
 export function ownTls(value: unknown): OwnTls {
   const { shown, clients, memberPassword } = record(value, "own");
   const pem = (part: unknown, name: string) => text(record(part, "own")[name], name);

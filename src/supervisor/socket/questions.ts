@@ -144,14 +144,17 @@ export type Question<Kind extends QuestionKind = QuestionKind> = {
   [Each in Kind]: { readonly kind: Each } & ObjectOf<(typeof QUESTIONS)[Each]>;
 }[Kind];
 
+/** False: another request, or none. */
 export function isQuestionKind(kind: string): kind is QuestionKind {
   return Object.hasOwn(QUESTIONS, kind);
 }
 
+/** Whether `answerQuestion` handles a request. */
 export function isQuestion(request: { readonly kind: string }): request is Question {
   return isQuestionKind(request.kind);
 }
 
+/** Whether a member process that has a successor may still ask it. */
 export function isAboutHost({ kind }: { readonly kind: string }): boolean {
   return Object.hasOwn(ABOUT_HOST, kind);
 }
