@@ -9,24 +9,16 @@ import type { Clock } from "../base/clock.ts";
 import type { MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
-import type { ArchiveStatus } from "../cluster/backup/archive.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
 import type {
-  CertificatesStatus,
-  DeclaredStatus,
   FencingState,
   MemberStatus,
   Observation,
   PrimaryStatus,
   SpecInForce,
-  SupervisorStatus,
-  SyslogStatus,
 } from "../cluster/observation.ts";
 import type { ProbedStatus } from "../cluster/probed-server.ts";
-import type { LogicalStatus } from "../cluster/replication/logical-slots.ts";
-import type { SlotsStatus } from "../cluster/replication/replication-slots.ts";
-import type { BreakGlassStatus } from "../cluster/roles/break-glass.ts";
 import { mayDegrade } from "../cluster/spec/spec.ts";
 import { type ClusterState, type CohortName, leaseMsOf, newestCohort } from "../cluster/state.ts";
 import { decideMember } from "../decision/decide-member.ts";
@@ -64,6 +56,9 @@ import { HealthChecks } from "./status/health-checks.ts";
 import { OutsideView, witnessesOf } from "./status/outside-view.ts";
 import { WakeableLoop } from "./wakeable-loop.ts";
 
+/** Fields of the member's status. One that is null or undefined is left out. */
+export type Reports = { readonly [Field in keyof MemberStatus]?: MemberStatus[Field] | null | undefined };
+
 export interface MemberLoopOptions {
   readonly selfId: MemberId;
   readonly bootId: string;
@@ -81,26 +76,8 @@ export interface MemberLoopOptions {
   readonly local: LocalPostgres | null;
   /** Null: the host's owner has none. */
   readonly hooks: HooksPort | null;
-  /** Who is let in here for a while. Absent, or null: nobody. */
-  readonly breakGlass?: () => BreakGlassStatus | null;
-  /** Absent, or null: there is no archive for WAL. */
-  readonly archive?: () => ArchiveStatus | null;
-  /** Absent, or null: no replication slots are declared. */
-  readonly slots?: () => SlotsStatus | null;
-  /** Absent, or null: there is no logical replication. */
-  readonly logical?: () => LogicalStatus | null;
-  /** Absent, or null: the audit trail is sent to no syslog daemon. */
-  readonly syslog?: () => SyslogStatus | null;
-  readonly room?: () => Pick<MemberStatus, "lowDisks">;
-  /** Absent, or null: there is no supervisor, or none has answered yet. */
-  readonly supervisor?: () => SupervisorStatus | null;
-  /** Absent, or null: none was tried yet. */
-  readonly databases?: () => MemberStatus["databases"] | null;
-  readonly obstacles?: () => MemberStatus["obstacles"] | null;
-  /** Absent: this member has none. */
-  readonly certificates?: () => CertificatesStatus | null;
-  /** How many of what is declared of roles and databases are not so. Absent: nobody here looks. */
-  readonly declared?: () => DeclaredStatus | null;
+  /** The parts of the status that others find out. */
+  readonly reports: () => readonly Reports[];
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -125,7 +102,7 @@ const PATIENCE_MS = 1_000;
 const RESIGNED_MS = 10_000;
 /** A primary that removes WAL faster than a standby gets it from the archive has to be cloned. */
 const FETCHES_MAX = 3;
-/** How long PostgreSQL waits for somebody who knows whether this host is a copy. */
+/** How long PostgreSQL waits for a member that knows whether this host is a copy. */
 const MEETING_MS = 2_000;
 
 interface Running {
@@ -167,7 +144,7 @@ export class MemberLoop {
   #reign: ReignSeen = NO_REIGN_SEEN;
   /** What was known of the cohort when each plan that is under way was decided, oldest first. */
   readonly #decidedOn = new Set<{ readonly cohort: CohortName | null }>();
-  /** Who waits for what is decided next. */
+  /** Resolves with the next plan. */
   #deciding: PromiseWithResolvers<Plan> | null = null;
   /** How many plans are through, well or badly. */
   #performed = 0;
@@ -200,7 +177,7 @@ export class MemberLoop {
     });
   }
 
-  /** What this member last said of itself. */
+  /** The status that this member published last. */
   get status(): MemberStatus | null {
     return this.#status;
   }
@@ -352,8 +329,8 @@ export class MemberLoop {
   }
 
   /**
-   * A copy of a host is told so by whoever reaches its original, before its PostgreSQL receives anything under that one's name. Without
-   * anybody to say it PostgreSQL starts all the same: it needs no majority.
+   * A copy of a host learns that from a member that reaches its original, before its PostgreSQL receives anything under that one's name. Without
+   * such a member PostgreSQL starts all the same: it needs no majority.
    */
   #isUnproven(nowMs: number): boolean {
     const { state, raft } = this.#options.consensus;
@@ -420,17 +397,7 @@ export class MemberLoop {
   #publish(status: LocalStatus, plan: Plan, cohortKnown: CohortName | null): void {
     this.#noteSpec(status, plan);
     const { selfId, bootId, life, upgradedAtMs, version, release, consensus, hooks, log } = this.#options;
-    const breakGlass = this.#options.breakGlass?.() ?? null;
     const access = accessStatus(consensus.state, status);
-    const declared = this.#options.declared?.() ?? null;
-    const certificates = this.#options.certificates?.() ?? null;
-    const archive = this.#options.archive?.() ?? null;
-    const slots = this.#options.slots?.() ?? null;
-    const logical = this.#options.logical?.() ?? null;
-    const obstacles = this.#options.obstacles?.() ?? null;
-    const syslog = this.#options.syslog?.() ?? null;
-    const supervisor = this.#options.supervisor?.() ?? null;
-    const databases = this.#options.databases?.() ?? null;
     const checks = this.#checks?.consider(
       status.postgres,
       status.postmasterState,
@@ -441,6 +408,7 @@ export class MemberLoop {
     const detail = this.#failure ?? held ?? plan.detail ?? access?.problem ?? status.startProblem ?? null;
     this.#sequence += 1;
     this.#status = {
+      ...merge(this.#options.reports()),
       memberId: selfId,
       bootId,
       life,
@@ -456,7 +424,6 @@ export class MemberLoop {
       leading: this.#options.leading(),
       version,
       ...(release === undefined ? {} : { release }),
-      ...(supervisor === null ? {} : { supervisor }),
       featureLevel: FEATURE_LEVEL,
       ...(upgradedAtMs === undefined ? {} : { upgradedAtMs }),
       postmasterState: status.postmasterState,
@@ -465,23 +432,13 @@ export class MemberLoop {
         : { unansweredMs: Math.round(this.#options.clock.nowMs() - this.#silentSinceMs) }),
       ...this.#down.status(this.#options.clock.nowMs()),
       disks: status.disks,
-      ...this.#options.room?.(),
       lease: status.lease ?? null,
       ...(cohortKnown === null ? {} : { cohortKnown }),
       ...(access === null ? {} : { access }),
-      ...(breakGlass === null ? {} : { breakGlass }),
-      ...(declared === null ? {} : { declared }),
-      ...(certificates === null ? {} : { certificates }),
-      ...(archive === null ? {} : { archive }),
-      ...(slots === null ? {} : { slots }),
-      ...(logical === null ? {} : { logical }),
-      ...(obstacles === null ? {} : { obstacles }),
-      ...(syslog === null ? {} : { syslog }),
       ...(this.#specInForce === null ? {} : { spec: this.#specInForce }),
       ...(status.postgresMajor == null ? {} : { postgresMajor: status.postgresMajor }),
       ...(checks === undefined ? {} : { checks }),
       ...this.#checks?.told,
-      ...(databases === null ? {} : { databases }),
       ...(status.startProblem === undefined ? {} : { startProblem: status.startProblem }),
       ...(status.instance === null ? {} : { instance: status.instance }),
       ...(hooks === null ? {} : { hooks: hooks.status }),
@@ -574,7 +531,7 @@ export class MemberLoop {
     let failure: string | null = null;
     try {
       for (const action of plan.actions) {
-        // What came before it may have taken minutes, and whoever wanted the stop may want it no more.
+        // What came before it may have taken minutes, and the stop may no longer be wanted.
         if (current !== null && endsServer(action) && !(await this.#isDecidedAgain(plan, key))) break;
         current = action.kind;
         if (this.#running === null || this.#running.plan === plan) this.#acting = current;
@@ -607,6 +564,10 @@ export class MemberLoop {
     this.#performed += 1;
     this.#retryLater.done(key, clock.nowMs(), clock.nowMs() - startedAtMs, failure);
   }
+}
+
+function merge(reports: readonly Reports[]): Partial<MemberStatus> {
+  return Object.fromEntries(reports.flatMap(Object.entries).filter(([, value]) => value != null));
 }
 
 const WITNESS: LocalStatus = { ...NOTHING_SEEN, postgres: { kind: "witness" } };

@@ -1,33 +1,22 @@
 /** What the API asks of its member. */
 import { randomBytes } from "node:crypto";
 import type { ApiPorts } from "../api/http/ports.ts";
-import type { MemberId } from "../base/ids.ts";
-import { err, ok, type Result } from "../base/result.ts";
+import { err, ok } from "../base/result.ts";
+import { BACKUPS, PREPARE, RESTORE } from "../cluster/backup/calls.ts";
+import { BEFORE_SWITCHOVER, LIST_FORKS, UNLOGGED_TABLES } from "../cluster/failover/calls.ts";
+import { TRY_ACCESS } from "../cluster/hba/calls.ts";
+import type { Ask } from "../cluster/host-calls.ts";
+import { RELOAD } from "../cluster/members/calls.ts";
+import { DESCRIBE_MACHINE, READ_SETTINGS, TRY_PARAMETERS } from "../cluster/parameters/calls.ts";
+import { REPLICATION_REPORT } from "../cluster/replication/calls.ts";
+import { DECLARED_REPORT } from "../cluster/roles/calls.ts";
+import { CLOSE_FORMER_WAYS, DESCRIBE_HOST } from "../cluster/takeover/calls.ts";
 import { createAuthority } from "../peer/certificates.ts";
 import { signRole } from "../peer/role-certificate.ts";
 import type { ControlPlane } from "./control-plane.ts";
 import { explain, reasonOf } from "./failover/explain.ts";
 import type { SyslogForwarder } from "./history/syslog-forwarder.ts";
 import type { ClientCertificateListener } from "./identity/client-certificate-listener.ts";
-import {
-  BACKUPS,
-  CLOSE_FORMER_WAYS,
-  callMember,
-  DECLARED_REPORT,
-  DESCRIBE_HOST,
-  DESCRIBE_MACHINE,
-  LIST_FORKS,
-  type MemberCall,
-  mayHandOver,
-  PREPARE,
-  READ_SETTINGS,
-  RELOAD,
-  REPLICATION_REPORT,
-  RESTORE,
-  TRY_ACCESS,
-  TRY_PARAMETERS,
-  UNLOGGED_TABLES,
-} from "./member-calls.ts";
 import type { MemberProcessOptions } from "./member-options.ts";
 import { newId, newSecret } from "./process/system-random.ts";
 
@@ -62,14 +51,7 @@ export function apiPorts(
     meet,
   }: ServedMember,
 ): ApiPorts {
-  const call = async <Request, Answer>(
-    to: MemberId,
-    called: MemberCall<Request, Answer>,
-    request: Request,
-  ): Promise<Result<Answer, string>> => {
-    const self = plane();
-    return self === null ? err(STARTING) : callMember(self.consensus, self, to, called, request);
-  };
+  const call: Ask = async (to, called, request) => (await plane()?.ask(to, called, request)) ?? err(STARTING);
   return {
     name: config.name,
     balancing: config.balancing,
@@ -92,10 +74,7 @@ export function apiPorts(
       return explain(self.consensus, self.memberId, clock, lost, self.leaderLoop.primaryLsn);
     },
     reasonOf,
-    forks: async (of) => {
-      const answer = await call(of, LIST_FORKS, null);
-      return answer.ok ? ok(answer.value.forks) : answer;
-    },
+    forks: (of) => call(of, LIST_FORKS, null),
     unloggedTables: (of) => call(of, UNLOGGED_TABLES, null),
     machine: (of) => call(of, DESCRIBE_MACHINE, null),
     closeFormerWays: (on) => call(on, CLOSE_FORMER_WAYS, null),
@@ -104,13 +83,11 @@ export function apiPorts(
       const answer = await call(on, RELOAD, null);
       return answer.ok ? ok(null) : answer;
     },
-    tryAccess: async (on, lines) => {
-      const answer = await call(on, TRY_ACCESS, { lines });
-      return answer.ok ? ok(answer.value.trial) : answer;
-    },
+    tryAccess: (on, lines) => call(on, TRY_ACCESS, { lines }),
     mayHandOver: async (primaryId, to) => {
-      const self = plane();
-      return self === null ? err(STARTING) : mayHandOver(self.consensus, self, primaryId, to);
+      const answer = await call(primaryId, BEFORE_SWITCHOVER, { to });
+      if (!answer.ok) return answer;
+      return answer.value === null ? ok(null) : err(answer.value);
     },
     serverSettings: (of, names) => call(of, READ_SETTINGS, { names }),
     tryParameters: async (on, parameters, major) => {
@@ -120,18 +97,9 @@ export function apiPorts(
       });
       return answer.ok ? answer.value : { kind: "unknown", why: answer.error };
     },
-    backups: async (on, isNew, operation) => {
-      const answer = await call(on, BACKUPS, { isNew, ...operation });
-      return answer.ok ? ok(answer.value.backups) : answer;
-    },
-    prepare: async (on, what) => {
-      const answer = await call(on, PREPARE, { what });
-      return answer.ok ? ok(answer.value.written) : answer;
-    },
-    restore: async (on, question) => {
-      const answer = await call(on, RESTORE, question);
-      return answer.ok ? ok(answer.value.restore) : answer;
-    },
+    backups: (on, isNew, operation) => call(on, BACKUPS, { isNew, ...operation }),
+    prepare: (on, what) => call(on, PREPARE, { what }),
+    restore: (on, question) => call(on, RESTORE, question),
     declaredReport: (of) => call(of, DECLARED_REPORT, null),
     replicationReport: (of) => call(of, REPLICATION_REPORT, null),
     signRole: ({ csrPem, role, expiresAtMs }) => {

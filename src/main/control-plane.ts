@@ -4,39 +4,23 @@
 
 import { readlinkSync } from "node:fs";
 import { join } from "node:path";
-import { ArchiveLoop } from "../agent/backup/archive-loop.ts";
-import { HostOperationsLoop } from "../agent/backup/host-operations-loop.ts";
 import { LEASE_METHOD, type LeaseGrant, parseLeaseGrant } from "../agent/failover/lease-grants.ts";
-import { FormerMembers } from "../agent/former-members.ts";
 import { LeaderLoop } from "../agent/leader-loop.ts";
 import { MemberLoop, type MemberLoopOptions } from "../agent/member-loop.ts";
-import { LogicalSlotLoop } from "../agent/replication/logical-slot-loop.ts";
-import { SlotLoop } from "../agent/replication/slot-loop.ts";
-import { SubscriptionWatch } from "../agent/replication/subscription-watch.ts";
-import { BreakGlassLoop } from "../agent/roles/break-glass-loop.ts";
-import { CatalogLoop } from "../agent/roles/catalog-loop.ts";
-import { PowerfulRolesLoop } from "../agent/roles/powerful-roles-loop.ts";
-import { DatabaseWatch } from "../agent/status/database-watch.ts";
-import { ObstacleWatch } from "../agent/status/obstacle-watch.ts";
 import type { ApiListener } from "../api/server/listen-api.ts";
 import type { LogIndex, MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
-import { ok } from "../base/result.ts";
-import type { Change } from "../cluster/command.ts";
+import { err, ok } from "../base/result.ts";
+import { BEFORE_SWITCHOVER } from "../cluster/failover/calls.ts";
 import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
+import type { Ask } from "../cluster/host-calls.ts";
 import type { FreedReplay } from "../cluster/replication/freed-replay.ts";
 import { memberById, memberName } from "../cluster/state.ts";
 import { type MemberConsensus, startConsensus } from "../consensus/consensus-client.ts";
 import { readUnloggedTables } from "../postgres/failover/unlogged-tables.ts";
-import { Probe } from "../postgres/probe.ts";
-import { whyUnresolved } from "../postgres/resolve-name.ts";
-import { BreakGlassRoles } from "../postgres/roles/break-glass-roles.ts";
-import { Catalog } from "../postgres/roles/catalog.ts";
-import { readIdAges } from "../postgres/status/id-ages.ts";
 import { storePaths } from "../store/marker.ts";
 import { hostTime } from "../supervisor/process/host-time.ts";
 import { statePaths } from "../supervisor/state-directory.ts";
-import { checkedWalFile } from "./backup/checked-wal-file.ts";
 import { formatHostPort } from "./config/host-port.ts";
 import { Hooks } from "./failover/hooks.ts";
 import type { SyslogForwarder } from "./history/syslog-forwarder.ts";
@@ -44,14 +28,9 @@ import { apiTls } from "./identity/api-certificate.ts";
 import { CertificateKeeper } from "./identity/certificate-keeper.ts";
 import type { ClientCertificateListener } from "./identity/client-certificate-listener.ts";
 import type { OwnCertificateFiles } from "./identity/own-certificate.ts";
-import {
-  linkSupervisor,
-  localPostgres,
-  ownSettingsHere,
-  serverHere,
-  supervisorStart,
-} from "./local-postgres.ts";
-import { answerMember, type CalledMember, mayHandOver } from "./member-calls.ts";
+import { linkSupervisor, ownPostgres, ownSettingsHere, supervisorStart } from "./local-postgres.ts";
+import { declareLoops, type Loop } from "./loops.ts";
+import { answerMember, askFrom, type CalledMember } from "./member-calls.ts";
 import { CannotStart, type MemberProcessOptions } from "./member-options.ts";
 import { beginIncarnation } from "./members/incarnation.ts";
 import { readMemberTls } from "./members/member-files.ts";
@@ -71,21 +50,14 @@ const PASSWORD_DEADLINE_MS = 5_000;
 
 export interface ControlPlane extends CalledMember {
   readonly ownTls: OwnTlsKeeper | null;
+  readonly roomWatch: RoomWatch;
   readonly certificates: CertificateKeeper;
   readonly consensus: MemberConsensus;
   readonly memberLoop: MemberLoop;
-  readonly breakGlass: BreakGlassLoop | null;
-  readonly archiveLoop: ArchiveLoop | null;
-  readonly hostOperations: HostOperationsLoop | null;
-  readonly slotLoop: SlotLoop | null;
-  readonly logicalSlotLoop: LogicalSlotLoop | null;
-  readonly obstacleWatch: ObstacleWatch;
   readonly leaderLoop: LeaderLoop;
-  readonly roomWatch: RoomWatch;
-  readonly powerfulRoles: PowerfulRolesLoop | null;
-  readonly subscriptionWatch: SubscriptionWatch | null;
-  readonly formerMembers: FormerMembers | null;
-  readonly databaseWatch: DatabaseWatch | null;
+  /** In the order in which they stop. */
+  readonly loops: readonly Loop[];
+  readonly ask: Ask;
 }
 
 /** What the process has already. */
@@ -93,7 +65,7 @@ export interface Dependencies {
   readonly memberId: MemberId;
   readonly readyFromIndex: LogIndex;
   readonly listener: ApiListener;
-  /** Where client certificates are taken. Null: the host's file says nowhere. */
+  /** Where client certificates are taken. Null: the host's file names no port. */
   readonly certificateListener: ClientCertificateListener | null;
   /** The owner's certificate for the API; null: there is none. */
   readonly own: OwnCertificateFiles | null;
@@ -132,23 +104,21 @@ async function startLoops(
   const { config, clock, log, version } = options;
   const { memberId, listener, certificateListener, own, syslogForwarder } = dependencies;
   const certificates = keepCertificates(options, dependencies, consensus, supervisor);
-  // Before anything is said to anybody: after a long absence the certificate may have ended.
+  // First: after a long absence the certificate may have ended.
   await certificates.look();
   const material = apiTls(readMemberTls(config.dataDir), own?.present ?? null);
   const shown = await listener.renewTls(material);
   if (!shown.ok) throw new CannotStart(shown.error);
   if (certificateListener !== null) openClientCertificateListener(certificateListener, consensus, material);
   const memberVerifier = () => ownTls?.verifier ?? null;
-  const probe =
-    config.postgres === null ? null : new Probe({ ...serverHere(config.postgres, clock), memberVerifier });
   const tellReplayFreed = (freed: FreedReplay): void => {
     log.warn("member.replay-freed", { how: freed.how, sessions: freed.sessions.join(", ") });
     void noteForRecord(consensus, { kind: "note-replay-freed", memberId, ...freed }, clock.wallMs(), log);
   };
   const local =
-    config.postgres === null || supervisor === null || probe === null
+    config.postgres === null || supervisor === null
       ? null
-      : { ...localPostgres(config.postgres, supervisor, probe), tellReplayFreed };
+      : { ...ownPostgres(config.postgres, supervisor, { clock, memberVerifier }), tellReplayFreed };
   supervisor?.onEvent((event) => {
     if (event.kind !== "changed-by-hand") return;
     const { place, names, isLeft } = event;
@@ -164,8 +134,11 @@ async function startLoops(
     log,
     newId,
     grantHere: (grant) => takeLease(memberLoop, grant, log),
-    mayHandOver: (primaryId, targetId) =>
-      mayHandOver(consensus, plane, primaryId, memberName(consensus.state, targetId)),
+    mayHandOver: async (primaryId, targetId) => {
+      const refusal = await ask(primaryId, BEFORE_SWITCHOVER, { to: memberName(consensus.state, targetId) });
+      if (!refusal.ok) return refusal;
+      return refusal.value === null ? ok(null) : err(refusal.value);
+    },
   });
   const memberLoop: MemberLoop = new MemberLoop({
     selfId: memberId,
@@ -176,193 +149,53 @@ async function startLoops(
     leading: () => leaderLoop.decision,
     local,
     hooks,
-    breakGlass: () => breakGlass?.status ?? null,
-    declared: () => catalogLoop?.status ?? null,
-    archive: () => archiveLoop?.status ?? null,
-    slots: () => slotLoop?.status ?? null,
-    logical: () => logicalSlotLoop?.status ?? null,
-    databases: () => databaseWatch?.status ?? null,
-    obstacles: () => obstacleWatch.status,
-    certificates: () => ownTls?.addTo(certificates.status) ?? certificates.status,
-    syslog: () => syslogForwarder?.status ?? null,
-    room: () => roomWatch.status,
     release: options.release,
-    supervisor: () => supervisor?.status ?? null,
+    reports: () => [
+      ...loops.map((loop) => loop.reports?.() ?? {}),
+      roomWatch.status,
+      {
+        certificates: ownTls?.addTo(certificates.status) ?? certificates.status,
+        syslog: syslogForwarder?.status,
+        supervisor: supervisor?.status,
+      },
+    ],
     clock,
     log,
   });
-  const breakGlass: BreakGlassLoop | null =
-    local === null || probe === null
-      ? null
-      : new BreakGlassLoop({
-          selfId: memberId,
-          consensus,
-          supervisor: local.supervisor,
-          roles: new BreakGlassRoles({ ...local.settings, home: () => probe.home }),
-          status: () => memberLoop.status,
-          clock,
-          log,
-        });
-  const archiveLoop: ArchiveLoop | null =
-    local === null || probe === null
-      ? null
-      : new ArchiveLoop({
-          consensus,
-          supervisor: local.supervisor,
-          archiver: (deadlineMs) => probe.archiver(deadlineMs),
-          backupDirectory: config.postgres?.backupDir ?? null,
-          checkedStore: checkedWalFile(config.dataDir, log),
-          status: () => memberLoop.status,
-          clock,
-          log,
-        });
-  const backupDirectory = config.postgres?.backupDir ?? null;
-  const hostOperations =
-    supervisor === null
-      ? null
-      : new HostOperationsLoop({
-          selfId: memberId,
-          consensus,
-          supervisor,
-          backupDirectory,
-          newId,
-          clock,
-          log,
-        });
-  const slotLoop: SlotLoop | null =
-    probe === null
-      ? null
-      : new SlotLoop({
-          selfId: memberId,
-          consensus,
-          server: probe,
-          status: () => memberLoop.status,
-          clock,
-          log,
-        });
-  const logicalSlotLoop: LogicalSlotLoop | null =
-    probe === null
-      ? null
-      : new LogicalSlotLoop({
-          selfId: memberId,
-          consensus,
-          server: probe,
-          status: () => memberLoop.status,
-          clock,
-          log,
-        });
-  const obstacleWatch: ObstacleWatch = new ObstacleWatch({
-    selfId: memberId,
-    consensus,
-    status: () => memberLoop.status,
-    whyUnresolved,
-    local:
-      local === null || probe === null
-        ? null
-        : {
-            supervisor: local.supervisor,
-            idAges: () => readIdAges({ ...local.settings, clock }, probe.home),
-          },
-    clock,
-    log,
-  });
-  const propose = (change: Change) => proposeFound(consensus, memberId, clock.wallMs(), change, log);
   const ownTls: OwnTlsKeeper | null =
-    supervisor === null || probe === null
+    local === null
       ? null
       : new OwnTlsKeeper({
           selfId: memberId,
           config: config.postgres?.ownTls ?? null,
           consensus,
-          supervisor,
+          supervisor: local.supervisor,
           postgres: () => memberLoop.status?.postgres ?? null,
-          keepPassword: (verifier) => probe.keepMemberPassword(verifier, PASSWORD_DEADLINE_MS),
-          propose,
+          keepPassword: (verifier) => local.probe.keepMemberPassword(verifier, PASSWORD_DEADLINE_MS),
+          propose: (change) => proposeFound(consensus, memberId, clock.wallMs(), change, log),
           clock,
           log,
         });
   await ownTls?.prepare();
-  const catalogLoop: CatalogLoop | null =
-    config.postgres === null || probe === null
-      ? null
-      : new CatalogLoop({
-          selfId: memberId,
-          consensus,
-          catalog: new Catalog({ ...serverHere(config.postgres, clock), home: () => probe.home }),
-          postgres: () => memberLoop.status?.postgres ?? null,
-          noteInForce: (revision) => propose({ kind: "note-declared", revision }),
-          declare: (generation, changes) => propose({ kind: "declare", generation, changes }),
-          watch: () => subscriptionWatch,
-          clock,
-          log,
-        });
-  const subscriptionWatch: SubscriptionWatch | null =
-    config.postgres === null || probe === null
-      ? null
-      : new SubscriptionWatch({
-          consensus,
-          catalog: new Catalog({ ...serverHere(config.postgres, clock), home: () => probe.home }),
-          isPrimary: () => catalogLoop?.isPrimary === true,
-          clock,
-          log,
-        });
-  const powerfulRoles: PowerfulRolesLoop | null =
-    config.postgres === null || probe === null
-      ? null
-      : new PowerfulRolesLoop({
-          consensus,
-          catalog: new Catalog({ ...serverHere(config.postgres, clock), home: () => probe.home }),
-          isPrimary: () => catalogLoop?.isPrimary === true,
-          record: (roles) => propose({ kind: "record-powerful-roles", roles }),
-          clock,
-          log,
-        });
-  const formerMembers =
-    probe === null
-      ? null
-      : new FormerMembers({
-          consensus,
-          endSessions: (names, deadlineMs) => probe.endSessionsOf(names, deadlineMs),
-          clock,
-          log,
-        });
-  const databaseWatch: DatabaseWatch | null =
-    probe === null
-      ? null
-      : new DatabaseWatch({ consensus, server: probe, status: () => memberLoop.status, clock, log });
-  const plane: ControlPlane = {
+  const { loops, catalogLoop } = declareLoops(options, { selfId: memberId, consensus, memberLoop, local });
+  const called: CalledMember = {
     memberId,
     memberName: config.name,
-    backupDirectory,
-    certificates,
-    ownTls,
-    consensus,
-    memberLoop,
-    breakGlass,
-    archiveLoop,
-    hostOperations,
-    slotLoop,
-    logicalSlotLoop,
-    obstacleWatch,
-    leaderLoop,
-    roomWatch,
+    backupDirectory: local?.backupDirectory ?? null,
     supervisor,
-    probe,
+    probe: local?.probe ?? null,
     unloggedTables:
-      local === null || probe === null
+      local === null
         ? null
-        : (deadlineMs) => readUnloggedTables({ ...local.settings, clock }, probe.home, deadlineMs),
+        : (deadlineMs) => readUnloggedTables({ ...local.settings, clock }, local.probe.home, deadlineMs),
     ownSettings: ownSettingsHere(config.postgres),
     hooks,
     catalogLoop,
-    powerfulRoles,
-    subscriptionWatch,
-    formerMembers,
-    databaseWatch,
   };
+  const ask = askFrom(consensus, called);
   consensus.onCall(async (from, method, payload) => {
     if (method === REPORT_METHOD) return reportFor({ consensus, clock, newId }, from, payload);
-    if (method !== LEASE_METHOD) return answerMember(plane, method, payload);
+    if (method !== LEASE_METHOD) return answerMember(called, method, payload);
     await memberLoop.takeLease(parseLeaseGrant(payload));
     return {};
   });
@@ -373,53 +206,14 @@ async function startLoops(
   syslogForwarder?.attach(consensus, memberId);
   roomWatch.start(consensus);
   memberLoop.start();
-  breakGlass?.start();
-  archiveLoop?.start();
-  hostOperations?.start();
-  slotLoop?.start();
-  logicalSlotLoop?.start();
-  obstacleWatch.start();
-  catalogLoop?.start();
-  powerfulRoles?.start();
-  subscriptionWatch?.start();
-  formerMembers?.start();
-  databaseWatch?.start();
+  for (const loop of loops) if (loop !== memberLoop) loop.start();
   leaderLoop.start();
-  return plane;
+  return { ...called, ask, consensus, certificates, ownTls, roomWatch, memberLoop, leaderLoop, loops };
 }
 
 /** Nothing is decided or done any more; consensus and PostgreSQL go on. */
-export async function stopLoops({
-  leaderLoop,
-  roomWatch,
-  breakGlass,
-  archiveLoop,
-  hostOperations,
-  slotLoop,
-  logicalSlotLoop,
-  obstacleWatch,
-  memberLoop,
-  catalogLoop,
-  powerfulRoles,
-  subscriptionWatch,
-  formerMembers,
-  databaseWatch,
-  ownTls,
-}: ControlPlane): Promise<void> {
-  await leaderLoop.stop();
-  await roomWatch.stop();
-  await breakGlass?.stop();
-  await archiveLoop?.stop();
-  await hostOperations?.stop();
-  await slotLoop?.stop();
-  await logicalSlotLoop?.stop();
-  obstacleWatch.stop();
-  await memberLoop.stop();
-  await catalogLoop?.stop();
-  await powerfulRoles?.stop();
-  await subscriptionWatch?.stop();
-  await formerMembers?.stop();
-  await databaseWatch?.stop();
+export async function stopLoops({ leaderLoop, roomWatch, loops, ownTls }: ControlPlane): Promise<void> {
+  for (const loop of [leaderLoop, roomWatch, ...loops]) await loop.stop();
   await ownTls?.stop();
 }
 
@@ -448,7 +242,7 @@ async function openConsensus(
   );
 }
 
-/** To whom it is open is agreed, and may change at any time. */
+/** The CAs that it trusts are in the spec, and may change at any time. */
 function openClientCertificateListener(
   certificateListener: ClientCertificateListener,
   consensus: MemberConsensus,

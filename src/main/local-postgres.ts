@@ -2,12 +2,11 @@
 
 import { accessSync, constants } from "node:fs";
 import type { LocalPostgres } from "../agent/ports.ts";
-import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { OwnSettings } from "../cluster/takeover/host.ts";
 import { majorOfData } from "../postgres/data-directory.ts";
 import { hashSettings } from "../postgres/parameters/render-config.ts";
-import type { Probe, ProbeOptions } from "../postgres/probe.ts";
+import { Probe, type ProbeOptions } from "../postgres/probe.ts";
 import { ownSettingsOf } from "../postgres/takeover/own-settings.ts";
 import { usualPlaces } from "../postgres/takeover/released-config.ts";
 import { installationOf } from "../postgres/versions.ts";
@@ -70,22 +69,27 @@ export function linkSupervisor(
   });
 }
 
-/** How it is reached on this host. */
-export function serverHere(postgres: PostgresConfig, clock: Clock): ProbeOptions {
-  return {
-    socketDirectory: postgres.socketDir,
-    port: postgres.listen.port,
-    clock,
-  };
+/** The PostgreSQL of a member that is no witness. */
+export interface OwnPostgres extends LocalPostgres {
+  readonly supervisor: SupervisorLink;
+  readonly probe: Probe;
+  readonly backupDirectory: string | null;
 }
 
-/** As the member's loop uses it. */
-export function localPostgres(
+/** Its probe connects when it is first asked. */
+export function ownPostgres(
   postgres: PostgresConfig,
   supervisor: SupervisorLink,
-  probe: Probe,
-): LocalPostgres {
-  return { supervisor, probe, settings: localSettings(postgres), hashSettings };
+  options: Omit<ProbeOptions, "socketDirectory" | "port">,
+): OwnPostgres {
+  const probe = new Probe({ ...options, socketDirectory: postgres.socketDir, port: postgres.listen.port });
+  return {
+    supervisor,
+    probe,
+    settings: localSettings(postgres),
+    hashSettings,
+    backupDirectory: postgres.backupDir,
+  };
 }
 
 function localSettings({ listen, socketDir }: PostgresConfig): LocalPostgres["settings"] {

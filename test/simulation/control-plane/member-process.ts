@@ -81,14 +81,20 @@ export class MemberProcess {
         hashSettings: (settings) => JSON.stringify(settings),
       },
       hooks: null,
-      slots: () => this.#slots?.status ?? null,
-      logical: () => this.#logicalSlots?.status ?? null,
-      certificates: () => certificates.status,
-      databases: () => ({
-        troubles: host.postgres.lacksLocale
-          ? [{ database: "shop", kind: "login", name: "", why: "no locale" }]
-          : [],
-      }),
+      reports: () => [
+        {
+          slots: this.#slots?.status,
+          logical: this.#logicalSlots?.status,
+          certificates: certificates.status,
+        },
+        {
+          databases: {
+            troubles: host.postgres.lacksLocale
+              ? [{ database: "shop", kind: "login", name: "", why: "no locale" }]
+              : [],
+          },
+        },
+      ],
       clock,
       log,
     });

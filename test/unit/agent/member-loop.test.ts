@@ -54,6 +54,7 @@ class Primary {
       leading: () => null,
       local: this.#local(),
       hooks: null,
+      reports: () => [],
       clock: frozen,
       log: QUIET,
     });

@@ -40,6 +40,8 @@ describe("requests to the supervisor", () => {
     { kind: "release-lease", epoch: 3 },
     { kind: "discard-aside" },
     { kind: "try-parameters", parameters: { work_mem: "64MB" } },
+    { kind: "note-archive", archive: null },
+    { kind: "adopt-restored", epoch: 3, isGivenUp: true },
     { kind: "pledge", epoch: 3 },
     { kind: "start", epoch: 3 },
     { kind: "promote", epoch: 3, timelines: [{ timeline: 2, epoch: 1 }] },
@@ -94,6 +96,8 @@ describe("requests to the supervisor", () => {
   test.each([
     ["not json", "JSON"],
     [JSON.stringify({ id: 1, request: { kind: "dance" } }), "'dance' is not a request"],
+    [JSON.stringify({ id: 1, request: { kind: "constructor" } }), "is not a request"],
+    [JSON.stringify({ id: 1, request: { kind: "forget-wal", wal: "../x" } }), "no name of a WAL file"],
     [JSON.stringify({ id: 1, request: { kind: "pledge", epoch: "3" } }), "epoch"],
     [JSON.stringify({ id: 1, request: { kind: "stop", mode: "smart", deadlineMs: 1 } }), "mode"],
     [

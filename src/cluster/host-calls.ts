@@ -1,0 +1,38 @@
+/** All calls to a host. Only these can be made, and each must have a handler. */
+import type { MemberId } from "../base/ids.ts";
+import type { Result } from "../base/result.ts";
+import * as backup from "./backup/calls.ts";
+import * as failover from "./failover/calls.ts";
+import * as hba from "./hba/calls.ts";
+import type { HostCall } from "./host-call.ts";
+import * as members from "./members/calls.ts";
+import * as parameters from "./parameters/calls.ts";
+import * as replication from "./replication/calls.ts";
+import * as roles from "./roles/calls.ts";
+import * as takeover from "./takeover/calls.ts";
+
+export const HOST_CALLS = [
+  ...Object.values(backup),
+  ...Object.values(failover),
+  ...Object.values(hba),
+  ...Object.values(members),
+  ...Object.values(parameters),
+  ...Object.values(replication),
+  ...Object.values(roles),
+  ...Object.values(takeover),
+];
+
+type AnyCall = (typeof HOST_CALLS)[number];
+
+export type HostMethod = AnyCall["method"];
+
+type CallOf<Method extends HostMethod> = Extract<AnyCall, { readonly method: Method }>;
+export type RequestOf<Method extends HostMethod> = ReturnType<CallOf<Method>["request"]>;
+export type AnswerOf<Method extends HostMethod> = ReturnType<CallOf<Method>["answer"]>;
+
+/** Calls a member, which may be this one. The error says why there is no answer. */
+export type Ask = <Request, Answer>(
+  memberId: MemberId,
+  call: HostCall<HostMethod, Request, Answer>,
+  request: NoInfer<Request>,
+) => Promise<Result<Answer, string>>;

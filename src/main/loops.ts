@@ -1,0 +1,119 @@
+/** The loops that run beside the member's main loop. A new one is one entry in `declareLoops`. */
+
+import { ArchiveLoop } from "../agent/backup/archive-loop.ts";
+import { HostOperationsLoop } from "../agent/backup/host-operations-loop.ts";
+import { FormerMembers } from "../agent/former-members.ts";
+import type { MemberLoop, Reports } from "../agent/member-loop.ts";
+import { LogicalSlotLoop } from "../agent/replication/logical-slot-loop.ts";
+import { SlotLoop } from "../agent/replication/slot-loop.ts";
+import { SubscriptionWatch } from "../agent/replication/subscription-watch.ts";
+import { BreakGlassLoop } from "../agent/roles/break-glass-loop.ts";
+import { CatalogLoop } from "../agent/roles/catalog-loop.ts";
+import { PowerfulRolesLoop } from "../agent/roles/powerful-roles-loop.ts";
+import { DatabaseWatch } from "../agent/status/database-watch.ts";
+import { ObstacleWatch } from "../agent/status/obstacle-watch.ts";
+import type { MemberId } from "../base/ids.ts";
+import type { Change } from "../cluster/command.ts";
+import type { Consensus } from "../cluster/consensus.ts";
+import { whyUnresolved } from "../postgres/resolve-name.ts";
+import { BreakGlassRoles } from "../postgres/roles/break-glass-roles.ts";
+import { Catalog } from "../postgres/roles/catalog.ts";
+import { readIdAges } from "../postgres/status/id-ages.ts";
+import { checkedWalFile } from "./backup/checked-wal-file.ts";
+import type { OwnPostgres } from "./local-postgres.ts";
+import type { MemberProcessOptions } from "./member-options.ts";
+import { proposeFound } from "./members/note-for-record.ts";
+import { newId } from "./process/system-random.ts";
+
+export interface Loop {
+  start(): void;
+  stop(): Promise<void> | void;
+  /** Its part of the member's status. */
+  reports?(): Reports;
+}
+
+export interface LoopParts {
+  readonly selfId: MemberId;
+  readonly consensus: Consensus;
+  readonly memberLoop: MemberLoop;
+  /** Null: a witness. */
+  readonly local: OwnPostgres | null;
+}
+
+/** The loops stop in this order. They start in it too, except that `memberLoop` starts first. */
+export function declareLoops(
+  { config, clock, log }: MemberProcessOptions,
+  { selfId, consensus, memberLoop, local }: LoopParts,
+): { readonly loops: readonly Loop[]; readonly catalogLoop: CatalogLoop | null } {
+  const common = { selfId, consensus, status: () => memberLoop.status, clock, log };
+  if (local === null) {
+    const obstacles = reporting("obstacles", new ObstacleWatch({ ...common, whyUnresolved, local: null }));
+    return { loops: [obstacles, memberLoop], catalogLoop: null };
+  }
+  const { supervisor, probe, settings, backupDirectory } = local;
+  const { socketDirectory, port } = settings;
+  const home = () => probe.home;
+  const newCatalog = () => new Catalog({ socketDirectory, port, clock, home });
+  const propose = (change: Change) => proposeFound(consensus, selfId, clock.wallMs(), change, log);
+  const isPrimary = () => catalogLoop.isPrimary;
+  // These two read each other.
+  const subscriptionWatch = new SubscriptionWatch({ ...common, catalog: newCatalog(), isPrimary });
+  const catalogLoop: CatalogLoop = new CatalogLoop({
+    ...common,
+    catalog: newCatalog(),
+    postgres: () => memberLoop.status?.postgres ?? null,
+    noteInForce: (revision) => propose({ kind: "note-declared", revision }),
+    declare: (generation, changes) => propose({ kind: "declare", generation, changes }),
+    watch: () => subscriptionWatch,
+  });
+  const loops = [
+    reporting(
+      "breakGlass",
+      new BreakGlassLoop({ ...common, supervisor, roles: new BreakGlassRoles({ ...settings, home }) }),
+    ),
+    reporting(
+      "archive",
+      new ArchiveLoop({
+        ...common,
+        supervisor,
+        archiver: (deadlineMs) => probe.archiver(deadlineMs),
+        backupDirectory,
+        checkedStore: checkedWalFile(config.dataDir, log),
+      }),
+    ),
+    new HostOperationsLoop({ ...common, supervisor, backupDirectory, newId }),
+    reporting("slots", new SlotLoop({ ...common, server: probe })),
+    reporting("logical", new LogicalSlotLoop({ ...common, server: probe })),
+    reporting(
+      "obstacles",
+      new ObstacleWatch({
+        ...common,
+        whyUnresolved,
+        local: { supervisor, idAges: () => readIdAges({ ...settings, clock }, probe.home) },
+      }),
+    ),
+    memberLoop,
+    reporting("declared", catalogLoop),
+    new PowerfulRolesLoop({
+      ...common,
+      catalog: newCatalog(),
+      isPrimary,
+      record: (roles) => propose({ kind: "record-powerful-roles", roles }),
+    }),
+    subscriptionWatch,
+    new FormerMembers({
+      ...common,
+      endSessions: (names, deadlineMs) => probe.endSessionsOf(names, deadlineMs),
+    }),
+    reporting("databases", new DatabaseWatch({ ...common, server: probe })),
+  ];
+  return { loops, catalogLoop };
+}
+
+/** A loop whose `status` is this field of the member's status. */
+function reporting<Field extends keyof Reports>(
+  field: Field,
+  loop: Loop & { readonly status: Reports[Field] },
+): Loop {
+  return { start: () => loop.start(), stop: () => loop.stop(), reports: () => ({ [field]: loop.status }) };
+}

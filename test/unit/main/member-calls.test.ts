@@ -1,0 +1,44 @@
+import { expect, test } from "bun:test";
+import { err, ok } from "../../../src/base/result.ts";
+import { BEFORE_SWITCHOVER, LIST_FORKS } from "../../../src/cluster/failover/calls.ts";
+import { HOST_CALLS } from "../../../src/cluster/host-calls.ts";
+import { answerMember, askFrom, type CalledMember } from "../../../src/main/member-calls.ts";
+import { M1, M2 } from "../api/fixture.ts";
+
+const witness: CalledMember = {
+  memberId: M1,
+  memberName: "m1",
+  supervisor: null,
+  probe: null,
+  unloggedTables: null,
+  ownSettings: null,
+  catalogLoop: null,
+  hooks: null,
+  backupDirectory: null,
+};
+const ask = askFrom({ call: (_to, method, request) => answerMember(witness, method, request) }, witness);
+
+test("no two calls have the same method", () => {
+  expect(new Set(HOST_CALLS.map(({ method }) => method)).size).toBe(HOST_CALLS.length);
+});
+
+test.each([
+  ["list-forks", null, { forks: [] }],
+  ["backups", { isNew: false }, { backups: null }],
+  ["restore", { kind: "describe-restore" }, { restore: null }],
+  ["before-switchover", { to: "m2" }, { why: null }],
+  ["try-access", { lines: {} }, { trial: { kind: "untried", why: "there is no PostgreSQL" } }],
+])("the answer to %s has the form that released members read", async (method, request, answer) => {
+  expect(await answerMember(witness, method, request)).toEqual(answer);
+});
+
+test("an unknown method is refused", async () => {
+  await expect(answerMember(witness, "dance", null)).rejects.toThrow("no member answers 'dance'");
+});
+
+test.each([M1, M2])("a call to %s has its request checked, and its answer unwrapped", async (id) => {
+  expect(await ask(id, LIST_FORKS, null)).toEqual(ok([]));
+  expect(await ask(id, BEFORE_SWITCHOVER, { to: "$(x)" })).toEqual(
+    err("a switchover goes to a member that has a name"),
+  );
+});
