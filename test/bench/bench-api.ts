@@ -13,7 +13,6 @@ import { systemClock } from "../../src/main/process/system-clock.ts";
 import { inspectInstallation } from "../../src/postgres/versions.ts";
 import { NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
 import { findPostgres } from "../support/postgres/find-postgres.ts";
-import { remember } from "../support/runner/left-behind.ts";
 import { measureAmounts } from "./api/amounts.ts";
 import { type ApiReport, type ApiSample, markdown } from "./api/report.ts";
 import { CleanUps } from "./clean-ups.ts";
@@ -22,6 +21,7 @@ import type { Seen } from "./consensus/closed-loop.ts";
 import type { HttpTarget, LoadRequest } from "./consensus/load-client.ts";
 import { GuacamoleServers } from "./failover/rivals/guacamole.ts";
 import { PatroniServers } from "./failover/rivals/patroni.ts";
+import { runAndExit, say } from "./program.ts";
 
 const ROOT = resolve(import.meta.dir, "../..");
 const PAGE = join(ROOT, "docs/benchmarks.md");
@@ -73,18 +73,7 @@ if (flags.help) {
 }
 
 const cleanUps = new CleanUps();
-// Where it is told to end, too.
-remember({ remove: () => cleanUps.run() });
-
-try {
-  await main();
-} catch (error) {
-  process.exitCode = 1;
-  say(`bench: stopped: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
-} finally {
-  await cleanUps.run();
-}
-process.exit();
+await runAndExit(main, cleanUps);
 
 interface Subject {
   readonly name: string;
@@ -226,8 +215,4 @@ function wholeNumber(text: string, option: string): number {
   if (!Number.isSafeInteger(value) || value < 1)
     throw new Error(`${option} ${text}: a number from 1 is wanted`);
   return value;
-}
-
-function say(line: string): void {
-  process.stderr.write(`${line}\n`);
 }

@@ -12,7 +12,6 @@ import { systemClock } from "../../src/main/process/system-clock.ts";
 import { inspectInstallation } from "../../src/postgres/versions.ts";
 import { NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
 import { findPostgres } from "../support/postgres/find-postgres.ts";
-import { remember } from "../support/runner/left-behind.ts";
 import { CleanUps } from "./clean-ups.ts";
 import { Contest } from "./failover/contest.ts";
 import {
@@ -34,6 +33,7 @@ import { GuacamoleServers } from "./failover/rivals/guacamole.ts";
 import { PatroniServers } from "./failover/rivals/patroni.ts";
 import { AutoFailoverServers } from "./failover/rivals/pg-auto-failover.ts";
 import { SCENARIO_TEXTS, SCENARIOS } from "./failover/scenario.ts";
+import { runAndExit, say } from "./program.ts";
 
 const ROOT = resolve(import.meta.dir, "../..");
 const PICTURE = join(import.meta.dir, "failover/gaps.svg");
@@ -95,18 +95,7 @@ if (flags.help) {
 }
 
 const cleanUps = new CleanUps();
-// Where it is told to end, too.
-remember({ remove: () => cleanUps.run() });
-
-try {
-  await main();
-} catch (error) {
-  process.exitCode = 1;
-  say(`bench: stopped: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
-} finally {
-  await cleanUps.run();
-}
-process.exit();
+await runAndExit(main, cleanUps);
 
 async function main(): Promise<void> {
   const refusal = NamespaceNetwork.refusal();
@@ -218,8 +207,4 @@ function wholeNumber(flag: string, text: string): number {
   if (!Number.isSafeInteger(count) || count < 1)
     throw new Error(`${flag} ${text}: a number from 1 is wanted`);
   return count;
-}
-
-function say(line: string): void {
-  process.stderr.write(`${line}\n`);
 }

@@ -15,6 +15,7 @@ import type {
 import { DEFAULT_SPEC } from "../../src/cluster/spec/spec.ts";
 import { type ClusterState, type Cohort, newestCohort, type Reign } from "../../src/cluster/state.ts";
 import type { ClusterView } from "../../src/decision/cluster-view.ts";
+import type { MemberView } from "../../src/decision/member-view.ts";
 
 export const SYSTEM = "7000000000000000001";
 export const NOW_MS = 100_000;
@@ -211,6 +212,32 @@ export function clusterView(
     leaseUntilMs: 0,
     primaryLsn: null,
     formerLeaderId: null,
+    ...extra,
+  };
+}
+
+/** What m2 sees of a healthy host, while m1 reigns and has done so for ten seconds. */
+export function memberView(extra: Partial<MemberView>): MemberView {
+  return {
+    state: clusterState(),
+    selfId: id("m2"),
+    postgres: standby(),
+    promises: promises(),
+    needsClone: null,
+    hasStandbySignal: true,
+    lease: null,
+    unansweredMs: null,
+    startingMs: null,
+    isDiskFull: false,
+    hasAside: false,
+    reignKnownMs: 10_000,
+    fenceKnownMs: null,
+    failedStarts: 0,
+    settingsHash: null,
+    hashSettings: (settings) => JSON.stringify(settings),
+    local: { listenAddresses: "127.0.0.1", port: 5432, socketDirectory: "/run" },
+    observations: new Map(),
+    primary: observation("m1", { postgres: primary(1, ["m2", "m3"]) }),
     ...extra,
   };
 }

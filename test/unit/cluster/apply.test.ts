@@ -7,6 +7,7 @@ import type { Change, Command } from "../../../src/cluster/command.ts";
 import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
+import { refusalOf, stateAfter } from "../../support/applied-commands.ts";
 import { clusterState, cohort, epoch, id, lsn, member, reign, timeline } from "../../support/situation.ts";
 
 const FENCE = { reason: "postmaster-died", preferredId: null, fencedAtWallMs: 0 };
@@ -16,21 +17,9 @@ function command(change: Change, atMs = 5_000): Command {
   return { id: "c", atMs, by: "leader", change };
 }
 
-/** The state after a command that must be accepted. */
-function accepted(state: ClusterState | null, change: Change): ClusterState {
-  const applied = apply(state, command(change));
-  if (!applied.outcome.ok) throw new Error(`refused: ${applied.outcome.code}`);
-  if (applied.state === null) throw new Error("an accepted command leaves a state");
-  return applied.state;
-}
-
-/** The code of a command that must be refused, having changed nothing. */
-function refused(state: ClusterState | null, change: Change, atMs?: number): string {
-  const applied = apply(state, command(change, atMs));
-  expect(applied.state).toBe(state);
-  expect(applied.events).toEqual([]);
-  return applied.outcome.ok ? "accepted" : applied.outcome.code;
-}
+const accepted = (state: ClusterState | null, change: Change) => stateAfter(state, command(change));
+const refused = (state: ClusterState | null, change: Change, atMs?: number) =>
+  refusalOf(state, command(change, atMs));
 
 const form: Change = {
   kind: "form",

@@ -13,6 +13,7 @@ import {
   id,
   lsn,
   member,
+  memberView,
   observation,
   pledgedStandby,
   primary,
@@ -57,29 +58,15 @@ function view(
   state: ClusterState = clusterState(),
   extra: Partial<MemberView> = {},
 ): MemberView {
-  return {
+  return memberView({
     state,
-    selfId: id("m2"),
     postgres,
-    promises: promises(),
-    needsClone: null,
-    hasStandbySignal: true,
-    lease: null,
-    unansweredMs: null,
-    startingMs: null,
-    isDiskFull: false,
-    hasAside: false,
-    reignKnownMs: 10_000,
     fenceKnownMs: state.reign?.fence ? 10_000 : null,
-    failedStarts: 0,
     settingsHash: FOLLOWS_M1,
-    hashSettings,
     takesMembers: false,
     local: LOCAL,
-    observations: new Map(),
-    primary: observation("m1", { postgres: primary(1, ["m2", "m3"]) }),
     ...extra,
-  };
+  });
 }
 
 /** A plan in a line: `streaming`, or `pledging: pledge 1`. */

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { apply } from "../../../../src/cluster/apply.ts";
-import type { Change, Command } from "../../../../src/cluster/command.ts";
+import type { Change } from "../../../../src/cluster/command.ts";
 import { isLossAccepted } from "../../../../src/cluster/failover/apply-policy.ts";
 import {
   type ClusterSpec,
@@ -10,21 +10,12 @@ import {
   isLeased,
 } from "../../../../src/cluster/spec/spec.ts";
 import { type ClusterState, leaseMsOf, longestLeaseMs } from "../../../../src/cluster/state.ts";
+import { commandOf, stateAfter } from "../../../support/applied-commands.ts";
 import { clusterState, cohort, epoch, id, lsn, timeline } from "../../../support/situation.ts";
 
-let commands = 0;
-
-function command(change: Change, by = "leader", atMs = 1_000): Command {
-  commands += 1;
-  return { id: `c${commands}`, atMs, by, change };
-}
-
-function accepted(state: ClusterState, change: Change, by = "leader", atMs = 1_000): ClusterState {
-  const applied = apply(state, command(change, by, atMs));
-  if (!applied.outcome.ok) throw new Error(applied.outcome.code);
-  if (applied.state === null) throw new Error("a formed cluster stays formed");
-  return applied.state;
-}
+const command = (change: Change, by = "leader", atMs?: number) => commandOf(change, by, atMs);
+const accepted = (state: ClusterState, change: Change, by?: string, atMs?: number) =>
+  stateAfter(state, command(change, by, atMs));
 
 function refusal(state: ClusterState, change: Change, by = "leader", atMs = 1_000): string {
   const applied = apply(state, command(change, by, atMs));

@@ -1,8 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import { apply } from "../../../../src/cluster/apply.ts";
-import type { Change, Command } from "../../../../src/cluster/command.ts";
+import type { Change } from "../../../../src/cluster/command.ts";
 import type { ConfigDrift } from "../../../../src/cluster/observation.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { commandOf, refusal } from "../../../support/applied-commands.ts";
 import { clusterState, epoch, id, member } from "../../../support/situation.ts";
 
 const LEVEL_4 = clusterState({ featureLevel: 4 });
@@ -21,23 +22,10 @@ const BEGIN = {
   scheduleId: "s1",
 } as const;
 
-let commands = 0;
-
-function command(change: Change, by: string): Command {
-  commands += 1;
-  return { id: `c${commands}`, atMs: 1_000, by, change };
-}
-
 function accepted(state: ClusterState, change: Change, by = "ann") {
-  const applied = apply(state, command(change, by));
+  const applied = apply(state, commandOf(change, by));
   if (!applied.outcome.ok || applied.state === null) throw new Error("it was refused");
   return { state: applied.state, events: applied.events.map(({ name, message }) => `${name}: ${message}`) };
-}
-
-function refusal(state: ClusterState, change: Change): string {
-  const applied = apply(state, command(change, "ann"));
-  expect(applied.state).toBe(state);
-  return applied.outcome.ok ? "accepted" : applied.outcome.code;
 }
 
 describe("a scheduled switchover", () => {

@@ -8,6 +8,7 @@ import {
 } from "../../../../src/cluster/identity/trusted-authorities.ts";
 import type { CertificatesStatus } from "../../../../src/cluster/observation.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { refusalOf, stateAfter } from "../../../support/applied-commands.ts";
 import { clusterState, id } from "../../../support/situation.ts";
 
 const OLD = { certificatePem: "old", privateKeyPem: "old-key" };
@@ -39,19 +40,9 @@ const steer = (wish: "hold" | "resume" | "cancel"): Change => ({
 const asked = { address: null, request: "POST /v1/x" };
 const command = (change: Change): Command => ({ id: "c", atMs: 5_000, by: "ann", change, asked });
 
-function past(state: ClusterState, ...changes: readonly Change[]): ClusterState {
-  return changes.reduce((so, change) => {
-    const applied = apply(so, command(change));
-    if (!applied.outcome.ok || applied.state === null) throw new Error(`${change.kind} was refused`);
-    return applied.state;
-  }, state);
-}
-
-function refused(state: ClusterState, change: Change): string {
-  const applied = apply(state, command(change));
-  expect(applied.state).toBe(state);
-  return applied.outcome.ok ? "accepted" : applied.outcome.code;
-}
+const past = (state: ClusterState, ...changes: readonly Change[]) =>
+  changes.map(command).reduce(stateAfter, state);
+const refused = (state: ClusterState, change: Change) => refusalOf(state, command(change));
 
 const operationOf = (state: ClusterState) => state.operations.at(-1);
 const trusted = (state: ClusterState) =>

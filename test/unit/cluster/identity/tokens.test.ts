@@ -3,6 +3,7 @@ import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change, Command } from "../../../../src/cluster/command.ts";
 import { isExpired, TOKENS_MAX } from "../../../../src/cluster/identity/apply-tokens.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { refusalOf, stateAfter } from "../../../support/applied-commands.ts";
 import { clusterState } from "../../../support/situation.ts";
 
 const LEVEL_4 = clusterState({ featureLevel: 4, tokens: [] });
@@ -11,18 +12,10 @@ function command(change: Change, atMs = 1_000): Command {
   return { id: "c", atMs, by: "ann", change };
 }
 
-function accepted(state: ClusterState, change: Change, atMs?: number): ClusterState {
-  const applied = apply(state, command(change, atMs));
-  if (!applied.outcome.ok) throw new Error(applied.outcome.code);
-  if (applied.state === null) throw new Error("a formed cluster stays formed");
-  return applied.state;
-}
-
-function refusal(state: ClusterState, change: Change, atMs?: number): string {
-  const applied = apply(state, command(change, atMs));
-  expect(applied.state).toBe(state);
-  return applied.outcome.ok ? "accepted" : applied.outcome.code;
-}
+const accepted = (state: ClusterState, change: Change, atMs?: number) =>
+  stateAfter(state, command(change, atMs));
+const refusal = (state: ClusterState, change: Change, atMs?: number) =>
+  refusalOf(state, command(change, atMs));
 
 const make = (tokenId: string, over: Partial<Extract<Change, { kind: "create-token" }>> = {}): Change => ({
   kind: "create-token",

@@ -7,28 +7,16 @@ import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import type { Member } from "../../../../src/cluster/member.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { isNamedByReign, memberById, memberName, standbyNameOf } from "../../../../src/cluster/state.ts";
+import { refusalOf, stateAfter } from "../../../support/applied-commands.ts";
 import { clusterState, cohort, epoch, id, member, reign } from "../../../support/situation.ts";
 
 function command(change: Change, atMs = 5_000): Command {
   return { id: "c", atMs, by: "admin", change };
 }
 
-function accepted(state: ClusterState, ...changes: readonly Change[]): ClusterState {
-  return changes.reduce((before: ClusterState, change) => {
-    const { outcome, state: after } = apply(before, command(change));
-    if (!outcome.ok || after === null)
-      throw new Error(`${change.kind}: ${outcome.ok ? "no state" : outcome.code}`);
-    return after;
-  }, state);
-}
-
-function refused(state: ClusterState, change: Change): string {
-  const applied = apply(state, command(change));
-  expect(applied.state).toBe(state);
-  expect(applied.events).toEqual([]);
-  if (applied.outcome.ok) return "accepted";
-  return applied.outcome.code;
-}
+const accepted = (state: ClusterState, ...changes: readonly Change[]) =>
+  changes.map((change) => command(change)).reduce(stateAfter, state);
+const refused = (state: ClusterState, change: Change) => refusalOf(state, command(change));
 
 const remove = (name: string): Change => ({
   kind: "remove-member",

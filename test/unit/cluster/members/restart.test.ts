@@ -1,8 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { apply } from "../../../../src/cluster/apply.ts";
-import type { Change } from "../../../../src/cluster/command.ts";
-import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { restartStepOf } from "../../../../src/cluster/state.ts";
+import { accepted, refusal } from "../../../support/applied-commands.ts";
 import { clusterState, epoch, id, member } from "../../../support/situation.ts";
 
 const LEVEL_4 = clusterState({ featureLevel: 4 });
@@ -31,23 +29,6 @@ const END = {
 } as const;
 const steer = (wish: "pause" | "resume" | "cancel") =>
   ({ kind: "steer-restart", operationId: "op1", wish }) as const;
-
-let commands = 0;
-
-function accepted(state: ClusterState, ...changes: readonly Change[]): ClusterState {
-  return changes.reduce((before, change) => {
-    commands += 1;
-    const applied = apply(before, { id: `c${commands}`, atMs: 1_000, by: "ann", change });
-    if (!applied.outcome.ok || applied.state === null) throw new Error(`${change.kind} was refused`);
-    return applied.state;
-  }, state);
-}
-
-function refusal(state: ClusterState, change: Change): string {
-  const applied = apply(state, { id: "c", atMs: 1_000, by: "ann", change });
-  expect(applied.state).toBe(state);
-  return applied.outcome.ok ? "accepted" : applied.outcome.code;
-}
 
 describe("a planned restart", () => {
   test("is one at a time, for data members that stay, and is an operation", () => {

@@ -1,8 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import { apply } from "../../../../src/cluster/apply.ts";
-import type { Change } from "../../../../src/cluster/command.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { type ClusterState, memberById } from "../../../../src/cluster/state.ts";
+import { accepted, refusal } from "../../../support/applied-commands.ts";
 import { clusterState, cohort, epoch, id, member, reign } from "../../../support/situation.ts";
 
 const HEALTHY = clusterState({ featureLevel: 5 });
@@ -10,23 +9,6 @@ const stop = (name: string, operationId = "stop-1") =>
   ({ kind: "stop-member", memberId: id(name), operationId }) as const;
 const start = (name: string, operationId = "start-1") =>
   ({ kind: "start-member", memberId: id(name), operationId }) as const;
-
-let commands = 0;
-
-function accepted(state: ClusterState, ...changes: readonly Change[]): ClusterState {
-  return changes.reduce((before, change) => {
-    commands += 1;
-    const applied = apply(before, { id: `c${commands}`, atMs: 1_000, by: "ann", change });
-    if (!applied.outcome.ok || applied.state === null) throw new Error(`${change.kind} was refused`);
-    return applied.state;
-  }, state);
-}
-
-function refusal(state: ClusterState, change: Change): string {
-  const applied = apply(state, { id: "c", atMs: 1_000, by: "ann", change });
-  expect(applied.state).toBe(state);
-  return applied.outcome.ok ? "accepted" : applied.outcome.code;
-}
 
 const stoppedOf = (state: ClusterState, name: string) => memberById(state, id(name))?.stopped;
 const operationsOf = ({ operations }: ClusterState) =>

@@ -13,6 +13,7 @@ import {
   epoch,
   id,
   lsn,
+  memberView,
   NOW_MS,
   observation,
   pledgedStandby,
@@ -86,10 +87,10 @@ describe("restored data", () => {
   });
 
   test("waits on its member, and is not cloned over", () => {
-    const view = memberView(clusterState());
+    const view = viewOfM3(clusterState());
     expect(decideMember(view)).toMatchObject({ reason: "restored", actions: [] });
     // The cluster went on with another primary.
-    const next = memberView(clusterState({ reign: reign({ epoch: epoch(2) }) }));
+    const next = viewOfM3(clusterState({ reign: reign({ epoch: epoch(2) }) }));
     expect(decideMember(next).reason).toBe("recloning");
   });
 });
@@ -106,11 +107,11 @@ describe("data that somebody restored by hand", () => {
   test("is replaced by no later epoch, but by an operator", () => {
     const later = clusterState({ reign: reign({ epoch: epoch(2) }) });
     for (const state of [clusterState(), later])
-      expect(decideMember({ ...memberView(state), ...found })).toMatchObject({
+      expect(decideMember({ ...viewOfM3(state), ...found })).toMatchObject({
         reason: "restored",
         actions: [],
       });
-    expect(decideMember({ ...memberView(replaced), ...found })).toMatchObject({
+    expect(decideMember({ ...viewOfM3(replaced), ...found })).toMatchObject({
       reason: "recloning",
       detail: "an operator requested a new clone",
     });
@@ -125,7 +126,7 @@ describe("data that somebody restored by hand", () => {
       isClean: true,
     } as const;
     const plan = decideMember({
-      ...memberView(clusterState()),
+      ...viewOfM3(clusterState()),
       ...found,
       postgres: stopped,
       failedStarts: 20,
@@ -141,7 +142,7 @@ describe("data that somebody restored by hand", () => {
     const ofOthers = { ...own, timelines: [{ timeline: timeline(1), epoch: epoch(1) }] };
     const foundIn = (state: ClusterState, pledgedEpoch = epoch(1)) =>
       decideMember({
-        ...memberView(state),
+        ...viewOfM3(state),
         ...found,
         promises: promises({ ...RESTORED.promises, pledgedEpoch }),
       }).reason;
@@ -203,32 +204,21 @@ describe("data that somebody restored by hand", () => {
 });
 
 /** m3, whose data is restored, and m1 is primary. */
-function memberView(state: ClusterState): MemberView {
+function viewOfM3(state: ClusterState): MemberView {
   return { ...unrestored(state), isRestored: true };
 }
 
 function unrestored(state: ClusterState): MemberView {
   const { epoch: walEpoch = epoch(1) } = state.reign ?? {};
   const seen = observation("m1", { postgres: primary(1, ["m2"]), promises: { walEpoch } });
-  return {
+  return memberView({
     state,
     selfId: m3.id,
     postgres: RESTORED.postgres,
     promises: promises(RESTORED.promises),
-    needsClone: null,
-    hasAside: false,
     reignKnownMs: 60_000,
-    fenceKnownMs: null,
-    lease: null,
-    unansweredMs: null,
-    startingMs: null,
-    hasStandbySignal: true,
-    isDiskFull: false,
-    failedStarts: 0,
-    settingsHash: null,
     hashSettings: () => "",
-    local: { listenAddresses: "", port: 5432, socketDirectory: "" },
     observations: new Map([[id("m1"), seen]]),
     primary: seen,
-  };
+  });
 }

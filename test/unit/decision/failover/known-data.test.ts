@@ -21,6 +21,7 @@ import {
   id,
   lsn,
   member,
+  memberView,
   NOW_MS,
   observation,
   pledgedStandby,
@@ -224,7 +225,7 @@ describe("the gate", () => {
     },
   });
   const delayed = { ...DEFAULT_SPEC, replication: { delays: { m3: { ms: 3_600_000 } } } };
-  const plan = (state: ClusterState, extra: Partial<MemberView>) => decideMember(memberView(state, extra));
+  const plan = (state: ClusterState, extra: Partial<MemberView>) => decideMember(viewOfM3(state, extra));
   const forked = (position: number) => ({ postgres: pledgedStandby(position) });
   const alien = { postgres: pledgedStandby(100, { timeline: timeline(3) }) };
 
@@ -282,33 +283,21 @@ describe("the gate", () => {
 });
 
 /** Of m3, while m1 is primary. */
-function memberView(state: ClusterState, extra: Partial<MemberView>): MemberView {
+function viewOfM3(state: ClusterState, extra: Partial<MemberView>): MemberView {
   const { epoch: walEpoch, lineage } = state.reign ?? reign();
   const onIt = {
     timeline: lineage?.timeline ?? timeline(2),
     checkpointTimeline: lineage?.timeline ?? timeline(2),
   };
   const seen = observation("m1", { postgres: primary(1, ["m2"], onIt), promises: { walEpoch } });
-  return {
+  return memberView({
     state,
     selfId: id("m3"),
-    postgres: standby(),
     promises: promises(OWN),
-    needsClone: null,
-    hasAside: false,
     reignKnownMs: 60_000,
-    fenceKnownMs: null,
-    lease: null,
-    unansweredMs: null,
-    startingMs: null,
-    hasStandbySignal: true,
-    isDiskFull: false,
-    failedStarts: 0,
-    settingsHash: null,
     hashSettings: () => "",
-    local: { listenAddresses: "", port: 5432, socketDirectory: "" },
     observations: new Map([[id("m1"), seen]]),
     primary: seen,
     ...extra,
-  };
+  });
 }

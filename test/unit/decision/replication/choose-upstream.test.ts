@@ -2,7 +2,6 @@ import { expect, test } from "bun:test";
 import type { MemberId } from "../../../../src/base/ids.ts";
 import type { Observation } from "../../../../src/cluster/observation.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
-import type { MemberView } from "../../../../src/decision/member-view.ts";
 import { chooseUpstream } from "../../../../src/decision/replication/choose-upstream.ts";
 import {
   clusterState,
@@ -10,6 +9,7 @@ import {
   epoch,
   id,
   member,
+  memberView,
   observation,
   primary,
   reign,
@@ -42,13 +42,13 @@ function followed(over: {
     members: [member("m1"), member("m2"), member("m3", { data: over.data ?? "ready" })],
     spec: { ...DEFAULT_SPEC, replication: { upstreams: { m3: "m2" } } },
   });
-  const view = {
+  const view = memberView({
     state,
     selfId: id("m3"),
     observations,
     primary: observations.get(id("m1")) ?? null,
     avoidedUpstreamId: over.avoided ?? null,
-  } as Partial<MemberView> as MemberView;
+  });
   return chooseUpstream(view, now);
 }
 

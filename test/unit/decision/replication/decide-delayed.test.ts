@@ -15,6 +15,7 @@ import {
   epoch,
   id,
   lsn,
+  memberView,
   observation,
   primary,
   promises,
@@ -55,31 +56,15 @@ function view(
   };
   const seen = observation("m1", { postgres: primary(1, ["m3"]) });
   const archive = { lastWal: `0000000${archived}0000000000000003` };
-  return {
+  return memberView({
     state: clusterState({
       spec,
       reign: reign({ cohort: cohort(1, "m3"), appointedAtWallMs: FAILOVER_AT_MS }),
     }),
-    selfId: id("m2"),
     postgres,
-    promises: promises(),
-    needsClone: null,
-    hasStandbySignal: true,
-    lease: null,
-    unansweredMs: null,
-    startingMs: null,
-    isDiskFull: false,
-    hasAside: false,
-    reignKnownMs: 10_000,
-    fenceKnownMs: null,
-    failedStarts: 0,
-    settingsHash: null,
-    hashSettings: (settings) => JSON.stringify(settings),
-    local: { listenAddresses: "127.0.0.1", port: 5432, socketDirectory: "/run" },
-    observations: new Map(),
     primary: { ...seen, status: { ...seen.status, archive } },
     ...extra,
-  };
+  });
 }
 
 const replayOf = (seen: MemberView) => followingSettings(seen, id("m1")).late;

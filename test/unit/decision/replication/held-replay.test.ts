@@ -11,8 +11,8 @@ import {
   id,
   lsn,
   member,
+  memberView,
   primary,
-  promises,
   reign,
   type Seen,
   standby,
@@ -30,28 +30,16 @@ function viewOf(
   extra: Partial<MemberView> = {},
 ): MemberView {
   const { state, observations } = clusterView(clusterState(), { m1: ALONE, ...others });
-  return {
+  return memberView({
     state,
     selfId: id(name),
     postgres: standby(own),
-    promises: promises(),
-    needsClone: null,
-    hasStandbySignal: true,
-    lease: null,
-    unansweredMs: null,
-    startingMs: null,
-    isDiskFull: false,
-    hasAside: false,
-    reignKnownMs: 10_000,
-    fenceKnownMs: null,
-    failedStarts: 0,
     settingsHash: "same",
     hashSettings: () => "same",
-    local: { listenAddresses: "127.0.0.1", port: 5432, socketDirectory: "/tmp" },
     observations,
     primary: observations.get(id("m1")) ?? null,
     ...extra,
-  };
+  });
 }
 
 function say(view: MemberView): string {

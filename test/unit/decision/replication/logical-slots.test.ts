@@ -8,7 +8,6 @@ import {
   whyNoCopies,
 } from "../../../../src/cluster/replication/logical-slots.ts";
 import type { Reign } from "../../../../src/cluster/state.ts";
-import type { MemberView } from "../../../../src/decision/member-view.ts";
 import {
   describeLogicalSlots,
   planLogicalSlots,
@@ -18,6 +17,7 @@ import {
   clusterState,
   cohort,
   id,
+  memberView,
   observation,
   primary,
   reign,
@@ -148,12 +148,10 @@ test("whyNoCopies() names the release that helps", () => {
 test("a standby that gets nothing through its slot for half a second does without it for a while", () => {
   const logicalStatus = { membersWithSlot: [id("m2")], slots: [] };
   const seen = (status: "streaming" | "waiting") =>
-    ({
-      state: clusterState(),
-      selfId: id("m2"),
+    memberView({
       postgres: standby({ walReceiver: { upstream: "m1:5432", status } }),
       primary: observation("m1", { postgres: primary(1, []), more: { logical: logicalStatus } }),
-    }) as unknown as MemberView;
+    });
   const watch = new SlotWatch();
   watch.note(seen("waiting"), 0);
   watch.note(seen("streaming"), 400);
