@@ -33,8 +33,6 @@ const BANS: readonly Ban[] = [
     word: /\bnode(?:Id|Name|Count)s?\b|\bnodes\b/,
     instead: "member",
     within: CODE,
-    // Names that others gave.
-    outside: /^test\/tidy\/patroni-scenario-names\.ts$/,
     sample: "nodes.map(f)",
   },
   {
