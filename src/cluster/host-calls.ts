@@ -1,4 +1,4 @@
-/** All calls to a host. Only these can be made, and each must have a handler. */
+/** All calls to a host: the exports of each `calls.ts`, which has no others. Only these can be made, and each must have a handler. */
 import type { MemberId } from "../base/ids.ts";
 import type { Result } from "../base/result.ts";
 import * as backup from "./backup/calls.ts";

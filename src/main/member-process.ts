@@ -191,7 +191,7 @@ export class MemberProcess {
             return err(refusal(503, "not-formed", "This member belongs to no cluster."));
           return admitMember(consensus, clock, this.#recoveryEpoch, request);
         },
-        meet: async (asked) => this.#founder?.answer(asked) ?? null,
+        answerDiscovery: async (question) => this.#founder?.answer(question) ?? null,
       }),
     );
     this.#founder = founderOf(this.#options, api, () => {

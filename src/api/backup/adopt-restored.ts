@@ -1,5 +1,6 @@
 /** Makes restored data the cluster's, by a failover to the member that has it. */
 import type { Position } from "../../base/lsn.ts";
+import { RESTORE } from "../../cluster/backup/calls.ts";
 import { highestTimeline } from "../../cluster/backup/histories.ts";
 import type { RestoreQuestion, RestoreReport } from "../../cluster/backup/restore.ts";
 import { doubtOfMember } from "../../cluster/failover/known-data.ts";
@@ -126,7 +127,7 @@ export async function askToRestore(
   member: Member,
   question: RestoreQuestion,
 ): Promise<RestoreReport | null> {
-  const answer = await ports.restore(member.id, question);
+  const answer = await ports.ask(member.id, RESTORE, question);
   if (answer.ok) return answer.value;
   throw new ApiProblem({
     status: 409,

@@ -2,6 +2,7 @@
 import type { Lsn } from "../../base/lsn.ts";
 import { err } from "../../base/result.ts";
 import { laterWal } from "../../cluster/backup/archive.ts";
+import { PREPARE } from "../../cluster/backup/calls.ts";
 import { historyOf, isOnHistory } from "../../cluster/backup/histories.ts";
 import { positionOf } from "../../cluster/observation.ts";
 import { type ClusterSnapshot, readSnapshot, statusOf } from "../http/cluster-snapshot.ts";
@@ -26,7 +27,7 @@ export async function archiveNow(ports: ApiPorts): Promise<ArchiveEnd> {
   const before = readSnapshot(ports);
   const primaryId = before.state.reign?.primaryId;
   const isLiving = primaryId !== undefined && statusOf(before, primaryId)?.postgres.kind === "primary";
-  const closed = isLiving ? await ports.prepare(primaryId, "close-wal") : err("none runs");
+  const closed = isLiving ? await ports.ask(primaryId, PREPARE, { what: "close-wal" }) : err("none runs");
   const known = { lastWal: archivedBy(before), endLsn: heldByMembers(before) };
   if (!closed.ok)
     return {

@@ -1,5 +1,6 @@
 import { Elysia } from "elysia";
 import type { BackupReport } from "../../cluster/backup/backup.ts";
+import { BACKUPS, PREPARE } from "../../cluster/backup/calls.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { StandbyStatus } from "../../cluster/observation.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
@@ -72,7 +73,7 @@ async function beginBackup(
   operation: HostOperation["id"],
 ): Promise<string | undefined> {
   await checkpointTablespaces(ports, member);
-  const begun = await ports.backups(member.id, true, operation);
+  const begun = await ports.ask(member.id, BACKUPS, { isNew: true, ...operation });
   if (begun.ok) return begun.value?.running?.name ?? begun.value?.begun?.name;
   throw refused(member, begun.error);
 }
@@ -96,7 +97,7 @@ async function checkpointTablespaces(ports: ApiPorts, member: Member): Promise<v
     statusOf(snapshot, reign.primaryId)?.postgres.kind !== "primary"
   )
     return;
-  const written = await ports.prepare(reign.primaryId, "checkpoint-tablespaces");
+  const written = await ports.ask(reign.primaryId, PREPARE, { what: "checkpoint-tablespaces" });
   if (!written.ok) ports.log.info("backup.primary-not-asked", { why: written.error });
   const end = written.ok ? written.value : null;
   const untilMs = ports.clock.nowMs() + REPLAYED_MS_MAX;
@@ -153,7 +154,7 @@ async function describeBackups(ports: ApiPorts): Promise<BackupsDocument> {
   const members = snapshot.state.members.filter(({ kind }) => kind === "data");
   const told: readonly Told[] = await Promise.all(
     members.map(async ({ id, name }) => {
-      const answer = await ports.backups(id, false);
+      const answer = await ports.ask(id, BACKUPS, { isNew: false });
       return { name, report: answer.ok ? answer.value : null, error: answer.ok ? null : answer.error };
     }),
   );

@@ -3,6 +3,7 @@ import type { Static } from "@sinclair/typebox";
 import type { TimelineId } from "../../base/ids.ts";
 import { parseLsn } from "../../base/lsn.ts";
 import { isBackupOf } from "../../cluster/backup/backup.ts";
+import { BACKUPS, RESTORE } from "../../cluster/backup/calls.ts";
 import { historyOf } from "../../cluster/backup/histories.ts";
 import type { RestoreExpectation, RestoreRequest } from "../../cluster/backup/restore.ts";
 import { type Aim, chooseBackup, expectationOf } from "../../cluster/backup/restore-plan.ts";
@@ -109,7 +110,7 @@ async function standbysFor(
   );
   const ranked = await Promise.all(
     standbys.toReversed().map(async (member) => {
-      const answer = await ports.restore(member.id, { kind: "describe-restore" });
+      const answer = await ports.ask(member.id, RESTORE, { kind: "describe-restore" });
       const isFree = answer.ok && (answer.value?.keptIn ?? null) === null;
       const isCurrent = (statusOf(snapshot, member.id)?.featureLevel ?? 0) >= 6;
       return { member, rank: 2 * Number(isFree) + Number(isCurrent) };
@@ -148,7 +149,7 @@ async function sourceOf(
   const snapshot = readSnapshot(ports);
   const told = await Promise.all(
     standbys.map(async (member) => {
-      const answer = await ports.backups(member.id, false);
+      const answer = await ports.ask(member.id, BACKUPS, { isNew: false });
       return { member, report: answer.ok ? answer.value : null, error: answer.ok ? null : answer.error };
     }),
   );

@@ -5,6 +5,7 @@
  */
 import { Elysia, t } from "elysia";
 import { formatPosition } from "../../base/lsn.ts";
+import { RESTORE } from "../../cluster/backup/calls.ts";
 import type { RestoreReport, RestoreRequest } from "../../cluster/backup/restore.ts";
 import type { Member } from "../../cluster/member.ts";
 import { memberName } from "../../cluster/state.ts";
@@ -119,7 +120,7 @@ async function describeAll(ports: ApiPorts, withOutput: boolean): Promise<Restor
   const answers = await Promise.all(
     members.map(async (member) => ({
       member,
-      answer: await ports.restore(member.id, {
+      answer: await ports.ask(member.id, RESTORE, {
         kind: "describe-restore",
         ...(withOutput ? { withOutput } : {}),
       }),

@@ -1,4 +1,5 @@
 /** The unlogged tables in `explain`. They are looked for only when somebody asks. */
+import { UNLOGGED_TABLES } from "../../cluster/failover/calls.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import type { ExplanationDocument } from "./failover-documents.ts";
@@ -24,6 +25,6 @@ async function ask(ports: ApiPorts, snapshot: ClusterSnapshot): Promise<Describe
       ({ id }) => !isUnreachable(snapshot, id) && statusOf(snapshot, id)?.postgres.kind === kind,
     );
   const member = serving("primary") ?? serving("standby");
-  const answer = member === undefined ? null : await ports.unloggedTables(member.id);
+  const answer = member === undefined ? null : await ports.ask(member.id, UNLOGGED_TABLES, null);
   return { unlogged: answer?.ok === true ? { ...answer.value, first: [...answer.value.first] } : null };
 }

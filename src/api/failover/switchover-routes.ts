@@ -1,5 +1,6 @@
 import { Elysia, t } from "elysia";
 import type { MemberId } from "../../base/ids.ts";
+import { BEFORE_SWITCHOVER } from "../../cluster/failover/calls.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import { memberName, type Reign } from "../../cluster/state.ts";
 import { OperationSchema } from "../history/event-documents.ts";
@@ -193,12 +194,13 @@ async function askHook(
 ): Promise<void> {
   const guards = statusOf(snapshot, primaryId)?.hooks?.guardsSwitchover ?? false;
   if (!guards || targetId === primaryId) return;
-  const asked = await ports.mayHandOver(primaryId, memberName(snapshot.state, targetId));
-  if (asked.ok) return;
+  const asked = await ports.ask(primaryId, BEFORE_SWITCHOVER, { to: memberName(snapshot.state, targetId) });
+  const why = asked.ok ? asked.value : asked.error;
+  if (why === null) return;
   throw new ApiProblem({
     status: 409,
     code: "hook-refused",
-    detail: `The hook before-switchover of ${memberName(snapshot.state, primaryId)} refuses the switchover: ${asked.error}. Nothing was changed.`,
+    detail: `The hook before-switchover of ${memberName(snapshot.state, primaryId)} refuses the switchover: ${why}. Nothing was changed.`,
     hint: "Its program is named in guacamole.toml of that host, under [hooks].",
   });
 }

@@ -1,6 +1,7 @@
 /** Checks rules for connections before they are committed, also by PostgreSQL itself. */
 
 import { type AccessTrial, describeFault } from "../../cluster/hba/access-trial.ts";
+import { TRY_ACCESS } from "../../cluster/hba/calls.ts";
 import {
   type AccessSpec,
   type HbaRule,
@@ -115,7 +116,7 @@ async function tryOn(
   lines: AccessLines,
 ): Promise<AccessTrial> {
   if (isUnreachable(snapshot, member.id)) return { kind: "untried", why: "it cannot be reached" };
-  const tried = await ports.tryAccess(member.id, lines);
+  const tried = await ports.ask(member.id, TRY_ACCESS, { lines });
   return tried.ok ? tried.value : { kind: "untried", why: tried.error };
 }
 

@@ -2,26 +2,15 @@ import type { Clock } from "../../base/clock.ts";
 import type { ClusterId, LogIndex, MemberId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
 import type { Result } from "../../base/result.ts";
-import type { BackupReport, Preparation, WalEnd } from "../../cluster/backup/backup.ts";
-import type { RestoreQuestion, RestoreReport } from "../../cluster/backup/restore.ts";
 import type { RequestOrigin } from "../../cluster/command.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import type { ExplainedLoss } from "../../cluster/failover/explained-loss.ts";
-import type { Fork } from "../../cluster/failover/fork.ts";
-import type { UnloggedTables } from "../../cluster/failover/unlogged-tables.ts";
-import type { AccessTrial } from "../../cluster/hba/access-trial.ts";
+import type { Ask } from "../../cluster/host-calls.ts";
 import type { CertificateAuthority } from "../../cluster/identity/authority-change.ts";
-import type { AccessLines } from "../../cluster/managed-settings.ts";
 import type { Member, MemberTags } from "../../cluster/member.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
-import type { MachineFacts } from "../../cluster/parameters/machine-facts.ts";
-import type { Parameters } from "../../cluster/parameters/parameters.ts";
-import type { ServerSettings, TriedParameters } from "../../cluster/parameters/server-settings.ts";
-import type { ReplicationReport } from "../../cluster/replication/logical-replication.ts";
-import type { DeclaredReport } from "../../cluster/roles/catalog.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { Balancing } from "../../cluster/status/balancing.ts";
-import type { HostFacts, Needs } from "../../cluster/takeover/host.ts";
 import type { AuditRecordDocument } from "../history/event-documents.ts";
 
 /**
@@ -62,7 +51,7 @@ export interface ApiPorts {
    * Answers an encrypted question from a host that looks for its cluster. Null: the secrets differ, or there is none
    * here.
    */
-  meet(question: string): Promise<string | null>;
+  answerDiscovery(question: string): Promise<string | null>;
   /** Creates a CA that can replace the present one. */
   succeedAuthority(state: ClusterState): Promise<CertificateAuthority>;
   /**
@@ -75,46 +64,7 @@ export interface ApiPorts {
     reason: string,
     hasOffer?: boolean,
   ): { readonly text: string; readonly wayOut: string | null } | null;
-  /** WAL that a former primary wrote after its successor's history had started. The error says why it is unknown. */
-  forks(memberId: MemberId): Promise<Result<readonly Fork[], string>>;
-  /** The unlogged tables on a member's PostgreSQL. The error says why they are unknown. */
-  unloggedTables(memberId: MemberId): Promise<Result<UnloggedTables, string>>;
-  /** The hardware of a member's host. The error says why it is unknown. */
-  machine(memberId: MemberId): Promise<Result<MachineFacts, string>>;
-  /** What a member's host says for the plan of a takeover. The error says why it is unknown. */
-  hostFacts(memberId: MemberId, needs: Needs): Promise<Result<HostFacts, string>>;
-  /** Keeps a member's PostgreSQL from being started as before its takeover. The error says what stays open. */
-  closeFormerWays(memberId: MemberId): Promise<Result<unknown, string>>;
-  /** Reloads a member's PostgreSQL. The error says why that was not possible. */
-  reload(memberId: MemberId): Promise<Result<null, string>>;
-  /**
-   * Lets a member's PostgreSQL check rules for connections, without using them. The error says why that was not
-   * possible.
-   */
-  tryAccess(memberId: MemberId, lines: AccessLines): Promise<Result<AccessTrial, string>>;
-  /** Runs the hook `before-switchover` on the primary's host. The error says why it refuses. */
-  mayHandOver(primaryId: MemberId, to: string): Promise<Result<null, string>>;
-  /** What a member's server reports about these parameters (null: all). The error says why it is unknown. */
-  serverSettings(
-    memberId: MemberId,
-    names: readonly string[] | null,
-  ): Promise<Result<ServerSettings, string>>;
-  /** Whether a member's PostgreSQL would start with these parameters. */
-  tryParameters(memberId: MemberId, parameters: Parameters, major?: number): Promise<TriedParameters>;
-  /** The backups that a member sees; with `isNew` it begins another. Null: its host has no place for any. */
-  backups(
-    memberId: MemberId,
-    isNew: boolean,
-    operation?: { readonly operationId?: string },
-  ): Promise<Result<BackupReport | null, string>>;
-  /** Null: there was nothing to do. The error says why the primary has not done it. */
-  prepare(primaryId: MemberId, what: Preparation): Promise<Result<WalEnd | null, string>>;
-  /** Has a member recover a backup, and says what became of it. Null: it restored nothing. The error says why it was not asked. */
-  restore(memberId: MemberId, question: RestoreQuestion): Promise<Result<RestoreReport | null, string>>;
-  /** Whether a member has the declared roles and databases. The error says why it is unknown. */
-  declaredReport(memberId: MemberId): Promise<Result<DeclaredReport, string>>;
-  /** What logical replication does on the primary. The error says why it is unknown. */
-  replicationReport(memberId: MemberId): Promise<Result<ReplicationReport, string>>;
+  readonly ask: Ask;
   /** Called for refusals and reads of secrets, which only this member records. */
   onAttempt?(record: AuditRecordDocument): void;
   /** The port for client certificates; null: none. A problem: why the member does not listen. */

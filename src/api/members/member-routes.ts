@@ -1,5 +1,6 @@
 import { Elysia, t } from "elysia";
 import { formatLsn } from "../../base/lsn.ts";
+import { LIST_FORKS } from "../../cluster/failover/calls.ts";
 import type { Fork } from "../../cluster/failover/fork.ts";
 import type { Member } from "../../cluster/member.ts";
 import { memberByName } from "../../cluster/state.ts";
@@ -99,7 +100,7 @@ export function memberRoutes(ports: ApiPorts) {
       "/v1/members/:name/forks",
       async ({ params }) => {
         const { id, name } = namedMember(readSnapshot(ports).state, params.name);
-        const forks = await ports.forks(id);
+        const forks = await ports.ask(id, LIST_FORKS, null);
         if (forks.ok) return forks.value.map(describeFork);
         throw new ApiProblem({
           status: 503,

@@ -2,6 +2,7 @@ import { Elysia, t } from "elysia";
 import type { Change } from "../../cluster/command.ts";
 import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
+import { RELOAD } from "../../cluster/members/calls.ts";
 import type { RestartStrategy } from "../../cluster/members/restart.ts";
 import { whyInVain } from "../../cluster/parameters/values-in-force.ts";
 import { preferredUpstreams } from "../../cluster/replication/upstreams.ts";
@@ -111,7 +112,7 @@ export function restartRoutes(ports: ApiPorts) {
         const snapshot = readSnapshot(ports);
         const member = namedMember(snapshot.state, params.name);
         if (member.kind === "witness") throw unsuitable(`${member.name} has no PostgreSQL`);
-        const reloaded = await ports.reload(member.id);
+        const reloaded = await ports.ask(member.id, RELOAD, null);
         if (reloaded.ok) return describeMember(readSnapshot(ports), member);
         throw new ApiProblem({
           status: 503,

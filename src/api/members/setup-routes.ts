@@ -94,7 +94,7 @@ export function setupRoutes(ports: ApiPorts) {
     .get(
       "/v1/members/meet",
       async ({ query }) => {
-        const answer = await ports.meet(query.question);
+        const answer = await ports.answerDiscovery(query.question);
         if (answer !== null) return { answer };
         throw new ApiProblem({
           status: 403,

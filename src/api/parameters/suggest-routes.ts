@@ -1,6 +1,7 @@
 import type { Static } from "@sinclair/typebox";
 import { Elysia, t } from "elysia";
 import type { Member } from "../../cluster/member.ts";
+import { DESCRIBE_MACHINE, READ_SETTINGS } from "../../cluster/parameters/calls.ts";
 import { isInEffect, settingNamed } from "../../cluster/parameters/check-parameters.ts";
 import type { MachineFacts } from "../../cluster/parameters/machine-facts.ts";
 import { isStandbyLimit } from "../../cluster/parameters/parameter-rules.ts";
@@ -78,7 +79,7 @@ export function suggestRoutes(ports: ApiPorts) {
         ({ name }) => one === null || !isStandbyLimit(name),
       );
       const names = suggested.map(({ name }) => name);
-      const answer = asked === undefined ? null : await ports.serverSettings(asked.id, names);
+      const answer = asked === undefined ? null : await ports.ask(asked.id, READ_SETTINGS, { names });
       return {
         for: one?.name ?? "cluster",
         workload: kind,
@@ -115,7 +116,10 @@ export function suggestRoutes(ports: ApiPorts) {
 /** @throws {ApiProblem} 503 if no member reports its hardware. */
 async function machinesOf(ports: ApiPorts, members: readonly Member[]) {
   const answers = await Promise.all(
-    members.map(async ({ id, name }) => ({ member: name, answer: await ports.machine(id) })),
+    members.map(async ({ id, name }) => ({
+      member: name,
+      answer: await ports.ask(id, DESCRIBE_MACHINE, null),
+    })),
   );
   const seen = answers.flatMap(({ member, answer }) => (answer.ok ? [{ member, facts: answer.value }] : []));
   const unseen = answers.flatMap(({ member, answer }) => (answer.ok ? [] : [{ member, why: answer.error }]));

@@ -2,6 +2,7 @@
 
 import { err } from "../../base/result.ts";
 import type { Member } from "../../cluster/member.ts";
+import { READ_SETTINGS, TRY_PARAMETERS } from "../../cluster/parameters/calls.ts";
 import {
   checkAgainstServers,
   checkNames,
@@ -19,6 +20,7 @@ import {
   type ParameterRole,
   parametersOf,
 } from "../../cluster/parameters/parameters.ts";
+import { trialOf } from "../../cluster/parameters/server-settings.ts";
 import { PREPARED_LIMIT, whyTooFewPrepared } from "../../cluster/parameters/values-in-force.ts";
 import { MASK, mayCarrySecret } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
@@ -151,7 +153,7 @@ export async function askAll(
     dataMembers(snapshot.state).map(async ({ id }) => {
       const answer = isUnreachable(snapshot, id)
         ? err("it cannot be reached")
-        : await ports.serverSettings(id, names);
+        : await ports.ask(id, READ_SETTINGS, { names });
       return [id, answer] as const;
     }),
   );
@@ -231,7 +233,9 @@ async function tryEverywhere(
       const roles: readonly ParameterRole[] = ["standby", "primary"];
       const wanted = roles.map((role) => parametersOf(after, memberId, role) ?? {});
       const different = [...new Map(wanted.map((each) => [JSON.stringify(each), each])).values()];
-      const results = await Promise.all(different.map((each) => ports.tryParameters(memberId, each)));
+      const results = await Promise.all(
+        different.map((each) => ports.ask(memberId, TRY_PARAMETERS, { parameters: each }).then(trialOf)),
+      );
       return results.map((result) => ({ memberId, member: memberName, result }));
     }),
   );

@@ -2,6 +2,7 @@
 import type { Static } from "@sinclair/typebox";
 import { Elysia, t } from "elysia";
 import type { Result } from "../../base/result.ts";
+import { REPLICATION_REPORT } from "../../cluster/replication/calls.ts";
 import type { ReplicationReport, SubscriptionState } from "../../cluster/replication/logical-replication.ts";
 import { heldSubscriptions, isAmong } from "../../cluster/replication/paused-subscriptions.ts";
 import type { DeclaredProblem, DeclaredReport } from "../../cluster/roles/catalog.ts";
@@ -366,7 +367,7 @@ async function askReplication(
 ): Promise<Result<ReplicationReport, string> | null> {
   const { reign } = snapshot.state;
   if (reign === null || isUnreachable(snapshot, reign.primaryId)) return null;
-  return ports.replicationReport(reign.primaryId);
+  return ports.ask(reign.primaryId, REPLICATION_REPORT, null);
 }
 
 // ---- reads ----------------------------------------------------------------------------------------------------

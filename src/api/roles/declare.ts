@@ -1,5 +1,6 @@
 /** Shared by the routes of declared roles and of declared databases. */
 
+import { READ_SETTINGS } from "../../cluster/parameters/calls.ts";
 import { textOfValue } from "../../cluster/parameters/parameter-value.ts";
 import {
   changedDeclaration,
@@ -58,7 +59,9 @@ export async function requireSettings(
   const { reign, spec } = snapshot.state;
   const wanted = changes === null ? [] : newSessionSettings(spec.declared, changes);
   if (wanted.length === 0 || reign === null || isUnreachable(snapshot, reign.primaryId)) return;
-  const answer = await ports.serverSettings(reign.primaryId, [...new Set(wanted.map(({ name }) => name))]);
+  const answer = await ports.ask(reign.primaryId, READ_SETTINGS, {
+    names: [...new Set(wanted.map(({ name }) => name))],
+  });
   if (!answer.ok) return;
   for (const setting of wanted) {
     const flaw = validateSessionSetting(setting, answer.value);

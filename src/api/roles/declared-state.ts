@@ -1,4 +1,5 @@
 import { err, type Result } from "../../base/result.ts";
+import { DECLARED_REPORT } from "../../cluster/roles/calls.ts";
 import type { DeclaredItem, DeclaredReport } from "../../cluster/roles/catalog.ts";
 import { memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable } from "../http/cluster-snapshot.ts";
@@ -23,7 +24,7 @@ export async function askReport(
   const { primaryId } = reign;
   const name = memberName(state, primaryId);
   if (isUnreachable(snapshot, primaryId)) return err(`the primary ${name} cannot be reached`);
-  const report = await ports.declaredReport(primaryId);
+  const report = await ports.ask(primaryId, DECLARED_REPORT, null);
   return report.ok ? report : err(`the primary ${name} does not report it: ${report.error}`);
 }
 

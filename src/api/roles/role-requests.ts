@@ -1,5 +1,6 @@
 /** Checks a request for a role, merges it with the present declaration, and replaces the password by its verifier. */
 import { isScramVerifier, SCRAM_ITERATIONS, SCRAM_SALT_BYTES, scramVerifier } from "../../base/scram.ts";
+import { READ_SETTINGS } from "../../cluster/parameters/calls.ts";
 import { guardedParts, mergedRole, validateRole, validateRoleName } from "../../cluster/roles/check-role.ts";
 import { type RoleSpec, roleSpecOf } from "../../cluster/roles/declared.ts";
 import { validateRotation, withLogins } from "../../cluster/roles/login-pair.ts";
@@ -98,7 +99,7 @@ async function asVerifier<P extends string | null>(
 /** The iterations that the server uses; PostgreSQL's default if it does not answer. */
 async function scramIterations(ports: ApiPorts, { reign }: ClusterState): Promise<number> {
   if (reign === null) return SCRAM_ITERATIONS;
-  const answer = await ports.serverSettings(reign.primaryId, ["scram_iterations"]);
+  const answer = await ports.ask(reign.primaryId, READ_SETTINGS, { names: ["scram_iterations"] });
   const setting = answer.ok
     ? answer.value.settings.find(({ name }) => name === "scram_iterations")
     : undefined;

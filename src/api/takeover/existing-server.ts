@@ -1,8 +1,11 @@
 /** The first steps of a takeover of a running PostgreSQL: all hosts are asked, and what the plan adopts is committed. */
 import { isSameJson } from "../../base/json-hash.ts";
 import type { Member } from "../../cluster/member.ts";
+import { TRY_PARAMETERS } from "../../cluster/parameters/calls.ts";
 import { parametersOf } from "../../cluster/parameters/parameters.ts";
+import { trialOf } from "../../cluster/parameters/server-settings.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
+import { DESCRIBE_HOST } from "../../cluster/takeover/calls.ts";
 import { needsOf } from "../../cluster/takeover/equipment.ts";
 import type { HostFacts, Takeover, TakeoverChoices, TakeoverHost } from "../../cluster/takeover/host.ts";
 import { planTakeover, type TakeoverPlan } from "../../cluster/takeover/plan.ts";
@@ -24,7 +27,7 @@ export async function lookAtHosts(
   member: Member,
   choices: TakeoverChoices,
 ): Promise<{ readonly takeover: Takeover; readonly silent: readonly string[] }> {
-  const own = await ports.hostFacts(member.id, { major: null, directories: [] });
+  const own = await ports.ask(member.id, DESCRIBE_HOST, { major: null, directories: [] });
   if (!own.ok) throw notTakenOver(member, own.error);
   const { server } = own.value;
   if (!server.ok) throw notTakenOver(member, server.error);
@@ -32,7 +35,7 @@ export async function lookAtHosts(
   const answers = await Promise.all(
     readSnapshot(ports)
       .state.members.filter(({ id, kind }) => kind === "data" && id !== member.id)
-      .map(async (other) => ({ other, answer: await ports.hostFacts(other.id, needs) })),
+      .map(async (other) => ({ other, answer: await ports.ask(other.id, DESCRIBE_HOST, needs) })),
   );
   const snapshot = readSnapshot(ports);
   const hostOf = (each: Member, facts: HostFacts): TakeoverHost => {
@@ -70,11 +73,8 @@ async function tryOnHosts(
   const major = Number.parseInt(server.version, 10);
   const hosts = [primary, ...others].filter(({ facts }) => facts.equipment.whyNoPrograms === null);
   const tried = hosts.map(async ({ member: { id, name } }) => {
-    const result = await ports.tryParameters(
-      id,
-      parametersOf(postgres?.parameters, id, "primary") ?? {},
-      major,
-    );
+    const parameters = parametersOf(postgres?.parameters, id, "primary") ?? {};
+    const result = trialOf(await ports.ask(id, TRY_PARAMETERS, { parameters, major }));
     if (result.kind === "fits") return [];
     return result.kind === "refused"
       ? [

@@ -3,6 +3,7 @@ import { Elysia } from "elysia";
 import { namesOf } from "../../cluster/parameters/parameters.ts";
 import { postgresWithoutDefaults } from "../../cluster/spec/spec.ts";
 import { memberById } from "../../cluster/state.ts";
+import { CLOSE_FORMER_WAYS } from "../../cluster/takeover/calls.ts";
 import { type Completion, planCompletion } from "../../cluster/takeover/completion.ts";
 import { changeSpec } from "../http/change-spec.ts";
 import { readSnapshot } from "../http/cluster-snapshot.ts";
@@ -64,7 +65,7 @@ async function complete(ports: ApiPorts, caller: RequestCaller): Promise<Takeove
   });
   const closed = await Promise.all(
     dataMembers(readSnapshot(ports).state).map(async ({ id, name }) => {
-      const answer = await ports.closeFormerWays(id);
+      const answer = await ports.ask(id, CLOSE_FORMER_WAYS, null);
       return answer.ok ? [] : [`On ${name}: ${answer.error}`];
     }),
   );

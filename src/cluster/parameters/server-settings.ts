@@ -1,3 +1,5 @@
+import type { Result } from "../../base/result.ts";
+
 /** A server's row of `pg_settings`. */
 export interface ServerSetting {
   readonly name: string;
@@ -58,3 +60,8 @@ export type TriedParameters =
   | { readonly kind: "fits" }
   | { readonly kind: "refused"; readonly why: string }
   | { readonly kind: "unknown"; readonly why: string };
+
+/** The result of a member's trial: without an answer it is unknown. */
+export function trialOf(answer: Result<TriedParameters, string>): TriedParameters {
+  return answer.ok ? answer.value : { kind: "unknown", why: answer.error };
+}

@@ -15,13 +15,10 @@ import type { Log } from "../../../src/base/log.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
 import { err, ok, type Result } from "../../../src/base/result.ts";
 import { apply } from "../../../src/cluster/apply.ts";
-import type { BackupReport } from "../../../src/cluster/backup/backup.ts";
-import type { RestoreQuestion, RestoreReport } from "../../../src/cluster/backup/restore.ts";
 import type { Command, Outcome } from "../../../src/cluster/command.ts";
 import type { BarrierResult, Consensus, ProposeResult, StoredEvent } from "../../../src/cluster/consensus.ts";
 import type { Fork } from "../../../src/cluster/failover/fork.ts";
-import type { AccessTrial } from "../../../src/cluster/hba/access-trial.ts";
-import type { AccessLines } from "../../../src/cluster/managed-settings.ts";
+import type { AnswerOf, HostMethod, RequestOf } from "../../../src/cluster/host-calls.ts";
 import { DEFAULT_TAGS, type Member } from "../../../src/cluster/member.ts";
 import type {
   MemberStatus,
@@ -32,8 +29,6 @@ import type {
 } from "../../../src/cluster/observation.ts";
 import type { MachineFacts } from "../../../src/cluster/parameters/machine-facts.ts";
 import type { ServerSetting } from "../../../src/cluster/parameters/server-settings.ts";
-import type { ReplicationReport } from "../../../src/cluster/replication/logical-replication.ts";
-import type { DeclaredReport } from "../../../src/cluster/roles/catalog.ts";
 import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import type { ClusterState, Reign } from "../../../src/cluster/state.ts";
 import type { ExistingServer } from "../../../src/cluster/takeover/existing-server.ts";
@@ -183,6 +178,11 @@ export function observed(status: MemberStatus, over: Partial<Observation> = {}):
   return { status, statusAtMs: 90, heardAtMs: 95, isConnected: true, ...over };
 }
 
+type Answered<Answer> = Result<Answer, string> | Promise<Result<Answer, string>>;
+type Hosts = {
+  [Method in HostMethod]?: (memberId: MemberId, request: RequestOf<Method>) => Answered<AnswerOf<Method>>;
+};
+
 export interface Fake {
   readonly ports: ApiPorts;
   state: ClusterState | null;
@@ -211,13 +211,8 @@ export interface Fake {
   /** What members m1 and m2 keep; m3 does not say. */
   forks: readonly Fork[];
   existing: Result<ExistingServer, string>;
-  /** What a member's PostgreSQL makes of rules. */
-  tryAccess: (memberId: MemberId, lines: AccessLines) => Result<AccessTrial, string>;
-  /** What a member found of what is declared. */
-  declaredReport: (memberId: MemberId) => Result<DeclaredReport, string>;
-  replicationReport: (memberId: MemberId) => Result<ReplicationReport, string>;
-  backups: (memberId: MemberId, isNew: boolean) => Result<BackupReport | null, string>;
-  restore: (memberId: MemberId, question: RestoreQuestion) => Result<RestoreReport | null, string>;
+  /** The answers to calls to a host, by method. */
+  readonly hosts: Hosts;
   readonly logged: string[];
 }
 
@@ -268,11 +263,23 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
     backupPath: null,
     forks: [],
     existing: err("no PostgreSQL runs there"),
-    tryAccess: () => ok({ kind: "good", version: "15.18" }),
-    declaredReport: () => ok({ revision: null, problems: [], corrected: [] }),
-    replicationReport: () => ok({ databases: ["postgres", "sales"], subscriptions: [] }),
-    backups: () => ok(null),
-    restore: () => ok(null),
+    hosts: {
+      "unlogged-tables": () => ok({ count: 0, first: [], unreadDatabases: 0 }),
+      "before-switchover": (_primaryId, { to }) => ok(to === "m3" ? "the batch run is not over" : null),
+      "try-access": () => ok({ kind: "good", version: "15.18" }),
+      "describe-host": (id) => ok(hostFactsOf(id === M1 ? fake.existing : err("no PostgreSQL runs there"))),
+      "describe-machine": (id) => (id === M3 ? err("m3 does not answer") : ok(MACHINE)),
+      "close-former-ways": () => ok({}),
+      reload: (id) => (id === M3 ? err("m3 does not answer") : ok({})),
+      "list-forks": (id) => (id === M3 ? err("m3 does not answer") : ok(fake.forks)),
+      "read-settings": () => err("no server here"),
+      "try-parameters": () => ok({ kind: "fits" }),
+      "declared-report": () => ok({ revision: null, problems: [], corrected: [] }),
+      "replication-report": () => ok({ databases: ["postgres", "sales"], subscriptions: [] }),
+      backups: () => ok(null),
+      prepare: () => ok(null),
+      restore: () => ok(null),
+    },
     commands: [],
     outcomes: new Map(),
     events: [],
@@ -295,18 +302,14 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
       stalledReason: () => null,
       startFailure: () => null,
       founding: () => null,
-      unloggedTables: async () => ok({ count: 0, first: [], unreadDatabases: 0 }),
       explain: (lost) => (fake.state === null ? null : explain(consensus, fake.selfId, clock, lost, null)),
       reasonOf,
-      mayHandOver: async (_primaryId, to) => (to === "m3" ? err("the batch run is not over") : ok(null)),
-      tryAccess: async (memberId, lines) => fake.tryAccess(memberId, lines),
-      hostFacts: async (id) => ok(hostFactsOf(id === M1 ? fake.existing : err("no PostgreSQL runs there"))),
-      machine: async (memberId) => (memberId === M3 ? err("m3 does not answer") : ok(MACHINE)),
-      closeFormerWays: async () => ok(null),
-      reload: async (memberId) => (memberId === M3 ? err("m3 does not answer") : ok(null)),
-      forks: async (memberId) => (memberId === M3 ? err("m3 does not answer") : ok(fake.forks)),
-      serverSettings: async () => err("no server here"),
-      tryParameters: async () => ({ kind: "fits" }),
+      ask: async (memberId, { method, answer }, request) => {
+        const host = fake.hosts[method];
+        if (host === undefined) throw new Error(`the fake has no answer to '${method}'`);
+        const result = await host(memberId, request as never);
+        return result.ok ? ok(answer(result.value)) : result;
+      },
       form: async () => ok({ clusterId: "c" as ClusterId, memberId: M1, token: ADMIN, caPem: "PEM" }),
       join: async () => ok({ clusterId: "c" as ClusterId, clusterName: "orders", memberId: M1 }),
       admit: async () =>
@@ -321,7 +324,7 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
           promotableFrom: 7 as LogIndex,
           recoveryEpoch: 0,
         }),
-      meet: async (question) => (question === "sealed" ? "answered" : null),
+      answerDiscovery: async (question) => (question === "sealed" ? "answered" : null),
       succeedAuthority: async () => NEXT_AUTHORITY,
       certificateListener: () => ({ port: null, problem: null }),
       signRole: async ({ csrPem, role, expiresAtMs }) =>
@@ -329,11 +332,6 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
           ? ok({ certificatePem: `CERT ${role}`, serial: "4d", authority: AUTHORITY, expiresAtMs })
           : err("it cannot be read"),
       newId: () => `00000000-0000-4000-9000-${String(++ids).padStart(12, "0")}`,
-      declaredReport: async (memberId) => fake.declaredReport(memberId),
-      replicationReport: async (memberId) => fake.replicationReport(memberId),
-      backups: async (memberId, isNew) => fake.backups(memberId, isNew),
-      prepare: async () => ok(null),
-      restore: async (memberId, question) => fake.restore(memberId, question),
       newSalt: (bytes) => new Uint8Array(bytes),
       newSecret: () => "s".repeat(32),
       ...over,

@@ -49,7 +49,7 @@ function cluster(featureLevel = 6) {
   });
   applyCommands(fake);
   const asked: { readonly memberId: MemberId; readonly restore?: RestoreRequest }[] = [];
-  fake.restore = (memberId, question) => {
+  fake.hosts.restore = (memberId, question) => {
     if (question.kind !== "describe-restore") asked.push({ memberId, ...question });
     const [begun] = asked;
     const output =
@@ -125,7 +125,7 @@ test("members of 0.3.0 get no entry that they do not know", async () => {
 
 test("a primary that cannot be asked for its last WAL is no sign that the archive has it (R2)", async () => {
   const { fake, asked } = cluster();
-  Object.assign(fake.ports, { prepare: async () => err("too many clients") });
+  fake.hosts.prepare = () => err("too many clients");
   const refused = await request(fake, "POST", "/v1/restore", { latest: true, from: "/backup" });
   expect([(await read<ProblemDocument>(refused)).code, asked]).toEqual(["archive-behind", []]);
   await request(fake, "POST", "/v1/restore", { latest: true, from: "/backup", acceptShorter: true });

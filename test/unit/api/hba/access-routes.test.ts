@@ -93,7 +93,7 @@ describe("PUT /v1/access/hba", () => {
     const fake = living();
     fake.observations.set(M2, observed(statusOf(M2, STANDBY)));
     const tried: AccessLines[] = [];
-    fake.tryAccess = (memberId, lines) => {
+    fake.hosts["try-access"] = (memberId, { lines }) => {
       tried.push(lines);
       return memberId === M3 ? err("m3 does not answer") : ok({ kind: "good", version: "15.18" });
     };
@@ -166,7 +166,7 @@ describe("PUT /v1/access/hba", () => {
   test("lets PostgreSQL decide: if one member refuses the rules, none gets them", async () => {
     const fake = living();
     fake.observations.set(M2, observed(statusOf(M2, STANDBY)));
-    fake.tryAccess = (memberId, { hba }) =>
+    fake.hosts["try-access"] = (memberId, { lines: { hba } }) =>
       ok(
         memberId === M2
           ? { kind: "bad", version: "15.18", faults: [{ line: hba[1] ?? null, message: "it is wrong" }] }
@@ -183,7 +183,7 @@ describe("PUT /v1/access/hba", () => {
 
   test("is refused if no member can check the rules, and before PostgreSQL exists", async () => {
     const fake = living();
-    fake.tryAccess = () => ok({ kind: "untried", why: "the disk is full" });
+    fake.hosts["try-access"] = () => ok({ kind: "untried", why: "the disk is full" });
     expect(await problem(await ask(fake, "PUT", PATH, { rules: [RULE] }))).toEqual([503, "hba-untried"]);
     const empty = living();
     empty.state = stateOf({ featureLevel: 4, systemIdentifier: null });

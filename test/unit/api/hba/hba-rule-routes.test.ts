@@ -132,7 +132,7 @@ describe("single rules for connections", () => {
     const fake = await living();
     const shadowed = await read<HbaDocument>(await ask(fake, "POST", PATH, rule("a")));
     expect(shadowed.warnings).toMatchObject([{ rule: 2, code: "duplicate" }]);
-    fake.tryAccess = (_memberId, lines) => {
+    fake.hosts["try-access"] = (_memberId, { lines }) => {
       const line = lines.hba.at(-1) ?? "";
       return ok({ kind: "bad", version: "15.18", faults: [{ line, message: "no", value: null }] } as never);
     };
@@ -241,7 +241,7 @@ describe("after a concurrent change", () => {
   test("unchanged rules are not checked again", async () => {
     const fake = await living();
     let tries = 0;
-    fake.tryAccess = () => {
+    fake.hosts["try-access"] = () => {
       tries += 1;
       return ok({ kind: "good", version: "15.18" });
     };
@@ -260,7 +260,7 @@ test("a change that a server does not answer for delays others only for a moment
   const fake = await living();
   const waiting = Promise.withResolvers<void>();
   Object.assign(fake.ports, { clock: { ...fake.ports.clock, sleep: () => waiting.promise } });
-  fake.tryAccess = () => new Promise(() => {}) as never;
+  fake.hosts["try-access"] = () => new Promise(() => {});
   void ask(fake, "POST", PATH, rule("d"));
   const patched = request(fake, "PATCH", "/v1/topology", { failover: { calmMs: 5_000 } });
   await Bun.sleep(0);

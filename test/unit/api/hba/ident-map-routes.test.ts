@@ -71,7 +71,7 @@ describe("single entries of user name maps", () => {
     const dry = await read<HbaDocument>(await ask(fake, "POST", `${PATH}?dryRun=true`, entry("d")));
     expect(dry.identMaps).toHaveLength(4);
     expect(users(fake)).toBe("abc");
-    fake.tryAccess = (_memberId, { identMaps }) => {
+    fake.hosts["try-access"] = (_memberId, { lines: { identMaps } }) => {
       const line = identMaps.at(-1) ?? "";
       return ok({ kind: "bad", version: "15.18", faults: [{ line, message: "no", value: null }] } as never);
     };

@@ -3,7 +3,7 @@ import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { ParametersDocument } from "../../../../src/api/parameters/parameter-documents.ts";
 import type { SpecAppliedDocument, SpecDocument } from "../../../../src/api/spec/spec-documents.ts";
 import type { MemberId } from "../../../../src/base/ids.ts";
-import { err, ok, type Result } from "../../../../src/base/result.ts";
+import { err, ok } from "../../../../src/base/result.ts";
 import type { Parameters } from "../../../../src/cluster/parameters/parameters.ts";
 import type {
   ServerSetting,
@@ -51,10 +51,8 @@ interface World {
 }
 
 function world(over: Partial<ClusterState> = {}): World {
-  const settings = async (
-    id: MemberId,
-    names: readonly string[] | null,
-  ): Promise<Result<ServerSettings, string>> => {
+  const fake = createFake();
+  fake.hosts["read-settings"] = (id, { names }) => {
     made.asked.push(names);
     if (made.silent.includes(id)) return err("it does not answer");
     const said = made.settings.filter(
@@ -63,13 +61,10 @@ function world(over: Partial<ClusterState> = {}): World {
     const takenOut = id === M2 ? ["work_mem"] : [];
     return ok({ settings: said, overrides: made.overrides, prefixes: [], fileErrors: [], takenOut });
   };
-  const fake = createFake({
-    serverSettings: settings,
-    tryParameters: async (_id, parameters) => {
-      made.tried.push(parameters);
-      return made.trial;
-    },
-  });
+  fake.hosts["try-parameters"] = (_id, { parameters }) => {
+    made.tried.push(parameters);
+    return ok(made.trial);
+  };
   const made: World = {
     fake,
     asked: [],

@@ -25,9 +25,8 @@ function setting(name: string, value: string, unit: string | null): ServerSettin
 
 async function suggest(query: string) {
   const settings = [setting("shared_buffers", "16384", "8kB"), setting("work_mem", "40960", "kB")];
-  const fake = createFake({
-    serverSettings: async () => ok({ settings, prefixes: [], fileErrors: [], takenOut: [] }),
-  });
+  const fake = createFake();
+  fake.hosts["read-settings"] = () => ok({ settings, prefixes: [], fileErrors: [], takenOut: [] });
   fake.state = stateOf({ featureLevel: 4 });
   const request = new Request(`http://member.test/v1/parameters/suggest${query}`, {
     headers: { authorization: `Bearer ${VIEWER}` },

@@ -48,7 +48,7 @@ describe("a database", () => {
       state: "impossible",
       reason: "No such role.",
     } as const;
-    fake.declaredReport = () =>
+    fake.hosts["declared-report"] = () =>
       ok({
         revision: 3,
         problems: [problem],

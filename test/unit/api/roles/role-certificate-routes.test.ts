@@ -5,7 +5,7 @@ import type {
   RoleCertificateDocument,
   RoleCertificatesDocument,
 } from "../../../../src/api/roles/role-certificate-documents.ts";
-import { err, ok } from "../../../../src/base/result.ts";
+import { err, ok, type Result } from "../../../../src/base/result.ts";
 import type { Observation } from "../../../../src/cluster/observation.ts";
 import type { DeclaredReport } from "../../../../src/cluster/roles/catalog.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
@@ -38,7 +38,7 @@ beforeEach(() => {
     locked: { since: 1, login: false },
   };
   fake = living({ featureLevel: 4, spec: { ...spec, declared: { revision: 1, roles } } });
-  fake.declaredReport = () => ok(IN_FORCE);
+  fake.hosts["declared-report"] = () => ok(IN_FORCE);
 });
 
 const ask = (name: string, token = ACCESS, body: object = { csrPem: "CSR" }) =>
@@ -143,7 +143,7 @@ describe("a certificate of a role", () => {
   });
 
   test("can be issued with access only if the server has said that the role has no power", async () => {
-    const reports: readonly (readonly [ReturnType<Fake["declaredReport"]>, string])[] = [
+    const reports: readonly (readonly [Result<DeclaredReport, string>, string])[] = [
       [err("the member does not answer"), "409 role-not-in-force"],
       [ok({ ...IN_FORCE, revision: 0 }), "409 role-not-in-force"],
       [
@@ -156,7 +156,7 @@ describe("a certificate of a role", () => {
       [ok(IN_FORCE), "201"],
     ];
     for (const [report, expected] of reports) {
-      fake.declaredReport = () => report;
+      fake.hosts["declared-report"] = () => report;
       expect(await outcomeOf("app")).toBe(expected);
       expect(await outcomeOf("app", ADMIN)).toBe("201");
     }

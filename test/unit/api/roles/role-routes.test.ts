@@ -17,7 +17,7 @@ const wishOf = (fake: Fake, name: string) => fake.state?.spec.declared?.roles?.[
 /** The primary's member has looked at what is declared now. */
 function looked(fake: Fake, problems: readonly DeclaredProblem[] = []): void {
   const revision = fake.state?.spec.declared?.revision ?? null;
-  fake.declaredReport = () => ok({ revision, problems, corrected: [] });
+  fake.hosts["declared-report"] = () => ok({ revision, problems, corrected: [] });
 }
 
 describe("settings of a role", () => {
@@ -27,7 +27,7 @@ describe("settings of a role", () => {
   test("are refused if the primary's server would not accept them; earlier settings do not matter", async () => {
     const fake = declaring();
     await request(fake, "PATCH", `${PATH}/app`, { settings: { work_mem: "12 parsecs" } });
-    Object.assign(fake.ports, { serverSettings });
+    fake.hosts["read-settings"] = serverSettings;
     for (const [settings, why] of [
       [{ work_mem: "1kB" }, "settings: work_mem must be from 64 to 2147483647 (in kB)"],
       [
@@ -146,10 +146,9 @@ describe("a role's password", () => {
 
   test("is hashed with the server's number of iterations", async () => {
     const fake = declaring();
-    const setting = { name: "scram_iterations", setting: "10000" };
-    Object.assign(fake.ports, {
-      serverSettings: async () => ok({ settings: [setting], prefixes: [], fileErrors: [], takenOut: [] }),
-    });
+    const setting = { ...WORK_MEM, name: "scram_iterations", setting: "10000" };
+    fake.hosts["read-settings"] = () =>
+      ok({ settings: [setting], prefixes: [], fileErrors: [], takenOut: [] });
     await request(fake, "PUT", `${PATH}/app`, { password: "x" });
     expect(wishOf(fake, "app")?.password).toStartWith("SCRAM-SHA-256$10000:");
   });

@@ -78,11 +78,8 @@ const FULL: ClusterSpec = {
 let fake: Fake;
 beforeEach(() => {
   fake = living({ featureLevel: 4, spec: FULL });
-  Object.assign(fake.ports, {
-    serverSettings: async () =>
-      ok({ settings: [WORK_MEM, CONNECTIONS], prefixes: [], fileErrors: [], takenOut: [] }),
-    tryParameters: async () => ({ kind: "fits" }),
-  });
+  fake.hosts["read-settings"] = () =>
+    ok({ settings: [WORK_MEM, CONNECTIONS], prefixes: [], fileErrors: [], takenOut: [] });
 });
 
 const tokenOf = (scope: Scope) => `gcm_${scope}-1_${SECRET}`;
@@ -268,7 +265,7 @@ describe("the whole spec", () => {
       [{ nonsense: true }, "422 invalid-request: nonsense: there is no such field"],
     ];
     for (const [part, problem] of bad) expect(await refused({ ...good, ...part })).toStartWith(problem);
-    fake.tryAccess = () =>
+    fake.hosts["try-access"] = () =>
       ok({ kind: "bad", version: "15.18", faults: [{ line: null, message: "no" }] } as never);
     expect(await refused({ ...good, access: { rules: [REJECT] } })).toStartWith("422 hba-refused");
     expect(await refused(good, "admin", { "if-match": '"9"' })).toStartWith("412 stale-generation");

@@ -15,16 +15,13 @@ beforeEach(async () => {
   member = await startFakeMember();
   isPending = false;
   applyCommands(member.fake);
-  Object.assign(member.fake.ports, {
-    serverSettings: async () =>
-      ok({
-        settings: [WORK_MEM, { ...CONNECTIONS, pendingRestart: isPending }],
-        prefixes: [],
-        fileErrors: [],
-        takenOut: [],
-      }),
-    tryParameters: async () => ({ kind: "fits" }),
-  });
+  member.fake.hosts["read-settings"] = () =>
+    ok({
+      settings: [WORK_MEM, { ...CONNECTIONS, pendingRestart: isPending }],
+      prefixes: [],
+      fileErrors: [],
+      takenOut: [],
+    });
 });
 afterEach(() => member.close());
 

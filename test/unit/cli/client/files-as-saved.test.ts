@@ -19,10 +19,7 @@ beforeEach(async () => {
   member = await startFakeMember();
   member.fake.state = stateOf({ featureLevel: 4 });
   applyCommands(member.fake);
-  Object.assign(member.fake.ports, {
-    serverSettings: async () => ok({ settings: [], prefixes: [], fileErrors: [], takenOut: [] }),
-    tryParameters: async () => ({ kind: "fits" }),
-  });
+  member.fake.hosts["read-settings"] = () => ok({ settings: [], prefixes: [], fileErrors: [], takenOut: [] });
   directory = mkdtempSync(join(tmpdir(), "saved-"));
 });
 afterEach(async () => {

@@ -11,16 +11,13 @@ beforeEach(async () => {
   applyCommands(member.fake);
   const { state } = member.fake;
   if (state !== null) member.fake.state = { ...state, featureLevel: 4 };
-  Object.assign(member.fake.ports, {
-    serverSettings: async (id: string) =>
-      ok({
-        settings: [WORK_MEM, { ...CONNECTIONS, pendingRestart: pending && id === M2 }],
-        prefixes: [],
-        fileErrors: [],
-        takenOut: [],
-      }),
-    tryParameters: async () => ({ kind: "fits" }),
-  });
+  member.fake.hosts["read-settings"] = (id: string) =>
+    ok({
+      settings: [WORK_MEM, { ...CONNECTIONS, pendingRestart: pending && id === M2 }],
+      prefixes: [],
+      fileErrors: [],
+      takenOut: [],
+    });
 });
 afterEach(() => member.close());
 
@@ -76,9 +73,7 @@ describe("config", () => {
   test("lists each member's values of ALTER SYSTEM", async () => {
     const altered = [{ name: "app.tenant", value: "7" }];
     const said = { settings: [], prefixes: [], fileErrors: [], takenOut: [] };
-    Object.assign(member.fake.ports, {
-      serverSettings: async (id: string) => ok({ ...said, altered: id === M2 ? altered : [] }),
-    });
+    member.fake.hosts["read-settings"] = (id: string) => ok({ ...said, altered: id === M2 ? altered : [] });
     expect((await guacamole(["config", "diff"])).out).toBe("m2: ALTER SYSTEM has set app.tenant = '7'\n");
   });
 

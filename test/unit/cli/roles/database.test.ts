@@ -19,7 +19,7 @@ beforeAll(async () => {
   applyCommands(member.fake);
   member.onSleep = () => {
     const revision = member.fake.state?.spec.declared?.revision ?? null;
-    member.fake.declaredReport = () => ok({ revision, problems, corrected: [] });
+    member.fake.hosts["declared-report"] = () => ok({ revision, problems, corrected: [] });
   };
 });
 

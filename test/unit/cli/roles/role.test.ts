@@ -22,7 +22,7 @@ beforeAll(async () => {
   // The primary does what is declared as soon as somebody waits for it.
   member.onSleep = () => {
     const revision = member.fake.state?.spec.declared?.revision ?? null;
-    member.fake.declaredReport = () => ok({ revision, problems, corrected: [] });
+    member.fake.hosts["declared-report"] = () => ok({ revision, problems, corrected: [] });
   };
 });
 

@@ -18,11 +18,8 @@ beforeEach(async () => {
   applyCommands(member.fake);
   const { state } = member.fake;
   if (state !== null) member.fake.state = { ...state, featureLevel: 4 };
-  Object.assign(member.fake.ports, {
-    serverSettings: async () =>
-      ok({ settings: [WORK_MEM, CONNECTIONS], prefixes: [], fileErrors: [], takenOut: [] }),
-    tryParameters: async () => ({ kind: "fits" }),
-  });
+  member.fake.hosts["read-settings"] = () =>
+    ok({ settings: [WORK_MEM, CONNECTIONS], prefixes: [], fileErrors: [], takenOut: [] });
 });
 afterEach(async () => {
   await member.close();
