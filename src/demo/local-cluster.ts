@@ -17,7 +17,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
-import type { OperationDocument } from "../api/history/event-documents.ts";
+import type { OperationDocument } from "../api/http/operation-document.ts";
 import type { ClusterDocument } from "../api/status/cluster-documents.ts";
 import type { Clock } from "../base/clock.ts";
 import { ApiClient } from "../cli/client/client.ts";

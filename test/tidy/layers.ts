@@ -64,7 +64,7 @@ export const LAYERS: readonly Layer[] = [
     mayImport: [
       "cli",
       "api/status/cluster-documents.ts",
-      "api/history/event-documents.ts",
+      "api/http/operation-document.ts",
       "postgres",
       "cluster",
       "base",

@@ -9,8 +9,7 @@ import type { Reign } from "../../cluster/state.ts";
 import { readSnapshot, requireReign, statusOf } from "../http/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
-import type { RequestCaller } from "../http/route-context.ts";
-import { changeRequestOf, PROPOSE_DEADLINE_MS, submit } from "../http/submit.ts";
+import { changeRequestOf, PROPOSE_DEADLINE_MS, type RequestCaller, submit } from "../http/submit.ts";
 import { archiveNow } from "./archive-now.ts";
 
 /** PostgreSQL starts with the restored data. */
@@ -22,7 +21,7 @@ const ACCEPTED_MS = 300_000;
 /**
  * Returns once the member is appointed, or the leader takes long to do so.
  *
- * Whoever restores a backup often has just started all hosts again, so a failover may run already. If that one appoints another member, the
+ * Before a restore all hosts have often just been started again, so a failover may run already. If that one appoints another member, the
  * restored data replaces that member's, too: the operator has decided which data counts, not which primary it follows.
  */
 export async function adoptRestored(
@@ -94,7 +93,7 @@ async function acceptLoss(
   const expiresAtMs = ports.clock.wallMs() + ACCEPTED_MS;
   const change = { kind: "accept-loss", ...shown, memberId, expiresAtMs, isRestored: true } as const;
   try {
-    await submit(ports, changeRequestOf(ports, caller, "restore", null), change);
+    await submit(ports, changeRequestOf(ports, caller), change);
     return true;
   } catch (error) {
     if (!(error instanceof ApiProblem)) throw error;
@@ -167,8 +166,8 @@ async function giveUpOthers(ports: ApiPorts, caller: RequestCaller, member: Memb
         statusOf(snapshot, id)?.foundRestore !== undefined ||
         doubtOfMember(snapshot, id)?.kind === "other"),
   );
-  for (const { id, name } of others) {
-    const changeRequest = changeRequestOf(ports, caller, `reinitialize ${name}`, null);
+  for (const { id } of others) {
+    const changeRequest = changeRequestOf(ports, caller);
     const operationId = changeRequest.commandId;
     await submit(ports, changeRequest, { kind: "reinitialize-member", memberId: id, operationId });
   }

@@ -1,81 +1,71 @@
-import { Elysia } from "elysia";
-import type { BackupReport } from "../../cluster/backup/backup.ts";
 import { BACKUPS, PREPARE } from "../../cluster/backup/calls.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { StandbyStatus } from "../../cluster/observation.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
-import { type ClusterSnapshot, isUnreachable, readSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import {
+  type ClusterSnapshot,
+  isUnreachable,
+  namedMember,
+  readSnapshot,
+  statusOf,
+} from "../http/cluster-snapshot.ts";
+import { onHost, read } from "../http/endpoint.ts";
+import type { OperationId } from "../http/host-operation.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
-import { describeRoute } from "../http/route-context.ts";
-import { namedMember } from "../status/cluster-routes.ts";
 import {
   BackupRequestSchema,
   type BackupsDocument,
   BackupsSchema,
+  type BegunBackupDocument,
   BegunBackupSchema,
 } from "./backup-documents.ts";
 import { describeRestorable } from "./describe-restorable.ts";
-import { HostOperation } from "./host-operations.ts";
 
 const REPLAYED_MS_MAX = 20_000;
 const POLL_MS = 100;
 
 /** Full backups, made on a standby where there is one. */
-export function backupRoutes(ports: ApiPorts) {
-  return new Elysia({ normalize: false })
-    .get("/v1/backups", () => describeBackups(ports), {
-      response: { 200: BackupsSchema },
-      detail: describeRoute(
-        "viewer",
-        "backups",
-        "List backups, and from when to when everything can be restored",
-      ),
-    })
-    .post(
-      "/v1/backups",
-      async ({ body, request, set }) => {
-        const snapshot = readSnapshot(ports);
-        const operation = new HostOperation(ports, request, "backup");
-        const earlier = await operation.earlier();
-        let name: string | undefined;
-        if (earlier === null) {
-          const member =
-            body.member === undefined ? sourceOf(snapshot) : namedMember(snapshot.state, body.member);
-          name = await operation.run(member, "", () => beginBackup(ports, member, operation.id));
-        }
-        const { operationId } = operation.id;
-        set.status = 202;
-        return {
-          ...(await describeBackups(ports)),
-          ...(name === undefined ? {} : { name }),
-          ...(operationId === undefined ? {} : { operation: operationId }),
-        };
-      },
-      {
-        body: BackupRequestSchema,
-        response: { 202: BegunBackupSchema },
-        detail: describeRoute(
-          "operator",
-          "backups",
-          "Make a full backup",
-          "With `pg_basebackup`, into the directory `postgres.backup-dir` of the member's host, and checked by `pg_verifybackup`. `GET /v1/backups` shows the progress.",
-        ),
-      },
-    );
-}
+export const backupRoutes = [
+  read("GET /v1/backups", {
+    scope: "viewer",
+    group: "backups",
+    summary: "List backups, and from when to when everything can be restored",
+    answers: { 200: BackupsSchema },
+    show: ({ ports }) => describeBackups(ports),
+  }),
+  onHost("POST /v1/backups", {
+    scope: "operator",
+    group: "backups",
+    summary: "Make a full backup",
+    description:
+      "With `pg_basebackup`, into the directory `postgres.backup-dir` of the member's host, and checked by `pg_verifybackup`. `GET /v1/backups` shows the progress.",
+    body: BackupRequestSchema,
+    answers: { 202: BegunBackupSchema },
+    operationKind: "backup",
+    plan({ ports, snapshot, state, body }) {
+      const member = body.member === undefined ? sourceOf(snapshot) : namedMember(state, body.member);
+      return { member, run: (operation) => beginBackup(ports, member, operation) };
+    },
+    showAgain: async ({ ports }, { id }) => ({ ...(await describeBackups(ports)), operation: id }),
+  }),
+];
 
-/** @returns its name. */
 async function beginBackup(
   ports: ApiPorts,
   member: Member,
-  operation: HostOperation["id"],
-): Promise<string | undefined> {
+  operation: OperationId,
+): Promise<BegunBackupDocument> {
   await checkpointTablespaces(ports, member);
   const begun = await ports.ask(member.id, BACKUPS, { isNew: true, ...operation });
-  if (begun.ok) return begun.value?.running?.name ?? begun.value?.begun?.name;
-  throw refused(member, begun.error);
+  if (!begun.ok) throw refused(member, begun.error);
+  const name = begun.value?.running?.name ?? begun.value?.begun?.name;
+  return {
+    ...(await describeBackups(ports)),
+    ...(name === undefined ? {} : { name }),
+    ...(operation.operationId === undefined ? {} : { operation: operation.operationId }),
+  };
 }
 
 function refused({ name }: Member, why: string): ApiProblem {
@@ -143,22 +133,16 @@ function keepsUp({ walReceiver, isPaused, isHeldUp }: StandbyStatus): boolean {
   );
 }
 
-interface Told {
-  readonly name: string;
-  readonly report: BackupReport | null;
-  readonly error: string | null;
-}
-
 async function describeBackups(ports: ApiPorts): Promise<BackupsDocument> {
   const snapshot = readSnapshot(ports);
   const members = snapshot.state.members.filter(({ kind }) => kind === "data");
-  const told: readonly Told[] = await Promise.all(
+  const answers = await Promise.all(
     members.map(async ({ id, name }) => {
       const answer = await ports.ask(id, BACKUPS, { isNew: false });
       return { name, report: answer.ok ? answer.value : null, error: answer.ok ? null : answer.error };
     }),
   );
-  const all = told.flatMap(({ name, report }) =>
+  const all = answers.flatMap(({ name, report }) =>
     (report?.backups ?? []).map((backup) => ({ backup, seenBy: name, directory: report?.directory ?? "" })),
   );
   // Members that share their storage see the same ones.
@@ -179,10 +163,10 @@ async function describeBackups(ports: ApiPorts): Promise<BackupsDocument> {
       seenBy,
       path: `${directory}/${backup.name}`,
     })),
-    running: told.flatMap(({ name, report }) =>
+    running: answers.flatMap(({ name, report }) =>
       report?.running == null ? [] : [{ member: name, ...report.running }],
     ),
-    problems: told.flatMap(({ name, report, error }) => {
+    problems: answers.flatMap(({ name, report, error }) => {
       const problem = error ?? report?.problem ?? null;
       return problem === null ? [] : [{ member: name, problem }];
     }),

@@ -10,11 +10,16 @@ import { type Aim, chooseBackup, expectationOf } from "../../cluster/backup/rest
 import type { Member } from "../../cluster/member.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
-import { type ClusterSnapshot, readSnapshot, requireReign, statusOf } from "../http/cluster-snapshot.ts";
+import {
+  type ClusterSnapshot,
+  namedMember,
+  readSnapshot,
+  requireReign,
+  statusOf,
+} from "../http/cluster-snapshot.ts";
 import { parseInstant, toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
-import { namedMember } from "../status/cluster-routes.ts";
 import { archiveNow } from "./archive-now.ts";
 import type { RestoreRequestSchema } from "./restore-documents.ts";
 

@@ -3,21 +3,25 @@
  * has seen what it reached, the cluster takes it over as with any accepted loss (`roadmap/0002-failover.md`), and the others are cloned from
  * it.
  */
-import { Elysia, t } from "elysia";
+import { t } from "elysia";
 import { formatPosition } from "../../base/lsn.ts";
 import { RESTORE } from "../../cluster/backup/calls.ts";
 import type { RestoreReport, RestoreRequest } from "../../cluster/backup/restore.ts";
 import type { Member } from "../../cluster/member.ts";
 import { memberName } from "../../cluster/state.ts";
 import { mayDo } from "../http/access.ts";
-import { type ClusterSnapshot, readSnapshot, requireReign, statusOf } from "../http/cluster-snapshot.ts";
+import {
+  type ClusterSnapshot,
+  namedMember,
+  readSnapshot,
+  requireReign,
+  statusOf,
+} from "../http/cluster-snapshot.ts";
+import { onHost, read } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem, inSteps } from "../http/problem.ts";
-import { callerOf, describeRoute } from "../http/route-context.ts";
-import { EmptyRequestSchema } from "../status/cluster-documents.ts";
-import { namedMember } from "../status/cluster-routes.ts";
+import { ApiProblem } from "../http/problem.ts";
+import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
 import { adoptRestored, askToRestore } from "./adopt-restored.ts";
-import { HostOperation } from "./host-operations.ts";
 import {
   AdoptRestoreSchema,
   type RestoreDocument,
@@ -31,88 +35,83 @@ const LEVEL = 5;
 const NOT_COMPARED =
   "release 0.3.0 has recovered it, which follows the newest timeline, and does not compare the result with the request";
 
-export function restoreRoutes(ports: ApiPorts) {
-  return new Elysia({ normalize: false })
-    .get("/v1/restore", ({ request }) => describeAll(ports, mayDo(callerOf(request).scopes, "admin")), {
-      response: { 200: t.Array(RestoreSchema) },
-      detail: describeRoute("viewer", "backups", "List restores, by member"),
-    })
-    .post(
-      "/v1/restore",
-      async ({ body, request, set }) => {
-        requireLevel(readSnapshot(ports));
-        const operation = new HostOperation(ports, request, "restore");
-        set.status = 202;
-        const earlier = await operation.earlier();
-        if (earlier !== null) return describeAgain(ports, earlier.memberId, earlier.id);
-        const { member, restore } = await planRestore(ports, body);
-        const report = await operation.run(member, detailOf(restore), async () => {
-          const asked = { ...(await withArchiveEnd(ports, restore)), ...operation.id };
-          return askToRestore(ports, member, { kind: "begin-restore", restore: asked });
-        });
-        return describeRestore(member, report);
-      },
-      {
-        body: RestoreRequestSchema,
-        response: { 202: RestoreSchema },
-        detail: describeRoute(
-          "admin",
-          "backups",
-          "Recover a backup beside a standby's data",
-          "The cluster does not change; its primary archives its WAL first. `GET /v1/restore` shows the progress, and where recovery ended. WAL comes from the archive, by `restore_command`.",
-        ),
-      },
-    )
-    .post(
-      "/v1/restore/adopt",
-      async ({ body, request, set }) => {
-        const snapshot = readSnapshot(ports);
-        requireLevel(snapshot);
-        const member = namedMember(snapshot.state, body.member);
-        const operation = new HostOperation(ports, request, "restore-adopt");
-        set.status = 202;
-        if ((await operation.earlier()) !== null) return describeAgain(ports, member.id, null);
-        // A former primary may have it, if somebody put it there.
-        if (statusOf(snapshot, member.id)?.postgres.kind === "primary") requireNoPrimary(snapshot, member);
-        requireReign(snapshot, "to replace");
-        const adopt = () => inSteps((onChange) => adoptRestored(ports, callerOf(request), member, onChange));
-        return describeRestore(member, await operation.run(member, "", adopt));
-      },
-      {
-        body: AdoptRestoreSchema,
-        response: { 202: RestoreSchema },
-        detail: describeRoute(
-          "admin",
-          "backups",
-          "Make the recovered data the cluster's",
-          "**All that was written after the target is lost.** The member becomes primary, and the others are cloned from it, whatever data they have. Its data from before is kept until it is removed with `DELETE /v1/restore/{member}`. Also for data that somebody restored by hand in the member's data directory.",
-        ),
-      },
-    )
-    .delete(
-      "/v1/restore/:member",
-      async ({ params, request }) => {
-        const member = namedMember(readSnapshot(ports).state, params.member);
-        const operation = new HostOperation(ports, request, "restore-forget");
-        if ((await operation.earlier()) === null) {
-          await operation.run(member, "", () => askToRestore(ports, member, { kind: "forget-restore" }));
-          await operation.finish("succeeded", `${member.name} keeps nothing of a restore`);
-        }
-        return describeAll(ports, true);
-      },
-      {
-        params: t.Object({ member: t.String({ description: "Name of a member", examples: ["m2"] }) }),
-        body: EmptyRequestSchema,
-        response: { 200: t.Array(RestoreSchema) },
-        detail: describeRoute(
-          "admin",
-          "backups",
-          "Remove what a restore has kept on a member",
-          "The data from before the restore, or data that was recovered and not used.",
-        ),
-      },
-    );
-}
+export const restoreRoutes = [
+  read("GET /v1/restore", {
+    scope: "viewer",
+    group: "backups",
+    summary: "List restores, by member",
+    answers: { 200: t.Array(RestoreSchema) },
+    show: ({ ports, caller }) => describeAll(ports, mayDo(caller.scopes, "admin")),
+  }),
+  onHost("POST /v1/restore", {
+    scope: "admin",
+    group: "backups",
+    summary: "Recover a backup beside a standby's data",
+    description:
+      "The cluster does not change; its primary archives its WAL first. `GET /v1/restore` shows the progress, and where recovery ended. WAL comes from the archive, by `restore_command`.",
+    body: RestoreRequestSchema,
+    answers: { 202: RestoreSchema },
+    operationKind: "restore",
+    async plan({ ports, snapshot, body }) {
+      requireLevel(snapshot);
+      const { member, restore } = await planRestore(ports, body);
+      return {
+        member,
+        detail: detailOf(restore),
+        async run(operation) {
+          const asked = { ...(await withArchiveEnd(ports, restore)), ...operation };
+          return describeRestore(
+            member,
+            await askToRestore(ports, member, { kind: "begin-restore", restore: asked }),
+          );
+        },
+      };
+    },
+    showAgain: ({ ports }, { memberId, id }) => describeAgain(ports, memberId, id),
+  }),
+  onHost("POST /v1/restore/adopt", {
+    scope: "admin",
+    group: "backups",
+    summary: "Make the recovered data the cluster's",
+    description:
+      "**All that was written after the target is lost.** The member becomes primary, and the others are cloned from it, whatever data they have. Its data from before is kept until it is removed with `DELETE /v1/restore/{member}`. Also for data that somebody restored by hand in the member's data directory.",
+    body: AdoptRestoreSchema,
+    answers: { 202: RestoreSchema },
+    operationKind: "restore-adopt",
+    plan({ ports, caller, snapshot, state, body, onChange }) {
+      requireLevel(snapshot);
+      const member = namedMember(state, body.member);
+      // A former primary may have it, if somebody put it there.
+      if (statusOf(snapshot, member.id)?.postgres.kind === "primary") requireNoPrimary(snapshot, member);
+      requireReign(snapshot, "to replace");
+      return {
+        member,
+        run: async () => describeRestore(member, await adoptRestored(ports, caller, member, onChange)),
+      };
+    },
+    showAgain: ({ ports }, { memberId }) => describeAgain(ports, memberId, null),
+  }),
+  onHost("DELETE /v1/restore/:member", {
+    scope: "admin",
+    group: "backups",
+    summary: "Remove what a restore has kept on a member",
+    description: "The data from before the restore, or data that was recovered and not used.",
+    params: { member: MEMBER_PARAM.name },
+    body: EmptyRequestSchema,
+    answers: { 200: t.Array(RestoreSchema) },
+    operationKind: "restore-forget",
+    plan({ ports, state, params }) {
+      const member = namedMember(state, params.member);
+      return {
+        member,
+        run: () =>
+          askToRestore(ports, member, { kind: "forget-restore" }).then(() => describeAll(ports, true)),
+        ending: `${member.name} keeps nothing of a restore`,
+      };
+    },
+    showAgain: ({ ports }) => describeAll(ports, true),
+  }),
+];
 
 async function describeAll(ports: ApiPorts, withOutput: boolean): Promise<RestoreDocument[]> {
   const { state } = readSnapshot(ports);

@@ -9,9 +9,9 @@ type Described = Pick<ExplanationDocument, "unlogged">;
 /** Each look opens a session in every database, so a program that polls gets the same answer for this long. */
 const KEPT_MS = 3_000;
 
-export function unloggedDescriber(ports: ApiPorts): (snapshot: ClusterSnapshot) => Promise<Described> {
+export function unloggedDescriber(): (ports: ApiPorts, snapshot: ClusterSnapshot) => Promise<Described> {
   let kept: { readonly untilMs: number; readonly answer: Promise<Described> } | null = null;
-  return (snapshot) => {
+  return (ports, snapshot) => {
     if (snapshot.state.reign === null) return Promise.resolve({});
     if (kept === null || snapshot.nowMs >= kept.untilMs)
       kept = { untilMs: snapshot.nowMs + KEPT_MS, answer: ask(ports, snapshot) };

@@ -1,7 +1,7 @@
-import { Elysia, type Static, t } from "elysia";
+import { type Static, t } from "elysia";
 import type { MemberId } from "../../base/ids.ts";
 import { formatPosition } from "../../base/lsn.ts";
-import type { ExplainedLoss } from "../../cluster/failover/explained-loss.ts";
+import type { Change } from "../../cluster/command.ts";
 import { downForMs, pauseOf } from "../../cluster/failover/write-pause.ts";
 import type { Member } from "../../cluster/member.ts";
 import { isReceivingFrom } from "../../cluster/observation.ts";
@@ -12,62 +12,50 @@ import {
   memberById,
   memberName,
   type Reign,
-  rulesOf,
 } from "../../cluster/state.ts";
 import { whyUnfit } from "../../cluster/status/fitness.ts";
-import { explainArchive } from "../backup/describe-archive.ts";
 import {
   type ClusterSnapshot,
   isUnreachable,
+  namedMember,
   readSnapshot,
   requireReign,
-  seenPrimary,
   statusOf,
   writability,
 } from "../http/cluster-snapshot.ts";
-import { consistencyQuery, readSnapshotWith } from "../http/consistency.ts";
-import { firstStep } from "../http/first-step.ts";
+import { command, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem, notReadyProblem } from "../http/problem.ts";
-import { callerOf, describeRoute, describeShared } from "../http/route-context.ts";
-import { type ChangeRequest, changeRequestOf, submit, wasAgreedBefore } from "../http/submit.ts";
-import { describeStranded } from "../replication/describe-consumers.ts";
-import { idempotent, namedMember } from "../status/cluster-routes.ts";
-import { describeCohort, presentWayOut } from "../status/describe-cluster.ts";
+import { ApiProblem } from "../http/problem.ts";
+import { describeExplanation } from "./describe-explanation.ts";
 import { unloggedDescriber } from "./describe-unlogged.ts";
 import {
-  type ExplanationDocument,
   ExplanationSchema,
   type FailoverDocument,
   FailoverRequestSchema,
   FailoverSchema,
 } from "./failover-documents.ts";
-import { formatLossOffer, type OfferedLoss, parseLossOffer } from "./loss-offer.ts";
-
-/** How long a person may accept a loss after it was shown. */
-const OFFER_MS = 300_000;
+import { type OfferedLoss, parseLossOffer } from "./loss-offer.ts";
 
 /** The history of the primary, what would happen if members were lost, and manual failovers. */
-export function failoverRoutes(ports: ApiPorts) {
-  const describeUnlogged = unloggedDescriber(ports);
-  return new Elysia({ normalize: false })
-    .get(
-      "/v1/history",
-      async ({ query }) => {
-        const { state } = await readSnapshotWith(ports, query);
-        return (state.failovers ?? []).toReversed().map((record) => describeFailover(ports, state, record));
-      },
-      {
-        query: consistencyQuery,
-        response: { 200: t.Array(FailoverSchema) },
-        detail: describeShared("viewer", "failover", "List failovers and switchovers, newest first"),
-      },
-    )
-    .get(
-      "/v1/history/:number",
-      async ({ params, query }) => {
-        const { state } = await readSnapshotWith(ports, query);
+export function failoverRoutes() {
+  const describeUnlogged = unloggedDescriber();
+  return [
+    read("GET /v1/history", {
+      scope: "viewer",
+      group: "failover",
+      summary: "List failovers and switchovers, newest first",
+      answers: { 200: t.Array(FailoverSchema) },
+      show: ({ ports, state }) =>
+        (state.failovers ?? []).toReversed().map((record) => describeFailover(ports, state, record)),
+    }),
+    read("GET /v1/history/:number", {
+      scope: "viewer",
+      group: "failover",
+      summary: "Show one failover or switchover: evidence, phases in milliseconds, positions, reasons",
+      params: { number: t.String({ pattern: "^[0-9]{1,9}$", examples: ["1"] }) },
+      answers: { 200: FailoverSchema },
+      show({ ports, state, params }) {
         const record = state.failovers?.find(({ number }) => String(number) === params.number);
         if (record !== undefined) return describeFailover(ports, state, record);
         throw new ApiProblem({
@@ -77,94 +65,56 @@ export function failoverRoutes(ports: ApiPorts) {
           hint: "'guacamole history list' shows the stored ones.",
         });
       },
-      {
-        params: t.Object({ number: t.String({ pattern: "^[0-9]{1,9}$", examples: ["1"] }) }),
-        query: consistencyQuery,
-        response: { 200: FailoverSchema },
-        detail: describeShared(
-          "viewer",
-          "failover",
-          "Show one failover or switchover: evidence, phases in milliseconds, positions, reasons",
-        ),
+    }),
+    read("GET /v1/explain", {
+      scope: "viewer",
+      group: "failover",
+      summary: "Show what prevents a failover, or what would happen if members were lost",
+      description:
+        "Whether a failover would happen, to which member, how fast, and what might be lost. If none is possible: why, and what to do. `?lost=m1,m2` or `?zone=a`.",
+      query: {
+        lost: t.Optional(t.String({ maxLength: 1_000, description: "Names of members, with commas" })),
+        zone: t.Optional(t.String({ maxLength: 60, description: "All members of this zone" })),
       },
-    )
-    .get(
-      "/v1/explain",
-      async ({ query }) => {
-        const snapshot = await readSnapshotWith(ports, query);
-        return {
-          ...describeExplanation(ports, snapshot, lostMembers(snapshot, query)),
-          ...(await describeUnlogged(snapshot)),
-        };
-      },
-      {
-        query: t.Composite([
-          consistencyQuery,
-          t.Object({
-            lost: t.Optional(t.String({ maxLength: 1_000, description: "Names of members, with commas" })),
-            zone: t.Optional(t.String({ maxLength: 60, description: "All members of this zone" })),
-          }),
-        ]),
-        response: { 200: ExplanationSchema },
-        detail: describeRoute(
-          "viewer",
-          "failover",
-          "Show what prevents a failover, or what would happen if members were lost",
-          "Whether a failover would happen, to which member, how fast, and what might be lost. If none is possible: why, and what to do. `?lost=m1,m2` or `?zone=a`.",
-        ),
-      },
-    )
-    .post(
-      "/v1/failover",
-      async ({ body, request, headers, set }) => {
-        const changeRequest = changeRequestOf(
-          ports,
-          callerOf(request),
-          "failover",
-          headers["idempotency-key"] ?? null,
-        );
-        try {
-          // A repeated request gets the first answer, even if the situation has changed.
-          if (!(await wasAgreedBefore(ports, changeRequest))) await endReign(ports, changeRequest, body);
-        } catch (error) {
-          throw withLossOffer(ports, error);
-        }
-        set.status = 202;
-        return describeExplanation(ports, readSnapshot(ports), []);
-      },
-      {
-        body: FailoverRequestSchema,
-        headers: idempotent,
-        response: { 202: ExplanationSchema },
-        detail: describeRoute(
-          "operator",
-          "failover",
-          "Replace the primary by hand",
-          "For a primary that no longer works; otherwise use a switchover. No acknowledged commit is lost, unless `acceptLoss` accepts a loss that was shown: it is valid for five minutes, and for that epoch, member and position only. If a loss could be accepted, the refusal (409) has it as `lossOffer`.",
-        ),
-      },
-    );
+      answers: { 200: ExplanationSchema },
+      show: async ({ ports, snapshot, query }) => ({
+        ...describeExplanation(ports, snapshot, lostMembers(snapshot, query)),
+        ...(await describeUnlogged(ports, snapshot)),
+      }),
+    }),
+    command("POST /v1/failover", {
+      scope: "operator",
+      group: "failover",
+      summary: "Replace the primary by hand",
+      description:
+        "For a primary that no longer works; otherwise use a switchover. No acknowledged commit is lost, unless `acceptLoss` accepts a loss that was shown: it is valid for five minutes, and for that epoch, member and position only. If a loss could be accepted, the refusal (409) has it as `lossOffer`.",
+      body: FailoverRequestSchema,
+      answers: { 202: ExplanationSchema },
+      repeatAs: "failover",
+      change: ({ ports, snapshot, body }) => endEpoch(ports, snapshot, body),
+      explainRefusal: withLossOffer,
+      show: ({ ports, snapshot }) => describeExplanation(ports, snapshot, []),
+    }),
+  ];
 }
 
 /** Ends the primary's epoch. @throws {ApiProblem} if that would be unsafe or useless. */
-async function endReign(
+function endEpoch(
   ports: ApiPorts,
-  changeRequest: ChangeRequest,
+  snapshot: ClusterSnapshot,
   { to, acceptLoss }: Static<typeof FailoverRequestSchema>,
-): Promise<void> {
-  const snapshot = readSnapshot(ports);
+): Change {
   const reign = requireReign(snapshot, "to replace");
   const preferred = to === undefined ? null : namedMember(snapshot.state, to);
   if (acceptLoss !== undefined) {
     const taken = readOffer(snapshot.state, acceptLoss);
     if (preferred !== null && preferred.id !== taken.memberId) throw otherOffer();
-    await submit(ports, changeRequest, { kind: "accept-loss", ...taken });
-    return;
+    return { kind: "accept-loss", ...taken };
   }
   if (reign.fence !== null) throw alreadyEnding(ports, snapshot);
   if (preferred !== null) refuseUnsuitable(snapshot, reign, preferred);
   refuseUnendable(snapshot, reign);
-  await submit(ports, changeRequest, {
+  return {
     kind: "fence",
     epoch: reign.epoch,
     reason: "operator",
@@ -174,15 +124,14 @@ async function endReign(
     detectionMs: writability(snapshot).isWritable
       ? 0
       : downForMs(snapshot.observations.get(reign.primaryId), snapshot.nowMs),
-  });
+  };
 }
 
 /** Adds to a refusal the loss that a person could accept to get the failover all the same. */
-function withLossOffer(ports: ApiPorts, error: unknown): unknown {
-  if (!(error instanceof ApiProblem) || error.parts.status !== 409 || ports.consensus() === null)
-    return error;
+function withLossOffer(problem: ApiProblem, ports: ApiPorts): ApiProblem {
+  if (problem.parts.status !== 409 || ports.consensus() === null) return problem;
   const { lossOffer } = describeExplanation(ports, readSnapshot(ports), []);
-  return lossOffer === null ? error : new ApiProblem({ ...error.parts, lossOffer });
+  return lossOffer === null ? problem : new ApiProblem({ ...problem.parts, lossOffer });
 }
 
 function describeFailover(ports: ApiPorts, state: ClusterState, record: FailoverRecord): FailoverDocument {
@@ -220,149 +169,6 @@ function lostMembers(
     });
   }
   return [...new Set([...named, ...inZone])];
-}
-
-function describeExplanation(
-  ports: ApiPorts,
-  snapshot: ClusterSnapshot,
-  lostIds: readonly MemberId[],
-): ExplanationDocument {
-  const nameOf = (id: MemberId) => memberName(snapshot.state, id);
-  const { reign } = snapshot.state;
-  const explained = explainOf(ports, snapshot, lostIds);
-  const words = explained.reason === null ? null : ports.reasonOf(explained.reason, explained.offer !== null);
-  const { detectionMs, writableAfterMs, loss, outcome, reason, isMajorityLeft } = explained;
-  const now = writability(snapshot);
-  const isHeldNow = outcome === "held" && lostIds.length === 0 && reign?.fence === null && !now.isWritable;
-  const stopped = isHeldNow ? `Not writable now: ${now.reason}. ` : "";
-  return {
-    lost: lostIds.map(nameOf),
-    outcome,
-    sentence: `${stopped}${sentenceOf(ports, snapshot, explained)}`,
-    reason,
-    reasonText: words?.text ?? null,
-    wayOut: reason === "not-initialized" ? `${firstStep(snapshot)}.` : (words?.wayOut ?? null),
-    isMajorityLeft,
-    primary: reign === null ? null : nameOf(reign.primaryId),
-    successor: explained.successorId === null ? null : nameOf(explained.successorId),
-    cohort: explained.cohort === null ? null : describeCohort(snapshot, explained.cohort),
-    passedOver: explained.passedOver.map((each) => ({
-      member: nameOf(each.memberId),
-      reason: each.reason,
-    })),
-    detectionMs,
-    writableAfterMs,
-    loss,
-    lossOffer: lostIds.length === 0 ? describeOffer(ports, snapshot, explained) : null,
-    archive: explainArchive(snapshot),
-    consumersLost: describeStranded(snapshot),
-    leader: describeLeader(ports, snapshot),
-    ifLost:
-      lostIds.length > 0
-        ? []
-        : snapshot.state.members.map(({ id, name }) => {
-            const alone = explainOf(ports, snapshot, [id]);
-            return { member: name, outcome: alone.outcome, sentence: sentenceOf(ports, snapshot, alone) };
-          }),
-    seenAgoMs: Object.fromEntries(
-      [...snapshot.observations].map(([id, { statusAtMs }]) => [
-        nameOf(id),
-        Math.max(0, Math.round(snapshot.nowMs - statusAtMs)),
-      ]),
-    ),
-  };
-}
-
-function explainOf(ports: ApiPorts, snapshot: ClusterSnapshot, lostIds: readonly MemberId[]): ExplainedLoss {
-  const explained = ports.explain(new Set(lostIds));
-  if (explained === null) throw notReadyProblem(ports);
-  const { isWritable, reason } = writability(snapshot);
-  const { reign, switchover } = snapshot.state;
-  if (isWritable || reign === null || reign.fence !== null || lostIds.includes(reign.primaryId))
-    return explained;
-  // Writes that have stopped do not continue, whoever else is lost.
-  const isDown = switchover === null && seenPrimary(snapshot) === null;
-  const without = isDown ? ports.explain(new Set([...lostIds, reign.primaryId])) : null;
-  if (without !== null && LASTING_HOLDS.has(without.reason)) return without;
-  if (!isDown && explained.outcome === "commits-wait") return explained;
-  return { ...explained, outcome: "commits-wait", reason: null, detail: reason };
-}
-
-/** Why a primary that is down is not replaced, whatever the standbys have. */
-const LASTING_HOLDS: ReadonlySet<string | null> = new Set(["paused", "crash-loop", "majority-lost"]);
-
-function sentenceOf(ports: ApiPorts, snapshot: ClusterSnapshot, explained: ExplainedLoss): string {
-  const { outcome, reason, detail, successorId, writableAfterMs, loss } = explained;
-  const because = detail === null ? "" : ` (${detail})`;
-  const why = reason === null ? "" : `${ports.reasonOf(reason)?.text ?? reason}${because}`;
-  switch (outcome) {
-    case "no-primary":
-      return "There is no primary yet.";
-    case "goes-on":
-      return `Writes continue${because}.`;
-    case "commits-weaker":
-      return "Writes continue with fewer copies of each commit.";
-    case "commits-wait":
-      return reason === null ? `Not writable now: ${detail}.` : `The primary stays, and commits wait: ${why}`;
-    case "held":
-      return `No automatic failover: ${why}`;
-    case "failover": {
-      const name = successorId === null ? "nobody" : memberName(snapshot.state, successorId);
-      const lost = loss === null ? "no acknowledged commit is lost" : loss;
-      return `${name} takes over; writes stop for about ${writableAfterMs} ms; ${lost}.`;
-    }
-  }
-}
-
-function describeLeader(ports: ApiPorts, snapshot: ClusterSnapshot): ExplanationDocument["leader"] {
-  const { leaderId } = snapshot.raft;
-  const leading = leaderId === null ? null : (statusOf(snapshot, leaderId)?.leading ?? null);
-  if (leaderId === null || leading === null) return null;
-  const { reason, text } = leading;
-  return {
-    by: memberName(snapshot.state, leaderId),
-    reason,
-    text,
-    wayOut: presentWayOut(ports, snapshot, reason),
-  };
-}
-
-// ---- accepting a loss of commits ------------------------------------------------------------------------------
-
-function describeOffer(
-  ports: ApiPorts,
-  snapshot: ClusterSnapshot,
-  { offer, detail, reason }: ExplainedLoss,
-): ExplanationDocument["lossOffer"] {
-  const { reign } = snapshot.state;
-  if (offer === null || reign === null || reign.fence === null) return null;
-  const expiresAtMs = ports.clock.wallMs() + OFFER_MS;
-  const { timeline, lsn } = offer.position;
-  const loss = { epoch: reign.epoch, memberId: offer.memberId, position: { timeline, lsn }, expiresAtMs };
-  const hasEveryCommit =
-    reason === "successor-unfit" && rulesOf(reign).every(({ isLeased }) => isLeased !== true);
-  return {
-    token: formatLossOffer(loss, snapshot.state.authority.privateKeyPem),
-    epoch: reign.epoch,
-    member: memberName(snapshot.state, offer.memberId),
-    position: formatPosition(offer.position),
-    wouldLose: hasEveryCommit
-      ? `no acknowledged commit, but ${detail}`
-      : `every commit that was acknowledged after ${formatPosition(offer.position)}; no reachable member knows how many${detail === null ? "" : ` (${detail})`}${mayGoOn(snapshot, reign)}`,
-    expiresAt: toInstant(expiresAtMs),
-  };
-}
-
-/**
- * A warning if the old primary may continue to acknowledge writes: it needs no standby for that, and has not
- * confirmed its end. Otherwise nothing.
- */
-function mayGoOn(snapshot: ClusterSnapshot, reign: Reign): string {
-  const isAlone = rulesOf(reign).some(({ k, isLeased }) => k === 0 && isLeased !== true);
-  const hasPledged = (statusOf(snapshot, reign.primaryId)?.promises.pledgedEpoch ?? 0) >= reign.epoch;
-  if (!isAlone || hasPledged) return "";
-  const name = memberName(snapshot.state, reign.primaryId);
-  return `; ${name} needs no standby to acknowledge commits, and accepts writes until it learns of the failover: make sure that its host is down, or that no client can reach it`;
 }
 
 /** @throws {ApiProblem} 422 */

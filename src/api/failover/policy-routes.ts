@@ -1,4 +1,4 @@
-import { Elysia, t } from "elysia";
+import { t } from "elysia";
 import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
 import type { Member } from "../../cluster/member.ts";
 import { upstreamChoice } from "../../cluster/replication/upstreams.ts";
@@ -12,14 +12,10 @@ import {
   replicationWithoutDefaults,
 } from "../../cluster/spec/spec.ts";
 import { type ClusterState, memberName } from "../../cluster/state.ts";
-import { changeSpec } from "../http/change-spec.ts";
-import { type ClusterSnapshot, readSnapshot } from "../http/cluster-snapshot.ts";
-import { consistencyQuery, readSnapshotWith } from "../http/consistency.ts";
+import { toSpec } from "../http/change-spec.ts";
+import type { ClusterSnapshot } from "../http/cluster-snapshot.ts";
+import { command, read, specChange } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
-import type { ApiPorts } from "../http/ports.ts";
-import { callerOf, describeRoute, describeShared } from "../http/route-context.ts";
-import { etagOf, specChangeHeaders } from "../http/spec-version.ts";
-import { changeRequestOf, submit } from "../http/submit.ts";
 import { describeMember, describeTags, roleOf } from "../members/describe-member.ts";
 import {
   changedReplication,
@@ -27,13 +23,9 @@ import {
   requireRaisedQuorum,
   requireReplication,
 } from "../replication/replication-checks.ts";
-import { BreakGlassPolicyChangeSchema, BreakGlassPolicySchema } from "../roles/break-glass-documents.ts";
-import { idempotent } from "../status/cluster-routes.ts";
 import { describeCohort } from "../status/describe-cluster.ts";
 import {
-  changedBreakGlass,
   changedTiming,
-  describeBreakGlassPolicy,
   effectiveTiming,
   requireEnoughStandbys,
   requireSoundTiming,
@@ -49,142 +41,55 @@ import {
 } from "./policy-documents.ts";
 
 /** Durability, failover settings, and pauses of automatic failover. */
-export function policyRoutes(ports: ApiPorts) {
-  return new Elysia({ normalize: false })
-    .get(
-      "/v1/topology",
-      async ({ query, set }) => {
-        const snapshot = await readSnapshotWith(ports, query);
-        set.headers["etag"] = etagOf(snapshot.state);
-        return describeTopology(snapshot);
-      },
-      {
-        query: consistencyQuery,
-        response: { 200: TopologySchema },
-        detail: describeShared(
-          "viewer",
-          "cluster",
-          "Show which standby follows which server, and the durability settings",
-        ),
-      },
-    )
-    .patch(
-      "/v1/topology",
-      async ({ body, request, headers, set }) => {
-        const asked = { caller: callerOf(request), headers, route: "topology" };
-        await changeSpec(ports, asked, async (seen, generation) => ({
-          change: { kind: "change-spec", generation, spec: changedSpec(seen, body) },
-          told: null,
-        }));
-        const snapshot = readSnapshot(ports);
-        set.headers["etag"] = etagOf(snapshot.state);
-        return describeTopology(snapshot);
-      },
-      {
-        body: TopologyChangeSchema,
-        headers: specChangeHeaders,
-        response: { 200: TopologySchema },
-        detail: describeRoute(
-          "operator",
-          "cluster",
-          "Change durability and failover settings, and who follows whom",
-          "The fields that are sent change. Without If-Match, the change is made again if somebody else was faster. With `async` durability a failover can lose acknowledged commits: `notice` says how many.",
-        ),
-      },
-    )
-    .get(
-      "/v1/access/break-glass/policy",
-      async ({ query, set }) => {
-        const { state } = await readSnapshotWith(ports, query);
-        set.headers["etag"] = etagOf(state);
-        return { generation: state.generation, ...describeBreakGlassPolicy(state.spec) };
-      },
-      {
-        query: consistencyQuery,
-        response: { 200: BreakGlassPolicySchema },
-        detail: describeShared("viewer", "break-glass", "Show the policy for break-glass access"),
-      },
-    )
-    .patch(
-      "/v1/access/break-glass/policy",
-      async ({ body, request, headers, set }) => {
-        const asked = { caller: callerOf(request), headers, route: "break-glass-policy" };
-        await changeSpec(ports, asked, async ({ state }, generation) => ({
-          change: {
-            kind: "change-spec",
-            generation,
-            spec: { ...state.spec, breakGlass: changedBreakGlass(state.spec, body) },
-          },
-          told: null,
-        }));
-        const now = readSnapshot(ports).state;
-        set.headers["etag"] = etagOf(now);
-        return { generation: now.generation, ...describeBreakGlassPolicy(now.spec) };
-      },
-      {
-        body: BreakGlassPolicyChangeSchema,
-        headers: specChangeHeaders,
-        response: { 200: BreakGlassPolicySchema },
-        detail: describeRoute(
-          "admin",
-          "break-glass",
-          "Change the policy for break-glass access",
-          "The fields that are sent change, for later requests.",
-        ),
-      },
-    )
-    .get("/v1/pause", async ({ query }) => describePauses((await readSnapshotWith(ports, query)).state), {
-      query: consistencyQuery,
-      response: { 200: PausesSchema },
-      detail: describeShared("viewer", "failover", "List the reasons why automatic failover is paused"),
-    })
-    .post(
-      "/v1/pause",
-      async ({ body, request, headers, set }) => {
-        const changeRequest = changeRequestOf(
-          ports,
-          callerOf(request),
-          "pause",
-          headers["idempotency-key"] ?? null,
-        );
-        await submit(ports, changeRequest, { kind: "pause", reason: body.reason });
-        set.status = 201;
-        return describePauses(readSnapshot(ports).state);
-      },
-      {
-        body: PauseRequestSchema,
-        headers: idempotent,
-        response: { 201: PausesSchema },
-        detail: describeRoute(
-          "operator",
-          "failover",
-          "Pause automatic failover",
-          "Until every reason is removed. Switchovers and manual failovers still work.",
-        ),
-      },
-    )
-    .delete(
-      "/v1/pause",
-      async ({ query, request, headers }) => {
-        const changeRequest = changeRequestOf(
-          ports,
-          callerOf(request),
-          "resume",
-          headers["idempotency-key"] ?? null,
-        );
-        await submit(ports, changeRequest, { kind: "resume", reason: query.reason ?? null });
-        return describePauses(readSnapshot(ports).state);
-      },
-      {
-        query: t.Object({
-          reason: t.Optional(t.String({ maxLength: 200, description: "This one only; absent: all" })),
-        }),
-        headers: idempotent,
-        response: { 200: PausesSchema },
-        detail: describeRoute("operator", "failover", "Resume automatic failover: remove one reason, or all"),
-      },
-    );
-}
+export const policyRoutes = [
+  read("GET /v1/topology", {
+    scope: "viewer",
+    group: "cluster",
+    summary: "Show which standby follows which server, and the durability settings",
+    answers: { 200: TopologySchema },
+    show: ({ snapshot }) => describeTopology(snapshot),
+  }),
+  specChange("PATCH /v1/topology", {
+    scope: "operator",
+    group: "cluster",
+    summary: "Change durability and failover settings, and who follows whom",
+    description:
+      "The fields that are sent change. Without If-Match, the change is made again if somebody else was faster. With `async` durability a failover can lose acknowledged commits: `notice` says how many.",
+    body: TopologyChangeSchema,
+    answers: { 200: TopologySchema },
+    repeatAs: "topology",
+    change: ({ snapshot, state, body }) => toSpec(state, changedSpec(snapshot, body)),
+    show: ({ snapshot }) => describeTopology(snapshot),
+  }),
+  read("GET /v1/pause", {
+    scope: "viewer",
+    group: "failover",
+    summary: "List the reasons why automatic failover is paused",
+    answers: { 200: PausesSchema },
+    show: ({ state }) => describePauses(state),
+  }),
+  command("POST /v1/pause", {
+    scope: "operator",
+    group: "failover",
+    summary: "Pause automatic failover",
+    description: "Until every reason is removed. Switchovers and manual failovers still work.",
+    body: PauseRequestSchema,
+    answers: { 201: PausesSchema },
+    repeatAs: "pause",
+    change: ({ body }) => ({ kind: "pause", reason: body.reason }),
+    show: ({ state }) => describePauses(state),
+  }),
+  command("DELETE /v1/pause", {
+    scope: "operator",
+    group: "failover",
+    summary: "Resume automatic failover: remove one reason, or all",
+    query: { reason: t.Optional(t.String({ maxLength: 200, description: "This one only; absent: all" })) },
+    answers: { 200: PausesSchema },
+    repeatAs: "resume",
+    change: ({ query }) => ({ kind: "resume", reason: query.reason ?? null }),
+    show: ({ state }) => describePauses(state),
+  }),
+];
 
 /** @throws {ApiProblem} 422 if the result would contradict itself, with the fields. */
 function changedSpec(snapshot: ClusterSnapshot, change: TopologyChange): ClusterSpec {

@@ -10,13 +10,13 @@ import { sortsOtherwise, whyUnfit } from "../../cluster/status/fitness.ts";
 import {
   type ClusterSnapshot,
   isUnreachable,
+  namedMember,
   readSnapshot,
   requireReign,
   statusOf,
 } from "../http/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
-import { namedMember } from "../status/cluster-routes.ts";
 
 /** How long to wait for obstacles that end by themselves, for example a standby that is just coming back. */
 export const PATIENCE_MS = 2_000;

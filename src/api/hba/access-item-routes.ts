@@ -1,99 +1,97 @@
 /** Routes for single rules of pg_hba.conf and single entries of pg_ident.conf. */
-import type { TSchema } from "@sinclair/typebox";
-import { Elysia, t } from "elysia";
+import type { TSchema, TString } from "@sinclair/typebox";
 import type { ListItem } from "../../cluster/hba/list-edit.ts";
-import { consistencyQuery, readSnapshotWith } from "../http/consistency.ts";
-import type { ApiPorts } from "../http/ports.ts";
-import { callerOf, describeRoute } from "../http/route-context.ts";
-import { etagOf, specChangeHeaders } from "../http/spec-version.ts";
+import { type Call, type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import { HbaSchema } from "./access-documents.ts";
-import { dryRunQuery } from "./change-access.ts";
+import { ACCESS_CHANGE, changeAccess, type TryRules } from "./change-access.ts";
 import { describeHba } from "./describe-hba.ts";
-import { type AccessList, AccessListEditor, itemReference, type SaidPlace } from "./edit-access-list.ts";
+import { type AccessList, AccessListEditor, itemReference, type RequestedPlace } from "./edit-access-list.ts";
 
 const CHECKED =
   "Every PostgreSQL that answers reads the whole list before it changes, and `warnings` lists likely mistakes. Without If-Match the change is made again if somebody else was faster; a number keeps meaning the item that it stood for when the request came.";
 
 type Text = readonly [summary: string, description?: string];
 
-export interface AccessItems<Item extends ListItem> {
-  readonly list: AccessList<Item>;
+type Schemas = Readonly<Record<"shown" | "addition" | "change", TSchema>>;
+
+interface AccessItems<Item extends ListItem, Path extends string, Noun extends string, S extends Schemas> {
+  readonly list: AccessList<Item> & { readonly noun: Noun };
   /** The last part of the path, and the field in documents. */
-  readonly path: "rules" | "ident-maps";
+  readonly path: Path;
   readonly listKey: "rules" | "identMaps";
   readonly itemKey: "rule" | "identMap";
   /** A name for the examples. */
   readonly example: string;
-  readonly schemas: Readonly<Record<"shown" | "addition" | "change", TSchema>>;
+  readonly schemas: S;
   readonly texts: Readonly<Record<"show" | "add" | "change" | "remove", Text>>;
 }
 
-export function accessItemRoutes<Item extends ListItem>(ports: ApiPorts, items: AccessItems<Item>) {
-  const { list, schemas, texts } = items;
-  const editor = new AccessListEditor(ports, list);
-  const path = `/v1/access/hba/${items.path}`;
-  const one = `${path}/:${list.noun}`;
-  const params = t.Object({ [list.noun]: itemReference(list.noun, items.example) });
-  const referenceIn = (given: Readonly<Record<string, unknown>>) => String(given[list.noun]);
-  const changing = { query: dryRunQuery, headers: specChangeHeaders };
-  const of = ([summary, description]: Text) =>
-    describeRoute(
-      "access",
-      "connections",
-      summary,
-      description === undefined ? CHECKED : `${description} ${CHECKED}`,
-    );
-
-  return new Elysia({ normalize: false })
-    .get(
-      one,
-      async ({ params: given, query, request, set }) => {
-        const snapshot = await readSnapshotWith(ports, query);
-        const hba = describeHba(snapshot, callerOf(request));
-        set.headers["etag"] = etagOf(snapshot.state);
-        const all: readonly unknown[] = hba[items.listKey];
-        return {
-          generation: hba.generation,
-          [items.itemKey]: editor.shown(snapshot.state, all, referenceIn(given)),
-        };
+export function accessItemRoutes<
+  Item extends ListItem,
+  Path extends string,
+  Noun extends string,
+  S extends Schemas,
+>(items: AccessItems<Item, Path, Noun, S>) {
+  const { list, texts } = items;
+  const schemas: { readonly [Name in keyof Schemas]: S[Name] } = items.schemas;
+  const path = `/v1/access/hba/${items.path}` as const;
+  const noun: Noun = list.noun;
+  const params = { [noun]: itemReference(noun, items.example) } as Record<Noun, TString>;
+  const referenceIn = (call: { readonly params: object }) => String(Reflect.get(call.params, noun));
+  type Edit = (
+    editor: AccessListEditor<Item>,
+    present: readonly Item[],
+    call: ClusterCall,
+  ) => readonly Item[];
+  const editing = ([summary, description]: Text, edit: Edit) => ({
+    ...ACCESS_CHANGE,
+    scope: "access" as const,
+    group: "connections" as const,
+    summary,
+    description: description === undefined ? CHECKED : `${description} ${CHECKED}`,
+    memory: (call: Call) => ({ tryRules: ACCESS_CHANGE.memory(call), editor: new AccessListEditor(list) }),
+    change(call: ClusterCall, { tryRules, editor }: { tryRules: TryRules; editor: AccessListEditor<Item> }) {
+      const edited = edit(editor, list.itemsOf(call.state), call);
+      return changeAccess(call, tryRules, list.accessWith(call.state, edited));
+    },
+  });
+  return [
+    read(`GET ${path}/:${noun}`, {
+      scope: "viewer",
+      group: "connections",
+      summary: texts.show[0],
+      params,
+      answers: { 200: schemas.shown },
+      show(call) {
+        const index = new AccessListEditor(list).indexOf(list.itemsOf(call.state), referenceIn(call));
+        const hba = describeHba(call.snapshot, call.caller);
+        return { generation: hba.generation, [items.itemKey]: hba[items.listKey][index] };
       },
-      {
-        params,
-        query: consistencyQuery,
-        response: { 200: schemas.shown },
-        detail: describeRoute("viewer", "connections", ...texts.show),
+    }),
+    specChange(`POST ${path}`, {
+      ...editing(texts.add, (editor, present, { body }) => editor.add(present, body as RequestedPlace)),
+      body: schemas.addition,
+      answers: { 200: HbaSchema, 201: HbaSchema },
+      repeatAs: `hba-${list.word} add`,
+      show(call, result) {
+        if (call.query.dryRun !== "true") call.reply.status = 201;
+        return ACCESS_CHANGE.show(call, result);
       },
-    )
-    .post(
-      path,
-      ({ body, query, request, headers, set }) => {
-        const { place, fields } = withoutPlace(body);
-        return editor.add({ query, request, headers, set }, fields as Item, place);
-      },
-      {
-        ...changing,
-        body: schemas.addition,
-        response: { 200: HbaSchema, 201: HbaSchema },
-        detail: of(texts.add),
-      },
-    )
-    .patch(
-      one,
-      ({ params: given, body, query, request, headers, set }) => {
-        const { place, fields } = withoutPlace(body);
-        return editor.change({ query, request, headers, set }, referenceIn(given), fields, place);
-      },
-      { ...changing, params, body: schemas.change, response: { 200: HbaSchema }, detail: of(texts.change) },
-    )
-    .delete(
-      one,
-      ({ params: given, query, request, headers, set }) =>
-        editor.remove({ query, request, headers, set }, referenceIn(given)),
-      { ...changing, params, response: { 200: HbaSchema }, detail: of(texts.remove) },
-    );
-}
-
-function withoutPlace(body: unknown): { readonly place: SaidPlace; readonly fields: object } {
-  const { at, before, after, ...fields } = body as SaidPlace;
-  return { place: { at, before, after }, fields };
+    }),
+    specChange(`PATCH ${path}/:${noun}`, {
+      ...editing(texts.change, (editor, present, call) =>
+        editor.change(present, referenceIn(call), call.body as RequestedPlace),
+      ),
+      params,
+      body: schemas.change,
+      repeatAs: (call) => `hba-${list.word} ${referenceIn(call)}`,
+    }),
+    specChange(`DELETE ${path}/:${noun}`, {
+      ...editing(texts.remove, (editor, present, call) =>
+        present.toSpliced(editor.indexOf(present, referenceIn(call)), 1),
+      ),
+      params,
+      repeatAs: (call) => `hba-${list.word} delete ${referenceIn(call)}`,
+    }),
+  ];
 }

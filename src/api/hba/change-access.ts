@@ -2,74 +2,73 @@
  * Changes the rules for connections, for every route that does so: each reachable PostgreSQL checks them before they
  * are committed.
  */
-import { t } from "elysia";
-import type { Change } from "../../cluster/command.ts";
 import type { AccessSpec } from "../../cluster/hba/hba-rule.ts";
 import { renderIdentLine, renderRuleLine } from "../../cluster/hba/hba-text.ts";
-import type { ClusterState } from "../../cluster/state.ts";
-import { changeSpec, type RequestedChange } from "../http/change-spec.ts";
-import { type ClusterSnapshot, readSnapshot } from "../http/cluster-snapshot.ts";
+import type { ClusterSpec } from "../../cluster/spec/spec.ts";
+import { type Prepared, toSpec } from "../http/change-spec.ts";
+import type { ClusterSnapshot } from "../http/cluster-snapshot.ts";
+import type { Call, ClusterCall } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { etagOf } from "../http/spec-version.ts";
+import { queryFlag } from "../http/schema.ts";
 import { requireUnderstood } from "../http/submit.ts";
-import type { HbaDocument } from "./access-documents.ts";
+import { type HbaDocument, HbaSchema } from "./access-documents.ts";
 import { describeHba } from "./describe-hba.ts";
 import { withAuthor } from "./trusted-access.ts";
-import { proveRules } from "./validate-rules.ts";
+import { validateRules } from "./validate-rules.ts";
 
-export const dryRunQuery = t.Object({
-  dryRun: t.Optional(
-    t.Union([t.Literal("true"), t.Literal("false")], { description: "Try them, and change nothing" }),
-  ),
-});
+/** The parts that all these endpoints declare alike. */
+export const ACCESS_CHANGE = {
+  query: { dryRun: queryFlag("Try them, and change nothing") },
+  answers: { 200: HbaSchema },
+  memory: ({ ports }: Pick<Call, "ports">) => tryingOnce(ports),
+  show: showChanged,
+};
 
-interface ChangedAccess {
-  readonly hba: HbaDocument;
-  readonly etag: string;
+interface Tried {
+  readonly spec: ClusterSpec;
+  readonly tried: HbaDocument["tried"];
 }
 
+export type TryRules = ReturnType<typeof tryingOnce>;
+
 /**
- * @param wanted makes the new rules from the present state, and may run several times. Null: the default rules.
- * @throws {ApiProblem} whatever `wanted`, `withAuthor`, `proveRules` and `changeSpec` throw.
+ * @param wanted null: the default rules.
+ * @throws {ApiProblem} the errors of `withAuthor` and `validateRules`.
  */
 export async function changeAccess(
-  ports: ApiPorts,
-  requested: RequestedChange,
-  isDryRun: boolean,
-  wanted: (state: ClusterState) => AccessSpec | null,
-): Promise<ChangedAccess> {
-  const prove = provingOnce(ports);
-  const told = await changeSpec(ports, { ...requested, isDryRun }, async (snapshot, generation) => {
-    const { state } = snapshot;
-    const said = wanted(state);
-    const access = said === null ? null : withAuthor(state, requested.caller, said);
-    const { access: _, ...others } = state.spec;
-    const spec = access === null ? others : { ...others, access };
-    const change: Change = { kind: "change-spec", generation, spec };
-    requireUnderstood(state, change);
-    const tried = access === null ? [] : await prove(snapshot, access);
-    const dry = { ...snapshot, state: { ...state, spec } };
-    return { change: isDryRun ? null : change, told: { tried, dry } };
-  });
-  const shown = isDryRun && told !== null ? told.dry : readSnapshot(ports);
-  return {
-    hba: { ...describeHba(shown, requested.caller), tried: told?.tried ?? [] },
-    etag: etagOf(shown.state),
-  };
+  { caller, snapshot, state }: ClusterCall,
+  tryRules: TryRules,
+  wanted: AccessSpec | null,
+): Promise<Prepared<Tried>> {
+  const access = wanted === null ? null : withAuthor(state, caller, wanted);
+  const { access: _, ...others } = state.spec;
+  const spec = access === null ? others : { ...others, access };
+  const { change } = toSpec(state, spec);
+  requireUnderstood(state, change);
+  return { change, result: { spec, tried: access === null ? [] : await tryRules(snapshot, access) } };
+}
+
+/** A dry run shows the rules as they would be. */
+function showChanged(
+  { caller, snapshot, state, query }: ClusterCall,
+  result: Tried | undefined,
+): HbaDocument {
+  const spec = query["dryRun"] === "true" ? (result?.spec ?? state.spec) : state.spec;
+  return { ...describeHba({ ...snapshot, state: { ...state, spec } }, caller), tried: result?.tried ?? [] };
 }
 
 /**
  * Checks each line only once, even if others change the rules meanwhile. The meaning of a line does not depend on
  * other lines, and the lines of others were checked for them.
  */
-function provingOnce(ports: ApiPorts) {
-  let proven: { readonly lines: ReadonlySet<string>; readonly tried: HbaDocument["tried"] } | null = null;
+function tryingOnce(ports: ApiPorts) {
+  let known: { readonly lines: ReadonlySet<string>; readonly tried: HbaDocument["tried"] } | null = null;
   return async (snapshot: ClusterSnapshot, access: AccessSpec): Promise<HbaDocument["tried"]> => {
     const agreed = linesOf(snapshot.state.spec.access);
     const lines = linesOf(access);
-    const isProven = proven !== null && lines.difference(agreed).isSubsetOf(proven.lines);
-    if (proven === null || !isProven) proven = { lines, tried: await proveRules(ports, snapshot, access) };
-    return proven.tried;
+    const isKnown = known !== null && lines.difference(agreed).isSubsetOf(known.lines);
+    if (known === null || !isKnown) known = { lines, tried: await validateRules(ports, snapshot, access) };
+    return known.tried;
   };
 }
 

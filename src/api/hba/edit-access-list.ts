@@ -1,6 +1,5 @@
 /** Changes single rules and map entries. Each change passes the checks of the whole list. */
 import { t } from "elysia";
-import { defined } from "../../base/assert.ts";
 import type { Result } from "../../base/result.ts";
 import type { AccessSpec } from "../../cluster/hba/hba-rule.ts";
 import {
@@ -13,12 +12,7 @@ import {
   type ListItem,
 } from "../../cluster/hba/list-edit.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import type { RequestedChange } from "../http/change-spec.ts";
-import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
-import { callerOf } from "../http/route-context.ts";
-import type { HbaDocument } from "./access-documents.ts";
-import { changeAccess } from "./change-access.ts";
 import { invalidRules } from "./validate-rules.ts";
 
 /** The rules of pg_hba.conf, or the entries of pg_ident.conf. */
@@ -36,15 +30,7 @@ export interface AccessList<Item extends ListItem> {
   readonly indexFor: (items: readonly Item[], item: Item) => number;
 }
 
-/** The parts of a request that every change needs. */
-interface Asking {
-  readonly request: Request;
-  readonly query: { readonly dryRun?: "true" | "false" | undefined };
-  readonly headers: RequestedChange["headers"];
-  readonly set: { readonly headers: Record<string, string | number>; status?: number | string };
-}
-
-export interface SaidPlace {
+export interface RequestedPlace {
   readonly at?: number | undefined;
   readonly before?: ItemReference | undefined;
   readonly after?: ItemReference | undefined;
@@ -59,71 +45,45 @@ export function itemReference(noun: string, example: string) {
   });
 }
 
+/** Edits a list for one request. A number keeps meaning the same item in each of its attempts. */
 export class AccessListEditor<Item extends ListItem> {
-  readonly #ports: ApiPorts;
   readonly #list: AccessList<Item>;
+  readonly #finder: ItemFinder;
 
-  constructor(ports: ApiPorts, list: AccessList<Item>) {
-    this.#ports = ports;
+  constructor(list: AccessList<Item>) {
     this.#list = list;
+    this.#finder = new ItemFinder(list.noun);
   }
 
-  /** Finds an item in its documents. @throws {ApiProblem} 404 */
-  shown<Shown>(state: ClusterState, all: readonly Shown[], reference: string): Shown {
-    const index = this.#found(this.#finder().find(this.#list.itemsOf(state), referenceOf(reference)));
-    return defined(all[index], "all are shown");
+  /** @throws {ApiProblem} 404, or 409 if the item is gone. */
+  indexOf(items: readonly Item[], reference: string): number {
+    return this.#found(this.#finder.find(items, referenceOf(reference)));
   }
 
-  /** @throws {ApiProblem} 422 for an invalid item or place, and as `changeAccess` does. */
-  async add(asking: Asking, item: Item, said: SaidPlace): Promise<HbaDocument> {
-    const saidPlace = placeOf(said);
-    const finder = this.#finder();
-    const hba = await this.#change(asking, "add", (items) => {
-      const added = this.#checked(item);
-      const place = saidPlace ?? { kind: "at", number: this.#list.indexFor(items, added) + 1 };
-      return this.#found(itemAdded(items, added, { place, finder }));
-    });
-    asking.set.status = isDryRun(asking) ? 200 : 201;
-    return hba;
+  /** @throws {ApiProblem} 422 for an invalid item or place. */
+  add(items: readonly Item[], { at, before, after, ...fields }: RequestedPlace): readonly Item[] {
+    const requested = placeOf({ at, before, after });
+    const added = this.#checked(fields as Item);
+    const place = requested ?? { kind: "at", number: this.#list.indexFor(items, added) + 1 };
+    return this.#found(itemAdded(items, added, { place, finder: this.#finder }));
   }
 
   /**
-   * Changes the fields that are sent; null removes a field, and a place moves the item. @throws {ApiProblem} 404, 409
-   * if the item is gone, and as `add` does.
+   * Changes the fields that are sent; null removes a field, and a place moves the item. @throws {ApiProblem} as
+   * `indexOf` and `add` do.
    */
-  change(asking: Asking, reference: string, change: object, said: SaidPlace): Promise<HbaDocument> {
-    const place = placeOf(said);
-    const finder = this.#finder();
-    return this.#change(asking, reference, (items) => {
-      const index = this.#found(finder.find(items, referenceOf(reference)));
-      const merged = Object.entries({ ...items[index], ...change }).filter(([, value]) => value != null);
-      const item = this.#checked(Object.fromEntries(merged) as unknown as Item);
-      return this.#found(itemChanged(items, { index, item }, place === null ? null : { place, finder }));
-    });
-  }
-
-  /** @throws {ApiProblem} as `change` does. */
-  remove(asking: Asking, reference: string): Promise<HbaDocument> {
-    const finder = this.#finder();
-    return this.#change(asking, `delete ${reference}`, (items) =>
-      items.toSpliced(this.#found(finder.find(items, referenceOf(reference))), 1),
+  change(
+    items: readonly Item[],
+    reference: string,
+    { at, before, after, ...fields }: RequestedPlace,
+  ): readonly Item[] {
+    const place = placeOf({ at, before, after });
+    const index = this.indexOf(items, reference);
+    const merged = Object.entries({ ...items[index], ...fields }).filter(([, value]) => value != null);
+    const item = this.#checked(Object.fromEntries(merged) as unknown as Item);
+    return this.#found(
+      itemChanged(items, { index, item }, place === null ? null : { place, finder: this.#finder }),
     );
-  }
-
-  /** @param edit makes the new list from the present one, and may run several times. */
-  async #change(
-    asking: Asking,
-    route: string,
-    edit: (items: readonly Item[]) => readonly Item[],
-  ): Promise<HbaDocument> {
-    const { word, itemsOf, accessWith } = this.#list;
-    const { request, headers, set } = asking;
-    const asked = { caller: callerOf(request), headers, route: `hba-${word} ${route}` };
-    const changed = await changeAccess(this.#ports, asked, isDryRun(asking), (state) =>
-      accessWith(state, edit(itemsOf(state))),
-    );
-    set.headers["etag"] = changed.etag;
-    return changed.hba;
   }
 
   #checked(item: Item): Item {
@@ -131,10 +91,6 @@ export class AccessListEditor<Item extends ListItem> {
     const checked = check(item);
     if (checked.ok) return checked.value;
     throw invalidRules([{ field: word, message: checked.error }]);
-  }
-
-  #finder(): ItemFinder {
-    return new ItemFinder(this.#list.noun);
   }
 
   /** @throws {ApiProblem} 404 for an unknown item, 422 for an invalid place, 409 if the item is gone. */
@@ -153,12 +109,8 @@ export class AccessListEditor<Item extends ListItem> {
   }
 }
 
-function isDryRun({ query }: Asking): boolean {
-  return query.dryRun === "true";
-}
-
 /** Null: the item keeps its place. @throws {ApiProblem} 422 for more than one place. */
-function placeOf({ at, before, after }: SaidPlace): ItemPlace | null {
+function placeOf({ at, before, after }: RequestedPlace): ItemPlace | null {
   const places: ItemPlace[] = [
     ...(at === undefined ? [] : [{ kind: "at", number: at } as const]),
     ...(before === undefined ? [] : [{ kind: "before", item: before } as const]),

@@ -1,13 +1,11 @@
 import { defaultPosition } from "../../cluster/hba/hba-lint.ts";
 import { accessInForce } from "../../cluster/hba/hba-own.ts";
-import type { HbaRule } from "../../cluster/hba/hba-rule.ts";
-import type { ApiPorts } from "../http/ports.ts";
 import { HbaRuleAdditionSchema, HbaRuleChangeSchema, HbaRuleShownSchema } from "./access-documents.ts";
-import { type AccessItems, accessItemRoutes } from "./access-item-routes.ts";
+import { accessItemRoutes } from "./access-item-routes.ts";
 import { checkUnmasked } from "./requested-rules.ts";
 import { accessOf } from "./validate-rules.ts";
 
-const RULES: AccessItems<HbaRule> = {
+export const hbaRuleRoutes = accessItemRoutes({
   list: {
     noun: "rule",
     word: "rule",
@@ -27,8 +25,4 @@ const RULES: AccessItems<HbaRule> = {
     change: ["Change a rule of pg_hba.conf, or move it"],
     remove: ["Remove a rule from pg_hba.conf"],
   },
-};
-
-export function hbaRuleRoutes(ports: ApiPorts) {
-  return accessItemRoutes(ports, RULES);
-}
+});

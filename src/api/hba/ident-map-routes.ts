@@ -1,11 +1,10 @@
 import { accessInForce } from "../../cluster/hba/hba-own.ts";
-import { checkIdentMap, type IdentMap } from "../../cluster/hba/hba-rule.ts";
-import type { ApiPorts } from "../http/ports.ts";
+import { checkIdentMap } from "../../cluster/hba/hba-rule.ts";
 import { IdentMapAdditionSchema, IdentMapChangeSchema, IdentMapShownSchema } from "./access-documents.ts";
-import { type AccessItems, accessItemRoutes } from "./access-item-routes.ts";
+import { accessItemRoutes } from "./access-item-routes.ts";
 import { accessOf } from "./validate-rules.ts";
 
-const ENTRIES: AccessItems<IdentMap> = {
+export const identMapRoutes = accessItemRoutes({
   list: {
     noun: "entry",
     word: "ident-map",
@@ -25,8 +24,4 @@ const ENTRIES: AccessItems<IdentMap> = {
     change: ["Change an entry of pg_ident.conf, or move it"],
     remove: ["Remove an entry from pg_ident.conf"],
   },
-};
-
-export function identMapRoutes(ports: ApiPorts) {
-  return accessItemRoutes(ports, ENTRIES);
-}
+});

@@ -60,7 +60,7 @@ function requireList(field: string, items: readonly ListItem[], countMax: number
  *
  * @throws {ApiProblem} 422 if one of them rejects the rules, 503 if none could check them.
  */
-export async function proveRules(
+export async function validateRules(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
   access: AccessSpec,

@@ -1,52 +1,27 @@
-import { Elysia, t } from "elysia";
+import { t } from "elysia";
 import type { StoredEvent } from "../../cluster/consensus.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { ConsistencySchema, readSnapshotWith } from "../http/consistency.ts";
+import { requireConsensus } from "../http/cluster-snapshot.ts";
+import { read } from "../http/endpoint.ts";
 import { parseInstantOrDay } from "../http/instant.ts";
-import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem, notReadyProblem } from "../http/problem.ts";
-import { describeRoute } from "../http/route-context.ts";
+import { ApiProblem } from "../http/problem.ts";
 import { type Author, authorOf, describeAttempt, describeChange } from "./describe-audit.ts";
-import { type AuditPageDocument, AuditPageSchema, type AuditRecordDocument } from "./event-documents.ts";
+import { AuditPageSchema, type AuditRecordDocument } from "./event-documents.ts";
 import { readWanted } from "./event-pages.ts";
 import type { RememberedAttempt, RememberedAttempts } from "./remembered-attempts.ts";
 
 const RECORDS_PER_PAGE_MAX = 1000;
 
 /** The audit trail: changes and refusals. */
-export function auditRoutes(ports: ApiPorts, remembered: RememberedAttempts) {
-  return new Elysia({ normalize: false }).get(
-    "/v1/audit",
-    async ({ query }) => {
-      const consensus = ports.consensus();
-      if (consensus === null) throw notReadyProblem(ports);
-      if (query.consistency === "linearizable") await readSnapshotWith(ports, query);
-      const { after = "0.0", limit = 100, by, since } = query;
-      const filter = filterOf(by, since);
-      const [changedAfter = 0, refusedAfter = 0] = after.split(".").map(Number);
-      const changed = await readWanted(
-        consensus,
-        changedAfter,
-        limit,
-        (event) => event.audit !== undefined && filter(authorOf(event), event.atMs),
-      );
-      const attempts = remembered.after(refusedAfter);
-      const { records, nextChanged, nextRefused } = merge(
-        changed.events,
-        attempts.filter((attempt) => filter(attempt, attempt.atMs)),
-        limit,
-        { state: consensus.state, answeredBy: ports.name },
-      );
-      const page: AuditPageDocument = {
-        records,
-        // The next page starts after the entries that the filter left out.
-        next: `${nextChanged ?? changed.next}.${nextRefused ?? attempts.at(-1)?.id ?? refusedAfter}`,
-        answeredBy: ports.name,
-      };
-      return page;
-    },
-    {
-      query: t.Object({
+export function auditRoutes(remembered: RememberedAttempts) {
+  return [
+    read("GET /v1/audit", {
+      scope: "admin",
+      group: "operations",
+      summary: "Show who changed what, and which requests were refused, oldest first",
+      description:
+        "Every member has the same changes, as far back as `/v1/events`. Refusals (401, 403, rejected changes and client certificates) and backups are those of the answering member: the latest thousand since its start. Its log has them all. `next` is the cursor of the next page; a page that is not full is the last one for now.",
+      query: {
         after: t.Optional(
           t.String({ pattern: "^[0-9]{1,15}\\.[0-9]{1,15}$", description: "`next` of the previous page" }),
         ),
@@ -60,17 +35,35 @@ export function auditRoutes(ports: ApiPorts, remembered: RememberedAttempts) {
         since: t.Optional(
           t.String({ maxLength: 40, description: "ISO 8601: only entries from this time on" }),
         ),
-        consistency: ConsistencySchema,
-      }),
-      response: { 200: AuditPageSchema },
-      detail: describeRoute(
-        "admin",
-        "operations",
-        "Show who changed what, and which requests were refused, oldest first",
-        "Every member has the same changes, as far back as `/v1/events`. Refusals (401, 403, rejected changes and client certificates) and backups are those of the answering member: the latest thousand since its start. Its log has them all. `next` is the cursor of the next page; a page that is not full is the last one for now.",
-      ),
-    },
-  );
+      },
+      answers: { 200: AuditPageSchema },
+      async show({ ports, query }) {
+        const consensus = requireConsensus(ports);
+        const { after = "0.0", limit = 100, by, since } = query;
+        const filter = filterOf(by, since);
+        const [changedAfter = 0, refusedAfter = 0] = after.split(".").map(Number);
+        const changed = await readWanted(
+          consensus,
+          changedAfter,
+          limit,
+          (event) => event.audit !== undefined && filter(authorOf(event), event.atMs),
+        );
+        const attempts = remembered.after(refusedAfter);
+        const { records, nextChanged, nextRefused } = merge(
+          changed.events,
+          attempts.filter((attempt) => filter(attempt, attempt.atMs)),
+          limit,
+          { state: consensus.state, answeredBy: ports.name },
+        );
+        return {
+          records,
+          // The next page starts after the entries that the filter left out.
+          next: `${nextChanged ?? changed.next}.${nextRefused ?? attempts.at(-1)?.id ?? refusedAfter}`,
+          answeredBy: ports.name,
+        };
+      },
+    }),
+  ];
 }
 
 /** @throws {ApiProblem} 422 for an invalid time. */

@@ -1,44 +1,8 @@
-/** Schemas of events, the audit trail and operations. */
+/** Schemas of events and the audit trail. */
 
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
 import { instant, orNull } from "../http/schema.ts";
-import { WorkSchema } from "../members/member-documents.ts";
-
-export const OperationSchema = t.Object(
-  {
-    id: t.String(),
-    kind: t.String(),
-    member: t.String({ description: "The member that the operation is about" }),
-    status: t.Union([t.Literal("running"), t.Literal("succeeded"), t.Literal("failed")]),
-    phase: t.String(),
-    by: t.String(),
-    startedAt: instant,
-    finishedAt: orNull(instant),
-    log: t.Array(t.Object({ at: instant, message: t.String() })),
-    restart: t.Optional(
-      t.Object(
-        {
-          strategy: t.String(),
-          isPaused: t.Boolean(),
-          members: t.Array(
-            t.Object({
-              member: t.String(),
-              state: t.Union([t.Literal("waiting"), t.Literal("restarting"), t.Literal("restarted")]),
-            }),
-          ),
-        },
-        { description: "Of a rolling restart: the progress of each member" },
-      ),
-    ),
-    work: t.Array(t.Object({ member: t.String(), work: WorkSchema }), {
-      description: "What members are doing for it at this moment",
-    }),
-  },
-  { title: "Operation" },
-);
-
-export type OperationDocument = Static<typeof OperationSchema>;
 
 export const EventSchema = t.Object(
   {

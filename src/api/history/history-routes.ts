@@ -1,100 +1,67 @@
-import { Elysia, t } from "elysia";
+import { t } from "elysia";
 import type { Clock } from "../../base/clock.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
-import { ConsistencySchema, consistencyQuery, readSnapshotWith } from "../http/consistency.ts";
-import { describeOperation } from "../http/describe-operation.ts";
-import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem, notReadyProblem } from "../http/problem.ts";
-import { describeRoute, describeShared } from "../http/route-context.ts";
+import { requireConsensus } from "../http/cluster-snapshot.ts";
+import { describeOperation, showOperation } from "../http/describe-operation.ts";
+import { read } from "../http/endpoint.ts";
+import { OperationSchema } from "../http/operation-document.ts";
+import { ApiProblem } from "../http/problem.ts";
 import { describeEvent } from "./describe-event.ts";
-import { type EventPageDocument, EventPageSchema, OperationSchema } from "./event-documents.ts";
+import { type EventPageDocument, EventPageSchema } from "./event-documents.ts";
 import { isForEverybody, readWanted } from "./event-pages.ts";
 
 const EVENTS_PER_PAGE_MAX = 1000;
 /** After this time without an event a comment line is sent, so that proxies keep the stream open. */
 const KEEP_ALIVE_MS = 15_000;
 
-export function historyRoutes(ports: ApiPorts) {
-  return new Elysia({ normalize: false })
-    .get(
-      "/v1/operations",
-      async ({ query }) => {
-        const snapshot = await readSnapshotWith(ports, query);
-        return snapshot.state.operations
-          .toReversed()
-          .map((operation) => describeOperation(snapshot, operation));
-      },
-      {
-        query: consistencyQuery,
-        response: { 200: t.Array(OperationSchema) },
-        detail: describeShared("viewer", "operations", "List long-running operations, newest first"),
-      },
-    )
-    .get(
-      "/v1/operations/:id",
-      async ({ params, query }) => {
-        const snapshot = await readSnapshotWith(ports, query);
-        const operation = snapshot.state.operations.find(({ id }) => id === params.id);
-        if (operation === undefined) {
-          throw new ApiProblem({
-            status: 404,
-            code: "operation-unknown",
-            detail: "No operation has this id, or it is no longer stored.",
-            hint: "'guacamole operation list' shows the stored ones.",
-          });
-        }
-        return describeOperation(snapshot, operation);
-      },
-      {
-        params: t.Object({ id: t.String() }),
-        query: consistencyQuery,
-        response: { 200: OperationSchema },
-        detail: describeShared("viewer", "operations", "Show an operation: phase, progress and log"),
-      },
-    )
-    .get(
-      "/v1/events",
-      async ({ query, request, headers }) => {
-        const consensus = ports.consensus();
-        if (consensus === null) throw notReadyProblem(ports);
-        const lastSeen = headers["last-event-id"];
-        const after = lastSeen === undefined ? (query.after ?? 0) : Number(lastSeen);
-        if (!Number.isSafeInteger(after) || after < 0) {
-          throw new ApiProblem({
-            status: 422,
-            code: "invalid-request",
-            detail: "The header Last-Event-ID must be the id of an event, which is a whole number.",
-          });
-        }
-        if (query.consistency === "linearizable") await readSnapshotWith(ports, query);
-        if ((request.headers.get("accept") ?? "").includes("text/event-stream")) {
-          return new Response(streamEvents(consensus, ports.clock, after), {
-            headers: { "content-type": "text/event-stream", "x-accel-buffering": "no" },
-          });
-        }
-        const { events, next } = await readWanted(consensus, after, query.limit ?? 100, isForEverybody);
-        const page: EventPageDocument = { events: events.map(describeEvent), next };
-        return Response.json(page);
-      },
-      {
-        query: t.Object({
-          after: t.Optional(t.Integer({ minimum: 0, default: 0, description: "Events with a greater id" })),
-          limit: t.Optional(t.Integer({ minimum: 1, maximum: EVENTS_PER_PAGE_MAX, default: 100 })),
-          consistency: ConsistencySchema,
-        }),
-        headers: t.Object({
-          "last-event-id": t.Optional(t.String({ description: "Resume a stream after this event" })),
-        }),
-        response: { 200: EventPageSchema },
-        detail: describeRoute(
-          "viewer",
-          "operations",
-          "List events, oldest first",
-          "With `Accept: text/event-stream` new events follow as Server-Sent Events.",
-        ),
-      },
-    );
-}
+export const historyRoutes = [
+  read("GET /v1/operations", {
+    scope: "viewer",
+    group: "operations",
+    summary: "List long-running operations, newest first",
+    answers: { 200: t.Array(OperationSchema) },
+    show: ({ snapshot, state }) =>
+      state.operations.toReversed().map((each) => describeOperation(snapshot, each)),
+  }),
+  read("GET /v1/operations/:id", {
+    scope: "viewer",
+    group: "operations",
+    summary: "Show an operation: phase, progress and log",
+    params: { id: t.String() },
+    answers: { 200: OperationSchema },
+    show: ({ snapshot, params }) => showOperation(snapshot, params.id),
+  }),
+  read("GET /v1/events", {
+    scope: "viewer",
+    group: "operations",
+    summary: "List events, oldest first",
+    description: "With `Accept: text/event-stream` new events follow as Server-Sent Events.",
+    query: {
+      after: t.Optional(t.Integer({ minimum: 0, default: 0, description: "Events with a greater id" })),
+      limit: t.Optional(t.Integer({ minimum: 1, maximum: EVENTS_PER_PAGE_MAX, default: 100 })),
+    },
+    headers: { "last-event-id": t.Optional(t.String({ description: "Resume a stream after this event" })) },
+    answers: { 200: EventPageSchema },
+    async show({ ports, query, request }) {
+      const consensus = requireConsensus(ports);
+      const after = Number(request.headers.get("last-event-id") ?? query.after ?? 0);
+      if (!Number.isSafeInteger(after) || after < 0) {
+        throw new ApiProblem({
+          status: 422,
+          code: "invalid-request",
+          detail: "The header Last-Event-ID must be the id of an event, which is a whole number.",
+        });
+      }
+      if ((request.headers.get("accept") ?? "").includes("text/event-stream")) {
+        return new Response(streamEvents(consensus, ports.clock, after), {
+          headers: { "content-type": "text/event-stream", "x-accel-buffering": "no" },
+        });
+      }
+      const { events, next } = await readWanted(consensus, after, query.limit ?? 100, isForEverybody);
+      return Response.json({ events: events.map(describeEvent), next } satisfies EventPageDocument);
+    },
+  }),
+];
 
 /** Events after `after` as Server-Sent Events, until the client disconnects. */
 export function streamEvents(consensus: Consensus, clock: Clock, after: number): ReadableStream<Uint8Array> {

@@ -2,33 +2,49 @@
  * Changes the settings of the cluster. Each change is made for one version of them, and made again if somebody else
  * was faster.
  */
-import type { Generation } from "../../base/ids.ts";
 import type { Change } from "../../cluster/command.ts";
+import type { ClusterSpec } from "../../cluster/spec/spec.ts";
+import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, readSnapshot } from "./cluster-snapshot.ts";
 import type { ApiPorts } from "./ports.ts";
 import { ApiProblem, outcomeProblem } from "./problem.ts";
-import type { RequestCaller } from "./route-context.ts";
 import { requireMatch } from "./spec-version.ts";
-import { type ChangeRequest, changeRequestOf, outcomeBefore, PROPOSE_DEADLINE_MS, submit } from "./submit.ts";
+import {
+  type ChangeRequest,
+  outcomeBefore,
+  PROPOSE_DEADLINE_MS,
+  requireUnderstood,
+  submit,
+} from "./submit.ts";
 
-export interface RequestedChange {
-  readonly caller: RequestCaller;
-  /** Part of the id of the command, so that a repeated request is recognized. */
-  readonly route: string;
-  /** Only checks: `make` returns no change. */
-  readonly isDryRun?: boolean;
-  readonly headers: {
-    readonly "idempotency-key"?: string | undefined;
-    readonly "if-match"?: string | undefined;
-  };
-}
-
-/** The result of a request, for the version that it was made for. */
-export interface Made<Told> {
+/** A change that is checked, and made for one version of the spec. */
+export interface Prepared<Result = undefined> {
   /** Null: nothing differs. */
   readonly change: Change | null;
   /** For the answer to the client. */
-  readonly told: Told;
+  readonly result?: Result;
+  /** For the history, unless the caller gives a reason. */
+  readonly reason?: string;
+}
+
+/** The change from the spec of `state` to this one. */
+export function toSpec({ generation }: ClusterState, spec: ClusterSpec): { readonly change: Change } {
+  return { change: { kind: "change-spec", generation, spec } };
+}
+
+type Prepare<Result> = (snapshot: ClusterSnapshot) => Prepared<Result> | Promise<Prepared<Result>>;
+
+interface Conditions {
+  readonly ifMatch?: string | null;
+  /** Checks the change, and does not commit it. */
+  readonly isDryRun?: boolean;
+}
+
+interface Changed<Result> {
+  /** The cluster after the change; for a dry run, the one that it was made for. */
+  readonly snapshot: ClusterSnapshot;
+  /** Absent if the request was committed before. */
+  readonly result?: Result | undefined;
 }
 
 /** How often others may be faster before the request is refused. */
@@ -37,23 +53,23 @@ const ATTEMPTS_MAX = 200;
 const TURN_MS_MAX = 1_000;
 
 /**
- * Commits the change that `make` makes from the present settings. With `If-Match` a newer version leads to a refusal;
+ * Commits the change that `prepare` makes from the present settings. With `If-Match` a newer version leads to a refusal;
  * without it the change is made again for the newer version. Changes through this member take turns, or else quick
  * ones would always overtake one that every PostgreSQL has to check.
  *
  * A repeated request gets the answer of the first one. Since that one may have needed several attempts, each attempt
  * has an id of its own, and is proposed only after the previous one was refused.
  *
- * @returns what `make` returned for the answer; null if the request was committed before.
- * @throws {ApiProblem} whatever `make` and `submit` throw, and 412 if `If-Match` names another version.
+ * @throws {ApiProblem} the errors of `prepare` and `submit`, and 412 if `If-Match` names another version.
  */
-export function changeSpec<Told>(
+export function changeSpec<Result>(
   ports: ApiPorts,
-  requested: RequestedChange,
-  make: (snapshot: ClusterSnapshot, generation: Generation) => Promise<Made<Told>>,
-): Promise<Told | null> {
-  const change = () => changeNow(ports, requested, make);
-  return requested.isDryRun === true ? change() : inTurn(ports, change);
+  request: ChangeRequest,
+  prepare: Prepare<Result>,
+  conditions: Conditions = {},
+): Promise<Changed<Result>> {
+  const change = () => changeNow(ports, request, prepare, conditions);
+  return conditions.isDryRun === true ? change() : inTurn(ports, change);
 }
 
 /** When the next change may begin, for each member's API. */
@@ -74,29 +90,39 @@ async function inTurn<T>(ports: ApiPorts, change: () => Promise<T>): Promise<T> 
   }
 }
 
-async function changeNow<Told>(
+async function changeNow<Result>(
   ports: ApiPorts,
-  { caller, route, headers }: RequestedChange,
-  make: (snapshot: ClusterSnapshot, generation: Generation) => Promise<Made<Told>>,
-): Promise<Told | null> {
-  const ifMatch = headers["if-match"] ?? null;
+  request: ChangeRequest,
+  prepare: Prepare<Result>,
+  { ifMatch = null, isDryRun = false }: Conditions,
+): Promise<Changed<Result>> {
   const isForAny = ifMatch === null || ifMatch === "*";
-  const changeRequest = changeRequestOf(ports, caller, route, headers["idempotency-key"] ?? null);
-  const first = await nextAttempt(ports, changeRequest, isForAny);
-  if (first === null) return null;
+  const first = await nextAttempt(ports, request, isForAny);
+  if (first === null) return { snapshot: readSnapshot(ports) };
   const untilMs = ports.clock.nowMs() + PROPOSE_DEADLINE_MS;
   for (let attempt = first; ; attempt += 1) {
     const snapshot = readSnapshot(ports);
-    const { change, told } = await make(snapshot, requireMatch(snapshot.state, ifMatch));
-    if (change === null) return told;
+    requireMatch(snapshot.state, ifMatch);
+    const { change, result, reason } = await prepare(snapshot);
+    if (isDryRun) {
+      if (change !== null) requireUnderstood(snapshot.state, change);
+      return { snapshot, result };
+    }
     try {
-      await submit(ports, attemptOf(changeRequest, attempt), change);
-      return told;
+      if (change !== null) await submit(ports, withReason(attemptOf(request, attempt), reason), change);
+      return { snapshot: readSnapshot(ports), result };
     } catch (error) {
       const isOver = attempt - first >= ATTEMPTS_MAX || ports.clock.nowMs() >= untilMs;
       if (!isForAny || isOver || !wasOvertaken(error)) throw error;
     }
   }
+}
+
+function withReason(request: ChangeRequest, reason: string | undefined): ChangeRequest {
+  const { caller } = request;
+  return reason === undefined
+    ? request
+    : { ...request, caller: { ...caller, asked: { reason, ...caller.asked } } };
 }
 
 function wasOvertaken(error: unknown): boolean {

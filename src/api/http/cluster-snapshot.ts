@@ -1,14 +1,14 @@
 import type { MemberId } from "../../base/ids.ts";
-import type { RaftStatus } from "../../cluster/consensus.ts";
+import type { Consensus, RaftStatus } from "../../cluster/consensus.ts";
 import { whyOutside } from "../../cluster/failover/outside-cohort.ts";
+import type { Member } from "../../cluster/member.ts";
 import {
   type MemberStatus,
   type Observation,
   type PrimaryStatus,
   servedAs,
 } from "../../cluster/observation.ts";
-import type { ClusterState, Reign } from "../../cluster/state.ts";
-import { memberName } from "../../cluster/state.ts";
+import { type ClusterState, memberByName, memberName, type Reign } from "../../cluster/state.ts";
 import { whyUnfit } from "../../cluster/status/fitness.ts";
 import { stopsWrites } from "../../cluster/status/obstacles.ts";
 import { keepsAllOut } from "../../cluster/status/refusal.ts";
@@ -53,6 +53,13 @@ export function readSnapshot(ports: ApiPorts): ClusterSnapshot {
   const snapshot = tryReadSnapshot(ports);
   if (snapshot === null) throw notReadyProblem(ports);
   return snapshot;
+}
+
+/** @throws {ApiProblem} as `readSnapshot` does. */
+export function requireConsensus(ports: ApiPorts): Consensus {
+  const consensus = ports.consensus();
+  if (consensus === null) throw notReadyProblem(ports);
+  return consensus;
 }
 
 /** @throws {ApiProblem} 409 `not-initialized`; `purpose` ends the sentence. */
@@ -180,4 +187,16 @@ export function lagOf(
 export function leadingOf(snapshot: ClusterSnapshot): MemberStatus["leading"] {
   const { leaderId } = snapshot.raft;
   return leaderId === null ? null : (statusOf(snapshot, leaderId)?.leading ?? null);
+}
+
+/** @throws {ApiProblem} `member-unknown`. */
+export function namedMember(state: ClusterState, name: string, status: 404 | 409 = 409): Member {
+  const member = memberByName(state, name);
+  if (member !== undefined) return member;
+  throw new ApiProblem({
+    status,
+    code: "member-unknown",
+    detail: "No member has this name.",
+    hint: `Members are: ${state.members.map((each) => each.name).join(", ")}.`,
+  });
 }

@@ -1,23 +1,19 @@
 import { t } from "elysia";
-import { type ClusterSnapshot, readSnapshot } from "./cluster-snapshot.ts";
+import { type ClusterSnapshot, readSnapshot, requireConsensus } from "./cluster-snapshot.ts";
 import type { ApiPorts } from "./ports.ts";
-import { ApiProblem, notReadyProblem } from "./problem.ts";
+import { ApiProblem } from "./problem.ts";
 import { PROPOSE_DEADLINE_MS } from "./submit.ts";
 
 /** How current the answer of a read must be. */
-export const ConsistencySchema = t.Optional(
-  t.Union([t.Literal("local"), t.Literal("linearizable")], {
-    default: "local",
-    description:
-      "`linearizable`: wait until this member knows all changes that were committed before the request",
-  }),
-);
-
-export const consistencyQuery = t.Object({ consistency: ConsistencySchema });
-
-export interface ConsistencyQuery {
-  readonly consistency?: "local" | "linearizable" | undefined;
-}
+export const CONSISTENCY = {
+  consistency: t.Optional(
+    t.Union([t.Literal("local"), t.Literal("linearizable")], {
+      default: "local",
+      description:
+        "`linearizable`: wait until this member knows all changes that were committed before the request",
+    }),
+  ),
+};
 
 /**
  * The present snapshot. With `linearizable` it includes every change that was committed before the call, through any
@@ -27,12 +23,10 @@ export interface ConsistencyQuery {
  */
 export async function readSnapshotWith(
   ports: ApiPorts,
-  { consistency }: ConsistencyQuery,
+  { consistency }: { readonly consistency?: unknown },
 ): Promise<ClusterSnapshot> {
   if (consistency === "linearizable") {
-    const consensus = ports.consensus();
-    if (consensus === null) throw notReadyProblem(ports);
-    const reached = await consensus.barrier(PROPOSE_DEADLINE_MS);
+    const reached = await requireConsensus(ports).barrier(PROPOSE_DEADLINE_MS);
     if (reached.kind === "unknown") {
       throw new ApiProblem({
         status: 503,

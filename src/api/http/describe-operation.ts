@@ -1,10 +1,12 @@
 /** A long-running operation as the API shows it. */
 
 import { memberName, type Operation } from "../../cluster/state.ts";
-import type { OperationDocument } from "../history/event-documents.ts";
 import { type ClusterSnapshot, statusOf } from "./cluster-snapshot.ts";
 import { toInstant } from "./instant.ts";
 import { lineText } from "./line-sentences.ts";
+import type { OperationDocument } from "./operation-document.ts";
+import { ApiProblem } from "./problem.ts";
+import { operationOf } from "./submit.ts";
 
 export function describeOperation(snapshot: ClusterSnapshot, operation: Operation): OperationDocument {
   const isRunning = operation.status === "running";
@@ -26,6 +28,18 @@ export function describeOperation(snapshot: ClusterSnapshot, operation: Operatio
           return work === null ? [] : [{ member: member.name, work }];
         }),
   };
+}
+
+/** @throws {ApiProblem} 404 */
+export function showOperation(snapshot: ClusterSnapshot, id: string): OperationDocument {
+  const operation = operationOf(snapshot.state, id);
+  if (operation !== null) return describeOperation(snapshot, operation);
+  throw new ApiProblem({
+    status: 404,
+    code: "operation-unknown",
+    detail: "No operation has this id, or it is no longer stored.",
+    hint: "'guacamole operation list' shows the stored ones.",
+  });
 }
 
 function describeRestart(snapshot: ClusterSnapshot, { id }: Operation): Pick<OperationDocument, "restart"> {

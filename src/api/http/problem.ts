@@ -1,3 +1,4 @@
+import type { Log } from "../../base/log.ts";
 import { shortened } from "../../base/shortened.ts";
 import type { LossOfferDocument } from "../failover/failover-documents.ts";
 import type { ApiPorts, Refusal } from "./ports.ts";
@@ -27,6 +28,7 @@ const TITLES: Readonly<Record<number, string>> = {
   405: "Method not allowed",
   408: "The request took too long",
   409: "Refused",
+  412: "The spec has changed",
   413: "The body is too large",
   415: "The body must be JSON",
   422: "The request is not valid",
@@ -105,6 +107,12 @@ export async function inSteps<T>(steps: (onChange: () => void) => Promise<T>): P
   }
 }
 
+/** 422 for one field. @param outcome a sentence like "Nothing was changed." */
+export function invalidField(field: string, message: string, outcome?: string): ApiProblem {
+  const detail = `${field}: ${message}${outcome === undefined ? "" : `. ${outcome}`}`;
+  return new ApiProblem({ status: 422, code: "invalid-request", detail, errors: [{ field, message }] });
+}
+
 export function refusalProblem(refusal: Refusal): ApiProblem {
   return new ApiProblem({
     status: refusal.status,
@@ -157,5 +165,18 @@ export function tlsRequired(): ApiProblem {
     code: "tls-required",
     detail: "This port has no TLS, and only answers health checks.",
     hint: "Use the HTTPS port ([api] listen) for everything else. If you sent a token to this port, revoke it: it was not encrypted.",
+  });
+}
+
+/** Any other error is a bug: the log gets the details, and the client 500. */
+export function toProblem(log: Log, error: unknown): ApiProblem {
+  if (error instanceof ApiProblem) return error;
+  log.error("api.request-failed", {
+    error: error instanceof Error ? (error.stack ?? error.message) : String(error),
+  });
+  return new ApiProblem({
+    status: 500,
+    code: "internal-error",
+    detail: "Internal error. The member's log has the details.",
   });
 }

@@ -33,3 +33,12 @@ export const ScopeSchema = scopes({
   description:
     "health: metrics. viewer: all reads except secrets and permissions. operator: the cluster. access: who may connect to PostgreSQL. dba: operator and access. admin: everything",
 });
+
+export const EmptyRequestSchema = t.Object({}, { ...closed, title: "EmptyRequest", examples: [{}] });
+
+/** The parameter of paths that name a member. */
+export const MEMBER_PARAM = { name: t.String({ description: "Name of a member", examples: ["m2"] }) };
+
+/** An option in a query. */
+export const queryFlag = (description: string) =>
+  t.Optional(t.Union([t.Literal("true"), t.Literal("false")], { description }));

@@ -1,26 +1,15 @@
-import { t } from "elysia";
 import type { ClusterState } from "../../cluster/state.ts";
-import { idempotent } from "../status/cluster-routes.ts";
 import { ApiProblem } from "./problem.ts";
 
-/** The version of the settings, for changes that name the one that they are made for. */
-
-/** The headers of every change of the settings. */
-export const specChangeHeaders = t.Composite([
-  idempotent,
-  t.Object({
-    "if-match": t.Optional(t.String({ description: "The ETag of the version that you want to change" })),
-  }),
-]);
-
+/** The version of the spec, for changes that name the one that they are made for. */
 export function etagOf({ generation }: ClusterState): string {
   return `"${generation}"`;
 }
 
-/** The generation to change. @throws {ApiProblem} 412 if `If-Match` names another one. */
-export function requireMatch(state: ClusterState, ifMatch: string | null): ClusterState["generation"] {
+/** @throws {ApiProblem} 412 if `If-Match` names another version. */
+export function requireMatch(state: ClusterState, ifMatch: string | null): void {
   if (ifMatch === null || tagsIn(ifMatch).some((tag) => tag === "*" || tag === String(state.generation)))
-    return state.generation;
+    return;
   throw new ApiProblem({
     status: 412,
     code: "stale-generation",

@@ -1,15 +1,21 @@
 import { unreachable } from "../../base/assert.ts";
-import type { Change, Command, Outcome } from "../../cluster/command.ts";
+import type { Change, Command, Outcome, RequestOrigin } from "../../cluster/command.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
-import type { ClusterState } from "../../cluster/state.ts";
+import type { ClusterState, Operation } from "../../cluster/state.ts";
+import type { Caller } from "./access.ts";
+import { readSnapshot, requireConsensus } from "./cluster-snapshot.ts";
 import { hashSecret } from "./credential.ts";
 import type { ApiPorts } from "./ports.ts";
-import { ApiProblem, notReadyProblem, outcomeProblem } from "./problem.ts";
-import type { RequestCaller } from "./route-context.ts";
+import { ApiProblem, outcomeProblem } from "./problem.ts";
 
 /** After this time the client gets an answer, even if the result is unknown. */
 export const PROPOSE_DEADLINE_MS = 10_000;
+
+/** The caller, with details for the command and the audit trail. */
+export interface RequestCaller extends Caller {
+  readonly asked: RequestOrigin;
+}
 
 /** A change that a client requests. */
 export interface ChangeRequest {
@@ -23,16 +29,16 @@ export interface ChangeRequest {
 const KEY = /^[\x21-\x7e]{1,200}$/;
 
 /**
- * @param key the Idempotency-Key header, if any. It counts only for the same caller and route.
+ * @param repeat the Idempotency-Key, and the route that it counts for. Absent: the request is not repeated.
  * @throws {ApiProblem} 422 for a key that is not 1 to 200 printable characters.
  */
 export function changeRequestOf(
   ports: ApiPorts,
   caller: RequestCaller,
-  route: string,
-  key: string | null,
+  repeat?: { readonly key: string; readonly route: string },
 ): ChangeRequest {
-  if (key === null) return { commandId: ports.newId(), caller, isRepeatable: false };
+  if (repeat === undefined) return { commandId: ports.newId(), caller, isRepeatable: false };
+  const { key, route } = repeat;
   if (!KEY.test(key)) {
     throw new ApiProblem({
       status: 422,
@@ -56,10 +62,17 @@ const REPEAT_DEADLINE_MS = 2_000;
  *
  * @throws {ApiProblem} 409 if it was refused then, with the same code.
  */
-export async function wasAgreedBefore(ports: ApiPorts, changeRequest: ChangeRequest): Promise<boolean> {
+export async function wasCommitted(ports: ApiPorts, changeRequest: ChangeRequest): Promise<boolean> {
+  // An operation may be stored for longer than the result of its command.
+  if (operationOf(readSnapshot(ports).state, changeRequest.commandId) !== null) return true;
   const outcome = await outcomeBefore(ports, changeRequest);
   if (outcome?.ok === false) throw outcomeProblem(outcome);
   return outcome !== null;
+}
+
+/** An operation has the id of the command that began it. Null: none is stored. */
+export function operationOf({ operations }: ClusterState, id: string): Operation | null {
+  return operations.find((operation) => operation.id === id) ?? null;
 }
 
 /** The result of an earlier request with the same Idempotency-Key. Null: none is known. */
@@ -83,8 +96,7 @@ export async function outcomeBefore(
  * @throws {ApiProblem} 409 refused (with the RefusalCode), 503 `no-leader`, 504 `unknown-outcome`, 409 `not-formed`.
  */
 export async function submit(ports: ApiPorts, changeRequest: ChangeRequest, change: Change): Promise<void> {
-  const consensus = ports.consensus();
-  if (consensus === null) throw notReadyProblem(ports);
+  const consensus = requireConsensus(ports);
   const command: Command = {
     id: changeRequest.commandId,
     atMs: ports.clock.wallMs(),

@@ -1,5 +1,4 @@
 import { X509Certificate } from "node:crypto";
-import { Elysia } from "elysia";
 import {
   type ClientCertificates,
   identityWith,
@@ -7,14 +6,9 @@ import {
   plainCertificates,
   providersOf,
 } from "../../cluster/identity/identity.ts";
-import type { RequestedChange } from "../http/change-spec.ts";
-import type { ClusterSnapshot } from "../http/cluster-snapshot.ts";
-import { consistencyQuery, readSnapshotWith } from "../http/consistency.ts";
+import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
-import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem } from "../http/problem.ts";
-import { callerOf, describeRoute, type RequestCaller } from "../http/route-context.ts";
-import { etagOf, specChangeHeaders } from "../http/spec-version.ts";
+import { invalidField } from "../http/problem.ts";
 import { changeIdentity } from "./change-identity.ts";
 import {
   type ClientCertificatesDocument,
@@ -23,70 +17,38 @@ import {
   ClientCertificatesSchema,
 } from "./client-certificate-documents.ts";
 
-const PATH = "/v1/access/client-certificates";
-
 /** Which TLS client certificates the API accepts (`roadmap/0014-identity.md`). */
-export function clientCertificateRoutes(ports: ApiPorts) {
-  const change = (
-    caller: RequestCaller,
-    headers: RequestedChange["headers"],
-    wanted: ClientCertificates | undefined,
-  ): Promise<ClusterSnapshot> => {
-    const requested = { caller, headers, route: "client-certificates" };
-    return changeIdentity(ports, requested, (spec) => identityWith(providersOf(spec), wanted));
-  };
-
-  return new Elysia({ normalize: false })
-    .get(
-      PATH,
-      async ({ query, set }) => {
-        const snapshot = await readSnapshotWith(ports, query);
-        set.headers["etag"] = etagOf(snapshot.state);
-        return describe(ports, snapshot);
-      },
-      {
-        query: consistencyQuery,
-        response: { 200: ClientCertificatesSchema },
-        detail: describeRoute(
-          "viewer",
-          "api-access",
-          "Show which client certificates are accepted, and their scopes",
-        ),
-      },
-    )
-    .put(
-      PATH,
-      async ({ body, request, headers, set }) => {
-        const snapshot = await change(callerOf(request), headers, clientCertificatesFrom(body));
-        set.headers["etag"] = etagOf(snapshot.state);
-        return describe(ports, snapshot);
-      },
-      {
-        body: ClientCertificatesRequestSchema,
-        headers: specChangeHeaders,
-        response: { 200: ClientCertificatesSchema },
-        detail: describeRoute(
-          "admin",
-          "api-access",
-          "Accept client certificates of exactly these authorities",
-          "A member accepts them on a port of its own (`[api] certificate-listen`). A request without a token has the scopes of the rules that match the certificate; a request with a token has the token's. Each change of the authorities ends the open connections.",
-        ),
-      },
-    )
-    .delete(
-      PATH,
-      async ({ request, headers, set }) => {
-        const snapshot = await change(callerOf(request), headers, undefined);
-        set.headers["etag"] = etagOf(snapshot.state);
-        return describe(ports, snapshot);
-      },
-      {
-        headers: specChangeHeaders,
-        response: { 200: ClientCertificatesSchema },
-        detail: describeRoute("admin", "api-access", "Accept no client certificates"),
-      },
-    );
-}
+export const clientCertificateRoutes = [
+  read("GET /v1/access/client-certificates", {
+    scope: "viewer",
+    group: "api-access",
+    summary: "Show which client certificates are accepted, and their scopes",
+    answers: { 200: ClientCertificatesSchema },
+    show: describe,
+  }),
+  specChange("PUT /v1/access/client-certificates", {
+    scope: "admin",
+    group: "api-access",
+    summary: "Accept client certificates of exactly these authorities",
+    description:
+      "A member accepts them on a port of its own (`[api] certificate-listen`). A request without a token has the scopes of the rules that match the certificate; a request with a token has the token's. Each change of the authorities ends the open connections.",
+    body: ClientCertificatesRequestSchema,
+    answers: { 200: ClientCertificatesSchema },
+    repeatAs: "client-certificates",
+    change: ({ state, body }) =>
+      changeIdentity(state, identityWith(providersOf(state.spec), clientCertificatesFrom(body))),
+    show: describe,
+  }),
+  specChange("DELETE /v1/access/client-certificates", {
+    scope: "admin",
+    group: "api-access",
+    summary: "Accept no client certificates",
+    answers: { 200: ClientCertificatesSchema },
+    repeatAs: "client-certificates",
+    change: ({ state }) => changeIdentity(state, identityWith(providersOf(state.spec), undefined)),
+    show: describe,
+  }),
+];
 
 /**
  * The request in the form that is stored.
@@ -94,20 +56,13 @@ export function clientCertificateRoutes(ports: ApiPorts) {
  * @throws {ApiProblem} 422 if a certificate cannot be read, or does not belong to a CA.
  */
 export function clientCertificatesFrom({
-  authorities: said,
+  authorities: pems,
   scopes,
   blocked = [],
 }: ClientCertificatesRequest): ClientCertificates {
-  const authorities = plainCertificates(said);
+  const authorities = plainCertificates(pems);
   const flaw = validateAuthorities(authorities);
-  if (flaw !== null) {
-    throw new ApiProblem({
-      status: 422,
-      code: "invalid-request",
-      detail: `authorities: ${flaw}. Nothing was changed.`,
-      errors: [{ field: "authorities", message: flaw }],
-    });
-  }
+  if (flaw !== null) throw invalidField("authorities", flaw, "Nothing was changed.");
   return {
     authorities,
     scopes,
@@ -151,7 +106,7 @@ function subjectOf({ subject }: X509Certificate): string {
   return (subject ?? "").replaceAll("\n", ", ");
 }
 
-function describe(ports: ApiPorts, { state }: ClusterSnapshot): ClientCertificatesDocument {
+function describe({ ports, state }: ClusterCall): ClientCertificatesDocument {
   const present = state.spec.identity?.clientCertificates;
   return {
     generation: state.generation,

@@ -1,4 +1,3 @@
-import { Elysia } from "elysia";
 import {
   IDENTITY_DEFAULTS,
   type IdentityProvider,
@@ -7,71 +6,58 @@ import {
   providersOf,
   validateProviders,
 } from "../../cluster/identity/identity.ts";
-import type { ClusterSnapshot } from "../http/cluster-snapshot.ts";
-import { consistencyQuery, readSnapshotWith } from "../http/consistency.ts";
+import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
-import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem } from "../http/problem.ts";
-import { callerOf, describeRoute } from "../http/route-context.ts";
-import { etagOf, specChangeHeaders } from "../http/spec-version.ts";
+import { invalidField } from "../http/problem.ts";
 import { changeIdentity } from "./change-identity.ts";
 import {
   type IdentityDocument,
   IdentityRequestSchema,
   IdentitySchema,
   type ProviderRequest,
-  type TokenExplanationDocument,
   TokenExplanationSchema,
   TokenQuestionSchema,
 } from "./identity-documents.ts";
 import type { IdentityGate } from "./identity-gate.ts";
 
-const PATH = "/v1/access/identity-providers";
-
 /** The identity providers whose tokens the API accepts (`roadmap/0014-identity.md`). */
-export function identityRoutes(ports: ApiPorts, gate: IdentityGate) {
-  return new Elysia({ normalize: false })
-    .get(
-      PATH,
-      async ({ query, set }) => {
-        const snapshot = await readSnapshotWith(ports, query);
-        set.headers["etag"] = etagOf(snapshot.state);
-        return describeIdentity(ports, snapshot, gate);
-      },
-      {
-        query: consistencyQuery,
-        response: { 200: IdentitySchema },
-        detail: describeRoute("viewer", "api-access", "List the trusted identity providers and their rules"),
-      },
-    )
-    .put(
-      PATH,
-      async ({ body, request, headers, set }) => {
-        const asked = { caller: callerOf(request), headers, route: "identity-providers" };
-        const providers = providersFrom(body.providers);
-        const snapshot = await changeIdentity(ports, asked, ({ identity }) =>
-          identityWith(providers, identity?.clientCertificates),
-        );
-        // The answer says whether the providers' keys can be fetched.
-        await Promise.all(providersOf(snapshot.state.spec).map((provider) => gate.keys.look(provider)));
-        set.headers["etag"] = etagOf(snapshot.state);
-        return describeIdentity(ports, snapshot, gate);
-      },
-      {
-        body: IdentityRequestSchema,
-        headers: specChangeHeaders,
-        response: { 200: IdentitySchema },
-        detail: describeRoute(
-          "admin",
-          "api-access",
-          "Trust exactly these identity providers",
-          "A request with a token of theirs (`Authorization: Bearer eyJ…`) has the scopes of the rules that match. Guacamole's own tokens keep working. `keys` says why an issuer's keys could not be loaded.",
+export function identityRoutes(gate: IdentityGate) {
+  return [
+    read("GET /v1/access/identity-providers", {
+      scope: "viewer",
+      group: "api-access",
+      summary: "List the trusted identity providers and their rules",
+      answers: { 200: IdentitySchema },
+      show: (call) => describeIdentity(call, gate),
+    }),
+    specChange("PUT /v1/access/identity-providers", {
+      scope: "admin",
+      group: "api-access",
+      summary: "Trust exactly these identity providers",
+      description:
+        "A request with a token of theirs (`Authorization: Bearer eyJ…`) has the scopes of the rules that match. Guacamole's own tokens keep working. `keys` says why an issuer's keys could not be loaded.",
+      body: IdentityRequestSchema,
+      answers: { 200: IdentitySchema },
+      repeatAs: "identity-providers",
+      change: ({ state, body }) =>
+        changeIdentity(
+          state,
+          identityWith(providersFrom(body.providers), state.spec.identity?.clientCertificates),
         ),
+      async show(call) {
+        // The answer says whether the providers' keys can be fetched.
+        await Promise.all(providersOf(call.state.spec).map((provider) => gate.keys.look(provider)));
+        return describeIdentity(call, gate);
       },
-    )
-    .post(
-      `${PATH}/explain`,
-      async ({ body }): Promise<TokenExplanationDocument> => {
+    }),
+    read("POST /v1/access/identity-providers/explain", {
+      scope: "admin",
+      group: "api-access",
+      summary: "Show why a signed token is accepted or refused, and its scopes",
+      description: "Other routes tell clients less. It changes nothing.",
+      body: TokenQuestionSchema,
+      answers: { 200: TokenExplanationSchema },
+      async show({ body }) {
         const found = await gate.check(body.token);
         if (!found.ok) {
           const { by, why } = found.error;
@@ -82,17 +68,8 @@ export function identityRoutes(ports: ApiPorts, gate: IdentityGate) {
         const why = isGood ? null : `no rule of ${provider} gives it a scope`;
         return { isGood, provider, by, name, scopes: [...scopes], why };
       },
-      {
-        body: TokenQuestionSchema,
-        response: { 200: TokenExplanationSchema },
-        detail: describeRoute(
-          "admin",
-          "api-access",
-          "Show why a signed token is accepted or refused, and its scopes",
-          "Other routes tell clients less. It changes nothing.",
-        ),
-      },
-    );
+    }),
+  ];
 }
 
 /**
@@ -104,13 +81,7 @@ export function providersFrom(requests: readonly ProviderRequest[]): readonly Id
   const providers = requests.map(asProvider);
   const wrong = validateProviders(providers);
   if (wrong === null) return providers;
-  const { field, flaw } = wrong;
-  throw new ApiProblem({
-    status: 422,
-    code: "invalid-request",
-    detail: `${field}: ${flaw}. Nothing was changed.`,
-    errors: [{ field, message: flaw }],
-  });
+  throw invalidField(wrong.field, wrong.flaw, "Nothing was changed.");
 }
 
 function asProvider(request: ProviderRequest): IdentityProvider {
@@ -138,7 +109,7 @@ export function describeProvider(provider: IdentityProvider): ProviderRequest {
   };
 }
 
-function describeIdentity(ports: ApiPorts, { state }: ClusterSnapshot, gate: IdentityGate): IdentityDocument {
+function describeIdentity({ ports, state }: ClusterCall, gate: IdentityGate): IdentityDocument {
   return {
     generation: state.generation,
     answeredBy: ports.name,

@@ -1,55 +1,39 @@
 import { createReadStream, fstatSync, openSync, unlinkSync } from "node:fs";
 import { Readable } from "node:stream";
-import { Elysia } from "elysia";
 import { messageOf } from "../../base/message-of.ts";
 import type { StateBackup } from "../../cluster/consensus.ts";
-import { consistencyQuery, readSnapshotWith } from "../http/consistency.ts";
+import { requireConsensus } from "../http/cluster-snapshot.ts";
+import { plain, read } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem, notReadyProblem } from "../http/problem.ts";
-import { describeRoute, describeShared } from "../http/route-context.ts";
+import { ApiProblem } from "../http/problem.ts";
 import { ConsensusSchema } from "./consensus-documents.ts";
 import { describeConsensus } from "./describe-consensus.ts";
 
 /** The state of the Raft group, and a backup of the cluster state. */
-export function consensusRoutes(ports: ApiPorts) {
-  return new Elysia({ normalize: false })
-    .get(
-      "/v1/consensus",
-      async ({ query }) =>
-        describeConsensus(await readSnapshotWith(ports, query), ports.name, query.consistency ?? "local"),
-      {
-        query: consistencyQuery,
-        response: { 200: ConsensusSchema },
-        detail: describeShared(
-          "viewer",
-          "cluster",
-          "Show the Raft group: leader, log, voters, learners",
-          "As the answering member knows it. Only the leader knows how far the others have caught up.",
-        ),
-      },
-    )
-    .get(
-      "/v1/backup",
-      async () => {
-        const consensus = ports.consensus();
-        if (consensus === null) throw notReadyProblem(ports);
-        return sendBackup(ports, await writeBackup(ports, consensus));
-      },
-      {
-        detail: describeRoute(
-          "admin",
-          "cluster",
-          "Back up the cluster state as one file",
-          "The header X-Guacamole-Index has its position in the log. The file contains the key of the cluster's certificate authority: keep it secret. 'guacamole recover restore' reads it.",
-        ),
-      },
-    );
-}
+export const consensusRoutes = [
+  read("GET /v1/consensus", {
+    scope: "viewer",
+    group: "cluster",
+    summary: "Show the Raft group: leader, log, voters, learners",
+    description: "As the answering member knows it. Only the leader knows how far the others have caught up.",
+    answers: { 200: ConsensusSchema },
+    show: ({ ports, snapshot, query }) =>
+      describeConsensus(snapshot, ports.name, query.consistency ?? "local"),
+  }),
+  plain("GET /v1/backup", {
+    scope: "admin",
+    group: "cluster",
+    summary: "Back up the cluster state as one file",
+    description:
+      "The header X-Guacamole-Index has its position in the log. The file contains the key of the cluster's certificate authority: keep it secret. 'guacamole recover restore' reads it.",
+    produces: "application/octet-stream",
+    isSecret: true,
+    handle: async ({ ports }) => sendBackup(ports, await writeBackup(ports)),
+  }),
+];
 
-async function writeBackup(
-  ports: ApiPorts,
-  consensus: { backup(): Promise<StateBackup> },
-): Promise<StateBackup> {
+async function writeBackup(ports: ApiPorts): Promise<StateBackup> {
+  const consensus = requireConsensus(ports);
   try {
     return await consensus.backup();
   } catch (error) {

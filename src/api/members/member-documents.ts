@@ -3,18 +3,8 @@
 import type { Static, TSchema } from "@sinclair/typebox";
 import { t } from "elysia";
 import { type MemberTags, ZONE } from "../../cluster/member.ts";
+import { WorkSchema } from "../http/operation-document.ts";
 import { closed, instant, ONE_LINE, orNull } from "../http/schema.ts";
-
-export const WorkSchema = t.Object(
-  {
-    kind: t.String({ description: "initdb, clone, rewind, start or stop" }),
-    phase: t.String(),
-    doneBytes: orNull(t.Number()),
-    totalBytes: orNull(t.Number()),
-    copyingMs: t.Optional(t.Number({ description: "For how long it has been copying" })),
-  },
-  { title: "Work", description: "Long work in progress on a member" },
-);
 
 export const HookResultSchema = t.Object(
   {

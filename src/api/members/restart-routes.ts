@@ -1,4 +1,4 @@
-import { Elysia, t } from "elysia";
+import { t } from "elysia";
 import type { Change } from "../../cluster/command.ts";
 import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
@@ -7,173 +7,119 @@ import type { RestartStrategy } from "../../cluster/members/restart.ts";
 import { whyInVain } from "../../cluster/parameters/values-in-force.ts";
 import { preferredUpstreams } from "../../cluster/replication/upstreams.ts";
 import type { Reign } from "../../cluster/state.ts";
-import { OperationSchema } from "../history/event-documents.ts";
+import type { Caller } from "../http/access.ts";
 import {
   ableToAcknowledge,
   type ClusterSnapshot,
   isUnreachable,
+  namedMember,
   readSnapshot,
   requireReign,
   seenPrimary,
   statusOf,
 } from "../http/cluster-snapshot.ts";
-import { describeOperation } from "../http/describe-operation.ts";
-import type { ApiPorts } from "../http/ports.ts";
+import { showOperation } from "../http/describe-operation.ts";
+import { action, command, operation } from "../http/endpoint.ts";
+import { OperationSchema } from "../http/operation-document.ts";
 import { ApiProblem } from "../http/problem.ts";
-import { callerOf, describeRoute } from "../http/route-context.ts";
-import { type ChangeRequest, changeRequestOf, submit, wasAgreedBefore } from "../http/submit.ts";
-import { EmptyRequestSchema } from "../status/cluster-documents.ts";
-import {
-  acceptedOperation,
-  begunBy,
-  idempotent,
-  namedMember,
-  type Settable,
-} from "../status/cluster-routes.ts";
+import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
 import { describeMember } from "./describe-member.ts";
 import { MemberSchema } from "./member-documents.ts";
 import { MemberRestartRequestSchema, RestartRequestSchema } from "./restart-documents.ts";
 
-const nameParam = t.Object({ name: t.String({ description: "The member's name", examples: ["m2"] }) });
-const idParam = t.Object({ id: t.String({ description: "The operation's id" }) });
 const TIMEOUT_SECONDS = 120;
 
 /** Planned restarts of PostgreSQL, on one member or rolling (`roadmap/0011-planned-restarts.md`). */
-export function restartRoutes(ports: ApiPorts) {
-  const steer = async (id: string, request: Request, key: string | null, wish: Steering) => {
-    const command = changeRequestOf(ports, callerOf(request), `${wish} ${id}`, key);
-    await submit(ports, command, steering(readSnapshot(ports), id, wish, command));
-    const snapshot = readSnapshot(ports);
-    const operation = snapshot.state.operations.find((each) => each.id === id);
-    if (operation === undefined)
-      throw new ApiProblem({ status: 404, code: "operation-unknown", detail: "No operation has this id." });
-    return describeOperation(snapshot, operation);
-  };
-  const routes = new Elysia({ normalize: false })
-    .post(
-      "/v1/restart",
-      async ({ body, request, headers, set }) => {
-        const changeRequest = changeRequestOf(
-          ports,
-          callerOf(request),
-          "restart",
-          headers["idempotency-key"] ?? null,
-        );
-        const { state } = readSnapshot(ports);
-        const members =
-          body.members === undefined
-            ? state.members.filter((member) => member.kind === "data" && shouldRun(member))
-            : body.members.map((name) => namedMember(state, name));
-        return plan(ports, changeRequest, set, { ...body, members, strategy: body.strategy ?? "auto" });
-      },
-      {
-        body: RestartRequestSchema,
-        headers: idempotent,
-        response: { 202: OperationSchema },
-        detail: describeRoute(
-          "operator",
-          "postgres",
-          "Rolling restart of PostgreSQL",
-          "Standbys first, one at a time: each must stream again before the next. The primary comes last, after a switchover if another member can take over. If a limit that standbys share is lowered, the primary comes first. A member that is sick comes first. Otherwise it waits while the cluster is unhealthy, for at most `timeoutSeconds`, and stops at the first member that does not come back. It fails if a value is not in force afterwards. Refused if commits would have to wait.",
-        ),
-      },
-    )
-    .post(
-      "/v1/members/:name/restart",
-      async ({ params, body, request, headers, set }) => {
-        const route = `restart ${params.name}`;
-        const changeRequest = changeRequestOf(
-          ports,
-          callerOf(request),
-          route,
-          headers["idempotency-key"] ?? null,
-        );
-        const snapshot = readSnapshot(ports);
-        const member = namedMember(snapshot.state, params.name);
-        if (begunBy(snapshot.state, changeRequest) === null) requireRole(snapshot, member, body.ifRole);
-        return plan(ports, changeRequest, set, { strategy: "in-place", ...body, members: [member] });
-      },
-      {
-        params: nameParam,
-        body: MemberRestartRequestSchema,
-        headers: idempotent,
-        response: { 202: OperationSchema },
-        detail: describeRoute(
-          "operator",
-          "members",
-          "Restart a member's PostgreSQL",
-          "The primary shuts down cleanly and comes back as primary. If that takes more than half a minute, a failover may follow. With the strategy `switchover` another member becomes primary first.",
-        ),
-      },
-    )
-    .post(
-      "/v1/members/:name/reload",
-      async ({ params }) => {
-        const snapshot = readSnapshot(ports);
-        const member = namedMember(snapshot.state, params.name);
-        if (member.kind === "witness") throw unsuitable(`${member.name} has no PostgreSQL`);
-        const reloaded = await ports.ask(member.id, RELOAD, null);
-        if (reloaded.ok) return describeMember(readSnapshot(ports), member);
-        throw new ApiProblem({
-          status: 503,
-          code: "member-unreachable",
-          detail: `The PostgreSQL of ${member.name} was not reloaded: ${reloaded.error}.`,
-          hint: "'guacamole status' shows its state.",
-        });
-      },
-      {
-        params: nameParam,
-        body: EmptyRequestSchema,
-        response: { 200: MemberSchema },
-        detail: describeRoute(
-          "operator",
-          "members",
-          "Reload a member's PostgreSQL",
-          "For files that you edited, and that postgresql.conf includes. Changes made with guacamole are reloaded by themselves.",
-        ),
-      },
-    );
-  for (const [word, [summary, description]] of Object.entries(STEERING) as [
-    Steering,
-    (typeof STEERING)[Steering],
-  ][])
-    routes.post(
-      `/v1/operations/:id/${word}`,
-      ({ params, request, headers }) => steer(params.id, request, headers["idempotency-key"] ?? null, word),
-      {
-        params: idParam,
-        body: EmptyRequestSchema,
-        headers: idempotent,
-        response: { 200: OperationSchema },
-        detail: describeRoute("operator", "operations", summary, description),
-      },
-    );
-  return routes;
-}
-
-type Steering = "pause" | "resume" | "cancel";
-const STEERING: Readonly<Record<Steering, readonly [summary: string, description?: string]>> = {
-  pause: [
+export const restartRoutes = [
+  operation("POST /v1/restart", {
+    scope: "operator",
+    group: "postgres",
+    summary: "Rolling restart of PostgreSQL",
+    description:
+      "Standbys first, one at a time: each must stream again before the next. The primary comes last, after a switchover if another member can take over. If a limit that standbys share is lowered, the primary comes first. A member that is sick comes first. Otherwise it waits while the cluster is unhealthy, for at most `timeoutSeconds`, and stops at the first member that does not come back. It fails if a value is not in force afterwards. Refused if commits would have to wait.",
+    body: RestartRequestSchema,
+    repeatAs: "restart",
+    change({ snapshot, state, body }, operationId) {
+      const members =
+        body.members === undefined
+          ? state.members.filter((member) => member.kind === "data" && shouldRun(member))
+          : body.members.map((name) => namedMember(state, name));
+      return planRestart(snapshot, operationId, { strategy: "auto", ...body, members });
+    },
+  }),
+  operation("POST /v1/members/:name/restart", {
+    scope: "operator",
+    group: "members",
+    summary: "Restart a member's PostgreSQL",
+    description:
+      "The primary shuts down cleanly and comes back as primary. If that takes more than half a minute, a failover may follow. With the strategy `switchover` another member becomes primary first.",
+    params: MEMBER_PARAM,
+    body: MemberRestartRequestSchema,
+    repeatAs: ({ params }) => `restart ${params.name}`,
+    change({ snapshot, state, params, body }, operationId) {
+      const member = namedMember(state, params.name);
+      requireRole(snapshot, member, body.ifRole);
+      return planRestart(snapshot, operationId, { strategy: "in-place", ...body, members: [member] });
+    },
+  }),
+  action("POST /v1/members/:name/reload", {
+    scope: "operator",
+    group: "members",
+    summary: "Reload a member's PostgreSQL",
+    description:
+      "For files that you edited, and that postgresql.conf includes. Changes made with guacamole are reloaded by themselves.",
+    params: MEMBER_PARAM,
+    body: EmptyRequestSchema,
+    answers: { 200: MemberSchema },
+    takesKey: false,
+    async run({ ports, params }) {
+      const member = namedMember(readSnapshot(ports).state, params.name);
+      if (member.kind === "witness") throw unsuitable(`${member.name} has no PostgreSQL`);
+      const reloaded = await ports.ask(member.id, RELOAD, null);
+      if (reloaded.ok) return describeMember(readSnapshot(ports), member);
+      throw new ApiProblem({
+        status: 503,
+        code: "member-unreachable",
+        detail: `The PostgreSQL of ${member.name} was not reloaded: ${reloaded.error}.`,
+        hint: "'guacamole status' shows its state.",
+      });
+    },
+  }),
+  steeringRoute(
+    "pause",
     "Pause a rolling restart: no further member is restarted",
     "The member that is restarting comes back first.",
-  ],
-  resume: ["Resume a paused rolling restart"],
-  cancel: [
+  ),
+  steeringRoute("resume", "Resume a paused rolling restart"),
+  steeringRoute(
+    "cancel",
     "Cancel a rolling restart, or a switchover",
     "The member that is restarting comes back first. Members that were restarted stay so. A switchover can be cancelled until its primary begins to shut down.",
-  ],
-};
+  ),
+];
+
+type Steering = "pause" | "resume" | "cancel";
+
+function steeringRoute<Word extends Steering>(wish: Word, summary: string, description?: string) {
+  return command(`POST /v1/operations/:id/${wish}`, {
+    scope: "operator",
+    group: "operations",
+    summary,
+    description,
+    params: { id: t.String({ description: "The operation's id" }) },
+    body: EmptyRequestSchema,
+    answers: { 200: OperationSchema },
+    repeatAs: ({ params }) => `${wish} ${params.id}`,
+    change: ({ snapshot, params, caller }) => steering(snapshot, params.id, wish, caller),
+    show: ({ snapshot, params }) => showOperation(snapshot, params.id),
+  });
+}
 
 /**
  * A switchover can be taken back while its primary has not begun to shut down. If that begins just now, a failover follows, so not where a
  * failover may lose commits.
  */
-function steering(
-  snapshot: ClusterSnapshot,
-  operationId: string,
-  wish: Steering,
-  { caller }: ChangeRequest,
-): Change {
+function steering(snapshot: ClusterSnapshot, operationId: string, wish: Steering, caller: Caller): Change {
   const { switchover, reign } = snapshot.state;
   const by = caller.name ?? snapshot.state.tokens.find(({ id }) => id === caller.by)?.name ?? caller.by;
   const isLossless = reign?.cohort.isLeased !== true && reign?.pendingCohort?.isLeased !== true;
@@ -193,12 +139,7 @@ interface Planned {
 }
 
 /** Checks everything that can be known before the restart starts. */
-async function plan(ports: ApiPorts, changeRequest: ChangeRequest, set: Settable, planned: Planned) {
-  const isRepeat =
-    begunBy(readSnapshot(ports).state, changeRequest) !== null ||
-    (await wasAgreedBefore(ports, changeRequest));
-  if (isRepeat) return acceptedOperation(ports, changeRequest, set);
-  const snapshot = readSnapshot(ports);
+function planRestart(snapshot: ClusterSnapshot, operationId: string, planned: Planned): Change {
   const reign = requireReign(snapshot, "to restart");
   const { strategy, onlyIfPending = false, allowStall = false, timeoutSeconds = TIMEOUT_SECONDS } = planned;
   const { members } = planned;
@@ -209,16 +150,15 @@ async function plan(ports: ApiPorts, changeRequest: ChangeRequest, set: Settable
   // turn comes.
   const targets = members.map((member) => ({ memberId: member.id, instance: instanceOf(snapshot, member) }));
   if (!allowStall) for (const member of waiting) requireOthers(snapshot, reign, member);
-  await submit(ports, changeRequest, {
+  return {
     kind: "plan-restart",
-    operationId: changeRequest.commandId,
+    operationId,
     strategy,
     isPendingOnly: onlyIfPending,
     mayStall: allowStall,
     timeoutMs: timeoutSeconds * 1000,
     targets,
-  });
-  return acceptedOperation(ports, changeRequest, set);
+  };
 }
 
 function isWaiting(snapshot: ClusterSnapshot, { id }: Member): boolean {

@@ -124,8 +124,6 @@ export const AdmitRequestSchema = t.Object(
 
 export type AdmitRequestDocument = Static<typeof AdmitRequestSchema>;
 
-export const MeetingQuery = t.Object({ question: t.String({ maxLength: 2_000, description: "Sealed" }) });
-
 export const MeetingSchema = t.Object({ answer: t.String({ description: "Sealed" }) }, { title: "Meeting" });
 
 export const AdmissionSchema = t.Object(

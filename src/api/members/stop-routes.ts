@@ -1,94 +1,64 @@
-import { Elysia, t } from "elysia";
 import type { MemberId } from "../../base/ids.ts";
 import { whyOutside } from "../../cluster/failover/outside-cohort.ts";
 import type { Member } from "../../cluster/member.ts";
 import { mayDegrade } from "../../cluster/spec/spec.ts";
 import { awaitTarget, PATIENCE_MS, POLL_MS } from "../failover/switchover-target.ts";
-import { OperationSchema } from "../history/event-documents.ts";
 import {
   ableToAcknowledge,
   type ClusterSnapshot,
+  namedMember,
   readSnapshot,
   requireReign,
   seenPrimary,
 } from "../http/cluster-snapshot.ts";
+import { operation } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
-import { callerOf, describeRoute } from "../http/route-context.ts";
-import { changeRequestOf, submit, wasAgreedBefore } from "../http/submit.ts";
-import { EmptyRequestSchema } from "../status/cluster-documents.ts";
-import { acceptedOperation, idempotent, namedMember } from "../status/cluster-routes.ts";
+import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
 import { StopRequestSchema } from "./member-documents.ts";
 
-const nameParam = t.Object({ name: t.String({ description: "Name of a member", examples: ["m2"] }) });
-
 /** Stopping PostgreSQL on one member, and starting it again (`roadmap/0017-upstreams.md`). */
-export function stopRoutes(ports: ApiPorts) {
-  return new Elysia({ normalize: false })
-    .post(
-      "/v1/members/:name/stop",
-      async ({ params, body, request, headers, set }) => {
-        const route = `stop ${params.name}`;
-        const key = headers["idempotency-key"] ?? null;
-        const changeRequest = changeRequestOf(ports, callerOf(request), route, key);
-        // A repeated request gets the first answer, even if the situation has changed.
-        if (!(await wasAgreedBefore(ports, changeRequest))) {
-          const member = namedMember(readSnapshot(ports).state, params.name);
-          await requireOthers(ports, member);
-          const { reason, isHostAway } = body;
-          await submit(ports, changeRequest, {
-            kind: "stop-member",
-            memberId: member.id,
-            operationId: changeRequest.commandId,
-            ...(reason === undefined ? {} : { reason }),
-            ...(isHostAway === true ? { isHostAway } : {}),
-          });
-        }
-        return acceptedOperation(ports, changeRequest, set);
-      },
-      {
-        params: nameParam,
-        body: StopRequestSchema,
-        headers: idempotent,
-        response: { 202: OperationSchema },
-        detail: describeRoute(
-          "operator",
-          "members",
-          "Stop a member's PostgreSQL",
-          "It stays stopped until `start`, also after a reboot. A primary hands over first. PostgreSQL stops once no commit relies on this member; the request is refused if commits would have to wait.",
-        ),
-      },
-    )
-    .post(
-      "/v1/members/:name/start",
-      async ({ params, request, headers, set }) => {
-        const route = `start ${params.name}`;
-        const key = headers["idempotency-key"] ?? null;
-        const changeRequest = changeRequestOf(ports, callerOf(request), route, key);
-        await submit(ports, changeRequest, {
-          kind: "start-member",
-          memberId: namedMember(readSnapshot(ports).state, params.name).id,
-          operationId: changeRequest.commandId,
-        });
-        return acceptedOperation(ports, changeRequest, set);
-      },
-      {
-        params: nameParam,
-        body: EmptyRequestSchema,
-        headers: idempotent,
-        response: { 202: OperationSchema },
-        detail: describeRoute(
-          "operator",
-          "members",
-          "Start a member's PostgreSQL that was stopped with `stop`",
-          "It comes back as a standby, and becomes synchronous by itself. This also cancels a stop that has not ended yet.",
-        ),
-      },
-    );
-}
+export const stopRoutes = [
+  operation("POST /v1/members/:name/stop", {
+    scope: "operator",
+    group: "members",
+    summary: "Stop a member's PostgreSQL",
+    description:
+      "It stays stopped until `start`, also after a reboot. A primary hands over first. PostgreSQL stops once no commit relies on this member; the request is refused if commits would have to wait.",
+    params: MEMBER_PARAM,
+    body: StopRequestSchema,
+    repeatAs: ({ params }) => `stop ${params.name}`,
+    async change({ ports, state, params, body: { reason, isHostAway } }, operationId) {
+      const member = namedMember(state, params.name);
+      await requireOthers(ports, member);
+      return {
+        kind: "stop-member",
+        memberId: member.id,
+        operationId,
+        ...(reason === undefined ? {} : { reason }),
+        ...(isHostAway === true ? { isHostAway } : {}),
+      };
+    },
+  }),
+  operation("POST /v1/members/:name/start", {
+    scope: "operator",
+    group: "members",
+    summary: "Start a member's PostgreSQL that was stopped with `stop`",
+    description:
+      "It comes back as a standby, and becomes synchronous by itself. This also cancels a stop that has not ended yet.",
+    params: MEMBER_PARAM,
+    body: EmptyRequestSchema,
+    repeatAs: ({ params }) => `start ${params.name}`,
+    change: ({ state, params }, operationId) => ({
+      kind: "start-member",
+      memberId: namedMember(state, params.name).id,
+      operationId,
+    }),
+  }),
+];
 
 /**
- * What can be known before anything starts: a primary needs a successor, and commits need enough standbys that stream now.
+ * Checks before anything starts: a primary needs a successor, and commits need enough standbys that stream now.
  *
  * @throws {ApiProblem} 409
  */

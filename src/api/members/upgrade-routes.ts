@@ -1,13 +1,9 @@
-import { Elysia, type Static, t } from "elysia";
+import { type Static, t } from "elysia";
 import type { PendingUpgrade } from "../../cluster/members/upgrade.ts";
-import { type ClusterSnapshot, readSnapshot } from "../http/cluster-snapshot.ts";
-import { consistencyQuery, readSnapshotWith } from "../http/consistency.ts";
+import type { ClusterSnapshot } from "../http/cluster-snapshot.ts";
+import { command, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
-import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
-import { callerOf, describeRoute } from "../http/route-context.ts";
-import { changeRequestOf, submit } from "../http/submit.ts";
-import { idempotent } from "../status/cluster-routes.ts";
 import { heardStatusOf, upgradeOf } from "./describe-releases.ts";
 
 const UpgradeSchema = t.Object(
@@ -29,42 +25,26 @@ const UpgradeSchema = t.Object(
 export type UpgradeDocument = Static<typeof UpgradeSchema>;
 
 /** Shows an upgrade, and finishes it. After that no downgrade is possible. */
-export function upgradeRoutes(ports: ApiPorts) {
-  return new Elysia({ normalize: false })
-    .get("/v1/upgrade", async ({ query }) => describeUpgrade(await readSnapshotWith(ports, query)), {
-      query: consistencyQuery,
-      response: { 200: UpgradeSchema },
-      detail: describeRoute(
-        "viewer",
-        "members",
-        "Show the release of each member, and until when a downgrade is possible",
-      ),
-    })
-    .post(
-      "/v1/upgrade/finish",
-      async ({ request, headers }) => {
-        const changeRequest = changeRequestOf(
-          ports,
-          callerOf(request),
-          "upgrade-finish",
-          headers["idempotency-key"] ?? null,
-        );
-        const { level } = requirePending(readSnapshot(ports));
-        await submit(ports, changeRequest, { kind: "raise-feature-level", level });
-        return describeUpgrade(readSnapshot(ports));
-      },
-      {
-        headers: idempotent,
-        response: { 200: UpgradeSchema },
-        detail: describeRoute(
-          "operator",
-          "members",
-          "Finish an upgrade now",
-          "Otherwise it finishes a day after the last member was upgraded. Afterwards members use new features, and the old release cannot open their data directories.",
-        ),
-      },
-    );
-}
+export const upgradeRoutes = [
+  read("GET /v1/upgrade", {
+    scope: "viewer",
+    group: "members",
+    summary: "Show the release of each member, and until when a downgrade is possible",
+    answers: { 200: UpgradeSchema },
+    show: ({ snapshot }) => describeUpgrade(snapshot),
+  }),
+  command("POST /v1/upgrade/finish", {
+    scope: "operator",
+    group: "members",
+    summary: "Finish an upgrade now",
+    description:
+      "Otherwise it finishes a day after the last member was upgraded. Afterwards members use new features, and the old release cannot open their data directories.",
+    answers: { 200: UpgradeSchema },
+    repeatAs: "upgrade-finish",
+    change: ({ snapshot }) => ({ kind: "raise-feature-level", level: requirePending(snapshot).level }),
+    show: ({ snapshot }) => describeUpgrade(snapshot),
+  }),
+];
 
 function describeUpgrade(snapshot: ClusterSnapshot): UpgradeDocument {
   const upgrade = upgradeOf(snapshot);

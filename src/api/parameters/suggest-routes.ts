@@ -1,5 +1,5 @@
 import type { Static } from "@sinclair/typebox";
-import { Elysia, t } from "elysia";
+import { t } from "elysia";
 import type { Member } from "../../cluster/member.ts";
 import { DESCRIBE_MACHINE, READ_SETTINGS } from "../../cluster/parameters/calls.ts";
 import { isInEffect, settingNamed } from "../../cluster/parameters/check-parameters.ts";
@@ -14,13 +14,11 @@ import {
   suggestParameters,
   weakestOf,
 } from "../../cluster/parameters/suggest-parameters.ts";
-import { type ClusterSnapshot, requireReign } from "../http/cluster-snapshot.ts";
-import { consistencyQuery, readSnapshotWith } from "../http/consistency.ts";
+import { type ClusterSnapshot, namedMember, requireReign } from "../http/cluster-snapshot.ts";
+import { read } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
-import { describeRoute } from "../http/route-context.ts";
 import { orNull } from "../http/schema.ts";
-import { namedMember } from "../status/cluster-routes.ts";
 import { dataMembers, roleIn } from "./describe-parameters.ts";
 
 const workload = t.Union([t.Literal("web"), t.Literal("oltp"), t.Literal("analytics"), t.Literal("mixed")], {
@@ -62,11 +60,20 @@ const SuggestionsSchema = t.Object(
 export type SuggestionsDocument = Static<typeof SuggestionsSchema>;
 
 /** Suggests starting values for parameters, by the members' hardware. Changes nothing. */
-export function suggestRoutes(ports: ApiPorts) {
-  return new Elysia({ normalize: false }).get(
-    "/v1/parameters/suggest",
-    async ({ query }) => {
-      const snapshot = await readSnapshotWith(ports, query);
+export const suggestRoutes = [
+  read("GET /v1/parameters/suggest", {
+    scope: "viewer",
+    group: "postgres",
+    summary: "Suggest values for PostgreSQL's parameters, by the members' memory, cores and disks",
+    description:
+      "Rules of thumb, each with its reason, beside the configured and active values. Nothing changes: use `PATCH /v1/parameters` to set them.",
+    query: {
+      member: t.Optional(t.String({ description: "For this member only. Absent: for the weakest member" })),
+      workload: t.Optional(workload),
+      connections: t.Optional(t.Integer({ minimum: 10, maximum: 10_000 })),
+    },
+    answers: { 200: SuggestionsSchema },
+    async show({ ports, snapshot, query }) {
       const { workload: kind = "mixed", connections = CONNECTIONS[kind] } = query;
       const one = query.member === undefined ? null : namedMember(snapshot.state, query.member);
       const { facts, machines, unseen } = await machinesOf(
@@ -91,27 +98,8 @@ export function suggestRoutes(ports: ApiPorts) {
         unseen,
       };
     },
-    {
-      query: t.Composite([
-        consistencyQuery,
-        t.Object({
-          member: t.Optional(
-            t.String({ description: "For this member only. Absent: for the weakest member" }),
-          ),
-          workload: t.Optional(workload),
-          connections: t.Optional(t.Integer({ minimum: 10, maximum: 10_000 })),
-        }),
-      ]),
-      response: { 200: SuggestionsSchema },
-      detail: describeRoute(
-        "viewer",
-        "postgres",
-        "Suggest values for PostgreSQL's parameters, by the members' memory, cores and disks",
-        "Rules of thumb, each with its reason, beside the configured and active values. Nothing changes: use `PATCH /v1/parameters` to set them.",
-      ),
-    },
-  );
-}
+  }),
+];
 
 /** @throws {ApiProblem} 503 if no member reports its hardware. */
 async function machinesOf(ports: ApiPorts, members: readonly Member[]) {

@@ -39,7 +39,7 @@ import { type Answers, dataMembers, roleIn } from "./describe-parameters.ts";
  *   true for those that are configured already.
  * @throws {ApiProblem} 403, 409, 422 or 503 with the reason.
  */
-export async function proveParameters(
+export async function validateParameters(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
   caller: Caller,

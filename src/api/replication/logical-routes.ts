@@ -1,18 +1,16 @@
 /** Publications, subscriptions and consumers of logical replication (`roadmap/0019-logical-replication.md`). */
-import type { Static } from "@sinclair/typebox";
-import { Elysia, t } from "elysia";
+import { t } from "elysia";
 import type { Result } from "../../base/result.ts";
 import { REPLICATION_REPORT } from "../../cluster/replication/calls.ts";
 import type { ReplicationReport, SubscriptionState } from "../../cluster/replication/logical-replication.ts";
 import { heldSubscriptions, isAmong } from "../../cluster/replication/paused-subscriptions.ts";
 import type { DeclaredProblem, DeclaredReport } from "../../cluster/roles/catalog.ts";
 import { type DatabaseSpec, databaseSpecOf, declaredLogicalSlots } from "../../cluster/roles/declared.ts";
-import { type ClusterSnapshot, isUnreachable, readSnapshot } from "../http/cluster-snapshot.ts";
-import { consistencyQuery, readSnapshotWith } from "../http/consistency.ts";
+import type { Prepared } from "../http/change-spec.ts";
+import { type ClusterSnapshot, isUnreachable } from "../http/cluster-snapshot.ts";
+import { type Call, type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
-import { callerOf, describeRoute, type RequestCaller } from "../http/route-context.ts";
-import { specChangeHeaders } from "../http/spec-version.ts";
 import type { DatabaseRequest } from "../roles/database-documents.ts";
 import { requestedDatabases } from "../roles/database-requests.ts";
 import { declare } from "../roles/declare.ts";
@@ -41,304 +39,206 @@ const NOUNS: Readonly<Record<Field, string>> = {
   logicalSlots: "logical slot",
 };
 
-const params = t.Object({
+const PLACE = {
   database: t.String({ minLength: 1, maxLength: 200, examples: ["sales"] }),
   name: t.String({ minLength: 1, maxLength: 200, examples: ["orders"] }),
-});
+};
 
-export function logicalRoutes(ports: ApiPorts) {
-  return new Elysia({ normalize: false })
-    .use(publicationRoutes(ports))
-    .use(subscriptionRoutes(ports))
-    .use(consumerRoutes(ports));
-}
+/** A request about one publication, subscription or slot. */
+type EntryCall = ClusterCall<typeof PLACE>;
+type Place = EntryCall["params"];
 
-function publicationRoutes(ports: ApiPorts) {
-  const path = "/v1/replication/publications";
-  const one = (snapshot: ClusterSnapshot, place: Place) =>
-    describeEntries(ports, snapshot, "publications").then((all) => requireEntry(all, "publications", place));
-  return new Elysia({ normalize: false })
-    .get(
-      path,
-      async ({ query }) => describeEntries(ports, await readSnapshotWith(ports, query), "publications"),
-      {
-        query: consistencyQuery,
-        response: { 200: t.Array(PublicationSchema) },
-        detail: describeRoute("viewer", "replication", "List the declared publications"),
-      },
-    )
-    .get(
-      `${path}/:database/:name`,
-      async ({ params: place, query }) => one(await readSnapshotWith(ports, query), place),
-      {
-        params,
-        query: consistencyQuery,
-        response: { 200: PublicationSchema },
-        detail: describeRoute("viewer", "replication", "Show a declared publication"),
-      },
-    )
-    .put(
-      `${path}/:database/:name`,
-      async ({ params: place, body, request, headers }) => {
-        await change(ports, callerOf(request), headers, "publications", place, body);
-        return one(readSnapshot(ports), place);
-      },
-      {
-        params,
-        body: PublicationRequestSchema,
-        headers: specChangeHeaders,
-        response: { 200: PublicationSchema },
-        detail: describeRoute(
-          "access",
-          "replication",
-          "Create or change a publication",
-          "The request replaces what the publication contained. Other servers can subscribe to it.",
-        ),
-      },
-    )
-    .delete(
-      `${path}/:database/:name`,
-      async ({ params: place, request, headers }) => {
-        await change(ports, callerOf(request), headers, "publications", place, null);
-        return describeEntries(ports, readSnapshot(ports), "publications");
-      },
-      {
-        params,
-        headers: specChangeHeaders,
-        response: { 200: t.Array(PublicationSchema) },
-        detail: describeRoute("access", "replication", "Drop a publication, and keep it dropped"),
-      },
-    );
-}
+export const publicationRoutes = [
+  read("GET /v1/replication/publications", {
+    scope: "viewer",
+    group: "replication",
+    summary: "List the declared publications",
+    answers: { 200: t.Array(PublicationSchema) },
+    show: ({ ports, snapshot }) => describeEntries(ports, snapshot, "publications"),
+  }),
+  read("GET /v1/replication/publications/:database/:name", {
+    scope: "viewer",
+    group: "replication",
+    summary: "Show a declared publication",
+    params: PLACE,
+    answers: { 200: PublicationSchema },
+    show: showPublication,
+  }),
+  specChange("PUT /v1/replication/publications/:database/:name", {
+    scope: "access",
+    group: "replication",
+    summary: "Create or change a publication",
+    description: "The request replaces what the publication contained. Other servers can subscribe to it.",
+    params: PLACE,
+    body: PublicationRequestSchema,
+    answers: { 200: PublicationSchema },
+    ...entryChange("publications", "set"),
+    show: showPublication,
+  }),
+  specChange("DELETE /v1/replication/publications/:database/:name", {
+    scope: "access",
+    group: "replication",
+    summary: "Drop a publication, and keep it dropped",
+    params: PLACE,
+    answers: { 200: t.Array(PublicationSchema) },
+    ...entryChange("publications", "drop"),
+    show: ({ ports, snapshot }) => describeEntries(ports, snapshot, "publications"),
+  }),
+];
 
-function subscriptionRoutes(ports: ApiPorts) {
-  const path = "/v1/replication/subscriptions";
-  const all = async (snapshot: ClusterSnapshot): Promise<SubscriptionDocument[]> => {
-    const [entries, report] = await Promise.all([
-      describeEntries(ports, snapshot, "subscriptions"),
-      askReplication(ports, snapshot),
-    ]);
-    const held = heldSubscriptions(snapshot.state.restorePause, pausedSubscriptions(snapshot));
-    const stalls = subscriptionTroubles(snapshot).filter(({ kind }) => kind === "stalled");
-    return entries.map((entry) => {
-      const now = report?.ok === true ? stateOf(report.value, entry) : undefined;
-      const silence = report?.ok === false ? `Its present state is unknown: ${report.error}.` : null;
-      const stall = stalls.find((each) => isAmong([each], entry))?.detail;
-      const stalled = stall === undefined ? null : `It makes no progress: ${stall}.`;
-      const shown = {
-        ...entry,
-        reason: entry.reason ?? stalled ?? silence,
-        now: now === undefined ? null : { ...now, ...(stall === undefined ? {} : { stall }) },
-      } as SubscriptionDocument;
-      if (!isAmong(held, entry)) return shown;
-      const reason = `${whyPaused(snapshot, entry)} ${shown.reason ?? ""}`.trim();
-      return { ...shown, reason, isPausedByRestore: true };
-    });
-  };
-  const one = async (snapshot: ClusterSnapshot, place: Place) =>
-    requireEntry(await all(snapshot), "subscriptions", place);
-  return new Elysia({ normalize: false })
-    .get(path, async ({ query }) => all(await readSnapshotWith(ports, query)), {
-      query: consistencyQuery,
-      response: { 200: t.Array(SubscriptionSchema) },
-      detail: describeRoute(
-        "viewer",
-        "replication",
-        "List the declared subscriptions, with their state, lag and conflicts",
-      ),
-    })
-    .get(
-      `${path}/:database/:name`,
-      async ({ params: place, query }) => one(await readSnapshotWith(ports, query), place),
-      {
-        params,
-        query: consistencyQuery,
-        response: { 200: SubscriptionSchema },
-        detail: describeRoute("viewer", "replication", "Show a declared subscription"),
-      },
-    )
-    .put(
-      `${path}/:database/:name`,
-      async ({ params: place, body, request, headers }) => {
-        await change(ports, callerOf(request), headers, "subscriptions", place, body);
-        return one(readSnapshot(ports), place);
-      },
-      {
-        params,
-        body: SubscriptionRequestSchema,
-        headers: specChangeHeaders,
-        response: { 200: SubscriptionSchema },
-        detail: describeRoute(
-          "admin",
-          "replication",
-          "Create or change a subscription",
-          "Copies the tables of the publisher's publications, and then every change. The tables must exist here; if one does not fit, `reason` says which, and nothing is created. Without `password` the present one stays.",
-        ),
-      },
-    )
-    .post(
-      `${path}/:database/:name/resume`,
-      async ({ params: place, request, headers }) => {
-        await resume(ports, callerOf(request), headers, place);
-        return one(readSnapshot(ports), place);
-      },
-      {
-        params,
-        headers: specChangeHeaders,
-        response: { 200: SubscriptionSchema },
-        detail: describeRoute(
-          "admin",
-          "replication",
-          "Resume a subscription that a restore has paused",
-          "What the publisher sent between the restored moment and the restore stays missing. For a new copy, drop the subscription, empty its tables, and create it again.",
-        ),
-      },
-    )
-    .delete(
-      `${path}/:database/:name`,
-      async ({ params: place, request, headers }) => {
-        await change(ports, callerOf(request), headers, "subscriptions", place, null);
-        return all(readSnapshot(ports));
-      },
-      {
-        params,
-        headers: specChangeHeaders,
-        response: { 200: t.Array(SubscriptionSchema) },
-        detail: describeRoute(
-          "admin",
-          "replication",
-          "Drop a subscription, and keep it dropped",
-          "The tables and their rows stay. If the publisher does not answer, its replication slot stays there, and has to be dropped by hand.",
-        ),
-      },
-    );
-}
+export const subscriptionRoutes = [
+  read("GET /v1/replication/subscriptions", {
+    scope: "viewer",
+    group: "replication",
+    summary: "List the declared subscriptions, with their state, lag and conflicts",
+    answers: { 200: t.Array(SubscriptionSchema) },
+    show: ({ ports, snapshot }) => describeSubscriptions(ports, snapshot),
+  }),
+  read("GET /v1/replication/subscriptions/:database/:name", {
+    scope: "viewer",
+    group: "replication",
+    summary: "Show a declared subscription",
+    params: PLACE,
+    answers: { 200: SubscriptionSchema },
+    show: showSubscription,
+  }),
+  specChange("PUT /v1/replication/subscriptions/:database/:name", {
+    scope: "admin",
+    group: "replication",
+    summary: "Create or change a subscription",
+    description:
+      "Copies the tables of the publisher's publications, and then every change. The tables must exist here; if one does not fit, `reason` says which, and nothing is created. Without `password` the present one stays.",
+    params: PLACE,
+    body: SubscriptionRequestSchema,
+    answers: { 200: SubscriptionSchema },
+    ...entryChange("subscriptions", "set"),
+    show: showSubscription,
+  }),
+  specChange("POST /v1/replication/subscriptions/:database/:name/resume", {
+    scope: "admin",
+    group: "replication",
+    summary: "Resume a subscription that a restore has paused",
+    description:
+      "What the publisher sent between the restored moment and the restore stays missing. For a new copy, drop the subscription, empty its tables, and create it again.",
+    params: PLACE,
+    answers: { 200: SubscriptionSchema },
+    change: resume,
+    show: showSubscription,
+  }),
+  specChange("DELETE /v1/replication/subscriptions/:database/:name", {
+    scope: "admin",
+    group: "replication",
+    summary: "Drop a subscription, and keep it dropped",
+    description:
+      "The tables and their rows stay. If the publisher does not answer, its replication slot stays there, and has to be dropped by hand.",
+    params: PLACE,
+    answers: { 200: t.Array(SubscriptionSchema) },
+    ...entryChange("subscriptions", "drop"),
+    show: ({ ports, snapshot }) => describeSubscriptions(ports, snapshot),
+  }),
+];
 
-function consumerRoutes(ports: ApiPorts) {
-  const path = "/v1/replication/consumers";
-  return new Elysia({ normalize: false })
-    .get(path, async ({ query }) => describeConsumers(await readSnapshotWith(ports, query)), {
-      query: consistencyQuery,
-      response: { 200: t.Array(ConsumerSchema) },
-      detail: describeRoute(
-        "viewer",
-        "replication",
-        "List the consumers of logical replication, and on which members each could continue",
-      ),
-    })
-    .get(
-      `${path}/:database/:name`,
-      async ({ params: place, query }) => {
-        const snapshot = await readSnapshotWith(ports, query);
-        const spec = databaseSpecOf(snapshot.state.spec.declared, place.database);
-        const isDeclared = Object.hasOwn(spec?.logicalSlots ?? {}, place.name);
-        if (spec === null || !isDeclared)
-          return { ...place, isDeclared, state: "in-force" as const, reason: null };
-        const state = entryState(
-          await askReport(ports, snapshot),
-          place.database,
-          spec,
-          `${NOUNS.logicalSlots} ${place.name}`,
-        );
-        return { ...place, isDeclared: spec.logicalSlots?.[place.name] !== null, ...state };
-      },
-      {
-        params,
-        query: consistencyQuery,
-        response: { 200: LogicalSlotSchema },
-        detail: describeRoute(
-          "viewer",
-          "replication",
-          "Show whether a logical replication slot is as declared",
-        ),
-      },
-    )
-    .put(
-      `${path}/:database/:name`,
-      async ({ params: place, body, request, headers }) => {
-        await change(ports, callerOf(request), headers, "logicalSlots", place, body);
-        return describeConsumers(readSnapshot(ports));
-      },
-      {
-        params,
-        body: LogicalSlotRequestSchema,
-        headers: specChangeHeaders,
-        response: { 200: t.Array(ConsumerSchema) },
-        detail: describeRoute(
-          "access",
-          "replication",
-          "Create a logical replication slot",
-          "For a consumer that creates none by itself. From PostgreSQL 17 on it is kept when the primary changes.",
-        ),
-      },
-    )
-    .delete(
-      `${path}/:database/:name`,
-      async ({ params: place, request, headers }) => {
-        await change(ports, callerOf(request), headers, "logicalSlots", place, null);
-        return describeConsumers(readSnapshot(ports));
-      },
-      {
-        params,
-        headers: specChangeHeaders,
-        response: { 200: t.Array(ConsumerSchema) },
-        detail: describeRoute("access", "replication", "Drop a logical replication slot"),
-      },
-    );
-}
+export const consumerRoutes = [
+  read("GET /v1/replication/consumers", {
+    scope: "viewer",
+    group: "replication",
+    summary: "List the consumers of logical replication, and on which members each could continue",
+    answers: { 200: t.Array(ConsumerSchema) },
+    show: ({ snapshot }) => describeConsumers(snapshot),
+  }),
+  read("GET /v1/replication/consumers/:database/:name", {
+    scope: "viewer",
+    group: "replication",
+    summary: "Show whether a logical replication slot is as declared",
+    params: PLACE,
+    answers: { 200: LogicalSlotSchema },
+    async show({ ports, snapshot, state, params: { database, name } }) {
+      const spec = databaseSpecOf(state.spec.declared, database);
+      if (spec === null || !Object.hasOwn(spec.logicalSlots ?? {}, name))
+        return { database, name, isDeclared: false, state: "in-force" as const, reason: null };
+      const found = entryState(
+        await askReport(ports, snapshot),
+        database,
+        spec,
+        `${NOUNS.logicalSlots} ${name}`,
+      );
+      return { database, name, isDeclared: spec.logicalSlots?.[name] !== null, ...found };
+    },
+  }),
+  specChange("PUT /v1/replication/consumers/:database/:name", {
+    scope: "access",
+    group: "replication",
+    summary: "Create a logical replication slot",
+    description:
+      "For a consumer that creates none by itself. From PostgreSQL 17 on it is kept when the primary changes.",
+    params: PLACE,
+    body: LogicalSlotRequestSchema,
+    answers: { 200: t.Array(ConsumerSchema) },
+    ...entryChange("logicalSlots", "set"),
+    show: ({ snapshot }) => describeConsumers(snapshot),
+  }),
+  specChange("DELETE /v1/replication/consumers/:database/:name", {
+    scope: "access",
+    group: "replication",
+    summary: "Drop a logical replication slot",
+    params: PLACE,
+    answers: { 200: t.Array(ConsumerSchema) },
+    ...entryChange("logicalSlots", "drop"),
+    show: ({ snapshot }) => describeConsumers(snapshot),
+  }),
+];
 
 // ---- changes --------------------------------------------------------------------------------------------------
 
-type Place = Static<typeof params>;
-type Headers = Parameters<typeof declare>[1]["headers"];
+/** The part of a declaration that sets an entry to the request's body, or drops it. */
+function entryChange(field: Field, action: "set" | "drop") {
+  return {
+    repeatAs: ({ params }: Call<typeof PLACE>) =>
+      `${field} ${params.database} ${params.name} ${action === "drop"}`,
+    change: (call: EntryCall) => changeEntry(call, field, action === "drop" ? null : call.body),
+  };
+}
 
-async function change(
-  ports: ApiPorts,
-  caller: RequestCaller,
-  headers: Headers,
-  field: Field,
-  { database, name }: Place,
-  wish: object | null,
-): Promise<void> {
-  const route = `${field} ${database} ${name} ${wish === null}`;
-  await declare(ports, { caller, headers, route }, async (snapshot) => {
-    const { state } = snapshot;
-    const present = databaseSpecOf(state.spec.declared, database);
-    if (wish === null && !Object.hasOwn(present?.[field] ?? {}, name))
-      throw unknownEntry(field, { database, name });
-    const owner = declaredLogicalSlots(state.spec.declared).find(
-      (each) => each.name === name && each.database !== database,
-    );
-    if (field === "logicalSlots" && wish !== null && owner !== undefined)
-      throw new ApiProblem({
-        status: 409,
-        code: "name-taken",
-        detail: `The slot ${name} is declared for the database ${owner.database}, and all databases share the names of slots. Nothing was changed.`,
-        hint: `Choose another name, or run 'guacamole slot remove ${name}' first.`,
-      });
-    if (present === null) await requireDatabase(ports, snapshot, database);
-    const request = { [field]: { [name]: wish } } as DatabaseRequest;
-    return { databases: await requestedDatabases(ports, caller, state, { [database]: request }, false) };
-  });
+async function changeEntry(call: EntryCall, field: Field, wish: unknown): Promise<Prepared> {
+  const { ports, caller, snapshot, state } = call;
+  const { database, name } = call.params;
+  const present = databaseSpecOf(state.spec.declared, database);
+  if (wish === null && !Object.hasOwn(present?.[field] ?? {}, name))
+    throw unknownEntry(field, { database, name });
+  const owner = declaredLogicalSlots(state.spec.declared).find(
+    (each) => each.name === name && each.database !== database,
+  );
+  if (field === "logicalSlots" && wish !== null && owner !== undefined)
+    throw new ApiProblem({
+      status: 409,
+      code: "name-taken",
+      detail: `The slot ${name} is declared for the database ${owner.database}, and all databases share the names of slots. Nothing was changed.`,
+      hint: `Choose another name, or run 'guacamole slot remove ${name}' first.`,
+    });
+  if (present === null) await requireDatabase(ports, snapshot, database);
+  const request = { [field]: { [name]: wish } } as DatabaseRequest;
+  const databases = await requestedDatabases(ports, caller, state, { [database]: request }, false);
+  return declare(ports, snapshot, { databases });
 }
 
 /** It is declared anew, so that the primary takes it for a change, and not for drift. */
-async function resume(ports: ApiPorts, caller: RequestCaller, headers: Headers, place: Place): Promise<void> {
+function resume({ ports, snapshot, state, params: place }: EntryCall): Promise<Prepared> {
   const { database, name } = place;
-  await declare(ports, { caller, headers, route: `resume ${database} ${name}` }, async ({ state }) => {
-    const present = databaseSpecOf(state.spec.declared, database);
-    const spec = present?.subscriptions?.[name];
-    if (present === null || spec == null || !isAmong(state.restorePause?.declared ?? [], place))
-      throw new ApiProblem({
-        status: 409,
-        code: "not-paused",
-        detail: `This command resumes no subscription '${name.slice(0, 80)}' of the database '${database.slice(0, 80)}': it is not declared, or not held since a restore. Nothing was changed.`,
-        hint: "'guacamole status' names those that a restore has paused, and how each is resumed. '--state running' of 'guacamole subscription set' ends any other pause.",
-      });
-    const { since: _, ...kept } = present;
-    const running = spec.isEnabled === false ? { ...spec, isEnabled: true } : spec;
-    const subscriptions = { ...present.subscriptions, [name]: running };
-    return { databases: { [database]: { ...kept, subscriptions } }, resumes: { database, name } };
+  const present = databaseSpecOf(state.spec.declared, database);
+  const spec = present?.subscriptions?.[name];
+  if (present === null || spec == null || !isAmong(state.restorePause?.declared ?? [], place))
+    throw new ApiProblem({
+      status: 409,
+      code: "not-paused",
+      detail: `This command resumes no subscription '${name.slice(0, 80)}' of the database '${database.slice(0, 80)}': it is not declared, or not held since a restore. Nothing was changed.`,
+      hint: "'guacamole status' names those that a restore has paused, and how each is resumed. '--state running' of 'guacamole subscription set' ends any other pause.",
+    });
+  const { since: _, ...kept } = present;
+  const running = spec.isEnabled === false ? { ...spec, isEnabled: true } : spec;
+  const subscriptions = { ...present.subscriptions, [name]: running };
+  return declare(ports, snapshot, {
+    databases: { [database]: { ...kept, subscriptions } },
+    resumes: { database, name },
   });
 }
 
@@ -372,6 +272,40 @@ async function askReplication(
 
 // ---- reads ----------------------------------------------------------------------------------------------------
 
+async function showPublication({ ports, snapshot, params }: EntryCall): Promise<PublicationDocument> {
+  return requireEntry(await describeEntries(ports, snapshot, "publications"), "publications", params);
+}
+
+async function showSubscription({ ports, snapshot, params }: EntryCall): Promise<SubscriptionDocument> {
+  return requireEntry(await describeSubscriptions(ports, snapshot), "subscriptions", params);
+}
+
+async function describeSubscriptions(
+  ports: ApiPorts,
+  snapshot: ClusterSnapshot,
+): Promise<SubscriptionDocument[]> {
+  const [entries, report] = await Promise.all([
+    describeEntries(ports, snapshot, "subscriptions"),
+    askReplication(ports, snapshot),
+  ]);
+  const held = heldSubscriptions(snapshot.state.restorePause, pausedSubscriptions(snapshot));
+  const stalls = subscriptionTroubles(snapshot).filter(({ kind }) => kind === "stalled");
+  return entries.map((entry) => {
+    const now = report?.ok === true ? stateOf(report.value, entry) : undefined;
+    const silence = report?.ok === false ? `Its present state is unknown: ${report.error}.` : null;
+    const stall = stalls.find((each) => isAmong([each], entry))?.detail;
+    const stalled = stall === undefined ? null : `It makes no progress: ${stall}.`;
+    const shown = {
+      ...entry,
+      reason: entry.reason ?? stalled ?? silence,
+      now: now === undefined ? null : { ...now, ...(stall === undefined ? {} : { stall }) },
+    } as SubscriptionDocument;
+    if (!isAmong(held, entry)) return shown;
+    const reason = `${whyPaused(snapshot, entry)} ${shown.reason ?? ""}`.trim();
+    return { ...shown, reason, isPausedByRestore: true };
+  });
+}
+
 async function describeEntries(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
@@ -384,7 +318,7 @@ async function describeEntries(
     const shown = describeDatabaseSpec(spec)[field] ?? {};
     return Object.entries(shown).flatMap(([name, wish]) => {
       const state = entryState(report, database, spec, `${NOUNS[field]} ${name}`);
-      // What is dropped, and gone, is no news.
+      // An entry that was dropped is listed until it is gone.
       if (wish === null && state.state === "in-force") return [];
       return [{ database, name, ...state, generation: spec.since, wish }] as PublicationDocument[];
     });
@@ -395,13 +329,13 @@ function entryState(
   report: Result<DeclaredReport, string>,
   database: string,
   { since }: DatabaseSpec,
-  what: string,
+  entry: string,
 ): ItemState {
   if (!report.ok) return { state: "unknown", reason: report.error };
   const { revision, problems } = report.value;
   if (revision === null || since > revision) return { state: "pending", reason: null };
   const isMeant = (problem: DeclaredProblem) =>
-    problem.kind === "database" && problem.name === database && (problem.what ?? what) === what;
+    problem.kind === "database" && problem.name === database && (problem.what ?? entry) === entry;
   const found = problems.find(isMeant);
   return found === undefined
     ? { state: "in-force", reason: null }

@@ -1,152 +1,126 @@
-import { Elysia, t } from "elysia";
+import { t } from "elysia";
 import { formatIpNetwork, parseClientAddress } from "../../base/ip-network.ts";
 import { SCRAM_SALT_BYTES, scramVerifier } from "../../base/scram.ts";
-import type { Change } from "../../cluster/command.ts";
 import type { Member } from "../../cluster/member.ts";
 import { BREAK_GLASS_PREFIX, type BreakGlassGrant, expiresAtMs } from "../../cluster/roles/break-glass.ts";
 import { breakGlassPolicyOf } from "../../cluster/spec/spec.ts";
+import { changedBreakGlass, describeBreakGlassPolicy } from "../failover/policy-checks.ts";
+import { toSpec } from "../http/change-spec.ts";
 import { type ClusterSnapshot, isUnreachable, readSnapshot, statusOf } from "../http/cluster-snapshot.ts";
-import { consistencyQuery, readSnapshotWith } from "../http/consistency.ts";
+import { action, type ClusterCall, command, read, specChange } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
-import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
-import { callerOf, describeRoute, describeShared } from "../http/route-context.ts";
-import { changeRequestOf, requireUnderstood, submit } from "../http/submit.ts";
-import { idempotent } from "../status/cluster-routes.ts";
 import {
   type BreakGlassDocument,
   BreakGlassExtensionSchema,
+  BreakGlassPolicyChangeSchema,
+  type BreakGlassPolicyDocument,
+  BreakGlassPolicySchema,
   BreakGlassRequestSchema,
   BreakGlassSchema,
   NewBreakGlassSchema,
 } from "./break-glass-documents.ts";
 
-const params = t.Object({ id: t.String({ maxLength: 64, description: "The id of the access" }) });
+const GRANT_PARAM = { id: t.String({ maxLength: 64, description: "The id of the access" }) };
 
 /** Break-glass access: a temporary superuser for one person. */
-export function breakGlassRoutes(ports: ApiPorts) {
-  const change = async (
-    request: Request,
-    key: string | null,
-    wanted: Change & { readonly grantId: string },
-  ) => {
-    const changeRequest = changeRequestOf(ports, callerOf(request), `${wanted.kind} ${wanted.grantId}`, key);
-    await submit(ports, changeRequest, wanted);
-    return describeGrant(readSnapshot(ports), wanted.grantId);
-  };
-  return new Elysia({ normalize: false })
-    .get(
-      "/v1/access/break-glass",
-      async ({ query }) => {
-        const snapshot = await readSnapshotWith(ports, query);
-        return (snapshot.state.breakGlass ?? []).map(({ id }) => describeGrant(snapshot, id));
-      },
-      {
-        query: consistencyQuery,
-        response: { 200: t.Array(BreakGlassSchema) },
-        detail: describeShared(
-          "viewer",
-          "break-glass",
-          "List current and recently expired break-glass access",
-        ),
-      },
-    )
-    .post(
-      "/v1/access/break-glass",
-      async ({ body, request, set }) => {
-        const { state } = readSnapshot(ports);
-        const { durationMsDefault } = breakGlassPolicyOf(state.spec);
-        const id = ports.newId();
-        const password = ports.newSecret();
-        const change = {
-          kind: "request-break-glass",
-          grantId: id,
-          role: `${BREAK_GLASS_PREFIX}${ports.newId().replaceAll("-", "").slice(0, 12).toLowerCase()}`,
-          verifier: await scramVerifier(password, saltOf(ports.newSecret())),
-          reason: body.reason.trim(),
-          address: addressOf(body.address),
-          durationMs: body.durationSeconds === undefined ? durationMsDefault : body.durationSeconds * 1_000,
-        } as const;
-        requireUnderstood(state, change);
-        // Without the caller's Idempotency-Key: a repeated request could not get the first password, which is not
-        // stored.
-        await submit(ports, changeRequestOf(ports, callerOf(request), "break-glass", null), change);
-        set.status = 201;
-        set.headers["location"] = "/v1/access/break-glass";
-        set.headers["cache-control"] = "no-store";
-        return { ...describeGrant(readSnapshot(ports), id), password };
-      },
-      {
-        body: BreakGlassRequestSchema,
-        response: { 201: NewBreakGlassSchema },
-        detail: describeRoute(
-          "admin",
-          "break-glass",
-          "Request break-glass access: a superuser for a limited time",
-          "The password is only in this answer. If the policy requires approvals, the login works once they are given. Access expires on every member by that member's own clock, and open sessions are ended.",
-        ),
-      },
-    )
-    .delete(
-      "/v1/access/break-glass/:id",
-      ({ params, request, headers }) =>
-        change(request, headers["idempotency-key"] ?? null, {
-          kind: "end-break-glass",
-          grantId: params.id,
-          why: "revoked",
-        }),
-      {
-        params,
-        headers: idempotent,
-        response: { 200: BreakGlassSchema },
-        detail: describeRoute(
-          "admin",
-          "break-glass",
-          "End it now",
-          "Each member ends it as soon as it knows; a member that is cut off, when the time expires at the latest.",
-        ),
-      },
-    )
-    .post(
-      "/v1/access/break-glass/:id/approve",
-      ({ params, request, headers }) =>
-        change(request, headers["idempotency-key"] ?? null, {
-          kind: "approve-break-glass",
-          grantId: params.id,
-        }),
-      {
-        params,
-        headers: idempotent,
-        response: { 200: BreakGlassSchema },
-        detail: describeRoute(
-          "admin",
-          "break-glass",
-          "Approve somebody else's request",
-          "Not with the token that requested it, nor with one created by that token or since.",
-        ),
-      },
-    )
-    .post(
-      "/v1/access/break-glass/:id/extend",
-      ({ params, body, request, headers }) =>
-        change(request, headers["idempotency-key"] ?? null, {
-          kind: "extend-break-glass",
-          grantId: params.id,
-          durationMs: body.durationSeconds * 1_000,
-        }),
-      {
-        params,
-        body: BreakGlassExtensionSchema,
-        headers: idempotent,
-        response: { 200: BreakGlassSchema },
-        detail: describeRoute(
-          "admin",
-          "break-glass",
-          "Extend the time",
-          "Up to the policy's maximum. If approvals were required, somebody else must extend it. Expired access stays expired.",
-        ),
-      },
-    );
+export const breakGlassRoutes = [
+  read("GET /v1/access/break-glass", {
+    scope: "viewer",
+    group: "break-glass",
+    summary: "List current and recently expired break-glass access",
+    answers: { 200: t.Array(BreakGlassSchema) },
+    show: ({ snapshot, state }) => (state.breakGlass ?? []).map(({ id }) => describeGrant(snapshot, id)),
+  }),
+  action("POST /v1/access/break-glass", {
+    scope: "admin",
+    group: "break-glass",
+    summary: "Request break-glass access: a superuser for a limited time",
+    description:
+      "The password is only in this answer. If the policy requires approvals, the login works once they are given. Access expires on every member by that member's own clock, and open sessions are ended.",
+    body: BreakGlassRequestSchema,
+    answers: { 201: NewBreakGlassSchema },
+    takesKey: false,
+    async run({ ports, body, reply }, commit) {
+      const { durationMsDefault } = breakGlassPolicyOf(readSnapshot(ports).state.spec);
+      const id = ports.newId();
+      const password = ports.newSecret();
+      await commit({
+        kind: "request-break-glass",
+        grantId: id,
+        role: `${BREAK_GLASS_PREFIX}${ports.newId().replaceAll("-", "").slice(0, 12).toLowerCase()}`,
+        verifier: await scramVerifier(password, saltOf(ports.newSecret())),
+        reason: body.reason.trim(),
+        address: addressOf(body.address),
+        durationMs: body.durationSeconds === undefined ? durationMsDefault : body.durationSeconds * 1_000,
+      });
+      reply.headers["location"] = "/v1/access/break-glass";
+      return { ...describeGrant(readSnapshot(ports), id), password };
+    },
+  }),
+  command("DELETE /v1/access/break-glass/:id", {
+    scope: "admin",
+    group: "break-glass",
+    summary: "End it now",
+    description:
+      "Each member ends it as soon as it knows; a member that is cut off, when the time expires at the latest.",
+    params: GRANT_PARAM,
+    answers: { 200: BreakGlassSchema },
+    repeatAs: ({ params }) => `end-break-glass ${params.id}`,
+    change: ({ params }) => ({ kind: "end-break-glass", grantId: params.id, why: "revoked" }),
+    show: ({ snapshot, params }) => describeGrant(snapshot, params.id),
+  }),
+  command("POST /v1/access/break-glass/:id/approve", {
+    scope: "admin",
+    group: "break-glass",
+    summary: "Approve somebody else's request",
+    description: "Not with the token that requested it, nor with one created by that token or since.",
+    params: GRANT_PARAM,
+    answers: { 200: BreakGlassSchema },
+    repeatAs: ({ params }) => `approve-break-glass ${params.id}`,
+    change: ({ params }) => ({ kind: "approve-break-glass", grantId: params.id }),
+    show: ({ snapshot, params }) => describeGrant(snapshot, params.id),
+  }),
+  command("POST /v1/access/break-glass/:id/extend", {
+    scope: "admin",
+    group: "break-glass",
+    summary: "Extend the time",
+    description:
+      "Up to the policy's maximum. If approvals were required, somebody else must extend it. Expired access stays expired.",
+    params: GRANT_PARAM,
+    body: BreakGlassExtensionSchema,
+    answers: { 200: BreakGlassSchema },
+    repeatAs: ({ params }) => `extend-break-glass ${params.id}`,
+    change: ({ params, body }) => ({
+      kind: "extend-break-glass",
+      grantId: params.id,
+      durationMs: body.durationSeconds * 1_000,
+    }),
+    show: ({ snapshot, params }) => describeGrant(snapshot, params.id),
+  }),
+  read("GET /v1/access/break-glass/policy", {
+    scope: "viewer",
+    group: "break-glass",
+    summary: "Show the policy for break-glass access",
+    answers: { 200: BreakGlassPolicySchema },
+    show: showPolicy,
+  }),
+  specChange("PATCH /v1/access/break-glass/policy", {
+    scope: "admin",
+    group: "break-glass",
+    summary: "Change the policy for break-glass access",
+    description: "The fields that are sent change, for later requests.",
+    body: BreakGlassPolicyChangeSchema,
+    answers: { 200: BreakGlassPolicySchema },
+    repeatAs: "break-glass-policy",
+    change: ({ state, body }) =>
+      toSpec(state, { ...state.spec, breakGlass: changedBreakGlass(state.spec, body) }),
+    show: showPolicy,
+  }),
+];
+
+function showPolicy({ state }: ClusterCall): BreakGlassPolicyDocument {
+  return { generation: state.generation, ...describeBreakGlassPolicy(state.spec) };
 }
 
 /** @throws {ApiProblem} 422 unless it is a single address. */
@@ -216,7 +190,7 @@ function onMember(
   const held = status.breakGlass?.grants.find((each) => each.id === grant.id);
   if (held === undefined) {
     const isPending = grant.ended === null && grant.openedAtMs !== null;
-    // What hinders the member then concerns other access.
+    // The member's problem then concerns another grant.
     if (!isPending) return { state: "over", remainingSeconds: null, problem: null };
     return { state: "pending", remainingSeconds: null, problem };
   }

@@ -1,8 +1,6 @@
 import type { DatabaseSpec } from "../../cluster/roles/declared.ts";
-import type { ApiPorts } from "../http/ports.ts";
 import {
   type DatabaseDocument,
-  type DatabaseRequest,
   DatabaseRequestSchema,
   DatabaseSchema,
   DatabasesRequestSchema,
@@ -13,16 +11,18 @@ import { type DeclaredKind, declaredRoutes } from "./declared-routes.ts";
 import type { ItemState } from "./declared-state.ts";
 import { describeDatabaseSpec } from "./describe-declared.ts";
 
-const DATABASES: DeclaredKind<"databases", DatabaseRequest, DatabaseDocument> = {
+const SCHEMAS = {
+  request: DatabaseRequestSchema,
+  manyRequest: DatabasesRequestSchema,
+  one: DatabaseSchema,
+  many: DatabasesSchema,
+};
+
+const DATABASES: DeclaredKind<"databases", typeof SCHEMAS> = {
   noun: "database",
   key: "databases",
   example: "sales",
-  schemas: {
-    request: DatabaseRequestSchema,
-    manyRequest: DatabasesRequestSchema,
-    one: DatabaseSchema,
-    many: DatabasesSchema,
-  },
+  schemas: SCHEMAS,
   texts: {
     list: [
       "List the declared databases, and whether the primary matches",
@@ -55,9 +55,7 @@ const DATABASES: DeclaredKind<"databases", DatabaseRequest, DatabaseDocument> = 
   describe: describeDatabase,
 };
 
-export function databaseRoutes(ports: ApiPorts) {
-  return declaredRoutes(ports, DATABASES);
-}
+export const databaseRoutes = declaredRoutes(DATABASES);
 
 function describeDatabase(name: string, database: DatabaseSpec, state: ItemState): DatabaseDocument {
   const wish = { state: "present" as const, ...describeDatabaseSpec(database) };

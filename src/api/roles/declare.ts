@@ -11,27 +11,21 @@ import {
 import { validateLoginNames } from "../../cluster/roles/login-pair.ts";
 import { newSessionSettings, validateSessionSetting } from "../../cluster/roles/session-settings.ts";
 import { type Caller, scopesText } from "../http/access.ts";
-import { changeSpec, type RequestedChange } from "../http/change-spec.ts";
+import type { Prepared } from "../http/change-spec.ts";
 import { type ClusterSnapshot, isUnreachable } from "../http/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
 
-/**
- * Commits the declaration that `changesOf` makes from the present state.
- *
- * @throws {ApiProblem} whatever `changesOf` and `changeSpec` throw.
- */
+/** Checks changes of declared roles and databases. @throws {ApiProblem} 422 */
 export async function declare(
   ports: ApiPorts,
-  requested: RequestedChange,
-  changesOf: (snapshot: ClusterSnapshot) => Promise<DeclaredChanges>,
-): Promise<void> {
-  await changeSpec(ports, requested, async (snapshot, generation) => {
-    const changes = await changesOf(snapshot);
-    requireOwnLogins(changedDeclaration(snapshot.state.spec.declared, changes, generation + 1));
-    await requireSettings(ports, snapshot, changes);
-    return { change: { kind: "declare", generation, changes }, told: null };
-  });
+  snapshot: ClusterSnapshot,
+  changes: DeclaredChanges,
+): Promise<Prepared> {
+  const { generation, spec } = snapshot.state;
+  requireOwnLogins(changedDeclaration(spec.declared, changes, generation + 1));
+  await requireSettings(ports, snapshot, changes);
+  return { change: { kind: "declare", generation, changes } };
 }
 
 /** @throws {ApiProblem} 422 if a declared role has the name of another role's login. */

@@ -2,19 +2,18 @@
  * The routes of declared roles and databases (`roadmap/0007-declared-roles.md`). Both have the same seven; a
  * `DeclaredKind` describes the differences.
  */
-import type { TSchema } from "@sinclair/typebox";
-import { Elysia, t } from "elysia";
+import type { Static, TSchema } from "@sinclair/typebox";
+import { t } from "elysia";
 import type { DeclaredChanges, DeclaredSpec } from "../../cluster/roles/declared.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { Caller } from "../http/access.ts";
-import type { RequestedChange } from "../http/change-spec.ts";
-import { type ClusterSnapshot, readSnapshot } from "../http/cluster-snapshot.ts";
-import { consistencyQuery, readSnapshotWith } from "../http/consistency.ts";
+import type { Prepared } from "../http/change-spec.ts";
+import type { ClusterSnapshot } from "../http/cluster-snapshot.ts";
+import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
-import { callerOf, describeRoute } from "../http/route-context.ts";
-import { etagOf, specChangeHeaders } from "../http/spec-version.ts";
+import { queryFlag } from "../http/schema.ts";
 import { declare } from "./declare.ts";
 import { askReport, type ItemState, statesIn } from "./declared-state.ts";
 
@@ -23,14 +22,16 @@ type SpecOf<K extends Key> = NonNullable<DeclaredSpec[K]>[string];
 type ChangesOf<K extends Key> = NonNullable<DeclaredChanges[K]>;
 type Requests<Request> = Readonly<Record<string, Request | null>>;
 type Text = readonly [summary: string, description?: string];
+type Schemas = Readonly<Record<"request" | "manyRequest" | "one" | "many", TSchema>>;
+type Drift = "correct" | "report";
 
-export interface DeclaredKind<K extends Key, Request, Document> {
+export interface DeclaredKind<K extends Key, S extends Schemas> {
   readonly noun: "role" | "database";
   /** The name in the spec, in paths, and in documents with several. */
   readonly key: K;
   /** A name for the examples. */
   readonly example: string;
-  readonly schemas: Readonly<Record<"request" | "manyRequest" | "one" | "many", TSchema>>;
+  readonly schemas: S;
   readonly texts: Readonly<
     Record<"list" | "patchMany" | "putMany" | "show" | "put" | "patch" | "delete", Text>
   >;
@@ -43,10 +44,10 @@ export interface DeclaredKind<K extends Key, Request, Document> {
     ports: ApiPorts,
     caller: Caller,
     state: ClusterState,
-    requests: Requests<Request>,
+    requests: Requests<Static<S["request"]>>,
     isReplaced: boolean,
   ) => Promise<ChangesOf<K>>;
-  readonly describe: (name: string, spec: SpecOf<K>, state: ItemState, now: string) => Document;
+  readonly describe: (name: string, spec: SpecOf<K>, state: ItemState, now: string) => Static<S["one"]>;
 }
 
 interface Declaration<Request> {
@@ -55,144 +56,106 @@ interface Declaration<Request> {
   readonly isWhole?: boolean;
   /** Replaces each declaration as a whole, instead of the fields that are sent. */
   readonly isReplaced?: boolean;
-  readonly drift?: "correct" | "report";
+  readonly drift?: Drift | undefined;
 }
 
-/** The parts of a request that changes something. */
-interface Changing {
-  readonly request: Request;
-  readonly headers: RequestedChange["headers"];
-  readonly set: { readonly headers: Record<string, string | number | undefined> };
-}
-
-export function declaredRoutes<K extends Key, R, D>(ports: ApiPorts, kind: DeclaredKind<K, R, D>) {
-  const { noun, key, schemas, texts } = kind;
-  const path = `/v1/access/${key}`;
-  const params = t.Object({ name: t.String({ minLength: 1, maxLength: 200, examples: [kind.example] }) });
-  const change = async (route: string, { request, headers, set }: Changing, declaration: Declaration<R>) => {
-    const requested = { caller: callerOf(request), headers, route };
-    await declareAll(ports, kind, requested, declaration);
-    const snapshot = readSnapshot(ports);
-    set.headers["etag"] = etagOf(snapshot.state);
-    return snapshot;
+export function declaredRoutes<K extends Key, S extends Schemas>(kind: DeclaredKind<K, S>) {
+  type Request = Static<S["request"]>;
+  const { noun, key, texts } = kind;
+  const schemas: { readonly [Name in keyof Schemas]: S[Name] } = kind.schemas;
+  const name = { name: t.String({ minLength: 1, maxLength: 200, examples: [kind.example] }) };
+  const about = (scope: "viewer" | "access", [summary, description]: Text) => ({
+    scope,
+    group: key,
+    summary,
+    description,
+  });
+  const ofAll = {
+    answers: { 200: schemas.many },
+    show: ({ ports, snapshot }: Pick<ClusterCall, "ports" | "snapshot">) =>
+      describeAll(ports, kind, snapshot),
   };
-  const changeMany = async (
-    route: string,
-    isWhole: boolean,
-    changing: Changing & { readonly body: unknown },
-  ) => {
-    const body = changing.body as { readonly drift?: "correct" | "report" } & {
-      readonly [name in Key]?: Requests<R>;
+  const ofOne = {
+    params: name,
+    answers: { 200: schemas.one },
+    show: ({ ports, snapshot, params }: ClusterCall<typeof name>) =>
+      describeOne(ports, kind, snapshot, params.name),
+  };
+  const changeMany = (call: ClusterCall, isWhole: boolean) => {
+    const { [key]: requests = {}, drift } = call.body as Partial<Record<Key, Requests<Request>>> & {
+      drift?: Drift;
     };
-    const drift = body.drift === undefined ? {} : { drift: body.drift };
-    const requests = body[key] ?? {};
-    return describeAll(
-      ports,
-      kind,
-      await change(route, changing, { requests, isWhole, isReplaced: isWhole, ...drift }),
-    );
+    return declareAll(call, kind, { requests, isWhole, isReplaced: isWhole, drift });
   };
-  const of = (text: Text, need: "viewer" | "access" = "access") => describeRoute(need, key, ...text);
-  const changed = { headers: specChangeHeaders };
-
-  return new Elysia({ normalize: false })
-    .get(
-      path,
-      async ({ query, set }) => {
-        const snapshot = await readSnapshotWith(ports, query);
-        set.headers["etag"] = etagOf(snapshot.state);
-        return describeAll(ports, kind, snapshot);
-      },
-      { query: consistencyQuery, response: { 200: schemas.many }, detail: of(texts.list, "viewer") },
-    )
-    .patch(path, (context) => changeMany(key, false, context), {
-      ...changed,
+  return [
+    read(`GET /v1/access/${key}`, { ...about("viewer", texts.list), ...ofAll }),
+    specChange(`PATCH /v1/access/${key}`, {
+      ...about("access", texts.patchMany),
+      ...ofAll,
       body: schemas.manyRequest,
-      response: { 200: schemas.many },
-      detail: of(texts.patchMany),
-    })
-    .put(path, (context) => changeMany(`${key}-all`, true, context), {
-      ...changed,
+      repeatAs: key,
+      change: (call) => changeMany(call, false),
+    }),
+    specChange(`PUT /v1/access/${key}`, {
+      ...about("access", texts.putMany),
+      ...ofAll,
       body: schemas.manyRequest,
-      response: { 200: schemas.many },
-      detail: of(texts.putMany),
-    })
-    .get(
-      `${path}/:name`,
-      async ({ params: { name }, query, set }) => {
-        const snapshot = await readSnapshotWith(ports, query);
-        set.headers["etag"] = etagOf(snapshot.state);
-        return describeOne(ports, kind, snapshot, name);
+      repeatAs: `${key}-all`,
+      change: (call) => changeMany(call, true),
+    }),
+    read(`GET /v1/access/${key}/:name`, { ...about("viewer", texts.show), ...ofOne }),
+    specChange(`PUT /v1/access/${key}/:name`, {
+      ...about("access", texts.put),
+      ...ofOne,
+      body: schemas.request,
+      repeatAs: ({ params }) => `${noun}-put ${params.name}`,
+      change: (call) =>
+        declareAll(call, kind, { requests: { [call.params.name]: call.body }, isReplaced: true }),
+    }),
+    specChange(`PATCH /v1/access/${key}/:name`, {
+      ...about("access", texts.patch),
+      ...ofOne,
+      body: schemas.request,
+      repeatAs: ({ params }) => `${noun} ${params.name}`,
+      change: (call) => declareAll(call, kind, { requests: { [call.params.name]: call.body } }),
+    }),
+    specChange(`DELETE /v1/access/${key}/:name`, {
+      ...about("access", texts.delete),
+      ...ofAll,
+      params: name,
+      query: { drop: queryFlag(kind.dropText) },
+      repeatAs: ({ params, query }) => `${noun}-delete ${params.name} ${query.drop === "true"}`,
+      change(call) {
+        const { state, params, query } = call;
+        if (query.drop !== "true") requireDeclared(kind, state, params.name);
+        const request = query.drop === "true" ? ({ state: "absent" } as Request) : null;
+        return declareAll(call, kind, { requests: { [params.name]: request } });
       },
-      { params, query: consistencyQuery, response: { 200: schemas.one }, detail: of(texts.show, "viewer") },
-    )
-    .put(
-      `${path}/:name`,
-      async (context) => {
-        const { name } = context.params;
-        const requests = { [name]: context.body as R };
-        const snapshot = await change(`${noun}-put ${name}`, context, { requests, isReplaced: true });
-        return describeOne(ports, kind, snapshot, name);
-      },
-      { ...changed, params, body: schemas.request, response: { 200: schemas.one }, detail: of(texts.put) },
-    )
-    .patch(
-      `${path}/:name`,
-      async (context) => {
-        const { name } = context.params;
-        const snapshot = await change(`${noun} ${name}`, context, {
-          requests: { [name]: context.body as R },
-        });
-        return describeOne(ports, kind, snapshot, name);
-      },
-      { ...changed, params, body: schemas.request, response: { 200: schemas.one }, detail: of(texts.patch) },
-    )
-    .delete(
-      `${path}/:name`,
-      async (context) => {
-        const { name } = context.params;
-        const isDrop = context.query.drop === "true";
-        if (!isDrop) requireDeclared(kind, readSnapshot(ports).state, name);
-        const requests = { [name]: isDrop ? ({ state: "absent" } as R) : null };
-        return describeAll(
-          ports,
-          kind,
-          await change(`${noun}-delete ${name} ${isDrop}`, context, { requests }),
-        );
-      },
-      {
-        ...changed,
-        params,
-        query: t.Object({
-          drop: t.Optional(t.Union([t.Literal("true"), t.Literal("false")], { description: kind.dropText })),
-        }),
-        response: { 200: schemas.many },
-        detail: of(texts.delete),
-      },
-    );
+    }),
+  ];
 }
 
-function declareAll<K extends Key, R, D>(
-  ports: ApiPorts,
-  kind: DeclaredKind<K, R, D>,
-  requested: RequestedChange,
-  { requests, isWhole = false, isReplaced = false, drift }: Declaration<R>,
-): Promise<void> {
-  return declare(ports, requested, async ({ state }): Promise<DeclaredChanges> => {
-    const named = await kind.specsOf(ports, requested.caller, state, requests, isReplaced);
-    const others = Object.keys(state.spec.declared?.[kind.key] ?? {}).filter(
-      (name) => !Object.hasOwn(requests, name),
-    );
-    const gone = isWhole ? Object.fromEntries(others.map((name) => [name, null])) : {};
-    return { [kind.key]: { ...gone, ...named }, ...(drift === undefined ? {} : { drift }) };
+async function declareAll<K extends Key, S extends Schemas>(
+  { ports, caller, snapshot, state }: ClusterCall,
+  kind: DeclaredKind<K, S>,
+  { requests, isWhole = false, isReplaced = false, drift }: Declaration<Static<S["request"]>>,
+): Promise<Prepared> {
+  const named = await kind.specsOf(ports, caller, state, requests, isReplaced);
+  const others = Object.keys(state.spec.declared?.[kind.key] ?? {}).filter(
+    (name) => !Object.hasOwn(requests, name),
+  );
+  const gone = isWhole ? Object.fromEntries(others.map((name) => [name, null])) : {};
+  return declare(ports, snapshot, {
+    [kind.key]: { ...gone, ...named },
+    ...(drift === undefined ? {} : { drift }),
   });
 }
 
-async function describeAll<K extends Key, R, D>(
+async function describeAll<K extends Key, S extends Schemas>(
   ports: ApiPorts,
-  kind: DeclaredKind<K, R, D>,
+  kind: DeclaredKind<K, S>,
   snapshot: ClusterSnapshot,
-) {
+): Promise<Static<S["many"]>> {
   const { generation, spec } = snapshot.state;
   const report = await askReport(ports, snapshot);
   const stateOf = statesIn(report);
@@ -211,19 +174,19 @@ async function describeAll<K extends Key, R, D>(
 }
 
 /** @throws {ApiProblem} 404 if it is not declared. */
-export async function describeOne<K extends Key, R, D>(
+export async function describeOne<K extends Key, S extends Schemas>(
   ports: ApiPorts,
-  kind: DeclaredKind<K, R, D>,
+  kind: DeclaredKind<K, S>,
   snapshot: ClusterSnapshot,
   name: string,
-): Promise<D> {
+): Promise<Static<S["one"]>> {
   const spec = requireDeclared(kind, snapshot.state, name);
   const state = statesIn(await askReport(ports, snapshot))({ kind: kind.noun, name }, spec.since);
   return kind.describe(name, spec, state, toInstant(ports.clock.wallMs()));
 }
 
-function requireDeclared<K extends Key, R, D>(
-  { key, noun }: DeclaredKind<K, R, D>,
+function requireDeclared<K extends Key, S extends Schemas>(
+  { key, noun }: DeclaredKind<K, S>,
   { spec }: ClusterState,
   name: string,
 ): SpecOf<K> {

@@ -1,4 +1,4 @@
-import { Elysia, t } from "elysia";
+import { t } from "elysia";
 import { trustedAuthorities } from "../../cluster/identity/trusted-authorities.ts";
 import { validateRoleName } from "../../cluster/roles/check-role.ts";
 import { roleSpecOf } from "../../cluster/roles/declared.ts";
@@ -6,14 +6,11 @@ import type { RoleCertificate } from "../../cluster/roles/role-certificate.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type Caller, mayDo, scopesText } from "../http/access.ts";
 import { type ClusterSnapshot, readSnapshot, statusOf } from "../http/cluster-snapshot.ts";
-import { consistencyQuery, readSnapshotWith } from "../http/consistency.ts";
+import { action, command, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem } from "../http/problem.ts";
-import { callerOf, describeRoute, type RequestCaller } from "../http/route-context.ts";
-import { changeRequestOf, submit } from "../http/submit.ts";
+import { ApiProblem, invalidField } from "../http/problem.ts";
 import { ownIssuers } from "../identity/describe-own-tls.ts";
-import { idempotent } from "../status/cluster-routes.ts";
 import { invalidSpec } from "./declare.ts";
 import { notDeclared } from "./declared-routes.ts";
 import { askReport, statesIn } from "./declared-state.ts";
@@ -24,160 +21,94 @@ import {
   type RoleCertificatesDocument,
   RoleCertificatesSchema,
 } from "./role-certificate-documents.ts";
+import { ROLE_PARAM } from "./role-documents.ts";
 import { requireRole } from "./role-requests.ts";
-
-const PATH = "/v1/access/roles/:name/certificate";
-const roleName = t.Object({ name: t.String({ minLength: 1, maxLength: 200, examples: ["app"] }) });
-
-/** Client certificates for PostgreSQL's roles, signed by the cluster's CA (`roadmap/0014-identity.md`). */
-export function roleCertificateRoutes(ports: ApiPorts) {
-  return new Elysia({ normalize: false }).use(issuingRoutes(ports)).use(revocationRoutes(ports));
-}
-
-function issuingRoutes(ports: ApiPorts) {
-  return new Elysia({ normalize: false })
-    .get(
-      PATH,
-      async ({ params: { name }, query }) => describeOf(await readSnapshotWith(ports, query), ports, name),
-      {
-        params: roleName,
-        query: consistencyQuery,
-        response: { 200: RoleCertificatesSchema },
-        detail: describeRoute(
-          "viewer",
-          "roles",
-          "List a role's client certificates that have not expired",
-          "Revoked ones are listed until they expire.",
-        ),
-      },
-    )
-    .post(
-      PATH,
-      async ({ params: { name }, body, request, set }) => {
-        const caller = callerOf(request);
-        const snapshot = readSnapshot(ports);
-        await requireMayIssue(ports, snapshot, caller, name);
-        const seconds = body.forSeconds ?? CERTIFICATE_SECONDS_DEFAULT;
-        const signed = await ports.signRole({
-          csrPem: body.csrPem,
-          role: name,
-          expiresAtMs: ports.clock.wallMs() + seconds * 1_000,
-        });
-        if (!signed.ok) {
-          throw new ApiProblem({
-            status: 422,
-            code: "invalid-request",
-            detail: `csrPem: ${signed.error}. Nothing was issued.`,
-            errors: [{ field: "csrPem", message: signed.error }],
-          });
-        }
-        const { certificatePem, serial, authority, expiresAtMs } = signed.value;
-        // Returned only after it is recorded. Without the caller's Idempotency-Key: the first certificate is not
-        // stored, so a repeated request needs a new one.
-        const changeRequest = changeRequestOf(ports, caller, "role-certificate", null);
-        await submit(ports, changeRequest, {
-          kind: "note-role-certificate",
-          role: name,
-          serial,
-          authority,
-          expiresAtMs,
-        });
-        const after = readSnapshot(ports);
-        const { state } = after;
-        const serverIssuers = [...ownIssuers(after)];
-        set.status = 201;
-        return {
-          role: name,
-          serial,
-          expiresAt: toInstant(expiresAtMs),
-          certificatePem,
-          caPem: trustedAuthorities(state)
-            .map((each) => each.certificatePem)
-            .join(""),
-          ...(serverIssuers.length === 0 ? {} : { serverIssuers }),
-          notices: notices(name, state),
-        };
-      },
-      {
-        params: roleName,
-        body: RoleCertificateRequestSchema,
-        response: { 201: RoleCertificateSchema },
-        detail: describeRoute(
-          "access",
-          "roles",
-          "Issue a client certificate for a PostgreSQL role",
-          "The request contains a PKCS #10 certificate request, of which only the public key is used; the private key stays with the client. PostgreSQL accepts the certificate if a rule has the method `cert` or `clientcert=verify-full`. Roles with the power of a superuser need the scope `admin`.",
-        ),
-      },
-    );
-}
-
-/** Lists and revokes certificates. */
-function revocationRoutes(ports: ApiPorts) {
-  return new Elysia({ normalize: false })
-    .get(
-      "/v1/access/role-certificates",
-      async ({ query }) => describeOf(await readSnapshotWith(ports, query), ports, null),
-      {
-        query: consistencyQuery,
-        response: { 200: RoleCertificatesSchema },
-        detail: describeRoute(
-          "viewer",
-          "roles",
-          "List the client certificates of all roles that have not expired",
-          "Revoked ones are listed until they expire.",
-        ),
-      },
-    )
-    .delete(
-      PATH,
-      async ({ params: { name }, request, headers }) => revoke(callerOf(request), headers, name, null),
-      {
-        params: roleName,
-        headers: idempotent,
-        response: { 200: RoleCertificatesSchema },
-        detail: describeRoute(
-          "access",
-          "roles",
-          "Revoke every certificate of a role",
-          `${REVOKED} Dropping a role revokes its certificates too.`,
-        ),
-      },
-    )
-    .delete(
-      `${PATH}/:serial`,
-      async ({ params: { name, serial }, request, headers }) =>
-        revoke(callerOf(request), headers, name, serial),
-      {
-        params: t.Object({
-          name: roleName.properties.name,
-          serial: t.String({
-            maxLength: 64,
-            description: "The serial number in hexadecimal, as in the certificate",
-            examples: ["4d2f7c0b9a6e41d38c5512f0a7be9d01"],
-          }),
-        }),
-        headers: idempotent,
-        response: { 200: RoleCertificatesSchema },
-        detail: describeRoute("access", "roles", "Revoke one certificate of a role", REVOKED),
-      },
-    );
-
-  async function revoke(
-    caller: RequestCaller,
-    headers: { readonly "idempotency-key"?: string | undefined },
-    role: string,
-    serial: string | null,
-  ): Promise<RoleCertificatesDocument> {
-    const route = `revoke-role-certificate ${role} ${serial}`;
-    const changeRequest = changeRequestOf(ports, caller, route, headers["idempotency-key"] ?? null);
-    await submit(ports, changeRequest, { kind: "revoke-role-certificates", role, serial });
-    return describeOf(readSnapshot(ports), ports, role);
-  }
-}
 
 const REVOKED =
   "Each member's PostgreSQL refuses it within seconds, without a restart; `pendingOn` names members that may still accept it. This is final: issue a new one if needed.";
+
+/** Client certificates for PostgreSQL's roles, signed by the cluster's CA (`roadmap/0014-identity.md`). */
+export const roleCertificateRoutes = [
+  read("GET /v1/access/roles/:name/certificate", {
+    scope: "viewer",
+    group: "roles",
+    summary: "List a role's client certificates that have not expired",
+    description: "Revoked ones are listed until they expire.",
+    params: ROLE_PARAM,
+    answers: { 200: RoleCertificatesSchema },
+    show: ({ ports, snapshot, params }) => describeOf(snapshot, ports, params.name),
+  }),
+  action("POST /v1/access/roles/:name/certificate", {
+    scope: "access",
+    group: "roles",
+    summary: "Issue a client certificate for a PostgreSQL role",
+    description:
+      "The request contains a PKCS #10 certificate request, of which only the public key is used; the private key stays with the client. PostgreSQL accepts the certificate if a rule has the method `cert` or `clientcert=verify-full`. Roles with the power of a superuser need the scope `admin`.",
+    params: ROLE_PARAM,
+    body: RoleCertificateRequestSchema,
+    answers: { 201: RoleCertificateSchema },
+    takesKey: false,
+    async run({ ports, caller, params: { name: role }, body }, commit) {
+      await requireMayIssue(ports, readSnapshot(ports), caller, role);
+      const untilMs = ports.clock.wallMs() + (body.forSeconds ?? CERTIFICATE_SECONDS_DEFAULT) * 1_000;
+      const signed = await ports.signRole({ csrPem: body.csrPem, role, expiresAtMs: untilMs });
+      if (!signed.ok) throw invalidField("csrPem", signed.error, "Nothing was issued.");
+      const { certificatePem, serial, authority, expiresAtMs } = signed.value;
+      // It is handed out only after it is recorded.
+      await commit({ kind: "note-role-certificate", role, serial, authority, expiresAtMs });
+      const after = readSnapshot(ports);
+      const serverIssuers = [...ownIssuers(after)];
+      return {
+        role,
+        serial,
+        expiresAt: toInstant(expiresAtMs),
+        certificatePem,
+        caPem: trustedAuthorities(after.state)
+          .map((each) => each.certificatePem)
+          .join(""),
+        ...(serverIssuers.length === 0 ? {} : { serverIssuers }),
+        notices: notices(role, after.state),
+      };
+    },
+  }),
+  read("GET /v1/access/role-certificates", {
+    scope: "viewer",
+    group: "roles",
+    summary: "List the client certificates of all roles that have not expired",
+    description: "Revoked ones are listed until they expire.",
+    answers: { 200: RoleCertificatesSchema },
+    show: ({ ports, snapshot }) => describeOf(snapshot, ports, null),
+  }),
+  command("DELETE /v1/access/roles/:name/certificate", {
+    scope: "access",
+    group: "roles",
+    summary: "Revoke every certificate of a role",
+    description: `${REVOKED} Dropping a role revokes its certificates too.`,
+    params: ROLE_PARAM,
+    answers: { 200: RoleCertificatesSchema },
+    repeatAs: ({ params }) => `revoke-role-certificate ${params.name} null`,
+    change: ({ params }) => ({ kind: "revoke-role-certificates", role: params.name, serial: null }),
+    show: ({ ports, snapshot, params }) => describeOf(snapshot, ports, params.name),
+  }),
+  command("DELETE /v1/access/roles/:name/certificate/:serial", {
+    scope: "access",
+    group: "roles",
+    summary: "Revoke one certificate of a role",
+    description: REVOKED,
+    params: {
+      ...ROLE_PARAM,
+      serial: t.String({
+        maxLength: 64,
+        description: "The serial number in hexadecimal, as in the certificate",
+        examples: ["4d2f7c0b9a6e41d38c5512f0a7be9d01"],
+      }),
+    },
+    answers: { 200: RoleCertificatesSchema },
+    repeatAs: ({ params }) => `revoke-role-certificate ${params.name} ${params.serial}`,
+    change: ({ params: { name, serial } }) => ({ kind: "revoke-role-certificates", role: name, serial }),
+    show: ({ ports, snapshot, params }) => describeOf(snapshot, ports, params.name),
+  }),
+];
 
 /** @param name null: all roles. */
 function describeOf(

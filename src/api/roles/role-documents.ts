@@ -232,3 +232,6 @@ export type RotatedDocument = Static<typeof RotatedSchema>;
 export type RoleRequest = Static<typeof RoleRequestSchema>;
 export type RoleDocument = Static<typeof RoleSchema>;
 export type RolesDocument = Static<typeof RolesSchema>;
+
+/** The parameter of paths that name a role. */
+export const ROLE_PARAM = { name: t.String({ minLength: 1, maxLength: 200, examples: ["app"] }) };

@@ -1,12 +1,10 @@
 import type { LoginPair, RoleSpec } from "../../cluster/roles/declared.ts";
 import { loginName, previousState } from "../../cluster/roles/login-pair.ts";
-import type { ApiPorts } from "../http/ports.ts";
 import { type DeclaredKind, declaredRoutes } from "./declared-routes.ts";
 import type { ItemState } from "./declared-state.ts";
 import { describeRoleSpec } from "./describe-declared.ts";
 import {
   type RoleDocument,
-  type RoleRequest,
   RoleRequestSchema,
   RoleSchema,
   RolesRequestSchema,
@@ -14,16 +12,18 @@ import {
 } from "./role-documents.ts";
 import { requestedRoles } from "./role-requests.ts";
 
-export const ROLES: DeclaredKind<"roles", RoleRequest, RoleDocument> = {
+const SCHEMAS = {
+  request: RoleRequestSchema,
+  manyRequest: RolesRequestSchema,
+  one: RoleSchema,
+  many: RolesSchema,
+};
+
+export const ROLES: DeclaredKind<"roles", typeof SCHEMAS> = {
   noun: "role",
   key: "roles",
   example: "app",
-  schemas: {
-    request: RoleRequestSchema,
-    manyRequest: RolesRequestSchema,
-    one: RoleSchema,
-    many: RolesSchema,
-  },
+  schemas: SCHEMAS,
   texts: {
     list: [
       "List the declared roles, and whether the primary matches",
@@ -56,9 +56,7 @@ export const ROLES: DeclaredKind<"roles", RoleRequest, RoleDocument> = {
   describe: describeRole,
 };
 
-export function roleRoutes(ports: ApiPorts) {
-  return declaredRoutes(ports, ROLES);
-}
+export const roleRoutes = declaredRoutes(ROLES);
 
 function describeRole(name: string, role: RoleSpec, state: ItemState, now: string): RoleDocument {
   const { logins, isAbsent, password } = role;

@@ -1,4 +1,4 @@
-import { Elysia, t } from "elysia";
+import type { Static } from "@sinclair/typebox";
 import type { HbaRule } from "../../cluster/hba/hba-rule.ts";
 import { type RoleSpec, roleSpecOf } from "../../cluster/roles/declared.ts";
 import {
@@ -9,137 +9,123 @@ import {
   rotated,
 } from "../../cluster/roles/login-pair.ts";
 import { type Caller, mayDo } from "../http/access.ts";
-import type { RequestedChange } from "../http/change-spec.ts";
-import { type ClusterSnapshot, readSnapshot } from "../http/cluster-snapshot.ts";
+import type { Prepared } from "../http/change-spec.ts";
+import { type ClusterCall, specChange } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
-import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
-import { callerOf, describeRoute } from "../http/route-context.ts";
-import { etagOf, specChangeHeaders } from "../http/spec-version.ts";
 import { declare } from "./declare.ts";
 import { describeOne, notDeclared } from "./declared-routes.ts";
-import { OverlapRequestSchema, RoleSchema, RotatedSchema, RotationRequestSchema } from "./role-documents.ts";
+import {
+  OverlapRequestSchema,
+  ROLE_PARAM,
+  type RoleDocument,
+  RoleSchema,
+  RotatedSchema,
+  RotationRequestSchema,
+} from "./role-documents.ts";
 import { requireRole, verifierOf } from "./role-requests.ts";
 import { ROLES } from "./role-routes.ts";
-
-const PATH = "/v1/access/roles/:name/rotation";
-const roleName = t.Object({ name: t.String({ minLength: 1, maxLength: 200, examples: ["app"] }) });
 
 /**
  * Password rotation: two logins of a role take turns, so that the old password keeps working for a while
  * (`roadmap/0013-login-pairs.md`).
  */
-export function rotationRoutes(ports: ApiPorts) {
-  return new Elysia({ normalize: false })
-    .post(
-      PATH,
-      async ({ params: { name }, body, request, headers, set }) => {
-        const asked = { caller: callerOf(request), headers, route: `rotate ${name}` };
-        await changeRole(ports, asked, name, async (snapshot, role) => {
-          const { logins, rotation } = role;
-          const verifier = await verifierOf(ports, snapshot.state, name, body.password);
-          if (body.replacesNewest === true) {
-            if (logins === undefined) throw neverRotated(name);
-            return replacedNewest(role, logins, verifier);
-          }
-          const seconds = body.overlapSeconds ?? rotation?.overlapSeconds ?? OVERLAP_SECONDS_DEFAULT;
-          const wallMs = ports.clock.wallMs();
-          const until = toInstant(wallMs + seconds * 1_000);
-          const after = rotated(role, verifier, toInstant(wallMs), until);
-          if (after.ok) return after.value;
-          throw overlapGoesOn(name, role);
-        });
-        const snapshot = readSnapshot(ports);
-        set.headers["etag"] = etagOf(snapshot.state);
-        const role = await describeOne(ports, ROLES, snapshot, name);
-        const login = role.logins?.newest ?? name;
-        return { login, role, notices: notices(name, login, snapshot.state.spec.access?.hba ?? []) };
-      },
-      {
-        params: roleName,
-        body: RotationRequestSchema,
-        headers: specChangeHeaders,
-        response: { 200: RotatedSchema },
-        detail: describeRoute(
-          "access",
-          "roles",
-          "Change a declared role's password, while the old one still works",
-          "Two logins take turns: app_a and app_b are members of app, and start their sessions as app. The answer names the login for the new password. The old login is locked when its time ends.",
-        ),
-      },
-    )
-    .patch(
-      PATH,
-      async ({ params: { name }, body, request, headers, set }) => {
-        const asked = { caller: callerOf(request), headers, route: `overlap ${name}` };
-        await changeRole(ports, asked, name, async (_snapshot, role) => {
-          if (role.logins === undefined) throw neverRotated(name);
-          const wallMs = ports.clock.wallMs();
-          const until = toInstant(wallMs + body.overlapSeconds * 1_000);
-          const after = endingAt(role, role.logins, toInstant(wallMs), until);
-          if (after.ok) return after.value;
-          throw overlapOver(name, role.logins.previous.until);
-        });
-        const snapshot = readSnapshot(ports);
-        set.headers["etag"] = etagOf(snapshot.state);
-        return describeOne(ports, ROLES, snapshot, name);
-      },
-      {
-        params: roleName,
-        body: OverlapRequestSchema,
-        headers: specChangeHeaders,
-        response: { 200: RoleSchema },
-        detail: describeRoute(
-          "access",
-          "roles",
-          "Extend or end the time of the old password",
-          "Open sessions continue: PostgreSQL asks for a password only when one starts.",
-        ),
-      },
-    )
-    .delete(
-      PATH,
-      async ({ params: { name }, request, headers, set }) => {
-        const asked = { caller: callerOf(request), headers, route: `rotation-delete ${name}` };
-        await changeRole(ports, asked, name, async (_snapshot, role) => {
-          const { logins: _, rotation, ...rest } = role;
-          if (rotation === undefined) throw neverRotated(name);
-          return rest;
-        });
-        const snapshot = readSnapshot(ports);
-        set.headers["etag"] = etagOf(snapshot.state);
-        return describeOne(ports, ROLES, snapshot, name);
-      },
-      {
-        params: roleName,
-        headers: specChangeHeaders,
-        response: { 200: RoleSchema },
-        detail: describeRoute(
-          "access",
-          "roles",
-          "Stop taking turns between the logins of a role",
-          "Nothing changes on the server: both logins stay, with their passwords and expiry.",
-        ),
-      },
-    );
-}
+export const rotationRoutes = [
+  specChange("POST /v1/access/roles/:name/rotation", {
+    scope: "access",
+    group: "roles",
+    summary: "Change a declared role's password, while the old one still works",
+    description:
+      "Two logins take turns: app_a and app_b are members of app, and start their sessions as app. The answer names the login for the new password. The old login is locked when its time ends.",
+    params: ROLE_PARAM,
+    body: RotationRequestSchema,
+    answers: { 200: RotatedSchema },
+    repeatAs: ({ params }) => `rotate ${params.name}`,
+    change: (call) => changeRole(call, (role) => rotate(call, role)),
+    async show(call) {
+      const { name } = call.params;
+      const role = await showRole(call);
+      const login = role.logins?.newest ?? name;
+      return { login, role, notices: notices(name, login, call.state.spec.access?.hba ?? []) };
+    },
+  }),
+  specChange("PATCH /v1/access/roles/:name/rotation", {
+    scope: "access",
+    group: "roles",
+    summary: "Extend or end the time of the old password",
+    description: "Open sessions continue: PostgreSQL asks for a password only when one starts.",
+    params: ROLE_PARAM,
+    body: OverlapRequestSchema,
+    answers: { 200: RoleSchema },
+    repeatAs: ({ params }) => `overlap ${params.name}`,
+    change: (call) =>
+      changeRole(call, (role) => {
+        if (role.logins === undefined) throw neverRotated(call.params.name);
+        const wallMs = call.ports.clock.wallMs();
+        const until = toInstant(wallMs + call.body.overlapSeconds * 1_000);
+        const after = endingAt(role, role.logins, toInstant(wallMs), until);
+        if (after.ok) return after.value;
+        throw overlapOver(call.params.name, role.logins.previous.until);
+      }),
+    show: showRole,
+  }),
+  specChange("DELETE /v1/access/roles/:name/rotation", {
+    scope: "access",
+    group: "roles",
+    summary: "Stop taking turns between the logins of a role",
+    description: "Nothing changes on the server: both logins stay, with their passwords and expiry.",
+    params: ROLE_PARAM,
+    answers: { 200: RoleSchema },
+    repeatAs: ({ params }) => `rotation-delete ${params.name}`,
+    change: (call) =>
+      changeRole(call, ({ logins: _, rotation, ...rest }) => {
+        if (rotation === undefined) throw neverRotated(call.params.name);
+        return rest;
+      }),
+    show: showRole,
+  }),
+];
 
 type RoleFields = Omit<RoleSpec, "since">;
 
-function changeRole(
-  ports: ApiPorts,
-  requested: RequestedChange,
-  name: string,
-  changed: (snapshot: ClusterSnapshot, role: RoleFields) => Promise<RoleFields>,
-): Promise<void> {
-  return declare(ports, requested, async (snapshot) => {
-    const found = roleSpecOf(snapshot.state.spec.declared, name);
-    if (found === null || found.isAbsent === true) throw notDeclared("role", name);
-    const { since: _, isTrusted: __, ...spec } = found;
-    const after = await changed(snapshot, spec);
-    requireRole(requested.caller, name, after);
-    return { roles: { [name]: trusted(requested.caller, after) } };
-  });
+type RoleCall = ClusterCall<typeof ROLE_PARAM>;
+
+function showRole({ ports, snapshot, params }: RoleCall): Promise<RoleDocument> {
+  return describeOne(ports, ROLES, snapshot, params.name);
+}
+
+async function changeRole(
+  { ports, caller, snapshot, state, params: { name } }: RoleCall,
+  changed: (role: RoleFields) => RoleFields | Promise<RoleFields>,
+): Promise<Prepared> {
+  const found = roleSpecOf(state.spec.declared, name);
+  if (found === null || found.isAbsent === true) throw notDeclared("role", name);
+  const { since: _, isTrusted: __, ...spec } = found;
+  const after = await changed(spec);
+  requireRole(caller, name, after);
+  return declare(ports, snapshot, { roles: { [name]: trusted(caller, after) } });
+}
+
+async function rotate(
+  {
+    ports,
+    state,
+    params: { name },
+    body,
+  }: RoleCall & { readonly body: Static<typeof RotationRequestSchema> },
+  role: RoleFields,
+): Promise<RoleFields> {
+  const { logins, rotation } = role;
+  const verifier = await verifierOf(ports, state, name, body.password);
+  if (body.replacesNewest === true) {
+    if (logins === undefined) throw neverRotated(name);
+    return replacedNewest(role, logins, verifier);
+  }
+  const seconds = body.overlapSeconds ?? rotation?.overlapSeconds ?? OVERLAP_SECONDS_DEFAULT;
+  const wallMs = ports.clock.wallMs();
+  const after = rotated(role, verifier, toInstant(wallMs), toInstant(wallMs + seconds * 1_000));
+  if (after.ok) return after.value;
+  throw overlapGoesOn(name, role);
 }
 
 function trusted(caller: Caller, role: RoleFields): RoleFields {

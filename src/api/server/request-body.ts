@@ -2,6 +2,7 @@ import type { Clock } from "../../base/clock.ts";
 import { countContainers, parseJson, TOO_DEEP, TooDeepError } from "../../base/nesting.ts";
 import { decodeText } from "../../base/plain-text.ts";
 import { DeadlineExceeded, within } from "../../base/within.ts";
+import type { Endpoint } from "../http/endpoint.ts";
 import { ApiProblem } from "../http/problem.ts";
 import { SPEC_BYTES_MAX } from "../http/spec-size.ts";
 
@@ -16,10 +17,7 @@ const BODY_DEADLINE_MS = 30_000;
 
 /** What a route accepts besides JSON of the usual size. */
 export interface TakenBody {
-  /** Also plain text, which becomes the field `text` of an object. Absent: only JSON. */
-  readonly takesText?: boolean | undefined;
-  /** Also a whole spec. Absent: at most `BODY_BYTES_MAX`. */
-  readonly takesSpec?: boolean | undefined;
+  readonly takes?: Endpoint["takes"];
   /** The route needs no token, so the body must be small. */
   readonly isFromStranger?: boolean | undefined;
 }
@@ -56,14 +54,14 @@ export async function readInTime(
  */
 async function readJsonBody(
   request: Request,
-  { takesText = false, takesSpec = false, isFromStranger = false }: TakenBody,
+  { takes, isFromStranger = false }: TakenBody,
 ): Promise<JsonBody> {
-  const bytesMax = isFromStranger ? STRANGER_BYTES_MAX : takesSpec ? SPEC_BYTES_MAX : BODY_BYTES_MAX;
+  const bytesMax = isFromStranger ? STRANGER_BYTES_MAX : takes === "spec" ? SPEC_BYTES_MAX : BODY_BYTES_MAX;
   if (Number(request.headers.get("content-length") ?? 0) > bytesMax) throw tooLarge(bytesMax);
   const text = await readBounded(request, bytesMax);
   if (text.trim() === "") return { text: "{}", value: {} };
   const type = (request.headers.get("content-type") ?? "").split(";")[0]?.trim().toLowerCase();
-  if (type === "text/plain" && takesText) return { text: JSON.stringify({ text }), value: { text } };
+  if (type === "text/plain" && takes === "text") return { text: JSON.stringify({ text }), value: { text } };
   if (type !== "application/json") {
     throw new ApiProblem({
       status: 415,
@@ -102,9 +100,9 @@ function parseBody(text: string): unknown {
 
 async function readBounded(request: Request, bytesMax: number): Promise<string> {
   if (request.body === null) return "";
-  const isSaid = request.headers.has("content-length");
+  const hasLength = request.headers.has("content-length");
   const text = decodeText(
-    isSaid ? new Uint8Array(await request.arrayBuffer()) : await readChunks(request.body, bytesMax),
+    hasLength ? new Uint8Array(await request.arrayBuffer()) : await readChunks(request.body, bytesMax),
   );
   if (text.ok) return text.value;
   throw new ApiProblem({ status: 400, code: "not-utf8", detail: `The body ${text.error}.` });

@@ -16,6 +16,8 @@ export class Attempt {
   /** Method and path, without the query. */
   readonly request: string;
   readonly isWrite: boolean;
+  /** See `Endpoint.isSecret`. */
+  isSecret = false;
   /** See `Caller.by`. Null: not known yet, or unknown. */
   by: string | null = null;
   /** The name from the identity provider. Null: use the token's name, if it has one. */
@@ -52,13 +54,11 @@ export class Attempt {
 }
 
 /** The recorded part of an attempt. */
-type Said = Pick<Attempt, "address" | "request" | "isWrite" | "by" | "byName" | "why" | "body">;
+type Recorded = Pick<Attempt, "address" | "request" | "isWrite" | "by" | "byName" | "why" | "body">;
 
 const REFUSED = "audit.refused";
 /** Recorded instead of a request if the connection failed earlier. */
 const HANDSHAKE = "TLS handshake";
-/** Reads that contain a secret: a backup has the CA's private key. */
-const SECRET_READS: ReadonlySet<string> = new Set(["GET /v1/backup"]);
 /** Refusals that are not recorded: the request was for nothing that exists here. */
 const MEANT_FOR_NOBODY: ReadonlySet<string> = new Set(["path-unknown", "method-not-allowed"]);
 /** Refusals that count as a guess. A request without a token is none. */
@@ -83,14 +83,14 @@ export class RequestWatch {
     const { status } = answer;
     if (status < 400) {
       if (attempt.isWrite) this.#log("audit.change", attempt, status, null);
-      else if (SECRET_READS.has(attempt.request)) this.#remember("audit.read", attempt, status, null);
+      else if (attempt.isSecret) this.#remember("audit.read", attempt, status, null);
       return answer;
     }
     if (!attempt.isWrite && status !== 401 && status !== 403) return answer;
     const code = await codeOf(answer);
     if (code === null || MEANT_FOR_NOBODY.has(code)) return answer;
     const limited = this.#limit(attempt, code);
-    if (limited === null && this.#isWorthTelling(attempt)) this.#remember(REFUSED, attempt, status, code);
+    if (limited === null && this.#isWorthRecording(attempt)) this.#remember(REFUSED, attempt, status, code);
     // Recorded once per address and minute, so that the attempts cannot fill the trail and the log.
     if (limited?.isFirst === true) this.#remember(REFUSED, attempt, 429, "too-many-attempts");
     return limited === null ? answer : tooManyAttempts(limited.retryAfterMs).toResponse();
@@ -108,7 +108,7 @@ export class RequestWatch {
       why: null,
       body: null,
     };
-    if (this.#isWorthTelling(attempt))
+    if (this.#isWorthRecording(attempt))
       this.#remember(REFUSED, { ...attempt, why: why() }, null, "certificate-invalid");
   }
 
@@ -118,28 +118,28 @@ export class RequestWatch {
   }
 
   /** Of unknown clients only the first few refusals per address: a scanner tries everything. */
-  #isWorthTelling({ by, address }: Said): boolean {
+  #isWorthRecording({ by, address }: Recorded): boolean {
     if (by !== null || address === null) return true;
     return this.#unknown.note(address, this.#ports.clock.nowMs()) === null;
   }
 
-  #remember(event: string, attempt: Said, status: number | null, code: string | null): void {
+  #remember(event: string, attempt: Recorded, status: number | null, code: string | null): void {
     const { address, request, by, why, body } = attempt;
     const atMs = this.#ports.clock.wallMs();
     const named = code === null ? [] : namedIn(body);
-    const told = { atMs, by, byName: this.#nameOf(attempt), address, request, named, status, code, why };
-    const remembered = this.remembered.add(told);
+    const record = { atMs, by, byName: this.#nameOf(attempt), address, request, named, status, code, why };
+    const remembered = this.remembered.add(record);
     this.#ports.onAttempt?.(describeAttempt(remembered, this.#ports.name));
     this.#log(event, attempt, status, code);
   }
 
-  #log(event: string, attempt: Said, status: number | null, code: string | null): void {
+  #log(event: string, attempt: Recorded, status: number | null, code: string | null): void {
     const { address, request, by, why } = attempt;
     const fields = { by, byName: this.#nameOf(attempt), address, request, status, code };
     this.#ports.log.info(event, why === null ? fields : { ...fields, why });
   }
 
-  #nameOf({ by, byName }: Said): string | null {
+  #nameOf({ by, byName }: Recorded): string | null {
     return this.#ports.consensus()?.state.tokens.find(({ id }) => id === by)?.name ?? byName;
   }
 }

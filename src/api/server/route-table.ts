@@ -1,41 +1,42 @@
-import type { Need } from "../http/access.ts";
+import type { Endpoint } from "../http/endpoint.ts";
 import { ApiProblem } from "../http/problem.ts";
-import type { BodyCheck } from "./body-check.ts";
+import { type BodyCheck, bodyCheck } from "./body-check.ts";
 
-/** A route, with what must be known before its handler runs. */
-export interface RouteEntry {
+interface RouteEntry {
+  readonly endpoint: Endpoint;
   readonly method: string;
-  /** With `:name` for a variable part. */
-  readonly path: string;
-  readonly need: Need;
-  /** The body may be plain text. Absent: only JSON. */
-  readonly takesText?: boolean;
-  /** The body may be a whole spec. Absent: the usual size. */
-  readonly takesSpec?: boolean;
-  /** The answer does not depend on the caller. Absent: it may. */
-  readonly isShared?: boolean;
-  /** Absent: the route reads no body. */
-  readonly checkBody?: BodyCheck;
+  readonly pattern: RegExp;
+  /** Null: the endpoint reads no body. */
+  readonly checkBody: BodyCheck | null;
 }
 
-/** Finds a route and its required scope before anything else of the request is read. */
+/** The two parts of `"GET /v1/members/:name"`. */
+export function splitRoute(route: string): { readonly method: string; readonly path: string } {
+  const [method = "", path = ""] = route.split(" ");
+  return { method, path };
+}
+
+/** Finds an endpoint and its required scope before anything else of the request is read. */
 export class RouteTable {
-  readonly #routes: readonly (RouteEntry & { readonly pattern: RegExp })[];
-  /** Routes without a variable part, by method and path. Most requests use one of these. */
+  readonly #routes: readonly RouteEntry[];
+  /** Routes without a variable part. Most requests use one of these. */
   readonly #fixed: ReadonlyMap<string, RouteEntry>;
 
-  constructor(routes: readonly RouteEntry[]) {
-    this.#fixed = new Map(
-      routes
-        .filter(({ path }) => !path.includes(":"))
-        .map((route) => [`${route.method} ${route.path}`, route]),
-    );
-    this.#routes = routes.map((route) => ({
-      ...route,
-      pattern: new RegExp(
-        `^${route.path.replace(/[.*+?^${}()|[\]\\]/g, "\\$&").replace(/:[A-Za-z]+/g, "[^/]+")}$`,
-      ),
-    }));
+  constructor(endpoints: readonly Endpoint[]) {
+    this.#routes = endpoints.map((endpoint) => {
+      const { method, path } = splitRoute(endpoint.route);
+      const pattern = new RegExp(
+        `^${path.replace(/[.*+?^${}()|[\]\\]/g, "\\$&").replace(/:[A-Za-z]+/g, "[^/]+")}$`,
+      );
+      return {
+        endpoint,
+        method,
+        pattern,
+        checkBody: endpoint.body === undefined ? null : bodyCheck(endpoint.body),
+      };
+    });
+    const fixed = this.#routes.filter(({ endpoint }) => !endpoint.route.includes(":"));
+    this.#fixed = new Map(fixed.map((entry) => [entry.endpoint.route, entry]));
   }
 
   /** @throws {ApiProblem} 404 for an unknown path, 405 for an unsupported method. */

@@ -1,8 +1,7 @@
-import { Elysia } from "elysia";
 import swaggerStyle from "swagger-ui-dist/swagger-ui.css" with { type: "file" };
 import swaggerScript from "swagger-ui-dist/swagger-ui-bundle.js" with { type: "file" };
+import { plain } from "../http/endpoint.ts";
 import { page } from "../http/page.ts";
-import { describeRoute } from "../http/route-context.ts";
 
 const PAGE = `<!doctype html>
 <html lang="en">
@@ -59,20 +58,19 @@ const ICON = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32">
 `;
 
 /** Swagger UI, served from the binary: no request leaves the host. The page needs no token, its requests do. */
-export function swaggerRoutes() {
-  const file = (summary: string) => ({ detail: describeRoute("none", null, summary) });
-  return new Elysia({ normalize: false })
-    .get("/swagger", () => page(PAGE, "text/html; charset=utf-8"), file("Swagger UI"))
-    .get("/swagger/start.js", () => page(START, "text/javascript; charset=utf-8"), file("Its start"))
-    .get("/swagger/icon.svg", () => page(ICON, "image/svg+xml"), file("Its icon"))
-    .get(
-      "/swagger/swagger-ui-bundle.js",
-      () => page(Bun.file(swaggerScript), "text/javascript; charset=utf-8"),
-      file("Its script"),
-    )
-    .get(
-      "/swagger/swagger-ui.css",
-      () => page(Bun.file(swaggerStyle), "text/css; charset=utf-8"),
-      file("Its style"),
-    );
+export const swaggerRoutes = [
+  file("/swagger", PAGE, "text/html; charset=utf-8"),
+  file("/swagger/start.js", START, "text/javascript; charset=utf-8"),
+  file("/swagger/icon.svg", ICON, "image/svg+xml"),
+  file("/swagger/swagger-ui-bundle.js", Bun.file(swaggerScript), "text/javascript; charset=utf-8"),
+  file("/swagger/swagger-ui.css", Bun.file(swaggerStyle), "text/css; charset=utf-8"),
+];
+
+function file(path: string, content: string | Blob, type: string) {
+  return plain(`GET ${path}`, {
+    scope: "none",
+    group: null,
+    summary: "Swagger UI",
+    handle: () => page(content, type),
+  });
 }

@@ -4,15 +4,15 @@ import { ApiProblem } from "../http/problem.ts";
 const KEYS_MAX = 1_000;
 
 /**
- * What was asked for under an Idempotency-Key: a repeated request is answered as the first, which is no answer to another request. The member
- * that is asked knows only what was sent to itself since it started.
+ * The bodies that were sent with each Idempotency-Key: the first answer would be wrong for another body. A member knows
+ * only the requests that it got since its start.
  */
 export class UsedKeys {
   readonly #bodies = new Map<string, string>();
 
-  /** @param whose who asks, and for what. @throws {ApiProblem} 422 if the key stands for another request. */
-  refuseOther(whose: string, key: string, body: object): void {
-    const known = this.#bodies.get(`${whose} ${key}`);
+  /** @param sender the caller, the method and the path. @throws {ApiProblem} 422 if the key stands for another request. */
+  refuseOther(sender: string, key: string, body: object): void {
+    const known = this.#bodies.get(`${sender} ${key}`);
     if (known === undefined || known === hashJson(body)) return;
     throw new ApiProblem({
       status: 422,
@@ -22,9 +22,9 @@ export class UsedKeys {
     });
   }
 
-  /** It was accepted. */
-  note(whose: string, key: string, body: object): void {
-    const name = `${whose} ${key}`;
+  /** Remembers a request that was accepted. */
+  note(sender: string, key: string, body: object): void {
+    const name = `${sender} ${key}`;
     this.#bodies.delete(name);
     this.#bodies.set(name, hashJson(body));
     const [oldest] = this.#bodies.keys();

@@ -1,16 +1,12 @@
-import { Elysia, t } from "elysia";
+import { t } from "elysia";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import { changesBetween, specAt, versionsOf } from "../../cluster/spec/spec-history.ts";
 import type { SpecVersion } from "../../cluster/spec/spec-version.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { changeSpec } from "../http/change-spec.ts";
-import { type ClusterSnapshot, isUnreachable, readSnapshot, statusOf } from "../http/cluster-snapshot.ts";
-import { consistencyQuery, readSnapshotWith } from "../http/consistency.ts";
-import type { ApiPorts } from "../http/ports.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import { read, specChange } from "../http/endpoint.ts";
 import { ApiProblem } from "../http/problem.ts";
-import { callerOf, describeRoute, TAKES_SPEC_KEY } from "../http/route-context.ts";
-import { etagOf, specChangeHeaders } from "../http/spec-version.ts";
-import { requireUnderstood } from "../http/submit.ts";
+import { queryFlag } from "../http/schema.ts";
 import { hiddenFrom } from "../parameters/hidden-from.ts";
 import { describeBlame, describeChanges, describeVersion } from "./describe-versions.ts";
 import { describeSpec, SpecBodySchema } from "./spec-body.ts";
@@ -24,225 +20,148 @@ import {
   SpecSchema,
 } from "./spec-documents.ts";
 import { targetOf, targetOfVersion } from "./spec-target.ts";
-import { provenSpec } from "./validate-spec.ts";
+import { validateSpec } from "./validate-spec.ts";
 
 const generationOf = (description: string) => t.Integer({ minimum: 1, description, examples: [1] });
 
 /** Versions of the settings: who changed what and why, and rollback (`roadmap/0010-spec-history.md`). */
-export function specRoutes(ports: ApiPorts) {
-  return new Elysia({ normalize: false }).use(wholeSpec(ports)).use(versions(ports));
-}
-
-function wholeSpec(ports: ApiPorts) {
-  return new Elysia({ normalize: false })
-    .get(
-      "/v1/spec",
-      async ({ query, request, set }) => {
-        const snapshot = await readSnapshotWith(ports, query);
-        const { state } = snapshot;
-        set.headers["etag"] = etagOf(state);
-        const { spec, generation, specHistory } = state;
-        const checksum = specHistory?.at(-1)?.checksum ?? null;
-        return {
-          generation,
-          spec: describeSpec(state, spec, hiddenFrom(callerOf(request))),
-          checksum,
-          members: describeInForce(snapshot),
-        };
-      },
-      {
-        query: consistencyQuery,
-        response: { 200: SpecSchema },
-        detail: describeRoute(
-          "viewer",
-          "spec",
-          "Show all settings of the cluster",
-          "In the form that `PUT /v1/spec` accepts. Secrets are masked; a masked value that is sent back stays unchanged. Commands, which may contain a secret, are shown to `admin` only.",
-        ),
-      },
-    )
-    .put(
-      "/v1/spec",
-      async ({ body, query, request, headers, set }) => {
-        const caller = callerOf(request);
-        const isDryRun = query.dryRun === "true";
-        const asked = { caller, headers, route: "spec", isDryRun };
-        const told = await changeSpec(ports, asked, async (snapshot) => {
-          const { state } = snapshot;
-          const target = targetOf(state, caller, body);
-          const proven = await provenSpec(ports, snapshot, caller, target, query.declare === "true");
-          const { change, after, notices, tried } = proven;
-          if (change !== null && isDryRun) requireUnderstood(state, change);
-          const changes = describeChanges(state, changesBetween(state.spec, after), hiddenFrom(caller));
-          return { change: isDryRun ? null : change, told: { state, changes, notices: [...notices], tried } };
-        });
-        const { state: seen, ...rest } = told ?? { state: null, changes: [], notices: [], tried: [] };
-        const now = isDryRun && seen !== null ? seen : readSnapshot(ports).state;
-        set.headers["etag"] = etagOf(now);
-        return { generation: now.generation, isDryRun, ...rest };
-      },
-      {
-        body: SpecBodySchema,
-        query: t.Object({
-          dryRun: t.Optional(
-            t.Union([t.Literal("true"), t.Literal("false")], {
-              description: "Check everything and show the changes, but change nothing",
-            }),
-          ),
-          declare: t.Optional(
-            t.Union([t.Literal("true"), t.Literal("false")], {
-              description:
-                "A parameter with a dot in its name need not belong to a library: it is a setting of your own",
-            }),
-          ),
+export const specRoutes = [
+  read("GET /v1/spec", {
+    scope: "viewer",
+    group: "spec",
+    summary: "Show all settings of the cluster",
+    description:
+      "In the form that `PUT /v1/spec` accepts. Secrets are masked; a masked value that is sent back stays unchanged. Commands, which may contain a secret, are shown to `admin` only.",
+    answers: { 200: SpecSchema },
+    show: ({ snapshot, state, caller }) => ({
+      generation: state.generation,
+      spec: describeSpec(state, state.spec, hiddenFrom(caller)),
+      checksum: state.specHistory?.at(-1)?.checksum ?? null,
+      members: describeInForce(snapshot),
+    }),
+  }),
+  specChange("PUT /v1/spec", {
+    scope: "viewer",
+    group: "spec",
+    summary: "Apply a whole spec atomically",
+    description:
+      "A section that is missing stays as it is; a section that is sent replaces all that was set there. Each difference is checked like on its own route, and needs the same scope: `operator` for durability, failover, timing and postgres, `access` for access and declared, `admin` for the rest.",
+    query: {
+      dryRun: queryFlag("Check everything and show the changes, but change nothing"),
+      declare: queryFlag(
+        "A parameter with a dot in its name need not belong to a library: it is a setting of your own",
+      ),
+    },
+    body: SpecBodySchema,
+    takes: "spec",
+    answers: { 200: SpecAppliedSchema },
+    repeatAs: "spec",
+    async change({ ports, caller, snapshot, state, query, body }) {
+      const target = targetOf(state, caller, body);
+      const { change, after, notices, tried } = await validateSpec(
+        ports,
+        snapshot,
+        caller,
+        target,
+        query.declare === "true",
+      );
+      const changes = describeChanges(state, changesBetween(state.spec, after), hiddenFrom(caller));
+      return { change, result: { changes, notices: [...notices], tried } };
+    },
+    show: ({ state, query }, result) => ({
+      generation: state.generation,
+      isDryRun: query.dryRun === "true",
+      ...(result ?? { changes: [], notices: [], tried: [] }),
+    }),
+  }),
+  read("GET /v1/spec/history", {
+    scope: "viewer",
+    group: "spec",
+    summary: "List the versions of the spec: who changed what, and why; newest first",
+    description:
+      "Each version has the checksum of the one before. The latest two hundred are kept, or fewer if they are very large. Secrets are masked.",
+    query: {
+      limit: t.Optional(t.Integer({ minimum: 1, maximum: 200, default: 50 })),
+      before: t.Optional(generationOf("Only versions older than this: `next` of the previous page")),
+    },
+    answers: { 200: SpecHistorySchema },
+    show({ state, caller, query: { limit = 50, before = Number.POSITIVE_INFINITY } }) {
+      const older = requireChain(state)
+        .toReversed()
+        .filter(({ generation }) => generation < before);
+      const hides = hiddenFrom(caller);
+      const versions = older.slice(0, limit).map((version) => describeVersion(state, version, hides));
+      const next = older.length > limit ? (versions.at(-1)?.generation ?? null) : null;
+      return { generation: state.generation, versions, next };
+    },
+  }),
+  read("GET /v1/spec/history/:generation", {
+    scope: "viewer",
+    group: "spec",
+    summary: "Show one version of the spec",
+    params: { generation: generationOf("The generation of a stored version") },
+    answers: { 200: SpecAtSchema },
+    show: ({ state, caller, params: { generation } }) => ({
+      generation,
+      spec: describeSpec(state, requireVersion(state, generation), hiddenFrom(caller)),
+    }),
+  }),
+  read("GET /v1/spec/diff", {
+    scope: "viewer",
+    group: "spec",
+    summary: "Compare two versions of the spec",
+    query: {
+      from: generationOf("The generation of a stored version"),
+      to: t.Optional(generationOf("The other version. Absent: the present one")),
+    },
+    answers: { 200: SpecDiffSchema },
+    show({ state, caller, query: { from, to = state.generation } }) {
+      const changes = changesBetween(requireVersion(state, from), requireVersion(state, to));
+      return { from, to, changes: describeChanges(state, changes, hiddenFrom(caller)) };
+    },
+  }),
+  read("GET /v1/spec/blame", {
+    scope: "viewer",
+    group: "spec",
+    summary: "Show who set each value, when and why",
+    query: {
+      path: t.Optional(
+        t.String({
+          maxLength: 200,
+          description: "Only settings whose path starts like this: `postgres.parameters`",
         }),
-        headers: specChangeHeaders,
-        response: { 200: SpecAppliedSchema },
-        detail: {
-          ...describeRoute(
-            "viewer",
-            "spec",
-            "Apply a whole spec atomically",
-            "A section that is missing stays as it is; a section that is sent replaces all that was set there. Each difference is checked like on its own route, and needs the same scope: `operator` for durability, failover, timing and postgres, `access` for access and declared, `admin` for the rest.",
-          ),
-          [TAKES_SPEC_KEY]: true,
-        },
-      },
-    );
-}
-
-function versions(ports: ApiPorts) {
-  return new Elysia({ normalize: false })
-    .get(
-      "/v1/spec/history",
-      async ({ query, request, set }) => {
-        const { state } = await readSnapshotWith(ports, query);
-        set.headers["etag"] = etagOf(state);
-        const hides = hiddenFrom(callerOf(request));
-        const { limit = 50, before = Number.POSITIVE_INFINITY } = query;
-        const older = requireChain(state)
-          .toReversed()
-          .filter(({ generation }) => generation < before);
-        const versions = older.slice(0, limit).map((version) => describeVersion(state, version, hides));
-        const next = older.length > limit ? (versions.at(-1)?.generation ?? null) : null;
-        return { generation: state.generation, versions, next };
-      },
-      {
-        query: t.Composite([
-          consistencyQuery,
-          t.Object({
-            limit: t.Optional(t.Integer({ minimum: 1, maximum: 200, default: 50 })),
-            before: t.Optional(generationOf("Only versions older than this: `next` of the previous page")),
-          }),
-        ]),
-        response: { 200: SpecHistorySchema },
-        detail: describeRoute(
-          "viewer",
-          "spec",
-          "List the versions of the spec: who changed what, and why; newest first",
-          "Each version has the checksum of the one before. The latest two hundred are kept, or fewer if they are very large. Secrets are masked.",
-        ),
-      },
-    )
-    .get(
-      "/v1/spec/history/:generation",
-      async ({ params, query, request }) => {
-        const { state } = await readSnapshotWith(ports, query);
-        const spec = requireVersion(state, params.generation);
-        return {
-          generation: params.generation,
-          spec: describeSpec(state, spec, hiddenFrom(callerOf(request))),
-        };
-      },
-      {
-        params: t.Object({ generation: generationOf("The generation of a stored version") }),
-        query: consistencyQuery,
-        response: { 200: SpecAtSchema },
-        detail: describeRoute("viewer", "spec", "Show one version of the spec"),
-      },
-    )
-    .get(
-      "/v1/spec/diff",
-      async ({ query, request }) => {
-        const { state } = await readSnapshotWith(ports, query);
-        const to = query.to ?? state.generation;
-        const changes = changesBetween(requireVersion(state, query.from), requireVersion(state, to));
-        return {
-          from: query.from,
-          to,
-          changes: describeChanges(state, changes, hiddenFrom(callerOf(request))),
-        };
-      },
-      {
-        query: t.Composite([
-          consistencyQuery,
-          t.Object({
-            from: generationOf("The generation of a stored version"),
-            to: t.Optional(generationOf("The other version. Absent: the present one")),
-          }),
-        ]),
-        response: { 200: SpecDiffSchema },
-        detail: describeRoute("viewer", "spec", "Compare two versions of the spec"),
-      },
-    )
-    .get(
-      "/v1/spec/blame",
-      async ({ query, request }) => {
-        const { state } = await readSnapshotWith(ports, query);
-        requireChain(state);
-        return describeBlame(state, query.path ?? "", hiddenFrom(callerOf(request)));
-      },
-      {
-        query: t.Composite([
-          consistencyQuery,
-          t.Object({
-            path: t.Optional(
-              t.String({
-                maxLength: 200,
-                description: "Only settings whose path starts like this: `postgres.parameters`",
-              }),
-            ),
-          }),
-        ]),
-        response: { 200: SpecBlameSchema },
-        detail: describeRoute("viewer", "spec", "Show who set each value, when and why"),
-      },
-    )
-    .post(
-      "/v1/spec/history/:generation/rollback",
-      async ({ params, request, headers, set }) => {
-        const caller = callerOf(request);
-        const route = `spec-rollback ${params.generation}`;
-        const reason = caller.asked.reason ?? `back to generation ${params.generation}`;
-        const asker = { ...caller, asked: { ...caller.asked, reason } };
-        await changeSpec(ports, { caller: asker, headers, route }, async (snapshot) => {
-          const target = targetOfVersion(snapshot.state, requireVersion(snapshot.state, params.generation));
-          // Settings of an earlier version were accepted then, so unknown names are no typing errors.
-          const { change } = await provenSpec(ports, snapshot, caller, target, true);
-          return { change, told: null };
-        });
-        const now = readSnapshot(ports).state;
-        set.headers["etag"] = etagOf(now);
-        const versions = requireChain(now).slice(-1);
-        return {
-          generation: now.generation,
-          versions: versions.map((version) => describeVersion(now, version, hiddenFrom(caller))),
-          next: null,
-        };
-      },
-      {
-        params: t.Object({ generation: generationOf("The version to restore") }),
-        headers: specChangeHeaders,
-        response: { 200: SpecHistorySchema },
-        detail: describeRoute(
-          "admin",
-          "spec",
-          "Roll back to an earlier version",
-          "As a new version, with the checks of every change. Roles that were declared since then are no longer declared, and stay on the server.",
-        ),
-      },
-    );
-}
+      ),
+    },
+    answers: { 200: SpecBlameSchema },
+    show({ state, caller, query }) {
+      requireChain(state);
+      return describeBlame(state, query.path ?? "", hiddenFrom(caller));
+    },
+  }),
+  specChange("POST /v1/spec/history/:generation/rollback", {
+    scope: "admin",
+    group: "spec",
+    summary: "Roll back to an earlier version",
+    description:
+      "As a new version, with the checks of every change. Roles that were declared since then are no longer declared, and stay on the server.",
+    params: { generation: generationOf("The version to restore") },
+    answers: { 200: SpecHistorySchema },
+    repeatAs: ({ params }) => `spec-rollback ${params.generation}`,
+    async change({ ports, caller, snapshot, state, params: { generation } }) {
+      const target = targetOfVersion(state, requireVersion(state, generation));
+      // Settings of an earlier version were accepted then, so unknown names are no typing errors.
+      const { change } = await validateSpec(ports, snapshot, caller, target, true);
+      return { change, reason: `back to generation ${generation}` };
+    },
+    show: ({ state, caller }) => ({
+      generation: state.generation,
+      versions: requireChain(state)
+        .slice(-1)
+        .map((version) => describeVersion(state, version, hiddenFrom(caller))),
+      next: null,
+    }),
+  }),
+];
 
 /** @throws {ApiProblem} 500 if the checksums do not match. */
 function requireChain(state: ClusterState): readonly SpecVersion[] {
@@ -260,15 +179,16 @@ function describeInForce(snapshot: ClusterSnapshot): SpecDocument["members"] {
   const { generation, specHistory, members } = snapshot.state;
   const checksum = specHistory?.at(-1)?.checksum ?? null;
   return members.map(({ id, name }) => {
-    const said = isUnreachable(snapshot, id) ? undefined : statusOf(snapshot, id)?.spec;
+    const applied = isUnreachable(snapshot, id) ? undefined : statusOf(snapshot, id)?.spec;
     // A member with a newer version than this one has applied the present version, too.
-    if (said === undefined) return { name, state: "unknown" as const, generation: null };
-    if (said.generation < generation) return { name, state: "behind" as const, generation: said.generation };
-    const isSame = said.generation > generation || said.checksum === checksum;
+    if (applied === undefined) return { name, state: "unknown" as const, generation: null };
+    if (applied.generation < generation)
+      return { name, state: "behind" as const, generation: applied.generation };
+    const isSame = applied.generation > generation || applied.checksum === checksum;
     return {
       name,
       state: isSame ? ("in-force" as const) : ("different" as const),
-      generation: said.generation,
+      generation: applied.generation,
     };
   });
 }

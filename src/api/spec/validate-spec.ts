@@ -17,13 +17,13 @@ import type { ClusterState } from "../../cluster/state.ts";
 import { requireEnoughStandbys, requireSoundTiming } from "../failover/policy-checks.ts";
 import type { HbaDocument } from "../hba/access-documents.ts";
 import { withAuthor } from "../hba/trusted-access.ts";
-import { proveRules } from "../hba/validate-rules.ts";
+import { validateRules } from "../hba/validate-rules.ts";
 import { type Caller, mayDo, scopesText } from "../http/access.ts";
 import type { ClusterSnapshot } from "../http/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
 import { withoutUnchangedRoles } from "../http/submit.ts";
-import { proveParameters } from "../parameters/validate-parameters.ts";
+import { validateParameters } from "../parameters/validate-parameters.ts";
 import {
   requireFreeSlotNames,
   requireRaisedQuorum,
@@ -47,10 +47,10 @@ export interface Proven {
 /**
  * Checks whether the caller may apply this spec, and makes the change. Only differences are checked. Changes nothing.
  *
- * @param declaresSettings see `declares` of `proveParameters`.
+ * @param declaresSettings see `declares` of `validateParameters`.
  * @throws {ApiProblem} as the route of each part does.
  */
-export async function provenSpec(
+export async function validateSpec(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
   caller: Caller,
@@ -180,7 +180,7 @@ async function provenParameters(
   const wanted = changedLayers(target.postgres?.parameters ?? {}, {}, ids);
   if (isSameParameters(present, wanted)) return { parameters: said ?? null, notices: [] };
   const change = layersChange(present, wanted);
-  const { after, notices } = await proveParameters(ports, snapshot, caller, change, declares);
+  const { after, notices } = await validateParameters(ports, snapshot, caller, change, declares);
   return { parameters: Object.keys(after).length === 0 ? null : after, notices };
 }
 
@@ -195,7 +195,7 @@ async function provenAccess(
   if (access === undefined) return { access, tried: [] };
   if (isSameAccess(present, access)) return { access: present, tried: [] };
   const said = withAuthor(state, caller, { ...access, revision: state.generation + 1 });
-  return { access: said, tried: await proveRules(ports, snapshot, said) };
+  return { access: said, tried: await validateRules(ports, snapshot, said) };
 }
 
 /** The differences between two declarations; null if there are none. */

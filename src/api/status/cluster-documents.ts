@@ -212,5 +212,3 @@ export const SwitchoverRequestSchema = t.Object(
     examples: [{ to: "m2" }, { to: "m2", at: "2027-01-31T03:00:00+01:00" }],
   },
 );
-
-export const EmptyRequestSchema = t.Object({}, { ...closed, title: "EmptyRequest", examples: [{}] });

@@ -1,8 +1,7 @@
-import { Elysia } from "elysia";
 import { HEALTH_CHECKS, HEALTH_MEANINGS } from "../../cluster/status/health.ts";
 import { type ClusterSnapshot, tryReadSnapshot } from "../http/cluster-snapshot.ts";
+import { type Call, plain } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { describeRoute, describeShared } from "../http/route-context.ts";
 import {
   describeClusterForMonitoring,
   describeConfigForMonitoring,
@@ -54,48 +53,54 @@ export function isHealthCheck(method: string, path: string): boolean {
 }
 
 /** Health checks for load balancers, reads for existing monitoring, and `/metrics`. */
-export function probeRoutes(ports: ApiPorts, observer: HealthObserver) {
-  const app = new Elysia({ normalize: false });
-  for (const [path, check] of Object.entries(HEALTH_CHECKS)) {
-    const answer = ({ request }: { request: Request }) => {
+export function probeRoutes(observer: HealthObserver) {
+  const open = { scope: "none", group: "health" } as const;
+  const checks = Object.entries(HEALTH_CHECKS).flatMap(([path, check]) => {
+    const handle = ({ ports, request }: Call) => {
       const snapshot = tryReadSnapshot(ports);
       const verdict = check(observer.view(), new URL(request.url).searchParams, ports.stalledReason());
       const status = verdict.isOk ? 200 : 503;
       if (request.method !== "GET") return new Response(null, { status });
-      if (path === "/" && wantsPage(request)) {
+      if (path === "/" && wantsPage(request))
         return frontPage({ member: ports.name, snapshot, verdict, status });
-      }
-      const body = {
-        ...describeForMonitoring(snapshot, ports.name, ports.version, ports.clock.wallMs()),
-        reason: verdict.reason,
-      };
-      return Response.json(body, { status });
+      const member = describeForMonitoring(snapshot, ports.name, ports.version, ports.clock.wallMs());
+      return Response.json({ ...member, reason: verdict.reason }, { status });
     };
-    const detail = describeRoute("none", "health", HEALTH_MEANINGS[path] ?? path);
-    const quiet = { detail: { ...detail, hide: true } };
-    app.get(path, answer, { detail }).head(path, answer, quiet).options(path, answer, quiet);
-  }
-  for (const [path, { summary, read }] of Object.entries(COMPATIBLE_READS))
-    app.get(path, () => Response.json(read(tryReadSnapshot(ports), ports)), {
-      detail: describeShared("none", "health", summary),
-    });
-  const { name, version, clock } = ports;
-  const patroniMetrics = () => renderPatroniMetrics(tryReadSnapshot(ports), name, version, clock.wallMs());
-  return app
-    .get(
-      "/metrics",
-      () => asMetrics(renderMetrics(tryReadSnapshot(ports), name, version) + patroniMetrics()),
-      {
-        detail: describeShared("health", "health", "Metrics for Prometheus"),
-      },
-    )
-    .get(PATRONI_METRICS_PATH, () => asMetrics(patroniMetrics()), {
-      detail: describeShared(
-        "none",
-        "health",
-        "Metrics under Patroni's names; on the port health-listen, /metrics has them too",
-      ),
-    });
+    const declared = { ...open, summary: HEALTH_MEANINGS[path] ?? path, handle };
+    return [
+      plain(`GET ${path}`, declared),
+      plain(`HEAD ${path}`, { ...declared, group: null }),
+      plain(`OPTIONS ${path}`, { ...declared, group: null }),
+    ];
+  });
+  return [
+    ...checks,
+    ...Object.entries(COMPATIBLE_READS).map(([path, { summary, read }]) =>
+      plain(`GET ${path}`, {
+        ...open,
+        summary,
+        handle: ({ ports }) => Response.json(read(tryReadSnapshot(ports), ports)),
+      }),
+    ),
+    plain("GET /metrics", {
+      scope: "health",
+      group: "health",
+      summary: "Metrics for Prometheus",
+      produces: "text/plain",
+      handle: ({ ports }) =>
+        asMetrics(renderMetrics(tryReadSnapshot(ports), ports.name, ports.version) + patroniMetrics(ports)),
+    }),
+    plain(`GET ${PATRONI_METRICS_PATH}`, {
+      ...open,
+      summary: "Metrics under Patroni's names; on the port health-listen, /metrics has them too",
+      produces: "text/plain",
+      handle: ({ ports }) => asMetrics(patroniMetrics(ports)),
+    }),
+  ];
+}
+
+function patroniMetrics(ports: ApiPorts): string {
+  return renderPatroniMetrics(tryReadSnapshot(ports), ports.name, ports.version, ports.clock.wallMs());
 }
 
 function asMetrics(text: string): Response {

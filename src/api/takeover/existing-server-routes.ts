@@ -1,40 +1,30 @@
 /** Shows a PostgreSQL that runs on a member's host without guacamole, and what a takeover would change. */
-import { Elysia, t } from "elysia";
+import { t } from "elysia";
 import { ownerOf } from "../../cluster/parameters/parameter-rules.ts";
 import { shownSetting } from "../../cluster/takeover/parameters.ts";
 import { fateOfOthers } from "../../cluster/takeover/servers.ts";
 import { keptSettings } from "../../cluster/takeover/settings.ts";
-import { readSnapshot } from "../http/cluster-snapshot.ts";
-import type { ApiPorts } from "../http/ports.ts";
-import { describeRoute } from "../http/route-context.ts";
+import { namedMember } from "../http/cluster-snapshot.ts";
+import { read } from "../http/endpoint.ts";
+import { MEMBER_PARAM } from "../http/schema.ts";
 import { DurabilityChoiceSchema, EmptyUnloggedSchema } from "../status/cluster-documents.ts";
-import { namedMember } from "../status/cluster-routes.ts";
 import { lookAndPlan, type PlannedTakeover } from "./existing-server.ts";
 import { type ExistingServerDocument, ExistingServerSchema } from "./existing-server-documents.ts";
 
-export function existingServerRoutes(ports: ApiPorts) {
-  return new Elysia({ normalize: false }).get(
-    "/v1/members/:name/existing-server",
-    async ({ params, query }) => {
-      const member = namedMember(readSnapshot(ports).state, params.name);
-      return describeExisting(await lookAndPlan(ports, member, query));
-    },
-    {
-      params: t.Object({ name: t.String({ description: "Name of a member", examples: ["m1"] }) }),
-      query: t.Object({
-        durability: t.Optional(DurabilityChoiceSchema),
-        emptyUnlogged: t.Optional(EmptyUnloggedSchema),
-      }),
-      response: { 200: ExistingServerSchema },
-      detail: describeRoute(
-        "admin",
-        "members",
-        "Show the PostgreSQL that runs on a member's host without guacamole, and what a takeover would change",
-        "Only reads. `POST /v1/cluster/initialize` with `method: existing` takes it over.",
-      ),
-    },
-  );
-}
+export const existingServerRoutes = [
+  read("GET /v1/members/:name/existing-server", {
+    scope: "admin",
+    group: "members",
+    summary:
+      "Show the PostgreSQL that runs on a member's host without guacamole, and what a takeover would change",
+    description: "Only reads. `POST /v1/cluster/initialize` with `method: existing` takes it over.",
+    params: MEMBER_PARAM,
+    query: { durability: t.Optional(DurabilityChoiceSchema), emptyUnlogged: t.Optional(EmptyUnloggedSchema) },
+    answers: { 200: ExistingServerSchema },
+    show: async ({ ports, state, params, query }) =>
+      describeExisting(await lookAndPlan(ports, namedMember(state, params.name), query)),
+  }),
+];
 
 function describeExisting({ takeover, plan }: PlannedTakeover): ExistingServerDocument {
   const { version, service, databases, tablespaces, slots, standbys, extensions, refusedWal } =

@@ -9,12 +9,11 @@ import { DESCRIBE_HOST } from "../../cluster/takeover/calls.ts";
 import { needsOf } from "../../cluster/takeover/equipment.ts";
 import type { HostFacts, Takeover, TakeoverChoices, TakeoverHost } from "../../cluster/takeover/host.ts";
 import { planTakeover, type TakeoverPlan } from "../../cluster/takeover/plan.ts";
-import { changeSpec } from "../http/change-spec.ts";
+import { changeSpec, toSpec } from "../http/change-spec.ts";
 import { readSnapshot, statusOf } from "../http/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
-import type { RequestCaller } from "../http/route-context.ts";
-import { changeRequestOf, submit } from "../http/submit.ts";
+import { changeRequestOf, type RequestCaller, submit } from "../http/submit.ts";
 
 export interface PlannedTakeover {
   readonly takeover: Takeover;
@@ -100,15 +99,12 @@ export async function prepareTakeover(
 ): Promise<TakeoverPlan> {
   const { plan } = await lookAndPlan(ports, member, choices);
   if (plan.obstacles.length > 0) throw notTakenOver(member, plan.obstacles.join(" "));
-  await changeSpec(ports, { caller, route: "takeover", headers: {} }, async ({ state }, generation) => {
+  await changeSpec(ports, changeRequestOf(ports, caller), ({ state }) => {
     const spec = plan.spec(state.spec);
-    const isSame = isSameJson(spec, state.spec);
-    return { change: isSame ? null : { kind: "change-spec", generation, spec }, told: null };
+    return isSameJson(spec, state.spec) ? { change: null } : toSpec(state, spec);
   });
-  for (const { memberId, tags } of plan.tags) {
-    const changeRequest = changeRequestOf(ports, caller, `takeover tags ${memberId}`, null);
-    await submit(ports, changeRequest, { kind: "set-member-tags", memberId, tags });
-  }
+  for (const { memberId, tags } of plan.tags)
+    await submit(ports, changeRequestOf(ports, caller), { kind: "set-member-tags", memberId, tags });
   return plan;
 }
 

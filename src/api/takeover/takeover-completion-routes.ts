@@ -1,46 +1,44 @@
 /** Completes a takeover that release 0.3.0 made. */
-import { Elysia } from "elysia";
 import { namesOf } from "../../cluster/parameters/parameters.ts";
 import { postgresWithoutDefaults } from "../../cluster/spec/spec.ts";
 import { memberById } from "../../cluster/state.ts";
 import { CLOSE_FORMER_WAYS } from "../../cluster/takeover/calls.ts";
 import { type Completion, planCompletion } from "../../cluster/takeover/completion.ts";
-import { changeSpec } from "../http/change-spec.ts";
+import { changeSpec, toSpec } from "../http/change-spec.ts";
 import { readSnapshot } from "../http/cluster-snapshot.ts";
+import { action, read } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
-import { callerOf, describeRoute, type RequestCaller } from "../http/route-context.ts";
+import { EmptyRequestSchema } from "../http/schema.ts";
+import { changeRequestOf, type RequestCaller } from "../http/submit.ts";
 import { dataMembers } from "../parameters/describe-parameters.ts";
-import { proveParameters } from "../parameters/validate-parameters.ts";
-import { EmptyRequestSchema } from "../status/cluster-documents.ts";
+import { validateParameters } from "../parameters/validate-parameters.ts";
 import { lookAtHosts } from "./existing-server.ts";
 import { type TakeoverCompletionDocument, TakeoverCompletionSchema } from "./existing-server-documents.ts";
 
-const PATH = "/v1/cluster/takeover";
-
 /** The plan, and its execution. */
-export function takeoverCompletionRoutes(ports: ApiPorts) {
-  return new Elysia({ normalize: false })
-    .get(PATH, async () => documentOf(await look(ports)), {
-      response: { 200: TakeoverCompletionSchema },
-      detail: describeRoute(
-        "admin",
-        "cluster",
-        "Show what the takeover of this cluster's PostgreSQL has left undone",
-        "Only reads. Release 0.3.0 left settings out of the spec, and the former ways to start the servers open.",
-      ),
-    })
-    .post(PATH, ({ request }) => complete(ports, callerOf(request)), {
-      body: EmptyRequestSchema,
-      response: { 200: TakeoverCompletionSchema },
-      detail: describeRoute(
-        "admin",
-        "cluster",
-        "Complete the takeover of this cluster's PostgreSQL",
-        "Restarts nothing, and can be repeated. `changes` are those that a second look confirms; `obstacles` is what stays undone.",
-      ),
-    });
-}
+export const takeoverCompletionRoutes = [
+  read("GET /v1/cluster/takeover", {
+    scope: "admin",
+    group: "cluster",
+    summary: "Show what the takeover of this cluster's PostgreSQL has left undone",
+    description:
+      "Only reads. Release 0.3.0 left settings out of the spec, and the former ways to start the servers open.",
+    answers: { 200: TakeoverCompletionSchema },
+    show: async ({ ports }) => documentOf(await look(ports)),
+  }),
+  action("POST /v1/cluster/takeover", {
+    scope: "admin",
+    group: "cluster",
+    summary: "Complete the takeover of this cluster's PostgreSQL",
+    description:
+      "Restarts nothing, and can be repeated. `changes` are those that a second look confirms; `obstacles` is what stays undone.",
+    body: EmptyRequestSchema,
+    answers: { 200: TakeoverCompletionSchema },
+    takesKey: false,
+    run: ({ ports, caller }) => complete(ports, caller),
+  }),
+];
 
 async function look(ports: ApiPorts): Promise<Completion> {
   const { state } = readSnapshot(ports);
@@ -53,15 +51,14 @@ async function look(ports: ApiPorts): Promise<Completion> {
 }
 
 async function complete(ports: ApiPorts, caller: RequestCaller): Promise<TakeoverCompletionDocument> {
-  const asked = { caller, route: "complete takeover", headers: {} };
-  const made = await changeSpec(ports, asked, async (snapshot, generation) => {
+  const { result: made } = await changeSpec(ports, changeRequestOf(ports, caller), async (snapshot) => {
     const plan = await look(ports);
     if (plan.obstacles.length > 0) throw refused(plan.obstacles.join(" "));
-    if (namesOf(plan.parameters).length === 0) return { change: null, told: plan };
-    const { after } = await proveParameters(ports, snapshot, caller, plan.parameters, true);
+    if (namesOf(plan.parameters).length === 0) return { change: null, result: plan };
+    const { after } = await validateParameters(ports, snapshot, caller, plan.parameters, true);
     const { spec } = snapshot.state;
     const postgres = postgresWithoutDefaults(after, spec.postgres?.drift) ?? {};
-    return { change: { kind: "change-spec", generation, spec: { ...spec, postgres } }, told: plan };
+    return { ...toSpec(snapshot.state, { ...spec, postgres }), result: plan };
   });
   const closed = await Promise.all(
     dataMembers(readSnapshot(ports).state).map(async ({ id, name }) => {

@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import type { BackupsDocument, BegunBackupDocument } from "../../api/backup/backup-documents.ts";
-import type { OperationDocument } from "../../api/history/event-documents.ts";
+import type { OperationDocument } from "../../api/http/operation-document.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import type { ApiClient } from "../client/client.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";

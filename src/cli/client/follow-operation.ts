@@ -1,4 +1,4 @@
-import type { OperationDocument } from "../../api/history/event-documents.ts";
+import type { OperationDocument } from "../../api/http/operation-document.ts";
 import { renderOperationProgress } from "../status/render-status.ts";
 import type { ApiClient } from "./client.ts";
 import { CliError, EXIT } from "./exit-code.ts";

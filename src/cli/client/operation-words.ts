@@ -1,5 +1,5 @@
 /** Long operations in words. A kind that only a newer release knows is shown by its code. */
-import type { OperationDocument } from "../../api/history/event-documents.ts";
+import type { OperationDocument } from "../../api/http/operation-document.ts";
 
 const NAMES: ReadonlyMap<string, string> = new Map([
   ["initialize", "initialization"],

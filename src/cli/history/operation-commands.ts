@@ -1,9 +1,6 @@
 import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
-import type {
-  EventDocument,
-  EventPageDocument,
-  OperationDocument,
-} from "../../api/history/event-documents.ts";
+import type { EventDocument, EventPageDocument } from "../../api/history/event-documents.ts";
+import type { OperationDocument } from "../../api/http/operation-document.ts";
 import { parseJson } from "../../base/nesting.ts";
 import type { ApiClient } from "../client/client.ts";
 import { clientCommand, type OutputFormat, openClient, printResult } from "../client/client-command.ts";

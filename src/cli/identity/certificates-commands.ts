@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import type { OperationDocument } from "../../api/history/event-documents.ts";
+import type { OperationDocument } from "../../api/http/operation-document.ts";
 import type { AuthorityDocument } from "../../api/identity/authority-documents.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { followOperation } from "../client/follow-operation.ts";

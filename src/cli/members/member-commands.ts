@@ -1,5 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import type { OperationDocument } from "../../api/history/event-documents.ts";
+import type { OperationDocument } from "../../api/http/operation-document.ts";
 import type { ForkDocument, MemberDocument } from "../../api/members/member-documents.ts";
 import type { JoinTokenDocument } from "../../api/members/setup-documents.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";

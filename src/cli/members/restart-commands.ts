@@ -1,5 +1,5 @@
 import { Option } from "@commander-js/extra-typings";
-import type { OperationDocument } from "../../api/history/event-documents.ts";
+import type { OperationDocument } from "../../api/http/operation-document.ts";
 import type { MemberDocument } from "../../api/members/member-documents.ts";
 import type { ApiClient } from "../client/client.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";

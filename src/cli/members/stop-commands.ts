@@ -1,5 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import type { OperationDocument } from "../../api/history/event-documents.ts";
+import type { OperationDocument } from "../../api/http/operation-document.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { clientCommand, openClient } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";

@@ -1,4 +1,4 @@
-import type { OperationDocument } from "../../api/history/event-documents.ts";
+import type { OperationDocument } from "../../api/http/operation-document.ts";
 import type { ConsensusDocument } from "../../api/members/consensus-documents.ts";
 import type { SpecAppliedDocument } from "../../api/spec/spec-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";

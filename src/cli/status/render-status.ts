@@ -1,5 +1,5 @@
 import type { ArchiveDocument } from "../../api/backup/archive-documents.ts";
-import type { OperationDocument } from "../../api/history/event-documents.ts";
+import type { OperationDocument } from "../../api/http/operation-document.ts";
 import type { MemberDocument } from "../../api/members/member-documents.ts";
 import type { ClusterDocument, ScheduledSwitchoverDocument } from "../../api/status/cluster-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";

@@ -1,5 +1,5 @@
 import { Option } from "@commander-js/extra-typings";
-import type { OperationDocument } from "../../api/history/event-documents.ts";
+import type { OperationDocument } from "../../api/http/operation-document.ts";
 import type { ExistingServerDocument } from "../../api/takeover/existing-server-documents.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";

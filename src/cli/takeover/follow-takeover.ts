@@ -1,4 +1,4 @@
-import type { OperationDocument } from "../../api/history/event-documents.ts";
+import type { OperationDocument } from "../../api/http/operation-document.ts";
 import type { ApiClient } from "../client/client.ts";
 import { CliError } from "../client/exit-code.ts";
 import { followOperation } from "../client/follow-operation.ts";

@@ -3,7 +3,7 @@ import { expect } from "bun:test";
 import { existsSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { RestoreDocument } from "../../../src/api/backup/restore-documents.ts";
-import type { OperationDocument } from "../../../src/api/history/event-documents.ts";
+import type { OperationDocument } from "../../../src/api/http/operation-document.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { archiveOf, OWN_BACKUPS } from "../../support/backup/backup-tools.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";

@@ -4,7 +4,7 @@ import { expect } from "bun:test";
 import { appendFileSync, chmodSync, existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { ExplanationDocument, FailoverDocument } from "../../../src/api/failover/failover-documents.ts";
-import type { OperationDocument } from "../../../src/api/history/event-documents.ts";
+import type { OperationDocument } from "../../../src/api/http/operation-document.ts";
 import type { ForkDocument, HooksDocument } from "../../../src/api/members/member-documents.ts";
 import type { ScheduledSwitchoverDocument } from "../../../src/api/status/cluster-documents.ts";
 import type { LocalCluster, LocalMember } from "../../../src/demo/local-cluster.ts";

@@ -4,7 +4,7 @@
  */
 
 import { expect } from "bun:test";
-import type { OperationDocument } from "../../../src/api/history/event-documents.ts";
+import type { OperationDocument } from "../../../src/api/http/operation-document.ts";
 import type { ClusterDocument } from "../../../src/api/status/cluster-documents.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster, socketOf } from "../../support/cluster-life.ts";

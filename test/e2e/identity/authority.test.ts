@@ -6,7 +6,7 @@
 import { expect } from "bun:test";
 import { chmodSync, copyFileSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { OperationDocument } from "../../../src/api/history/event-documents.ts";
+import type { OperationDocument } from "../../../src/api/http/operation-document.ts";
 import type { AuthorityDocument } from "../../../src/api/identity/authority-documents.ts";
 import type { ClusterDocument } from "../../../src/api/status/cluster-documents.ts";
 import { REPLICATION_ROLE } from "../../../src/cluster/hba/hba-own.ts";

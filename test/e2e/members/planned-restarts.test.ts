@@ -3,7 +3,7 @@
 import { expect } from "bun:test";
 import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { OperationDocument } from "../../../src/api/history/event-documents.ts";
+import type { OperationDocument } from "../../../src/api/http/operation-document.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
 

@@ -2,7 +2,7 @@
 
 import { chownSync, copyFileSync, existsSync, mkdirSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
-import type { OperationDocument } from "../../../../src/api/history/event-documents.ts";
+import type { OperationDocument } from "../../../../src/api/http/operation-document.ts";
 import type { ConsumerDocument } from "../../../../src/api/replication/logical-documents.ts";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
 import { DEFAULT_FAILOVER } from "../../../../src/cluster/spec/spec.ts";

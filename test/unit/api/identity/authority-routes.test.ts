@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import type { OperationDocument } from "../../../../src/api/history/event-documents.ts";
 import { certificateFingerprint } from "../../../../src/api/http/credential.ts";
+import type { OperationDocument } from "../../../../src/api/http/operation-document.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { AuthorityDocument } from "../../../../src/api/identity/authority-documents.ts";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { OperationDocument } from "../../../../src/api/history/event-documents.ts";
+import type { OperationDocument } from "../../../../src/api/http/operation-document.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { ConsensusDocument } from "../../../../src/api/members/consensus-documents.ts";
 import type { ForkDocument, MemberDocument } from "../../../../src/api/members/member-documents.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { OperationDocument } from "../../../../src/api/history/event-documents.ts";
+import type { OperationDocument } from "../../../../src/api/http/operation-document.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import { createApi } from "../../../../src/api/server/create-api.ts";
 import type { MemberStatus, PostgresStatus } from "../../../../src/cluster/observation.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { OperationDocument } from "../../../../src/api/history/event-documents.ts";
+import type { OperationDocument } from "../../../../src/api/http/operation-document.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import type { OperationDocument } from "../../../../src/api/history/event-documents.ts";
 import type { Origin } from "../../../../src/api/http/access.ts";
 import { parseJoinToken } from "../../../../src/api/http/credential.ts";
+import type { OperationDocument } from "../../../../src/api/http/operation-document.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { JoinTokenDocument } from "../../../../src/api/members/setup-documents.ts";
 import { type Api, createApi } from "../../../../src/api/server/create-api.ts";

@@ -1,0 +1,162 @@
+/** What would happen if members were lost, and the loss that a person could accept. */
+
+import type { MemberId } from "../../base/ids.ts";
+import { formatPosition } from "../../base/lsn.ts";
+import type { ExplainedLoss } from "../../cluster/failover/explained-loss.ts";
+import { memberName, type Reign, rulesOf } from "../../cluster/state.ts";
+import { explainArchive } from "../backup/describe-archive.ts";
+import { type ClusterSnapshot, seenPrimary, statusOf, writability } from "../http/cluster-snapshot.ts";
+import { firstStep } from "../http/first-step.ts";
+import { toInstant } from "../http/instant.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { notReadyProblem } from "../http/problem.ts";
+import { describeStranded } from "../replication/describe-consumers.ts";
+import { describeCohort, presentWayOut } from "../status/describe-cluster.ts";
+import type { ExplanationDocument } from "./failover-documents.ts";
+import { formatLossOffer } from "./loss-offer.ts";
+
+/** How long a person may accept a loss after it was shown. */
+const OFFER_MS = 300_000;
+
+export function describeExplanation(
+  ports: ApiPorts,
+  snapshot: ClusterSnapshot,
+  lostIds: readonly MemberId[],
+): ExplanationDocument {
+  const nameOf = (id: MemberId) => memberName(snapshot.state, id);
+  const { reign } = snapshot.state;
+  const explained = explainOf(ports, snapshot, lostIds);
+  const words = explained.reason === null ? null : ports.reasonOf(explained.reason, explained.offer !== null);
+  const { detectionMs, writableAfterMs, loss, outcome, reason, isMajorityLeft } = explained;
+  const now = writability(snapshot);
+  const isHeldNow = outcome === "held" && lostIds.length === 0 && reign?.fence === null && !now.isWritable;
+  const stopped = isHeldNow ? `Not writable now: ${now.reason}. ` : "";
+  return {
+    lost: lostIds.map(nameOf),
+    outcome,
+    sentence: `${stopped}${sentenceOf(ports, snapshot, explained)}`,
+    reason,
+    reasonText: words?.text ?? null,
+    wayOut: reason === "not-initialized" ? `${firstStep(snapshot)}.` : (words?.wayOut ?? null),
+    isMajorityLeft,
+    primary: reign === null ? null : nameOf(reign.primaryId),
+    successor: explained.successorId === null ? null : nameOf(explained.successorId),
+    cohort: explained.cohort === null ? null : describeCohort(snapshot, explained.cohort),
+    passedOver: explained.passedOver.map((each) => ({
+      member: nameOf(each.memberId),
+      reason: each.reason,
+    })),
+    detectionMs,
+    writableAfterMs,
+    loss,
+    lossOffer: lostIds.length === 0 ? describeOffer(ports, snapshot, explained) : null,
+    archive: explainArchive(snapshot),
+    consumersLost: describeStranded(snapshot),
+    leader: describeLeader(ports, snapshot),
+    ifLost:
+      lostIds.length > 0
+        ? []
+        : snapshot.state.members.map(({ id, name }) => {
+            const alone = explainOf(ports, snapshot, [id]);
+            return { member: name, outcome: alone.outcome, sentence: sentenceOf(ports, snapshot, alone) };
+          }),
+    seenAgoMs: Object.fromEntries(
+      [...snapshot.observations].map(([id, { statusAtMs }]) => [
+        nameOf(id),
+        Math.max(0, Math.round(snapshot.nowMs - statusAtMs)),
+      ]),
+    ),
+  };
+}
+
+function explainOf(ports: ApiPorts, snapshot: ClusterSnapshot, lostIds: readonly MemberId[]): ExplainedLoss {
+  const explained = ports.explain(new Set(lostIds));
+  if (explained === null) throw notReadyProblem(ports);
+  const { isWritable, reason } = writability(snapshot);
+  const { reign, switchover } = snapshot.state;
+  if (isWritable || reign === null || reign.fence !== null || lostIds.includes(reign.primaryId))
+    return explained;
+  // Writes that have stopped do not continue, whichever other members are lost.
+  const isDown = switchover === null && seenPrimary(snapshot) === null;
+  const without = isDown ? ports.explain(new Set([...lostIds, reign.primaryId])) : null;
+  if (without !== null && LASTING_HOLDS.has(without.reason)) return without;
+  if (!isDown && explained.outcome === "commits-wait") return explained;
+  return { ...explained, outcome: "commits-wait", reason: null, detail: reason };
+}
+
+/** Why a primary that is down is not replaced, whatever the standbys have. */
+const LASTING_HOLDS: ReadonlySet<string | null> = new Set(["paused", "crash-loop", "majority-lost"]);
+
+function sentenceOf(ports: ApiPorts, snapshot: ClusterSnapshot, explained: ExplainedLoss): string {
+  const { outcome, reason, detail, successorId, writableAfterMs, loss } = explained;
+  const because = detail === null ? "" : ` (${detail})`;
+  const why = reason === null ? "" : `${ports.reasonOf(reason)?.text ?? reason}${because}`;
+  switch (outcome) {
+    case "no-primary":
+      return "There is no primary yet.";
+    case "goes-on":
+      return `Writes continue${because}.`;
+    case "commits-weaker":
+      return "Writes continue with fewer copies of each commit.";
+    case "commits-wait":
+      return reason === null ? `Not writable now: ${detail}.` : `The primary stays, and commits wait: ${why}`;
+    case "held":
+      return `No automatic failover: ${why}`;
+    case "failover": {
+      const name = successorId === null ? "nobody" : memberName(snapshot.state, successorId);
+      const lost = loss === null ? "no acknowledged commit is lost" : loss;
+      return `${name} takes over; writes stop for about ${writableAfterMs} ms; ${lost}.`;
+    }
+  }
+}
+
+function describeLeader(ports: ApiPorts, snapshot: ClusterSnapshot): ExplanationDocument["leader"] {
+  const { leaderId } = snapshot.raft;
+  const leading = leaderId === null ? null : (statusOf(snapshot, leaderId)?.leading ?? null);
+  if (leaderId === null || leading === null) return null;
+  const { reason, text } = leading;
+  return {
+    by: memberName(snapshot.state, leaderId),
+    reason,
+    text,
+    wayOut: presentWayOut(ports, snapshot, reason),
+  };
+}
+
+// ---- accepting a loss of commits ------------------------------------------------------------------------------
+
+function describeOffer(
+  ports: ApiPorts,
+  snapshot: ClusterSnapshot,
+  { offer, detail, reason }: ExplainedLoss,
+): ExplanationDocument["lossOffer"] {
+  const { reign } = snapshot.state;
+  if (offer === null || reign === null || reign.fence === null) return null;
+  const expiresAtMs = ports.clock.wallMs() + OFFER_MS;
+  const { timeline, lsn } = offer.position;
+  const loss = { epoch: reign.epoch, memberId: offer.memberId, position: { timeline, lsn }, expiresAtMs };
+  const hasEveryCommit =
+    reason === "successor-unfit" && rulesOf(reign).every(({ isLeased }) => isLeased !== true);
+  return {
+    token: formatLossOffer(loss, snapshot.state.authority.privateKeyPem),
+    epoch: reign.epoch,
+    member: memberName(snapshot.state, offer.memberId),
+    position: formatPosition(offer.position),
+    wouldLose: hasEveryCommit
+      ? `no acknowledged commit, but ${detail}`
+      : `every commit that was acknowledged after ${formatPosition(offer.position)}; no reachable member knows how many${detail === null ? "" : ` (${detail})`}${mayGoOn(snapshot, reign)}`,
+    expiresAt: toInstant(expiresAtMs),
+  };
+}
+
+/**
+ * A warning if the old primary may continue to acknowledge writes: it needs no standby for that, and has not
+ * confirmed its end. Otherwise nothing.
+ */
+function mayGoOn(snapshot: ClusterSnapshot, reign: Reign): string {
+  const isAlone = rulesOf(reign).some(({ k, isLeased }) => k === 0 && isLeased !== true);
+  const hasPledged = (statusOf(snapshot, reign.primaryId)?.promises.pledgedEpoch ?? 0) >= reign.epoch;
+  if (!isAlone || hasPledged) return "";
+  const name = memberName(snapshot.state, reign.primaryId);
+  return `; ${name} needs no standby to acknowledge commits, and accepts writes until it learns of the failover: make sure that its host is down, or that no client can reach it`;
+}

@@ -1,0 +1,112 @@
+/** Runs work on a member's host as an operation: recorded with its author before it begins, and once for each Idempotency-Key. */
+import { messageOf } from "../../base/message-of.ts";
+import type { HostOperationKind } from "../../cluster/history/operation-kind.ts";
+import type { Member } from "../../cluster/member.ts";
+import type { Operation } from "../../cluster/state.ts";
+import { readSnapshot } from "./cluster-snapshot.ts";
+import { lineText } from "./line-sentences.ts";
+import type { ApiPorts } from "./ports.ts";
+import { ApiProblem } from "./problem.ts";
+import { type ChangeRequest, operationOf, PROPOSE_DEADLINE_MS, submit, wasCommitted } from "./submit.ts";
+
+/** From this feature level on every member knows these operations. */
+const LEVEL = 6;
+
+/** Empty: the work could not be recorded. */
+export interface OperationId {
+  readonly operationId?: string;
+}
+
+export interface HostWork<Answer> {
+  readonly member: Member;
+  /** For the event and the operation's log, which every `viewer` reads. */
+  readonly detail?: string;
+  /** If it throws, the operation has failed. */
+  run(operation: OperationId): Promise<Answer>;
+  /** The last line of the log, if the work is over when `run` returns. Absent: it goes on, and the member ends the operation. */
+  readonly ending?: string;
+}
+
+/** The operation that the same request began earlier. @throws {ApiProblem} 409 if that has failed, or is no longer stored. */
+export async function begunEarlier(ports: ApiPorts, request: ChangeRequest): Promise<Operation | null> {
+  if (!(await wasCommitted(ports, request))) return null;
+  const operation = operationOf(readSnapshot(ports).state, request.commandId);
+  if (operation !== null && operation.status !== "failed") return operation;
+  const last = operation?.log.at(-1);
+  throw new ApiProblem({
+    status: 409,
+    code: "stale-operation",
+    detail: `This request was made before, and ${last === undefined ? "its operation is no longer stored" : `failed: ${lineText(last)}`}.`,
+    hint: "To run it again, use another Idempotency-Key.",
+  });
+}
+
+/** Records the operation, runs the work, and records its failure or its end. */
+export async function runOnHost<Answer>(
+  ports: ApiPorts,
+  request: ChangeRequest,
+  kind: HostOperationKind,
+  work: HostWork<Answer>,
+): Promise<Answer> {
+  if (!(await record(ports, request, kind, work))) return work.run({});
+  try {
+    const answer = await work.run({ operationId: request.commandId });
+    if (work.ending !== undefined) await finish(ports, request, "succeeded", work.ending);
+    return answer;
+  } catch (error) {
+    await finish(
+      ports,
+      request,
+      "failed",
+      error instanceof ApiProblem ? error.parts.detail : messageOf(error),
+    );
+    throw error;
+  }
+}
+
+/** @returns false if the cluster cannot record it now. */
+async function record(
+  ports: ApiPorts,
+  request: ChangeRequest,
+  operationKind: HostOperationKind,
+  { member, detail = "" }: HostWork<unknown>,
+): Promise<boolean> {
+  if (readSnapshot(ports).state.featureLevel < LEVEL) return false;
+  const { commandId: operationId, caller } = request;
+  const attempt = ports.newId();
+  try {
+    const begun = { operationId, operationKind, memberId: member.id, detail, attempt };
+    await submit(ports, request, { kind: "begin-host-operation", ...begun });
+  } catch (error) {
+    // A cluster without a majority needs its backups most.
+    if (!(error instanceof ApiProblem && error.parts.code === "no-leader")) throw error;
+    ports.log.warn("operation.not-recorded", {
+      kind: operationKind,
+      member: member.name,
+      by: caller.by,
+      detail,
+    });
+    return false;
+  }
+  if (operationOf(readSnapshot(ports).state, operationId)?.log[0]?.fields?.["attempt"] === attempt)
+    return true;
+  throw new ApiProblem({
+    status: 409,
+    code: "operation-running",
+    detail: "Another request with this Idempotency-Key is being carried out.",
+    hint: "Repeat this one in a moment: it then gets the same answer.",
+  });
+}
+
+/** If this is not committed, the member ends the operation later. */
+async function finish(
+  ports: ApiPorts,
+  { commandId: operationId, caller }: ChangeRequest,
+  status: "succeeded" | "failed",
+  message: string,
+): Promise<void> {
+  const change = { kind: "finish-operation", operationId, status, message } as const;
+  const command = { id: ports.newId(), atMs: ports.clock.wallMs(), by: caller.by, change };
+  const result = await ports.consensus()?.propose(command, PROPOSE_DEADLINE_MS);
+  if (result?.kind !== "applied") ports.log.warn("operation.not-ended", { operation: operationId });
+}

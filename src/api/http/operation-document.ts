@@ -1,0 +1,51 @@
+/** Schemas of long work. Endpoints of every subject answer with them. */
+
+import type { Static } from "@sinclair/typebox";
+import { t } from "elysia";
+import { instant, orNull } from "./schema.ts";
+
+export const WorkSchema = t.Object(
+  {
+    kind: t.String({ description: "initdb, clone, rewind, start or stop" }),
+    phase: t.String(),
+    doneBytes: orNull(t.Number()),
+    totalBytes: orNull(t.Number()),
+    copyingMs: t.Optional(t.Number({ description: "For how long it has been copying" })),
+  },
+  { title: "Work", description: "Long work in progress on a member" },
+);
+
+export const OperationSchema = t.Object(
+  {
+    id: t.String(),
+    kind: t.String(),
+    member: t.String({ description: "The member that the operation is about" }),
+    status: t.Union([t.Literal("running"), t.Literal("succeeded"), t.Literal("failed")]),
+    phase: t.String(),
+    by: t.String(),
+    startedAt: instant,
+    finishedAt: orNull(instant),
+    log: t.Array(t.Object({ at: instant, message: t.String() })),
+    restart: t.Optional(
+      t.Object(
+        {
+          strategy: t.String(),
+          isPaused: t.Boolean(),
+          members: t.Array(
+            t.Object({
+              member: t.String(),
+              state: t.Union([t.Literal("waiting"), t.Literal("restarting"), t.Literal("restarted")]),
+            }),
+          ),
+        },
+        { description: "Of a rolling restart: the progress of each member" },
+      ),
+    ),
+    work: t.Array(t.Object({ member: t.String(), work: WorkSchema }), {
+      description: "What members are doing for it at this moment",
+    }),
+  },
+  { title: "Operation" },
+);
+
+export type OperationDocument = Static<typeof OperationSchema>;

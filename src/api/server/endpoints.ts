@@ -1,0 +1,99 @@
+/** Every endpoint of the API, in the order of the OpenAPI document. */
+
+import { backupRoutes } from "../backup/backup-routes.ts";
+import { restoreRoutes } from "../backup/restore-routes.ts";
+import { failoverRoutes } from "../failover/failover-routes.ts";
+import { policyRoutes } from "../failover/policy-routes.ts";
+import { switchoverRoutes } from "../failover/switchover-routes.ts";
+import { accessRoutes } from "../hba/access-routes.ts";
+import { hbaRuleRoutes } from "../hba/hba-rule-routes.ts";
+import { identMapRoutes } from "../hba/ident-map-routes.ts";
+import { auditRoutes } from "../history/audit-routes.ts";
+import { historyRoutes } from "../history/history-routes.ts";
+import { authorityRoutes } from "../identity/authority-routes.ts";
+import { clientCertificateRoutes } from "../identity/client-certificate-routes.ts";
+import type { IdentityGate } from "../identity/identity-gate.ts";
+import { identityRoutes } from "../identity/identity-routes.ts";
+import { tokenRoutes } from "../identity/token-routes.ts";
+import type { TokenUse } from "../identity/token-use.ts";
+import { consensusRoutes } from "../members/consensus-routes.ts";
+import { initializeRoutes } from "../members/initialize-routes.ts";
+import { memberRoutes } from "../members/member-routes.ts";
+import { restartRoutes } from "../members/restart-routes.ts";
+import { setupRoutes } from "../members/setup-routes.ts";
+import { stopRoutes } from "../members/stop-routes.ts";
+import { upgradeRoutes } from "../members/upgrade-routes.ts";
+import { parameterRoutes } from "../parameters/parameter-routes.ts";
+import { suggestRoutes } from "../parameters/suggest-routes.ts";
+import { consumerRoutes, publicationRoutes, subscriptionRoutes } from "../replication/logical-routes.ts";
+import { slotRoutes } from "../replication/slot-routes.ts";
+import { breakGlassRoutes } from "../roles/break-glass-routes.ts";
+import { databaseRoutes } from "../roles/database-routes.ts";
+import { roleCertificateRoutes } from "../roles/role-certificate-routes.ts";
+import { roleRoutes } from "../roles/role-routes.ts";
+import { rotationRoutes } from "../roles/rotation-routes.ts";
+import { specRoutes } from "../spec/spec-routes.ts";
+import { clusterRoutes } from "../status/cluster-routes.ts";
+import type { HealthObserver } from "../status/health-observer.ts";
+import { probeRoutes } from "../status/probe-routes.ts";
+import { existingServerRoutes } from "../takeover/existing-server-routes.ts";
+import { takeoverCompletionRoutes } from "../takeover/takeover-completion-routes.ts";
+import type { RequestWatch } from "./request-watch.ts";
+import { swaggerRoutes } from "./swagger-routes.ts";
+
+/** The parts of a running API that endpoints use besides the ports. */
+export interface Services {
+  readonly tokenUse: TokenUse;
+  readonly watch: RequestWatch;
+  readonly gate: IdentityGate;
+  readonly observer: HealthObserver;
+}
+
+/** Some lists are functions, because their endpoints use a service or remember something. */
+export function endpointsOf({ tokenUse, watch, gate, observer }: Services) {
+  return [
+    probeRoutes(observer),
+    clusterRoutes,
+    initializeRoutes,
+    switchoverRoutes,
+    failoverRoutes(),
+    memberRoutes,
+    existingServerRoutes,
+    takeoverCompletionRoutes,
+    historyRoutes,
+    auditRoutes(watch.remembered),
+    restartRoutes,
+    stopRoutes,
+    slotRoutes,
+    publicationRoutes,
+    subscriptionRoutes,
+    consumerRoutes,
+    backupRoutes,
+    restoreRoutes,
+    parameterRoutes,
+    suggestRoutes,
+    specRoutes,
+    accessRoutes,
+    hbaRuleRoutes,
+    identMapRoutes,
+    roleRoutes,
+    roleCertificateRoutes,
+    rotationRoutes,
+    databaseRoutes,
+    breakGlassRoutes,
+    policyRoutes,
+    upgradeRoutes,
+    tokenRoutes(tokenUse),
+    identityRoutes(gate),
+    clientCertificateRoutes,
+    consensusRoutes,
+    authorityRoutes,
+    setupRoutes,
+    swaggerRoutes,
+  ].flat();
+}
+
+/** The types of each endpoint by its route, like `"GET /v1/cluster"`. A client imports them, and none of the code. */
+export type Contracts = { readonly [E in Typed as E["route"]]: NonNullable<E["contract"]> };
+
+type Typed = Exclude<ReturnType<typeof endpointsOf>[number], { readonly kind: "plain" }>;
