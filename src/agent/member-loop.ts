@@ -96,7 +96,7 @@ const LOOKS_PER_LEASE = 12;
 const WAIT_MS_NOTICED = 150;
 const LEASE_DEADLINE_MS = 1_000;
 const URGENT_MS = 4;
-/** What is awaited for longer than `PATIENCE_MS` is looked for this often. */
+/** How often to look once a wait has lasted longer than `PATIENCE_MS`. */
 const IMPATIENT_MS = 100;
 const PATIENCE_MS = 1_000;
 const RESIGNED_MS = 10_000;
@@ -194,7 +194,7 @@ export class MemberLoop {
     const request = { kind: "extend-lease", epoch, stampMs, durationMs } as const;
     const response = await local.supervisor.request(request, LEASE_DEADLINE_MS);
     if (!response.ok) log.warn("member.lease-refused", { epoch, code: response.code, why: response.message });
-    // Somebody may be waiting for it to reign.
+    // A promotion may be waiting for it.
     if (this.#awaited.reason === "waiting-for-lease") this.#loop.wake();
   }
 
@@ -385,7 +385,7 @@ export class MemberLoop {
     return reign === null ? null : newestCohort(reign);
   }
 
-  /** What is decided on is what is agreed now: where that asks for no other settings, PostgreSQL has all of it. */
+  /** The plan follows from the present spec: if it changes no settings, that spec is in force. */
   #noteSpec({ postgres }: LocalStatus, { actions }: Plan): void {
     const isRunning = postgres.kind === "primary" || postgres.kind === "standby";
     if (!isRunning && postgres.kind !== "witness") return;
@@ -507,14 +507,14 @@ export class MemberLoop {
     return !primary.isConnected || this.#untilSuspicionMs(primary) <= 0;
   }
 
-  /** What is known of the primary comes in twice a second: only longer silence means something. */
+  /** The primary's status comes in twice a second: only longer silence means something. */
   #untilSuspicionMs(primary: Observation): number {
     const { timing } = this.#options.consensus.state.spec;
     const silentMs = this.#options.clock.nowMs() - primary.heardAtMs;
     return timing.suspectMs * SUSPICION_SHARE - silentMs;
   }
 
-  /** Whether another look, at what is agreed by now, says the same, and nothing has overtaken the plan. */
+  /** Whether another look, at the present state, gives the same plan, and nothing has overtaken the plan. */
   async #isDecidedAgain(plan: Plan, key: string): Promise<boolean> {
     this.#deciding ??= Promise.withResolvers();
     this.#loop.wake();
@@ -553,7 +553,7 @@ export class MemberLoop {
         durationMs: Math.round(clock.nowMs() - startedAtMs),
       });
     } catch (error) {
-      // Not fatal: what is true now is seen by the next look, which decides anew.
+      // Not fatal: the next look sees the result, and decides anew.
       failure = messageOf(error);
       this.#failure = failure;
       this.#isReloadOwed = true;

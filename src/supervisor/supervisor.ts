@@ -405,7 +405,7 @@ export class Supervisor {
       return;
     }
     const settings = this.#configuration.effective;
-    // What it was told to follow is not known any more: nothing but its end keeps WAL out.
+    // Its upstream is not known any more: nothing but its end keeps WAL out.
     if (running !== null && settings === null) {
       await this.#stop("immediate", PLEDGE_STOP_MS);
       return;
@@ -479,7 +479,7 @@ export class Supervisor {
     this.#fencing.keep(withWal(this.#fencing.current, request));
     this.#data.forgetControl();
     if (!isStandby(this.#paths.dataDirectory)) return;
-    // It died during its first promotion in this epoch, and was noted as a standby since: nobody would know it again as a primary.
+    // It died during its first promotion in this epoch, and was noted as a standby since: it would not be recognized as a primary.
     if (this.#data.noted?.walEpoch === epoch) this.#data.forgetNoted();
     touchDataFile(join(this.#paths.dataDirectory, "promote"));
     this.#postmaster.tellToPromote();
@@ -557,7 +557,7 @@ export class Supervisor {
 
   async #look(asked: Look = {}): Promise<SupervisorReport> {
     await this.#watch.look();
-    // First: what is seen after it is as true as at that moment, or truer.
+    // First: all that the report says is at least as new as its stamp.
     const stampMs = this.#options.hostTime.nowMs();
     const dataDirectory = await this.#data.inspect();
     this.#configuration.tellTolerated();
@@ -614,7 +614,7 @@ export class Supervisor {
 
   #lookAtPostmaster(isStarting: boolean): SupervisorReport["postmaster"] {
     const { running, lostSocket } = this.#postmaster;
-    // Where it has just ended, its end is told in a moment.
+    // If it has just ended, the event follows in a moment.
     if (running === null) return null;
     return {
       ...running,

@@ -81,7 +81,7 @@ export class Backups {
     return { running, backups: await listBackups(directory, this.#options.paths.dataDirectory) };
   }
 
-  /** What is being made is given up. */
+  /** Gives up the running backup. */
   stop(): void {
     this.#stop.abort();
   }

@@ -102,7 +102,7 @@ export interface SupervisorReport {
     /** When it started, in clock ticks since boot: with the id it names one process for ever. */
     readonly startTicks?: number | null;
     readonly state?: PostmasterState;
-    /** It was told to promote: what still is in recovery is on its way out of it. */
+    /** It was signalled to promote: if it is still in recovery, that is about to end. */
     readonly isPromoted?: boolean;
     /** Absent: it has its Unix socket, or has made none yet. */
     readonly lostSocket?: Refusal;
