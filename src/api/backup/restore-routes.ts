@@ -106,7 +106,7 @@ export const restoreRoutes = [
         member,
         run: () =>
           askToRestore(ports, member, { kind: "forget-restore" }).then(() => describeAll(ports, true)),
-        ending: `${member.name} keeps nothing of a restore`,
+        ending: () => ({ status: "succeeded", message: `${member.name} keeps nothing of a restore` }),
       };
     },
     showAgain: ({ ports }) => describeAll(ports, true),

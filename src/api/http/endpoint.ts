@@ -139,7 +139,7 @@ type Declared<
 
 interface Repeatable<P extends Fields, Q extends Fields, B extends TSchema> extends Declaration<P, Q, B> {
   /**
-   * An Idempotency-Key counts for one caller, method and path. This text stands for method and path in the command's
+   * An Idempotency-Key counts for one caller, method and URL. This text stands for method and URL in the command's
    * id. Endpoints of a release keep theirs, so that its members recognize a repeated request; new ones need none.
    */
   readonly repeatAs?: string | ((call: NoInfer<Call<P, Q, B>>) => string);
@@ -383,11 +383,9 @@ function changeRequestFor<C extends Pick<Call, "ports" | "caller" | "request">>(
   const { ports, caller, request } = call;
   const key = request.headers.get("idempotency-key");
   if (key === null) return changeRequestOf(ports, caller);
+  const { pathname, search } = new URL(request.url);
   const route = typeof repeatAs === "function" ? repeatAs(call) : repeatAs;
-  return changeRequestOf(ports, caller, {
-    key,
-    route: route ?? `${request.method} ${new URL(request.url).pathname}`,
-  });
+  return changeRequestOf(ports, caller, { key, route: route ?? `${request.method} ${pathname}${search}` });
 }
 
 function at<C>(snapshot: ClusterSnapshot, call: C): C & Pick<ClusterCall, "snapshot" | "state"> {

@@ -19,12 +19,13 @@ import {
   statusOf,
 } from "../http/cluster-snapshot.ts";
 import { showOperation } from "../http/describe-operation.ts";
-import { action, command, operation } from "../http/endpoint.ts";
+import { command, onHost, operation } from "../http/endpoint.ts";
 import { OperationSchema } from "../http/operation-document.ts";
+import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
 import { describeMember } from "./describe-member.ts";
-import { MemberSchema } from "./member-documents.ts";
+import { type MemberDocument, MemberSchema } from "./member-documents.ts";
 import { MemberRestartRequestSchema, RestartRequestSchema } from "./restart-documents.ts";
 
 const TIMEOUT_SECONDS = 120;
@@ -62,7 +63,7 @@ export const restartRoutes = [
       return planRestart(snapshot, operationId, { strategy: "in-place", ...body, members: [member] });
     },
   }),
-  action("POST /v1/members/:name/reload", {
+  onHost("POST /v1/members/:name/reload", {
     scope: "operator",
     group: "members",
     summary: "Reload a member's PostgreSQL",
@@ -71,19 +72,17 @@ export const restartRoutes = [
     params: MEMBER_PARAM,
     body: EmptyRequestSchema,
     answers: { 200: MemberSchema },
-    takesKey: false,
-    async run({ ports, params }) {
-      const member = namedMember(readSnapshot(ports).state, params.name);
+    operationKind: "reload",
+    plan({ ports, state, params }) {
+      const member = namedMember(state, params.name);
       if (member.kind === "witness") throw unsuitable(`${member.name} has no PostgreSQL`);
-      const reloaded = await ports.ask(member.id, RELOAD, null);
-      if (reloaded.ok) return describeMember(readSnapshot(ports), member);
-      throw new ApiProblem({
-        status: 503,
-        code: "member-unreachable",
-        detail: `The PostgreSQL of ${member.name} was not reloaded: ${reloaded.error}.`,
-        hint: "'guacamole status' shows its state.",
-      });
+      return {
+        member,
+        run: () => reload(ports, member),
+        ending: () => ({ status: "succeeded", message: "PostgreSQL was asked to read its files again" }),
+      };
     },
+    showAgain: ({ snapshot, state, params }) => describeMember(snapshot, namedMember(state, params.name)),
   }),
   steeringRoute(
     "pause",
@@ -97,6 +96,18 @@ export const restartRoutes = [
     "The member that is restarting comes back first. Members that were restarted stay so. A switchover can be cancelled until its primary begins to shut down.",
   ),
 ];
+
+/** @throws {ApiProblem} 503 */
+async function reload(ports: ApiPorts, member: Member): Promise<MemberDocument> {
+  const reloaded = await ports.ask(member.id, RELOAD, null);
+  if (reloaded.ok) return describeMember(readSnapshot(ports), member);
+  throw new ApiProblem({
+    status: 503,
+    code: "member-unreachable",
+    detail: `The PostgreSQL of ${member.name} was not reloaded: ${reloaded.error}.`,
+    hint: "'guacamole status' shows its state.",
+  });
+}
 
 type Steering = "pause" | "resume" | "cancel";
 
