@@ -10,26 +10,17 @@ import {
   failoverOf,
   quorumWithoutDefaults,
   replicationWithoutDefaults,
+  TIMING_PROFILES,
 } from "../../cluster/spec/spec.ts";
 import { type ClusterState, memberName } from "../../cluster/state.ts";
-import { toSpec } from "../http/change-spec.ts";
 import type { ClusterSnapshot } from "../http/cluster-snapshot.ts";
 import { command, read, specChange } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import { describeMember, describeTags, roleOf } from "../members/describe-member.ts";
-import {
-  changedReplication,
-  describeDelays,
-  requireRaisedQuorum,
-  requireReplication,
-} from "../replication/replication-checks.ts";
+import { changedReplication, describeDelays } from "../replication/replication-section.ts";
+import type { SectionValues } from "../spec/section.ts";
+import { changeSections } from "../spec/validate-spec.ts";
 import { describeCohort } from "../status/describe-cluster.ts";
-import {
-  changedTiming,
-  effectiveTiming,
-  requireEnoughStandbys,
-  requireSoundTiming,
-} from "./policy-checks.ts";
 import {
   PauseRequestSchema,
   type PausesDocument,
@@ -39,6 +30,7 @@ import {
   type TopologyDocument,
   TopologySchema,
 } from "./policy-documents.ts";
+import { effectiveTiming } from "./policy-sections.ts";
 
 /** Durability, failover settings, and pauses of automatic failover. */
 export const policyRoutes = [
@@ -58,7 +50,7 @@ export const policyRoutes = [
     body: TopologyChangeSchema,
     answers: { 200: TopologySchema },
     repeatAs: "topology",
-    change: ({ snapshot, state, body }) => toSpec(state, changedSpec(snapshot, body)),
+    change: (call) => changeSections(call, changedTopology(call.state, call.body)),
     show: ({ snapshot }) => describeTopology(snapshot),
   }),
   read("GET /v1/pause", {
@@ -91,23 +83,15 @@ export const policyRoutes = [
   }),
 ];
 
-/** @throws {ApiProblem} 422 if the result would contradict itself, with the fields. */
-function changedSpec(snapshot: ClusterSnapshot, change: TopologyChange): ClusterSpec {
-  const { state } = snapshot;
+function changedTopology(state: ClusterState, change: TopologyChange): SectionValues {
   const { spec } = state;
-  const timing = changedTiming(spec.timing, change.timing);
-  requireSoundTiming(timing);
-  const durability = changedDurability(spec.durability, change.durability);
-  if (change.durability !== undefined) requireEnoughStandbys(state, durability);
-  const failover = { ...failoverOf(spec), ...change.failover };
-  const { replication: _replication, ...others } = spec;
-  const changed = { ...others, durability, timing, ...(change.failover === undefined ? {} : { failover }) };
-  const wanted = changedReplication(state, change);
-  const target = { ...spec, durability, replication: wanted };
-  if (change.upstreams !== undefined || change.delays !== undefined) requireReplication(snapshot, target);
-  requireRaisedQuorum(state, target);
-  const replicated = replicationWithoutDefaults(wanted);
-  return replicated === null ? changed : { ...changed, replication: replicated };
+  const { timing = {}, failover } = change;
+  return {
+    durability: changedDurability(spec.durability, change.durability),
+    failover: failover === undefined ? spec.failover : { ...failoverOf(spec), ...failover },
+    timing: "profile" in timing ? TIMING_PROFILES[timing.profile] : { ...spec.timing, ...timing },
+    replication: replicationWithoutDefaults(changedReplication(state, change)),
+  };
 }
 
 /** Fields that are not sent keep their value. A change of the mode starts from that mode's defaults. */

@@ -11,6 +11,7 @@ import type { Call, ClusterCall } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { queryFlag } from "../http/schema.ts";
 import { requireUnderstood } from "../http/submit.ts";
+import { withSections } from "../spec/section.ts";
 import { type HbaDocument, HbaSchema } from "./access-documents.ts";
 import { describeHba } from "./describe-hba.ts";
 import { withAuthor } from "./trusted-access.ts";
@@ -41,8 +42,7 @@ export async function changeAccess(
   wanted: AccessSpec | null,
 ): Promise<Prepared<Tried>> {
   const access = wanted === null ? null : withAuthor(state, caller, wanted);
-  const { access: _, ...others } = state.spec;
-  const spec = access === null ? others : { ...others, access };
+  const spec = withSections(state.spec, { access });
   const { change } = toSpec(state, spec);
   requireUnderstood(state, change);
   return { change, result: { spec, tried: access === null ? [] : await tryRules(snapshot, access) } };

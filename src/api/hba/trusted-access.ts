@@ -17,9 +17,9 @@ export function withAuthor(state: ClusterState, caller: Caller, access: AccessSp
   if (state.featureLevel < LEVEL) return access;
   const present = accessInForce(state);
   const isTrusted = mayDo(caller.scopes, "admin");
-  const said = withTrust(present, access, isTrusted);
-  const exposure = isTrusted ? null : checkExposure(present, said, state.powerfulRoles ?? null);
-  if (exposure === null || exposure.ok) return said;
+  const marked = withTrust(present, access, isTrusted);
+  const exposure = isTrusted ? null : checkExposure(present, marked, state.powerfulRoles ?? null);
+  if (exposure === null || exposure.ok) return marked;
   const { rule, cause } = exposure.error;
   throw new ApiProblem({
     status: 403,

@@ -30,12 +30,12 @@ export function accessOf(
   maps: readonly IdentMap[],
 ): AccessSpec {
   const known = new Set(state.members.map(({ name }) => name));
-  const strangers = hba.flatMap((rule, index) =>
+  const unknownMembers = hba.flatMap((rule, index) =>
     (rule.members ?? [])
       .filter((name) => !known.has(name))
       .map((name) => ({ field: `rules.${index + 1}`, message: `there is no member '${name}'` })),
   );
-  if (strangers.length > 0) throw invalidRules(strangers);
+  if (unknownMembers.length > 0) throw invalidRules(unknownMembers);
   requireList("rules", hba, RULES_MAX);
   requireList("identMaps", maps, IDENT_MAPS_MAX);
   return { revision: state.generation + 1, hba, ...(maps.length === 0 ? {} : { identMaps: maps }) };

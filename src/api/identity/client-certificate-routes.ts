@@ -1,21 +1,18 @@
-import { X509Certificate } from "node:crypto";
-import {
-  type ClientCertificates,
-  identityWith,
-  PEM_CERTIFICATES,
-  plainCertificates,
-  providersOf,
-} from "../../cluster/identity/identity.ts";
+import { type ClientCertificates, identityWith, providersOf } from "../../cluster/identity/identity.ts";
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
-import { invalidField } from "../http/problem.ts";
-import { changeIdentity } from "./change-identity.ts";
+import { changeSections } from "../spec/validate-spec.ts";
 import {
   type ClientCertificatesDocument,
-  type ClientCertificatesRequest,
   ClientCertificatesRequestSchema,
   ClientCertificatesSchema,
 } from "./client-certificate-documents.ts";
+import {
+  certificatesOf,
+  clientCertificatesFrom,
+  describeClientCertificates,
+  subjectOf,
+} from "./identity-section.ts";
 
 /** Which TLS client certificates the API accepts (`roadmap/0014-identity.md`). */
 export const clientCertificateRoutes = [
@@ -35,8 +32,7 @@ export const clientCertificateRoutes = [
     body: ClientCertificatesRequestSchema,
     answers: { 200: ClientCertificatesSchema },
     repeatAs: "client-certificates",
-    change: ({ state, body }) =>
-      changeIdentity(state, identityWith(providersOf(state.spec), clientCertificatesFrom(body))),
+    change: (call) => accept(call, clientCertificatesFrom(call.body)),
     show: describe,
   }),
   specChange("DELETE /v1/access/client-certificates", {
@@ -45,65 +41,13 @@ export const clientCertificateRoutes = [
     summary: "Accept no client certificates",
     answers: { 200: ClientCertificatesSchema },
     repeatAs: "client-certificates",
-    change: ({ state }) => changeIdentity(state, identityWith(providersOf(state.spec), undefined)),
+    change: (call) => accept(call, undefined),
     show: describe,
   }),
 ];
 
-/**
- * The request in the form that is stored.
- *
- * @throws {ApiProblem} 422 if a certificate cannot be read, or does not belong to a CA.
- */
-export function clientCertificatesFrom({
-  authorities: pems,
-  scopes,
-  blocked = [],
-}: ClientCertificatesRequest): ClientCertificates {
-  const authorities = plainCertificates(pems);
-  const flaw = validateAuthorities(authorities);
-  if (flaw !== null) throw invalidField("authorities", flaw, "Nothing was changed.");
-  return {
-    authorities,
-    scopes,
-    ...(blocked.length === 0 ? {} : { blocked: [...new Set(blocked)] }),
-  };
-}
-
-/** In the form that a request can send back. */
-export function describeClientCertificates({
-  authorities,
-  scopes,
-  blocked,
-}: ClientCertificates): ClientCertificatesRequest {
-  return {
-    authorities,
-    scopes: scopes.map((rule) => ({ ...rule })),
-    ...(blocked === undefined ? {} : { blocked: [...blocked] }),
-  };
-}
-
-function validateAuthorities(pems: string): string | null {
-  if (!PEM_CERTIFICATES.test(pems)) return "must be one or more certificates in PEM, and nothing else";
-  try {
-    const other = certificatesOf(pems).find(({ ca }) => !ca);
-    return other === undefined
-      ? null
-      : `'${subjectOf(other)}' is not a CA certificate: it cannot sign others`;
-  } catch {
-    return "one of them is not a valid certificate";
-  }
-}
-
-function certificatesOf(pems: string): readonly X509Certificate[] {
-  return pems
-    .split(/(?<=-----END CERTIFICATE-----)/)
-    .filter((each) => each.trim() !== "")
-    .map((each) => new X509Certificate(each));
-}
-
-function subjectOf({ subject }: X509Certificate): string {
-  return (subject ?? "").replaceAll("\n", ", ");
+function accept(call: ClusterCall, certificates: ClientCertificates | undefined) {
+  return changeSections(call, { identity: identityWith(providersOf(call.state.spec), certificates) });
 }
 
 function describe({ ports, state }: ClusterCall): ClientCertificatesDocument {

@@ -1,24 +1,16 @@
-import {
-  IDENTITY_DEFAULTS,
-  type IdentityProvider,
-  identityWith,
-  plainCertificates,
-  providersOf,
-  validateProviders,
-} from "../../cluster/identity/identity.ts";
+import { identityWith, providersOf } from "../../cluster/identity/identity.ts";
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
-import { invalidField } from "../http/problem.ts";
-import { changeIdentity } from "./change-identity.ts";
+import { changeSections } from "../spec/validate-spec.ts";
 import {
   type IdentityDocument,
   IdentityRequestSchema,
   IdentitySchema,
-  type ProviderRequest,
   TokenExplanationSchema,
   TokenQuestionSchema,
 } from "./identity-documents.ts";
 import type { IdentityGate } from "./identity-gate.ts";
+import { describeProvider, providersFrom } from "./identity-section.ts";
 
 /** The identity providers whose tokens the API accepts (`roadmap/0014-identity.md`). */
 export function identityRoutes(gate: IdentityGate) {
@@ -39,11 +31,12 @@ export function identityRoutes(gate: IdentityGate) {
       body: IdentityRequestSchema,
       answers: { 200: IdentitySchema },
       repeatAs: "identity-providers",
-      change: ({ state, body }) =>
-        changeIdentity(
-          state,
-          identityWith(providersFrom(body.providers), state.spec.identity?.clientCertificates),
-        ),
+      change(call) {
+        const certificates = call.state.spec.identity?.clientCertificates;
+        return changeSections(call, {
+          identity: identityWith(providersFrom(call.body.providers), certificates),
+        });
+      },
       async show(call) {
         // The answer says whether the providers' keys can be fetched.
         await Promise.all(providersOf(call.state.spec).map((provider) => gate.keys.look(provider)));
@@ -70,43 +63,6 @@ export function identityRoutes(gate: IdentityGate) {
       },
     }),
   ];
-}
-
-/**
- * The request in the form that is stored.
- *
- * @throws {ApiProblem} 422 for a URL that keys cannot be fetched from, and for two providers with the same issuer.
- */
-export function providersFrom(requests: readonly ProviderRequest[]): readonly IdentityProvider[] {
-  const providers = requests.map(asProvider);
-  const wrong = validateProviders(providers);
-  if (wrong === null) return providers;
-  throw invalidField(wrong.field, wrong.flaw, "Nothing was changed.");
-}
-
-function asProvider(request: ProviderRequest): IdentityProvider {
-  const { audiences, algorithms, scopes, blockedSubjects = [], caCertificate, ...rest } = request;
-  return {
-    ...IDENTITY_DEFAULTS,
-    ...rest,
-    audiences: [...new Set(audiences)],
-    algorithms: [...new Set(algorithms ?? IDENTITY_DEFAULTS.algorithms)],
-    scopes,
-    ...(caCertificate === undefined ? {} : { caCertificate: plainCertificates(caCertificate) }),
-    ...(blockedSubjects.length === 0 ? {} : { blockedSubjects: [...new Set(blockedSubjects)] }),
-  };
-}
-
-/** In the form that a request can send back. */
-export function describeProvider(provider: IdentityProvider): ProviderRequest {
-  const { audiences, algorithms, scopes, blockedSubjects, ...rest } = provider;
-  return {
-    ...rest,
-    audiences: [...audiences],
-    algorithms: [...algorithms],
-    scopes: scopes.map((rule) => ({ ...rule })),
-    ...(blockedSubjects === undefined ? {} : { blockedSubjects: [...blockedSubjects] }),
-  };
 }
 
 function describeIdentity({ ports, state }: ClusterCall, gate: IdentityGate): IdentityDocument {

@@ -8,6 +8,7 @@ import { type Caller, mayDo } from "../http/access.ts";
 import { toSpec } from "../http/change-spec.ts";
 import { readSnapshot } from "../http/cluster-snapshot.ts";
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
+import { withSections } from "../spec/section.ts";
 import { describeParameters, describeUnapplied } from "./describe-parameters.ts";
 import { ParametersChangeSchema, type ParametersDocument, ParametersSchema } from "./parameter-documents.ts";
 import { parseChange, parseNames } from "./requested-parameters.ts";
@@ -53,11 +54,11 @@ export const parameterRoutes = [
         requested,
         body.declare === true,
       );
-      const { postgres: present, ...others } = state.spec;
+      const present = state.spec.postgres;
       const postgres = postgresWithoutDefaults(after, body.drift ?? present?.drift);
       if (hashJson(postgres) === hashJson(postgresWithoutDefaults(present?.parameters, present?.drift)))
         return { change: null, result: notices };
-      return { ...toSpec(state, postgres === null ? others : { ...others, postgres }), result: notices };
+      return { ...toSpec(state, withSections(state.spec, { postgres })), result: notices };
     },
     show(call, notices) {
       const names = namesOf(parseChange(call.state, call.body));

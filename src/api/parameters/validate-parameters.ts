@@ -55,12 +55,12 @@ export async function validateParameters(
   const after = changedLayers(state.spec.postgres?.parameters ?? {}, change, ids);
   const answers = await askAll(ports, snapshot, [...namesOf(change), "shared_preload_libraries"]);
   const servers = serversThatAnswered(state, answers);
-  const isSet = wantsSomething(change);
-  if (isSet) requireServers(state, change, servers, answers);
+  const setsValues = valuesIn(change).some(([, value]) => value !== null);
+  if (setsValues) requireServers(state, change, servers, answers);
   const present = new Set(namesOf(state.spec.postgres?.parameters ?? {}));
   refuseIssues(checkAgainstServers(change, after, servers, (name) => declares || present.has(name)));
   refuseTooFewPrepared(change, after, servers);
-  const untried = isSet ? await tryEverywhere(ports, state, after, servers) : [];
+  const untried = setsValues ? await tryEverywhere(ports, state, after, servers) : [];
   const notices = [
     ...noticesOf(change, servers, state.spec.postgres?.drift === "report"),
     ...unaskedNotices(state, answers),
@@ -168,11 +168,6 @@ function serversThatAnswered(state: ClusterState, answers: Answers): readonly Se
       { memberId: id, memberName: name, isPrimary: state.reign?.primaryId === id, answer: answer.value },
     ];
   });
-}
-
-function wantsSomething({ cluster, primary, standby, members }: ParameterLayersChange): boolean {
-  const layers = [cluster, primary, standby, ...Object.values(members ?? {})];
-  return layers.some((layer) => Object.values(layer ?? {}).some((value) => value !== null));
 }
 
 /**

@@ -1,11 +1,10 @@
 import { declaredSlots, SLOTS_MAX } from "../../cluster/replication/replication-slots.ts";
-import { type ClusterSpec, replicationWithoutDefaults } from "../../cluster/spec/spec.ts";
-import { toSpec } from "../http/change-spec.ts";
-import { read, specChange } from "../http/endpoint.ts";
+import { replicationWithoutDefaults } from "../../cluster/spec/spec.ts";
+import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import { ApiProblem } from "../http/problem.ts";
 import { EmptyRequestSchema } from "../http/schema.ts";
+import { changeSections } from "../spec/validate-spec.ts";
 import { describeSlots } from "./describe-slots.ts";
-import { requireFreeSlotNames } from "./replication-checks.ts";
 import { SlotsSchema, slotName } from "./slot-documents.ts";
 
 /** Physical replication slots for others than members (`roadmap/0017-upstreams.md`). */
@@ -27,12 +26,12 @@ export const slotRoutes = [
     body: EmptyRequestSchema,
     answers: { 200: SlotsSchema },
     repeatAs: ({ params }) => `slot-put ${params.name}`,
-    change({ state, params: { name } }) {
-      const slots = declaredSlots(state.spec);
+    change(call) {
+      const { name } = call.params;
+      const slots = declaredSlots(call.state.spec);
       if (slots.includes(name)) return { change: null };
-      requireFreeSlotNames([name]);
       if (slots.length >= SLOTS_MAX) throw tooMany();
-      return toSpec(state, withSlots(state.spec, [...slots, name]));
+      return changeSlots(call, [...slots, name]);
     },
     show: ({ snapshot }) => describeSlots(snapshot),
   }),
@@ -46,19 +45,20 @@ export const slotRoutes = [
     body: EmptyRequestSchema,
     answers: { 200: SlotsSchema },
     repeatAs: ({ params }) => `slot-delete ${params.name}`,
-    change({ state, params: { name } }) {
-      const slots = declaredSlots(state.spec);
+    change(call) {
+      const { name } = call.params;
+      const slots = declaredSlots(call.state.spec);
       if (!slots.includes(name)) throw unknownSlot(slots);
       const left = slots.filter((each) => each !== name);
-      return toSpec(state, withSlots(state.spec, left));
+      return changeSlots(call, left);
     },
     show: ({ snapshot }) => describeSlots(snapshot),
   }),
 ];
 
-function withSlots({ replication, ...spec }: ClusterSpec, slots: readonly string[]): ClusterSpec {
-  const changed = replicationWithoutDefaults({ ...replication, slots });
-  return changed === null ? spec : { ...spec, replication: changed };
+function changeSlots(call: ClusterCall, slots: readonly string[]) {
+  const replication = replicationWithoutDefaults({ ...call.state.spec.replication, slots });
+  return changeSections(call, { replication });
 }
 
 function tooMany(): ApiProblem {

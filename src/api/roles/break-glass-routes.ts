@@ -4,12 +4,11 @@ import { SCRAM_SALT_BYTES, scramVerifier } from "../../base/scram.ts";
 import type { Member } from "../../cluster/member.ts";
 import { BREAK_GLASS_PREFIX, type BreakGlassGrant, expiresAtMs } from "../../cluster/roles/break-glass.ts";
 import { breakGlassPolicyOf } from "../../cluster/spec/spec.ts";
-import { changedBreakGlass, describeBreakGlassPolicy } from "../failover/policy-checks.ts";
-import { toSpec } from "../http/change-spec.ts";
 import { type ClusterSnapshot, isUnreachable, readSnapshot, statusOf } from "../http/cluster-snapshot.ts";
 import { action, type ClusterCall, command, read, specChange } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import { ApiProblem } from "../http/problem.ts";
+import { changeSections } from "../spec/validate-spec.ts";
 import {
   type BreakGlassDocument,
   BreakGlassExtensionSchema,
@@ -20,6 +19,7 @@ import {
   BreakGlassSchema,
   NewBreakGlassSchema,
 } from "./break-glass-documents.ts";
+import { describePolicy, policyFrom } from "./break-glass-section.ts";
 
 const GRANT_PARAM = { id: t.String({ maxLength: 64, description: "The id of the access" }) };
 
@@ -113,14 +113,16 @@ export const breakGlassRoutes = [
     body: BreakGlassPolicyChangeSchema,
     answers: { 200: BreakGlassPolicySchema },
     repeatAs: "break-glass-policy",
-    change: ({ state, body }) =>
-      toSpec(state, { ...state.spec, breakGlass: changedBreakGlass(state.spec, body) }),
+    change(call) {
+      const present = describePolicy(breakGlassPolicyOf(call.state.spec));
+      return changeSections(call, { breakGlass: policyFrom({ ...present, ...call.body }) });
+    },
     show: showPolicy,
   }),
 ];
 
 function showPolicy({ state }: ClusterCall): BreakGlassPolicyDocument {
-  return { generation: state.generation, ...describeBreakGlassPolicy(state.spec) };
+  return { generation: state.generation, ...describePolicy(breakGlassPolicyOf(state.spec)) };
 }
 
 /** @throws {ApiProblem} 422 unless it is a single address. */

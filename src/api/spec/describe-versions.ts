@@ -55,13 +55,13 @@ function named({ members }: ClusterState, path: readonly string[]): readonly str
   return path.map((key, at) => (at === 3 ? (members.find(({ id }) => id === key)?.name ?? key) : key));
 }
 
-interface Told extends Omit<SpecChangeDocument, "path"> {
+interface ShownChange extends Omit<SpecChangeDocument, "path"> {
   readonly path: readonly string[];
 }
 
 /** Lists what was added or removed value by value. */
-function describeChange({ path, at, before, after }: SpecChange, hides: Hides): readonly Told[] {
-  const described = (of: readonly string[], from: number | null, was: unknown, is: unknown): Told => {
+function describeChange({ path, at, before, after }: SpecChange, hides: Hides): readonly ShownChange[] {
+  const described = (of: readonly string[], from: number | null, was: unknown, is: unknown): ShownChange => {
     const place = placeAt(SPEC_PLACE, of, hides);
     return { path: of, at: from, before: masked(was, place, hides), after: masked(is, place, hides) };
   };

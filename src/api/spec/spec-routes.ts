@@ -8,8 +8,9 @@ import { read, specChange } from "../http/endpoint.ts";
 import { ApiProblem } from "../http/problem.ts";
 import { queryFlag } from "../http/schema.ts";
 import { hiddenFrom } from "../parameters/hidden-from.ts";
+import { withPresentLogins } from "../roles/declared-section.ts";
 import { describeBlame, describeChanges, describeVersion } from "./describe-versions.ts";
-import { describeSpec, SpecBodySchema } from "./spec-body.ts";
+import { describeSpec, SpecBodySchema, targetOf } from "./spec-body.ts";
 import {
   SpecAppliedSchema,
   SpecAtSchema,
@@ -19,7 +20,6 @@ import {
   SpecHistorySchema,
   SpecSchema,
 } from "./spec-documents.ts";
-import { targetOf, targetOfVersion } from "./spec-target.ts";
 import { validateSpec } from "./validate-spec.ts";
 
 const generationOf = (description: string) => t.Integer({ minimum: 1, description, examples: [1] });
@@ -56,17 +56,15 @@ export const specRoutes = [
     takes: "spec",
     answers: { 200: SpecAppliedSchema },
     repeatAs: "spec",
-    async change({ ports, caller, snapshot, state, query, body }) {
-      const target = targetOf(state, caller, body);
+    async change(call) {
+      const { state, caller, query, body } = call;
+      const declaresSettings = query.declare === "true";
       const { change, after, notices, tried } = await validateSpec(
-        ports,
-        snapshot,
-        caller,
-        target,
-        query.declare === "true",
+        { ...call, declaresSettings },
+        targetOf(call, body),
       );
       const changes = describeChanges(state, changesBetween(state.spec, after), hiddenFrom(caller));
-      return { change, result: { changes, notices: [...notices], tried } };
+      return { change, result: { changes, notices, tried } };
     },
     show: ({ state, query }, result) => ({
       generation: state.generation,
@@ -147,10 +145,11 @@ export const specRoutes = [
     params: { generation: generationOf("The version to restore") },
     answers: { 200: SpecHistorySchema },
     repeatAs: ({ params }) => `spec-rollback ${params.generation}`,
-    async change({ ports, caller, snapshot, state, params: { generation } }) {
-      const target = targetOfVersion(state, requireVersion(state, generation));
+    async change(call) {
+      const { generation } = call.params;
+      const target = withPresentLogins(requireVersion(call.state, generation), call.state.spec);
       // Settings of an earlier version were accepted then, so unknown names are no typing errors.
-      const { change } = await validateSpec(ports, snapshot, caller, target, true);
+      const { change } = await validateSpec({ ...call, declaresSettings: true }, target);
       return { change, reason: `back to generation ${generation}` };
     },
     show: ({ state, caller }) => ({

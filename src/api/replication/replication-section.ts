@@ -1,5 +1,6 @@
-/** Checks who follows whom, and how late, for all routes that set it. */
-import type { Static } from "elysia";
+/** The spec's section `replication`: who receives WAL from whom, and how late. */
+import { type Static, t } from "elysia";
+import { isSameJson } from "../../base/json-hash.ts";
 import { isCascaded, isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
 import { delayOf, hasPassed, whyNotDelays } from "../../cluster/replication/delays.ts";
 import { isMemberSlot, MEMBER_SLOT_PREFIX } from "../../cluster/replication/logical-slots.ts";
@@ -9,13 +10,61 @@ import {
   type Delay,
   type Delays,
   type ReplicationSpec,
+  replicationWithoutDefaults,
   synchronousStandbysOf,
 } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { contradiction } from "../failover/policy-checks.ts";
-import type { DelaySchema, TopologyChange } from "../failover/policy-documents.ts";
+import {
+  cloneRateMax,
+  DelaySchema,
+  delaysOf,
+  memberSlots,
+  type TopologyChange,
+  upstreamName,
+  upstreamsOf,
+} from "../failover/policy-documents.ts";
 import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
 import { parseInstant, toInstant } from "../http/instant.ts";
+import { closed, orNull } from "../http/schema.ts";
+import { contradiction, section } from "../spec/section.ts";
+import { slotNames } from "./slot-documents.ts";
+
+export const replication = section("replication", {
+  scope: "operator",
+  schema: orNull(
+    t.Object(
+      {
+        slots: t.Optional(slotNames),
+        memberSlots: t.Optional(memberSlots),
+        upstreams: t.Optional(upstreamsOf(upstreamName)),
+        delays: t.Optional(delaysOf(DelaySchema)),
+        cloneRateMax: t.Optional(cloneRateMax),
+      },
+      { ...closed, description: "Who receives WAL from whom" },
+    ),
+  ),
+  whileUnset: {},
+  show: ({ slots = [], memberSlots, upstreams, cloneRateMax, delays }) => ({
+    slots: [...slots],
+    ...(memberSlots === true ? { memberSlots } : {}),
+    ...(upstreams === undefined ? {} : { upstreams }),
+    ...(cloneRateMax === undefined ? {} : { cloneRateMax }),
+    ...(delays === undefined ? {} : { delays: describeDelays(delays) }),
+  }),
+  read: (sent) => replicationWithoutDefaults({ ...sent, delays: requestedDelays(sent.delays) }),
+  check(target, { snapshot, state }) {
+    if (changesFollowing(state, target)) requireReplication(snapshot, target);
+    requireFreeSlotNames(target.replication?.slots ?? []);
+  },
+});
+
+/** Whether upstreams or delays differ. Dropping the entries of removed members is no difference. */
+function changesFollowing(state: ClusterState, target: ClusterSpec): boolean {
+  const following = ({ upstreams = {}, delays = {} }: ReplicationSpec = {}) => [upstreams, delays];
+  return [state.spec.replication, changedReplication(state, {})].every(
+    (present) => !isSameJson(following(present), following(target.replication)),
+  );
+}
 
 type Changes<T> = Readonly<Record<string, T | null>>;
 
@@ -46,7 +95,7 @@ export function changedReplication(
 type DelayRequest = Static<typeof DelaySchema>;
 
 /** @throws {ApiProblem} 422 if a moment cannot be read. */
-export function requestedDelays<T extends DelayRequest | null>(
+function requestedDelays<T extends DelayRequest | null>(
   delays: Readonly<Record<string, T>> = {},
 ): Readonly<Record<string, Delay | Extract<T, null>>> {
   return Object.fromEntries(
@@ -71,7 +120,7 @@ export function describeDelays(delays: Delays = {}): Record<string, DelayRequest
 }
 
 /** @throws {ApiProblem} 422 if members cannot follow each other like this, or if commits would have to wait for one that does not acknowledge. */
-export function requireReplication(snapshot: ClusterSnapshot, wanted: ClusterSpec): void {
+function requireReplication(snapshot: ClusterSnapshot, wanted: ClusterSpec): void {
   const { state } = snapshot;
   const { upstreams = {} } = wanted.replication ?? {};
   const after = { ...state, spec: wanted };
@@ -82,7 +131,7 @@ export function requireReplication(snapshot: ClusterSnapshot, wanted: ClusterSpe
   requireMomentsAhead(snapshot, wanted);
 }
 
-/** A standby that does not say how far it is gets the moment. If it turns out to be past it, it stays where it is. */
+/** A standby that reports no replay time is not checked. If it is past the moment, it stays where it is. */
 function requireMomentsAhead(snapshot: ClusterSnapshot, wanted: ClusterSpec): void {
   for (const { id, name } of snapshot.state.members) {
     const untilMs = delayOf(wanted, name)?.untilMs;
@@ -101,12 +150,13 @@ function requireMomentsAhead(snapshot: ClusterSnapshot, wanted: ClusterSpec): vo
 export function requireRaisedQuorum(state: ClusterState, wanted: ClusterSpec): void {
   const { upstreams, delays } = wanted.replication ?? {};
   const isRaised = synchronousStandbysOf(wanted) > synchronousStandbysOf(state.spec);
-  if (isRaised && Object.keys({ ...upstreams, ...delays }).length > 0)
+  // New upstreams or delays are checked by their section, which names them as the cause.
+  if (isRaised && Object.keys({ ...upstreams, ...delays }).length > 0 && !changesFollowing(state, wanted))
     requireAcknowledging({ ...state, spec: wanted }, "durability.synchronousStandbys");
 }
 
 /** @throws {ApiProblem} 422 if members would take one of these slots for their own, and drop it. */
-export function requireFreeSlotNames(names: readonly string[]): void {
+function requireFreeSlotNames(names: readonly string[]): void {
   const taken = names.find(isMemberSlot);
   if (taken !== undefined)
     throw contradiction(

@@ -1,0 +1,74 @@
+/** The spec's sections `durability`, `failover` and `timing`. */
+import { t } from "elysia";
+import {
+  DEFAULT_FAILOVER,
+  type Durability,
+  quorumWithoutDefaults,
+  validateTiming,
+} from "../../cluster/spec/spec.ts";
+import { type ClusterState, leaseMsOf } from "../../cluster/state.ts";
+import { closed, orNull } from "../http/schema.ts";
+import { requireRaisedQuorum } from "../replication/replication-section.ts";
+import { contradiction, section } from "../spec/section.ts";
+import { DurabilitySchema, FailoverPolicySchema, TimingSchema } from "./policy-documents.ts";
+
+export const durability = section("durability", {
+  scope: "operator",
+  schema: DurabilitySchema,
+  show: (stored) => stored,
+  read: (sent) => (sent.mode === "async" ? sent : quorumWithoutDefaults(sent)),
+  check(target, { state }) {
+    requireEnoughStandbys(state, target.durability);
+    requireRaisedQuorum(state, target);
+  },
+});
+
+export const failover = section("failover", {
+  scope: "operator",
+  schema: orNull(FailoverPolicySchema),
+  whileUnset: DEFAULT_FAILOVER,
+  show: (stored) => stored,
+  read: (sent) => sent,
+});
+
+export const timing = section("timing", {
+  scope: "operator",
+  schema: t.Object(
+    { ...TimingSchema.properties, leaseMs: t.Optional(TimingSchema.properties.leaseMs) },
+    { ...closed, description: "If `leaseMs` is absent, the lease follows `suspectMs`" },
+  ),
+  show: (_stored, state) => effectiveTiming(state),
+  read({ leaseMs, ...rest }, { state }) {
+    const follows = leaseMsOf({ ...state, spec: { ...state.spec, timing: rest } });
+    const isShownOnly = state.spec.timing.leaseMs === undefined && leaseMs === follows;
+    return leaseMs === undefined || isShownOnly ? rest : { ...rest, leaseMs };
+  },
+  check(target) {
+    const valid = validateTiming(target.timing);
+    if (!valid.ok) throw contradiction("timing", valid.error);
+  },
+});
+
+/** @throws {ApiProblem} 422 if there are fewer standbys than must acknowledge, or all members are in one zone. */
+function requireEnoughStandbys({ members }: ClusterState, durability: Durability): void {
+  if (durability.mode !== "quorum") return;
+  const staying = members.filter(({ kind, isLeaving }) => kind === "data" && isLeaving !== true);
+  const zones = new Set(staying.flatMap(({ tags }) => tags.zone ?? []));
+  if (durability.acrossZones === true && zones.size < 2)
+    throw contradiction(
+      "durability.acrossZones",
+      "all members are in one zone ('guacamole member set NAME --zone ZONE' sets it)",
+    );
+  const others = staying.length - 1;
+  if (durability.synchronousStandbys <= Math.max(1, others)) return;
+  throw contradiction(
+    "durability.synchronousStandbys",
+    `${durability.synchronousStandbys} is more than the number of standbys (${others})`,
+  );
+}
+
+/** With the lease in effect, even if none is configured. */
+export function effectiveTiming(state: Pick<ClusterState, "spec" | "featureLevel">) {
+  const { heartbeatMs, electionMsMin, electionMsMax, suspectMs } = state.spec.timing;
+  return { heartbeatMs, electionMsMin, electionMsMax, suspectMs, leaseMs: leaseMsOf(state) };
+}

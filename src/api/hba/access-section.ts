@@ -1,0 +1,72 @@
+/** The spec's section `access`: the rules for connections. */
+import { t } from "elysia";
+import { hashJson, isSameJson } from "../../base/json-hash.ts";
+import { type HbaRule, IDENT_MAPS_MAX, RULES_MAX, SECRET_OPTIONS } from "../../cluster/hba/hba-rule.ts";
+import { hasMask, MASK, masked, maskedText, RULE_PLACE } from "../../cluster/spec/secrets.ts";
+import { closed, orNull } from "../http/schema.ts";
+import { maskOfNothing } from "../spec/masked-values.ts";
+import { section } from "../spec/section.ts";
+import { HbaRuleSchema, IdentMapSchema } from "./access-documents.ts";
+import { canonicalMaps, canonicalRules } from "./requested-rules.ts";
+import { withAuthor } from "./trusted-access.ts";
+import { accessOf, validateRules } from "./validate-rules.ts";
+
+export const access = section("access", {
+  scope: "access",
+  schema: orNull(
+    t.Object(
+      {
+        rules: t.Array(HbaRuleSchema, { maxItems: RULES_MAX }),
+        identMaps: t.Optional(t.Array(IdentMapSchema, { maxItems: IDENT_MAPS_MAX })),
+      },
+      { ...closed, description: "Who can connect; null: the default rules" },
+    ),
+  ),
+  whileUnset: null,
+  show: ({ hba, identMaps = [] }) => ({
+    rules: hba.map((rule) => masked(rule, RULE_PLACE) as typeof HbaRuleSchema.static),
+    identMaps: [...identMaps],
+  }),
+  read({ rules, identMaps = [] }, { state }) {
+    const hba = unmaskedRules(canonicalRules(rules, "access.rules"), state.spec.access?.hba ?? []);
+    return accessOf(state, hba, canonicalMaps(identMaps, "access.identMaps"));
+  },
+  // Ignores when the rules were set, and by whom.
+  isSame: (a, b) => isSameJson(a && [a.hba, a.identMaps ?? []], b && [b.hba, b.identMaps ?? []]),
+  async checkOnServers(target, { ports, snapshot, state, caller }) {
+    if (target.access === undefined) return {};
+    const stored = withAuthor(state, caller, { ...target.access, revision: state.generation + 1 });
+    return { stored, tried: await validateRules(ports, snapshot, stored) };
+  },
+});
+
+/**
+ * Finds the secrets for masked rules: a rule keeps its secret if it is the same except for name and comment, in any
+ * order.
+ */
+function unmaskedRules(rules: readonly HbaRule[], present: readonly HbaRule[]): readonly HbaRule[] {
+  const shown = present.map((rule) => ({ rule, key: keyOf(masked(rule, RULE_PLACE) as HbaRule) }));
+  return rules.map((rule, index) => {
+    const hidden = Object.entries({ ...rule.options, comment: rule.comment ?? "" }).find(([name, value]) =>
+      SECRET_OPTIONS.has(name) ? value === MASK : hasMask(value),
+    );
+    if (hidden === undefined) return rule;
+    const key = keyOf(rule);
+    const found = shown.filter((each) => each.key === key).map((each) => each.rule);
+    const [first] = found;
+    const isUnambiguous = found.every(({ options }) => hashJson(options) === hashJson(first?.options));
+    if (first === undefined || !isUnambiguous) throw maskOfNothing(`access.rules.${index + 1}.${hidden[0]}`);
+    const sameComment = found.find(({ comment = "" }) => maskedText(comment) === (rule.comment ?? ""));
+    const comment = sameComment?.comment ?? rule.comment;
+    if (comment !== undefined && hasMask(comment)) throw maskOfNothing(`access.rules.${index + 1}.comment`);
+    return {
+      ...rule,
+      ...(first.options === undefined ? {} : { options: first.options }),
+      ...(comment === undefined ? {} : { comment }),
+    };
+  });
+}
+
+function keyOf({ comment: _, name: __, ...rule }: HbaRule): string {
+  return hashJson(rule);
+}

@@ -1,0 +1,136 @@
+/** The spec's section `identity`: identity providers and client certificates. */
+import { X509Certificate } from "node:crypto";
+import { t } from "elysia";
+import {
+  type ClientCertificates,
+  IDENTITY_DEFAULTS,
+  type IdentityProvider,
+  identityWith,
+  PEM_CERTIFICATES,
+  plainCertificates,
+  validateProviders,
+} from "../../cluster/identity/identity.ts";
+import { invalidField } from "../http/problem.ts";
+import { closed, orNull } from "../http/schema.ts";
+import { section } from "../spec/section.ts";
+import {
+  type ClientCertificatesRequest,
+  ClientCertificatesRequestSchema,
+} from "./client-certificate-documents.ts";
+import { IdentityRequestSchema, type ProviderRequest } from "./identity-documents.ts";
+
+export const identity = section("identity", {
+  scope: "admin",
+  schema: orNull(
+    t.Object(
+      {
+        providers: IdentityRequestSchema.properties.providers,
+        clientCertificates: t.Optional(ClientCertificatesRequestSchema),
+      },
+      {
+        ...closed,
+        description: "Identity providers and authorities whose tokens and certificates the API accepts",
+      },
+    ),
+  ),
+  whileUnset: { providers: [] },
+  show: ({ providers, clientCertificates }) => ({
+    providers: providers.map(describeProvider),
+    ...(clientCertificates && { clientCertificates: describeClientCertificates(clientCertificates) }),
+  }),
+  read: ({ providers, clientCertificates }) =>
+    identityWith(providersFrom(providers), clientCertificates && clientCertificatesFrom(clientCertificates)),
+});
+
+/**
+ * The request in the form that is stored.
+ *
+ * @throws {ApiProblem} 422 for a URL that keys cannot be fetched from, and for two providers with the same issuer.
+ */
+export function providersFrom(requests: readonly ProviderRequest[]): readonly IdentityProvider[] {
+  const providers = requests.map(asProvider);
+  const wrong = validateProviders(providers);
+  if (wrong === null) return providers;
+  throw invalidField(wrong.field, wrong.flaw, "Nothing was changed.");
+}
+
+function asProvider(request: ProviderRequest): IdentityProvider {
+  const { audiences, algorithms, scopes, blockedSubjects = [], caCertificate, ...rest } = request;
+  return {
+    ...IDENTITY_DEFAULTS,
+    ...rest,
+    audiences: [...new Set(audiences)],
+    algorithms: [...new Set(algorithms ?? IDENTITY_DEFAULTS.algorithms)],
+    scopes,
+    ...(caCertificate === undefined ? {} : { caCertificate: plainCertificates(caCertificate) }),
+    ...(blockedSubjects.length === 0 ? {} : { blockedSubjects: [...new Set(blockedSubjects)] }),
+  };
+}
+
+/** In the form that a request can send back. */
+export function describeProvider(provider: IdentityProvider): ProviderRequest {
+  const { audiences, algorithms, scopes, blockedSubjects, ...rest } = provider;
+  return {
+    ...rest,
+    audiences: [...audiences],
+    algorithms: [...algorithms],
+    scopes: scopes.map((rule) => ({ ...rule })),
+    ...(blockedSubjects === undefined ? {} : { blockedSubjects: [...blockedSubjects] }),
+  };
+}
+
+/**
+ * The request in the form that is stored.
+ *
+ * @throws {ApiProblem} 422 if a certificate cannot be read, or does not belong to a CA.
+ */
+export function clientCertificatesFrom({
+  authorities: pems,
+  scopes,
+  blocked = [],
+}: ClientCertificatesRequest): ClientCertificates {
+  const authorities = plainCertificates(pems);
+  const flaw = validateAuthorities(authorities);
+  if (flaw !== null) throw invalidField("authorities", flaw, "Nothing was changed.");
+  return {
+    authorities,
+    scopes,
+    ...(blocked.length === 0 ? {} : { blocked: [...new Set(blocked)] }),
+  };
+}
+
+/** In the form that a request can send back. */
+export function describeClientCertificates({
+  authorities,
+  scopes,
+  blocked,
+}: ClientCertificates): ClientCertificatesRequest {
+  return {
+    authorities,
+    scopes: scopes.map((rule) => ({ ...rule })),
+    ...(blocked === undefined ? {} : { blocked: [...blocked] }),
+  };
+}
+
+function validateAuthorities(pems: string): string | null {
+  if (!PEM_CERTIFICATES.test(pems)) return "must be one or more certificates in PEM, and nothing else";
+  try {
+    const other = certificatesOf(pems).find(({ ca }) => !ca);
+    return other === undefined
+      ? null
+      : `'${subjectOf(other)}' is not a CA certificate: it cannot sign others`;
+  } catch {
+    return "one of them is not a valid certificate";
+  }
+}
+
+export function certificatesOf(pems: string): readonly X509Certificate[] {
+  return pems
+    .split(/(?<=-----END CERTIFICATE-----)/)
+    .filter((each) => each.trim() !== "")
+    .map((each) => new X509Certificate(each));
+}
+
+export function subjectOf({ subject }: X509Certificate): string {
+  return (subject ?? "").replaceAll("\n", ", ");
+}

@@ -1,0 +1,16 @@
+import { t } from "elysia";
+import { DEFAULT_SPEC, votersMaxOf } from "../../cluster/spec/spec.ts";
+import { closed, orNull } from "../http/schema.ts";
+import { section } from "../spec/section.ts";
+
+const votersMax = t.Union([t.Literal(1), t.Literal(3), t.Literal(5), t.Literal(7)], {
+  description: "The maximum number of voters",
+});
+
+export const consensus = section("consensus", {
+  scope: "admin",
+  schema: orNull(t.Object({ votersMax }, closed)),
+  whileUnset: { votersMax: votersMaxOf(DEFAULT_SPEC) },
+  show: (stored) => ({ votersMax: stored.votersMax as typeof votersMax.static }),
+  read: (sent) => sent,
+});

@@ -1,0 +1,72 @@
+/** The spec's section `postgres`: PostgreSQL's parameters. */
+import { t } from "elysia";
+import { changedLayers, isSameParameters, layersChange } from "../../cluster/parameters/parameters.ts";
+import { postgresWithoutDefaults } from "../../cluster/spec/spec.ts";
+import { closed, orNull } from "../http/schema.ts";
+import { maskedValues } from "../roles/describe-declared.ts";
+import { own, unmaskedValues } from "../spec/masked-values.ts";
+import { section } from "../spec/section.ts";
+import { describeLayers } from "./describe-parameters.ts";
+import { DriftSchema } from "./parameter-documents.ts";
+import { parseChange } from "./requested-parameters.ts";
+import { validateParameters } from "./validate-parameters.ts";
+
+const ValuesSchema = t.Record(t.String(), t.Union([t.String({ maxLength: 4_000 }), t.Number(), t.Boolean()]));
+
+const LayersSchema = t.Object(
+  {
+    cluster: t.Optional(ValuesSchema),
+    primary: t.Optional(ValuesSchema),
+    standby: t.Optional(ValuesSchema),
+    members: t.Optional(t.Record(t.String(), ValuesSchema, { description: "By the member's name" })),
+  },
+  closed,
+);
+
+export const postgres = section("postgres", {
+  scope: "operator",
+  schema: orNull(t.Object({ parameters: LayersSchema, drift: t.Optional(DriftSchema) }, closed)),
+  whileUnset: {},
+  show({ parameters = {}, drift }, state, hides) {
+    const { cluster, primary, standby, members } = describeLayers(state, parameters);
+    const byName = Object.entries(members).map(
+      ([name, values]) => [name, maskedValues(values, hides)] as const,
+    );
+    return {
+      parameters: {
+        cluster: maskedValues(cluster, hides),
+        primary: maskedValues(primary, hides),
+        standby: maskedValues(standby, hides),
+        members: Object.fromEntries(byName),
+      },
+      drift: drift ?? ("correct" as const),
+    };
+  },
+  read({ parameters, drift }, { state }) {
+    const sent = parseChange(state, parameters);
+    const present = state.spec.postgres?.parameters ?? {};
+    const byId = Object.entries(sent.members ?? {}).map(
+      ([id, values]) => [id, unmaskedValues(values, own(present.members, id))] as const,
+    );
+    const layers = {
+      cluster: unmaskedValues(sent.cluster, present.cluster),
+      primary: unmaskedValues(sent.primary, present.primary),
+      standby: unmaskedValues(sent.standby, present.standby),
+      members: Object.fromEntries(byId),
+    };
+    const ids = state.members.map(({ id }) => id);
+    return postgresWithoutDefaults(changedLayers({}, layers, ids), drift);
+  },
+  async checkOnServers({ postgres: { parameters = {}, drift } = {} }, call) {
+    const { ports, snapshot, state, caller, declaresSettings } = call;
+    const ids = state.members.map(({ id }) => id);
+    const stored = state.spec.postgres?.parameters ?? {};
+    // Parameters of removed members do not count as a difference.
+    const present = changedLayers(stored, {}, ids);
+    const wanted = changedLayers(parameters, {}, ids);
+    if (isSameParameters(present, wanted)) return { stored: postgresWithoutDefaults(stored, drift) };
+    const change = layersChange(present, wanted);
+    const { after, notices } = await validateParameters(ports, snapshot, caller, change, declaresSettings);
+    return { stored: postgresWithoutDefaults(after, drift), notices };
+  },
+});

@@ -1,0 +1,189 @@
+/** The spec's section `declared`: roles and databases. */
+import { t } from "elysia";
+import { isSameJson } from "../../base/json-hash.ts";
+import { isScramVerifier } from "../../base/scram.ts";
+import { mergedPasswords } from "../../cluster/roles/check-database.ts";
+import {
+  changedDeclaration,
+  type DatabaseSpec,
+  type DeclaredChanges,
+  type DeclaredSpec,
+  databaseSpecOf,
+  type RoleSpec,
+  roleSpecOf,
+} from "../../cluster/roles/declared.ts";
+import { withLogins } from "../../cluster/roles/login-pair.ts";
+import { MASK } from "../../cluster/spec/secrets.ts";
+import type { ClusterSpec } from "../../cluster/spec/spec.ts";
+import { mayDo } from "../http/access.ts";
+import { closed, orNull } from "../http/schema.ts";
+import { maskOfNothing, own, unmaskedValues } from "../spec/masked-values.ts";
+import { section } from "../spec/section.ts";
+import { type DatabaseRequest, DatabaseRequestSchema } from "./database-documents.ts";
+import { databaseFieldsOf, requireDatabase } from "./database-requests.ts";
+import { invalidSpec, requireOwnLogins, requireSettings } from "./declare.ts";
+import { describeDatabaseSpec, describeRoleSpec } from "./describe-declared.ts";
+import { type RoleRequest, RoleRequestSchema } from "./role-documents.ts";
+import { requireRole, roleFieldsOf } from "./role-requests.ts";
+
+export const declared = section("declared", {
+  scope: "access",
+  schema: orNull(
+    t.Object(
+      {
+        drift: t.Optional(t.Union([t.Literal("correct"), t.Literal("report")])),
+        roles: t.Optional(t.Record(t.String(), RoleRequestSchema)),
+        databases: t.Optional(t.Record(t.String(), DatabaseRequestSchema)),
+      },
+      {
+        ...closed,
+        description: "Roles and databases. Those that are no longer declared stay on the server as they are",
+      },
+    ),
+  ),
+  whileUnset: null,
+  show: ({ drift, roles = {}, databases = {} }, _state, hides) => ({
+    drift: drift ?? ("correct" as const),
+    roles: mapValues(roles, (role) => describeRoleSpec(role, hides)),
+    databases: mapValues(databases, (database) => describeDatabaseSpec(database, hides)),
+  }),
+  read({ drift, roles = {}, databases = {} }, { state, caller }) {
+    const present = state.spec.declared;
+    const since = state.generation + 1;
+    const author = { since, ...(mayDo(caller.scopes, "admin") ? { isTrusted: true as const } : {}) };
+    return {
+      revision: since,
+      ...(drift === "report" ? { drift } : {}),
+      roles: mapValues(roles, (request, name) => {
+        const before = roleSpecOf(present, name);
+        return sameOr(before, { ...author, ...roleFrom(name, request, before) });
+      }),
+      databases: mapValues(databases, (request, name) => {
+        const before = databaseSpecOf(present, name);
+        return sameOr(before, { ...author, ...databaseFrom(name, request, before) });
+      }),
+    };
+  },
+  isSame: (present, wanted) => declaredChanges(present, wanted) === null,
+  check(target, { state, caller }) {
+    const changes = declaredChanges(state.spec.declared, target.declared) ?? {};
+    for (const [name, role] of Object.entries(changes.roles ?? {}))
+      if (role !== null) requireRole(caller, name, role);
+    for (const [name, database] of Object.entries(changes.databases ?? {}))
+      if (database !== null) requireDatabase(caller, state, name, database);
+    requireOwnLogins(changedDeclaration(state.spec.declared, changes, state.generation + 1));
+  },
+  async checkOnServers(target, { ports, snapshot, state }) {
+    await requireSettings(ports, snapshot, declaredChanges(state.spec.declared, target.declared));
+    return {};
+  },
+});
+
+/** An earlier version with the present logins of rotated roles: a rollback must not bring back an expired password. */
+export function withPresentLogins(earlier: ClusterSpec, present: ClusterSpec): ClusterSpec {
+  if (earlier.declared?.roles === undefined) return earlier;
+  const roles = mapValues(earlier.declared.roles, (role, name) => ({
+    ...withLogins(roleSpecOf(present.declared, name), role),
+    since: role.since,
+  }));
+  return { ...earlier, declared: { ...earlier.declared, roles } };
+}
+
+function roleFrom(name: string, request: RoleRequest, before: RoleSpec | null) {
+  const { password } = request;
+  const fields = roleFieldsOf(name, request);
+  const { settings, databaseSettings } = fields;
+  return withLogins(before, {
+    ...fields,
+    ...(settings && { settings: unmaskedValues(settings, before?.settings) }),
+    ...(databaseSettings && {
+      databaseSettings: mapValues(databaseSettings, (each, database) =>
+        unmaskedValues(each, own(before?.databaseSettings, database)),
+      ),
+    }),
+    ...(password === undefined ? {} : { password: verifierOf(name, password, before) }),
+  });
+}
+
+function databaseFrom(name: string, request: DatabaseRequest, before: DatabaseSpec | null) {
+  const fields = databaseFieldsOf(request);
+  const { subscriptions, settings } = fields;
+  return {
+    ...fields,
+    ...(subscriptions && {
+      subscriptions: mergedPasswords(before?.subscriptions, withoutPasswords(name, subscriptions)),
+    }),
+    ...(settings && { settings: unmaskedValues(settings, before?.settings) }),
+  };
+}
+
+/** An unchanged declaration keeps its author and version, so it needs no new permission. */
+function sameOr<Spec extends RoleSpec | DatabaseSpec>(before: Spec | null, spec: Spec): Spec {
+  const fieldsOf = ({ since: _, isTrusted: __, ...rest }: Spec) => rest;
+  return before !== null && isSameJson(fieldsOf(before), fieldsOf(spec)) ? before : spec;
+}
+
+/** A spec file is often in git, so it must not contain passwords. */
+function verifierOf(name: string, password: string | null, before: RoleSpec | null): string | null {
+  if (password === null || isScramVerifier(password)) return password;
+  if (password !== MASK)
+    throw invalidSpec(
+      "role",
+      name,
+      "a file cannot contain a password: use *** for the current one, or a SCRAM-SHA-256 verifier; 'guacamole role password' sets one",
+    );
+  if (typeof before?.password === "string") return before.password;
+  throw maskOfNothing(`declared.roles.${name.slice(0, 80)}.password`);
+}
+
+type Subscriptions = NonNullable<DatabaseSpec["subscriptions"]>;
+
+/** The same goes for publishers' passwords. */
+function withoutPasswords(database: string, subscriptions: Subscriptions): Subscriptions {
+  const plain = Object.entries(subscriptions).find(
+    ([, each]) => each?.password !== undefined && each.password !== MASK,
+  );
+  if (plain === undefined) return subscriptions;
+  throw invalidSpec(
+    "database",
+    database,
+    `subscriptions: ${plain[0]}: a file cannot contain a password: use *** for the current one; 'guacamole subscription password' sets one`,
+  );
+}
+
+/** The differences between two declarations; null if there are none. */
+export function declaredChanges(
+  present: DeclaredSpec | undefined,
+  target: DeclaredSpec | undefined,
+): DeclaredChanges | null {
+  if (present === target) return null;
+  const roles = specChanges<RoleSpec>(present?.roles, target?.roles);
+  const databases = specChanges<DatabaseSpec>(present?.databases, target?.databases);
+  const drift: DeclaredChanges["drift"] = target?.drift ?? "correct";
+  const changes = {
+    ...(Object.keys(roles).length === 0 ? {} : { roles }),
+    ...(Object.keys(databases).length === 0 ? {} : { databases }),
+    ...(drift === (present?.drift ?? "correct") ? {} : { drift }),
+  };
+  return Object.keys(changes).length === 0 ? null : changes;
+}
+
+function specChanges<Spec extends { readonly since: number }>(
+  present: Readonly<Record<string, Spec>> = {},
+  target: Readonly<Record<string, Spec>> = {},
+): Readonly<Record<string, Omit<Spec, "since"> | null>> {
+  const gone = Object.keys(present).filter((name) => !Object.hasOwn(target, name));
+  const changed = Object.entries(target).flatMap(([name, { since: _, ...spec }]) => {
+    const before = own(present, name);
+    const isSame = before !== undefined && isSameJson({ ...before, since: 0 }, { ...spec, since: 0 });
+    return isSame ? [] : [[name, spec] as const];
+  });
+  return Object.fromEntries([...gone.map((name) => [name, null] as const), ...changed]);
+}
+
+function mapValues<A, B>(
+  byName: Readonly<Record<string, A>>,
+  map: (value: A, name: string) => B,
+): Record<string, B> {
+  return Object.fromEntries(Object.entries(byName).map(([name, value]) => [name, map(value, name)]));
+}

@@ -1,0 +1,32 @@
+/** A masked secret that is sent back stands for the present value at the same place. */
+import { unmasked } from "../../cluster/spec/secrets.ts";
+import { ApiProblem } from "../http/problem.ts";
+
+type Values = Readonly<Record<string, string | null>>;
+
+/** Parameters or settings by name, with their secrets. @throws {ApiProblem} 422 for a mask without a present value. */
+export function unmaskedValues(sent: Values = {}, present: Values = {}): Values {
+  return Object.fromEntries(
+    Object.entries(sent).map(([name, given]) => {
+      if (given === null) return [name, null];
+      const value = unmasked(name, given, own(present, name) ?? undefined);
+      if (value === null) throw maskOfNothing(name);
+      return [name, value];
+    }),
+  );
+}
+
+export function maskOfNothing(field: string): ApiProblem {
+  return new ApiProblem({
+    status: 422,
+    code: "invalid-request",
+    detail: `${field}: the secret is masked, and the cluster has none here that it could keep. Nothing was changed.`,
+    hint: "Write the secret itself, or remove the value.",
+    errors: [{ field, message: "*** stands for the current value, and there is none" }],
+  });
+}
+
+/** The name comes from the request, and may be `constructor`. */
+export function own<V>(values: Readonly<Record<string, V>> | undefined, name: string): V | undefined {
+  return values !== undefined && Object.hasOwn(values, name) ? values[name] : undefined;
+}

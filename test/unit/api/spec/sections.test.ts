@@ -1,0 +1,42 @@
+/** A section's own route and `PUT /v1/spec` accept and refuse the same specs. */
+import { describe, expect, test } from "bun:test";
+import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
+import { DEFAULT_QUORUM, DEFAULT_SPEC, TIMING_PROFILES } from "../../../../src/cluster/spec/spec.ts";
+import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { living, read, request } from "../fixture.ts";
+
+type Sent = readonly [method: string, path: string, body: object];
+
+/** The status, with the sentence of a refusal. Each request goes to a cluster of its own. */
+function answers(state: Partial<ClusterState>, ...requests: readonly Sent[]): Promise<string[]> {
+  return Promise.all(
+    requests.map(async (sent) => {
+      const answer = await request(living({ featureLevel: 6, ...state }), ...sent);
+      return answer.ok ? "200" : `${answer.status} ${(await read<ProblemDocument>(answer)).detail}`;
+    }),
+  );
+}
+
+const timing = TIMING_PROFILES.wan;
+
+describe("a section's own route and the whole spec", () => {
+  test("accept unchanged values that no longer fit the members", async () => {
+    const durability = { ...DEFAULT_QUORUM, synchronousStandbys: 3 };
+    const replication = { upstreams: { m3: "m8" } };
+    const found = await answers(
+      { spec: { ...DEFAULT_SPEC, durability, replication } },
+      ["PATCH", "/v1/topology", { timing, durability, ...replication }],
+      ["PUT", "/v1/spec", { timing, durability, replication }],
+    );
+    expect(found).toEqual(["200", "200"]);
+  });
+
+  test("drop the upstream of a removed member without checking the others", async () => {
+    const found = await answers(
+      { spec: { ...DEFAULT_SPEC, replication: { upstreams: { m3: "m8", m8: "m2" } } } },
+      ["PATCH", "/v1/topology", { timing }],
+      ["PUT", "/v1/spec", { timing, replication: { upstreams: { m3: "m8" } } }],
+    );
+    expect(found).toEqual(["200", "200"]);
+  });
+});
