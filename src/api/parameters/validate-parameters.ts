@@ -50,7 +50,8 @@ export async function validateParameters(
   refuseMasks(change);
   refuseUnlessAllowed(caller, change);
   refuseIssues(checkNames(change));
-  if (state.reign === null) throw notInitialized(snapshot);
+  // A change of `drift` alone needs no PostgreSQL.
+  if (state.reign === null && namesOf(change).length > 0) throw notInitialized(snapshot);
   const ids = state.members.map(({ id }) => id);
   const after = changedLayers(state.spec.postgres?.parameters ?? {}, change, ids);
   const answers = await askAll(ports, snapshot, [...namesOf(change), "shared_preload_libraries"]);

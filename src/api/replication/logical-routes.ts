@@ -5,7 +5,7 @@ import { REPLICATION_REPORT } from "../../cluster/replication/calls.ts";
 import type { ReplicationReport, SubscriptionState } from "../../cluster/replication/logical-replication.ts";
 import { heldSubscriptions, isAmong } from "../../cluster/replication/paused-subscriptions.ts";
 import type { DeclaredProblem, DeclaredReport } from "../../cluster/roles/catalog.ts";
-import { type DatabaseSpec, databaseSpecOf, declaredLogicalSlots } from "../../cluster/roles/declared.ts";
+import { type DatabaseSpec, databaseSpecOf } from "../../cluster/roles/declared.ts";
 import type { Prepared } from "../http/change-spec.ts";
 import { type ClusterSnapshot, isUnreachable } from "../http/cluster-snapshot.ts";
 import { type Call, type ClusterCall, read, specChange } from "../http/endpoint.ts";
@@ -205,16 +205,6 @@ async function changeEntry(call: EntryCall, field: Field, wish: unknown): Promis
   const present = databaseSpecOf(state.spec.declared, database);
   if (wish === null && !Object.hasOwn(present?.[field] ?? {}, name))
     throw unknownEntry(field, { database, name });
-  const owner = declaredLogicalSlots(state.spec.declared).find(
-    (each) => each.name === name && each.database !== database,
-  );
-  if (field === "logicalSlots" && wish !== null && owner !== undefined)
-    throw new ApiProblem({
-      status: 409,
-      code: "name-taken",
-      detail: `The slot ${name} is declared for the database ${owner.database}, and all databases share the names of slots. Nothing was changed.`,
-      hint: `Choose another name, or run 'guacamole slot remove ${name}' first.`,
-    });
   if (present === null) await requireDatabase(ports, snapshot, database);
   const request = { [field]: { [name]: wish } } as DatabaseRequest;
   const databases = await requestedDatabases(ports, caller, state, { [database]: request }, false);

@@ -5,38 +5,49 @@ import { textOfValue } from "../../cluster/parameters/parameter-value.ts";
 import {
   changedDeclaration,
   type DeclaredChanges,
-  type DeclaredSpec,
+  declaredLogicalSlots,
   type RoleSettings,
 } from "../../cluster/roles/declared.ts";
 import { validateLoginNames } from "../../cluster/roles/login-pair.ts";
 import { newSessionSettings, validateSessionSetting } from "../../cluster/roles/session-settings.ts";
+import type { ClusterState } from "../../cluster/state.ts";
 import { type Caller, scopesText } from "../http/access.ts";
 import type { Prepared } from "../http/change-spec.ts";
 import { type ClusterSnapshot, isUnreachable } from "../http/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
 
-/** Checks changes of declared roles and databases. @throws {ApiProblem} 422 */
+/** Checks changes of declared roles and databases. @throws {ApiProblem} 409 or 422 */
 export async function declare(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
   changes: DeclaredChanges,
 ): Promise<Prepared> {
-  const { generation, spec } = snapshot.state;
-  requireOwnLogins(changedDeclaration(spec.declared, changes, generation + 1));
+  requireUniqueNames(snapshot.state, changes);
   await requireSettings(ports, snapshot, changes);
-  return { change: { kind: "declare", generation, changes } };
+  return { change: { kind: "declare", generation: snapshot.state.generation, changes } };
 }
 
-/** @throws {ApiProblem} 422 if a declared role has the name of another role's login. */
-export function requireOwnLogins(declared: DeclaredSpec | null): void {
-  const flaw = validateLoginNames(declared);
-  if (flaw === null) return;
-  throw new ApiProblem({
-    status: 422,
-    code: "invalid-request",
-    detail: `${flaw}. Nothing was changed.`,
-  });
+/** @throws {ApiProblem} 422 if a role has the name of another role's login, 409 if a new logical slot has another's. */
+export function requireUniqueNames({ spec, generation }: ClusterState, changes: DeclaredChanges): void {
+  const after = changedDeclaration(spec.declared, changes, generation + 1);
+  const flaw = validateLoginNames(after);
+  if (flaw !== null)
+    throw new ApiProblem({ status: 422, code: "invalid-request", detail: `${flaw}. Nothing was changed.` });
+  const before = declaredLogicalSlots(spec.declared);
+  const slots = declaredLogicalSlots(after ?? undefined);
+  for (const { name, database } of slots) {
+    const owner = slots.find((each) => each.name === name && each.database !== database);
+    // Earlier releases accepted such a pair, and it must not block other changes.
+    if (owner === undefined || before.some((each) => each.name === name && each.database === database))
+      continue;
+    throw new ApiProblem({
+      status: 409,
+      code: "name-taken",
+      detail: `The slot ${name} is declared for the database ${owner.database}, and all databases share the names of slots. Nothing was changed.`,
+      hint: `Choose another name, or run 'guacamole slot remove ${name}' first.`,
+    });
+  }
 }
 
 /**

@@ -4,7 +4,6 @@ import { isSameJson } from "../../base/json-hash.ts";
 import { isScramVerifier } from "../../base/scram.ts";
 import { mergedPasswords } from "../../cluster/roles/check-database.ts";
 import {
-  changedDeclaration,
   type DatabaseSpec,
   type DeclaredChanges,
   type DeclaredSpec,
@@ -21,7 +20,7 @@ import { maskOfNothing, own, unmaskedValues } from "../spec/masked-values.ts";
 import { section } from "../spec/section.ts";
 import { type DatabaseRequest, DatabaseRequestSchema } from "./database-documents.ts";
 import { databaseFieldsOf, requireDatabase } from "./database-requests.ts";
-import { invalidSpec, requireOwnLogins, requireSettings } from "./declare.ts";
+import { invalidSpec, requireSettings, requireUniqueNames } from "./declare.ts";
 import { describeDatabaseSpec, describeRoleSpec } from "./describe-declared.ts";
 import { type RoleRequest, RoleRequestSchema } from "./role-documents.ts";
 import { requireRole, roleFieldsOf } from "./role-requests.ts";
@@ -71,7 +70,7 @@ export const declared = section("declared", {
       if (role !== null) requireRole(caller, name, role);
     for (const [name, database] of Object.entries(changes.databases ?? {}))
       if (database !== null) requireDatabase(caller, state, name, database);
-    requireOwnLogins(changedDeclaration(state.spec.declared, changes, state.generation + 1));
+    requireUniqueNames(state, changes);
   },
   async checkOnServers(target, { ports, snapshot, state }) {
     await requireSettings(ports, snapshot, declaredChanges(state.spec.declared, target.declared));

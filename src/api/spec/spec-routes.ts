@@ -10,7 +10,8 @@ import { queryFlag } from "../http/schema.ts";
 import { hiddenFrom } from "../parameters/hidden-from.ts";
 import { withPresentLogins } from "../roles/declared-section.ts";
 import { describeBlame, describeChanges, describeVersion } from "./describe-versions.ts";
-import { describeSpec, SpecBodySchema, targetOf } from "./spec-body.ts";
+import { SECTION_SCOPES } from "./section.ts";
+import { describeSpec, SECTIONS, SpecBodySchema, targetOf } from "./spec-body.ts";
 import {
   SpecAppliedSchema,
   SpecAtSchema,
@@ -23,6 +24,11 @@ import {
 import { validateSpec } from "./validate-spec.ts";
 
 const generationOf = (description: string) => t.Integer({ minimum: 1, description, examples: [1] });
+
+const sectionsByScope = SECTION_SCOPES.map((scope) => {
+  const keys = SECTIONS.filter((each) => each.scope === scope).map(({ key }) => key);
+  return `\`${scope}\` for ${keys.join(", ")}`;
+});
 
 /** Versions of the settings: who changed what and why, and rollback (`roadmap/0010-spec-history.md`). */
 export const specRoutes = [
@@ -44,8 +50,7 @@ export const specRoutes = [
     scope: "viewer",
     group: "spec",
     summary: "Apply a whole spec atomically",
-    description:
-      "A section that is missing stays as it is; a section that is sent replaces all that was set there. Each difference is checked like on its own route, and needs the same scope: `operator` for durability, failover, timing and postgres, `access` for access and declared, `admin` for the rest.",
+    description: `A section that is missing stays as it is; a section that is sent replaces all that was set there. Each difference is checked like on its own route, and needs the same scope: ${sectionsByScope.join("; ")}.`,
     query: {
       dryRun: queryFlag("Check everything and show the changes, but change nothing"),
       declare: queryFlag(

@@ -39,4 +39,42 @@ describe("a section's own route and the whole spec", () => {
     );
     expect(found).toEqual(["200", "200"]);
   });
+
+  test("accept `drift` before PostgreSQL is initialized", async () => {
+    const found = await answers(
+      { reign: null, initialization: null, systemIdentifier: null },
+      ["PATCH", "/v1/parameters", { drift: "report" }],
+      ["PUT", "/v1/spec", { postgres: { parameters: {}, drift: "report" } }],
+    );
+    expect(found).toEqual(["200", "200"]);
+  });
+
+  const withSlot = { logicalSlots: { feed: {} } };
+  const stored = { since: 1, ...withSlot };
+
+  test("refuse a logical slot with the name of another database's slot", async () => {
+    const declared = { revision: 1, databases: { sales: stored, shop: { since: 1 } } };
+    const found = await answers(
+      { spec: { ...DEFAULT_SPEC, declared } },
+      ["PUT", "/v1/replication/consumers/shop/feed", {}],
+      ["PUT", "/v1/access/databases/shop", withSlot],
+      ["PUT", "/v1/spec", { declared: { databases: { sales: withSlot, shop: withSlot } } }],
+    );
+    for (const each of found)
+      expect(each).toStartWith("409 The slot feed is declared for the database sales");
+  });
+
+  test("accept other changes beside two such slots that are stored", async () => {
+    const declared = { revision: 1, databases: { sales: stored, shop: stored } };
+    const found = await answers(
+      { spec: { ...DEFAULT_SPEC, declared } },
+      ["PATCH", "/v1/access/databases/shop", { owner: "app" }],
+      [
+        "PUT",
+        "/v1/spec",
+        { declared: { databases: { sales: withSlot, shop: { ...withSlot, owner: "app" } } } },
+      ],
+    );
+    expect(found).toEqual(["200", "200"]);
+  });
 });
