@@ -1,12 +1,12 @@
 /** Requests as an OpenAPI document describes them, and requests that are nearly so: for tests that ask a server anything. */
 import fc from "fast-check";
+import type { Need } from "../../src/api/http/access.ts";
 
 export interface Schema {
   readonly $ref?: string;
   readonly type?: string;
   readonly enum?: readonly unknown[];
   readonly anyOf?: readonly Schema[];
-  readonly allOf?: readonly Schema[];
   readonly nullable?: boolean;
   readonly properties?: Readonly<Record<string, Schema>>;
   readonly required?: readonly string[];
@@ -19,23 +19,55 @@ export interface Schema {
   readonly maxLength?: number;
   readonly minimum?: number;
   readonly maximum?: number;
+  readonly example?: unknown;
 }
 
 interface Parameter {
   readonly name: string;
   readonly in: "path" | "query" | "header";
   readonly required?: boolean;
+  readonly example?: unknown;
   readonly schema: Schema;
 }
 
-interface Operation {
-  readonly parameters?: readonly Parameter[];
-  readonly requestBody?: { readonly content: Readonly<Record<string, { readonly schema: Schema }>> };
+type Named<T> = Readonly<Record<string, T>>;
+type Content = Named<{ readonly schema: Schema; readonly examples?: Named<{ readonly value: unknown }> }>;
+
+export interface Operation {
+  readonly tags: readonly string[];
+  readonly "x-guacamole-scope": Need;
+  readonly parameters: readonly Parameter[];
+  readonly requestBody?: { readonly required: boolean; readonly content: Content };
+  readonly responses: Named<{ readonly headers?: Named<unknown>; readonly content: Content }>;
 }
 
 export interface OpenApi {
-  readonly paths: Readonly<Record<string, Readonly<Record<string, Operation>>>>;
-  readonly components: { readonly schemas: Readonly<Record<string, Schema>> };
+  readonly openapi: string;
+  readonly tags: readonly { readonly name: string }[];
+  readonly paths: Named<Named<Operation>>;
+  readonly components: { readonly schemas: Named<Schema> };
+}
+
+/** Each with its name, like `GET /v1/members/{name}`. */
+export function operationsOf({ paths }: OpenApi) {
+  return Object.entries(paths).flatMap(([path, item]) =>
+    Object.entries(item).map(([key, operation]) => {
+      const method = key.toUpperCase();
+      return { ...operation, method, path, name: `${method} ${path}` };
+    }),
+  );
+}
+
+/** With the example of each required parameter, or `other` where it has none. */
+export function examplePath(
+  { path, parameters }: ReturnType<typeof operationsOf>[number],
+  other = "1",
+): string {
+  const exampleOf = (name: string) => String(parameters.find((each) => each.name === name)?.example ?? other);
+  const query = parameters
+    .filter((each) => each.in === "query" && each.required)
+    .map(({ name }) => `${name}=${exampleOf(name)}`);
+  return `${path.replaceAll(/\{(\w+)\}/g, (_, name: string) => exampleOf(name))}?${query.join("&")}`;
 }
 
 export interface GeneratedRequest {
@@ -57,8 +89,7 @@ function valuesOf(schema: Schema, document: OpenApi, names: readonly string[]): 
   }
   if (schema.nullable === true) return fc.oneof(fc.constant(null), inner({ ...schema, nullable: false }));
   if (schema.enum !== undefined) return fc.constantFrom(...schema.enum);
-  const options = schema.anyOf ?? schema.allOf;
-  if (options !== undefined) return fc.oneof(...options.map(inner));
+  if (schema.anyOf !== undefined) return fc.oneof(...schema.anyOf.map(inner));
   switch (schema.type) {
     case "boolean":
       return fc.boolean();
@@ -175,13 +206,11 @@ function parametersOf(
 /** Requests of one operation of the document. */
 export function requestsOf(
   document: OpenApi,
-  path: string,
-  method: string,
+  { method, path, parameters, requestBody }: ReturnType<typeof operationsOf>[number],
   names: readonly string[],
 ): fc.Arbitrary<GeneratedRequest> {
-  const { parameters = [], requestBody } = document.paths[path]?.[method] ?? {};
   const schema = requestBody?.content[JSON_TYPE]?.schema;
-  const isRead = method === "get" || method === "head" || method === "options";
+  const isRead = method === "GET";
   const type = fc.oneof(
     { arbitrary: fc.constant(JSON_TYPE), weight: 9 },
     {
@@ -201,7 +230,7 @@ export function requestsOf(
       const filled = path.replaceAll(/\{(\w+)\}/g, (_whole, name: string) => encoded(inPath[name] ?? "x"));
       const query = Object.entries(inQuery).map(([name, value]) => `${name}=${encoded(value)}`);
       return {
-        method: method.toUpperCase(),
+        method,
         path: query.length === 0 ? filled : `${filled}?${query.join("&")}`,
         headers: { ...inHeaders, ...(isRead ? {} : { "content-type": contentType }) },
         body,

@@ -50,6 +50,7 @@ export const restoreRoutes = [
     description:
       "The cluster does not change; its primary archives its WAL first. `GET /v1/restore` shows the progress, and where recovery ended. WAL comes from the archive, by `restore_command`.",
     body: RestoreRequestSchema,
+    needsBody: true,
     answers: { 202: RestoreSchema },
     operationKind: "restore",
     async plan({ ports, snapshot, body }) {

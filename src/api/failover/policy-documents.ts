@@ -220,7 +220,9 @@ export const TopologyChangeSchema = t.Object(
     cloneRateMax: t.Optional(orNull(cloneRateMax)),
     memberSlots: t.Optional(memberSlots),
     durability: t.Optional(DurabilityChangeSchema),
-    failover: t.Optional(t.Partial(FailoverPolicySchema, { ...closed, minProperties: 1 })),
+    failover: t.Optional(
+      t.Partial(FailoverPolicySchema, { ...closed, minProperties: 1, title: "FailoverPolicyChange" }),
+    ),
     timing: t.Optional(
       t.Union([
         t.Object(
@@ -231,7 +233,7 @@ export const TopologyChangeSchema = t.Object(
           },
           closed,
         ),
-        t.Partial(TimingSchema, { ...closed, minProperties: 1 }),
+        t.Partial(TimingSchema, { ...closed, minProperties: 1, title: "TimingChange" }),
       ]),
     ),
   },

@@ -42,6 +42,7 @@ export const historyRoutes = [
     },
     headers: { "last-event-id": t.Optional(t.String({ description: "Resume a stream after this event" })) },
     answers: { 200: EventPageSchema },
+    produces: "text/event-stream",
     async show({ ports, query, request }) {
       const consensus = requireConsensus(ports);
       const after = Number(request.headers.get("last-event-id") ?? query.after ?? 0);

@@ -60,10 +60,14 @@ interface Declaration<P extends Fields = Fields, Q extends Fields = Fields, B ex
   readonly query?: Q;
   /** Absent: the body is ignored. */
   readonly body?: B;
+  /** The endpoint refuses an empty body, although the schema requires no field. */
+  readonly needsBody?: true;
   /** `text`: the body may also be plain text, which becomes the field `text`. `spec`: it may be as large as a whole spec. */
   readonly takes?: "text" | "spec";
   /** Headers that the endpoint itself reads, in lower case. */
   readonly headers?: Fields;
+  /** The media type of an answer that is not JSON. With `answers`, the request's `Accept` chooses. */
+  readonly produces?: string;
 }
 
 /** The status and headers of a successful answer. */
@@ -121,8 +125,6 @@ export interface Endpoint<R extends string = string, C extends Contract = Contra
   readonly takesKey?: boolean;
   /** The answer contains a secret, so the audit trail records the read. */
   readonly isSecret?: boolean;
-  /** The media type of an answer that is not JSON. */
-  readonly produces?: string;
   handle(call: Call): unknown;
   /** Only a type. */
   readonly contract?: C;
@@ -371,7 +373,7 @@ type PlainEndpoint = Endpoint & { readonly kind: "plain" };
 export function plain<Q extends Fields = None>(
   route: `${"GET" | "HEAD" | "OPTIONS"} ${string}`,
   declared: Declaration<None, Q> &
-    Pick<Endpoint, "answers" | "isSecret" | "produces"> & { handle(call: NoInfer<Call<None, Q>>): unknown },
+    Pick<Endpoint, "answers" | "isSecret"> & { handle(call: NoInfer<Call<None, Q>>): unknown },
 ): PlainEndpoint {
   return { ...declared, kind: "plain", route };
 }

@@ -12,7 +12,7 @@ import { PATRONI_METRICS_PATH } from "../status/patroni-metrics.ts";
 import { isHealthCheck } from "../status/probe-routes.ts";
 import { refuseCrossSite } from "./cross-site.ts";
 import { endpointsOf } from "./endpoints.ts";
-import { openApiRoute } from "./openapi-route.ts";
+import { openApiRoute } from "./openapi.ts";
 import { readInTime } from "./request-body.ts";
 import { Attempt, RequestWatch } from "./request-watch.ts";
 import { RouteTable } from "./route-table.ts";

@@ -1,192 +1,165 @@
-import { ApiProblem } from "../http/problem.ts";
+/** The OpenAPI 3.0.3 document. Each entry follows from its endpoint's declaration. */
+import type { TSchema } from "@sinclair/typebox";
+import { Value } from "@sinclair/typebox/value";
+import { t } from "elysia";
+import type { Need } from "../http/access.ts";
+import { type Endpoint, plain } from "../http/endpoint.ts";
+import { GROUPS } from "../http/groups.ts";
+import { OperationSchema } from "../http/operation-document.ts";
+import { Components } from "./openapi-schema.ts";
+import { ProblemSchema } from "./problem-schema.ts";
+import { splitRoute } from "./route-table.ts";
+import { hasEtag } from "./router.ts";
 
-/**
- * Turns the document of the router's plugin into valid OpenAPI 3.0.3.
- *
- * The plugin copies JSON Schema unchanged: responses without a description, `const`, `anyOf` with null. Each of these
- * is replaced here; a test checks the result against the standard.
- */
-export type Json = null | boolean | number | string | readonly Json[] | { readonly [key: string]: Json };
-type JsonObject = { readonly [key: string]: Json };
+const INTRODUCTION = `Manages a highly available PostgreSQL cluster. Every member answers.
 
-const METHODS = new Set(["get", "put", "post", "delete", "options", "head", "patch", "trace"]);
+**Requests from this page change this cluster.** To send one: **Authorize** with a token, open an operation, **Try it out**, **Execute**. An error has a hint for people and a \`code\` for programs. Longer work answers 202 with an operation, whose progress \`/v1/operations/{id}\` shows.`;
+const WHERE_TOKENS_ARE =
+  "`guacamole form` printed the first token. `guacamole token create NAME --scope viewer` on a member's host creates another. This page forgets the token when you leave it.";
+const LICENSE = { name: "Apache-2.0", url: "https://www.apache.org/licenses/LICENSE-2.0" };
 
 /** Longer summaries do not fit into Swagger UI's list. */
 const SUMMARY_LENGTH_MAX = 100;
 
-const PROBLEM_SCHEMA: JsonObject = {
-  type: "object",
-  title: "Problem",
-  required: ["type", "title", "status", "code", "detail"],
-  properties: {
-    type: { type: "string" },
-    title: { type: "string" },
-    status: { type: "integer" },
-    code: { type: "string", description: "For programs. It never changes" },
-    detail: { type: "string" },
-    hint: { type: "string" },
-    errors: {
-      type: "array",
-      items: { type: "object", properties: { field: { type: "string" }, message: { type: "string" } } },
-    },
-    lossOffer: { $ref: "#/components/schemas/LossOffer" },
-    isPartlyDone: {
-      type: "boolean",
-      description: "An earlier step of the request was carried out, and stays",
-    },
-  },
-  example: {
-    ...new ApiProblem({
-      status: 409,
-      code: "member-unknown",
-      detail: "No member has this name.",
-      hint: "Members are: m1, m2, m3.",
-    }).toDocument(),
-  } as JsonObject,
+const optionalText = (description: string) => t.Optional(t.String({ description }));
+const KEY = { "idempotency-key": optionalText("Repeating a request with the same key takes effect once") };
+const IF_MATCH = { "if-match": optionalText("The ETag of the version that you want to change") };
+
+const answerHeader = (description: string) => ({ description, required: true, schema: { type: "string" } });
+const ETAG = { ETag: answerHeader("The version of the spec. Send it as If-Match to change only this one") };
+const LOCATION = { Location: answerHeader("The path of the operation, which shows the progress") };
+
+const MEANINGS: Readonly<Record<string, string>> = {
+  201: "Created",
+  202: "Started",
+  503: "The check failed",
 };
 
-const PROBLEM_RESPONSE: JsonObject = {
-  description: "An error: what was wrong, and what to do",
-  content: { "application/problem+json": { schema: { $ref: "#/components/schemas/Problem" } } },
-};
+/** Serves the document of these endpoints. */
+export function openApiRoute(endpoints: readonly Endpoint[]): Endpoint {
+  let document: object | undefined;
+  return plain("GET /openapi.json", {
+    scope: "none",
+    group: null,
+    summary: "This API as an OpenAPI document",
+    handle({ ports }) {
+      document ??= describeApi(endpoints, ports.version);
+      return Response.json(document);
+    },
+  });
+}
 
-export function normalizeOpenApi(raw: Json): JsonObject {
-  const document = asObject(raw);
-  const schemas = new Map<string, Json>([["Problem", PROBLEM_SCHEMA]]);
-  const paths = mapObject(asObject(document["paths"]), (item) =>
-    mapObject(asObject(item), (operation, method) =>
-      METHODS.has(method) ? normalizeOperation(asObject(operation), schemas) : operation,
-    ),
-  );
-  const components = asObject(document["components"]);
+function describeApi(endpoints: readonly Endpoint[], version: string): object {
+  const schemas = new Components();
+  const paths: Record<string, object> = {};
+  for (const endpoint of endpoints.filter(({ group }) => group !== null)) {
+    const { scope, group, summary, description, body } = endpoint;
+    const { method, path } = splitRoute(endpoint.route);
+    const template = path.replaceAll(/:(\w+)/g, "{$1}");
+    const operation = {
+      operationId: operationId(method, path),
+      tags: [group],
+      summary,
+      description: [...(description === undefined ? [] : [description]), scopeSentence(scope)].join("\n\n"),
+      "x-guacamole-scope": scope,
+      ...(!needsToken(scope) && { security: [] }),
+      parameters: parametersOf(endpoint, schemas),
+      ...(body && { requestBody: requestBodyOf(body, endpoint, schemas) }),
+      responses: { ...answersOf(endpoint, endpoints, schemas), ...problemsOf(endpoint, schemas) },
+    };
+    paths[template] = { ...paths[template], [method.toLowerCase()]: operation };
+  }
   return {
-    ...document,
     openapi: "3.0.3",
+    info: { title: "guacamole", version, description: INTRODUCTION, license: LICENSE },
+    servers: [{ url: "/", description: "The member that serves this document" }],
+    tags: Object.entries(GROUPS).map(([name, description]) => ({ name, description })),
+    security: [{ token: [] }],
     paths,
     components: {
-      ...components,
-      schemas: Object.fromEntries([...schemas].toSorted(([a], [b]) => (a < b ? -1 : 1))),
+      securitySchemes: { token: { type: "http", scheme: "bearer", description: WHERE_TOKENS_ARE } },
+      schemas: schemas.byName(),
     },
   };
 }
 
-function normalizeOperation(operation: JsonObject, schemas: Map<string, Json>): JsonObject {
-  const responses = mapObject(asObject(operation["responses"]), (response, status) => {
-    const { items: _items, $ref: _ref, type: _type, content, description, headers } = asObject(response);
-    const schema = asObject(asObject(content)["application/json"])["schema"];
-    return {
-      description: typeof description === "string" ? description : describeStatus(status),
-      ...(headers === undefined ? {} : { headers }),
-      ...(schema === undefined
-        ? {}
-        : { content: { "application/json": { schema: normalizeSchema(schema, schemas) } } }),
-    };
+/** Like `getV1MembersByName`. Generated clients name their functions after it, so this rule never changes. */
+function operationId(method: string, path: string): string {
+  const words = path === "/" ? ["index"] : path.replaceAll(":", "by/").split("/");
+  return method.toLowerCase() + words.map((word) => word.charAt(0).toUpperCase() + word.slice(1)).join("");
+}
+
+const needsToken = (scope: Need): boolean => scope !== "none" && scope !== "local";
+
+function scopeSentence(scope: Need): string {
+  if (scope === "none") return "*Needs no token.*";
+  if (scope === "local")
+    return "*Only over the Unix socket on the member's own host, where no token is needed.*";
+  return `*Needs a token with the scope* \`${scope}\`.`;
+}
+
+function parametersOf({ kind, takesKey, headers, params = {}, query = {} }: Endpoint, schemas: Components) {
+  const header = { ...(takesKey && KEY), ...(kind === "specChange" && IF_MATCH), ...headers };
+  return Object.entries({ header, path: params, query }).flatMap(([place, fields]) => {
+    const required: readonly string[] = t.Object(fields).required ?? [];
+    return Object.entries<TSchema>(fields).map(([name, { description, examples, ...schema }]) => ({
+      // Declarations have header names in lower case.
+      name: place === "header" ? name.replaceAll(/\b[a-z]/g, (letter) => letter.toUpperCase()) : name,
+      in: place,
+      description,
+      required: required.includes(name),
+      example: examples?.[0],
+      schema: schemas.translate(schema),
+    }));
   });
-  const { requestBody, parameters } = operation;
-  const bodySchema = asObject(asObject(asObject(requestBody)["content"])["application/json"])["schema"];
+}
+
+function requestBodyOf(body: TSchema, { takes, needsBody }: Endpoint, schemas: Components) {
   return {
-    ...operation,
-    ...(Array.isArray(parameters)
-      ? {
-          parameters: parameters.map((parameter: Json) => {
-            const { schema = {}, name = "", examples, ...rest } = asObject(parameter);
-            const shown = rest["in"] === "header" ? headerName(String(name)) : name;
-            const [example] = Array.isArray(examples) ? (examples as readonly Json[]) : [];
-            const shownExample = example === undefined ? {} : { example };
-            return { name: shown, ...rest, ...shownExample, schema: normalizeSchema(schema, schemas) };
-          }),
-        }
-      : {}),
-    ...(bodySchema === undefined
-      ? {}
-      : {
-          requestBody: {
-            content: {
-              "application/json": {
-                schema: normalizeSchema(bodySchema, schemas),
-                ...severalExamples(asObject(bodySchema)["examples"]),
-              },
-            },
-          },
-        }),
-    responses: {
-      ...(Object.keys(responses).length === 0 ? { "200": { description: "Done" } } : responses),
-      default: PROBLEM_RESPONSE,
+    // An empty body counts as `{}`.
+    required: needsBody ?? !Value.Check(body, {}),
+    content: {
+      "application/json": { schema: schemas.translate(body), examples: severalExamples(body.examples) },
+      ...(takes === "text" && { "text/plain": { schema: { type: "string" } } }),
     },
   };
 }
 
-/** Several examples to choose from, each under its own text. A single one is part of the schema. */
-function severalExamples(examples: Json | undefined): JsonObject {
-  if (!Array.isArray(examples) || examples.length < 2) return {};
-  const named = examples.map((value: Json, at): [string, Json] => {
+/** Examples to choose from, each under its own text. A single one is part of the schema. */
+function severalExamples(examples: readonly unknown[] = []): object | undefined {
+  if (examples.length < 2) return undefined;
+  const named = examples.map((value, at) => {
     const text = JSON.stringify(value);
     const summary = text.length <= SUMMARY_LENGTH_MAX ? text : `${text.slice(0, SUMMARY_LENGTH_MAX)}…`;
     return [`example-${at + 1}`, { summary, value }];
   });
-  return { examples: Object.fromEntries(named) };
+  return Object.fromEntries(named);
 }
 
-/** In the usual spelling: the router has header names in lower case. */
-function headerName(name: string): string {
-  return name.replaceAll(/\b[a-z]/g, (letter) => letter.toUpperCase());
+function answersOf(endpoint: Endpoint, all: readonly Endpoint[], schemas: Components): object {
+  const { answers = { 200: undefined }, produces } = endpoint;
+  const format = produces === "application/octet-stream" ? "binary" : undefined;
+  const responses = Object.entries(answers).map(([status, schema]) => {
+    const isOperation = status === "202" && schema === OperationSchema;
+    const headers = { ...(hasEtag(endpoint, all) && ETAG), ...(isOperation && LOCATION) };
+    const content = {
+      ...(schema && { "application/json": { schema: schemas.translate(schema) } }),
+      ...(produces && { [produces]: { schema: { type: "string", format } } }),
+    };
+    const description = MEANINGS[status] ?? "Done";
+    return [status, { description, ...(Object.keys(headers).length > 0 && { headers }), content }];
+  });
+  return Object.fromEntries(responses);
 }
 
-function describeStatus(status: string): string {
-  if (status === "201") return "Made";
-  if (status === "202") return "Started: the operation shows the progress";
-  return "Done";
-}
-
-/** Gives schemas with a title a name in the document, and replaces what 3.0 does not know. */
-function normalizeSchema(schema: Json, schemas: Map<string, Json>): Json {
-  if (Array.isArray(schema)) return schema.map((each: Json) => normalizeSchema(each, schemas));
-  if (typeof schema !== "object" || schema === null) return schema;
-  const plain = normalizePlain(asObject(schema), schemas);
-  const title = plain["title"];
-  if (typeof title !== "string") return plain;
-  schemas.set(title, plain);
-  return { $ref: `#/components/schemas/${title}` };
-}
-
-function normalizePlain(schema: JsonObject, schemas: Map<string, Json>): JsonObject {
-  const { $id: _id, anyOf, const: constant, patternProperties, examples, ...rest } = schema;
-  const out: Record<string, Json> = mapObject(rest, (value, key) =>
-    key === "properties"
-      ? mapObject(asObject(value), (each) => normalizeSchema(each, schemas))
-      : key === "items" || key === "allOf" || key === "oneOf" || key === "additionalProperties"
-        ? normalizeSchema(value, schemas)
-        : value,
-  );
-  if (Array.isArray(examples) && examples[0] !== undefined) out["example"] = examples[0];
-  if (constant !== undefined) out["enum"] = [constant];
-  if (patternProperties !== undefined) {
-    const values = Object.values(asObject(patternProperties));
-    out["additionalProperties"] = normalizeSchema(values[0] ?? true, schemas);
-  }
-  if (!Array.isArray(anyOf)) return out;
-  const options: readonly JsonObject[] = anyOf.map((each: Json) => asObject(each));
-  const nullable = options.some((option) => option["type"] === "null") ? { nullable: true } : {};
-  // A number in a query may also arrive as text. Readers need not know that.
-  const some = options.filter(
-    (option) => option["type"] !== "null" && !(option["type"] === "string" && option["format"] === "integer"),
-  );
-  const [only, ...others] = some;
-  if (only !== undefined && others.length === 0) {
-    const normal = asObject(normalizeSchema(only, schemas));
-    // 3.0 ignores everything beside a $ref, so `nullable` needs a wrapper.
-    return "$ref" in normal ? { ...out, allOf: [normal], ...nullable } : { ...normal, ...out, ...nullable };
-  }
-  if (some.every((option) => option["const"] !== undefined)) {
-    return { ...out, type: "string", enum: some.map((option) => option["const"] ?? null), ...nullable };
-  }
-  return { ...out, anyOf: some.map((option) => normalizeSchema(option, schemas)), ...nullable };
-}
-
-function asObject(value: Json | undefined): JsonObject {
-  return typeof value === "object" && value !== null && !Array.isArray(value) ? (value as JsonObject) : {};
-}
-
-function mapObject(object: JsonObject, change: (value: Json, key: string) => Json): Record<string, Json> {
-  return Object.fromEntries(Object.entries(object).map(([key, value]) => [key, change(value, key)]));
+/** The errors that follow from the declaration. Any other has the same form. */
+function problemsOf({ scope, kind }: Endpoint, schemas: Components): object {
+  const content = { "application/problem+json": { schema: schemas.translate(ProblemSchema) } };
+  const problem = (description: string) => ({ description, content });
+  return {
+    ...(needsToken(scope) && { 401: problem("The token is missing, wrong or expired") }),
+    ...(scope !== "none" && { 403: problem("The caller may not do this") }),
+    ...(kind === "specChange" && { 412: problem("The spec has changed since the version in If-Match") }),
+    default: problem("An error: what was wrong, and what to do"),
+  };
 }

@@ -1,11 +1,12 @@
 /** Gives the endpoints to Elysia, which checks parameters and answers against their schemas. */
-import { Elysia, t } from "elysia";
-import type { Need } from "../http/access.ts";
+import type { TSchema } from "@sinclair/typebox";
+import { TransformDecode, TransformDecodeError } from "@sinclair/typebox/value";
+import { Elysia, t, ValidationError } from "elysia";
 import type { Call, Endpoint, Reply } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { inSteps, toProblem } from "../http/problem.ts";
+import { type ApiProblem, inSteps, toProblem } from "../http/problem.ts";
 import type { RequestCaller } from "../http/submit.ts";
-import { explainInvalid } from "./invalid-request.ts";
+import { explainInvalid, invalidRequest } from "./invalid-request.ts";
 import { splitRoute } from "./route-table.ts";
 
 /** The only kind of request that reaches an endpoint. */
@@ -18,26 +19,16 @@ export class AuthorizedRequest extends Request {
   }
 }
 
-const KEY_HEADER = {
-  "idempotency-key": t.Optional(
-    t.String({ description: "Repeating a request with the same key takes effect once" }),
-  ),
-};
-const VERSION_HEADER = {
-  "if-match": t.Optional(t.String({ description: "The ETag of the version that you want to change" })),
-};
-
 /** An application with these endpoints. */
 export function createRouter(ports: ApiPorts, endpoints: readonly Endpoint[]) {
   // Endpoints return what their schemas describe, and the router checks that. Encoding each answer by its schema as
   // well took half of the time.
-  const app = new Elysia({ normalize: false, encodeSchema: false }).onError(({ error, code }) =>
-    (code === "VALIDATION" ? explainInvalid(error, ports.log) : toProblem(ports.log, error)).toResponse(),
-  );
+  const app = new Elysia({ normalize: false, encodeSchema: false });
   for (const endpoint of endpoints) {
     const { method, path } = splitRoute(endpoint.route);
     const usualStatus = Number(Object.keys(endpoint.answers ?? {})[0] ?? 200);
     const sendsEtag = hasEtag(endpoint, endpoints);
+    const schemas = schemasOf(endpoint);
     app.route(
       method,
       path,
@@ -60,10 +51,19 @@ export function createRouter(ports: ApiPorts, endpoints: readonly Endpoint[]) {
         Object.assign(set.headers, reply.headers, sendsEtag ? { etag: reply.etag } : {});
         return answer;
       },
-      { ...schemasOf(endpoint), detail: detailOf(endpoint) },
+      {
+        ...schemas,
+        ...(endpoint.answers && { response: endpoint.answers }),
+        error({ error, params, query, body }: Pick<Call, "params" | "query" | "body"> & { error: unknown }) {
+          if (!(error instanceof ValidationError)) return toProblem(ports.log, error).toResponse();
+          const named = error.type === "property" ? outOfRange(schemas, { params, query, body }) : null;
+          return (named ?? explainInvalid(error, ports.log)).toResponse();
+        },
+      },
     );
   }
-  return app;
+  // For a request that reaches no endpoint.
+  return app.onError(({ error }) => toProblem(ports.log, error).toResponse());
 }
 
 /** A change of the spec has an ETag, and so has the read of the same thing, or of the list that it is in. */
@@ -74,35 +74,27 @@ export function hasEtag({ kind, route }: Endpoint, all: readonly Endpoint[]): bo
   return changed.some((each) => each === path || each.startsWith(`${path}/:`));
 }
 
-function schemasOf({ kind, params, query, body, answers, takesKey, headers: own }: Endpoint) {
-  const headers = {
-    ...(takesKey === true ? KEY_HEADER : {}),
-    ...(kind === "specChange" ? VERSION_HEADER : {}),
-    ...own,
-  };
+function schemasOf({ params, query, headers, body }: Endpoint) {
   return {
-    ...(params === undefined ? {} : { params: t.Object(params) }),
-    ...(query === undefined ? {} : { query: t.Object(query) }),
-    ...(Object.keys(headers).length === 0 ? {} : { headers: t.Object(headers) }),
-    ...(body === undefined ? {} : { body }),
-    ...(answers === undefined ? {} : { response: answers }),
+    ...(params && { params: t.Object(params) }),
+    ...(query && { query: t.Object(query) }),
+    ...(headers && { headers: t.Object(headers) }),
+    ...(body && { body }),
   };
 }
 
-/** The texts of the OpenAPI entry. */
-function detailOf({ scope, group, summary, description }: Endpoint) {
-  return {
-    summary,
-    ...(group === null ? { hide: true } : { tags: [group] }),
-    "x-guacamole-scope": scope,
-    ...(scope === "none" || scope === "local" ? { security: [] } : {}),
-    description: [...(description === undefined ? [] : [description]), scopeSentence(scope)].join("\n\n"),
-  };
-}
-
-function scopeSentence(scope: Need): string {
-  if (scope === "none") return "*Needs no token.*";
-  if (scope === "local")
-    return "*Only over the Unix socket on the member's own host, where no token is needed.*";
-  return `*Needs a token with the scope* \`${scope}\`.`;
+/** Elysia checks the range of an integer that arrives as text while it converts it, and that error names no field. */
+function outOfRange(
+  schemas: Readonly<Record<string, TSchema>>,
+  sent: Readonly<Record<string, unknown>>,
+): ApiProblem | null {
+  for (const [part, schema] of Object.entries(schemas)) {
+    try {
+      TransformDecode(schema, [], sent[part]);
+    } catch (error) {
+      if (!(error instanceof TransformDecodeError && error.error instanceof ValidationError)) throw error;
+      return invalidRequest(part, [{ ...error.error.valueError, path: error.path }]);
+    }
+  }
+  return null;
 }

@@ -1,3 +1,5 @@
+import type { TSchema } from "@sinclair/typebox";
+import { t } from "elysia";
 import { HEALTH_CHECKS, HEALTH_MEANINGS } from "../../cluster/status/health.ts";
 import { type ClusterSnapshot, tryReadSnapshot } from "../http/cluster-snapshot.ts";
 import { type Call, plain } from "../http/endpoint.ts";
@@ -13,8 +15,19 @@ import type { HealthObserver } from "./health-observer.ts";
 import { renderMetrics } from "./metrics.ts";
 import { PATRONI_METRICS_PATH, renderPatroniMetrics } from "./patroni-metrics.ts";
 
+const AS_PATRONI = { additionalProperties: true, description: "With the field names of Patroni's answer" };
+const MEMBER_FIELDS = {
+  state: t.String({ description: "Of PostgreSQL, like `running`" }),
+  role: t.String({ description: "`primary`, `replica` or `uninitialized`" }),
+};
+const HealthSchema = t.Object(
+  { ...MEMBER_FIELDS, reason: t.String({ description: "Why the check passed or failed" }) },
+  { ...AS_PATRONI, title: "HealthCheck" },
+);
+
 interface CompatibleRead {
   readonly summary: string;
+  readonly schema: TSchema;
   readonly read: (
     snapshot: ClusterSnapshot | null,
     ports: ApiPorts,
@@ -24,19 +37,25 @@ interface CompatibleRead {
 const COMPATIBLE_READS: Readonly<Record<string, CompatibleRead>> = {
   "/patroni": {
     summary: "This member, as existing monitoring reads it",
+    schema: t.Object(MEMBER_FIELDS, AS_PATRONI),
     read: (snapshot, { name, version, clock }) =>
       describeForMonitoring(snapshot, name, version, clock.wallMs()),
   },
   "/cluster": {
     summary: "All members, as existing monitoring reads them",
+    schema: t.Object({ scope: t.String(), members: t.Array(t.Object({}, AS_PATRONI)) }, AS_PATRONI),
     read: describeClusterForMonitoring,
   },
   "/config": {
     summary: "A document that changes with the cluster's configuration, for existing monitoring",
+    schema: t.Object({ generation: t.Optional(t.Number()) }),
     read: describeConfigForMonitoring,
   },
   "/history": {
     summary: "Timelines that were left, as existing monitoring reads them",
+    schema: t.Array(
+      t.Array(t.Union([t.Number(), t.String()]), { description: "Timeline, last position, reason" }),
+    ),
     read: describeHistoryForMonitoring,
   },
 };
@@ -68,17 +87,22 @@ export function probeRoutes(observer: HealthObserver) {
     };
     const declared = { ...open, summary: HEALTH_MEANINGS[path] ?? path, handle };
     return [
-      plain(`GET ${path}`, declared),
+      plain(`GET ${path}`, {
+        ...declared,
+        answers: { 200: HealthSchema, 503: HealthSchema },
+        ...(path === "/" && { produces: "text/html" }),
+      }),
       plain(`HEAD ${path}`, { ...declared, group: null }),
       plain(`OPTIONS ${path}`, { ...declared, group: null }),
     ];
   });
   return [
     ...checks,
-    ...Object.entries(COMPATIBLE_READS).map(([path, { summary, read }]) =>
+    ...Object.entries(COMPATIBLE_READS).map(([path, { summary, schema, read }]) =>
       plain(`GET ${path}`, {
         ...open,
         summary,
+        answers: { 200: schema },
         handle: ({ ports }) => Response.json(read(tryReadSnapshot(ports), ports)),
       }),
     ),

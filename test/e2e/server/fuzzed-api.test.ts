@@ -1,6 +1,6 @@
 /**
  * Every endpoint of a real member, as its OpenAPI document describes them, is asked right things, nearly right ones and
- * nonsense: no answer is a fault of guacamole itself, none hangs, and each refusal is a problem document. One seed gives the
+ * nonsense: no answer is a fault of guacamole itself, none hangs, and each is as the document says. One seed gives the
  * same requests again (FUZZ_SEED).
  */
 
@@ -12,13 +12,20 @@ import type { ProblemDocument } from "../../../src/api/http/problem.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { describeLife, makeCluster, socketOf } from "../../support/cluster-life.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
-import { type GeneratedRequest, type OpenApi, requestsOf } from "../../support/openapi-requests.ts";
+import { AnswerCheck } from "../../support/openapi-answers.ts";
+import {
+  type GeneratedRequest,
+  type OpenApi,
+  operationsOf,
+  requestsOf,
+} from "../../support/openapi-requests.ts";
 
 const SEED = Number(process.env["FUZZ_SEED"] ?? "1");
 const REQUESTS_PER_OPERATION = Number(process.env["FUZZ_COUNT"] ?? "20");
-/** Longer than any write may take before it is honestly unknown. */
 /** What the group cannot do now is no fault: a lone member that was asked to end its own reign, for instance. */
 const HONEST: ReadonlySet<string> = new Set(["no-leader", "unknown-outcome", "member-unreachable"]);
+
+let answers: AnswerCheck;
 
 describeLife(
   "an API that gets random requests",
@@ -30,15 +37,14 @@ describeLife(
       await life.cluster.initialize();
       const pid = member.process?.pid;
       const document = (await (await send(member, life.token, plain("/openapi.json"))).json()) as OpenApi;
-      const operations = Object.entries(document.paths).flatMap(([path, item]) =>
-        Object.keys(item).map((method) => [path, method] as const),
-      );
+      answers = new AnswerCheck(document);
+      const operations = operationsOf(document);
       expect(operations.length).toBeGreaterThan(40);
       const names = ["m1", "m2", "1", "op-1", "local", "initialize", "constructor", "__proto__", "gcm_a_b"];
       const faults: string[] = [];
       const seen = new Map<number, number>();
-      for (const [at, [path, method]] of operations.entries()) {
-        const requests = fc.sample(requestsOf(document, path, method, names), {
+      for (const [at, operation] of operations.entries()) {
+        const requests = fc.sample(requestsOf(document, operation, names), {
           numRuns: REQUESTS_PER_OPERATION,
           seed: SEED + at,
         });
@@ -119,6 +125,7 @@ async function judge(
   let text: string;
   try {
     answer = await send(member, token, request);
+    await answers.check(request.method, request.path, answer);
     const isStream = answer.headers.get("content-type") === "text/event-stream";
     if (isStream) await answer.body?.cancel();
     text = isStream ? "" : await answer.text();
@@ -128,8 +135,6 @@ async function judge(
   const { status } = answer;
   const isHealth = !request.path.startsWith("/v1/") && status === 503;
   if (status < 400 || isHealth) return { status, fault: null };
-  if (answer.headers.get("content-type") !== "application/problem+json")
-    return { status, fault: `${told}: ${status} is no problem document: ${text.slice(0, 200)}` };
   const { code, detail } = JSON.parse(text) as ProblemDocument;
   const isFault = status >= 500 && !HONEST.has(code);
   return { status, fault: isFault ? `${told}: ${status} ${code} ${detail}` : null };

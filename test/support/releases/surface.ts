@@ -1,4 +1,4 @@
-/** What programs can be written against, as lines: commands with options and choices, routes, parameters, fields, values, metrics. */
+/** What programs can be written against, as lines: commands with options and choices, routes, operation ids, parameters, fields, values, metrics. */
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { socketOf } from "../cluster-life.ts";
 import { bareEnvironment } from "../tested-binary.ts";
@@ -63,10 +63,12 @@ function documentSurface(document: Json): readonly string[] {
     Object.entries(methods as Json).flatMap(([method, operation]) => {
       const name = `${method} ${path.replaceAll(/\{[^}]+\}/g, "{}")}`;
       const {
+        operationId,
         parameters = [],
         requestBody = {},
         responses = {},
       } = operation as {
+        operationId: string;
         parameters?: readonly { readonly in: string; readonly name: string }[];
         requestBody?: Json;
         responses?: Readonly<Record<string, Json>>;
@@ -77,6 +79,7 @@ function documentSurface(document: Json): readonly string[] {
       const answers = Object.entries(responses).filter(([code]) => code.startsWith("2"));
       return [
         name,
+        `${name} is ${operationId}`,
         ...named,
         ...contentSurface(`${name} body`, requestBody, components),
         ...answers.flatMap(([code, answer]) => [

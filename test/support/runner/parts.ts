@@ -102,6 +102,7 @@ const TELLING_LIVES = e2e(
   "failover",
   "outlived-lease",
   "who-may-do-what",
+  "generated-client",
 );
 
 /** Short runs come last, where the other lane can take them over. */

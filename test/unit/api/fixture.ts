@@ -1,6 +1,6 @@
 import { certificateFingerprint, hashSecret } from "../../../src/api/http/credential.ts";
 import type { ApiPorts } from "../../../src/api/http/ports.ts";
-import { createApi } from "../../../src/api/server/create-api.ts";
+import { type Api, createApi } from "../../../src/api/server/create-api.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 import type {
   ClusterId,
@@ -33,6 +33,8 @@ import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import type { ClusterState, Reign } from "../../../src/cluster/state.ts";
 import type { ExistingServer } from "../../../src/cluster/takeover/existing-server.ts";
 import { explain, reasonOf } from "../../../src/main/failover/explain.ts";
+import { AnswerCheck } from "../../support/openapi-answers.ts";
+import type { OpenApi } from "../../support/openapi-requests.ts";
 import { hostFactsOf } from "../../support/takeover/host-facts.ts";
 
 /** A member and a cluster as the API sees them, without anything real behind them. */
@@ -460,6 +462,23 @@ export function living(over: Parameters<typeof stateOf>[0] = {}): Fake {
   return fake;
 }
 
+const published = createApi(createFake().ports).handle(new Request("http://localhost/openapi.json"), "local");
+export const DOCUMENT = (await (await published).json()) as OpenApi;
+export const answers = new AnswerCheck(DOCUMENT);
+
+/** The API, which rejects where an answer is not as its OpenAPI document says. */
+export function checkedApi(ports: ApiPorts): Api {
+  const api = createApi(ports);
+  return {
+    ...api,
+    async handle(asked, ...rest) {
+      const answer = await api.handle(asked, ...rest);
+      await answers.check(asked.method, asked.url, answer);
+      return answer;
+    },
+  };
+}
+
 /** Asks over the network, as a program does; a text is sent as it is. */
 export async function request(
   fake: Fake,
@@ -474,13 +493,13 @@ export async function request(
     headers: { authorization: `Bearer ${token}`, "content-type": "application/json", ...headers },
     ...(body === undefined ? {} : { body: typeof body === "string" ? body : JSON.stringify(body) }),
   });
-  const api = apis.get(fake.ports) ?? createApi(fake.ports);
+  const api = apis.get(fake.ports) ?? checkedApi(fake.ports);
   apis.set(fake.ports, api);
   return api.handle(asked, "network");
 }
 
 /** Building the routes takes much longer than a request. */
-const apis = new WeakMap<Fake["ports"], ReturnType<typeof createApi>>();
+const apis = new WeakMap<Fake["ports"], Api>();
 
 export const read = async <T>(response: Response): Promise<T> => (await response.json()) as T;
 

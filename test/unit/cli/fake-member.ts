@@ -1,14 +1,13 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createApi } from "../../../src/api/server/create-api.ts";
 import { listenApi } from "../../../src/api/server/listen-api.ts";
 import { err, ok } from "../../../src/base/result.ts";
 import type { CliPorts } from "../../../src/cli/client/ports.ts";
 import type { RecoverPorts } from "../../../src/cli/members/recover-ports.ts";
 import { runProgram } from "../../../src/cli/program/program.ts";
 import { certificateRequest } from "../../../src/main/identity/certificate-request.ts";
-import { createFake, type Fake } from "../api/fixture.ts";
+import { checkedApi, createFake, type Fake } from "../api/fixture.ts";
 
 const nothing = async () => err("nothing is there");
 const NOTHING_TO_RECOVER: RecoverPorts = {
@@ -47,7 +46,7 @@ export async function startFakeMember(): Promise<FakeMember> {
   const directory = await mkdtemp(join(tmpdir(), "cli-"));
   const socketPath = join(directory, "api.sock");
   const fake = createFake();
-  const listener = await listenApi(createApi(fake.ports), { tcp: null, unixPath: socketPath });
+  const listener = await listenApi(checkedApi(fake.ports), { tcp: null, unixPath: socketPath });
   if (!listener.ok) throw new Error(listener.error);
   const started: unknown[] = [];
   const interrupt = new AbortController();

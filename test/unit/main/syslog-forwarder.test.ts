@@ -5,7 +5,6 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { AuditRecordDocument } from "../../../src/api/history/event-documents.ts";
-import { createApi } from "../../../src/api/server/create-api.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
 import { SyslogForwarder } from "../../../src/main/history/syslog-forwarder.ts";
@@ -22,7 +21,7 @@ import {
 import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { until } from "../../support/until.ts";
 import { selfSigned } from "../api/certificates.ts";
-import { ADMIN, createFake, type Fake, M1, M2, OPERATOR, stateOf } from "../api/fixture.ts";
+import { ADMIN, checkedApi, createFake, type Fake, M1, M2, OPERATOR, stateOf } from "../api/fixture.ts";
 
 let directory: string;
 let fake: Fake;
@@ -98,7 +97,7 @@ async function ask(
     headers: { authorization: `Bearer ${token}`, "content-type": "application/json" },
     ...(method === "GET" ? {} : { body: JSON.stringify(body) }),
   });
-  return (await createApi(ports).handle(request, "network", () => "10.0.0.9")).status;
+  return (await checkedApi(ports).handle(request, "network", () => "10.0.0.9")).status;
 }
 
 const pause = (reason: string) => ({ reason });

@@ -1,7 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { parseInstant } from "../../../../src/api/http/instant.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
-import { createApi } from "../../../../src/api/server/create-api.ts";
 import type {
   ClusterDocument,
   ScheduledSwitchoverDocument,
@@ -10,6 +9,7 @@ import { DEFAULT_TAGS } from "../../../../src/cluster/member.ts";
 import {
   ADMIN,
   applyCommands,
+  checkedApi,
   createFake,
   type Fake,
   M1,
@@ -48,7 +48,7 @@ function ask(
     },
     ...(body === undefined ? {} : { body: JSON.stringify(body) }),
   });
-  return createApi(fake.ports).handle(request, "network");
+  return checkedApi(fake.ports).handle(request, "network");
 }
 
 const read = async <T>(response: Response | Promise<Response>) => (await (await response).json()) as T;

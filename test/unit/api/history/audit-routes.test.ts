@@ -5,10 +5,10 @@ import { join } from "node:path";
 import type { AuditPageDocument, EventPageDocument } from "../../../../src/api/history/event-documents.ts";
 import type { Origin } from "../../../../src/api/http/access.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
-import { type Api, createApi } from "../../../../src/api/server/create-api.ts";
+import type { Api } from "../../../../src/api/server/create-api.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { ProposeResult } from "../../../../src/cluster/consensus.ts";
-import { ADMIN, createFake, type Fake, OPERATOR, SECRET, stateOf, VIEWER } from "../fixture.ts";
+import { ADMIN, checkedApi, createFake, type Fake, OPERATOR, SECRET, stateOf, VIEWER } from "../fixture.ts";
 
 interface Ask {
   readonly token?: string | null;
@@ -42,7 +42,7 @@ class Living {
       }
       this.fake.next = seen.get(command.id) ?? null;
     };
-    this.api = createApi(this.fake.ports);
+    this.api = checkedApi(this.fake.ports);
   }
 
   ask(method: string, path: string, options: Ask = {}): Promise<Response> {
@@ -156,7 +156,7 @@ describe("the audit trail over HTTP", () => {
         headers: { ...headers, "content-type": "application/json" },
         body,
       });
-      await createApi(living.fake.ports).handle(request, "network");
+      await checkedApi(living.fake.ports).handle(request, "network");
     }
     expect(shortly(await living.trail())).toEqual(["admin-1 POST /v1/pause pause"]);
   });

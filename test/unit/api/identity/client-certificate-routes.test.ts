@@ -5,7 +5,6 @@ import type { AuditPageDocument } from "../../../../src/api/history/event-docume
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { ClientCertificatesRequest } from "../../../../src/api/identity/client-certificate-documents.ts";
 import type { ShownCertificate } from "../../../../src/api/identity/shown-certificate.ts";
-import { createApi } from "../../../../src/api/server/create-api.ts";
 import type { SpecHistoryDocument } from "../../../../src/api/spec/spec-documents.ts";
 import { readShownCertificate } from "../../../../src/peer/shown-certificate.ts";
 import {
@@ -13,7 +12,7 @@ import {
   type Issued,
   type IssueOptions,
 } from "../../../support/identity/client-authority.ts";
-import { ADMIN, applyCommands, createFake, type Fake, stateOf, VIEWER } from "../fixture.ts";
+import { ADMIN, applyCommands, checkedApi, createFake, type Fake, stateOf, VIEWER } from "../fixture.ts";
 
 const PATH = "/v1/access/client-certificates";
 const NOW = Date.parse("2026-06-01");
@@ -38,7 +37,7 @@ beforeEach(() => {
   fake = createFake({ clock: { ...clock, wallMs: () => wallMs } });
   fake.state = stateOf({ featureLevel: 4 });
   applyCommands(fake);
-  const api = createApi(fake.ports);
+  const api = checkedApi(fake.ports);
   ask = (method, path, shown, { token = null, body, headers = {} } = {}) =>
     api.handle(
       new Request(`http://localhost${path}`, {

@@ -9,11 +9,10 @@ import type {
   ProviderRequest,
   TokenExplanationDocument,
 } from "../../../../src/api/identity/identity-documents.ts";
-import { createApi } from "../../../../src/api/server/create-api.ts";
 import type { SpecHistoryDocument } from "../../../../src/api/spec/spec-documents.ts";
 import { LocalIssuer, type SignOptions } from "../../../support/identity/local-issuer.ts";
 import { selfSigned } from "../certificates.ts";
-import { ADMIN, applyCommands, createFake, type Fake, stateOf, VIEWER } from "../fixture.ts";
+import { ADMIN, applyCommands, checkedApi, createFake, type Fake, stateOf, VIEWER } from "../fixture.ts";
 
 const PATH = "/v1/access/identity-providers";
 const NOW_SECONDS = 1_800_000_000;
@@ -30,7 +29,7 @@ function start(): void {
   fake = createFake({ clock: { ...still, nowMs: () => clock.nowMs, wallMs: () => clock.wallMs } });
   fake.state = stateOf({ featureLevel: 4 });
   applyCommands(fake);
-  const api = createApi(fake.ports);
+  const api = checkedApi(fake.ports);
   ask = (method, path, body, token = ADMIN) =>
     api.handle(
       new Request(`http://localhost${path}`, {
@@ -132,7 +131,7 @@ describe("a token of an identity provider", () => {
     await trust();
     const key = { "idempotency-key": "k" };
     const [one, other] = [await sign(), await sign({ claims: { sub: "ann#x" } })];
-    const api = createApi(fake.ports);
+    const api = checkedApi(fake.ports);
     for (const token of [one, other])
       await api.handle(
         new Request("http://localhost/v1/pause", {
@@ -163,7 +162,7 @@ describe("a token of an identity provider", () => {
     wait(3_600_000);
     expect(await outcomeOf("a.b.c", "GET", "/health")).toBe(200);
     const local = new Request("http://localhost/v1/tokens", { headers: { authorization: "Bearer a.b.c" } });
-    expect((await createApi(fake.ports).handle(local, "local")).status).toBe(200);
+    expect((await checkedApi(fake.ports).handle(local, "local")).status).toBe(200);
     expect(issuer.asked).toEqual([]);
   });
 });

@@ -2,8 +2,16 @@ import { describe, expect, test } from "bun:test";
 import { hashSecret } from "../../../../src/api/http/credential.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { NewTokenDocument, TokenDocument } from "../../../../src/api/identity/token-documents.ts";
-import { createApi } from "../../../../src/api/server/create-api.ts";
-import { ADMIN, applyCommands, createFake, type Fake, SCOPES, SECRET, stateOf } from "../fixture.ts";
+import {
+  ADMIN,
+  applyCommands,
+  checkedApi,
+  createFake,
+  type Fake,
+  SCOPES,
+  SECRET,
+  stateOf,
+} from "../fixture.ts";
 
 let nowMs = 5_000;
 
@@ -17,7 +25,7 @@ function living(): Fake {
 }
 
 function asker(fake: Fake) {
-  const api = createApi(fake.ports);
+  const api = checkedApi(fake.ports);
   return (method: string, path: string, body?: unknown, token = ADMIN): Promise<Response> =>
     api.handle(
       new Request(`http://localhost${path}`, {
@@ -107,7 +115,7 @@ describe("tokens", () => {
     const ask = asker(fake);
     expect((await ask("DELETE", "/v1/tokens/admin-1")).status).toBe(200);
     expect((await ask("GET", "/v1/tokens")).status).toBe(401);
-    const local = await createApi(fake.ports).handle(new Request("http://localhost/v1/tokens"), "local");
+    const local = await checkedApi(fake.ports).handle(new Request("http://localhost/v1/tokens"), "local");
     expect(local.status).toBe(200);
   });
 

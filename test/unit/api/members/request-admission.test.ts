@@ -4,11 +4,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { certificateFingerprint } from "../../../../src/api/http/credential.ts";
 import { type AdmissionRequest, requestAdmission } from "../../../../src/api/members/request-admission.ts";
-import { createApi } from "../../../../src/api/server/create-api.ts";
 import { type ApiListener, listenApi, type TlsMaterial } from "../../../../src/api/server/listen-api.ts";
 import { commonNameOf } from "../../../../src/cluster/identity/common-name.ts";
 import { selfSigned } from "../certificates.ts";
-import { createFake, type Fake, M1, SECRET, stateOf } from "../fixture.ts";
+import { checkedApi, createFake, type Fake, M1, SECRET, stateOf } from "../fixture.ts";
 
 let directory: string;
 let listener: ApiListener;
@@ -41,7 +40,7 @@ afterEach(async () => {
 async function listen(): Promise<ApiListener> {
   for (let port = 26_000 + (process.pid % 5_000); ; port += 1) {
     const options = { tcp: { hostname: "127.0.0.1", port, tls }, unixPath: join(directory, "api.sock") };
-    const result = await listenApi(createApi(fake.ports), options);
+    const result = await listenApi(checkedApi(fake.ports), options);
     if (result.ok) return result.value;
   }
 }

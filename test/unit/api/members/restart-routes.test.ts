@@ -1,11 +1,11 @@
 import { describe, expect, test } from "bun:test";
 import type { OperationDocument } from "../../../../src/api/http/operation-document.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
-import { createApi } from "../../../../src/api/server/create-api.ts";
 import type { MemberStatus, PostgresStatus } from "../../../../src/cluster/observation.ts";
 import {
   ADMIN,
   applyCommands,
+  checkedApi,
   createFake,
   type Fake,
   M1,
@@ -58,7 +58,7 @@ async function ask<T = OperationDocument>(
     },
     body: JSON.stringify(body),
   });
-  const answer = await createApi(fake.ports).handle(request, "network");
+  const answer = await checkedApi(fake.ports).handle(request, "network");
   return { status: answer.status, body: (await answer.json()) as T };
 }
 

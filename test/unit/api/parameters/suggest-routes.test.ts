@@ -1,10 +1,9 @@
 import { expect, test } from "bun:test";
 import type { SuggestionsDocument } from "../../../../src/api/parameters/suggest-routes.ts";
-import { createApi } from "../../../../src/api/server/create-api.ts";
 import { ok } from "../../../../src/base/result.ts";
 import { renderSuggestions } from "../../../../src/cli/parameters/suggest-command.ts";
 import type { ServerSetting } from "../../../../src/cluster/parameters/server-settings.ts";
-import { createFake, stateOf, VIEWER } from "../fixture.ts";
+import { checkedApi, createFake, stateOf, VIEWER } from "../fixture.ts";
 
 function setting(name: string, value: string, unit: string | null): ServerSetting {
   return {
@@ -31,7 +30,7 @@ async function suggest(query: string) {
   const request = new Request(`http://member.test/v1/parameters/suggest${query}`, {
     headers: { authorization: `Bearer ${VIEWER}` },
   });
-  const answer = await createApi(fake.ports).handle(request, "network");
+  const answer = await checkedApi(fake.ports).handle(request, "network");
   return { status: answer.status, body: (await answer.json()) as SuggestionsDocument };
 }
 

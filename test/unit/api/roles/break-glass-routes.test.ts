@@ -4,10 +4,18 @@ import type {
   BreakGlassDocument,
   NewBreakGlassDocument,
 } from "../../../../src/api/roles/break-glass-documents.ts";
-import { createApi } from "../../../../src/api/server/create-api.ts";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
 import { isScramVerifier } from "../../../../src/base/scram.ts";
-import { ADMIN, applyCommands, createFake, type Fake, OPERATOR, stateOf, VIEWER } from "../fixture.ts";
+import {
+  ADMIN,
+  applyCommands,
+  checkedApi,
+  createFake,
+  type Fake,
+  OPERATOR,
+  stateOf,
+  VIEWER,
+} from "../fixture.ts";
 
 const PATH = "/v1/access/break-glass";
 const WANTED = { reason: "INC-1: stuck", address: "10.0.0.7", durationSeconds: 60 };
@@ -25,7 +33,7 @@ async function ask<T>(fake: Fake, method: string, path: string, body?: unknown, 
     headers: { authorization: `Bearer ${token}`, "content-type": "application/json" },
     ...(body === undefined ? {} : { body: JSON.stringify(body) }),
   });
-  const response = await createApi(fake.ports).handle(request, "network", () => "10.0.0.7");
+  const response = await checkedApi(fake.ports).handle(request, "network", () => "10.0.0.7");
   return { status: response.status, body: (await response.json()) as T };
 }
 

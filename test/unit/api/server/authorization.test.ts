@@ -6,10 +6,10 @@
 import { describe, expect, test } from "bun:test";
 import type { Need } from "../../../../src/api/http/access.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
-import { createApi } from "../../../../src/api/server/create-api.ts";
 import type { Scope } from "../../../../src/cluster/identity/identity.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
-import { createFake, SCOPES, SECRET, stateOf } from "../fixture.ts";
+import { operationsOf } from "../../../support/openapi-requests.ts";
+import { answers, checkedApi, createFake, DOCUMENT, SCOPES, SECRET, stateOf } from "../fixture.ts";
 
 /** Under `/v1` and `/metrics`. What stands outside asks for nothing, and only reads. */
 const NEEDS: Readonly<Record<string, Need>> = {
@@ -168,7 +168,7 @@ interface Endpoint {
 }
 
 const fake = createFake();
-const api = createApi(fake.ports);
+const api = checkedApi(fake.ports);
 
 function withExpired(nowMs: number): ClusterState {
   const { tokens } = stateOf();
@@ -178,20 +178,9 @@ function withExpired(nowMs: number): ClusterState {
   return stateOf({ featureLevel: 4, tokens: [...tokens, expired] });
 }
 
-async function endpoints(): Promise<readonly Endpoint[]> {
-  const request = new Request("http://localhost/openapi.json");
-  const answer = await api.handle(request, "network");
-  const { paths } = (await answer.json()) as {
-    paths: Record<string, Record<string, { "x-guacamole-scope": Need }>>;
-  };
-  return Object.entries(paths).flatMap(([path, item]) =>
-    Object.entries(item).map(([method, operation]) => ({
-      method,
-      path,
-      need: operation["x-guacamole-scope"],
-    })),
-  );
-}
+const ENDPOINTS: readonly Endpoint[] = operationsOf(DOCUMENT).map(
+  ({ method, path, "x-guacamole-scope": need }) => ({ method: method.toLowerCase(), path, need }),
+);
 
 /** Null: let in, whatever became of it then. */
 async function whyNot({ method, path }: Endpoint, authorization: string | null): Promise<string | null> {
@@ -216,27 +205,29 @@ async function whyNot({ method, path }: Endpoint, authorization: string | null):
 }
 
 describe("the scope of each endpoint", () => {
-  test("is in the table of scopes", async () => {
-    const found = (await endpoints()).filter(({ path }) => path.startsWith("/v1/") || path === "/metrics");
+  test("is in the table of scopes", () => {
+    const found = ENDPOINTS.filter(({ path }) => path.startsWith("/v1/") || path === "/metrics");
     const asked = Object.fromEntries(found.map(({ method, path, need }) => [`${method} ${path}`, need]));
     expect(asked).toEqual({ ...NEEDS });
   });
 
-  test("is none for reads outside /v1, and only for those", async () => {
-    const open = (await endpoints()).filter(({ path }) => !path.startsWith("/v1/") && path !== "/metrics");
+  test("is none for reads outside /v1, and only for those", () => {
+    const open = ENDPOINTS.filter(({ path }) => !path.startsWith("/v1/") && path !== "/metrics");
     expect(open.length).toBeGreaterThan(10);
     for (const { method, path, need } of open) expect([path, method, need]).toEqual([path, "get", "none"]);
   });
 
   for (const scope of SCOPES) {
     test(`lets a token of scope ${scope} in if it is included, and nowhere else`, async () => {
-      for (const endpoint of await endpoints()) {
+      for (const endpoint of ENDPOINTS) {
         const { need, method, path } = endpoint;
         const isIn = need === "none" || (need !== "local" && LETS_IN[need].includes(scope));
         const refusal = need === "local" ? "local-only" : "scope-insufficient";
         const got = await whyNot(endpoint, `Bearer gcm_${scope}-1_${SECRET}`);
         expect([method, path, got]).toEqual([method, path, isIn ? null : refusal]);
       }
+      // The check against the document has skipped none.
+      expect(answers.seen.size).toBe(ENDPOINTS.length);
     });
   }
 
@@ -249,7 +240,7 @@ describe("the scope of each endpoint", () => {
     ["an expired token", `Bearer gcm_expired-1_${SECRET}`, "token-expired"],
   ];
   test.each(wrong)("lets nobody in with %s", async (_name, authorization, code) => {
-    for (const endpoint of await endpoints()) {
+    for (const endpoint of ENDPOINTS) {
       const { need, method, path } = endpoint;
       const expected = need === "none" ? null : need === "local" ? "local-only" : code;
       expect([method, path, await whyNot(endpoint, authorization)]).toEqual([method, path, expected]);

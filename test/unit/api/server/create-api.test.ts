@@ -4,13 +4,14 @@ import { parseJoinToken } from "../../../../src/api/http/credential.ts";
 import type { OperationDocument } from "../../../../src/api/http/operation-document.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { JoinTokenDocument } from "../../../../src/api/members/setup-documents.ts";
-import { type Api, createApi } from "../../../../src/api/server/create-api.ts";
+import type { Api } from "../../../../src/api/server/create-api.ts";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
 import type { Epoch } from "../../../../src/base/ids.ts";
 import { err, ok } from "../../../../src/base/result.ts";
 import {
   ADMIN,
   beginOperation,
+  checkedApi,
   createFake,
   type Fake,
   M1,
@@ -53,7 +54,7 @@ async function ask(fake: Fake, path: string, options: Ask = {}): Promise<Respons
     headers,
     ...(body === undefined ? {} : { body }),
   });
-  return (options.api ?? createApi(fake.ports)).handle(request, origin);
+  return (options.api ?? checkedApi(fake.ports)).handle(request, origin);
 }
 
 async function problemOf(response: Response): Promise<ProblemDocument> {
@@ -223,7 +224,7 @@ describe("bad requests", () => {
         start: (controller) => controller.enqueue(new TextEncoder().encode('{"to"')),
       }),
     });
-    const answer = await createApi(fake.ports).handle(request, "network");
+    const answer = await checkedApi(fake.ports).handle(request, "network");
     expect([answer.status, (await problemOf(answer)).code]).toEqual([408, "body-too-slow"]);
     expect(fake.commands).toEqual([]);
   });
@@ -336,7 +337,7 @@ describe("write requests", () => {
     const fake = createFake();
     fake.onCommand = (command) => beginOperation(fake, command);
     const headers = { "idempotency-key": "retry-3" };
-    const api = createApi(fake.ports);
+    const api = checkedApi(fake.ports);
     const post = async (body: string) => (await ask(fake, "/v1/switchover", { body, headers, api })).status;
     expect(await post('{"to":"m9"}')).toBe(409);
     expect(await post('{"to":"m2"}')).toBe(202);

@@ -4,7 +4,6 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { connect } from "node:tls";
 import type { AuditRecordDocument } from "../../../../src/api/history/event-documents.ts";
-import { createApi } from "../../../../src/api/server/create-api.ts";
 import {
   type ApiListener,
   type Behind,
@@ -14,7 +13,7 @@ import {
 } from "../../../../src/api/server/listen-api.ts";
 import { nextPort } from "../../../support/ports-in-turn.ts";
 import { selfSigned } from "../certificates.ts";
-import { ADMIN, createFake, type Fake, living } from "../fixture.ts";
+import { ADMIN, checkedApi, createFake, type Fake, living } from "../fixture.ts";
 
 const MODULE = resolve(import.meta.dir, "../../../../src/api/server/listen-api.ts");
 let directory: string;
@@ -32,7 +31,7 @@ afterEach(async () => {
 });
 
 async function listen(tcp: ListenOptions["tcp"], fake: Fake = createFake()): Promise<ApiListener> {
-  const listener = await listenApi(createApi(fake.ports), { tcp, unixPath });
+  const listener = await listenApi(checkedApi(fake.ports), { tcp, unixPath });
   if (!listener.ok) throw new Error(listener.error);
   open.push(listener.value);
   return listener.value;
@@ -42,7 +41,7 @@ async function listen(tcp: ListenOptions["tcp"], fake: Fake = createFake()): Pro
 async function listenTls(): Promise<{ listener: ApiListener; ca: string; port: number }> {
   const tls = await selfSigned("m1");
   for (let port = 21_000 + (process.pid % 5_000); ; port += 1) {
-    const api = createApi(createFake().ports);
+    const api = checkedApi(createFake().ports);
     const listener = await listenApi(api, { tcp: { hostname: "127.0.0.1", port, tls }, unixPath });
     if (!listener.ok) continue;
     open.push(listener.value);
@@ -76,7 +75,7 @@ describe("a request", () => {
   // As the plan of a takeover does on busy hosts. By itself the runtime ends such a connection after twelve seconds at most.
   test("that takes long is answered on a Unix socket, too", async () => {
     const api = {
-      ...createApi(createFake().ports),
+      ...checkedApi(createFake().ports),
       handle: () => Bun.sleep(13_000).then(() => new Response("late")),
     };
     const listener = await listenApi(api, { tcp: null, unixPath });
@@ -118,7 +117,7 @@ describe("a port for health checks", () => {
   async function listenInClear(): Promise<number> {
     const health = { hostname: "127.0.0.1", port: nextPort() };
     opened = living();
-    const listener = await listenApi(createApi(opened.ports), { tcp: null, health, unixPath });
+    const listener = await listenApi(checkedApi(opened.ports), { tcp: null, health, unixPath });
     if (!listener.ok) throw new Error(listener.error);
     open.push(listener.value);
     return health.port;
@@ -158,7 +157,7 @@ describe("a port for health checks", () => {
     const port = await listenInClear();
     const health = { hostname: "127.0.0.1", port };
     const unixPath = join(directory, "other.sock");
-    const result = await listenApi(createApi(createFake().ports), { tcp: null, health, unixPath });
+    const result = await listenApi(checkedApi(createFake().ports), { tcp: null, health, unixPath });
     expect(result.ok ? "" : result.error).toContain(
       "[api] health-listen in guacamole.toml (GUACAMOLE_API_HEALTH_LISTEN)",
     );
@@ -194,7 +193,7 @@ describe("the Unix socket", () => {
 
   test("does not replace one that answers, nor a file", async () => {
     await listen(null);
-    const api = createApi(createFake().ports);
+    const api = checkedApi(createFake().ports);
     const second = await listenApi(api, { tcp: null, unixPath });
     expect(second.ok ? "" : second.error).toContain("two members cannot share a data-dir");
     const filePath = join(directory, "file");
@@ -290,7 +289,7 @@ describe("the HTTPS port", () => {
     const { ca: _ca, port } = await listenTls();
     const other = join(directory, "other.sock");
     const tcp = { hostname: "127.0.0.1", port, tls: await selfSigned("m2") };
-    const result = await listenApi(createApi(createFake().ports), { tcp, unixPath: other });
+    const result = await listenApi(checkedApi(createFake().ports), { tcp, unixPath: other });
     expect(result.ok ? "" : result.error).toContain(`port ${port} on 127.0.0.1 is in use`);
     expect(result.ok ? "" : result.error).toContain("[api] listen");
     expect(await readdir(directory)).toEqual(["api.sock"]);
@@ -343,7 +342,7 @@ describe("the events route", () => {
 
   test("leaves nothing behind when a reader disconnects", async () => {
     const fake = createFake();
-    const api = createApi(fake.ports);
+    const api = checkedApi(fake.ports);
     const request = new Request("http://localhost/v1/events", { headers: { accept: "text/event-stream" } });
     const response = await api.handle(request, "local");
     const reader = response.body?.getReader();
@@ -357,7 +356,7 @@ describe("the events route", () => {
   test("returns pages: after an id, with a limit, and with the next id", async () => {
     const fake = createFake();
     fake.events.push(event(1), event(2), event(3));
-    const api = createApi(fake.ports);
+    const api = checkedApi(fake.ports);
     const page = async (query: string) =>
       (await api.handle(new Request(`http://localhost/v1/events?${query}`), "local")).json();
     expect(await page("after=1&limit=1")).toMatchObject({ events: [{ id: 2 }], next: 2 });

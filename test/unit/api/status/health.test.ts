@@ -1,5 +1,4 @@
 import { describe, expect, test } from "bun:test";
-import { createApi } from "../../../../src/api/server/create-api.ts";
 import { parseByteSize } from "../../../../src/base/byte-size.ts";
 import type { Epoch } from "../../../../src/base/ids.ts";
 import type { Member } from "../../../../src/cluster/member.ts";
@@ -7,6 +6,7 @@ import type { PrimaryStatus, StandbyStatus } from "../../../../src/cluster/obser
 import type { Reign } from "../../../../src/cluster/state.ts";
 import { HEALTH_CHECKS, HEALTH_MEANINGS } from "../../../../src/cluster/status/health.ts";
 import {
+  checkedApi,
   createFake,
   type Fake,
   M1,
@@ -21,7 +21,7 @@ import {
 } from "../fixture.ts";
 
 async function codes(fake: Fake, paths: readonly string[], method = "GET"): Promise<Record<string, number>> {
-  const api = createApi(fake.ports);
+  const api = checkedApi(fake.ports);
   const entries = await Promise.all(
     paths.map(async (path): Promise<[string, number]> => {
       const response = await api.handle(new Request(`http://localhost${path}`, { method }), "network");
@@ -278,7 +278,7 @@ describe("health checks on a standby", () => {
 
     test("compare with the last known position of the primary", async () => {
       const fake = standby();
-      const api = createApi(fake.ports);
+      const api = checkedApi(fake.ports);
       const ask = async (path: string) =>
         (await api.handle(new Request(`http://localhost${path}`), "network")).status;
       expect([await ask(BEHIND), await ask(NEAR)]).toEqual([200, 503]);

@@ -1,10 +1,9 @@
 /** What programs that were made for Patroni ask, and how they judge the answers. */
 import { describe, expect, test } from "bun:test";
-import { createApi } from "../../../../src/api/server/create-api.ts";
-import { createFake, type Fake, M2, PRIMARY, STANDBY, statusOf } from "../fixture.ts";
+import { checkedApi, createFake, type Fake, M2, PRIMARY, STANDBY, statusOf } from "../fixture.ts";
 
 async function text(fake: Fake, path: string): Promise<{ readonly status: number; readonly body: string }> {
-  const answer = await createApi(fake.ports).handle(new Request(`http://m1${path}`), "in-clear");
+  const answer = await checkedApi(fake.ports).handle(new Request(`http://m1${path}`), "in-clear");
   return { status: answer.status, body: await answer.text() };
 }
 
