@@ -21,6 +21,7 @@ import type { OperationDocument } from "../api/http/operation-document.ts";
 import type { ClusterDocument } from "../api/status/cluster-documents.ts";
 import type { Clock } from "../base/clock.ts";
 import { ApiClient } from "../cli/client/client.ts";
+import { Client } from "../cli/client/typed-client.ts";
 import { freePorts } from "./free-ports.ts";
 import { type PostgresUser, postgresUser } from "./postgres-user.ts";
 import { makeReachablePlace, reachableBinDirectory, reachableCommand } from "./reachable.ts";
@@ -61,6 +62,9 @@ export interface LocalMember {
   process: Bun.Subprocess | null;
 }
 
+const clientOf = ({ api }: LocalMember) => new Client(api, () => crypto.randomUUID());
+
+const STATUS_MS = 2_000;
 const LOOPBACK: MemberHost = { address: "127.0.0.1", enter: [] };
 const POLL_MS = 20;
 
@@ -119,7 +123,10 @@ export class LocalCluster {
         const printed = readFileSync(member.logPath).subarray(earlierBytes).toString();
         throw new Error(`${member.name} ended with ${end}: ${printed.slice(-2000)}`);
       }
-      return (await this.#status(`${member.name} liveness`, member, "/liveness")) !== null;
+      return (
+        (await this.#status(`${member.name} liveness`, member, member.api.get("/liveness", STATUS_MS))) !==
+        null
+      );
     });
   }
 
@@ -127,7 +134,10 @@ export class LocalCluster {
   async form(clusterName: string, switches: { readonly requireTls?: true } = {}): Promise<string> {
     const [first, ...others] = this.members;
     if (first === undefined) throw new Error("a cluster has members");
-    const { token } = await first.api.post<{ token: string }>("/v1/form", { name: clusterName, ...switches });
+    const { token } = await clientOf(first).post("/v1/form", {
+      body: { name: clusterName, ...switches },
+      takesKey: false,
+    });
     await this.until(
       "the first member leads",
       20_000,
@@ -138,20 +148,18 @@ export class LocalCluster {
   }
 
   async join(member: LocalMember, through: LocalMember): Promise<void> {
-    const made = await through.api.post<{ token: string }>("/v1/members", {});
-    await member.api.post("/v1/join", {
-      address: `${through.host.address}:${through.apiPort}`,
-      token: made.token,
-    });
+    const { token } = await clientOf(through).post("/v1/members", { takesKey: false });
+    const address = `${through.host.address}:${through.apiPort}`;
+    await clientOf(member).post("/v1/join", { body: { address, token }, takesKey: false });
   }
 
   /** Initializes PostgreSQL on all members and waits until the operation has succeeded. */
   async initialize(onProgress: (operation: OperationDocument) => void = () => {}): Promise<void> {
     const [first] = this.members;
     if (first === undefined) throw new Error("a cluster has members");
-    const begun = await first.api.post<OperationDocument>("/v1/cluster/initialize", { primary: first.name });
+    const begun = await clientOf(first).post("/v1/cluster/initialize", { body: { primary: first.name } });
     await this.until("PostgreSQL is initialised", 120_000, async () => {
-      const operation = await first.api.get<OperationDocument>(`/v1/operations/${begun.id}`);
+      const operation = await clientOf(first).get("/v1/operations/:id", { params: { id: begun.id } });
       onProgress(operation);
       if (operation.status === "failed")
         throw new Error(operation.log.at(-1)?.message ?? "initialisation failed");
@@ -161,7 +169,7 @@ export class LocalCluster {
 
   /** The cluster's document from a member. Null if it does not answer. */
   async cluster(member: LocalMember): Promise<ClusterDocument | null> {
-    return this.#status<ClusterDocument>("cluster", member, "/v1/cluster");
+    return this.#status("cluster", member, clientOf(member).get("/v1/cluster", { deadlineMs: STATUS_MS }));
   }
 
   /** The cluster's document from the first member that answers. */
@@ -322,9 +330,9 @@ user = ${text(this.#user.name)}
 `;
   }
 
-  async #status<T>(what: string, member: LocalMember, path: string): Promise<T | null> {
+  async #status<T>(what: string, member: LocalMember, answer: Promise<T>): Promise<T | null> {
     try {
-      return await member.api.get<T>(path, 2_000);
+      return await answer;
     } catch (error) {
       // Not reachable (yet, or any more). The caller polls.
       if (error instanceof Error && error.name === "CliError") return null;

@@ -1,13 +1,13 @@
 import { Command } from "@commander-js/extra-typings";
 import type { BackupsDocument, BegunBackupDocument } from "../../api/backup/backup-documents.ts";
-import type { OperationDocument } from "../../api/http/operation-document.ts";
 import { renderBytes } from "../../base/byte-size.ts";
-import type { ApiClient } from "../client/client.ts";
-import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
-import { followOperation, pause } from "../client/follow-operation.ts";
+import { followOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable } from "../client/render-table.ts";
+import type { Client } from "../client/typed-client.ts";
+import { pause } from "../client/wait.ts";
 import { renderRestorable } from "../status/render-status.ts";
 
 const POLL_MS = 500;
@@ -33,9 +33,8 @@ function createCommand(ports: CliPorts) {
     .option("--no-wait", "return once it has begun")
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const body = options.member === undefined ? {} : { member: options.member };
-      const begun = await client.post<BegunBackupDocument>("/v1/backups", body, {
-        idempotencyKey: ports.newId(),
+      const begun = await client.post("/v1/backups", {
+        body: { member: options.member },
         deadlineMs: BEGIN_DEADLINE_MS,
       });
       const backups = options.wait ? await untilMade(ports, client, begun) : begun;
@@ -45,13 +44,13 @@ function createCommand(ports: CliPorts) {
 
 async function untilMade(
   ports: CliPorts,
-  client: ApiClient,
+  client: Client,
   begun: BegunBackupDocument,
 ): Promise<BackupsDocument> {
   if (begun.operation !== undefined) {
-    const path = `/v1/operations/${encodeURIComponent(begun.operation)}`;
-    await followOperation(ports, client, await client.get<OperationDocument>(path));
-    return client.get<BackupsDocument>("/v1/backups");
+    const operation = await client.get("/v1/operations/:id", { params: { id: begun.operation } });
+    await followOperation(ports, client, operation);
+    return client.get("/v1/backups");
   }
   // A member of 0.3.0 names only the backups that are running.
   const { name = begun.running.at(-1)?.name } = begun;
@@ -59,7 +58,7 @@ async function untilMade(
   while (backups.running.some((each) => each.name === name)) {
     if (!(await pause(ports, POLL_MS)))
       throw new CliError(EXIT.unknown, "The backup goes on.", "'guacamole backup list' shows it.");
-    backups = await client.get<BackupsDocument>("/v1/backups");
+    backups = await client.get("/v1/backups");
   }
   if (backups.backups.some((each) => each.name === name)) return backups;
   const problems = backups.problems.map(({ member, problem }) => `${member}: ${problem}`);
@@ -70,10 +69,7 @@ function listCommand(ports: CliPorts) {
   return clientCommand("list")
     .summary("list backups, and from when to when everything can be restored")
     .description("Lists backups, and from when to when everything can be restored.")
-    .action(async (options) => {
-      const client = await openClient(ports, options);
-      printResult(ports, options.output, await client.get<BackupsDocument>("/v1/backups"), renderBackups);
-    });
+    .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/backups"), renderBackups));
 }
 
 function renderBackups({ backups, running, problems, ...known }: BackupsDocument): string {

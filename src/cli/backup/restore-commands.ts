@@ -2,12 +2,12 @@ import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
 import type { RestoreDocument } from "../../api/backup/restore-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { messageOf } from "../../base/message-of.ts";
-import type { ApiClient } from "../client/client.ts";
-import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
-import { pause } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
+import type { Client } from "../client/typed-client.ts";
+import { pause } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
 
 const POLL_MS = 500;
@@ -15,8 +15,6 @@ const POLL_MS = 500;
 const WRITE_DEADLINE_MS = 200_000;
 const PROGRESS_MS = 5_000;
 const SILENCE_MS_MAX = 60_000;
-
-const writeOptions = (ports: CliPorts) => ({ idempotencyKey: ports.newId(), deadlineMs: WRITE_DEADLINE_MS });
 
 /** `guacamole restore` */
 export function restoreCommand(ports: CliPorts) {
@@ -62,15 +60,16 @@ function beginCommand(ports: CliPorts) {
     .action(async (options) => {
       const client = await openClient(ports, options);
       const { to, toLsn, toName, latest, timeline, acceptShorter, from, command, member } = options;
-      const wanted = { to, toLsn, toName, latest, timeline, acceptShorter, from, command, member };
-      const body = Object.fromEntries(Object.entries(wanted).filter(([, value]) => value !== undefined));
-      const begun = await client.post<RestoreDocument>("/v1/restore", body, writeOptions(ports));
+      const begun = await client.post("/v1/restore", {
+        body: { to, toLsn, toName, latest, timeline, acceptShorter, from, command, member },
+        deadlineMs: WRITE_DEADLINE_MS,
+      });
       if (from === undefined && begun.backup !== undefined)
-        say(ports, `${begun.member} restores ${begun.backup}`);
+        printProgress(ports, `${begun.member} restores ${begun.backup}`);
       const ready = await untilRecovered(ports, client, begun);
-      sayRecovered(ports, ready);
+      printRecovered(ports, ready);
       if (options.onlyRecover !== true) await adopt(ports, options, client, ready.member);
-      const all = await client.get<RestoreDocument[]>("/v1/restore");
+      const all = await client.get("/v1/restore");
       printResult(ports, options.output, all, renderRestores);
     });
 }
@@ -85,16 +84,16 @@ function adoptCommand(ports: CliPorts) {
     .option(...YES)
     .action(async (member, options) => {
       const client = await openClient(ports, options);
-      const known = await client.get<RestoreDocument[]>("/v1/restore");
+      const known = await client.get("/v1/restore");
       const ready = known.find((each) => each.member === member);
-      if (ready?.reached != null && ready.phase !== "failed") sayRecovered(ports, ready);
+      if (ready?.reached != null && ready.phase !== "failed") printRecovered(ports, ready);
       else
-        say(
+        printProgress(
           ports,
           `${member} has no recovered backup. This is about the data in its data directory, if that is unknown or restored`,
         );
       await adopt(ports, options, client, member);
-      const all = await client.get<RestoreDocument[]>("/v1/restore");
+      const all = await client.get("/v1/restore");
       printResult(ports, options.output, all, renderRestores);
     });
 }
@@ -102,7 +101,7 @@ function adoptCommand(ports: CliPorts) {
 async function adopt(
   ports: CliPorts,
   options: Parameters<typeof warnFirst>[1],
-  client: ApiClient,
+  client: Client,
   member: string,
 ): Promise<void> {
   await warnFirst(
@@ -110,8 +109,8 @@ async function adopt(
     options,
     "All that was written after that is lost. Every session ends, and writes wait until another member is cloned.",
   );
-  const { reign } = await client.get<ClusterDocument>("/v1/cluster");
-  await client.post<RestoreDocument>("/v1/restore/adopt", { member }, writeOptions(ports));
+  const { reign } = await client.get("/v1/cluster");
+  await client.post("/v1/restore/adopt", { body: { member }, deadlineMs: WRITE_DEADLINE_MS });
   await untilWritable(ports, client, member, reign?.epoch);
 }
 
@@ -120,26 +119,23 @@ function parseTimeline(text: string): number {
   throw new InvalidArgumentError("A timeline is a decimal number from 1, as 'guacamole status' shows it.");
 }
 
-function say({ terminal }: CliPorts, line: string): void {
+function printProgress({ terminal }: CliPorts, line: string): void {
   terminal.err(`${withoutControls(line)}\n`);
 }
 
-function sayRecovered(ports: CliPorts, { member, reached, timeline, missing }: RestoreDocument): void {
-  say(
+function printRecovered(ports: CliPorts, { member, reached, timeline, missing }: RestoreDocument): void {
+  printProgress(
     ports,
     `${member} has recovered the backup${timeline === undefined ? "" : ` along timeline ${timeline}`}: ${reached}`,
   );
-  if (missing !== undefined) say(ports, `Data may be missing: ${missing}.`);
+  if (missing !== undefined) printProgress(ports, `Data may be missing: ${missing}.`);
 }
 
 function listCommand(ports: CliPorts) {
   return clientCommand("status")
     .summary("show restores, and the data that they have kept")
     .description("Shows the restore of each member, where it ended, and where the data from before is kept.")
-    .action(async (options) => {
-      const client = await openClient(ports, options);
-      printResult(ports, options.output, await client.get<RestoreDocument[]>("/v1/restore"), renderRestores);
-    });
+    .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/restore"), renderRestores));
 }
 
 function forgetCommand(ports: CliPorts) {
@@ -157,24 +153,24 @@ function forgetCommand(ports: CliPorts) {
         options,
         `This removes the data that ${member} had before the restore, for good.`,
       );
-      const left = await client.delete<RestoreDocument[]>(
-        `/v1/restore/${encodeURIComponent(member)}`,
-        writeOptions(ports),
-      );
+      const left = await client.delete("/v1/restore/:member", {
+        params: { member },
+        deadlineMs: WRITE_DEADLINE_MS,
+      });
       printResult(ports, options.output, left, renderRestores);
     });
 }
 
 async function untilRecovered(
   ports: CliPorts,
-  client: ApiClient,
+  client: Client,
   begun: RestoreDocument,
 ): Promise<RestoreDocument> {
   const { member, operation } = begun;
   let shown = { phase: "", line: "", atMs: 0 };
   let heardAtMs = ports.clock.nowMs();
   while (true) {
-    const all = await client.get<RestoreDocument[]>("/v1/restore");
+    const all = await client.get("/v1/restore");
     const restore = all.find((each) => each.member === member && each.operation === operation);
     if (restore?.phase === "failed") throw failureOf(restore);
     if (restore !== undefined && restore.phase !== "copying" && restore.phase !== "recovering")
@@ -190,7 +186,7 @@ async function untilRecovered(
         "'guacamole operation list' shows the result.",
       );
     if (phase !== shown.phase || (line !== shown.line && nowMs - shown.atMs >= PROGRESS_MS)) {
-      say(ports, line);
+      printProgress(ports, line);
       shown = { phase, line, atMs: nowMs };
     }
     if (!(await pause(ports, POLL_MS)))
@@ -215,14 +211,14 @@ function failureOf({ member, problem, output, copyIn }: RestoreDocument): CliErr
 /** @param formerEpoch the member that is asked may not know yet that it has ended. */
 async function untilWritable(
   ports: CliPorts,
-  client: ApiClient,
+  client: Client,
   member: string,
   formerEpoch: number | undefined,
 ): Promise<void> {
-  say(ports, `${member} becomes primary, and the others are cloned from it`);
+  printProgress(ports, `${member} becomes primary, and the others are cloned from it`);
   let shown = { why: "", atMs: ports.clock.nowMs() };
   while (true) {
-    const cluster = await client.get<ClusterDocument>("/v1/cluster").catch(messageOf);
+    const cluster = await client.get("/v1/cluster").catch(messageOf);
     const isKnown = typeof cluster !== "string";
     const primary =
       isKnown && cluster.isWritable && cluster.reign?.epoch !== formerEpoch
@@ -237,7 +233,7 @@ async function untilWritable(
       );
     const why = isKnown ? waitsOf(cluster) : cluster;
     if (why !== shown.why && ports.clock.nowMs() - shown.atMs >= PROGRESS_MS) {
-      say(ports, `not writable yet: ${why}`);
+      printProgress(ports, `not writable yet: ${why}`);
       shown = { why, atMs: ports.clock.nowMs() };
     }
     if (!(await pause(ports, POLL_MS)))

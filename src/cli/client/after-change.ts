@@ -1,5 +1,4 @@
 /** Exit codes 2, 3 and 4 promise that nothing was changed. No command ends with one of them after a change. */
-import type { ProblemDocument } from "../../api/http/problem.ts";
 import { CliError, EXIT, type ExitCode } from "./exit-code.ts";
 
 const INSTEAD: Partial<Readonly<Record<ExitCode, ExitCode>>> = {
@@ -13,10 +12,9 @@ export function afterChange(error: CliError): CliError {
   const exitCode = INSTEAD[error.exitCode];
   if (exitCode === undefined) return error;
   const { message, hint, others } = error;
-  const problem =
-    error.problem === null ? null : { ...(error.problem as ProblemDocument), isPartlyDone: true };
-  const said = `An earlier step was carried out, and stays. Of the next step: ${message}`;
-  return new CliError(exitCode, said, hint, problem, others);
+  const problem = error.problem === null ? null : { ...error.problem, isPartlyDone: true as const };
+  const text = `An earlier step was carried out, and stays. Of the next step: ${message}`;
+  return new CliError(exitCode, text, hint, problem, others);
 }
 
 /** Whether a member that accepts this request has changed something. Trials and questions have a body, too. */

@@ -3,19 +3,27 @@ import { stringify } from "yaml";
 import { ApiClient } from "./client.ts";
 import { type ConnectionOptions, resolveConnection } from "./connection.ts";
 import type { CliPorts } from "./ports.ts";
+import { Client } from "./typed-client.ts";
+import { collect } from "./typed-values.ts";
 
 export type OutputFormat = "table" | "json" | "yaml";
 
-const collect = (value: string, previous: string[] | undefined): string[] => [...(previous ?? []), value];
+/** The options of every `clientCommand`. */
+export interface ClientOptions extends ConnectionOptions {
+  readonly output: OutputFormat;
+}
+
+/** `--output` */
+export function outputOption() {
+  return new Option("-o, --output <format>", "output format")
+    .choices(["table", "json", "yaml"] as const)
+    .default("table" as const);
+}
 
 /** A command that connects to a member, with the options for that. */
 export function clientCommand(name: string) {
   return new Command(name)
-    .addOption(
-      new Option("-o, --output <format>", "output format")
-        .choices(["table", "json", "yaml"] as const)
-        .default("table" as const),
-    )
+    .addOption(outputOption())
     .optionsGroup("Connection (not needed on a member's own host)")
     .option(
       "--cluster <name>",
@@ -39,8 +47,19 @@ export function clientCommand(name: string) {
 }
 
 /** @throws {CliError} if the options name no member. */
-export async function openClient(ports: CliPorts, options: ConnectionOptions): Promise<ApiClient> {
-  return new ApiClient(await resolveConnection(ports, options), ports.onChange);
+export async function openClient(ports: CliPorts, options: ConnectionOptions): Promise<Client> {
+  const transport = new ApiClient(await resolveConnection(ports, options), ports.onChange);
+  return new Client(transport, () => ports.newId());
+}
+
+/** The whole action of a simple command: connects, asks, and prints the answer. */
+export async function askAndPrint<T>(
+  ports: CliPorts,
+  options: ClientOptions,
+  ask: (client: Client) => Promise<T>,
+  render: (answer: T) => string,
+): Promise<void> {
+  printResult(ports, options.output, await ask(await openClient(ports, options)), render);
 }
 
 /** Prints a result: as JSON or YAML for programs, with `render` for people. */

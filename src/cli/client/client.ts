@@ -16,20 +16,20 @@ const WRITE_DEADLINE_MS = 20_000;
 const AWAY_MS = 3_000;
 
 export interface WriteOptions {
-  readonly idempotencyKey?: string;
+  readonly idempotencyKey?: string | undefined;
   /** The ETag of the version that the change is made for. */
-  readonly ifMatch?: string;
+  readonly ifMatch?: string | undefined;
   /** The reason, for the history and the audit trail. Absent: the connection's. */
-  readonly reason?: string;
-  readonly deadlineMs?: number;
+  readonly reason?: string | undefined;
+  readonly deadlineMs?: number | undefined;
 }
 
-/** Sends requests to the first endpoint that answers, each with a deadline. */
+/** Sends requests to the first endpoint that answers, each with a deadline. Commands use it through `Client`. */
 export class ApiClient {
   readonly #connection: Connection;
   readonly #onChange: (() => void) | undefined;
 
-  /** @param onChange told of each request that has changed something. */
+  /** @param onChange called after each request that has changed something. */
   constructor(connection: Connection, onChange?: () => void) {
     this.#connection = connection;
     this.#onChange = onChange;
@@ -129,7 +129,7 @@ export class ApiClient {
         }
         const isElsewhere = await isAway(response);
         const problem = await explainProblem(response);
-        if ((problem.problem as ProblemDocument | null)?.isPartlyDone === true) this.#onChange?.();
+        if (problem.problem?.isPartlyDone === true) this.#onChange?.();
         // This member may refuse the request just because the one before has carried it out.
         if (mayHaveArrived && problem.exitCode === EXIT.refused) {
           failures.push(`${targetName(target)}: ${problem.message}`);
@@ -214,11 +214,11 @@ async function explainProblem(response: Response): Promise<CliError> {
 /** A terminal has no room for more. */
 const FAULTS_SHOWN = 20;
 
-/** The message has the first error and the number of others. Whoever corrects a file needs all of them. */
+/** The message has the first error and the number of others. All of them are needed to correct a file. */
 function otherFaults({ errors = [] }: ProblemDocument): readonly string[] {
   const others = errors.slice(1).map(({ field, message }) => `${field}: ${message}`);
-  const untold = others.length - FAULTS_SHOWN;
-  return [...others.slice(0, FAULTS_SHOWN), ...(untold > 0 ? [`and ${untold} more: --output json`] : [])];
+  const hidden = others.length - FAULTS_SHOWN;
+  return [...others.slice(0, FAULTS_SHOWN), ...(hidden > 0 ? [`and ${hidden} more: --output json`] : [])];
 }
 
 /** @throws {CliError} */

@@ -45,9 +45,10 @@ const USUAL_SOCKETS = ["/run/guacamole/api.sock", "/var/lib/guacamole/api.sock"]
 export async function resolveConnection(ports: CliPorts, given: ConnectionOptions): Promise<Connection> {
   const env = plainEnvironment(ports.env);
   const options = await withCluster(ports, given, env["GUACAMOLE_CLUSTER"]);
-  const token = plainToken(options.token ?? env["GUACAMOLE_TOKEN"] ?? null);
-  const said = env["GUACAMOLE_REASON"]?.trim() ?? "";
-  const asked = { token, ...(said === "" ? {} : { reason: said }) };
+  const givenToken = options.token ?? env["GUACAMOLE_TOKEN"];
+  const token = givenToken === undefined ? null : plainToken(givenToken);
+  const reason = env["GUACAMOLE_REASON"]?.trim() ?? "";
+  const asked = { token, ...(reason === "" ? {} : { reason }) };
   const isSocketMeant = options.socket !== undefined || options.config !== undefined;
   const fromEnv = isSocketMeant
     ? []
@@ -85,8 +86,8 @@ async function withCluster(
   const isElsewhere = isSocketMeant || options.endpoint !== undefined;
   const name = options.cluster ?? (isElsewhere || usual === "" ? undefined : usual);
   if (name === undefined) return options;
-  const said = Object.entries(options).filter(([, value]) => value !== undefined);
-  return { ...(await namedCluster(ports, name)), ...Object.fromEntries(said) };
+  const defined = Object.entries(options).filter(([, value]) => value !== undefined);
+  return { ...(await namedCluster(ports, name)), ...Object.fromEntries(defined) };
 }
 
 async function findSocket(ports: CliPorts, options: ConnectionOptions): Promise<string> {
@@ -109,8 +110,7 @@ function plainEnvironment(env: CliPorts["env"]): CliPorts["env"] {
 }
 
 /** Removes what was copied along with the token. @throws {CliError} for characters that no token has. */
-export function plainToken(text: string | null): string | null {
-  if (text === null) return null;
+export function plainToken(text: string): string {
   const token = plainValue(text);
   const strange = /[^\x21-\x7e]/u.exec(token);
   if (strange === null) return token;
@@ -137,8 +137,8 @@ async function clientCertificate(
 }
 
 /** `host:port`, `host` (port 8008) or `https://host:port`. Never `http`, which would send the token in clear. */
-export function parseEndpoint(said: string): string {
-  const text = plainValue(said);
+export function parseEndpoint(typed: string): string {
+  const text = plainValue(typed);
   const withScheme = text.includes("://") ? text : `https://${text}`;
   const bad = () =>
     new CliError(EXIT.usage, `'${text}' is not an endpoint, like 10.0.0.1:8008 or https://m1.example:8008`);

@@ -1,3 +1,4 @@
+import type { ProblemDocument } from "../../api/http/problem.ts";
 import { shortened } from "../../base/shortened.ts";
 
 /** The exit codes. `guacamole --help` documents them, so scripts rely on them. */
@@ -19,7 +20,7 @@ export class CliError extends Error {
   readonly exitCode: ExitCode;
   readonly hint: string | null;
   /** The API's problem document, if there is one. */
-  readonly problem: unknown;
+  readonly problem: ProblemDocument | null;
   /** Further errors, one line each. The message has the first. */
   readonly others: readonly string[];
 
@@ -27,7 +28,7 @@ export class CliError extends Error {
     exitCode: ExitCode,
     message: string,
     hint: string | null = null,
-    problem: unknown = null,
+    problem: ProblemDocument | null = null,
     others: readonly string[] = [],
   ) {
     super(shortened(message));
@@ -40,5 +41,5 @@ export class CliError extends Error {
 
 /** Whether a member has answered with the problem that has this code. */
 export function isProblem(error: unknown, code: string): boolean {
-  return error instanceof CliError && (error.problem as { readonly code?: string } | null)?.code === code;
+  return error instanceof CliError && error.problem?.code === code;
 }

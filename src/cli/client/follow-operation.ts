@@ -1,9 +1,15 @@
 import type { OperationDocument } from "../../api/http/operation-document.ts";
-import { renderOperationProgress } from "../status/render-status.ts";
-import type { ApiClient } from "./client.ts";
+import { printResult } from "./client-command.ts";
 import { CliError, EXIT } from "./exit-code.ts";
-import { nameOfOperation } from "./operation-words.ts";
 import type { CliPorts } from "./ports.ts";
+import {
+  nameOfOperation,
+  renderOperation,
+  renderOperationProgress,
+  resultOfOperation,
+} from "./render-operation.ts";
+import type { Client } from "./typed-client.ts";
+import { pause, type WaitOptions } from "./wait.ts";
 
 const POLL_MS = 250;
 /** Longer than an election or the restart of a member takes. */
@@ -17,7 +23,7 @@ const SILENCE_MS_MAX = 30_000;
  */
 export async function followOperation(
   ports: CliPorts,
-  client: ApiClient,
+  client: Client,
   first: OperationDocument,
 ): Promise<OperationDocument> {
   const progress = createProgress(ports);
@@ -28,7 +34,7 @@ export async function followOperation(
     if (operation.status !== "running") break;
     if (!(await pause(ports, POLL_MS))) throw stopped(operation, "interrupted");
     try {
-      operation = await client.get<OperationDocument>(`/v1/operations/${encodeURIComponent(operation.id)}`);
+      operation = await client.get("/v1/operations/:id", { params: { id: operation.id } });
       silentSinceMs = null;
     } catch (error) {
       if (!(error instanceof CliError) || error.exitCode !== EXIT.unreachable) throw error;
@@ -48,29 +54,24 @@ export async function followOperation(
   return operation;
 }
 
+/** Follows an operation unless `--no-wait` was given, and prints its result. */
+export async function finishOperation(
+  ports: CliPorts,
+  client: Client,
+  begun: OperationDocument,
+  options: WaitOptions,
+): Promise<void> {
+  if (!options.wait) return printResult(ports, options.output, begun, renderOperation);
+  const ended = await followOperation(ports, client, begun);
+  printResult(ports, options.output, ended, () => `${resultOfOperation(ended)}\n`);
+}
+
 function stopped(operation: OperationDocument, reason: string): CliError {
   return new CliError(
     EXIT.unknown,
     `The ${nameOfOperation(operation)} continues, but this command no longer follows it (${reason}).`,
     `'guacamole operation show ${operation.id}' shows the result.`,
   );
-}
-
-/** For commands that print until they are stopped: they also end when their reader does. */
-export function untilNobodyReads(ports: CliPorts): CliPorts {
-  return { ...ports, interrupted: AbortSignal.any([ports.interrupted, ports.readerGone()]) };
-}
-
-/** Returns false after Ctrl-C. */
-export async function pause(ports: CliPorts, durationMs: number): Promise<boolean> {
-  if (ports.interrupted.aborted) return false;
-  try {
-    await ports.clock.sleep(durationMs, ports.interrupted);
-    return !ports.interrupted.aborted;
-  } catch (error) {
-    if (ports.interrupted.aborted) return false;
-    throw error;
-  }
 }
 
 const SPINNER = ["⠋", "⠙", "⠹", "⠸", "⠼", "⠴", "⠦", "⠧", "⠇", "⠏"] as const;
@@ -101,9 +102,9 @@ function createProgress({ terminal }: CliPorts): { show(operation: OperationDocu
   return {
     show(operation) {
       // A new line in the log is more precise than the phase.
-      const isTold = showLog(operation);
+      const hasNews = showLog(operation);
       const line = operation.status === "running" ? operation.phase : lastLine;
-      if (line !== lastLine && !isTold) terminal.err(`${line}\n`);
+      if (line !== lastLine && !hasNews) terminal.err(`${line}\n`);
       lastLine = line;
     },
     end() {

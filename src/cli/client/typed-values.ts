@@ -47,6 +47,18 @@ export function wholeNumber(text: string): number {
   return Number(text);
 }
 
+/** A generation, or a number of versions. @throws {InvalidArgumentError} */
+export function numberFromOne(text: string): number {
+  const value = Number(text);
+  if (!Number.isSafeInteger(value) || value < 1) throw new InvalidArgumentError("Must be a number from 1.");
+  return value;
+}
+
+/** For an option that can be repeated. */
+export function collect(value: string, previous: readonly string[] | undefined): readonly string[] {
+  return [...(previous ?? []), value];
+}
+
 /** Names separated by commas. */
 export function list(text: string): readonly string[] {
   return text.split(",").filter((name) => name !== "");
@@ -92,6 +104,21 @@ export function given<T extends object>(fields: T): { [K in keyof T]?: Exclude<T
   return Object.fromEntries(Object.entries(fields).filter(([, value]) => isGiven(value))) as {
     [K in keyof T]?: Exclude<T[K], undefined>;
   };
+}
+
+/** Whether no field is given. */
+export function isEmpty(fields: object): boolean {
+  return Object.values(fields).every((value) => value === undefined);
+}
+
+/** @throws {CliError} `usage` if nothing would change. */
+export function requireChange(change: object, hint: string): void {
+  if (isEmpty(change)) throw new CliError(EXIT.usage, "name something to change", hint);
+}
+
+/** An empty text removes a value. */
+export function emptyAsNull(text: string | undefined): string | null | undefined {
+  return text === "" ? null : text;
 }
 
 function orInvalid<T>(parsed: Result<T, string>): T {

@@ -1,6 +1,6 @@
 import { CliError, EXIT } from "./exit-code.ts";
-import { pause } from "./follow-operation.ts";
 import type { CliPorts } from "./ports.ts";
+import { pause } from "./wait.ts";
 
 const THINK_MS = 5_000;
 

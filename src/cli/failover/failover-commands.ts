@@ -1,10 +1,8 @@
 import { Command } from "@commander-js/extra-typings";
-import type { ExplanationDocument, FailoverDocument } from "../../api/failover/failover-documents.ts";
-import type { ProblemDocument } from "../../api/http/problem.ts";
-import type { ApiClient } from "../client/client.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
+import type { Client } from "../client/typed-client.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
 import { renderExplanation, renderLossOffer } from "./render-explanation.ts";
 import { renderFailover, renderFailovers } from "./render-history.ts";
@@ -17,7 +15,7 @@ export function historyCommand(ports: CliPorts) {
     .description("Lists failovers and switchovers, newest first.")
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const failovers = await client.get<FailoverDocument[]>("/v1/history");
+      const failovers = await client.get("/v1/history");
       const widthMax = ports.terminal.widthMax();
       printResult(ports, options.output, failovers, (all) => renderFailovers(all, widthMax));
     });
@@ -30,7 +28,7 @@ export function historyCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole history show 3")
     .action(async (number, options) => {
       const client = await openClient(ports, options);
-      const failover = await client.get<FailoverDocument>(`/v1/history/${encodeURIComponent(number)}`);
+      const failover = await client.get("/v1/history/:number", { params: { number } });
       printResult(ports, options.output, failover, renderFailover);
     });
   return new Command("history")
@@ -58,9 +56,8 @@ export function explainCommand(ports: CliPorts) {
     )
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const query = new URLSearchParams(hypothesisOf(options));
-      const path = query.size === 0 ? "/v1/explain" : `/v1/explain?${query}`;
-      printResult(ports, options.output, await client.get<ExplanationDocument>(path), renderExplanation);
+      const explanation = await client.get("/v1/explain", { query: hypothesisOf(options) });
+      printResult(ports, options.output, explanation, renderExplanation);
     });
 }
 
@@ -71,7 +68,7 @@ interface Hypothesis {
 }
 
 /** The members whose loss is explained, from all options. @throws {CliError} if the options contradict each other. */
-function hypothesisOf(options: Hypothesis): Record<string, string> {
+function hypothesisOf(options: Hypothesis) {
   const words = (options.if ?? "").trim().replace(/(^|[\s,])(are |is |were |was )?lost$/, "");
   const parts = words
     .replaceAll(/\bzone(\s*=\s*|\s+)/g, "zone=")
@@ -95,10 +92,7 @@ function hypothesisOf(options: Hypothesis): Record<string, string> {
   const lost = [...(options.lost ?? "").split(","), ...parts.filter((part) => !isZone(part))]
     .map((name) => name.trim())
     .filter((name) => name !== "");
-  return {
-    ...(lost.length === 0 ? {} : { lost: [...new Set(lost)].join(",") }),
-    ...(zone === undefined ? {} : { zone }),
-  };
+  return { lost: lost.length === 0 ? undefined : [...new Set(lost)].join(","), zone };
 }
 
 function zoneOf(part: string): string {
@@ -135,12 +129,8 @@ export function failoverCommand(ports: CliPorts) {
           options,
           "This replaces the primary. Its sessions end, and writes wait for the new primary.",
         );
-      const body = {
-        ...(to === undefined ? {} : { to }),
-        ...(token === undefined ? {} : { acceptLoss: token }),
-      };
       const answer = await client
-        .post<ExplanationDocument>("/v1/failover", body, { idempotencyKey: ports.newId() })
+        .post("/v1/failover", { body: { to, acceptLoss: token } })
         .catch((error: unknown) => {
           throw withOffer(error);
         });
@@ -158,7 +148,7 @@ export function failoverCommand(ports: CliPorts) {
 function withOffer(error: unknown): unknown {
   if (!(error instanceof CliError)) return error;
   const { exitCode, message, hint, problem } = error;
-  const { lossOffer = null } = (problem ?? {}) as Partial<ProblemDocument>;
+  const lossOffer = problem?.lossOffer ?? null;
   if (lossOffer === null) return error;
   const hints = [...(hint === null ? [] : [hint]), ...renderLossOffer(lossOffer)];
   return new CliError(exitCode, message, hints.join("\n  "), problem);
@@ -168,8 +158,8 @@ function withOffer(error: unknown): unknown {
  * Shows which commits would be lost, and asks for confirmation. @throws {CliError} if no loss can be accepted, or
  * there is no terminal.
  */
-async function confirmedLoss(ports: CliPorts, client: ApiClient): Promise<string> {
-  const { lossOffer, sentence, wayOut } = await client.get<ExplanationDocument>("/v1/explain");
+async function confirmedLoss(ports: CliPorts, client: Client): Promise<string> {
+  const { lossOffer, sentence, wayOut } = await client.get("/v1/explain");
   if (lossOffer === null) {
     throw new CliError(
       EXIT.refused,

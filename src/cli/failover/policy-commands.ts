@@ -6,13 +6,13 @@ import type {
 } from "../../api/failover/policy-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { formatDuration, parseDuration } from "../../base/duration.ts";
-import type { ApiClient } from "../client/client.ts";
-import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
-import { pause } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
-import { bytes, milliseconds } from "../client/typed-values.ts";
+import type { Client, Sent } from "../client/typed-client.ts";
+import { bytes, isEmpty, milliseconds, requireChange } from "../client/typed-values.ts";
+import { waitUntil } from "../client/wait.ts";
 import { renderTags } from "../members/render-members.ts";
 
 /** `guacamole topology` */
@@ -30,13 +30,11 @@ function showCommand(ports: CliPorts) {
     .summary("show the topology and its settings")
     .description("Shows which standby follows which server, and all settings with their defaults.")
     .addHelpText("after", "\nExample:\n  guacamole topology show --output yaml")
-    .action(async (options) => {
-      const client = await openClient(ports, options);
-      printResult(ports, options.output, await client.get<TopologyDocument>("/v1/topology"), renderTopology);
-    });
+    .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/topology"), renderTopology));
 }
 
-function setCommand(ports: CliPorts) {
+/** `set` with its options, whose types `changeOf` uses. */
+function setOptions() {
   return clientCommand("set")
     .summary("change settings")
     .description(
@@ -137,81 +135,58 @@ function setCommand(ports: CliPorts) {
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole topology set --synchronous-standbys 2\n  guacamole topology set --on-quorum-loss degrade\n  guacamole topology set --durability async --max-lag 16MB\n  guacamole topology set --on-crash restart --restart-max 20s\n  guacamole topology set --crash-loop-count 3 --crash-loop 10s\n  guacamole topology set --upstream m4=m3 --upstream m5=nearest\n  guacamole topology set --apply-delay m4=4h\n\nDurations: 500ms, 10s, 2m; a number without a unit is in milliseconds. 'guacamole topology show' shows the current settings.",
-    )
-    .action(async (options) => {
-      const client = await openClient(ports, options);
-      const present = await client.get<TopologyDocument>("/v1/topology");
-      const change = changeOf(options, present);
-      const isLosing = change.durability?.mode === "async" && present.durability.mode === "quorum";
-      if (isLosing && options.yes !== true) await confirmLoss(ports);
-      const changed = await client.patch<TopologyDocument>("/v1/topology", change, {
-        idempotencyKey: ports.newId(),
-      });
-      const isSafer = copiesOf(changed) > copiesOf(present);
-      const shown = isSafer ? await untilCommitsWait(ports, client, changed) : changed;
-      printResult(ports, options.output, shown, renderTopology);
-    });
+    );
+}
+
+function setCommand(ports: CliPorts) {
+  return setOptions().action(async (options) => {
+    const client = await openClient(ports, options);
+    const present = await client.get("/v1/topology");
+    const change = changeOf(options, present);
+    const isLosing = change.durability?.mode === "async" && present.durability.mode === "quorum";
+    if (isLosing && options.yes !== true) await confirmLoss(ports);
+    const changed = await client.patch("/v1/topology", { body: change });
+    const isSafer = copiesOf(changed) > copiesOf(present);
+    const shown = isSafer && !isInForce(changed) ? await untilCommitsWait(ports, client) : changed;
+    printResult(ports, options.output, shown, renderTopology);
+  });
 }
 
 const IN_FORCE_MS_MAX = 20_000;
-const POLL_MS = 250;
 
 function copiesOf({ durability }: TopologyDocument): number {
   return durability.mode === "async" ? 0 : durability.synchronousStandbys;
 }
 
+/** Whether commits wait for as many standbys as are wanted and stream. */
+function isInForce(topology: TopologyDocument): boolean {
+  const { primary, cohort, members, isChanging } = topology;
+  if (cohort === null) return true;
+  const able = members.filter(
+    ({ follows, isNoSync, delay }) => follows === primary && !isNoSync && delay === null,
+  );
+  return isChanging !== true && cohort.k >= Math.min(copiesOf(topology), able.length);
+}
+
 /**
- * Until commits wait for as many standbys as are wanted and stream. Before that a failover may lose them, and the primary may still hold a lease.
+ * Before a safer setting is in force a failover may lose commits, and the primary may still hold a lease.
  *
- * @throws {CliError} `unknown` if they do not in time.
+ * @throws {CliError} `unknown` if it is not in force in time.
  */
-async function untilCommitsWait(
-  ports: CliPorts,
-  client: ApiClient,
-  changed: TopologyDocument,
-): Promise<TopologyDocument> {
-  const untilMs = ports.clock.nowMs() + IN_FORCE_MS_MAX;
-  for (let seen = changed; ; seen = await client.get<TopologyDocument>("/v1/topology")) {
-    const { primary, cohort, members, durability, isChanging } = seen;
-    const able = members.filter(
-      ({ follows, isNoSync, delay }) => follows === primary && !isNoSync && delay === null,
-    );
-    const mayDegrade = durability.mode === "quorum" && durability.onQuorumLoss === "degrade";
-    if (cohort === null) return seen;
-    const isMet = isChanging !== true && cohort.k >= Math.min(copiesOf(seen), able.length);
-    // A slow standby is rightly not waited for then, and the answer shows that.
-    if (isMet || (mayDegrade && isChanging !== true && ports.clock.nowMs() >= untilMs)) return seen;
-    if (ports.clock.nowMs() >= untilMs || !(await pause(ports, POLL_MS)))
-      throw new CliError(
-        EXIT.unknown,
-        `The change is committed, but commits still wait for ${cohort.k} of the standbys, not for ${copiesOf(seen)}.`,
-        "It comes into force by itself. 'guacamole status' shows what the cluster waits for.",
-      );
-  }
+async function untilCommitsWait(ports: CliPorts, client: Client): Promise<TopologyDocument> {
+  const seen = await waitUntil(ports, IN_FORCE_MS_MAX, () => client.get("/v1/topology"), isInForce);
+  const { cohort, durability, isChanging } = seen;
+  const mayDegrade = durability.mode === "quorum" && durability.onQuorumLoss === "degrade";
+  // A slow standby is rightly not waited for then, and the answer shows that.
+  if (isInForce(seen) || (mayDegrade && isChanging !== true && !ports.interrupted.aborted)) return seen;
+  throw new CliError(
+    EXIT.unknown,
+    `The change is committed, but commits still wait for ${cohort?.k} of the standbys, not for ${copiesOf(seen)}.`,
+    "It comes into force by itself. 'guacamole status' shows what the cluster waits for.",
+  );
 }
 
-type DurabilityChange = NonNullable<TopologyChange["durability"]>;
-
-interface Wanted {
-  readonly durability?: "quorum" | "async" | undefined;
-  readonly synchronousStandbys?: number | undefined;
-  readonly onQuorumLoss?: "block" | "degrade" | undefined;
-  readonly staleReads?: "allow" | "refuse" | undefined;
-  readonly acrossZones?: "yes" | "no" | undefined;
-  readonly maxLag?: number | undefined;
-  readonly onCrash?: "auto" | "failover" | "restart" | undefined;
-  readonly restartMax?: number | undefined;
-  readonly calm?: number | undefined;
-  readonly crashLoopCount?: number | undefined;
-  readonly crashLoop?: number | undefined;
-  readonly diskStall?: number | undefined;
-  readonly timing?: "lan-fast" | "lan" | "wan" | undefined;
-  readonly lease?: number | undefined;
-  readonly upstream?: Readonly<Record<string, string | null>> | undefined;
-  readonly applyDelay?: Delays | undefined;
-  readonly memberSlots?: "yes" | "no" | undefined;
-  readonly cloneRateMax?: number | undefined;
-}
+type SetOptions = ReturnType<ReturnType<typeof setOptions>["opts"]>;
 
 type Delays = NonNullable<TopologyChange["delays"]>;
 
@@ -233,10 +208,15 @@ function upstream(text: string, before: Record<string, string | null> = {}): Rec
   return { ...before, [standby]: followed === "primary" ? null : followed };
 }
 
-function changeOf(wanted: Wanted, { durability }: TopologyDocument): TopologyChange {
-  const { maxLag } = wanted;
-  const ofQuorum = asQuorum(wanted);
-  const isOfQuorum = Object.keys(ofQuorum).length > 1;
+function changeOf(wanted: SetOptions, { durability }: TopologyDocument): Sent<TopologyChange> {
+  const { maxLag, synchronousStandbys, onQuorumLoss, staleReads, acrossZones, memberSlots } = wanted;
+  const ofQuorum = {
+    synchronousStandbys,
+    onQuorumLoss,
+    staleReads,
+    acrossZones: acrossZones && acrossZones === "yes",
+  };
+  const isOfQuorum = !isEmpty(ofQuorum);
   const mode = wanted.durability ?? durability.mode;
   if (mode === "async" && isOfQuorum)
     throw new CliError(
@@ -252,46 +232,28 @@ function changeOf(wanted: Wanted, { durability }: TopologyDocument): TopologyCha
       "Set --timing first, then --lease with a second command.",
     );
   const isNamed = wanted.durability !== undefined || isOfQuorum || maxLag !== undefined;
-  const failover = failoverChange(wanted);
-  const change: TopologyChange = {
-    ...(isNamed ? { durability: mode === "async" ? asAsync(wanted) : ofQuorum } : {}),
-    ...(Object.keys(failover).length === 0 ? {} : { failover }),
-    ...(wanted.timing === undefined ? {} : { timing: { profile: wanted.timing } }),
-    ...(wanted.lease === undefined ? {} : { timing: { leaseMs: wanted.lease } }),
-    ...(wanted.upstream === undefined ? {} : { upstreams: wanted.upstream }),
-    ...(wanted.applyDelay === undefined ? {} : { delays: wanted.applyDelay }),
-    ...(wanted.cloneRateMax === undefined ? {} : { cloneRateMax: wanted.cloneRateMax || null }),
-    ...(wanted.memberSlots === undefined ? {} : { memberSlots: wanted.memberSlots === "yes" }),
+  const failover: Sent<NonNullable<TopologyChange["failover"]>> = {
+    onCrash: wanted.onCrash,
+    restartMsMax: wanted.restartMax,
+    calmMs: wanted.calm,
+    crashLoopCount: wanted.crashLoopCount,
+    crashLoopMs: wanted.crashLoop,
+    diskStallMs: wanted.diskStall,
   };
-  if (Object.keys(change).length === 0)
-    throw new CliError(EXIT.usage, "name something to change", "See 'guacamole topology set --help'.");
+  const change: Sent<TopologyChange> = {
+    ...(isNamed
+      ? { durability: mode === "async" ? { mode, maxLagBytes: maxLag } : { mode, ...ofQuorum } }
+      : {}),
+    failover: isEmpty(failover) ? undefined : failover,
+    timing:
+      wanted.lease === undefined ? wanted.timing && { profile: wanted.timing } : { leaseMs: wanted.lease },
+    upstreams: wanted.upstream,
+    delays: wanted.applyDelay,
+    cloneRateMax: wanted.cloneRateMax === 0 ? null : wanted.cloneRateMax,
+    memberSlots: memberSlots && memberSlots === "yes",
+  };
+  requireChange(change, "See 'guacamole topology set --help'.");
   return change;
-}
-
-function failoverChange(wanted: Wanted): NonNullable<TopologyChange["failover"]> {
-  const { onCrash, restartMax, calm, crashLoopCount, crashLoop, diskStall } = wanted;
-  return {
-    ...(onCrash === undefined ? {} : { onCrash }),
-    ...(restartMax === undefined ? {} : { restartMsMax: restartMax }),
-    ...(calm === undefined ? {} : { calmMs: calm }),
-    ...(crashLoopCount === undefined ? {} : { crashLoopCount }),
-    ...(crashLoop === undefined ? {} : { crashLoopMs: crashLoop }),
-    ...(diskStall === undefined ? {} : { diskStallMs: diskStall }),
-  };
-}
-
-function asAsync({ maxLag }: Wanted): DurabilityChange {
-  return { mode: "async", ...(maxLag === undefined ? {} : { maxLagBytes: maxLag }) };
-}
-
-function asQuorum({ synchronousStandbys, onQuorumLoss, staleReads, acrossZones }: Wanted): DurabilityChange {
-  return {
-    mode: "quorum",
-    ...(synchronousStandbys === undefined ? {} : { synchronousStandbys }),
-    ...(onQuorumLoss === undefined ? {} : { onQuorumLoss }),
-    ...(staleReads === undefined ? {} : { staleReads }),
-    ...(acrossZones === undefined ? {} : { acrossZones: acrossZones === "yes" }),
-  };
 }
 
 async function confirmLoss(ports: CliPorts): Promise<void> {
@@ -370,7 +332,7 @@ function inTree(
   return [...shown, ...left.map((member) => ({ member, depth: 0 }))];
 }
 
-/** Whom it follows now, and whom it should follow if that is another one. Members of older releases do not say it. */
+/** Its present upstream, and the configured one if that differs. Members of older releases do not send the latter. */
 function renderUpstream({
   follows,
   upstream,
@@ -395,8 +357,7 @@ export function pauseCommand(ports: CliPorts) {
     .addHelpText("after", '\nExample:\n  guacamole pause --reason "moving the storage of m2"')
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const body = { reason: options.reason };
-      const pauses = await client.post<PausesDocument>("/v1/pause", body, { idempotencyKey: ports.newId() });
+      const pauses = await client.post("/v1/pause", { body: { reason: options.reason } });
       printResult(ports, options.output, pauses, renderPauses);
     });
 }
@@ -412,10 +373,7 @@ export function resumeCommand(ports: CliPorts) {
     .addHelpText("after", '\nExample:\n  guacamole resume --reason "moving the storage of m2"')
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const query = options.reason === undefined ? "" : `?reason=${encodeURIComponent(options.reason)}`;
-      const pauses = await client.delete<PausesDocument>(`/v1/pause${query}`, {
-        idempotencyKey: ports.newId(),
-      });
+      const pauses = await client.delete("/v1/pause", { query: { reason: options.reason } });
       printResult(ports, options.output, pauses, renderPauses);
     });
 }

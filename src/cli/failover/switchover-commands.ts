@@ -1,13 +1,13 @@
-import type { OperationDocument } from "../../api/http/operation-document.ts";
 import type { HooksDocument } from "../../api/members/member-documents.ts";
-import type { ClusterDocument, ScheduledSwitchoverDocument } from "../../api/status/cluster-documents.ts";
-import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import type { ScheduledSwitchoverDocument } from "../../api/status/cluster-documents.ts";
+import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
+import { finishOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
+import { withWait } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
 import { strandedConsumers } from "../replication/warn-of-consumers.ts";
-import { finish } from "../status/cluster-commands.ts";
 import { renderScheduled } from "../status/render-status.ts";
 
 /** A hook on the primary's host may take its time before the switchover starts. */
@@ -15,7 +15,7 @@ const HOOKED_DEADLINE_MS = 40_000;
 
 /** `guacamole switchover` */
 export function switchoverCommand(ports: CliPorts) {
-  return clientCommand("switchover")
+  const command = clientCommand("switchover")
     .summary("make another member primary, now or at a given time")
     .description(
       "Makes another member primary. The old primary shuts down cleanly and comes back as a standby. Clients wait for a moment, and no acknowledged commit is lost.\n\nWith --at the switchover is scheduled. At that time it is checked again, and run once. If it is impossible then (the primary has changed, automatic failover is paused, the target does not stream, the cluster has had no Raft leader for five minutes) it is cancelled, and 'guacamole operation list' says why.",
@@ -25,9 +25,8 @@ export function switchoverCommand(ports: CliPorts) {
     .option("--at <time>", "time with a zone: 2027-01-31T03:00:00+01:00 (default: now)")
     .option("--if-here", "only if the member that answers is the primary; for scripts that stop its host")
     .option("--list", "show the scheduled switchover")
-    .option("--cancel", "cancel the scheduled switchover")
-    .option("--wait", "wait until it has finished (not with --at)", true)
-    .option("--no-wait", "return once it has started")
+    .option("--cancel", "cancel the scheduled switchover");
+  return withWait(command, "it has finished (not with --at)")
     .option(...YES)
     .addHelpText(
       "after",
@@ -39,20 +38,16 @@ export function switchoverCommand(ports: CliPorts) {
       const client = await openClient(ports, options);
       const path = "/v1/switchover";
       if (options.list === true || options.cancel === true) {
-        const idempotencyKey = ports.newId();
-        const scheduled =
-          options.cancel === true
-            ? await client.delete<ScheduledSwitchoverDocument[]>(path, { idempotencyKey })
-            : await client.get<ScheduledSwitchoverDocument[]>(path);
+        const scheduled = options.cancel === true ? await client.delete(path) : await client.get(path);
         printResult(ports, options.output, scheduled, renderSchedule);
         return;
       }
       if (options.ifHere === true) {
-        const { reign, freshness } = await client.get<ClusterDocument>("/v1/cluster");
+        const { reign, freshness } = await client.get("/v1/cluster");
         if (reign?.primary !== freshness.answeredBy) {
           const found = { primary: reign?.primary ?? null };
-          const said = `${freshness.answeredBy} is not the primary. Nothing was changed.\n`;
-          printResult(ports, options.output, found, () => said);
+          const text = `${freshness.answeredBy} is not the primary. Nothing was changed.\n`;
+          printResult(ports, options.output, found, () => text);
           return;
         }
       }
@@ -64,12 +59,8 @@ export function switchoverCommand(ports: CliPorts) {
           `This makes ${to ?? "another member"} primary. Sessions on the old primary end, and writes wait for a moment.`,
           await strandedConsumers(client, to),
         );
-      const body = { ...(to === undefined ? {} : { to }), ...(at === undefined ? {} : { at }) };
-      const answer = await client.post<OperationDocument | ScheduledSwitchoverDocument>(path, body, {
-        idempotencyKey: ports.newId(),
-        deadlineMs: HOOKED_DEADLINE_MS,
-      });
-      if ("status" in answer) await finish(ports, client, answer, options);
+      const answer = await client.post(path, { body: { to, at }, deadlineMs: HOOKED_DEADLINE_MS });
+      if ("status" in answer) await finishOperation(ports, client, answer, options);
       else printResult(ports, options.output, answer, (scheduled) => renderSchedule([scheduled]));
     });
 }
@@ -114,10 +105,7 @@ export function hooksCommand(ports: CliPorts) {
       "Lists the hook programs of all hosts, with their latest results. Each host names them in its guacamole.toml under [hooks]: before-switchover, on-role-change, after-switchover, after-failover, timeout-seconds, attempts.",
     )
     .addHelpText("after", "\nExample:\n  guacamole hooks --output json")
-    .action(async (options) => {
-      const client = await openClient(ports, options);
-      printResult(ports, options.output, await client.get<HooksDocument>("/v1/hooks"), renderHooks);
-    });
+    .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/hooks"), renderHooks));
 }
 
 function renderHooks(hooks: HooksDocument): string {

@@ -1,10 +1,13 @@
 /** Shared by the commands for single rules of pg_hba.conf and single entries of pg_ident.conf. */
 import { InvalidArgumentError } from "@commander-js/extra-typings";
-import type { HbaDocument, HbaRuleAddition } from "../../api/hba/access-documents.ts";
-import type { ApiClient, WriteOptions } from "../client/client.ts";
+import type { HbaDocument } from "../../api/hba/access-documents.ts";
 import { clientCommand, openClient } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
+import type { Client } from "../client/typed-client.ts";
+import { isEmpty } from "../client/typed-values.ts";
+import { COMMITTED, withWait } from "../client/wait.ts";
+import { type ChangeOptions, showChanged } from "./show-rules.ts";
 
 /** The rules, or the entries of the maps. */
 export interface ItemList {
@@ -12,22 +15,19 @@ export interface ItemList {
   readonly noun: string;
   /** The same with its article. */
   readonly one: string;
-  readonly path: string;
+  readonly move: (
+    client: Client,
+    item: string,
+    options: ChangeOptions,
+    body: ReturnType<typeof placeIn>,
+  ) => Promise<HbaDocument>;
+  readonly remove: (client: Client, item: string, options: ChangeOptions) => Promise<HbaDocument>;
   /** The first words of its commands. */
   readonly command: string;
   /** Why people move an item. */
   readonly whyOrder: string;
   /** The name of an item in examples. */
   readonly named: string;
-}
-
-/** Prints the result of a change, after waiting until it is in force. */
-export type ShowChanged = (client: ApiClient, hba: HbaDocument, options: ChangeOptions) => Promise<void>;
-
-interface ChangeOptions {
-  readonly wait: boolean;
-  readonly dryRun?: true | undefined;
-  readonly output: "table" | "json" | "yaml";
 }
 
 export const HOW =
@@ -40,15 +40,14 @@ export function whichOf({ one }: ItemList): string {
 
 /** The options of every change of a single item. */
 export function changing(name: string) {
-  return clientCommand(name)
+  const command = clientCommand(name)
     .option("--dry-run", "check the change on every member, and change nothing")
     .option(
       "--generation <number>",
       "refuse the change if somebody has changed the rules since this version",
       whole,
-    )
-    .option("--wait", "wait until every reachable member has applied it", true)
-    .option("--no-wait", "return once the change is committed");
+    );
+  return withWait(command, "every reachable member has applied it", COMMITTED);
 }
 
 /** The same, with the options for the item's place. */
@@ -60,7 +59,7 @@ export function placing(name: string) {
 }
 
 /** `move` */
-export function moveCommand(ports: CliPorts, show: ShowChanged, list: ItemList) {
+export function moveCommand(ports: CliPorts, list: ItemList) {
   const { noun, one, command, whyOrder, named } = list;
   return placing("move")
     .summary(`move ${one}`)
@@ -72,15 +71,15 @@ export function moveCommand(ports: CliPorts, show: ShowChanged, list: ItemList) 
     )
     .action(async (item, options) => {
       const place = placeIn(options);
-      if (Object.keys(place).length === 0) throw new CliError(EXIT.usage, "add --before, --after or --at");
+      if (isEmpty(place)) throw new CliError(EXIT.usage, "add --before, --after or --at");
       const client = await openClient(ports, options);
-      const path = pathOf(list, item, options);
-      await show(client, await client.patch<HbaDocument>(path, place, writing(ports, options)), options);
+
+      await showChanged(ports, client, await list.move(client, item, options, place), options);
     });
 }
 
 /** `remove` */
-export function removeCommand(ports: CliPorts, show: ShowChanged, list: ItemList) {
+export function removeCommand(ports: CliPorts, list: ItemList) {
   const { noun, one, command, named } = list;
   return changing("remove")
     .summary(`remove ${one}`)
@@ -92,29 +91,14 @@ export function removeCommand(ports: CliPorts, show: ShowChanged, list: ItemList
     )
     .action(async (item, options) => {
       const client = await openClient(ports, options);
-      const path = pathOf(list, item, options);
-      await show(client, await client.delete<HbaDocument>(path, writing(ports, options)), options);
+
+      await showChanged(ports, client, await list.remove(client, item, options), options);
     });
 }
 
-/** @param item null: the whole list. */
-export function pathOf(
-  { path }: ItemList,
-  item: string | null,
-  { dryRun }: Pick<ChangeOptions, "dryRun">,
-): string {
-  const whole = item === null ? path : `${path}/${encodeURIComponent(item)}`;
-  return dryRun === true ? `${whole}?dryRun=true` : whole;
-}
-
-export function writing(
-  ports: CliPorts,
-  { generation }: { readonly generation?: number | undefined },
-): WriteOptions {
-  return {
-    idempotencyKey: ports.newId(),
-    ...(generation === undefined ? {} : { ifMatch: `"${generation}"` }),
-  };
+/** The parts of a request that the options of `changing` give. */
+export function writing({ dryRun, generation }: ChangeOptions) {
+  return { query: { dryRun }, ifMatch: generation };
 }
 
 interface Place {
@@ -124,14 +108,10 @@ interface Place {
 }
 
 /** @throws {CliError} `usage` for more than one place. */
-export function placeIn({ at, before, after }: Place): Pick<HbaRuleAddition, "at" | "before" | "after"> {
+export function placeIn({ at, before, after }: Place) {
   if ([at, before, after].filter((each) => each !== undefined).length > 1)
     throw new CliError(EXIT.usage, "--before, --after and --at cannot be combined");
-  return {
-    ...(at === undefined ? {} : { at }),
-    ...(before === undefined ? {} : { before: asReference(before) }),
-    ...(after === undefined ? {} : { after: asReference(after) }),
-  };
+  return { at, before: before && asReference(before), after: after && asReference(after) };
 }
 
 function asReference(text: string): string | number {
@@ -147,10 +127,4 @@ export function reference(text: string): string {
 function whole(text: string): number {
   if (!/^[1-9]\d{0,8}$/.test(text)) throw new InvalidArgumentError("Must be a number from 1.");
   return Number(text);
-}
-
-/** @throws {CliError} `usage` if nothing would change. */
-export function requireChange(change: object, help: string): void {
-  if (Object.keys(change).length === 0)
-    throw new CliError(EXIT.usage, "name something to change", `See '${help} --help'.`);
 }

@@ -1,27 +1,24 @@
 import { Command } from "@commander-js/extra-typings";
-import type { HbaDocument, HbaExplanationDocument, HbaRequest } from "../../api/hba/access-documents.ts";
+import type { HbaExplanationDocument, HbaRequest } from "../../api/hba/access-documents.ts";
 import { parseHba } from "../../cluster/hba/hba-text.ts";
-import type { ApiClient } from "../client/client.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
-import { pause } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { nameOfFile, readText } from "../client/read-text.ts";
-import { renderTable, withoutControls } from "../client/render-table.ts";
+import { withoutControls } from "../client/render-table.ts";
+import type { Sent } from "../client/typed-client.ts";
 import { list } from "../client/typed-values.ts";
+import { COMMITTED, withWait } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
-import { moveCommand, removeCommand, type ShowChanged } from "./access-item-commands.ts";
+import { moveCommand, removeCommand } from "./access-item-commands.ts";
 import { hbaMapCommand } from "./hba-map-commands.ts";
 import { addRuleCommand, changeRuleCommand, RULES } from "./hba-rule-commands.ts";
+import { renderHba, showChanged } from "./show-rules.ts";
 
 const PATH = "/v1/access/hba";
-const POLL_MS = 200;
-/** A healthy member reloads its rules within a second. */
-const IN_FORCE_MS_MAX = 15_000;
 
 /** `guacamole hba` */
 export function hbaCommand(ports: CliPorts) {
-  const show = showChanged(ports);
   return new Command("hba")
     .summary("who may connect: the rules of pg_hba.conf, on every member")
     .description(
@@ -29,11 +26,11 @@ export function hbaCommand(ports: CliPorts) {
     )
     .addCommand(showCommand(ports), { isDefault: true })
     .addCommand(setCommand(ports))
-    .addCommand(addRuleCommand(ports, show))
-    .addCommand(changeRuleCommand(ports, show))
-    .addCommand(moveCommand(ports, show, RULES))
-    .addCommand(removeCommand(ports, show, RULES))
-    .addCommand(hbaMapCommand(ports, show))
+    .addCommand(addRuleCommand(ports))
+    .addCommand(changeRuleCommand(ports))
+    .addCommand(moveCommand(ports, RULES))
+    .addCommand(removeCommand(ports, RULES))
+    .addCommand(hbaMapCommand(ports))
     .addCommand(resetCommand(ports))
     .addCommand(explainCommand(ports));
 }
@@ -48,16 +45,14 @@ function showCommand(ports: CliPorts) {
     .addHelpText("after", "\nExamples:\n  guacamole hba show\n  guacamole hba show --text > pg_hba.conf")
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const hba = await client.get<HbaDocument>(PATH);
+      const hba = await client.get(PATH);
       printResult(ports, options.output, hba, options.text === true ? ({ text }) => text : renderHba);
     });
 }
 
 /** The options of every change. */
 function changing(name: string) {
-  return clientCommand(name)
-    .option("--wait", "wait until every reachable member has applied them", true)
-    .option("--no-wait", "return once the change is committed");
+  return withWait(clientCommand(name), "every reachable member has applied them", COMMITTED);
 }
 
 function setCommand(ports: CliPorts) {
@@ -76,23 +71,18 @@ function setCommand(ports: CliPorts) {
       "\nExamples:\n  guacamole hba set --file pg_hba.conf\n  guacamole hba set --file pg_hba.conf --dry-run\n  guacamole hba show --text | sed s/md5/scram-sha-256/ | guacamole hba set --file -",
     )
     .action(async (options) => {
-      const request: HbaRequest = {
+      const body: Sent<HbaRequest> = {
         ...(await rulesIn(options)),
-        ...(options.ident === undefined ? {} : { identText: await readText(options.ident) }),
+        identText: options.ident === undefined ? undefined : await readText(options.ident),
       };
       const client = await openClient(ports, options);
-      const isDry = options.dryRun === true;
-      const path = isDry ? `${PATH}?dryRun=true` : PATH;
-      if (options.none === true && !isDry)
+      const { dryRun } = options;
+      if (options.none === true && dryRun !== true)
         await warnFirst(ports, options, "This removes all rules: no application can connect any longer.");
-      const hba = await client
-        .put<HbaDocument>(path, request, { idempotencyKey: ports.newId() })
-        .catch((error: unknown) => {
-          throw withFileNames(error, { text: options.file, identText: options.ident });
-        });
-      const shown = isDry || !options.wait ? hba : await awaitInForce(ports, client, hba);
-      if (isDry) ports.terminal.err("PostgreSQL accepts these rules. Nothing was changed.\n");
-      printResult(ports, options.output, shown, renderHba);
+      const hba = await client.put(PATH, { query: { dryRun }, body }).catch((error: unknown) => {
+        throw withFileNames(error, { text: options.file, identText: options.ident });
+      });
+      await showChanged(ports, client, hba, options);
     });
 }
 
@@ -138,9 +128,7 @@ function resetCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole hba reset")
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const hba = await client.delete<HbaDocument>(PATH, { idempotencyKey: ports.newId() });
-      const shown = options.wait ? await awaitInForce(ports, client, hba) : hba;
-      printResult(ports, options.output, shown, renderHba);
+      await showChanged(ports, client, await client.delete(PATH), options);
     });
 }
 
@@ -167,118 +155,15 @@ function explainCommand(ports: CliPorts) {
       if (options.ssl === true && options.gss === true)
         throw new CliError(EXIT.usage, "--ssl and --gss cannot be combined");
       const client = await openClient(ports, options);
-      const encryption = options.ssl === true ? "ssl" : options.gss === true ? "gss" : null;
-      const body = {
-        user: options.user,
-        ...(options.database === undefined ? {} : { database: options.database }),
-        ...(options.address === undefined ? {} : { address: options.address }),
-        ...(encryption === null ? {} : { encryption }),
-        ...(options.replication === true ? { isReplication: true } : {}),
-        ...(options.memberOf === undefined ? {} : { memberOf: options.memberOf }),
-        ...(options.member === undefined ? {} : { member: options.member }),
-        ...(options.file === undefined ? {} : { text: await readText(options.file) }),
-      };
-      const explained = await client.post<HbaExplanationDocument>(`${PATH}/explain`, body);
+      const encryption = options.ssl === true ? "ssl" : options.gss === true ? "gss" : undefined;
+      const { user, database, address, replication: isReplication, memberOf, member } = options;
+      const text = options.file === undefined ? undefined : await readText(options.file);
+      const explained = await client.post(`${PATH}/explain`, {
+        body: { user, database, address, encryption, isReplication, memberOf, member, text },
+        takesKey: false,
+      });
       printResult(ports, options.output, explained, renderExplanation);
     });
-}
-
-/** Waits for a change of a single rule, and prints the result. */
-function showChanged(ports: CliPorts): ShowChanged {
-  return async (client, hba, { wait, dryRun, output }) => {
-    const isDry = dryRun === true;
-    const shown = wait && !isDry ? await awaitInForce(ports, client, hba) : hba;
-    if (isDry) ports.terminal.err("PostgreSQL accepts these rules. Nothing was changed.\n");
-    printResult(ports, output, shown, renderHba);
-  };
-}
-
-/**
- * @throws {CliError} `failed` if a member's PostgreSQL rejects the rules, `unknown` if a member does not confirm them
- *   in time.
- */
-async function awaitInForce(ports: CliPorts, client: ApiClient, agreed: HbaDocument): Promise<HbaDocument> {
-  const untilMs = ports.clock.nowMs() + IN_FORCE_MS_MAX;
-  while (true) {
-    const hba = await client.get<HbaDocument>(PATH);
-    const refused = hba.members.find(({ state }) => state === "refused");
-    if (refused !== undefined)
-      throw new CliError(EXIT.failed, `${refused.name} keeps the old rules: ${refused.problem}`);
-    if (hba.members.every(({ state }) => state !== "pending")) return { ...hba, tried: agreed.tried };
-    const isOver = ports.clock.nowMs() >= untilMs;
-    if (isOver || !(await pause(ports, POLL_MS))) {
-      const pending = hba.members.filter(({ state }) => state === "pending").map(({ name }) => name);
-      throw new CliError(
-        EXIT.unknown,
-        `The rules are committed, but not applied yet on ${pending.join(", ")}.`,
-        "'guacamole status' shows what these members wait for.",
-      );
-    }
-  }
-}
-
-function renderHba(hba: HbaDocument): string {
-  const { generation, isDefault, ownRules, rules, identMaps, warnings, members, tried } = hba;
-  const parts = [
-    "Guacamole's own, first:",
-    renderRules(ownRules),
-    isDefault ? "The default rules apply instead:" : `Then (generation ${generation} of all settings):`,
-    rules.length === 0 ? "no rules: no application can connect\n" : renderRules(rules),
-    ...(identMaps.length === 0 ? [] : ["Maps, for rules with the option map:", renderMaps(identMaps)]),
-    ...(warnings.length === 0
-      ? []
-      : [`${warnings.map(({ rule, message }) => `rule ${rule}: ${withoutControls(message)}`).join("\n")}\n`]),
-    renderTable(
-      ["member", "rules", ""],
-      members.map(({ name, state, problem }) => [name, state, problem ?? ""]),
-    ),
-    ...tried
-      .filter(({ isGood }) => !isGood)
-      .map(({ member, detail }) => `${member} has not checked them: ${withoutControls(detail)}\n`),
-  ];
-  return parts.join("\n");
-}
-
-function renderRules(rules: HbaDocument["rules"]): string {
-  const isNamed = rules.some(({ name }) => name !== undefined);
-  return renderTable(
-    [
-      "",
-      ...(isNamed ? ["name"] : []),
-      "type",
-      "databases",
-      "users",
-      "address",
-      "method",
-      "only on",
-      "comment",
-    ],
-    rules.map(({ number: at, name = "", type, databases, users, address, method, ...rest }) => [
-      String(at),
-      ...(isNamed ? [name] : []),
-      type,
-      databases.join(","),
-      users.join(","),
-      address ?? "",
-      [method, ...Object.entries(rest.options ?? {}).map(([key, value]) => `${key}=${value}`)].join(" "),
-      [...(rest.roles ?? []), ...(rest.members ?? [])].join(" "),
-      (rest.comment ?? "").split("\n").at(-1) ?? "",
-    ]),
-  );
-}
-
-function renderMaps(entries: HbaDocument["identMaps"]): string {
-  const isNamed = entries.some(({ name }) => name !== undefined);
-  return renderTable(
-    ["", ...(isNamed ? ["name"] : []), "map", "system user", "database user"],
-    entries.map(({ number: at, name = "", map, systemUser, databaseUser }) => [
-      String(at),
-      ...(isNamed ? [name] : []),
-      map,
-      systemUser,
-      databaseUser,
-    ]),
-  );
 }
 
 function renderExplanation({ sentence, rule, open, member, role }: HbaExplanationDocument): string {

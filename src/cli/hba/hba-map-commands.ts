@@ -1,30 +1,34 @@
 import { Command } from "@commander-js/extra-typings";
-import type { HbaDocument, IdentMapAddition, IdentMapChange } from "../../api/hba/access-documents.ts";
+import type { IdentMapAddition, IdentMapChange } from "../../api/hba/access-documents.ts";
 import type { IdentMap } from "../../cluster/hba/hba-rule.ts";
 import { parseIdent } from "../../cluster/hba/hba-text.ts";
 import { openClient } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
+import type { Sent } from "../client/typed-client.ts";
+import { emptyAsNull, requireChange } from "../client/typed-values.ts";
 import {
   changing,
   HOW,
   type ItemList,
   moveCommand,
-  pathOf,
   placeIn,
   placing,
   reference,
   removeCommand,
-  requireChange,
-  type ShowChanged,
   whichOf,
   writing,
 } from "./access-item-commands.ts";
+import { showChanged } from "./show-rules.ts";
+
+const PATH = "/v1/access/hba/ident-maps";
+const ONE = `${PATH}/:entry` as const;
 
 const ENTRIES: ItemList = {
   noun: "entry",
   one: "an entry",
-  path: "/v1/access/hba/ident-maps",
+  move: (client, entry, options, body) => client.patch(ONE, { ...writing(options), params: { entry }, body }),
+  remove: (client, entry, options) => client.delete(ONE, { ...writing(options), params: { entry } }),
   command: "guacamole hba map",
   whyOrder: "the order has no effect on connections",
   named: "staff",
@@ -33,19 +37,19 @@ const ENTRIES: ItemList = {
 const LINE = `An entry is a line of pg_ident.conf: the map (rules name it as map=krb), the system user, and the role. A system user that begins with a slash is a regular expression, and \\1 is its first group: put quotes around both.`;
 
 /** `guacamole hba map` */
-export function hbaMapCommand(ports: CliPorts, show: ShowChanged) {
+export function hbaMapCommand(ports: CliPorts) {
   return new Command("map")
     .summary("change single entries of pg_ident.conf")
     .description(
       "Changes which system users may connect as which role, for rules with the option 'map'. 'guacamole hba show' lists the entries.",
     )
-    .addCommand(addCommand(ports, show))
-    .addCommand(changeCommand(ports, show))
-    .addCommand(moveCommand(ports, show, ENTRIES))
-    .addCommand(removeCommand(ports, show, ENTRIES));
+    .addCommand(addCommand(ports))
+    .addCommand(changeCommand(ports))
+    .addCommand(moveCommand(ports, ENTRIES))
+    .addCommand(removeCommand(ports, ENTRIES));
 }
 
-function addCommand(ports: CliPorts, show: ShowChanged) {
+function addCommand(ports: CliPorts) {
   return placing("add")
     .summary("add an entry")
     .description(`Adds an entry to a map. A map exists as long as it has entries. ${LINE} ${HOW}`)
@@ -56,19 +60,13 @@ function addCommand(ports: CliPorts, show: ShowChanged) {
       "\nExamples:\n  guacamole hba map add krb ann@EXAMPLE.COM ann\n  guacamole hba map add krb '/^(.*)@EXAMPLE\\.COM$' '\\1' --name staff",
     )
     .action(async (words, options) => {
-      const { name } = options;
-      const body: IdentMapAddition = {
-        ...entryIn(words),
-        ...(name === undefined ? {} : { name }),
-        ...placeIn(options),
-      };
+      const body: Sent<IdentMapAddition> = { ...entryIn(words), name: options.name, ...placeIn(options) };
       const client = await openClient(ports, options);
-      const path = pathOf(ENTRIES, null, options);
-      await show(client, await client.post<HbaDocument>(path, body, writing(ports, options)), options);
+      await showChanged(ports, client, await client.post(PATH, { ...writing(options), body }), options);
     });
 }
 
-function changeCommand(ports: CliPorts, show: ShowChanged) {
+function changeCommand(ports: CliPorts) {
   return changing("change")
     .summary("change an entry")
     .description(`Changes an entry: its line, its name, or both. ${LINE} ${whichOf(ENTRIES)} ${HOW}`)
@@ -80,15 +78,14 @@ function changeCommand(ports: CliPorts, show: ShowChanged) {
       "\nExamples:\n  guacamole hba map change staff krb '/^(.*)@EXAMPLE\\.ORG$' '\\1'\n  guacamole hba map change 2 --name ann --generation 12",
     )
     .action(async (entry, words, options) => {
-      const { name } = options;
-      const body: IdentMapChange = {
+      const body: Sent<IdentMapChange> = {
         ...(words.length === 0 ? {} : entryIn(words)),
-        ...(name === undefined ? {} : { name: name === "" ? null : name }),
+        name: emptyAsNull(options.name),
       };
-      requireChange(body, "guacamole hba map change");
+      requireChange(body, "See 'guacamole hba map change --help'.");
       const client = await openClient(ports, options);
-      const path = pathOf(ENTRIES, entry, options);
-      await show(client, await client.patch<HbaDocument>(path, body, writing(ports, options)), options);
+      const hba = await client.patch(ONE, { ...writing(options), params: { entry }, body });
+      await showChanged(ports, client, hba, options);
     });
 }
 

@@ -1,36 +1,39 @@
 import { Option } from "@commander-js/extra-typings";
-import type { HbaDocument, HbaRuleAddition, HbaRuleChange } from "../../api/hba/access-documents.ts";
+import type { HbaRuleAddition, HbaRuleChange } from "../../api/hba/access-documents.ts";
 import type { HbaRule } from "../../cluster/hba/hba-rule.ts";
 import { parseHba } from "../../cluster/hba/hba-text.ts";
 import { openClient } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
-import { list } from "../client/typed-values.ts";
+import type { Sent } from "../client/typed-client.ts";
+import { emptyAsNull, list, requireChange } from "../client/typed-values.ts";
 import {
   changing,
   HOW,
   type ItemList,
-  pathOf,
   placeIn,
   placing,
   reference,
-  requireChange,
-  type ShowChanged,
   whichOf,
   writing,
 } from "./access-item-commands.ts";
+import { showChanged } from "./show-rules.ts";
+
+const PATH = "/v1/access/hba/rules";
+const ONE = `${PATH}/:rule` as const;
 
 export const RULES: ItemList = {
   noun: "rule",
   one: "a rule",
-  path: "/v1/access/hba/rules",
+  move: (client, rule, options, body) => client.patch(ONE, { ...writing(options), params: { rule }, body }),
+  remove: (client, rule, options) => client.delete(ONE, { ...writing(options), params: { rule } }),
   command: "guacamole hba",
   whyOrder: "the first matching rule decides",
   named: "sales-app",
 };
 
 /** `guacamole hba add` */
-export function addRuleCommand(ports: CliPorts, show: ShowChanged) {
+export function addRuleCommand(ports: CliPorts) {
   return placing("add")
     .summary("add a rule")
     .description(
@@ -51,23 +54,17 @@ export function addRuleCommand(ports: CliPorts, show: ShowChanged) {
       '\nExamples:\n  guacamole hba add hostssl sales app 10.0.0.0/8 scram-sha-256 --name sales-app\n  guacamole hba add "host all all 10.9.0.0/16 reject" --comment "the old office" --before 1\n  guacamole hba add hostssl sales reports 10.0.0.0/8 scram-sha-256 --role standby --after sales-app',
     )
     .action(async (words, options) => {
-      const { name, comment, role, member } = options;
-      const body = {
-        ...asRequest(ruleIn(words)),
-        ...(name === undefined ? {} : { name }),
-        ...(comment === undefined ? {} : { comment }),
-        ...(role === undefined ? {} : { roles: [role] }),
-        ...(member === undefined ? {} : { members: [...member] }),
-        ...placeIn(options),
-      };
+      const rule = ruleIn(words);
+      const { name = rule.name, comment = rule.comment, role, member: members = rule.members } = options;
+      const roles = role === undefined ? rule.roles : [role];
+      const body: Sent<HbaRuleAddition> = { ...rule, name, comment, roles, members, ...placeIn(options) };
       const client = await openClient(ports, options);
-      const hba = await client.post<HbaDocument>(pathOf(RULES, null, options), body, writing(ports, options));
-      await show(client, hba, options);
+      await showChanged(ports, client, await client.post(PATH, { ...writing(options), body }), options);
     });
 }
 
 /** `guacamole hba change` */
-export function changeRuleCommand(ports: CliPorts, show: ShowChanged) {
+export function changeRuleCommand(ports: CliPorts) {
   return changing("change")
     .summary("change a rule")
     .description(
@@ -91,21 +88,17 @@ export function changeRuleCommand(ports: CliPorts, show: ShowChanged) {
     )
     .action(async (rule, words, options) => {
       const { name, comment, role, member } = options;
-      const body: HbaRuleChange = {
+      const body: Sent<HbaRuleChange> = {
         ...(words.length === 0 ? {} : lineOf(ruleIn(words))),
-        ...(name === undefined ? {} : { name: name === "" ? null : name }),
-        ...(comment === undefined ? {} : { comment: comment === "" ? null : comment }),
-        ...(role === undefined ? {} : { roles: role === "both" ? null : [role] }),
-        ...(member === undefined ? {} : { members: member.length === 0 ? null : [...member] }),
+        name: emptyAsNull(name),
+        comment: emptyAsNull(comment),
+        roles: role === "both" ? null : role && [role],
+        members: member?.length === 0 ? null : member,
       };
-      requireChange(body, "guacamole hba change");
+      requireChange(body, "See 'guacamole hba change --help'.");
       const client = await openClient(ports, options);
-      const hba = await client.patch<HbaDocument>(
-        pathOf(RULES, rule, options),
-        body,
-        writing(ports, options),
-      );
-      await show(client, hba, options);
+      const hba = await client.patch(ONE, { ...writing(options), params: { rule }, body });
+      await showChanged(ports, client, hba, options);
     });
 }
 
@@ -117,20 +110,8 @@ function ruleIn(words: readonly string[]): HbaRule {
   return rule;
 }
 
-function asRequest(rule: HbaRule): HbaRuleAddition {
-  const { databases, users, options, roles, members, ...rest } = rule;
-  return {
-    ...rest,
-    databases: [...databases],
-    users: [...users],
-    ...(options === undefined ? {} : { options: { ...options } }),
-    ...(roles === undefined ? {} : { roles: [...roles] }),
-    ...(members === undefined ? {} : { members: [...members] }),
-  };
-}
-
 /** Replaces the whole rule: parts that the line does not name are removed. */
-function lineOf(rule: HbaRule): HbaRuleChange {
-  const { type, databases, users, address = null, method, options = null } = asRequest(rule);
+function lineOf(rule: HbaRule): Sent<HbaRuleChange> {
+  const { type, databases, users, address = null, method, options = null } = rule;
   return { type, databases, users, address, method, options };
 }

@@ -1,13 +1,13 @@
-import type { AuditPageDocument, AuditRecordDocument } from "../../api/history/event-documents.ts";
+import type { AuditRecordDocument } from "../../api/history/event-documents.ts";
 import { parseInstantOrDay } from "../../api/http/instant.ts";
 import { parseDuration } from "../../base/duration.ts";
 import { ok, type Result } from "../../base/result.ts";
-import type { ApiClient } from "../client/client.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
-import { pause, untilNobodyReads } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { withoutControls } from "../client/render-table.ts";
+import type { Client } from "../client/typed-client.ts";
+import { pause, untilNobodyReads } from "../client/wait.ts";
 
 const PAGE_RECORDS = 500;
 const LOOK_EVERY_MS = 1_000;
@@ -32,10 +32,8 @@ export function auditCommand(ports: CliPorts) {
     .action(async (options) => {
       const client = await openClient(ports, options);
       const format: string = options.output;
-      const query = {
-        ...(options.by === undefined ? {} : { by: options.by }),
-        ...(options.since === undefined ? {} : { since: sinceOf(options.since, ports.clock.wallMs()) }),
-      };
+      const since = options.since === undefined ? undefined : sinceOf(options.since, ports.clock.wallMs());
+      const query = { by: options.by, since };
       const print = (records: readonly AuditRecordDocument[]) => {
         const isLines = format === "jsonl" || (format === "json" && options.follow === true);
         if (isLines) ports.terminal.out(records.map((record) => `${JSON.stringify(record)}\n`).join(""));
@@ -50,14 +48,13 @@ export function auditCommand(ports: CliPorts) {
   return command;
 }
 
-type Query = Readonly<Record<string, string>>;
+type Query = Readonly<Record<"by" | "since", string | undefined>>;
 
-async function readAll(client: ApiClient, query: Query, after: string) {
+async function readAll(client: Client, query: Query, after: string) {
   const records: AuditRecordDocument[] = [];
   let next = after;
   while (true) {
-    const parameters = new URLSearchParams({ ...query, after: next, limit: String(PAGE_RECORDS) });
-    const page = await client.get<AuditPageDocument>(`/v1/audit?${parameters}`);
+    const page = await client.get("/v1/audit", { query: { ...query, after: next, limit: PAGE_RECORDS } });
     records.push(...page.records);
     next = page.next;
     if (page.records.length < PAGE_RECORDS) return { records, next };
@@ -67,7 +64,7 @@ async function readAll(client: ApiClient, query: Query, after: string) {
 /** Continues after the last record when a connection ends. */
 async function follow(
   ports: CliPorts,
-  client: ApiClient,
+  client: Client,
   query: Query,
   print: (records: readonly AuditRecordDocument[]) => void,
 ): Promise<void> {

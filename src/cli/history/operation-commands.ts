@@ -1,16 +1,20 @@
 import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
-import type { EventDocument, EventPageDocument } from "../../api/history/event-documents.ts";
+import type { EventDocument } from "../../api/history/event-documents.ts";
 import type { OperationDocument } from "../../api/http/operation-document.ts";
-import { parseJson } from "../../base/nesting.ts";
-import type { ApiClient } from "../client/client.ts";
-import { clientCommand, type OutputFormat, openClient, printResult } from "../client/client-command.ts";
+import {
+  askAndPrint,
+  clientCommand,
+  type OutputFormat,
+  openClient,
+  printResult,
+} from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
-import { pause, untilNobodyReads } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
+import { renderOperation } from "../client/render-operation.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
-import { operationPath, steerCommand } from "../members/restart-commands.ts";
-import { renderOperation } from "../status/render-status.ts";
-import { readServerSentEvents } from "./server-sent-events.ts";
+import type { Client } from "../client/typed-client.ts";
+import { pause, untilNobodyReads } from "../client/wait.ts";
+import { wholeId } from "../client/whole-id.ts";
 
 const RECONNECT_MS = 1_000;
 const PAGE_EVENTS = 500;
@@ -20,22 +24,18 @@ export function operationCommand(ports: CliPorts) {
   const list = clientCommand("list")
     .summary("list operations, newest first")
     .description("Lists operations, newest first.")
-    .action(async (options) => {
-      const client = await openClient(ports, options);
-      printResult(
-        ports,
-        options.output,
-        await client.get<OperationDocument[]>("/v1/operations"),
-        renderOperations,
-      );
-    });
+    .action((options) =>
+      askAndPrint(ports, options, (client) => client.get("/v1/operations"), renderOperations),
+    );
   const show = clientCommand("show")
     .summary("show an operation with its log")
     .description("Shows an operation with its log.")
     .argument("<id>", "id of the operation; its beginning is enough")
     .action(async (id, options) => {
       const client = await openClient(ports, options);
-      const operation = await client.get<OperationDocument>(await operationPath(client, id));
+      const operation = await client.get("/v1/operations/:id", {
+        params: { id: await operationId(client, id) },
+      });
       printResult(ports, options.output, operation, renderOperation);
     });
   return new Command("operation")
@@ -48,6 +48,44 @@ export function operationCommand(ports: CliPorts) {
     .addCommand(steerCommand(ports, "pause"))
     .addCommand(steerCommand(ports, "resume"))
     .addCommand(steerCommand(ports, "cancel"));
+}
+
+const STEERING = {
+  pause: {
+    summary: "pause a rolling restart",
+    description:
+      "Pauses a rolling restart: no further member is restarted. The member that is restarting comes back first.",
+  },
+  resume: {
+    summary: "continue a paused rolling restart",
+    description: "Continues a rolling restart after 'guacamole operation pause'.",
+  },
+  cancel: {
+    summary: "cancel a rolling restart, or a switchover",
+    description:
+      "Cancels a rolling restart. The member that is restarting comes back first, and no further member is restarted. A switchover can be cancelled until its primary begins to shut down.",
+  },
+} as const;
+
+/** `guacamole operation pause|resume|cancel` */
+function steerCommand(ports: CliPorts, wish: keyof typeof STEERING) {
+  return clientCommand(wish)
+    .summary(STEERING[wish].summary)
+    .description(STEERING[wish].description)
+    .argument("<id>", "id of the operation; its beginning is enough")
+    .addHelpText("after", `\nExample:\n  guacamole operation ${wish} 6f0c…`)
+    .action(async (id, options) => {
+      const client = await openClient(ports, options);
+      const params = { id: await operationId(client, id) };
+      const steered = await client.post(`/v1/operations/:id/${wish}`, { params });
+      printResult(ports, options.output, steered, renderOperation);
+    });
+}
+
+/** The id that starts with this text. @throws {CliError} for none, and for more than one. */
+async function operationId(client: Client, start: string): Promise<string> {
+  const ids = (await client.get("/v1/operations")).map(({ id }) => id);
+  return wholeId(start, ids, "guacamole operation list");
 }
 
 function renderOperations(operations: readonly OperationDocument[]): string {
@@ -84,11 +122,11 @@ export function eventsCommand(ports: CliPorts) {
     });
 }
 
-async function readAll(client: ApiClient, after: number): Promise<EventDocument[]> {
+async function readAll(client: Client, after: number): Promise<EventDocument[]> {
   const all: EventDocument[] = [];
   let next = after;
   while (true) {
-    const page = await client.get<EventPageDocument>(`/v1/events?after=${next}&limit=${PAGE_EVENTS}`);
+    const page = await client.get("/v1/events", { query: { after: next, limit: PAGE_EVENTS } });
     all.push(...page.events);
     if (page.events.length < PAGE_EVENTS || page.next <= next) return all;
     next = page.next;
@@ -96,20 +134,14 @@ async function readAll(client: ApiClient, after: number): Promise<EventDocument[
 }
 
 /** Continues after the last event when a connection ends. */
-async function follow(
-  ports: CliPorts,
-  client: ApiClient,
-  after: number,
-  format: OutputFormat,
-): Promise<void> {
+async function follow(ports: CliPorts, client: Client, after: number, format: OutputFormat): Promise<void> {
   let last = after;
   let isFirst = true;
   do {
     try {
-      const stream = await client.stream("/v1/events", last, ports.interrupted);
+      const events = await client.events(last, ports.interrupted);
       isFirst = false;
-      for await (const { data } of readServerSentEvents(stream)) {
-        const event = parseJson(data) as EventDocument;
+      for await (const event of events) {
         last = event.id;
         ports.terminal.out(format === "json" ? `${JSON.stringify(event)}\n` : renderEvent(event));
       }

@@ -1,10 +1,9 @@
 import { Command } from "@commander-js/extra-typings";
-import type { OperationDocument } from "../../api/http/operation-document.ts";
-import type { AuthorityDocument } from "../../api/identity/authority-documents.ts";
-import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { followOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
-import { renderOperation } from "../status/render-status.ts";
+import { renderOperation } from "../client/render-operation.ts";
+import { withWait } from "../client/wait.ts";
 import { renderAuthority } from "./render-authority.ts";
 
 const PATH = "/v1/certificates/authority";
@@ -35,10 +34,7 @@ function showCommand(ports: CliPorts) {
     .summary("show the certificate authority, and the progress of its replacement")
     .description("Shows the certificate authority, and the progress of its replacement.")
     .addHelpText("after", "\nExample:\n  guacamole certificates show")
-    .action(async (options) => {
-      const client = await openClient(ports, options);
-      printResult(ports, options.output, await client.get<AuthorityDocument>(PATH), renderAuthority);
-    });
+    .action((options) => askAndPrint(ports, options, (client) => client.get(PATH), renderAuthority));
 }
 
 function caCommand(ports: CliPorts) {
@@ -50,14 +46,14 @@ function caCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole certificates ca > ca.crt")
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const { trusted } = await client.get<AuthorityDocument>(PATH);
+      const { trusted } = await client.get(PATH);
       const shown = trusted.map(({ certificatePem }) => certificatePem);
       printResult(ports, options.output, shown, (pems) => pems.join(""));
     });
 }
 
 function rotateCommand(ports: CliPorts) {
-  return clientCommand("rotate-authority")
+  const command = clientCommand("rotate-authority")
     .summary("replace the certificate authority, without a restart")
     .description(
       `Creates a new certificate authority (CA) and replaces the old one, step by step on every member.
@@ -70,17 +66,15 @@ Clients that trust the old CA (--ca, sslrootcert) need the new certificate befor
 
 Unused join tokens expire when the new CA starts to sign. If the key of the old CA was stolen, remove members that are down instead of waiting for them: the old CA is trusted until the end.`,
     )
-    .option("--hold", "do not use the new CA before 'guacamole certificates resume'")
-    .option("--wait", "wait until it has finished (with --hold, see 'guacamole certificates show')", true)
-    .option("--no-wait", "return once it has started")
+    .option("--hold", "do not use the new CA before 'guacamole certificates resume'");
+  return withWait(command, "it has finished (with --hold, see 'guacamole certificates show')")
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole certificates rotate-authority\n  guacamole certificates rotate-authority --hold",
     )
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const body = options.hold === true ? { hold: true } : {};
-      const begun = await client.post<OperationDocument>(PATH, body, { idempotencyKey: ports.newId() });
+      const begun = await client.post(PATH, { body: { hold: options.hold } });
       // A replacement that is on hold does not end by itself.
       const isFollowed = options.wait && options.hold !== true;
       const operation = isFollowed ? await followOperation(ports, client, begun) : begun;
@@ -113,10 +107,7 @@ function steerCommand(ports: CliPorts, wish: keyof typeof STEERING) {
     .summary(STEERING[wish].summary)
     .description(STEERING[wish].description)
     .addHelpText("after", `\nExample:\n  guacamole certificates ${wish}`)
-    .action(async (options) => {
-      const client = await openClient(ports, options);
-      const key = { idempotencyKey: ports.newId() };
-      const steered = await client.post<AuthorityDocument>(`${PATH}/${wish}`, {}, key);
-      printResult(ports, options.output, steered, renderAuthority);
-    });
+    .action((options) =>
+      askAndPrint(ports, options, (client) => client.post(`${PATH}/${wish}`), renderAuthority),
+    );
 }

@@ -4,11 +4,12 @@ import type {
   ClientCertificatesRequest,
 } from "../../api/identity/client-certificate-documents.ts";
 import { CERTIFICATE_ATTRIBUTES } from "../../cluster/identity/identity.ts";
-import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readCertificates } from "../client/read-text.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
+import { collect } from "../client/typed-values.ts";
 
 const PATH = "/v1/access/client-certificates";
 
@@ -29,16 +30,8 @@ function showCommand(ports: CliPorts) {
     .summary("show the accepted CAs and their rules")
     .description("Shows the accepted CAs and rules, and the port where this member accepts certificates.")
     .addHelpText("after", "\nExample:\n  guacamole client-certificate show")
-    .action(async (options) => {
-      const client = await openClient(ports, options);
-      printResult(ports, options.output, await client.get<ClientCertificatesDocument>(PATH), render);
-    });
+    .action((options) => askAndPrint(ports, options, (client) => client.get(PATH), render));
 }
-
-const collect = (value: string, previous: readonly string[] | undefined): readonly string[] => [
-  ...(previous ?? []),
-  value,
-];
 
 function setCommand(ports: CliPorts) {
   return clientCommand("set")
@@ -63,24 +56,17 @@ Examples:
     )
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const said = options.caFile === undefined ? undefined : await readCertificates(options.caFile);
-      const { generation, wanted } = await client.get<ClientCertificatesDocument>(PATH);
-      const authorities = said ?? wanted?.authorities;
+      const fromFile = options.caFile === undefined ? undefined : await readCertificates(options.caFile);
+      const { generation, wanted } = await client.get(PATH);
+      const authorities = fromFile ?? wanted?.authorities;
       if (authorities === undefined)
         throw new CliError(EXIT.usage, "no certificates are accepted yet: add --ca-file");
       const unblocked = new Set((options.unblock ?? []).map(plainDigest));
       const blocked = [...(wanted?.blocked ?? []), ...(options.block ?? []).map(plainDigest)].filter(
         (each) => !unblocked.has(each),
       );
-      const body: ClientCertificatesRequest = {
-        authorities,
-        scopes: [...(options.map ?? wanted?.scopes ?? [])],
-        blocked,
-      };
-      const made = await client.put<ClientCertificatesDocument>(PATH, body, {
-        ifMatch: `"${generation}"`,
-        idempotencyKey: ports.newId(),
-      });
+      const scopes = options.map ?? wanted?.scopes ?? [];
+      const made = await client.put(PATH, { body: { authorities, scopes, blocked }, ifMatch: generation });
       printResult(ports, options.output, made, render);
     });
 }
@@ -90,11 +76,7 @@ function removeCommand(ports: CliPorts) {
     .summary("accept no client certificates")
     .description("Removes the CAs and the rules. Every member ends connections that were let in by them.")
     .addHelpText("after", "\nExample:\n  guacamole client-certificate remove")
-    .action(async (options) => {
-      const client = await openClient(ports, options);
-      const made = await client.delete<ClientCertificatesDocument>(PATH, { idempotencyKey: ports.newId() });
-      printResult(ports, options.output, made, render);
-    });
+    .action((options) => askAndPrint(ports, options, (client) => client.delete(PATH), render));
 }
 
 function render({ wanted, authorities, port, problem, answeredBy }: ClientCertificatesDocument): string {

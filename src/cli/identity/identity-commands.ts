@@ -4,13 +4,19 @@ import type {
   ProviderRequest,
   TokenExplanationDocument,
 } from "../../api/identity/identity-documents.ts";
-import type { ApiClient } from "../client/client.ts";
-import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import {
+  askAndPrint,
+  type ClientOptions,
+  clientCommand,
+  openClient,
+  printResult,
+} from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readCertificates, readPipedLine } from "../client/read-text.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
-import { secondsOrCount } from "../client/typed-values.ts";
+import { type Client, checkedByServer, type Sent } from "../client/typed-client.ts";
+import { collect, secondsOrCount } from "../client/typed-values.ts";
 
 const PATH = "/v1/access/identity-providers";
 
@@ -34,16 +40,8 @@ function listCommand(ports: CliPorts) {
       "Lists the issuers with their rules, and the state of their keys on the member that answers.",
     )
     .addHelpText("after", "\nExample:\n  guacamole identity-provider list")
-    .action(async (options) => {
-      const client = await openClient(ports, options);
-      printResult(ports, options.output, await client.get<IdentityDocument>(PATH), renderIdentity);
-    });
+    .action((options) => askAndPrint(ports, options, (client) => client.get(PATH), renderIdentity));
 }
-
-const collect = (value: string, previous: readonly string[] | undefined): readonly string[] => [
-  ...(previous ?? []),
-  value,
-];
 
 function setCommand(ports: CliPorts) {
   return clientCommand("set")
@@ -87,22 +85,19 @@ Examples:
         const blocked = [...(present?.blockedSubjects ?? []), ...(options.block ?? [])].filter(
           (subject) => options.unblock?.includes(subject) !== true,
         );
-        const wanted: ProviderRequest = {
+        const wanted: Sent<ProviderRequest> = {
           ...present,
           name,
           issuer,
-          audiences: [...audience],
-          scopes: [...(map ?? present?.scopes ?? [])],
+          audiences: audience,
+          scopes: map ?? present?.scopes ?? [],
           blockedSubjects: blocked,
-          ...(nameClaim === undefined ? {} : { nameClaim }),
-          ...(jwksUri === undefined ? {} : { jwksUri }),
-          ...(caCertificate === undefined ? {} : { caCertificate }),
-          ...(clockTolerance === undefined ? {} : { clockToleranceSeconds: clockTolerance }),
-          ...(maxAge === undefined ? {} : { maxAgeSeconds: maxAge }),
-          // The API has the list of valid values.
-          ...(algorithm === undefined
-            ? {}
-            : { algorithms: [...algorithm] as NonNullable<ProviderRequest["algorithms"]> }),
+          nameClaim: nameClaim ?? present?.nameClaim,
+          jwksUri: jwksUri ?? present?.jwksUri,
+          caCertificate: caCertificate ?? present?.caCertificate,
+          clockToleranceSeconds: clockTolerance ?? present?.clockToleranceSeconds,
+          maxAgeSeconds: maxAge ?? present?.maxAgeSeconds,
+          algorithms: checkedByServer(algorithm ?? present?.algorithms),
         };
         return present === undefined
           ? [...providers, wanted]
@@ -148,7 +143,7 @@ function explainCommand(ports: CliPorts) {
       const typed = isStdin ? await readPipedLine() : await ports.readSecret("Token: ");
       const token = typed?.trim() ?? "";
       if (token === "") throw new CliError(EXIT.usage, "the token is empty");
-      const found = await client.post<TokenExplanationDocument>(`${PATH}/explain`, { token });
+      const found = await client.post(`${PATH}/explain`, { body: { token }, takesKey: false });
       printResult(ports, options.output, found, renderExplanation);
     });
 }
@@ -156,17 +151,13 @@ function explainCommand(ports: CliPorts) {
 /** Reads, changes and writes the list. The write is refused if somebody else changed it meanwhile. */
 async function change(
   ports: CliPorts,
-  client: ApiClient,
-  options: { readonly output: "table" | "json" | "yaml" },
-  changed: (providers: readonly ProviderRequest[]) => readonly ProviderRequest[],
+  client: Client,
+  options: ClientOptions,
+  changed: (providers: readonly ProviderRequest[]) => Sent<ProviderRequest[]>,
 ): Promise<void> {
-  const { generation, providers } = await client.get<IdentityDocument>(PATH);
+  const { generation, providers } = await client.get(PATH);
   const wanted = changed(providers.map(({ keys: _, ...provider }) => provider));
-  const made = await client.put<IdentityDocument>(
-    PATH,
-    { providers: wanted },
-    { ifMatch: `"${generation}"`, idempotencyKey: ports.newId() },
-  );
+  const made = await client.put(PATH, { body: { providers: wanted }, ifMatch: generation });
   printResult(ports, options.output, made, renderIdentity);
 }
 

@@ -1,6 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import type { NewTokenDocument, TokenDocument } from "../../api/identity/token-documents.ts";
-import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import type { TokenDocument } from "../../api/identity/token-documents.ts";
+import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable } from "../client/render-table.ts";
@@ -44,10 +44,9 @@ function createCommand(ports: CliPorts) {
     )
     .action(async (name, options) => {
       const client = await openClient(ports, options);
-      const made = await client.post<NewTokenDocument>("/v1/tokens", {
-        name,
-        scope: options.scope,
-        ...(options.expires === undefined ? {} : { expiresIn: options.expires }),
+      const made = await client.post("/v1/tokens", {
+        body: { name, scope: options.scope, expiresIn: options.expires },
+        takesKey: false,
       });
       printResult(ports, options.output, made, ({ token, scope, expiresAt }) =>
         [
@@ -68,10 +67,7 @@ function listCommand(ports: CliPorts) {
       "Lists the tokens, without their secrets. The last use on other members is shown to the hour.",
     )
     .addHelpText("after", "\nExample:\n  guacamole token list")
-    .action(async (options) => {
-      const client = await openClient(ports, options);
-      printResult(ports, options.output, await client.get<TokenDocument[]>("/v1/tokens"), renderTokens);
-    });
+    .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/tokens"), renderTokens));
 }
 
 function revokeCommand(ports: CliPorts) {
@@ -84,10 +80,8 @@ function revokeCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole token revoke grafana")
     .action(async (name, options) => {
       const client = await openClient(ports, options);
-      const id = idOf(name, await client.get<TokenDocument[]>("/v1/tokens"));
-      const left = await client.delete<TokenDocument[]>(`/v1/tokens/${encodeURIComponent(id)}`, {
-        idempotencyKey: ports.newId(),
-      });
+      const id = idOf(name, await client.get("/v1/tokens"));
+      const left = await client.delete("/v1/tokens/:id", { params: { id } });
       printResult(ports, options.output, left, renderTokens);
     });
 }

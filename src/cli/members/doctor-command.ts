@@ -1,5 +1,5 @@
-import { Command, Option } from "@commander-js/extra-typings";
-import { printResult } from "../client/client-command.ts";
+import { Command } from "@commander-js/extra-typings";
+import { outputOption, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import type { HostFinding } from "./host-finding.ts";
@@ -11,11 +11,7 @@ export function doctorCommand(ports: CliPorts) {
     .description(
       "Checks this host before (or while) a member runs on it: the configuration, PostgreSQL's programs and system user, permissions, how long the disks take to sync, ports, addresses, the clock, and the watchdog if one is configured. It changes nothing and contacts no other host. Run it as the user who runs the member, or as root. Exit code 5 means that something is wrong.",
     )
-    .addOption(
-      new Option("-o, --output <format>", "output format")
-        .choices(["table", "json", "yaml"] as const)
-        .default("table" as const),
-    )
+    .addOption(outputOption())
     .option(
       "--config <file>",
       "the member's configuration file (default: /etc/guacamole/guacamole.toml if it exists)",

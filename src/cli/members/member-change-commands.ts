@@ -1,15 +1,14 @@
-import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import type { ConsensusDocument } from "../../api/members/consensus-documents.ts";
+import { Option } from "@commander-js/extra-typings";
 import type { MemberDocument } from "../../api/members/member-documents.ts";
 import { parseCustomTags } from "../../cluster/status/balancing.ts";
-import type { ApiClient } from "../client/client.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
-import { pause } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
+import type { BodyOf, Client } from "../client/typed-client.ts";
+import { emptyAsNull, requireChange, wholeNumber } from "../client/typed-values.ts";
+import { COMMITTED, waitUntil, withWait } from "../client/wait.ts";
 import { renderMemberList } from "./render-members.ts";
 
-const POLL_MS = 250;
 /** A healthy group changes within a moment. After this time the reason is printed. */
 const VOTE_MS_MAX = 30_000;
 
@@ -34,16 +33,15 @@ export function demoteCommand(ports: CliPorts) {
 }
 
 function voterCommand(ports: CliPorts, command: string, wish: "voter" | "learner") {
-  return clientCommand(command)
+  return withWait(clientCommand(command), "it is done", COMMITTED)
     .argument("<member>", "name of the member")
-    .option("--wait", "wait until it is done", true)
-    .option("--no-wait", "return once the change is committed")
     .action(async (name, options) => {
       const client = await openClient(ports, options);
-      const path = `/v1/members/${encodeURIComponent(name)}`;
-      const key = { idempotencyKey: ports.newId() };
-      const asked = await client.post<MemberDocument>(`${path}/voter`, { voting: wish }, key);
-      const member = options.wait ? await awaitVote(ports, client, path, wish) : asked;
+      const asked = await client.post("/v1/members/:name/voter", {
+        params: { name },
+        body: { voting: wish },
+      });
+      const member = options.wait ? await awaitVote(ports, client, name, wish) : asked;
       printResult(ports, options.output, member, (shown) => renderMemberList([shown]));
     });
 }
@@ -51,24 +49,19 @@ function voterCommand(ports: CliPorts, command: string, wish: "voter" | "learner
 /** @throws {CliError} `unknown` with the leader's reason, if the change is not complete in time. */
 async function awaitVote(
   ports: CliPorts,
-  client: ApiClient,
-  path: string,
+  client: Client,
+  name: string,
   wish: "voter" | "learner",
 ): Promise<MemberDocument> {
-  const untilMs = ports.clock.nowMs() + VOTE_MS_MAX;
-  while (true) {
-    const member = await client.get<MemberDocument>(path);
-    if (member.vote === wish) return member;
-    const isOver = ports.clock.nowMs() >= untilMs;
-    if (isOver || !(await pause(ports, POLL_MS))) {
-      const { reason, refusal } = await client.get<ConsensusDocument>("/v1/consensus");
-      throw new CliError(
-        EXIT.unknown,
-        `${member.name} is not a ${wish} yet: ${refusal ?? reason ?? "the leader has not reported why"}`,
-        "The setting is saved, and takes effect later. 'guacamole consensus' shows the Raft group.",
-      );
-    }
-  }
+  const read = () => client.get("/v1/members/:name", { params: { name } });
+  const member = await waitUntil(ports, VOTE_MS_MAX, read, ({ vote }) => vote === wish);
+  if (member.vote === wish) return member;
+  const { reason, refusal } = await client.get("/v1/consensus");
+  throw new CliError(
+    EXIT.unknown,
+    `${member.name} is not a ${wish} yet: ${refusal ?? reason ?? "the leader has not reported why"}`,
+    "The setting is saved, and takes effect later. 'guacamole consensus' shows the Raft group.",
+  );
 }
 
 /** `guacamole member set` */
@@ -80,7 +73,7 @@ export function changeCommand(ports: CliPorts) {
     .option(
       "--failover-priority <number>",
       "among equally up-to-date standbys, the one with the highest number is promoted",
-      parseWhole,
+      wholeNumber,
     )
     .addOption(
       new Option("--failover <yes|no>", "whether it can become primary").choices(["yes", "no"] as const),
@@ -121,32 +114,22 @@ export function changeCommand(ports: CliPorts) {
       const custom = options.custom === undefined ? undefined : parseCustomTags(options.custom);
       if (custom === null)
         throw new CliError(EXIT.usage, "--custom must be names with values, for instance 'dc=ams, disk=ssd'");
-      const change = {
-        ...(failoverPriority === undefined ? {} : { failoverPriority }),
-        ...(failover === undefined ? {} : { isNoFailover: failover === "no" }),
-        ...(sync === undefined ? {} : { isNoSync: sync === "no" }),
-        ...(cloneSource === undefined ? {} : { isCloneSource: cloneSource === "yes" }),
-        ...(loadBalance === undefined ? {} : { isNoLoadBalance: loadBalance === "no" }),
-        ...(custom === undefined ? {} : { custom }),
-        ...(zone === undefined ? {} : { zone: zone === "" ? null : zone }),
-        ...(voting === undefined ? {} : { voting }),
+      const body: BodyOf<"PATCH /v1/members/:name"> = {
+        failoverPriority,
+        isNoFailover: failover && failover === "no",
+        isNoSync: sync && sync === "no",
+        isCloneSource: cloneSource && cloneSource === "yes",
+        isNoLoadBalance: loadBalance && loadBalance === "no",
+        custom,
+        zone: emptyAsNull(zone),
+        voting,
       };
-      if (Object.keys(change).length === 0) {
-        throw new CliError(
-          EXIT.usage,
-          "name something to change",
-          "The options are --failover-priority, --failover, --sync, --clone-source, --load-balance, --custom, --zone and --voting.",
-        );
-      }
+      requireChange(
+        body,
+        "The options are --failover-priority, --failover, --sync, --clone-source, --load-balance, --custom, --zone and --voting.",
+      );
       const client = await openClient(ports, options);
-      const changed = await client.patch<MemberDocument>(`/v1/members/${encodeURIComponent(name)}`, change, {
-        idempotencyKey: ports.newId(),
-      });
+      const changed = await client.patch("/v1/members/:name", { params: { name }, body });
       printResult(ports, options.output, changed, (shown) => renderMemberList([shown]));
     });
-}
-
-function parseWhole(text: string): number {
-  if (!/^-?[0-9]{1,7}$/.test(text)) throw new InvalidArgumentError("Must be a whole number.");
-  return Number(text);
 }

@@ -1,13 +1,12 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import type { OperationDocument } from "../../api/http/operation-document.ts";
-import type { ForkDocument, MemberDocument } from "../../api/members/member-documents.ts";
 import type { JoinTokenDocument } from "../../api/members/setup-documents.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { finishOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { seconds } from "../client/typed-values.ts";
+import { withWait } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
 import { replayCommand } from "../replication/replay-command.ts";
-import { finish } from "../status/cluster-commands.ts";
 import { changeCommand, demoteCommand, promoteCommand } from "./member-change-commands.ts";
 import { renderForks, renderMemberList } from "./render-members.ts";
 import { memberReloadCommand, memberRestartCommand } from "./restart-commands.ts";
@@ -49,8 +48,8 @@ function forksCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole member forks m1 --output json")
     .action(async (name, options) => {
       const client = await openClient(ports, options);
-      const path = `/v1/members/${encodeURIComponent(name)}/forks`;
-      printResult(ports, options.output, await client.get<ForkDocument[]>(path), renderForks);
+      const forks = await client.get("/v1/members/:name/forks", { params: { name } });
+      printResult(ports, options.output, forks, renderForks);
     });
 }
 
@@ -63,8 +62,9 @@ function listCommand(ports: CliPorts) {
     .option("--linearizable", "wait until this member knows every committed change")
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const path = options.linearizable === true ? "/v1/members?consistency=linearizable" : "/v1/members";
-      printResult(ports, options.output, await client.get<MemberDocument[]>(path), renderMemberList);
+      const consistency = options.linearizable && "linearizable";
+      const members = await client.get("/v1/members", { query: { consistency } });
+      printResult(ports, options.output, members, renderMemberList);
     });
 }
 
@@ -76,7 +76,7 @@ function addCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole member add --ttl 10m")
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const made = await client.post<JoinTokenDocument>("/v1/members", { ttlSeconds: options.ttl });
+      const made = await client.post("/v1/members", { body: { ttlSeconds: options.ttl }, takesKey: false });
       printResult(ports, options.output, made, () =>
         [
           "Run this on the new member's host, where guacamole must be running:",
@@ -101,14 +101,12 @@ const KEY_LEFT = `Its disk still has the cluster's CA key. Wipe the disk. If som
 `;
 
 function removeCommand(ports: CliPorts) {
-  return clientCommand("remove")
+  return withWait(clientCommand("remove"))
     .summary("remove a member, running or lost")
     .description(
       "Removes a member, running or lost. Commits stop waiting for it first, then it leaves the Raft group. Its PostgreSQL is stopped, and its data stays. The primary cannot be removed: use 'guacamole switchover' first.",
     )
     .argument("<member>", "name of the member")
-    .option("--wait", "wait until it has finished", true)
-    .option("--no-wait", "return once it has started")
     .option(...YES)
     .addHelpText(
       "after",
@@ -117,10 +115,8 @@ function removeCommand(ports: CliPorts) {
     .action(async (name, options) => {
       const client = await openClient(ports, options);
       await warnFirst(ports, options, `This removes ${name} from the cluster and stops its PostgreSQL.`);
-      const begun = await client.delete<OperationDocument>(`/v1/members/${encodeURIComponent(name)}`, {
-        idempotencyKey: ports.newId(),
-      });
-      await finish(ports, client, begun, options);
+      const begun = await client.delete("/v1/members/:name", { params: { name } });
+      await finishOperation(ports, client, begun, options);
       if (options.output === "table") ports.terminal.out(`\n${KEY_LEFT}`);
     });
 }
@@ -136,8 +132,10 @@ function replaceCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole member replace m2 --ttl 30m")
     .action(async (name, options) => {
       const client = await openClient(ports, options);
-      const body = { replaces: name, ttlSeconds: options.ttl };
-      const made = await client.post<JoinTokenDocument>("/v1/members", body);
+      const made = await client.post("/v1/members", {
+        body: { replaces: name, ttlSeconds: options.ttl },
+        takesKey: false,
+      });
       printResult(ports, options.output, made, () =>
         [
           `On the host that becomes ${name}, with an empty data-dir and name = "${name}" in guacamole.toml,`,
@@ -153,20 +151,17 @@ function replaceCommand(ports: CliPorts) {
 }
 
 function reinitCommand(ports: CliPorts) {
-  return clientCommand("reinit")
+  return withWait(clientCommand("reinit"))
     .summary("replace a standby's data with a new copy")
     .description("Rebuilds a standby as a new clone. The contents of its data directory are replaced.")
     .argument("<member>", "name of the member")
-    .option("--wait", "wait until it has finished", true)
-    .option("--no-wait", "return once it has started")
     .option(...YES)
     .addHelpText("after", "\nExample:\n  guacamole member reinit m3")
     .action(async (name, options) => {
       const client = await openClient(ports, options);
       const what = `This stops PostgreSQL on ${name} and replaces its data with a new copy of the primary's.`;
       await warnFirst(ports, options, what);
-      const path = `/v1/members/${encodeURIComponent(name)}/reinitialize`;
-      const begun = await client.post<OperationDocument>(path, {}, { idempotencyKey: ports.newId() });
-      await finish(ports, client, begun, options);
+      const begun = await client.post("/v1/members/:name/reinitialize", { params: { name } });
+      await finishOperation(ports, client, begun, options);
     });
 }

@@ -1,15 +1,12 @@
 import { Option } from "@commander-js/extra-typings";
-import type { OperationDocument } from "../../api/http/operation-document.ts";
-import type { MemberDocument } from "../../api/members/member-documents.ts";
-import type { ApiClient } from "../client/client.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { finishOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
+import type { Client } from "../client/typed-client.ts";
 import { seconds } from "../client/typed-values.ts";
+import { withWait } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
-import { wholeId } from "../client/whole-id.ts";
 import { strandedConsumers } from "../replication/warn-of-consumers.ts";
-import { finish } from "../status/cluster-commands.ts";
-import { renderOperation } from "../status/render-status.ts";
 import { renderMemberList } from "./render-members.ts";
 
 const strategyOption = () =>
@@ -21,7 +18,7 @@ const strategyOption = () =>
 
 /** `guacamole restart` */
 export function restartCommand(ports: CliPorts) {
-  return clientCommand("restart")
+  const command = clientCommand("restart")
     .summary("rolling restart of PostgreSQL")
     .description(
       "Restarts PostgreSQL on all members, one after another: standbys first, and the primary last, after a switchover if another member can take over. Each member must be back and streaming before the next. If max_connections or a similar limit is lowered, the primary comes first.\n\nA member that is sick comes first. Otherwise it waits while the cluster is unhealthy, for at most --timeout, and stops at the first member that does not come back. It fails if a value is not in force afterwards. It continues without this command: 'guacamole operation pause|resume|cancel ID' controls it.",
@@ -31,9 +28,8 @@ export function restartCommand(ports: CliPorts) {
     .option("--members <members>", "the same as the argument: m2,m3", parseNames)
     .addOption(strategyOption().default("auto" as const))
     .option("--timeout <duration>", "how long a member may take to come back: 30s, 5m, 1h", seconds)
-    .option("--allow-stall", "restart even if commits have to wait meanwhile")
-    .option("--wait", "wait until it has finished", true)
-    .option("--no-wait", "return once it has started")
+    .option("--allow-stall", "restart even if commits have to wait meanwhile");
+  return withWait(command)
     .option(...YES)
     .addHelpText(
       "after",
@@ -53,14 +49,10 @@ export function restartCommand(ports: CliPorts) {
         strategy === "in-place" ? "" : await strandedConsumers(client, undefined),
       );
       if (pendingOnly === true) await untilPending(ports, client);
-      const begun = await beginRestart(ports, client, {
-        strategy,
-        ...(pendingOnly === true ? { onlyIfPending: true } : {}),
-        ...(members === undefined ? {} : { members }),
-        ...(timeout === undefined ? {} : { timeoutSeconds: timeout }),
-        ...(allowStall === true ? { allowStall: true } : {}),
+      const begun = await client.post("/v1/restart", {
+        body: { strategy, onlyIfPending: pendingOnly, members, timeoutSeconds: timeout, allowStall },
       });
-      await finish(ports, client, begun, options);
+      await finishOperation(ports, client, begun, options);
     });
 }
 
@@ -74,24 +66,19 @@ const PENDING_LOOK_MS = 250;
 const PENDING_SPREAD_MS = 3_000;
 
 /** Waits for a pending restart to be reported, so that the command also works right after a change of parameters. */
-export async function untilPending(ports: CliPorts, client: ApiClient): Promise<void> {
+export async function untilPending(ports: CliPorts, client: Client): Promise<void> {
   const untilMs = ports.clock.nowMs() + PENDING_MS_MAX;
   while (ports.clock.nowMs() < untilMs) {
-    const members = await client.get<MemberDocument[]>("/v1/members");
+    const members = await client.get("/v1/members");
     if (members.some(({ pendingRestart }) => pendingRestart.length > 0))
       return ports.clock.sleep(PENDING_SPREAD_MS);
     await ports.clock.sleep(PENDING_LOOK_MS);
   }
 }
 
-/** Starts a planned restart. */
-export function beginRestart(ports: CliPorts, client: ApiClient, body: object): Promise<OperationDocument> {
-  return client.post<OperationDocument>("/v1/restart", body, { idempotencyKey: ports.newId() });
-}
-
 /** `guacamole member restart` */
 export function memberRestartCommand(ports: CliPorts) {
-  return clientCommand("restart")
+  const command = clientCommand("restart")
     .summary("restart a member's PostgreSQL; the primary's without a failover")
     .description(
       "Restarts a member's PostgreSQL. The primary shuts down cleanly and comes back as primary. If that takes more than half a minute, a failover may follow.",
@@ -108,9 +95,8 @@ export function memberRestartCommand(ports: CliPorts) {
       ] as const),
     )
     .option("--timeout <duration>", "how long it may take to come back: 30s, 5m, 1h", seconds)
-    .option("--allow-stall", "restart even if commits have to wait meanwhile")
-    .option("--wait", "wait until it has finished", true)
-    .option("--no-wait", "return once it has started")
+    .option("--allow-stall", "restart even if commits have to wait meanwhile");
+  return withWait(command)
     .option(...YES)
     .addHelpText(
       "after",
@@ -120,17 +106,12 @@ export function memberRestartCommand(ports: CliPorts) {
       const client = await openClient(ports, options);
       const { pendingOnly, ifRole, strategy, timeout, allowStall } = options;
       await warnFirst(ports, options, `This restarts PostgreSQL on ${name}: its sessions end.`);
-      const body = {
-        ...(pendingOnly === true ? { onlyIfPending: true } : {}),
-        ...(ifRole === undefined ? {} : { ifRole }),
-        ...(strategy === undefined ? {} : { strategy }),
-        ...(timeout === undefined ? {} : { timeoutSeconds: timeout }),
-        ...(allowStall === true ? { allowStall: true } : {}),
-      };
       if (pendingOnly === true) await untilPending(ports, client);
-      const path = `/v1/members/${encodeURIComponent(name)}/restart`;
-      const begun = await client.post<OperationDocument>(path, body, { idempotencyKey: ports.newId() });
-      await finish(ports, client, begun, options);
+      const begun = await client.post("/v1/members/:name/restart", {
+        params: { name },
+        body: { onlyIfPending: pendingOnly, ifRole, strategy, timeoutSeconds: timeout, allowStall },
+      });
+      await finishOperation(ports, client, begun, options);
     });
 }
 
@@ -145,46 +126,8 @@ export function memberReloadCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole member reload m2")
     .action(async (name, options) => {
       const client = await openClient(ports, options);
-      const member = await client.post<MemberDocument>(`/v1/members/${encodeURIComponent(name)}/reload`, {});
+      const member = await client.post("/v1/members/:name/reload", { params: { name }, takesKey: false });
       printResult(ports, options.output, member, (shown) => renderMemberList([shown]));
-    });
-}
-
-const STEERING = {
-  pause: {
-    summary: "pause a rolling restart",
-    description:
-      "Pauses a rolling restart: no further member is restarted. The member that is restarting comes back first.",
-  },
-  resume: {
-    summary: "continue a paused rolling restart",
-    description: "Continues a rolling restart after 'guacamole operation pause'.",
-  },
-  cancel: {
-    summary: "cancel a rolling restart, or a switchover",
-    description:
-      "Cancels a rolling restart. The member that is restarting comes back first, and no further member is restarted. A switchover can be cancelled until its primary begins to shut down.",
-  },
-} as const;
-
-/** The path of the operation whose id starts like this. @throws {CliError} for none, and for more than one. */
-export async function operationPath(client: ApiClient, id: string): Promise<string> {
-  const ids = (await client.get<OperationDocument[]>("/v1/operations")).map((operation) => operation.id);
-  return `/v1/operations/${encodeURIComponent(wholeId(id, ids, "guacamole operation list"))}`;
-}
-
-/** `guacamole operation pause|resume|cancel` */
-export function steerCommand(ports: CliPorts, wish: keyof typeof STEERING) {
-  return clientCommand(wish)
-    .summary(STEERING[wish].summary)
-    .description(STEERING[wish].description)
-    .argument("<id>", "id of the operation; its beginning is enough")
-    .addHelpText("after", `\nExample:\n  guacamole operation ${wish} 6f0c…`)
-    .action(async (id, options) => {
-      const client = await openClient(ports, options);
-      const path = `${await operationPath(client, id)}/${wish}`;
-      const steered = await client.post<OperationDocument>(path, {}, { idempotencyKey: ports.newId() });
-      printResult(ports, options.output, steered, renderOperation);
     });
 }
 

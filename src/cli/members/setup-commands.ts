@@ -1,4 +1,3 @@
-import type { FormedDocument, JoinedDocument } from "../../api/members/setup-documents.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { parseEndpoint, plainToken } from "../client/connection.ts";
 import type { CliPorts } from "../client/ports.ts";
@@ -20,13 +19,13 @@ export function formCommand(ports: CliPorts) {
       "\nExamples:\n  guacamole form --name orders --require-tls\n  guacamole form --output json | jq -r .token",
     )
     .action(async (options) => {
-      const { name, requireTls = false } = options;
+      const { name, requireTls } = options;
       const client = await openClient(ports, options);
-      const formed = await client.post<FormedDocument>(
-        "/v1/form",
-        { name, ...(requireTls ? { requireTls } : {}) },
-        { deadlineMs: JOIN_DEADLINE_MS },
-      );
+      const formed = await client.post("/v1/form", {
+        body: { name, requireTls },
+        deadlineMs: JOIN_DEADLINE_MS,
+        takesKey: false,
+      });
       printResult(ports, options.output, formed, () =>
         [
           `The cluster '${options.name}' is formed.`,
@@ -61,15 +60,15 @@ export function joinCommand(ports: CliPorts) {
       const { token, ...rest } = options;
       const joinToken = plainToken(token ?? ports.env["GUACAMOLE_JOIN_TOKEN"] ?? "");
       const client = await openClient(ports, rest);
-      const joined = await client.post<JoinedDocument>(
-        "/v1/join",
-        {
+      const joined = await client.post("/v1/join", {
+        body: {
           address: parseEndpoint(address).replace("https://", ""),
           token: joinToken,
-          ...(options.name === undefined ? {} : { expectedName: options.name }),
+          expectedName: options.name,
         },
-        { deadlineMs: JOIN_DEADLINE_MS },
-      );
+        deadlineMs: JOIN_DEADLINE_MS,
+        takesKey: false,
+      });
       printResult(
         ports,
         options.output,

@@ -1,7 +1,6 @@
 import { constants } from "node:fs";
 import { type FileHandle, open, rename, rm } from "node:fs/promises";
 import { dirname } from "node:path";
-import type { ConsensusDocument } from "../../api/members/consensus-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
@@ -20,8 +19,9 @@ export function consensusCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole consensus --output json | jq .group.voters")
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const path = options.linearizable === true ? "/v1/consensus?consistency=linearizable" : "/v1/consensus";
-      printResult(ports, options.output, await client.get<ConsensusDocument>(path), renderConsensus);
+      const consistency = options.linearizable && "linearizable";
+      const consensus = await client.get("/v1/consensus", { query: { consistency } });
+      printResult(ports, options.output, consensus, renderConsensus);
     });
 }
 
@@ -52,7 +52,7 @@ export function backupStateCommand(ports: CliPorts) {
       const handle = await create(partial, file, options.force === true);
       let written: BackupResult;
       try {
-        const { body, headers } = await client.download("/v1/backup", ports.interrupted);
+        const { body, headers } = await client.transport.download("/v1/backup", ports.interrupted);
         const bytes = await copy(body, handle);
         written = { file, index: Number(headers.get("x-guacamole-index") ?? 0), bytes };
         await handle.sync();

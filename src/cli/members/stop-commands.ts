@@ -1,58 +1,38 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import type { OperationDocument } from "../../api/http/operation-document.ts";
-import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { clientCommand, openClient } from "../client/client-command.ts";
+import { finishOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
+import { type WaitOptions, withWait } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
 import { strandedConsumers } from "../replication/warn-of-consumers.ts";
-import { finish } from "../status/cluster-commands.ts";
 
 const reasonOption = () => new Option("--reason <text>", "the reason, shown in 'guacamole status'");
 
-interface Options {
-  readonly output: "table" | "json" | "yaml";
-  readonly wait: boolean;
-}
-
-type Connected = Parameters<typeof openClient>[1];
-
 /** `guacamole member stop` */
 export function memberStopCommand(ports: CliPorts) {
-  return clientCommand("stop")
+  const command = clientCommand("stop")
     .summary("stop a member's PostgreSQL until 'member start', also across reboots")
     .description(
       "Stops a member's PostgreSQL. It stays stopped until 'guacamole member start', also if its host reboots. A primary hands over first. PostgreSQL stops once no commit relies on this member.",
     )
     .argument("<member>", "name of the member")
-    .addOption(reasonOption())
-    .option("--wait", "wait until it has finished", true)
-    .option("--no-wait", "return once it has started")
+    .addOption(reasonOption());
+  return withWait(command)
     .option(...YES)
     .addHelpText("after", '\nExample:\n  guacamole member stop m2 --reason "new disk"')
-    .action(async (name, options) => {
-      await warnFirst(
-        ports,
-        options,
-        `This stops PostgreSQL on ${name}: its sessions end.`,
-        await ifPrimary(ports, options, name),
-      );
-      const { reason } = options;
-      await ask(ports, options, name, "stop", reason === undefined ? {} : { reason });
-    });
+    .action((name, options) => stop(ports, name, options));
 }
 
 /** `guacamole member start` */
 export function memberStartCommand(ports: CliPorts) {
-  return clientCommand("start")
+  return withWait(clientCommand("start"))
     .summary("start a member's PostgreSQL after 'member stop'")
     .description(
       "Starts a member's PostgreSQL that 'guacamole member stop' stopped. It comes back as a standby. This also cancels a stop that has not ended yet.",
     )
     .argument("<member>", "name of the member")
-    .option("--wait", "wait until it has finished", true)
-    .option("--no-wait", "return once it has started")
     .addHelpText("after", "\nExample:\n  guacamole member start m2")
-    .action((name, options) => ask(ports, options, name, "start", {}));
+    .action((name, options) => start(ports, name, options));
 }
 
 /** `guacamole maintenance` */
@@ -65,59 +45,50 @@ export function maintenanceCommand(ports: CliPorts) {
 }
 
 function onCommand(ports: CliPorts) {
-  return clientCommand("on")
+  const command = clientCommand("on")
     .summary("hand over, stop PostgreSQL, and keep it stopped")
     .description(
       "Prepares a member's host for being switched off. A primary hands over, PostgreSQL stops once no commit relies on it, and another member leads the Raft group. It stays so across reboots, until 'guacamole maintenance off'.",
     )
     .argument("<member>", "name of the member")
-    .addOption(reasonOption())
-    .option("--wait", "wait until it has finished", true)
-    .option("--no-wait", "return once it has started")
+    .addOption(reasonOption());
+  return withWait(command)
     .option(...YES)
     .addHelpText("after", '\nExample:\n  guacamole maintenance on m2 --reason "more memory"')
-    .action(async (name, options) => {
-      await warnFirst(
-        ports,
-        options,
-        `This stops PostgreSQL on ${name}: its sessions end.`,
-        await ifPrimary(ports, options, name),
-      );
-      const { reason } = options;
-      const body = { isHostAway: true, ...(reason === undefined ? {} : { reason }) };
-      await ask(ports, options, name, "stop", body);
-    });
+    .action((name, options) => stop(ports, name, options, true));
 }
 
 function offCommand(ports: CliPorts) {
-  return clientCommand("off")
+  return withWait(clientCommand("off"))
     .summary("bring a member back after 'maintenance on'")
     .description(
       "Starts PostgreSQL on a member after 'guacamole maintenance on'. It comes back as a standby; 'guacamole switchover' makes it primary again.",
     )
     .argument("<member>", "name of the member")
-    .option("--wait", "wait until it has finished", true)
-    .option("--no-wait", "return once it has started")
     .addHelpText("after", "\nExample:\n  guacamole maintenance off m2")
-    .action((name, options) => ask(ports, options, name, "start", {}));
+    .action((name, options) => start(ports, name, options));
 }
 
-/** If it is the primary, another member takes over. */
-async function ifPrimary(ports: CliPorts, options: Connected, name: string): Promise<string> {
-  const client = await openClient(ports, options);
-  const { reign } = await client.get<ClusterDocument>("/v1/cluster");
-  return reign?.primary === name ? strandedConsumers(client, undefined) : "";
-}
-
-async function ask(
+async function stop(
   ports: CliPorts,
-  options: Options & Connected,
   name: string,
-  what: "stop" | "start",
-  body: object,
+  options: WaitOptions & { readonly reason?: string; readonly yes?: true },
+  isHostAway?: true,
 ): Promise<void> {
   const client = await openClient(ports, options);
-  const path = `/v1/members/${encodeURIComponent(name)}/${what}`;
-  const begun = await client.post<OperationDocument>(path, body, { idempotencyKey: ports.newId() });
-  await finish(ports, client, begun, options);
+  const { reign } = await client.get("/v1/cluster");
+  // If it is the primary, another member takes over.
+  const loss = reign?.primary === name ? await strandedConsumers(client, undefined) : "";
+  await warnFirst(ports, options, `This stops PostgreSQL on ${name}: its sessions end.`, loss);
+  const begun = await client.post("/v1/members/:name/stop", {
+    params: { name },
+    body: { isHostAway, reason: options.reason },
+  });
+  await finishOperation(ports, client, begun, options);
+}
+
+async function start(ports: CliPorts, name: string, options: WaitOptions): Promise<void> {
+  const client = await openClient(ports, options);
+  const begun = await client.post("/v1/members/:name/start", { params: { name } });
+  await finishOperation(ports, client, begun, options);
 }

@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import type { UpgradeDocument } from "../../api/members/upgrade-routes.ts";
-import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
@@ -10,11 +10,7 @@ export function upgradeCommand(ports: CliPorts) {
   const show = clientCommand("show")
     .summary("show the release of each member")
     .description("Shows the release of each member, and until when a downgrade is possible.")
-    .action(async (options) => {
-      const client = await openClient(ports, options);
-      const upgrade = await client.get<UpgradeDocument>("/v1/upgrade");
-      printResult(ports, options.output, upgrade, renderUpgrade);
-    });
+    .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/upgrade"), renderUpgrade));
   const finish = clientCommand("finish")
     .summary("finish an upgrade now; a downgrade is impossible afterwards")
     .description(
@@ -24,8 +20,7 @@ export function upgradeCommand(ports: CliPorts) {
     .action(async (options) => {
       const client = await openClient(ports, options);
       await warnFirst(ports, options, "This finishes the upgrade: a downgrade is impossible afterwards.");
-      const idempotencyKey = ports.newId();
-      const upgrade = await client.post<UpgradeDocument>("/v1/upgrade/finish", {}, { idempotencyKey });
+      const upgrade = await client.post("/v1/upgrade/finish");
       printResult(ports, options.output, upgrade, renderUpgrade);
     });
   return new Command("upgrade")

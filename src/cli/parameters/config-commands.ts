@@ -1,18 +1,17 @@
 import { Argument, Command, Option } from "@commander-js/extra-typings";
 import type { ParametersChange, ParametersDocument } from "../../api/parameters/parameter-documents.ts";
-import type { SpecAtDocument, SpecHistoryDocument } from "../../api/spec/spec-documents.ts";
-import type { ApiClient } from "../client/client.ts";
-import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { type ClientOptions, clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT, isProblem } from "../client/exit-code.ts";
+import { finishOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { withoutControls } from "../client/render-table.ts";
+import { type Client, type Sent, TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
+import { numberFromOne } from "../client/typed-values.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
-import { beginRestart, SESSIONS_END, untilPending } from "../members/restart-commands.ts";
+import { SESSIONS_END, untilPending } from "../members/restart-commands.ts";
 import { strandedConsumers } from "../replication/warn-of-consumers.ts";
-import { editCommand, wantAgain } from "../spec/apply-command.ts";
-import { renderHistory } from "../spec/render-spec.ts";
-import { whole } from "../spec/spec-commands.ts";
-import { finish } from "../status/cluster-commands.ts";
+import { editCommand } from "../spec/apply-command.ts";
+import { renderApplied, renderHistory } from "../spec/render-spec.ts";
 import { type Layer, notInForce } from "./not-in-force.ts";
 import { renderParameters } from "./render-parameters.ts";
 import { suggestCommand } from "./suggest-command.ts";
@@ -41,14 +40,14 @@ function historyCommand(ports: CliPorts) {
     .description(
       "Lists the versions that changed parameters, newest first. 'guacamole spec history' lists all versions with all their changes.",
     )
-    .option("--limit <count>", "how many at most", whole, 20)
+    .option("--limit <count>", "how many at most", numberFromOne, 20)
     .addHelpText("after", "\nExample:\n  guacamole config history --limit 5")
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const history = await client.get<SpecHistoryDocument>("/v1/spec/history?limit=200");
+      const history = await client.get("/v1/spec/history", { query: { limit: 200 } });
       const versions = history.versions.flatMap(({ changes, ...version }) => {
-        const told = changes.filter(({ path }) => path.startsWith("postgres."));
-        return told.length === 0 ? [] : [{ ...version, changes: told }];
+        const ofParameters = changes.filter(({ path }) => path.startsWith("postgres."));
+        return ofParameters.length === 0 ? [] : [{ ...version, changes: ofParameters }];
       });
       const shown = { ...history, versions: versions.slice(0, options.limit) };
       printResult(ports, options.output, shown, renderHistory);
@@ -61,14 +60,19 @@ function rollbackCommand(ports: CliPorts) {
     .description(
       "Restores the parameters of an earlier version, checked like 'guacamole config set'. Everything else stays: 'guacamole spec rollback' restores the whole spec.",
     )
-    .argument("<generation>", "the version to restore", whole)
+    .argument("<generation>", "the version to restore", numberFromOne)
     .option("--reason <text>", "the reason, for the history and the audit trail")
     .addHelpText("after", '\nExample:\n  guacamole config rollback 11 --reason "INC-4711"')
     .action(async (generation, options) => {
       const client = await openClient(ports, options);
-      const { spec } = await client.get<SpecAtDocument>(`/v1/spec/history/${generation}`);
+      const { spec } = await client.get("/v1/spec/history/:generation", { params: { generation } });
       const { reason = `parameters back to generation ${generation}` } = options;
-      await wantAgain(ports, client, { postgres: spec.postgres ?? null }, { ...options, reason });
+      const applied = await client.put("/v1/spec", {
+        body: { postgres: spec.postgres ?? null },
+        reason,
+        deadlineMs: TRIAL_DEADLINE_MS,
+      });
+      printResult(ports, options.output, applied, renderApplied);
     });
 }
 
@@ -86,14 +90,11 @@ function showCommand(ports: CliPorts) {
     )
     .action(async (names, options) => {
       const client = await openClient(ports, options);
-      const query =
-        names.length > 0
-          ? `?name=${encodeURIComponent(names.join(","))}`
-          : options.all === true
-            ? "?all=true"
-            : "";
-      const seen = await client.get<ParametersDocument>(`/v1/parameters${query}`, READ_DEADLINE_MS);
       const isDetailed = names.length > 0;
+      const seen = await readParameters(
+        client,
+        isDetailed ? { name: names.join(",") } : { all: options.all },
+      );
       const unknown = isDetailed ? unknownIn(seen) : [];
       if (unknown.length > 0)
         throw new CliError(
@@ -137,7 +138,7 @@ function setCommand(ports: CliPorts) {
     )
     .action(async (values, options) => {
       const changes = Object.fromEntries(values.map(parseAssignment));
-      const declared = options.declare === true ? { declare: true } : {};
+
       if (options.restart === true)
         await warnFirst(
           ports,
@@ -145,7 +146,12 @@ function setCommand(ports: CliPorts) {
           `If a restart is needed, this does a rolling restart. ${SESSIONS_END}`,
           await strandedConsumers(await openClient(ports, options), undefined),
         );
-      await change(ports, options, { ...inLayer(options, changes), ...declared }, options.restart === true);
+      await change(
+        ports,
+        options,
+        { ...inLayer(options, changes), declare: options.declare },
+        options.restart === true,
+      );
     });
 }
 
@@ -177,7 +183,7 @@ function diffCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole config diff --output json")
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const seen = await client.get<ParametersDocument>("/v1/parameters", READ_DEADLINE_MS);
+      const seen = await readParameters(client);
       const isOff = ({
         pendingRestart,
         isDrifting,
@@ -208,11 +214,10 @@ function driftCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole config drift report")
     .action(async (drift, options) => {
       const client = await openClient(ports, options);
-      const changed = await client.patch<ParametersDocument>(
-        "/v1/parameters",
-        { drift },
-        { idempotencyKey: ports.newId(), deadlineMs: CHANGE_DEADLINE_MS },
-      );
+      const changed = await client.patch("/v1/parameters", {
+        body: { drift },
+        deadlineMs: TRIAL_DEADLINE_MS,
+      });
       printResult(ports, options.output, changed, (seen) =>
         seen.drift === "report"
           ? "ALTER SYSTEM changes are kept, and reported.\n"
@@ -221,9 +226,12 @@ function driftCommand(ports: CliPorts) {
     });
 }
 
-/** Every member's PostgreSQL tries the new settings, which takes time. */
+/** Every member's PostgreSQL is asked, which takes time. */
 const READ_DEADLINE_MS = 10_000;
-const CHANGE_DEADLINE_MS = 45_000;
+
+function readParameters(client: Client, query: { name?: string; all?: true | undefined } = {}) {
+  return client.get("/v1/parameters", { query, deadlineMs: READ_DEADLINE_MS });
+}
 
 const roleOption = () =>
   new Option("--role <role>", "for members with this role")
@@ -251,15 +259,12 @@ function parseAssignment(text: string): readonly [string, string] {
 
 async function change(
   ports: CliPorts,
-  options: Parameters<typeof openClient>[1] & Layer & { readonly output: Parameters<typeof printResult>[1] },
-  body: ParametersChange,
+  options: ClientOptions & Layer,
+  body: Sent<ParametersChange>,
   restarts = false,
 ): Promise<void> {
   const client = await openClient(ports, options);
-  const changed = await client.patch<ParametersDocument>("/v1/parameters", body, {
-    idempotencyKey: ports.newId(),
-    deadlineMs: CHANGE_DEADLINE_MS,
-  });
+  const changed = await client.patch("/v1/parameters", { body, deadlineMs: TRIAL_DEADLINE_MS });
   const shown = await untilInEffect(ports, client, changed, options);
   const widthMax = ports.terminal.widthMax();
   const print = (document: ParametersDocument) =>
@@ -277,34 +282,31 @@ async function change(
     throw hindrance;
   }
   if (!restarts) return;
-  await restartWhatWaits(ports, options);
+  await restartPending(ports, client, options);
   const now = await untilInEffect(ports, client, await readAgain(client, shown), options);
   if (isShownLater) print(now);
   const left = notInForce(now, options);
   if (left !== null) throw left;
 }
 
-function readAgain(client: ApiClient, { parameters }: ParametersDocument): Promise<ParametersDocument> {
-  const names = encodeURIComponent(parameters.map(({ name }) => name).join(","));
-  return client.get<ParametersDocument>(`/v1/parameters?name=${names}`, READ_DEADLINE_MS);
+function readAgain(client: Client, { parameters }: ParametersDocument): Promise<ParametersDocument> {
+  return readParameters(client, { name: parameters.map(({ name }) => name).join(",") });
 }
 
 /** Restarts PostgreSQL where a restart is pending, or says that none is. */
-async function restartWhatWaits(
-  ports: CliPorts,
-  options: Parameters<typeof openClient>[1] & { readonly output: "table" | "json" | "yaml" },
-): Promise<void> {
-  const client = await openClient(ports, options);
+async function restartPending(ports: CliPorts, client: Client, options: ClientOptions): Promise<void> {
   await untilPending(ports, client);
-  const begun = await beginRestart(ports, client, { onlyIfPending: true }).catch(async (error: unknown) => {
-    if (!isProblem(error, "not-pending")) throw error;
-    // The members' reports may be late. The servers themselves know.
-    const { pendingRestart } = await client.get<ParametersDocument>("/v1/parameters", READ_DEADLINE_MS);
-    if (pendingRestart.length > 0) throw error;
-    return null;
-  });
+  const begun = await client
+    .post("/v1/restart", { body: { onlyIfPending: true } })
+    .catch(async (error: unknown) => {
+      if (!isProblem(error, "not-pending")) throw error;
+      // The members' reports may be late. The servers themselves know.
+      const { pendingRestart } = await readParameters(client);
+      if (pendingRestart.length > 0) throw error;
+      return null;
+    });
   if (begun === null) return ports.terminal.err("No restart is needed.\n");
-  await finish(ports, client, begun, { ...options, wait: true });
+  await finishOperation(ports, client, begun, { ...options, wait: true });
 }
 
 const RELOAD_MS_MAX = 5_000;
@@ -318,7 +320,7 @@ const RELOAD_LOOK_MS = 250;
  */
 async function untilInEffect(
   ports: CliPorts,
-  client: ApiClient,
+  client: Client,
   changed: ParametersDocument,
   layer: Layer,
 ): Promise<ParametersDocument> {

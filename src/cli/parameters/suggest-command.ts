@@ -1,14 +1,13 @@
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import type { ParametersDocument } from "../../api/parameters/parameter-documents.ts";
 import type { SuggestionsDocument } from "../../api/parameters/suggest-routes.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
+import { TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
 import { renderParameters } from "./render-parameters.ts";
 
 const READ_DEADLINE_MS = 10_000;
-const CHANGE_DEADLINE_MS = 45_000;
 
 /** `guacamole config suggest` */
 export function suggestCommand(ports: CliPorts) {
@@ -32,13 +31,10 @@ export function suggestCommand(ports: CliPorts) {
     .action(async (options) => {
       const client = await openClient(ports, options);
       const { member, workload, connections, apply } = options;
-      const query = new URLSearchParams({
-        workload,
-        ...(member === undefined ? {} : { member }),
-        ...(connections === undefined ? {} : { connections: `${connections}` }),
+      const suggested = await client.get("/v1/parameters/suggest", {
+        query: { workload, member, connections },
+        deadlineMs: READ_DEADLINE_MS,
       });
-      const path = `/v1/parameters/suggest?${query.toString()}`;
-      const suggested = await client.get<SuggestionsDocument>(path, READ_DEADLINE_MS);
       const different = suggested.suggestions.filter(({ isDifferent }) => isDifferent);
       if (apply !== true || different.length === 0) {
         printResult(ports, options.output, suggested, renderSuggestions);
@@ -46,10 +42,7 @@ export function suggestCommand(ports: CliPorts) {
       }
       const changes = Object.fromEntries(different.map(({ name, value }) => [name, value]));
       const body = member === undefined ? { cluster: changes } : { members: { [member]: changes } };
-      const changed = await client.patch<ParametersDocument>("/v1/parameters", body, {
-        idempotencyKey: ports.newId(),
-        deadlineMs: CHANGE_DEADLINE_MS,
-      });
+      const changed = await client.patch("/v1/parameters", { body, deadlineMs: TRIAL_DEADLINE_MS });
       const widthMax = ports.terminal.widthMax();
       printResult(ports, options.output, changed, (seen) =>
         renderParameters(seen, { isDetailed: false, widthMax }),

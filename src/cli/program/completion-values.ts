@@ -1,36 +1,22 @@
 /** Completes names that only the cluster knows. */
 import { Argument, Command } from "@commander-js/extra-typings";
-import { ApiClient } from "../client/client.ts";
-import { resolveConnection } from "../client/connection.ts";
+import { openClient } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
+import type { Client } from "../client/typed-client.ts";
 
-interface Named {
-  readonly name: string;
-}
+/** TAB must not wait for a member that hangs. */
+const deadlineMs = 1_500;
 
 /** By the placeholder of an option or argument. */
 const KINDS = {
-  member: { path: "/v1/members", names: (answer: unknown) => (answer as readonly Named[]).map(nameOf) },
-  parameter: {
-    path: "/v1/parameters?all=true",
-    names: (answer: unknown) => (answer as { readonly parameters: readonly Named[] }).parameters.map(nameOf),
-  },
-  role: {
-    path: "/v1/access/roles",
-    names: (answer: unknown) => (answer as { readonly roles: readonly Named[] }).roles.map(nameOf),
-  },
-  database: {
-    path: "/v1/access/databases",
-    names: (answer: unknown) => (answer as { readonly databases: readonly Named[] }).databases.map(nameOf),
-  },
-} as const;
-
-const nameOf = ({ name }: Named) => name;
+  member: (client) => client.get("/v1/members", { deadlineMs }),
+  parameter: async (client) =>
+    (await client.get("/v1/parameters", { query: { all: true }, deadlineMs })).parameters,
+  role: async (client) => (await client.get("/v1/access/roles", { deadlineMs })).roles,
+  database: async (client) => (await client.get("/v1/access/databases", { deadlineMs })).databases,
+} satisfies Record<string, (client: Client) => Promise<readonly { readonly name: string }[]>>;
 
 type Kind = keyof typeof KINDS;
-
-/** TAB must not wait for a member that hangs. */
-const DEADLINE_MS = 1_500;
 
 /** The kind of a placeholder such as `member` or `members`. Null: it cannot be completed. */
 export function kindOf(placeholder: string): Kind | null {
@@ -45,9 +31,7 @@ export function completeCommand(ports: CliPorts) {
     .description("Prints names for a completion script.")
     .addArgument(new Argument("<kind>").choices(Object.keys(KINDS) as Kind[]))
     .action(async (kind) => {
-      const { path, names } = KINDS[kind];
-      const client = new ApiClient(await resolveConnection(ports, {}));
-      const answer = await client.get<unknown>(path, DEADLINE_MS);
-      ports.terminal.out(names(answer).join("\n").concat("\n"));
+      const named = await KINDS[kind](await openClient(ports, {}));
+      ports.terminal.out(`${named.map(({ name }) => name).join("\n")}\n`);
     });
 }

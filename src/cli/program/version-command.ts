@@ -1,5 +1,5 @@
-import { Command, Option } from "@commander-js/extra-typings";
-import { formatResult } from "../client/client-command.ts";
+import { Command } from "@commander-js/extra-typings";
+import { formatResult, outputOption } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 
 /** `guacamole version` */
@@ -7,11 +7,7 @@ export function versionCommand(ports: CliPorts) {
   return new Command("version")
     .summary("print the version")
     .description("Prints the version of this binary.")
-    .addOption(
-      new Option("-o, --output <format>", "output format")
-        .choices(["table", "json", "yaml"] as const)
-        .default("table" as const),
-    )
+    .addOption(outputOption())
     .action(({ output }) => {
       const value = { version: ports.version };
       ports.terminal.out(formatResult(output, value, ({ version }) => `guacamole ${version}\n`));

@@ -1,13 +1,15 @@
 import { Command } from "@commander-js/extra-typings";
 import type { PublicationDocument, PublicationRequest } from "../../api/replication/logical-documents.ts";
-import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { awaitDeclared, declaringCommand } from "../client/await-declared.ts";
+import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
+import { checkedByServer, type Sent } from "../client/typed-client.ts";
 import { list } from "../client/typed-values.ts";
-import { changing } from "../roles/declared-commands.ts";
-import { dropEntry, renderEntries, saveEntry } from "./replicated-entry.ts";
+import { awaitDropped, renderEntries } from "./replicated-entry.ts";
 
 const PATH = "/v1/replication/publications";
+const ONE = `${PATH}/:database/:name` as const;
 
 /** `guacamole publication` */
 export function publicationCommand(ports: CliPorts) {
@@ -26,14 +28,11 @@ function listCommand(ports: CliPorts) {
     .summary("list the publications")
     .description("Lists the publications that were set with guacamole, and whether the primary has them.")
     .addHelpText("after", "\nExample:\n  guacamole publication list")
-    .action(async (options) => {
-      const client = await openClient(ports, options);
-      printResult(ports, options.output, await client.get<PublicationDocument[]>(PATH), render);
-    });
+    .action((options) => askAndPrint(ports, options, (client) => client.get(PATH), render));
 }
 
 function setCommand(ports: CliPorts) {
-  return changing("set")
+  return declaringCommand("set")
     .summary("create or change a publication")
     .description("Creates a publication, or replaces what it contains.")
     .argument("<database>", "the database")
@@ -54,23 +53,20 @@ function setCommand(ports: CliPorts) {
       const { allTables, schema, table, operations, viaRoot } = options;
       if (allTables !== true && schema === undefined && table === undefined)
         throw new CliError(EXIT.usage, "name what to publish: --table, --schema or --all-tables");
-      const wish: PublicationRequest = {
-        ...(allTables === true ? { allTables } : {}),
-        ...(schema === undefined ? {} : { schemas: schema.map(nameOf) }),
-        ...(table === undefined ? {} : { tables: tablesOf(table) }),
-        ...(operations === undefined
-          ? {}
-          : { operations: operations as NonNullable<PublicationRequest["operations"]> }),
-        ...(viaRoot === true ? { viaRoot } : {}),
+      const body: Sent<PublicationRequest> = {
+        allTables,
+        schemas: schema?.map(nameOf),
+        tables: table && tablesOf(table),
+        operations: checkedByServer(operations),
+        viaRoot,
       };
-      await saveEntry<PublicationDocument>(
-        ports,
-        options,
-        "publication",
-        { path: PATH, database, name },
-        wish,
-        (one) => render([one]),
-      );
+      const client = await openClient(ports, options);
+      const params = { database, name };
+      const saved = await client.put(ONE, { params, body });
+      const shown = options.wait
+        ? await awaitDeclared(ports, "publication", () => client.get(ONE, { params }))
+        : saved;
+      printResult(ports, options.output, shown, (one) => render([one]));
     });
 }
 
@@ -81,9 +77,17 @@ function dropCommand(ports: CliPorts) {
     .argument("<database>", "the database")
     .argument("<publication>", "its name")
     .addHelpText("after", "\nExample:\n  guacamole publication drop sales orders")
-    .action((database, name, options) =>
-      dropEntry<PublicationDocument>(ports, options, { path: PATH, database, name }, render),
-    );
+    .action(async (database, name, options) => {
+      const client = await openClient(ports, options);
+      const params = { database, name };
+      const left = await client.delete(ONE, { params });
+      printResult(
+        ports,
+        options.output,
+        await awaitDropped(ports, params, left, () => client.get(PATH)),
+        render,
+      );
+    });
 }
 
 const QUOTED = '"(?:[^"]|"")+"';

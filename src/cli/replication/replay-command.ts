@@ -1,4 +1,3 @@
-import type { TopologyChange, TopologyDocument } from "../../api/failover/policy-documents.ts";
 import { parseInstant, toInstant } from "../../api/http/instant.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
@@ -26,9 +25,9 @@ export function replayCommand(ports: CliPorts) {
           "name either --until or --continue",
           "See 'guacamole member replay --help'.",
         );
-      const until = options.until === undefined ? {} : { until: inUtc(options.until) };
+      const until = options.until === undefined ? undefined : inUtc(options.until);
       const client = await openClient(ports, options);
-      const { members } = await client.get<TopologyDocument>("/v1/topology");
+      const { members } = await client.get("/v1/topology");
       const delay = members.find((member) => member.name === name)?.delay;
       if (delay == null)
         throw new CliError(
@@ -36,14 +35,13 @@ export function replayCommand(ports: CliPorts) {
           `${name} is no delayed standby`,
           `'guacamole topology set --apply-delay ${name}=4h' makes it one, for later.`,
         );
-      const change: TopologyChange = { delays: { [name]: { ms: delay.ms, ...until } } };
-      const changed = await client.patch<TopologyDocument>("/v1/topology", change, {
-        idempotencyKey: ports.newId(),
+      const changed = await client.patch("/v1/topology", {
+        body: { delays: { [name]: { ms: delay.ms, until } } },
       });
-      const told = isHeld
-        ? `${name} replays up to ${until.until}, and stays there. 'guacamole status' says when it has arrived.\n`
+      const text = isHeld
+        ? `${name} replays up to ${until}, and stays there. 'guacamole status' says when it has arrived.\n`
         : `${name} replays on, with its delay.\n`;
-      printResult(ports, options.output, changed, () => told);
+      printResult(ports, options.output, changed, () => text);
     });
 }
 

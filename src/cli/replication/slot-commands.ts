@@ -1,20 +1,18 @@
 import { Command } from "@commander-js/extra-typings";
 import type { ConsumerDocument } from "../../api/replication/logical-documents.ts";
 import type { SlotsDocument } from "../../api/replication/slot-documents.ts";
-import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
-import type { ApiClient } from "../client/client.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT, isProblem } from "../client/exit-code.ts";
-import { pause } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
-import { type DeclaredDocument, lookUntil } from "../roles/await-declared.ts";
+import type { Client } from "../client/typed-client.ts";
+import { COMMITTED, waitUntil, withWait } from "../client/wait.ts";
 
 const PATH = "/v1/replication/slots";
 const CONSUMERS = "/v1/replication/consumers";
-const POLL_MS = 250;
-/** The primary looks within seconds. */
+const CONSUMER = `${CONSUMERS}/:database/:name` as const;
+/** The primary checks its slots within seconds. */
 const MADE_MS_MAX = 15_000;
 
 /** `guacamole slot` */
@@ -37,9 +35,9 @@ function listCommand(ports: CliPorts) {
     )
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const slots = await client.get<SlotsDocument>(PATH);
-      // Programs get what they got before there were others.
-      const consumers = options.output === "table" ? await client.get<ConsumerDocument[]>(CONSUMERS) : [];
+      const slots = await client.get(PATH);
+      // JSON and YAML list physical slots only.
+      const consumers = options.output === "table" ? await client.get(CONSUMERS) : [];
       printResult(ports, options.output, slots, (all) => {
         if (consumers.length === 0) return renderSlots(all);
         return `${all.length === 0 ? "" : `${renderSlots(all)}\n`}${renderConsumers(consumers)}`;
@@ -48,38 +46,31 @@ function listCommand(ports: CliPorts) {
 }
 
 function addCommand(ports: CliPorts) {
-  return clientCommand("add")
+  const command = clientCommand("add")
     .summary("declare a slot")
     .description(
       "Declares a physical replication slot. The primary keeps WAL for it from now on, up to max_slot_wal_keep_size. A physical slot of this name that exists on the primary is taken over.",
     )
     .argument("<name>", "small letters, digits and underscores")
     .option("--database <database>", "a slot for logical replication, with the changes of this database")
-    .option("--plugin <name>", "its output plugin (default: pgoutput)")
-    .option("--wait", "wait until the primary has it", true)
-    .option("--no-wait", "return once the change is committed")
+    .option("--plugin <name>", "its output plugin (default: pgoutput)");
+  return withWait(command, "the primary has it", COMMITTED)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole slot add nightly_backup\n  guacamole slot add warehouse --database sales",
     )
     .action(async (name, options) => {
       const client = await openClient(ports, options);
-      const key = { idempotencyKey: ports.newId() };
+
       const { database, plugin } = options;
       if (database === undefined && plugin !== undefined)
         throw new CliError(EXIT.usage, "--plugin is for logical replication: add --database");
       if (database !== undefined) {
-        const wish = plugin === undefined ? {} : { plugin };
-        const all = await client.put<ConsumerDocument[]>(consumerPath(database, name), wish, key);
-        printResult(
-          ports,
-          options.output,
-          options.wait ? await awaitConsumer(ports, client, database, name) : all,
-          renderConsumers,
-        );
-        return;
+        const all = await client.put(CONSUMER, { params: { database, name }, body: { plugin } });
+        const consumers = options.wait ? await awaitConsumer(ports, client, database, name) : all;
+        return printResult(ports, options.output, consumers, renderConsumers);
       }
-      const declared = await client.put<SlotsDocument>(`${PATH}/${encodeURIComponent(name)}`, {}, key);
+      const declared = await client.put(`${PATH}/:name`, { params: { name } });
       const slots = options.wait ? await awaitSlot(ports, client, name) : declared;
       printResult(ports, options.output, slots, renderSlots);
     });
@@ -95,57 +86,60 @@ function removeCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole slot remove nightly_backup")
     .action(async (name, options) => {
       const client = await openClient(ports, options);
-      const key = { idempotencyKey: ports.newId() };
-      const consumers = await client.get<ConsumerDocument[]>(CONSUMERS);
+
+      const consumers = await client.get(CONSUMERS);
       const consumer = consumers.find(({ slot, isDeclared }) => slot === name && isDeclared);
       if (consumer !== undefined) {
-        await client.delete<ConsumerDocument[]>(consumerPath(consumer.database, name), key);
+        await client.delete(CONSUMER, { params: { database: consumer.database, name } });
         const problem = await slotProblem(ports, client, consumer.database, name);
         if (problem !== null)
           ports.terminal.err(`The slot ${name} is not dropped yet: ${withoutControls(problem)}\n`);
-        printResult(ports, options.output, await client.get<ConsumerDocument[]>(CONSUMERS), renderConsumers);
+        printResult(ports, options.output, await client.get(CONSUMERS), renderConsumers);
         return;
       }
-      const slots = await client.delete<SlotsDocument>(`${PATH}/${encodeURIComponent(name)}`, key);
+      const slots = await client.delete(`${PATH}/:name`, { params: { name } });
       printResult(ports, options.output, slots, renderSlots);
     });
 }
 
 /** @throws {CliError} `unknown` with the reason, if the primary does not have it in time. */
-async function awaitSlot(ports: CliPorts, client: ApiClient, name: string): Promise<SlotsDocument> {
-  const untilMs = ports.clock.nowMs() + MADE_MS_MAX;
-  while (true) {
-    const { reign } = await client.get<ClusterDocument>("/v1/cluster");
-    const slots = await client.get<SlotsDocument>(PATH);
+async function awaitSlot(ports: CliPorts, client: Client, name: string): Promise<SlotsDocument> {
+  const read = async () => {
+    const { reign } = await client.get("/v1/cluster");
+    const slots = await client.get(PATH);
     const members = slots.find((slot) => slot.name === name)?.members ?? [];
-    const made = members.find(({ member }) => member === reign?.primary);
-    if (made?.keptBytes != null && made.problem === null) return slots;
-    const isOver = made?.problem != null || ports.clock.nowMs() >= untilMs;
-    if (isOver || !(await pause(ports, POLL_MS)))
-      throw new CliError(
-        EXIT.unknown,
-        `The slot ${name} is declared, but the primary does not have it yet: ${made?.problem ?? "it has not answered"}.`,
-        `It is tried again by itself. 'guacamole slot list' shows it, 'guacamole slot remove ${name}' gives it up.`,
-      );
-  }
+    return { slots, made: members.find(({ member }) => member === reign?.primary) };
+  };
+  const { slots, made } = await waitUntil(
+    ports,
+    MADE_MS_MAX,
+    read,
+    ({ made }) => made?.keptBytes != null || made?.problem != null,
+  );
+  if (made?.keptBytes != null && made.problem === null) return slots;
+  throw new CliError(
+    EXIT.unknown,
+    `The slot ${name} is declared, but the primary does not have it yet: ${made?.problem ?? "it has not answered"}.`,
+    `It is tried again by itself. 'guacamole slot list' shows it, 'guacamole slot remove ${name}' gives it up.`,
+  );
 }
 
 /** @throws {CliError} `unknown` with the reason, if the primary does not have it in time. */
 async function awaitConsumer(
   ports: CliPorts,
-  client: ApiClient,
+  client: Client,
   database: string,
   name: string,
 ): Promise<ConsumerDocument[]> {
   const problem = await slotProblem(ports, client, database, name);
-  // One that the primary has is listed with its standbys, or else without the problem of one that is missing.
+  // A slot that the primary has is listed with its standbys, or at least not as missing.
   const isMade = (all: readonly ConsumerDocument[]) =>
     all.some(
       ({ slot, members, problem: why }) =>
         slot === name && (members.length > 0 || !/^the primary does not|^wal_level/.test(why ?? "")),
     );
   const consumers =
-    problem === null ? await lookUntil(ports, () => client.get<ConsumerDocument[]>(CONSUMERS), isMade) : [];
+    problem === null ? await waitUntil(ports, MADE_MS_MAX, () => client.get(CONSUMERS), isMade) : [];
   if (isMade(consumers)) return consumers;
   throw new CliError(
     EXIT.unknown,
@@ -154,25 +148,21 @@ async function awaitConsumer(
   );
 }
 
-/** Waits for the primary's look at a declared slot. Null: it is as declared. */
+/** Waits until the primary has checked a declared slot. Null: it is as declared. */
 async function slotProblem(
   ports: CliPorts,
-  client: ApiClient,
+  client: Client,
   database: string,
   name: string,
 ): Promise<string | null> {
-  const look = () =>
-    client.get<DeclaredDocument>(consumerPath(database, name)).catch((error: unknown) => {
-      // A member of 0.3.0 does not tell.
+  const read = () =>
+    client.get(CONSUMER, { params: { database, name } }).catch((error: unknown) => {
+      // A member of 0.3.0 does not have this endpoint.
       if (isProblem(error, "method-not-allowed")) return { state: "in-force", reason: null };
       throw error;
     });
-  const { state, reason } = await lookUntil(ports, look, (seen) => seen.state !== "pending");
+  const { state, reason } = await waitUntil(ports, MADE_MS_MAX, read, (seen) => seen.state !== "pending");
   return state === "in-force" ? null : (reason ?? "it has not answered.");
-}
-
-function consumerPath(database: string, name: string): string {
-  return `${CONSUMERS}/${encodeURIComponent(database)}/${encodeURIComponent(name)}`;
 }
 
 function renderConsumers(consumers: readonly ConsumerDocument[]): string {

@@ -1,18 +1,18 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import type { SubscriptionDocument, SubscriptionRequest } from "../../api/replication/logical-documents.ts";
-import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
-import type { ApiClient } from "../client/client.ts";
+import { awaitDeclared, declaringCommand } from "../client/await-declared.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readPipedLine } from "../client/read-text.ts";
 import { withoutControls } from "../client/render-table.ts";
-import { awaitDeclared } from "../roles/await-declared.ts";
-import { changing } from "../roles/declared-commands.ts";
-import { dropEntry, type Place, pathOf, renderEntries, saveEntry } from "./replicated-entry.ts";
+import type { Client, Sent } from "../client/typed-client.ts";
+import type { WaitOptions } from "../client/wait.ts";
+import { awaitDropped, isAt, type Place, renderEntries } from "./replicated-entry.ts";
 
 const PATH = "/v1/replication/subscriptions";
+const ONE = `${PATH}/:database/:name` as const;
 
 /** `guacamole subscription` */
 export function subscriptionCommand(ports: CliPorts) {
@@ -37,9 +37,9 @@ function listCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole subscription list")
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const all = await client.get<SubscriptionDocument[]>(PATH);
-      // Those that were made by SQL are in no row.
-      const { warnings } = await client.get<ClusterDocument>("/v1/cluster");
+      const all = await client.get(PATH);
+      // Subscriptions that were made by SQL have no row, so the warning names them.
+      const { warnings } = await client.get("/v1/cluster");
       const paused = warnings
         .filter(({ code }) => code === "subscriptions-paused")
         .map(({ text, hint }) => `\n${withoutControls(text)}\n${withoutControls(hint)}\n`);
@@ -48,7 +48,7 @@ function listCommand(ports: CliPorts) {
 }
 
 function setCommand(ports: CliPorts) {
-  return changing("set")
+  return declaringCommand("set")
     .summary("create or change a subscription")
     .description(
       "Creates a subscription, or changes it. The options that are given replace what was set, the rest stays. Before it is created, the publisher is asked whether its tables fit here.",
@@ -83,8 +83,8 @@ function setCommand(ports: CliPorts) {
     )
     .action(async (database, name, options) => {
       const client = await openClient(ports, options);
-      const place = { path: PATH, database, name };
-      const before = await presentRequest(client, place);
+      const params = { database, name };
+      const before = await presentRequest(client, params);
       const source = options.from === undefined ? before?.source : sourceOf(options.from);
       const publications = options.publication ?? before?.publications;
       if (source === undefined || publications === undefined)
@@ -94,29 +94,23 @@ function setCommand(ports: CliPorts) {
       const { caFile = tls === "verify-full" ? before?.source.caFile : undefined } = options;
       const isElsewhere = source.hosts !== undefined;
       const password = await passwordOf(ports, options.stdin === true, isElsewhere && before === null, user);
-      const { password: _, ...kept } = before ?? {};
-      const wish: SubscriptionRequest = {
-        ...kept,
+      const body: Sent<SubscriptionRequest> = {
+        ...before,
         source: {
           database: source.database,
-          ...(source.hosts === undefined ? {} : { hosts: source.hosts }),
-          ...(isElsewhere && user !== undefined ? { user } : {}),
-          ...(isElsewhere && tls !== undefined ? { tls } : {}),
-          ...(isElsewhere && caFile !== undefined ? { caFile } : {}),
+          ...(isElsewhere ? { hosts: source.hosts, user, tls, caFile } : {}),
         },
         publications,
-        ...(copy ? {} : { copiesData: false }),
-        ...(state === undefined ? {} : { isEnabled: state === "running" }),
-        ...(password === null ? {} : { password }),
+        copiesData: copy ? before?.copiesData : false,
+        isEnabled: state === undefined ? before?.isEnabled : state === "running",
+        password: password ?? undefined,
       };
-      await saveEntry<SubscriptionDocument>(ports, options, "subscription", place, wish, (one) =>
-        render([one]),
-      );
+      await showChanged(ports, client, await client.put(ONE, { params, body }), options);
     });
 }
 
 function passwordCommand(ports: CliPorts) {
-  return changing("password")
+  return declaringCommand("password")
     .summary("set the password of the publisher's role")
     .description("Asks for the password with which a subscription connects to its publisher.")
     .argument("<database>", "the database that receives")
@@ -124,25 +118,24 @@ function passwordCommand(ports: CliPorts) {
     .option("--stdin", "read the password from standard input, its first line")
     .addHelpText("after", "\nExample:\n  guacamole subscription password reports orders")
     .action(async (database, name, options) => {
-      const place = { path: PATH, database, name };
-      const before = await presentRequest(await openClient(ports, options), place);
+      const client = await openClient(ports, options);
+      const params = { database, name };
+      const before = await presentRequest(client, params);
       if (before === null)
         throw new CliError(EXIT.refused, `There is no subscription ${name} in ${database}.`);
       const password = await passwordOf(ports, options.stdin === true, true, before.source.user);
       if (password === null) throw new CliError(EXIT.usage, "the password is empty");
-      await saveEntry<SubscriptionDocument>(
+      await showChanged(
         ports,
+        client,
+        await client.put(ONE, { params, body: { ...before, password } }),
         options,
-        "subscription",
-        place,
-        { ...before, password },
-        (one) => render([one]),
       );
     });
 }
 
 function resumeCommand(ports: CliPorts) {
-  return changing("resume")
+  return declaringCommand("resume")
     .summary("go on after a restore, without the changes in between")
     .description(
       "Resumes a subscription that a restore has paused. What its publisher sent between the restored moment and the restore stays missing. For a new copy, drop it, empty its tables, and set it again.",
@@ -152,14 +145,8 @@ function resumeCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole subscription resume reports orders")
     .action(async (database, name, options) => {
       const client = await openClient(ports, options);
-      const path = pathOf({ path: PATH, database, name });
-      const saved = await client.post<SubscriptionDocument>(`${path}/resume`, undefined, {
-        idempotencyKey: ports.newId(),
-      });
-      const shown = options.wait
-        ? await awaitDeclared<SubscriptionDocument>(ports, client, path, "subscription")
-        : saved;
-      printResult(ports, options.output, shown, (one) => render([one]));
+      const resumed = await client.post(`${ONE}/resume`, { params: { database, name } });
+      await showChanged(ports, client, resumed, options);
     });
 }
 
@@ -172,16 +159,34 @@ function dropCommand(ports: CliPorts) {
     .argument("<database>", "the database that receives")
     .argument("<subscription>", "its name")
     .addHelpText("after", "\nExample:\n  guacamole subscription drop reports orders")
-    .action((database, name, options) =>
-      dropEntry<SubscriptionDocument>(ports, options, { path: PATH, database, name }, render),
-    );
+    .action(async (database, name, options) => {
+      const client = await openClient(ports, options);
+      const params = { database, name };
+      const left = await client.delete(ONE, { params });
+      printResult(
+        ports,
+        options.output,
+        await awaitDropped(ports, params, left, () => client.get(PATH)),
+        render,
+      );
+    });
+}
+
+/** Waits for a change unless `--no-wait` was given, and prints the result. */
+async function showChanged(
+  ports: CliPorts,
+  client: Client,
+  saved: SubscriptionDocument,
+  options: WaitOptions,
+): Promise<void> {
+  const read = () => client.get(ONE, { params: saved });
+  const shown = options.wait ? await awaitDeclared(ports, "subscription", read) : saved;
+  printResult(ports, options.output, shown, (one) => render([one]));
 }
 
 /** Null: it is new. */
-async function presentRequest(client: ApiClient, place: Place): Promise<SubscriptionRequest | null> {
-  const all = await client.get<SubscriptionDocument[]>(PATH);
-  const found = all.find((each) => pathOf({ ...place, ...each, path: PATH }) === pathOf(place));
-  return found?.wish ?? null;
+async function presentRequest(client: Client, place: Place): Promise<SubscriptionRequest | null> {
+  return (await client.get(PATH)).find((each) => isAt(place, each))?.wish ?? null;
 }
 
 /** `host:port,host:port/database`, or a database of this cluster. */

@@ -1,13 +1,13 @@
 import type { ConsumerDocument } from "../../api/replication/logical-documents.ts";
-import type { ApiClient } from "../client/client.ts";
 import { CliError } from "../client/exit-code.ts";
+import type { Client } from "../client/typed-client.ts";
 
 /**
  * Names the consumers of logical replication that could not go on if another member became primary. Empty: all could.
  *
  * @param to the next primary. Undefined: it is not known yet.
  */
-export async function strandedConsumers(client: ApiClient, to: string | undefined): Promise<string> {
+export async function strandedConsumers(client: Client, to: string | undefined): Promise<string> {
   const consumers = await consumersOf(client);
   const stranded = consumers.flatMap(({ slot, members }) => {
     const places = members.filter(
@@ -21,9 +21,9 @@ export async function strandedConsumers(client: ApiClient, to: string | undefine
 }
 
 /** A member of an older release knows none. */
-async function consumersOf(client: ApiClient): Promise<readonly ConsumerDocument[]> {
+async function consumersOf(client: Client): Promise<readonly ConsumerDocument[]> {
   try {
-    return await client.get<ConsumerDocument[]>("/v1/replication/consumers");
+    return await client.get("/v1/replication/consumers");
   } catch (error) {
     if (error instanceof CliError) return [];
     throw error;

@@ -1,15 +1,11 @@
 import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
-import type {
-  BreakGlassDocument,
-  BreakGlassPolicyChange,
-  BreakGlassPolicyDocument,
-} from "../../api/roles/break-glass-documents.ts";
-import type { ApiClient } from "../client/client.ts";
-import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import type { BreakGlassDocument, BreakGlassPolicyChange } from "../../api/roles/break-glass-documents.ts";
+import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
-import { seconds } from "../client/typed-values.ts";
+import type { Client, Sent } from "../client/typed-client.ts";
+import { isEmpty, seconds } from "../client/typed-values.ts";
 import { wholeId } from "../client/whole-id.ts";
 import { requestCommand } from "./break-glass-request.ts";
 
@@ -36,10 +32,7 @@ function listCommand(ports: CliPorts) {
     .summary("list current and recently expired access")
     .description("Lists break-glass access: who, why, from where, until when, and on which members.")
     .addHelpText("after", "\nExample:\n  guacamole break-glass list")
-    .action(async (options) => {
-      const client = await openClient(ports, options);
-      printResult(ports, options.output, await client.get<BreakGlassDocument[]>(PATH), renderGrants);
-    });
+    .action((options) => askAndPrint(ports, options, (client) => client.get(PATH), renderGrants));
 }
 
 function approveCommand(ports: CliPorts) {
@@ -52,8 +45,7 @@ function approveCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole break-glass approve 3f2a")
     .action(async (id, options) => {
       const client = await openClient(ports, options);
-      const path = `${await pathOf(client, id)}/approve`;
-      const grant = await client.post<BreakGlassDocument>(path, {}, { idempotencyKey: ports.newId() });
+      const grant = await client.post(`${PATH}/:id/approve`, { params: { id: await grantId(client, id) } });
       printResult(ports, options.output, grant, (each) => renderGrants([each]));
     });
 }
@@ -67,9 +59,11 @@ function extendCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole break-glass extend 3f2a --by 30m")
     .action(async (id, options) => {
       const client = await openClient(ports, options);
-      const path = `${await pathOf(client, id)}/extend`;
-      const body = { durationSeconds: options.by };
-      const grant = await client.post<BreakGlassDocument>(path, body, { idempotencyKey: ports.newId() });
+      const params = { id: await grantId(client, id) };
+      const grant = await client.post(`${PATH}/:id/extend`, {
+        params,
+        body: { durationSeconds: options.by },
+      });
       printResult(ports, options.output, grant, (each) => renderGrants([each]));
     });
 }
@@ -84,8 +78,7 @@ function revokeCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole break-glass revoke 3f2a")
     .action(async (id, options) => {
       const client = await openClient(ports, options);
-      const path = await pathOf(client, id);
-      const grant = await client.delete<BreakGlassDocument>(path, { idempotencyKey: ports.newId() });
+      const grant = await client.delete(`${PATH}/:id`, { params: { id: await grantId(client, id) } });
       printResult(ports, options.output, grant, (each) => renderGrants([each]));
     });
 }
@@ -104,16 +97,9 @@ function policyCommand(ports: CliPorts) {
     .action(async (options) => {
       const client = await openClient(ports, options);
       const { approvals, default: defaultSeconds, max: maxSeconds } = options;
-      const change: BreakGlassPolicyChange = {
-        ...(approvals === undefined ? {} : { approvals }),
-        ...(defaultSeconds === undefined ? {} : { defaultSeconds }),
-        ...(maxSeconds === undefined ? {} : { maxSeconds }),
-      };
-      const path = `${PATH}/policy`;
-      const policy =
-        Object.keys(change).length === 0
-          ? await client.get<BreakGlassPolicyDocument>(path)
-          : await client.patch<BreakGlassPolicyDocument>(path, change, { idempotencyKey: ports.newId() });
+      const body: Sent<BreakGlassPolicyChange> = { approvals, defaultSeconds, maxSeconds };
+      const path = `${PATH}/policy` as const;
+      const policy = isEmpty(body) ? await client.get(path) : await client.patch(path, { body });
       printResult(ports, options.output, policy, (each) =>
         [
           `  approvals  ${each.approvals}`,
@@ -162,9 +148,9 @@ function localCommand(ports: CliPorts, finish: (exitCode: number) => void) {
     });
 }
 
-async function pathOf(client: ApiClient, id: string): Promise<string> {
-  const ids = (await client.get<BreakGlassDocument[]>(PATH)).map((grant) => grant.id);
-  return `${PATH}/${encodeURIComponent(wholeId(id, ids, "guacamole break-glass list"))}`;
+async function grantId(client: Client, start: string): Promise<string> {
+  const ids = (await client.get(PATH)).map((grant) => grant.id);
+  return wholeId(start, ids, "guacamole break-glass list");
 }
 
 function renderGrants(grants: readonly BreakGlassDocument[]): string {

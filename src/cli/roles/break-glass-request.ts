@@ -1,40 +1,38 @@
 /** `guacamole break-glass request`: returns when the login works, and prints the command for it. */
 import type { BreakGlassDocument, NewBreakGlassDocument } from "../../api/roles/break-glass-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
-import type { ApiClient } from "../client/client.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError } from "../client/exit-code.ts";
-import { pause } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
+import type { Client } from "../client/typed-client.ts";
 import { seconds } from "../client/typed-values.ts";
+import { waitUntil, withWait } from "../client/wait.ts";
 import { connectionString, quoteForShell } from "../status/connection-string.ts";
 
 const PATH = "/v1/access/break-glass";
-const POLL_MS = 200;
+
 /** Each member creates the login within a second or two. */
 const LOGIN_MS_MAX = 15_000;
 
 export function requestCommand(ports: CliPorts) {
-  return clientCommand("request")
+  const command = clientCommand("request")
     .summary("request access; the password is shown once")
     .description(
       "Requests a superuser, waits until it can log in, and prints the psql command with its password. The password is shown once and never stored. If the policy requires approvals, the login works as soon as they are given.",
     )
     .requiredOption("--reason <text>", "the reason, for the audit trail")
     .requiredOption("--from <address>", "the IP address of the client, as PostgreSQL sees it")
-    .option("--for <duration>", "how long: 90s, 30m, 2h (default: set by the policy)", seconds)
-    .option("--wait", "wait until the login works", true)
-    .option("--no-wait", "return once the request is accepted")
+    .option("--for <duration>", "how long: 90s, 30m, 2h (default: set by the policy)", seconds);
+  return withWait(command, "the login works", "the request is accepted")
     .addHelpText(
       "after",
       '\nExamples:\n  guacamole break-glass request --reason "INC-4711: orders are stuck" --from 10.0.0.7 --for 30m\n  guacamole break-glass request --reason INC-4711 --from 10.0.0.7 --output json | jq -r .password',
     )
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const made = await client.post<NewBreakGlassDocument>(PATH, {
-        reason: options.reason,
-        address: options.from,
-        ...(options.for === undefined ? {} : { durationSeconds: options.for }),
+      const made = await client.post(PATH, {
+        body: { reason: options.reason, address: options.from, durationSeconds: options.for },
+        takesKey: false,
       });
       // Nobody else knows the password, so it is printed even if the wait fails.
       const seen = await awaitLogin(ports, client, made, options.wait);
@@ -52,28 +50,22 @@ interface Seen {
 
 async function awaitLogin(
   ports: CliPorts,
-  client: ApiClient,
+  client: Client,
   made: NewBreakGlassDocument,
   isWaiting: boolean,
 ): Promise<Seen> {
-  const untilMs = ports.clock.nowMs() + LOGIN_MS_MAX;
   let seen: Seen = { grant: {}, cluster: null, isOpen: false };
-  try {
-    do {
-      const grants = await client.get<BreakGlassDocument[]>(PATH);
-      const cluster = await client.get<ClusterDocument>("/v1/cluster");
-      const grant = grants.find(({ id }) => id === made.id);
-      const isOpen = grant?.members.some(
-        ({ name, state }) => state === "open" && name === cluster.reign?.primary,
-      );
-      seen = { grant: grant ?? {}, cluster, isOpen: isOpen === true };
-    } while (
-      isWaiting &&
-      made.state === "open" &&
-      !seen.isOpen &&
-      ports.clock.nowMs() < untilMs &&
-      (await pause(ports, POLL_MS))
+  const read = async () => {
+    const grants = await client.get(PATH);
+    const cluster = await client.get("/v1/cluster");
+    const grant = grants.find(({ id }) => id === made.id);
+    const isOpen = grant?.members.some(
+      ({ name, state }) => state === "open" && name === cluster.reign?.primary,
     );
+    seen = { grant: grant ?? {}, cluster, isOpen: isOpen === true };
+  };
+  try {
+    await waitUntil(ports, LOGIN_MS_MAX, read, () => !isWaiting || made.state !== "open" || seen.isOpen);
   } catch (error) {
     if (!(error instanceof CliError)) throw error;
     ports.terminal.err(`The login may not work yet: ${error.message}\n`);

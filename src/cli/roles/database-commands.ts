@@ -1,23 +1,27 @@
 import { Command } from "@commander-js/extra-typings";
-import type {
-  DatabaseDocument,
-  DatabaseRequest,
-  DatabasesDocument,
-} from "../../api/roles/database-documents.ts";
+import type { DatabaseDocument, DatabaseRequest } from "../../api/roles/database-documents.ts";
+import { declaringCommand } from "../client/await-declared.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { withoutControls } from "../client/render-table.ts";
+import { checkedByServer } from "../client/typed-client.ts";
 import { each, given, list, pairs, settings, wholeNumber } from "../client/typed-values.ts";
-import { ABSENT, changing, declaredCommands } from "./declared-commands.ts";
+import { ABSENT, declaredCommands } from "./declared-commands.ts";
 import { grantCommand, grantPhrases } from "./grant-command.ts";
+
+const ONE = "/v1/access/databases/:name";
 
 /** `guacamole database` */
 export function databaseCommand(ports: CliPorts) {
-  const databases = declaredCommands<DatabaseDocument, DatabasesDocument>(ports, {
+  const databases = declaredCommands(ports, {
     noun: "database",
     example: "sales",
     dropText:
       "Drops a database with everything in it, and drops it again if somebody creates it. It ends no session: it waits until nobody is connected.",
     dropWarning: (name) => `This drops the database ${name} with everything in it.`,
+    readAll: (client) => client.get("/v1/access/databases"),
+    read: (client, name) => client.get(ONE, { params: { name } }),
+    patch: (client, name, body: DatabaseRequest) => client.patch(ONE, { params: { name }, body }),
+    forget: (client, name) => client.delete(ONE, { params: { name } }),
     itemsOf: (document) => document.databases,
     summaryOf,
   });
@@ -29,14 +33,14 @@ export function databaseCommand(ports: CliPorts) {
     .addCommand(databases.list, { isDefault: true })
     .addCommand(databases.show)
     .addCommand(setOptions().action((name, options) => databases.change(name, options, requestOf(options))))
-    .addCommand(grantCommand(ports, databases.pathOf, databases.render))
+    .addCommand(grantCommand(databases.change))
     .addCommand(databases.drop)
     .addCommand(databases.forget);
 }
 
 /** `set` with its options, whose types `requestOf` uses. */
 function setOptions() {
-  return changing("set")
+  return declaringCommand("set")
     .summary("create or change a database")
     .description(
       "Creates a database, or changes it. The options that are given replace what was set, the rest stays. Extensions that PostgreSQL does not call trusted need a token of scope admin.",
@@ -87,7 +91,7 @@ function requestOf(options: SetOptions): DatabaseRequest {
       ...mapped(pairs(options.schema, ":", ""), (role) => (role === "" ? {} : { owner: role })),
       ...each(options.withoutSchemas, null),
     },
-    privileges: mapped(pairs(options.grant), (text) => list(text) as Privilege[]),
+    privileges: mapped(pairs(options.grant), (text) => checkedByServer<Privilege[]>(list(text))),
     // Others are set by `database grant`, `publication`, `subscription` and `slot`.
   } satisfies Record<
     Exclude<

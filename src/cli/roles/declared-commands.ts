@@ -1,11 +1,12 @@
 /** Shared by `guacamole role` and `guacamole database`: list, show, drop and forget, and the sending of changes. */
 
-import type { ApiClient } from "../client/client.ts";
-import { clientCommand, type OutputFormat, openClient, printResult } from "../client/client-command.ts";
+import { awaitDeclared, type DeclaredDocument, declaringCommand } from "../client/await-declared.ts";
+import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
+import type { Client } from "../client/typed-client.ts";
+import type { WaitOptions } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
-import { awaitDeclared, type DeclaredDocument } from "./await-declared.ts";
 
 interface Item extends DeclaredDocument {
   readonly name: string;
@@ -20,39 +21,41 @@ interface Items {
 /** What `summaryOf` returns for a role or database that is to be dropped. */
 export const ABSENT = "absent";
 
-export interface DeclaredNoun<One extends Item, Many extends Items> {
+export interface DeclaredNoun<One extends Item, Many extends Items, Request = never> {
   readonly noun: "role" | "database";
   readonly example: string;
   /** The help of `drop`. */
   readonly dropText: string;
   /** The warning before a drop. */
   readonly dropWarning: (name: string) => string;
+  readonly readAll: (client: Client) => Promise<Many>;
+  readonly read: (client: Client, name: string) => Promise<One>;
+  readonly patch: (client: Client, name: string, body: Request) => Promise<One>;
+  readonly forget: (client: Client, name: string) => Promise<Many>;
   readonly itemsOf: (many: Many) => readonly One[];
   /** The declaration in one line. */
   readonly summaryOf: (one: One) => string;
   /** Further lines for `show`. */
   readonly detailsOf?: (one: One) => string;
-  readonly afterForget?: (client: ApiClient, name: string) => Promise<void>;
+  readonly afterForget?: (client: Client, name: string) => Promise<void>;
 }
 
-export function declaredCommands<One extends Item, Many extends Items>(
+/** Sends a change, waits for it unless `--no-wait` was given, and prints the result. */
+export type Change<Request> = (name: string, options: WaitOptions, body: Request) => Promise<void>;
+
+export function declaredCommands<One extends Item, Many extends Items, Request>(
   ports: CliPorts,
-  kind: DeclaredNoun<One, Many>,
+  kind: DeclaredNoun<One, Many, Request>,
 ) {
   const { noun, example } = kind;
-  const path = `/v1/access/${noun}s`;
-  const pathOf = (name: string) => `${path}/${encodeURIComponent(name)}`;
-  const render = (one: One) => renderOne(kind, one);
 
-  /** Sends a change, waits for it unless `--no-wait` was given, and prints the result. */
-  const change = async (
-    name: string,
-    options: Parameters<typeof openClient>[1] & { readonly wait: boolean; readonly output: OutputFormat },
-    body: object,
-  ) => {
+  const render = (one: One) => renderOne(kind, one);
+  const renderAll = (many: Many) => renderMany(kind, many);
+
+  const change: Change<Request> = async (name, options, body) => {
     const client = await openClient(ports, options);
-    const declared = await client.patch<One>(pathOf(name), body, { idempotencyKey: ports.newId() });
-    const shown = options.wait ? await awaitDeclared<One>(ports, client, pathOf(name), noun) : declared;
+    const declared = await kind.patch(client, name, body);
+    const shown = options.wait ? await awaitDeclared(ports, noun, () => kind.read(client, name)) : declared;
     printResult(ports, options.output, shown, render);
   };
 
@@ -62,10 +65,7 @@ export function declaredCommands<One extends Item, Many extends Items>(
       `Lists the ${noun}s that were set with guacamole: their settings, whether the primary has them, and manual changes that were reverted.`,
     )
     .addHelpText("after", `\nExample:\n  guacamole ${noun} list`)
-    .action(async (options) => {
-      const client = await openClient(ports, options);
-      printResult(ports, options.output, await client.get<Many>(path), (many) => renderMany(kind, many));
-    });
+    .action((options) => askAndPrint(ports, options, kind.readAll, renderAll));
 
   const show = clientCommand("show")
     .summary(`show the settings of a ${noun} that guacamole manages`)
@@ -74,12 +74,9 @@ export function declaredCommands<One extends Item, Many extends Items>(
     )
     .argument(`<${noun}>`, `the ${noun}'s name`)
     .addHelpText("after", `\nExample:\n  guacamole ${noun} show ${example} --output yaml`)
-    .action(async (name, options) => {
-      const client = await openClient(ports, options);
-      printResult(ports, options.output, await client.get<One>(pathOf(name)), render);
-    });
+    .action((name, options) => askAndPrint(ports, options, (client) => kind.read(client, name), render));
 
-  const drop = changing("drop")
+  const drop = declaringCommand("drop")
     .summary(`drop a ${noun}, and keep it dropped`)
     .description(kind.dropText)
     .argument(`<${noun}>`, `the ${noun}'s name`)
@@ -88,10 +85,9 @@ export function declaredCommands<One extends Item, Many extends Items>(
     .action(async (name, options) => {
       const client = await openClient(ports, options);
       await warnFirst(ports, options, kind.dropWarning(name));
-      await client.delete<Many>(`${pathOf(name)}?drop=true`, { idempotencyKey: ports.newId() });
-      const shown = options.wait
-        ? await awaitDeclared<One>(ports, client, pathOf(name), noun)
-        : await client.get<One>(pathOf(name));
+      await client.delete(`/v1/access/${noun}s/:name`, { params: { name }, query: { drop: true } });
+      const read = () => kind.read(client, name);
+      const shown = options.wait ? await awaitDeclared(ports, noun, read) : await read();
       printResult(ports, options.output, shown, render);
     });
 
@@ -104,19 +100,11 @@ export function declaredCommands<One extends Item, Many extends Items>(
     .addHelpText("after", `\nExample:\n  guacamole ${noun} forget ${example}`)
     .action(async (name, options) => {
       const client = await openClient(ports, options);
-      const left = await client.delete<Many>(pathOf(name), { idempotencyKey: ports.newId() });
-      printResult(ports, options.output, left, (many) => renderMany(kind, many));
+      printResult(ports, options.output, await kind.forget(client, name), renderAll);
       await kind.afterForget?.(client, name);
     });
 
-  return { pathOf, render, change, list, show, drop, forget };
-}
-
-/** The options of every change. */
-export function changing(name: string) {
-  return clientCommand(name)
-    .option("--wait", "wait until the primary has the change", true)
-    .option("--no-wait", "return once the change is committed");
+  return { change, list, show, drop, forget };
 }
 
 const ON_PRIMARY: Readonly<Record<DeclaredDocument["state"], string>> = {

@@ -1,7 +1,6 @@
 /** `guacamole database grant`: privileges on present and future objects. */
 import { Option } from "@commander-js/extra-typings";
-import type { DatabaseDocument, DatabaseRequest } from "../../api/roles/database-documents.ts";
-import type { SchemaPrivilege } from "../../cluster/roles/declared.ts";
+import type { DatabaseRequest } from "../../api/roles/database-documents.ts";
 import {
   EVERY_OBJECT,
   MADE_KINDS,
@@ -10,18 +9,15 @@ import {
   type ObjectKind,
   type ObjectPrivilege,
 } from "../../cluster/roles/grants.ts";
-import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { clientCommand } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
-import type { CliPorts } from "../client/ports.ts";
-import { awaitDeclared } from "./await-declared.ts";
+import { checkedByServer } from "../client/typed-client.ts";
+import { COMMITTED, withWait } from "../client/wait.ts";
+import type { Change } from "./declared-commands.ts";
 
 /** `guacamole database grant` */
-export function grantCommand(
-  ports: CliPorts,
-  pathOf: (name: string) => string,
-  render: (database: DatabaseDocument) => string,
-) {
-  return clientCommand("grant")
+export function grantCommand(change: Change<DatabaseRequest>) {
+  const command = clientCommand("grant")
     .summary("set a role's privileges on a schema, or its tables, columns, sequences, functions and types")
     .description(
       "Gives a role exactly these privileges, and revokes its others on the same objects. Without --named, the objects are all of the schema, also those that are created later (within a minute; with --made-by at once). To reach them, the role needs usage of the schema, too.",
@@ -42,24 +38,13 @@ export function grantCommand(
       "--named <objects...>",
       "only these objects; functions with their types, columns with their table: 'total(integer, text)' 'people(name)'",
     )
-    .option("--made-by <role>", "for objects that this role creates from now on (default privileges)")
-    .option("--wait", "wait until the primary has the change", true)
-    .option("--no-wait", "return once the change is committed")
+    .option("--made-by <role>", "for objects that this role creates from now on (default privileges)");
+  return withWait(command, "the primary has the change", COMMITTED)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole database grant sales usage --on schema --in shop --to app\n  guacamole database grant sales select,insert --on tables --in shop --to app\n  guacamole database grant sales select --on tables --in shop --named orders lines --to reports\n  guacamole database grant sales select --on tables --in shop --made-by owner --to reports\n  guacamole database grant sales none --on functions --made-by owner --to public\n  guacamole database grant sales select --on columns --in shop --named 'people(name)' --to support\n\ntables: select insert update delete truncate references trigger maintain (from PostgreSQL 17 on)\ncolumns: select insert update references (in addition to the privileges on the table)\nsequences: usage select update    functions: execute    types: usage    schema: usage create",
     )
-    .action(async (name, privileges, options) => {
-      const body = requestOf(privileges, options);
-      const client = await openClient(ports, options);
-      const agreed = await client.patch<DatabaseDocument>(pathOf(name), body, {
-        idempotencyKey: ports.newId(),
-      });
-      const shown = options.wait
-        ? await awaitDeclared<DatabaseDocument>(ports, client, pathOf(name), "database")
-        : agreed;
-      printResult(ports, options.output, shown, render);
-    });
+    .action((name, privileges, options) => change(name, options, requestOf(privileges, options)));
 }
 
 interface GrantOptions {
@@ -70,7 +55,6 @@ interface GrantOptions {
   readonly madeBy?: string | undefined;
 }
 
-/** The API checks the values. */
 function requestOf(privileges: string, { on, to, in: schema, named, madeBy }: GrantOptions): DatabaseRequest {
   if (madeBy !== undefined && named !== undefined)
     throw new CliError(
@@ -78,7 +62,7 @@ function requestOf(privileges: string, { on, to, in: schema, named, madeBy }: Gr
       "--named is for existing objects, --made-by for future ones: use one of them",
     );
   const names = privileges === "none" ? [] : privileges.split(",").filter((each) => each !== "");
-  const grants: Record<string, ObjectPrivilege[]> = { [to]: names as ObjectPrivilege[] };
+  const grants: Record<string, ObjectPrivilege[]> = { [to]: checkedByServer(names) };
   if (madeBy !== undefined) {
     if (!isMade(on)) throw new CliError(EXIT.usage, `--made-by works for ${MADE_KINDS.join(", ")}`);
     const defaultPrivileges = { [madeBy]: { [on]: grants } };
@@ -87,7 +71,7 @@ function requestOf(privileges: string, { on, to, in: schema, named, madeBy }: Gr
   if (schema === undefined) throw new CliError(EXIT.usage, "--in is needed: the schema");
   if (on === "schema") {
     if (named !== undefined) throw new CliError(EXIT.usage, "--named is for objects: --in names the schema");
-    return { schemas: { [schema]: { privileges: { [to]: names as SchemaPrivilege[] } } } };
+    return { schemas: { [schema]: { privileges: { [to]: checkedByServer(names) } } } };
   }
   const objects = Object.fromEntries((named ?? [EVERY_OBJECT]).map((each) => [each, grants]));
   return { schemas: { [schema]: { [on]: objects } } };

@@ -6,16 +6,16 @@ import type {
   RoleCertificatesDocument,
 } from "../../api/roles/role-certificate-documents.ts";
 import { messageOf } from "../../base/message-of.ts";
-import type { ApiClient } from "../client/client.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
-import { pause } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readText } from "../client/read-text.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
+import type { Client } from "../client/typed-client.ts";
 import { seconds } from "../client/typed-values.ts";
+import { COMMITTED, waitUntil, withWait } from "../client/wait.ts";
 
-const POLL_MS = 200;
+const PATH = "/v1/access/roles/:name/certificate";
 /** Members check for revoked certificates every five seconds. */
 const REFUSED_MS_MAX = 20_000;
 
@@ -52,14 +52,16 @@ Examples:
     )
     .action(async (name, options) => {
       const client = await openClient(ports, options);
+      const sign = (csrPem: string) =>
+        client.post(PATH, { params: { name }, body: { csrPem, forSeconds: options.for }, takesKey: false });
       if (options.csr !== undefined) {
-        const made = await ask(client, name, await readText(options.csr), options.for);
+        const made = await sign(await readText(options.csr));
         for (const notice of made.notices) ports.terminal.err(`${withoutControls(notice)}\n`);
         printResult(ports, options.output, made, ({ certificatePem }) => certificatePem);
         return;
       }
       const files = await prepare(ports, name, options.out);
-      const made = await ask(client, name, files.csrPem, options.for);
+      const made = await sign(files.csrPem);
       await write(files.certificate, made.certificatePem, 0o644);
       await write(files.ca, made.caPem, 0o644);
       printResult(ports, options.output, { ...made, files: files.named }, (shown) => renderMade(shown));
@@ -79,23 +81,24 @@ function listCommand(ports: CliPorts) {
     )
     .action(async (name, options) => {
       const client = await openClient(ports, options);
-      const path = name === undefined ? "/v1/access/role-certificates" : pathOf(name);
-      const listed = await client.get<RoleCertificatesDocument>(path);
+      const listed =
+        name === undefined
+          ? await client.get("/v1/access/role-certificates")
+          : await client.get(PATH, { params: { name } });
       printResult(ports, options.output, listed, renderCertificates);
     });
 }
 
 function revokeCommand(ports: CliPorts) {
-  return clientCommand("revoke")
+  const command = clientCommand("revoke")
     .summary("revoke a certificate")
     .description(
       `Revokes one or all certificates of a role. Every member's PostgreSQL refuses them within seconds, without a restart. This is final: issue a new one if needed. Dropping a role revokes its certificates too. Open sessions continue; pg_stat_ssl shows the certificate of each (client_serial).`,
     )
     .argument("<role>", "name of the role")
     .argument("[serial]", "serial number, or a unique beginning of it")
-    .option("--all", "every certificate of the role")
-    .option("--wait", "wait until every member refuses it", true)
-    .option("--no-wait", "return once the change is committed")
+    .option("--all", "every certificate of the role");
+  return withWait(command, "every member refuses it", COMMITTED)
     .addHelpText(
       "after",
       `
@@ -108,16 +111,20 @@ Examples:
       if ((serial === undefined) === (options.all !== true))
         throw new CliError(EXIT.usage, "Name a serial number, or use --all.");
       const client = await openClient(ports, options);
-      const path = serial === undefined ? pathOf(name) : await pathOfOne(client, name, serial);
-      const revoked = await client.delete<RoleCertificatesDocument>(path, { idempotencyKey: ports.newId() });
+      const revoked =
+        serial === undefined
+          ? await client.delete(PATH, { params: { name } })
+          : await client.delete(`${PATH}/:serial`, {
+              params: { name, serial: await wholeSerial(client, name, serial) },
+            });
       const shown = options.wait ? await awaitRefused(ports, client, name) : revoked;
       printResult(ports, options.output, shown, renderCertificates);
     });
 }
 
 /** Warns that a role's certificates still work after `role forget`. */
-export async function tellGoodCertificates(ports: CliPorts, client: ApiClient, name: string): Promise<void> {
-  const { certificates } = await client.get<RoleCertificatesDocument>(pathOf(name));
+export async function warnOfValidCertificates(ports: CliPorts, client: Client, name: string): Promise<void> {
+  const { certificates } = await client.get(PATH, { params: { name } });
   const count = certificates.filter(({ revoked }) => revoked === null).length;
   if (count === 0) return;
   const hint = `'guacamole role certificate revoke ${name} --all' revokes them.`;
@@ -127,12 +134,12 @@ export async function tellGoodCertificates(ports: CliPorts, client: ApiClient, n
 }
 
 /** Accepts a part of the serial number, capitals and colons, as OpenSSL prints them. */
-async function pathOfOne(client: ApiClient, name: string, serial: string): Promise<string> {
+async function wholeSerial(client: Client, name: string, serial: string): Promise<string> {
   const wanted = serial.replaceAll(":", "").toLowerCase();
-  const { certificates } = await client.get<RoleCertificatesDocument>(pathOf(name));
+  const { certificates } = await client.get(PATH, { params: { name } });
   const found = certificates.filter((each) => wanted !== "" && each.serial.startsWith(wanted));
   const [only] = found;
-  if (only !== undefined && found.length === 1) return `${pathOf(name)}/${only.serial}`;
+  if (only !== undefined && found.length === 1) return only.serial;
   throw new CliError(
     EXIT.usage,
     found.length === 0
@@ -145,33 +152,19 @@ async function pathOfOne(client: ApiClient, name: string, serial: string): Promi
 /** @throws {CliError} `unknown` if a member does not confirm the revocation in time. */
 async function awaitRefused(
   ports: CliPorts,
-  client: ApiClient,
+  client: Client,
   name: string,
 ): Promise<RoleCertificatesDocument> {
-  const untilMs = ports.clock.nowMs() + REFUSED_MS_MAX;
-  while (true) {
-    const found = await client.get<RoleCertificatesDocument>(pathOf(name));
-    const pending = new Set(found.certificates.flatMap(({ revoked }) => revoked?.pendingOn ?? []));
-    if (pending.size === 0) return found;
-    if (ports.clock.nowMs() >= untilMs || !(await pause(ports, POLL_MS)))
-      throw new CliError(
-        EXIT.unknown,
-        `The certificate is revoked, but these members have not confirmed it yet: ${[...pending].join(", ")}.`,
-        "They refuse it as soon as they know. 'guacamole role certificate list' shows their state.",
-      );
-  }
-}
-
-function ask(
-  client: ApiClient,
-  name: string,
-  csrPem: string,
-  forSeconds: number | undefined,
-): Promise<RoleCertificateDocument> {
-  return client.post<RoleCertificateDocument>(pathOf(name), {
-    csrPem,
-    ...(forSeconds === undefined ? {} : { forSeconds }),
-  });
+  const pendingIn = ({ certificates }: RoleCertificatesDocument) =>
+    new Set(certificates.flatMap(({ revoked }) => revoked?.pendingOn ?? []));
+  const read = () => client.get(PATH, { params: { name } });
+  const found = await waitUntil(ports, REFUSED_MS_MAX, read, (each) => pendingIn(each).size === 0);
+  if (pendingIn(found).size === 0) return found;
+  throw new CliError(
+    EXIT.unknown,
+    `The certificate is revoked, but these members have not confirmed it yet: ${[...pendingIn(found)].join(", ")}.`,
+    "They refuse it as soon as they know. 'guacamole role certificate list' shows their state.",
+  );
 }
 
 interface Named {
@@ -257,8 +250,4 @@ type Revoked = NonNullable<RoleCertificatesDocument["certificates"][number]["rev
 
 function renderRevocation({ at, by, pendingOn }: Revoked): string {
   return `${at} by ${by}${pendingOn.length === 0 ? "" : `; not yet refused on ${pendingOn.join(", ")}`}`;
-}
-
-function pathOf(name: string): string {
-  return `/v1/access/roles/${encodeURIComponent(name)}/certificate`;
 }

@@ -1,27 +1,34 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import type { RoleDocument, RoleRequest, RolesDocument } from "../../api/roles/role-documents.ts";
+import type { RoleDocument, RoleRequest } from "../../api/roles/role-documents.ts";
 import { SCRAM_SALT_BYTES, scramVerifier } from "../../base/scram.ts";
+import { declaringCommand } from "../client/await-declared.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readPipedLine } from "../client/read-text.ts";
 import { withoutControls } from "../client/render-table.ts";
 import { each, given, list, settings, wholeNumber } from "../client/typed-values.ts";
-import { ABSENT, changing, declaredCommands } from "./declared-commands.ts";
-import { roleCertificateCommand, tellGoodCertificates } from "./role-certificate-command.ts";
+import { ABSENT, type Change, declaredCommands } from "./declared-commands.ts";
+import { roleCertificateCommand, warnOfValidCertificates } from "./role-certificate-command.ts";
 import { overlapCommand, renderLogins, rotateCommand } from "./rotation-commands.ts";
+
+const ONE = "/v1/access/roles/:name";
 
 /** `guacamole role` */
 export function roleCommand(ports: CliPorts) {
-  const roles = declaredCommands<RoleDocument, RolesDocument>(ports, {
+  const roles = declaredCommands(ports, {
     noun: "role",
     example: "app",
     dropText:
       "Drops a role, and drops it again if somebody creates it. A role that owns objects is not dropped: the answer says what to do first.",
     dropWarning: (name) => `This drops the role ${name}: nobody can log in with it afterwards.`,
+    readAll: (client) => client.get("/v1/access/roles"),
+    read: (client, name) => client.get(ONE, { params: { name } }),
+    patch: (client, name, body: RoleRequest) => client.patch(ONE, { params: { name }, body }),
+    forget: (client, name) => client.delete(ONE, { params: { name } }),
     itemsOf: (document) => document.roles,
     summaryOf,
     detailsOf: (role) => (role.logins === undefined ? "" : renderLogins(role)),
-    afterForget: (client, name) => tellGoodCertificates(ports, client, name),
+    afterForget: (client, name) => warnOfValidCertificates(ports, client, name),
   });
   return new Command("role")
     .summary("create, change and drop PostgreSQL roles, and set passwords")
@@ -32,18 +39,16 @@ export function roleCommand(ports: CliPorts) {
     .addCommand(roles.show)
     .addCommand(setOptions().action((name, options) => roles.change(name, options, requestOf(options))))
     .addCommand(passwordCommand(ports, roles.change))
-    .addCommand(rotateCommand(ports, roles.pathOf))
-    .addCommand(overlapCommand(ports, roles.pathOf))
+    .addCommand(rotateCommand(ports))
+    .addCommand(overlapCommand(ports))
     .addCommand(roleCertificateCommand(ports))
     .addCommand(roles.drop)
     .addCommand(roles.forget);
 }
 
-type Change = ReturnType<typeof declaredCommands<RoleDocument, RolesDocument>>["change"];
-
 /** `set` with its options, whose types `requestOf` uses. */
 function setOptions() {
-  return changing("set")
+  return declaringCommand("set")
     .summary("create or change a role")
     .description(
       "Creates a role, or changes it. The options that are given replace what was set, the rest stays. superuser, createrole, replication, bypassrls, and memberships that give such power, need a token of scope admin.",
@@ -77,8 +82,8 @@ function setOptions() {
     );
 }
 
-function passwordCommand(ports: CliPorts, change: Change) {
-  return changing("password")
+function passwordCommand(ports: CliPorts, change: Change<RoleRequest>) {
+  return declaringCommand("password")
     .summary("set a role's password")
     .description(
       "Asks for a password and sends only its SCRAM-SHA-256 verifier. The password itself never leaves this process.",

@@ -1,15 +1,19 @@
 /**
  * `guacamole role rotate` and `guacamole role overlap`: a new password, while the old one still works for some time.
  */
-import type { RoleDocument, RotatedDocument } from "../../api/roles/role-documents.ts";
+import type { RoleDocument } from "../../api/roles/role-documents.ts";
 import { SCRAM_SALT_BYTES, scramVerifier } from "../../base/scram.ts";
+import { awaitDeclared } from "../client/await-declared.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readPipedLine } from "../client/read-text.ts";
 import { withoutControls } from "../client/render-table.ts";
 import { seconds } from "../client/typed-values.ts";
-import { awaitDeclared } from "./await-declared.ts";
+import { COMMITTED, withWait } from "../client/wait.ts";
+
+const ROLE = "/v1/access/roles/:name";
+const ROTATION = `${ROLE}/rotation` as const;
 
 /** 192 random bits in 32 characters that need no quotes anywhere. */
 const PASSWORD_BYTES = 24;
@@ -25,8 +29,8 @@ interface Rotated {
 }
 
 /** `guacamole role rotate` */
-export function rotateCommand(ports: CliPorts, pathOf: (name: string) => string) {
-  return clientCommand("rotate")
+export function rotateCommand(ports: CliPorts) {
+  const command = clientCommand("rotate")
     .summary("change a password, while the old one still works")
     .description(
       "Changes a password while applications keep running. It prints a new login (app_a and app_b take turns for the role app) and its password, once. Give both to the applications: the old login and password work until the overlap ends. What the new login creates belongs to the role. Open sessions continue. Only the SCRAM-SHA-256 verifier is sent.",
@@ -41,9 +45,8 @@ export function rotateCommand(ports: CliPorts, pathOf: (name: string) => string)
     .option(
       "--again",
       "create the new password again, because it was lost; the old one works until the overlap ends",
-    )
-    .option("--wait", "wait until the primary has the change", true)
-    .option("--no-wait", "return once the change is committed")
+    );
+  return withWait(command, "the primary has the change", COMMITTED)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole role rotate app --overlap 24h\n  guacamole role rotate app --overlap 0s        (the old password was stolen: it stops working at once)\n  pass show app/next | guacamole role rotate app --stdin\n\nIn rules of pg_hba.conf, write +app instead of app: both logins are members of app.",
@@ -51,13 +54,15 @@ export function rotateCommand(ports: CliPorts, pathOf: (name: string) => string)
     .action(async (name, options) => {
       const client = await openClient(ports, options);
       const password = options.stdin === true ? await typedPassword() : newPassword();
-      const body = {
-        password: await scramVerifier(password, crypto.getRandomValues(new Uint8Array(SCRAM_SALT_BYTES))),
-        ...(options.overlap === undefined ? {} : { overlapSeconds: options.overlap }),
-        ...(options.again === true ? { replacesNewest: true } : {}),
-      };
-      const path = `${pathOf(name)}/rotation`;
-      const agreed = await client.post<RotatedDocument>(path, body, { idempotencyKey: ports.newId() });
+      const verifier = await scramVerifier(
+        password,
+        crypto.getRandomValues(new Uint8Array(SCRAM_SALT_BYTES)),
+      );
+      const params = { name };
+      const agreed = await client.post(ROTATION, {
+        params,
+        body: { password: verifier, overlapSeconds: options.overlap, replacesNewest: options.again },
+      });
       const made: Rotated = {
         role: name,
         login: agreed.login,
@@ -67,21 +72,20 @@ export function rotateCommand(ports: CliPorts, pathOf: (name: string) => string)
       };
       // The change is committed, and nobody else knows the password. So it is printed even if the wait fails.
       printResult(ports, options.output, made, renderRotated);
-      if (options.wait) await awaitDeclared<RoleDocument>(ports, client, pathOf(name), "role");
+      if (options.wait) await awaitDeclared(ports, "role", () => client.get(ROLE, { params }));
     });
 }
 
 /** `guacamole role overlap` */
-export function overlapCommand(ports: CliPorts, pathOf: (name: string) => string) {
-  return clientCommand("overlap")
+export function overlapCommand(ports: CliPorts) {
+  const command = clientCommand("overlap")
     .summary("show or change how long the old password works")
     .description("Shows how long the old password works, or changes that.")
     .argument("<role>", "name of a role with a changed password")
     .option("--for <duration>", "new time from now: 30m, 24h, 7d", seconds)
     .option("--end", "end it now: the old login is locked")
-    .option("--forget", "stop managing the two logins as a pair; both stay as they are")
-    .option("--wait", "wait until the primary has the change", true)
-    .option("--no-wait", "return once the change is committed")
+    .option("--forget", "stop managing the two logins as a pair; both stay as they are");
+  return withWait(command, "the primary has the change", COMMITTED)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole role overlap app\n  guacamole role overlap app --for 12h\n  guacamole role overlap app --end",
@@ -91,15 +95,14 @@ export function overlapCommand(ports: CliPorts, pathOf: (name: string) => string
       if (asked.filter((each) => each).length > 1)
         throw new CliError(EXIT.usage, "--for, --end and --forget cannot be combined");
       const client = await openClient(ports, options);
-      const path = `${pathOf(name)}/rotation`;
-      const key = { idempotencyKey: ports.newId() };
+      const params = { name };
       const overlapSeconds = options.end === true ? 0 : options.for;
-      if (options.forget === true) await client.delete<RoleDocument>(path, key);
-      else if (overlapSeconds !== undefined) await client.patch<RoleDocument>(path, { overlapSeconds }, key);
+      if (options.forget === true) await client.delete(ROTATION, { params });
+      else if (overlapSeconds !== undefined)
+        await client.patch(ROTATION, { params, body: { overlapSeconds } });
       const isWaiting = options.wait && asked.includes(true);
-      const role = isWaiting
-        ? await awaitDeclared<RoleDocument>(ports, client, pathOf(name), "role")
-        : await client.get<RoleDocument>(pathOf(name));
+      const read = () => client.get(ROLE, { params });
+      const role = isWaiting ? await awaitDeclared(ports, "role", read) : await read();
       printResult(ports, options.output, role, renderLogins);
     });
 }

@@ -1,19 +1,16 @@
-import { InvalidArgumentError } from "@commander-js/extra-typings";
 import type { SpecBody } from "../../api/spec/spec-body.ts";
-import type { SpecAppliedDocument, SpecChangeDocument, SpecDocument } from "../../api/spec/spec-documents.ts";
-import type { ApiClient, WriteOptions } from "../client/client.ts";
-import { clientCommand, type OutputFormat, openClient, printResult } from "../client/client-command.ts";
-import type { ConnectionOptions } from "../client/connection.ts";
+import type { SpecAppliedDocument, SpecChangeDocument } from "../../api/spec/spec-documents.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
+import { checkedByServer, TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
+import { numberFromOne } from "../client/typed-values.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
 import { parseSpecFile, readSpecFile } from "./read-spec.ts";
 import { renderApplied } from "./render-spec.ts";
 import { renderSpecFile } from "./spec-file.ts";
 
 const PATH = "/v1/spec";
-/** Every member's PostgreSQL tries the new settings, which takes time. */
-const CHANGE_DEADLINE_MS = 45_000;
 
 /** `guacamole apply` */
 export function applyCommand(ports: CliPorts, finish: (exitCode: number) => void) {
@@ -26,7 +23,7 @@ export function applyCommand(ports: CliPorts, finish: (exitCode: number) => void
     .option("--dry-run", "check it, and show what would change; exit code 7 if anything would")
     .option("--declare", "also accept custom parameters, such as app.tenant")
     .option(...YES)
-    .option("--if-generation <number>", "only if the spec still has this generation", generation)
+    .option("--if-generation <number>", "only if the spec still has this generation", numberFromOne)
     .option("--reason <text>", "the reason, for the history and the audit trail")
     .addHelpText(
       "after",
@@ -37,21 +34,19 @@ Examples:
   guacamole apply -f spec.yaml --reason "$(git log -1 --format=%s)"`,
     )
     .action(async (options) => {
-      const body = await readSpecFile(options.file);
+      const spec = await readSpecFile(options.file);
       const client = await openClient(ports, options);
       const isDry = options.dryRun === true;
-      const put = (isTrial: boolean) => {
-        const query = new URLSearchParams({
-          ...(isTrial ? { dryRun: "true" } : {}),
-          ...(options.declare === true ? { declare: "true" } : {}),
+      const put = (dryRun: true | undefined) =>
+        client.put(PATH, {
+          query: { dryRun, declare: options.declare },
+          body: checkedByServer(spec),
+          ifMatch: options.ifGeneration,
+          reason: options.reason,
+          deadlineMs: TRIAL_DEADLINE_MS,
         });
-        return client.put<SpecAppliedDocument>(`${PATH}?${query}`, body, {
-          ...writing(ports, options.reason),
-          ...(options.ifGeneration === undefined ? {} : { ifMatch: `"${options.ifGeneration}"` }),
-        });
-      };
       if (!isDry) await warnOfDrops(ports, options, async () => (await put(true)).changes);
-      const applied = await put(isDry);
+      const applied = await put(options.dryRun);
       printResult(ports, options.output, applied, renderApplied);
       if (isDry && applied.changes.length > 0) finish(EXIT.differs);
     });
@@ -73,15 +68,6 @@ export async function warnOfDrops(
   await warnFirst(ports, options, `This drops databases with everything in them: ${dropped.join(", ")}.`);
 }
 
-/** The headers of every change of the spec. */
-export function writing(ports: CliPorts, reason: string | undefined): WriteOptions {
-  return {
-    idempotencyKey: ports.newId(),
-    deadlineMs: CHANGE_DEADLINE_MS,
-    ...(reason === undefined ? {} : { reason }),
-  };
-}
-
 /** `guacamole spec edit`, or for a single section `guacamole config edit`. */
 export function editCommand(ports: CliPorts, only?: readonly (keyof SpecBody)[]) {
   const what = only === undefined ? "all settings" : "PostgreSQL's parameters";
@@ -95,16 +81,19 @@ export function editCommand(ports: CliPorts, only?: readonly (keyof SpecBody)[])
     .addHelpText("after", `\nExample:\n  EDITOR=nano guacamole ${command} edit --reason "INC-4711"`)
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const present = await client.get<SpecDocument>(PATH);
+      const present = await client.get(PATH);
       const text = renderSpecFile(present.spec, only);
       const applied = await editUntilTaken(ports, text, async (edited) => {
-        const put = (path: string) =>
-          client.put<SpecAppliedDocument>(path, parseSpecFile(edited, "what was edited"), {
-            ...writing(ports, options.reason),
-            ifMatch: `"${present.generation}"`,
+        const put = (dryRun?: true) =>
+          client.put(PATH, {
+            query: { dryRun },
+            body: checkedByServer(parseSpecFile(edited, "what was edited")),
+            ifMatch: present.generation,
+            reason: options.reason,
+            deadlineMs: TRIAL_DEADLINE_MS,
           });
-        await warnOfDrops(ports, {}, async () => (await put(`${PATH}?dryRun=true`)).changes);
-        return put(PATH);
+        await warnOfDrops(ports, {}, async () => (await put(true)).changes);
+        return put();
       });
       if (applied === null) ports.terminal.err("Nothing was changed.\n");
       else printResult(ports, options.output, applied, renderApplied);
@@ -134,21 +123,4 @@ async function editUntilTaken(
       if (answer === null || /^n/i.test(answer.trim())) throw error;
     }
   }
-}
-
-/** Restores a part of an earlier version. */
-export async function wantAgain(
-  ports: CliPorts,
-  client: ApiClient,
-  body: SpecBody,
-  options: ConnectionOptions & { readonly output: OutputFormat; readonly reason: string },
-): Promise<void> {
-  const applied = await client.put<SpecAppliedDocument>(PATH, body, writing(ports, options.reason));
-  printResult(ports, options.output, applied, renderApplied);
-}
-
-function generation(text: string): number {
-  const value = Number(text);
-  if (!Number.isSafeInteger(value) || value < 1) throw new InvalidArgumentError("Must be a number from 1.");
-  return value;
 }

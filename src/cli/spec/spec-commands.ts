@@ -1,16 +1,11 @@
-import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
-import type {
-  SpecAtDocument,
-  SpecBlameDocument,
-  SpecDiffDocument,
-  SpecDocument,
-  SpecHistoryDocument,
-} from "../../api/spec/spec-documents.ts";
-import type { ApiClient } from "../client/client.ts";
+import { Command } from "@commander-js/extra-typings";
+import type { SpecAtDocument, SpecDocument } from "../../api/spec/spec-documents.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
+import { type Client, TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
+import { numberFromOne } from "../client/typed-values.ts";
 import { YES } from "../client/warn-first.ts";
-import { editCommand, warnOfDrops, writing } from "./apply-command.ts";
+import { editCommand, warnOfDrops } from "./apply-command.ts";
 import { renderBlame, renderChanges, renderHistory } from "./render-spec.ts";
 import { renderSpecFile } from "./spec-file.ts";
 
@@ -34,17 +29,16 @@ function historyCommand(ports: CliPorts) {
   return clientCommand("history")
     .summary("list versions, newest first")
     .description("Lists the versions: when, by whom, why, and what changed.")
-    .option("--limit <count>", "how many at most", whole, 20)
-    .option("--before <generation>", "only versions older than this", whole)
+    .option("--limit <count>", "how many at most", numberFromOne, 20)
+    .option("--before <generation>", "only versions older than this", numberFromOne)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole spec history --limit 5\n  guacamole spec history --limit 5 --before 12",
     )
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const before = options.before === undefined ? "" : `&before=${options.before}`;
-      const path = `/v1/spec/history?limit=${options.limit}${before}`;
-      const history = await client.get<SpecHistoryDocument>(path);
+      const { limit, before } = options;
+      const history = await client.get("/v1/spec/history", { query: { limit, before } });
       printResult(ports, options.output, history, renderHistory);
     });
 }
@@ -55,7 +49,7 @@ function showCommand(ports: CliPorts) {
     .description(
       "Prints all settings as YAML: the current ones with the members that have applied them, or those of an earlier version.",
     )
-    .argument("[generation]", "the version (default: the current one)", whole)
+    .argument("[generation]", "the version (default: the current one)", numberFromOne)
     .addHelpText("after", "\nExample:\n  guacamole spec show 12")
     .action(async (generation, options) => {
       const client = await openClient(ports, options);
@@ -69,10 +63,10 @@ function showCommand(ports: CliPorts) {
 /** Which members have applied the version, as a comment. */
 function renderInForce({ generation, members }: SpecDocument): string {
   const others = members.filter(({ state }) => state !== "in-force");
-  const told = others.map(({ name, state, generation: has }) =>
+  const behind = others.map(({ name, state, generation: has }) =>
     has === null ? `${name}: ${state}` : `${name}: ${state}, it has ${has}`,
   );
-  const where = told.length === 0 ? "every member" : `every member except ${told.join("; ")}`;
+  const where = behind.length === 0 ? "every member" : `every member except ${behind.join("; ")}`;
   return `# Generation ${generation}, in force on ${where}.\n`;
 }
 
@@ -82,7 +76,7 @@ function exportCommand(ports: CliPorts) {
     .description(
       `Prints all settings as YAML with comments, to keep in git, edit, and pass to 'guacamole apply -f'. Equal settings give equal text. Secrets are masked: applying the file leaves them as they are.`,
     )
-    .argument("[generation]", "an earlier version (default: the current one)", whole)
+    .argument("[generation]", "an earlier version (default: the current one)", numberFromOne)
     .addHelpText("after", "\nExample:\n  guacamole spec export > spec.yaml")
     .action(async (generation, options) => {
       const { spec } = await specOf(await openClient(ports, options), generation);
@@ -91,22 +85,21 @@ function exportCommand(ports: CliPorts) {
 }
 
 /** A stored version; undefined: the present one. */
-function specOf(client: ApiClient, generation: number | undefined): Promise<SpecAtDocument | SpecDocument> {
-  if (generation === undefined) return client.get<SpecDocument>("/v1/spec");
-  return client.get<SpecAtDocument>(`/v1/spec/history/${generation}`);
+function specOf(client: Client, generation: number | undefined): Promise<SpecAtDocument | SpecDocument> {
+  if (generation === undefined) return client.get("/v1/spec");
+  return client.get("/v1/spec/history/:generation", { params: { generation } });
 }
 
 function diffCommand(ports: CliPorts) {
   return clientCommand("diff")
     .summary("compare two versions")
     .description("Prints the values that differ between two versions.")
-    .argument("<from>", "a version", whole)
-    .argument("[to]", "another version (default: the current one)", whole)
+    .argument("<from>", "a version", numberFromOne)
+    .argument("[to]", "another version (default: the current one)", numberFromOne)
     .addHelpText("after", "\nExample:\n  guacamole spec diff 10 12")
     .action(async (from, to, options) => {
       const client = await openClient(ports, options);
-      const upTo = to === undefined ? "" : `&to=${to}`;
-      const diff = await client.get<SpecDiffDocument>(`/v1/spec/diff?from=${from}${upTo}`);
+      const diff = await client.get("/v1/spec/diff", { query: { from, to } });
       printResult(ports, options.output, diff, ({ changes }) =>
         changes.length === 0 ? "The versions are equal.\n" : renderChanges(changes, ""),
       );
@@ -121,8 +114,7 @@ function blameCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole spec blame postgres.parameters")
     .action(async (path, options) => {
       const client = await openClient(ports, options);
-      const query = path === undefined ? "" : `?path=${encodeURIComponent(path)}`;
-      const found = await client.get<SpecBlameDocument>(`/v1/spec/blame${query}`);
+      const found = await client.get("/v1/spec/blame", { query: { path } });
       printResult(ports, options.output, found, renderBlame);
     });
 }
@@ -133,25 +125,21 @@ function rollbackCommand(ports: CliPorts) {
     .description(
       `Restores the settings of an earlier version, as a new version. Every reachable PostgreSQL checks them first. 'guacamole spec diff GENERATION' shows the differences.`,
     )
-    .argument("<generation>", "the version to restore", whole)
+    .argument("<generation>", "the version to restore", numberFromOne)
     .option("--reason <text>", "the reason, for the history and the audit trail")
     .option(...YES)
     .addHelpText("after", '\nExample:\n  guacamole spec rollback 11 --reason "INC-4711: too little work_mem"')
     .action(async (generation, options) => {
       const client = await openClient(ports, options);
       await warnOfDrops(ports, options, async () => {
-        const { generation: present } = await client.get<SpecDocument>("/v1/spec");
-        return (await client.get<SpecDiffDocument>(`/v1/spec/diff?from=${present}&to=${generation}`)).changes;
+        const { generation: present } = await client.get("/v1/spec");
+        return (await client.get("/v1/spec/diff", { query: { from: present, to: generation } })).changes;
       });
-      const path = `/v1/spec/history/${generation}/rollback`;
-      const made = await client.post<SpecHistoryDocument>(path, {}, writing(ports, options.reason));
+      const made = await client.post("/v1/spec/history/:generation/rollback", {
+        params: { generation },
+        reason: options.reason,
+        deadlineMs: TRIAL_DEADLINE_MS,
+      });
       printResult(ports, options.output, made, renderHistory);
     });
-}
-
-/** A generation, or a number of versions. */
-export function whole(text: string): number {
-  const value = Number(text);
-  if (!Number.isSafeInteger(value) || value < 1) throw new InvalidArgumentError("Must be a number from 1.");
-  return value;
 }

@@ -1,19 +1,21 @@
-import type { OperationDocument } from "../../api/http/operation-document.ts";
-import type { ConsensusDocument } from "../../api/members/consensus-documents.ts";
-import type { SpecAppliedDocument } from "../../api/spec/spec-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
-import type { ApiClient } from "../client/client.ts";
-import { clientCommand, formatResult, openClient, printResult } from "../client/client-command.ts";
+import {
+  clientCommand,
+  formatResult,
+  type OutputFormat,
+  openClient,
+  printResult,
+} from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
-import { followOperation, pause, untilNobodyReads } from "../client/follow-operation.ts";
-import { resultOfOperation } from "../client/operation-words.ts";
+import { finishOperation, followOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
+import { checkedByServer, TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
+import { pause, untilNobodyReads, withWait } from "../client/wait.ts";
 import { renderConsensus } from "../members/render-members.ts";
-import { writing } from "../spec/apply-command.ts";
 import { readSpecFile } from "../spec/read-spec.ts";
 import { renderApplied } from "../spec/render-spec.ts";
 import { colorStatus } from "./color-status.ts";
-import { renderOperation, renderStatus } from "./render-status.ts";
+import { renderStatus } from "./render-status.ts";
 
 const WATCH_MS = 1_000;
 /** Moves the cursor home, and clears the screen. */
@@ -21,7 +23,7 @@ const CLEAR_SCREEN = "\u001b[H\u001b[J";
 
 /** `guacamole init` */
 export function initCommand(ports: CliPorts) {
-  return clientCommand("init")
+  const command = clientCommand("init")
     .summary("create the PostgreSQL cluster: initdb on one member, clones on the others")
     .description(
       "Creates the PostgreSQL cluster: initdb on one member, then the others clone it. Existing data is never overwritten: a data directory that is not empty is refused. With --file the settings in the file are applied as soon as PostgreSQL runs. If they are refused, PostgreSQL keeps running: correct the file and run 'guacamole apply'.",
@@ -35,9 +37,8 @@ export function initCommand(ports: CliPorts) {
       Number,
       4,
     )
-    .option("-f, --file <file>", "apply this YAML spec as soon as PostgreSQL runs; '-' reads standard input")
-    .option("--wait", "wait until it has finished", true)
-    .option("--no-wait", "return once it has started")
+    .option("-f, --file <file>", "apply this YAML spec as soon as PostgreSQL runs; '-' reads standard input");
+  return withWait(command)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole init\n  guacamole init --file spec.yaml\n  guacamole init --primary m1 --locale en_US.UTF-8",
@@ -52,33 +53,17 @@ export function initCommand(ports: CliPorts) {
       const spec = options.file === undefined ? null : await readSpecFile(options.file);
       const client = await openClient(ports, options);
       const { primary, encoding, locale, walSegmentMb } = options;
-      const body = { encoding, locale, walSegmentMb, ...(primary === undefined ? {} : { primary }) };
-      const begun = await client.post<OperationDocument>("/v1/cluster/initialize", body, {
-        idempotencyKey: ports.newId(),
+      const begun = await client.post("/v1/cluster/initialize", {
+        body: { encoding, locale, walSegmentMb: checkedByServer(walSegmentMb), primary },
       });
-      if (spec === null) return finish(ports, client, begun, options);
+      if (spec === null) return finishOperation(ports, client, begun, options);
       await followOperation(ports, client, begun);
-      const applied = await client.put<SpecAppliedDocument>("/v1/spec", spec, writing(ports, undefined));
+      const applied = await client.put("/v1/spec", {
+        body: checkedByServer(spec),
+        deadlineMs: TRIAL_DEADLINE_MS,
+      });
       printResult(ports, options.output, applied, renderApplied);
     });
-}
-
-interface FinishOptions {
-  readonly wait: boolean;
-  readonly output: "table" | "json" | "yaml";
-}
-
-/** Follows an operation unless `--no-wait` was given, and prints its result. */
-export async function finish(
-  ports: CliPorts,
-  client: ApiClient,
-  begun: OperationDocument,
-  options: FinishOptions,
-): Promise<void> {
-  const operation = options.wait ? await followOperation(ports, client, begun) : begun;
-  printResult(ports, options.output, operation, (value) =>
-    options.wait ? `${resultOfOperation(value)}\n` : renderOperation(value),
-  );
 }
 
 /** `guacamole status` */
@@ -97,11 +82,12 @@ export function statusCommand(ports: CliPorts) {
     )
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const path = options.linearizable === true ? "/v1/cluster?consistency=linearizable" : "/v1/cluster";
+      const read = () =>
+        client.get("/v1/cluster", { query: { consistency: options.linearizable && "linearizable" } });
       if (options.watch !== true) {
-        printResult(ports, options.output, await client.get<ClusterDocument>(path), renderFor(ports));
+        printResult(ports, options.output, await read(), renderFor(ports));
         if (options.verbose === true && options.output === "table") {
-          ports.terminal.out(`\n${renderConsensus(await client.get<ConsensusDocument>("/v1/consensus"))}`);
+          ports.terminal.out(`\n${renderConsensus(await client.get("/v1/consensus"))}`);
         }
         return;
       }
@@ -112,11 +98,7 @@ export function statusCommand(ports: CliPorts) {
         options.output === "table" ? lastingAdvice(ports) : (cluster: ClusterDocument) => cluster;
       const clear = terminal.isInteractive && options.output === "table" ? CLEAR_SCREEN : "";
       do {
-        const text = await watchOnce(
-          async () => advise(await client.get<ClusterDocument>(path)),
-          options.output,
-          renderFor(ports),
-        );
+        const text = await watchOnce(async () => advise(await read()), options.output, renderFor(ports));
         terminal.out(`${clear}${text}`);
       } while (await pause(watching, WATCH_MS));
     });
@@ -143,7 +125,7 @@ function lastingAdvice({ clock }: CliPorts): (cluster: ClusterDocument) => Clust
 /** `--watch` continues if the member cannot be reached for a moment. */
 async function watchOnce(
   read: () => Promise<ClusterDocument>,
-  format: FinishOptions["output"],
+  format: OutputFormat,
   render: (cluster: ClusterDocument) => string,
 ): Promise<string> {
   try {

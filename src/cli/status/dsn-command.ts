@@ -1,5 +1,4 @@
 import { Option } from "@commander-js/extra-typings";
-import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { connectionString, FORMATS, TARGETS } from "./connection-string.ts";
@@ -29,7 +28,7 @@ export function dsnCommand(ports: CliPorts) {
     )
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const dsn = connectionString(await client.get<ClusterDocument>("/v1/cluster"), options);
+      const dsn = connectionString(await client.get("/v1/cluster"), options);
       printResult(ports, options.output, { dsn }, () => `${dsn}\n`);
     });
 }

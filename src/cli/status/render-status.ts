@@ -1,9 +1,8 @@
 import type { ArchiveDocument } from "../../api/backup/archive-documents.ts";
-import type { OperationDocument } from "../../api/http/operation-document.ts";
 import type { MemberDocument } from "../../api/members/member-documents.ts";
 import type { ClusterDocument, ScheduledSwitchoverDocument } from "../../api/status/cluster-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
-import { formatDuration } from "../../base/duration.ts";
+import { renderProgress } from "../client/render-operation.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 
 /** `guacamole status`: a line about the cluster, a row for each member, then everything that needs attention. */
@@ -113,43 +112,6 @@ function footnotes(cluster: ClusterDocument): string {
 /** A scheduled switchover in one line. */
 export function renderScheduled({ from, to, at, by }: ScheduledSwitchoverDocument): string {
   return `a switchover from ${from} to ${to ?? "the best standby"} is scheduled for ${at}, by ${by}`;
-}
-
-/** An operation with its log. */
-export function renderOperation(operation: OperationDocument): string {
-  const head = `${operation.kind} of ${operation.member}: ${operation.status}, ${operation.phase} (operation ${operation.id}, by ${operation.by})`;
-  const log = operation.log.map(({ at, message }) => `  ${at}  ${message}`);
-  const members = (operation.restart?.members ?? []).map(({ member, state }) => `  ${member}: ${state}`);
-  return `${[head, ...log, ...members].map(withoutControls).join("\n")}\n`;
-}
-
-/** The present step of an operation in one line. */
-export function renderOperationProgress(operation: OperationDocument): string {
-  const work = operation.work.map(({ member, work }) =>
-    [member, work.kind, work.phase, renderProgress(work)].filter((each) => each !== "").join(" "),
-  );
-  return withoutControls([operation.phase, ...work].join(" · "));
-}
-
-type Work = OperationDocument["work"][number]["work"];
-
-/** How much is copied, how fast, and how long the rest takes at that rate. */
-function renderProgress({ doneBytes, totalBytes, copyingMs = 0 }: Work): string {
-  if (doneBytes === null) return "";
-  if (totalBytes === null || totalBytes <= 0) return renderBytes(doneBytes);
-  const share = `${Math.min(100, Math.floor((100 * doneBytes) / totalBytes))} % of ${renderBytes(totalBytes)}`;
-  if (copyingMs < RATE_MS_MIN || doneBytes <= 0) return share;
-  const bytesPerSecond = (1_000 * doneBytes) / copyingMs;
-  const leftSeconds = Math.ceil(Math.max(0, totalBytes - doneBytes) / bytesPerSecond);
-  return `${share}, ${renderBytes(bytesPerSecond)}/s, ${formatDuration(1_000 * roughly(leftSeconds))} left`;
-}
-
-/** Before that the rate says little. */
-const RATE_MS_MIN = 2_000;
-
-/** Whole minutes from one minute on. */
-function roughly(seconds: number): number {
-  return seconds < 60 ? seconds : 60 * Math.round(seconds / 60);
 }
 
 function renderArchive(archive: ArchiveDocument): string {

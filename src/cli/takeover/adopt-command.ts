@@ -1,18 +1,18 @@
 import { Option } from "@commander-js/extra-typings";
-import type { OperationDocument } from "../../api/http/operation-document.ts";
 import type { ExistingServerDocument } from "../../api/takeover/existing-server-documents.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
+import { renderOperation } from "../client/render-operation.ts";
 import { withoutControls } from "../client/render-table.ts";
-import { renderOperation } from "../status/render-status.ts";
+import { withWait } from "../client/wait.ts";
 import { completeTakeover } from "./complete-takeover.ts";
 import { followTakeover } from "./follow-takeover.ts";
 import { renderExisting } from "./render-takeover.ts";
 
 /** `guacamole adopt` */
 export function adoptCommand(ports: CliPorts) {
-  return clientCommand("adopt")
+  const command = clientCommand("adopt")
     .summary("take over an existing PostgreSQL, without dump or copy")
     .description(
       "Takes over the PostgreSQL that runs in a member's data directory, with its data, settings, rules and roles. It is restarted once. Its standbys on the other members' hosts are taken over as they are; members with an empty data directory clone it. Use it instead of 'guacamole init'.",
@@ -29,9 +29,8 @@ export function adoptCommand(ports: CliPorts) {
         .conflicts("complete"),
     )
     .option("--empty-unlogged", "give up the contents of unlogged tables, which no takeover can keep")
-    .option("--yes", "do not ask for confirmation")
-    .option("--wait", "wait until it has finished", true)
-    .option("--no-wait", "return once it has started")
+    .option("--yes", "do not ask for confirmation");
+  return withWait(command)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole adopt m1 --dry-run\n  guacamole adopt m1\n\nIn guacamole.toml of that member, postgres.data-dir is the existing data directory.",
@@ -46,11 +45,11 @@ export function adoptCommand(ports: CliPorts) {
       const client = await openClient(ports, options);
       if (member === undefined) return completeTakeover(ports, client, options);
       const { durability, emptyUnlogged } = options;
-      const choices = { ...(durability && { durability }), ...(emptyUnlogged && { emptyUnlogged }) };
-      const said = Object.entries(choices).map(([name, value]) => `${name}=${value}`);
-      const query = said.length === 0 ? "" : `?${said.join("&")}`;
-      const path = `/v1/members/${encodeURIComponent(member)}/existing-server${query}`;
-      const existing = await client.get<ExistingServerDocument>(path, LOOK_MS);
+      const existing = await client.get("/v1/members/:name/existing-server", {
+        params: { name: member },
+        query: { durability, emptyUnlogged },
+        deadlineMs: LOOK_MS,
+      });
       if (options.dryRun === true) {
         printResult(ports, options.output, existing, renderExisting);
         return;
@@ -62,9 +61,8 @@ export function adoptCommand(ports: CliPorts) {
           "Nothing was changed. 'guacamole adopt --dry-run' shows the whole server.",
         );
       if (options.yes !== true) await confirm(ports, member, existing);
-      const body = { method: "existing", primary: member, ...choices };
-      const begun = await client.post<OperationDocument>("/v1/cluster/initialize", body, {
-        idempotencyKey: ports.newId(),
+      const begun = await client.post("/v1/cluster/initialize", {
+        body: { method: "existing", primary: member, durability, emptyUnlogged },
         deadlineMs: LOOK_MS,
       });
       const operation = options.wait ? await followTakeover(ports, client, begun, existing.toDo) : begun;

@@ -1,9 +1,8 @@
 /** `guacamole adopt --complete` */
-import type { TakeoverCompletionDocument } from "../../api/takeover/existing-server-documents.ts";
-import type { ApiClient } from "../client/client.ts";
-import { printResult } from "../client/client-command.ts";
+import { type OutputFormat, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
+import type { Client } from "../client/typed-client.ts";
 import { renderPlan } from "./render-takeover.ts";
 
 const PATH = "/v1/cluster/takeover";
@@ -13,13 +12,13 @@ const DEADLINE_MS = 120_000;
 /** It restarts nothing, so it asks for no confirmation. */
 export async function completeTakeover(
   ports: CliPorts,
-  client: ApiClient,
-  options: { readonly dryRun?: true; readonly output: Parameters<typeof printResult>[1] },
+  client: Client,
+  options: { readonly dryRun?: true; readonly output: OutputFormat },
 ): Promise<void> {
   const isDryRun = options.dryRun === true;
   const answer = isDryRun
-    ? await client.get<TakeoverCompletionDocument>(PATH, DEADLINE_MS)
-    : await client.post<TakeoverCompletionDocument>(PATH, {}, { deadlineMs: DEADLINE_MS });
+    ? await client.get(PATH, { deadlineMs: DEADLINE_MS })
+    : await client.post(PATH, { deadlineMs: DEADLINE_MS, takesKey: false });
   printResult(ports, options.output, answer, (plan) => {
     const isComplete = plan.obstacles.length === 0 && (!isDryRun || plan.changes.length === 0);
     const shown = renderPlan({ ...plan, toDo: [], obstacles: isDryRun ? plan.obstacles : [] }).trimStart();

@@ -1,17 +1,17 @@
 import type { OperationDocument } from "../../api/http/operation-document.ts";
-import type { ApiClient } from "../client/client.ts";
 import { CliError } from "../client/exit-code.ts";
 import { followOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { withoutControls } from "../client/render-table.ts";
+import type { Client } from "../client/typed-client.ts";
 
 /**
- * As `followOperation`. What is left to do is also said if it does not end well: the primary may be the cluster's all the same, and then
+ * As `followOperation`. The remaining tasks are also printed if it fails: the primary may be the cluster's all the same, and then
  * there is no dry run that shows it again.
  */
 export async function followTakeover(
   ports: CliPorts,
-  client: ApiClient,
+  client: Client,
   begun: OperationDocument,
   toDo: readonly string[],
 ): Promise<OperationDocument> {

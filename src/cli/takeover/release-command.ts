@@ -1,5 +1,5 @@
-import { Command, Option } from "@commander-js/extra-typings";
-import { printResult } from "../client/client-command.ts";
+import { Command } from "@commander-js/extra-typings";
+import { outputOption, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { withoutControls } from "../client/render-table.ts";
@@ -12,11 +12,7 @@ export function releaseCommand(ports: CliPorts) {
     .description(
       "Stops the PostgreSQL on this host, and writes its configuration to the usual files in its data directory, so that it starts without guacamole. A cluster of Debian's that was taken over gets it in /etc/postgresql, and starts at boot again. Pause automatic failover, and stop guacamole on this host first. Data and replication stay as they are.",
     )
-    .addOption(
-      new Option("-o, --output <format>", "output format")
-        .choices(["table", "json", "yaml"] as const)
-        .default("table" as const),
-    )
+    .addOption(outputOption())
     .option(
       "--config <file>",
       "the member's configuration file (default: /etc/guacamole/guacamole.toml if it exists)",

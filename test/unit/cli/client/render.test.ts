@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { renderBytes } from "../../../../src/base/byte-size.ts";
 import { parseEndpoint } from "../../../../src/cli/client/connection.ts";
 import { renderTable } from "../../../../src/cli/client/render-table.ts";
-import { readServerSentEvents } from "../../../../src/cli/history/server-sent-events.ts";
+import { readServerSentEvents } from "../../../../src/cli/client/server-sent-events.ts";
 
 test("a table has no lines, no trailing blanks, and nothing that moves the cursor", () => {
   expect(

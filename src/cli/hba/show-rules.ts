@@ -1,0 +1,114 @@
+import type { HbaDocument } from "../../api/hba/access-documents.ts";
+import { printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { renderTable, withoutControls } from "../client/render-table.ts";
+import type { Client } from "../client/typed-client.ts";
+import { type WaitOptions, waitUntil } from "../client/wait.ts";
+
+/** A healthy member reloads its rules within a second. */
+const IN_FORCE_MS_MAX = 15_000;
+
+export interface ChangeOptions extends WaitOptions {
+  readonly dryRun?: true;
+  readonly generation?: number;
+}
+
+/** Waits for a change unless `--no-wait` was given, and prints the result. */
+export async function showChanged(
+  ports: CliPorts,
+  client: Client,
+  hba: HbaDocument,
+  { wait, dryRun, output }: ChangeOptions,
+): Promise<void> {
+  const isDry = dryRun === true;
+  const shown = wait && !isDry ? await awaitInForce(ports, client, hba) : hba;
+  if (isDry) ports.terminal.err("PostgreSQL accepts these rules. Nothing was changed.\n");
+  printResult(ports, output, shown, renderHba);
+}
+
+/**
+ * @throws {CliError} `failed` if a member's PostgreSQL rejects the rules, `unknown` if a member does not confirm them
+ *   in time.
+ */
+async function awaitInForce(ports: CliPorts, client: Client, agreed: HbaDocument): Promise<HbaDocument> {
+  const inState = ({ members }: HbaDocument, wanted: "refused" | "pending") =>
+    members.filter(({ state }) => state === wanted);
+  const isFinal = (hba: HbaDocument) =>
+    inState(hba, "refused").length > 0 || inState(hba, "pending").length === 0;
+  const hba = await waitUntil(ports, IN_FORCE_MS_MAX, () => client.get("/v1/access/hba"), isFinal);
+  const [refused] = inState(hba, "refused");
+  if (refused !== undefined)
+    throw new CliError(EXIT.failed, `${refused.name} keeps the old rules: ${refused.problem}`);
+  const pending = inState(hba, "pending").map(({ name }) => name);
+  if (pending.length === 0) return { ...hba, tried: agreed.tried };
+  throw new CliError(
+    EXIT.unknown,
+    `The rules are committed, but not applied yet on ${pending.join(", ")}.`,
+    "'guacamole status' shows what these members wait for.",
+  );
+}
+
+export function renderHba(hba: HbaDocument): string {
+  const { generation, isDefault, ownRules, rules, identMaps, warnings, members, tried } = hba;
+  const parts = [
+    "Guacamole's own, first:",
+    renderRules(ownRules),
+    isDefault ? "The default rules apply instead:" : `Then (generation ${generation} of all settings):`,
+    rules.length === 0 ? "no rules: no application can connect\n" : renderRules(rules),
+    ...(identMaps.length === 0 ? [] : ["Maps, for rules with the option map:", renderMaps(identMaps)]),
+    ...(warnings.length === 0
+      ? []
+      : [`${warnings.map(({ rule, message }) => `rule ${rule}: ${withoutControls(message)}`).join("\n")}\n`]),
+    renderTable(
+      ["member", "rules", ""],
+      members.map(({ name, state, problem }) => [name, state, problem ?? ""]),
+    ),
+    ...tried
+      .filter(({ isGood }) => !isGood)
+      .map(({ member, detail }) => `${member} has not checked them: ${withoutControls(detail)}\n`),
+  ];
+  return parts.join("\n");
+}
+
+function renderRules(rules: HbaDocument["rules"]): string {
+  const isNamed = rules.some(({ name }) => name !== undefined);
+  return renderTable(
+    [
+      "",
+      ...(isNamed ? ["name"] : []),
+      "type",
+      "databases",
+      "users",
+      "address",
+      "method",
+      "only on",
+      "comment",
+    ],
+    rules.map(({ number: at, name = "", type, databases, users, address, method, ...rest }) => [
+      String(at),
+      ...(isNamed ? [name] : []),
+      type,
+      databases.join(","),
+      users.join(","),
+      address ?? "",
+      [method, ...Object.entries(rest.options ?? {}).map(([key, value]) => `${key}=${value}`)].join(" "),
+      [...(rest.roles ?? []), ...(rest.members ?? [])].join(" "),
+      (rest.comment ?? "").split("\n").at(-1) ?? "",
+    ]),
+  );
+}
+
+function renderMaps(entries: HbaDocument["identMaps"]): string {
+  const isNamed = entries.some(({ name }) => name !== undefined);
+  return renderTable(
+    ["", ...(isNamed ? ["name"] : []), "map", "system user", "database user"],
+    entries.map(({ number: at, name = "", map, systemUser, databaseUser }) => [
+      String(at),
+      ...(isNamed ? [name] : []),
+      map,
+      systemUser,
+      databaseUser,
+    ]),
+  );
+}
