@@ -5,7 +5,7 @@ import { messageOf } from "../../base/message-of.ts";
 import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
-import { renderTable, withoutControls } from "../client/render-table.ts";
+import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { pause } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
@@ -267,5 +267,5 @@ function renderRestores(restores: readonly RestoreDocument[]): string {
     ...(copyIn === undefined ? [] : [`The copy of the backup on ${member} is ${copyIn}.`]),
   ]);
   const table = renderTable(["member", "state", "target"], rows);
-  return `${table}${notes.map((note) => `${withoutControls(note)}\n`).join("")}`;
+  return `${table}${renderLines(notes)}`;
 }

@@ -13,6 +13,22 @@ export interface ClientOptions extends ConnectionOptions {
   readonly output: OutputFormat;
 }
 
+/** Options that several commands have. */
+export const REASON = ["--reason <text>", "the reason, for the history and the audit trail"] as const;
+export const LINEARIZABLE = [
+  "--linearizable",
+  "wait until this member knows every committed change",
+] as const;
+export const MEMBER_CONFIG = [
+  "--config <file>",
+  "the member's configuration file (default: /etc/guacamole/guacamole.toml if it exists)",
+] as const;
+
+/** An option whose value is `yes` or `no`. */
+export function yesOrNo<const Flags extends string>(flags: Flags, description: string) {
+  return new Option(flags, description).choices(["yes", "no"] as const);
+}
+
 /** `--output` */
 export function outputOption() {
   return new Option("-o, --output <format>", "output format")

@@ -80,6 +80,11 @@ export function widthOf(table: string): number {
   return Math.max(...table.split("\n").map((line) => Bun.stringWidth(line)));
 }
 
+/** Lines with text from a server, each with a line break. */
+export function renderLines(lines: readonly string[]): string {
+  return lines.map((line) => `${withoutControls(line)}\n`).join("");
+}
+
 /** Text from a server must not control the terminal. */
 export function withoutControls(text: string): string {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: these are what it removes.

@@ -6,7 +6,7 @@ import type {
 } from "../../api/failover/policy-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { formatDuration, parseDuration } from "../../base/duration.ts";
-import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { askAndPrint, clientCommand, openClient, printResult, yesOrNo } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
@@ -60,10 +60,7 @@ function setOptions() {
       ).choices(["allow", "refuse"] as const),
     )
     .addOption(
-      new Option(
-        "--across-zones <yes|no>",
-        "quorum: prefer standbys in other zones than the primary's",
-      ).choices(["yes", "no"] as const),
+      yesOrNo("--across-zones <yes|no>", "quorum: prefer standbys in other zones than the primary's"),
     )
     .option("--max-lag <size>", "async: a standby that is further behind is not promoted: 16MB, 1GB", bytes)
     .addOption(
@@ -126,10 +123,10 @@ function setOptions() {
       bytes,
     )
     .addOption(
-      new Option(
+      yesOrNo(
         "--member-slots <choice>",
         "keep WAL for members that are away, up to max_slot_wal_keep_size, so that they need no clone",
-      ).choices(["yes", "no"] as const),
+      ),
     )
     .option("--yes", "do not ask for confirmation")
     .addHelpText(

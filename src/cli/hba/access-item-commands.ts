@@ -73,7 +73,6 @@ export function moveCommand(ports: CliPorts, list: ItemList) {
       const place = placeIn(options);
       if (isEmpty(place)) throw new CliError(EXIT.usage, "add --before, --after or --at");
       const client = await openClient(ports, options);
-
       await showChanged(ports, client, await list.move(client, item, options, place), options);
     });
 }
@@ -91,7 +90,6 @@ export function removeCommand(ports: CliPorts, list: ItemList) {
     )
     .action(async (item, options) => {
       const client = await openClient(ports, options);
-
       await showChanged(ports, client, await list.remove(client, item, options), options);
     });
 }

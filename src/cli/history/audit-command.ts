@@ -5,7 +5,7 @@ import { ok, type Result } from "../../base/result.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
-import { withoutControls } from "../client/render-table.ts";
+import { renderLines } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { pause, untilNobodyReads } from "../client/wait.ts";
 
@@ -105,7 +105,7 @@ function renderRecord(record: AuditRecordDocument): string {
   const lines = values.map(({ path, before, after }) => `    ${path}: ${before ?? "-"} -> ${after ?? "-"}`);
   const more = untold === 0 ? [] : [`    and ${untold} more`];
   const wanted = named.length === 0 ? [] : [`    would have changed ${named.join(", ")}`];
-  return [head, ...wanted, ...lines, ...more].map((line) => `${withoutControls(line)}\n`).join("");
+  return renderLines([head, ...wanted, ...lines, ...more]);
 }
 
 const WITHOUT_ZONE = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d)?$/;

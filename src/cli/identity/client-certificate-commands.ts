@@ -8,7 +8,8 @@ import { askAndPrint, clientCommand, openClient, printResult } from "../client/c
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readCertificates } from "../client/read-text.ts";
-import { renderTable, withoutControls } from "../client/render-table.ts";
+import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
+import { checkedByServer } from "../client/typed-client.ts";
 import { collect } from "../client/typed-values.ts";
 
 const PATH = "/v1/access/client-certificates";
@@ -85,11 +86,11 @@ function render({ wanted, authorities, port, problem, answeredBy }: ClientCertif
     port === null
       ? `${answeredBy} accepts none: [api] certificate-listen is missing in its guacamole.toml`
       : `${answeredBy} accepts them on port ${port}${problem === null ? "" : `, or should: it ${problem}`}`;
-  const lines = [
+  const lines = renderLines([
     where,
     ...authorities.map(({ subject, expiresAt }) => `authority: ${subject}, until ${expiresAt}`),
     ...(wanted.blocked ?? []).map((each) => `refused: ${each}`),
-  ].map((line) => `${withoutControls(line)}\n`);
+  ]);
   const rules =
     wanted.scopes.length === 0
       ? "no rule gives a scope\n"
@@ -97,7 +98,7 @@ function render({ wanted, authorities, port, problem, answeredBy }: ClientCertif
           ["attribute", "value", "scope"],
           wanted.scopes.map(({ attribute, value, scope }) => [attribute, withoutControls(value), scope]),
         );
-  return `${lines.join("")}${rules}`;
+  return `${lines}${rules}`;
 }
 
 /** Accepts colons and capitals, as other programs print them. */
@@ -120,5 +121,5 @@ function rule(text: string, previous: readonly CertificateRule[] | undefined): r
     throw new InvalidArgumentError(
       `Must be attribute=value:scope, with one of ${CERTIFICATE_ATTRIBUTES.join(", ")}: ou=dba:admin.`,
     );
-  return [...(previous ?? []), { attribute, value, scope: scope as CertificateRule["scope"] }];
+  return [...(previous ?? []), { attribute, value, scope: checkedByServer(scope) }];
 }

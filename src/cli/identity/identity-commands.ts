@@ -14,7 +14,7 @@ import {
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readCertificates, readPipedLine } from "../client/read-text.ts";
-import { renderTable, withoutControls } from "../client/render-table.ts";
+import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
 import { type Client, checkedByServer, type Sent } from "../client/typed-client.ts";
 import { collect, secondsOrCount } from "../client/typed-values.ts";
 
@@ -167,11 +167,11 @@ function renderIdentity({ providers, answeredBy }: IdentityDocument): string {
     .map((provider) => {
       const { name, issuer, audiences, scopes, keys, blockedSubjects = [] } = provider;
       const known = keys.count === 0 ? "no keys yet" : `${keys.count} keys, as of ${keys.fetchedAt}`;
-      const lines = [
+      const lines = renderLines([
         `${name}: ${issuer}, for ${audiences.join(", ")}`,
         `  on ${answeredBy}: ${known}${keys.problem === null ? "" : `; ${keys.problem}`}`,
         ...(blockedSubjects.length === 0 ? [] : [`  refused: ${blockedSubjects.join(", ")}`]),
-      ].map((line) => `${withoutControls(line)}\n`);
+      ]);
       const rules =
         scopes.length === 0
           ? "  no rule gives a scope\n"
@@ -179,7 +179,7 @@ function renderIdentity({ providers, answeredBy }: IdentityDocument): string {
               ["claim", "value", "scope"],
               scopes.map(({ claim, value, scope }) => [claim, withoutControls(value), scope]),
             );
-      return `${lines.join("")}${rules}`;
+      return `${lines}${rules}`;
     })
     .join("\n");
 }
@@ -192,7 +192,7 @@ function renderExplanation({ isGood, provider, by, name, scopes, why }: TokenExp
     ...(by === null ? [] : [`  names     ${by}${name === null ? "" : ` (${name})`}`]),
     ...(provider === null ? [] : [`  provider  ${provider}`]),
   ];
-  return lines.map((line) => `${withoutControls(line)}\n`).join("");
+  return renderLines(lines);
 }
 
 type ScopeRule = ProviderRequest["scopes"][number];
@@ -204,5 +204,5 @@ function rule(text: string, previous: readonly ScopeRule[] | undefined): readonl
   const [, claim, value, scope] = RULE.exec(text) ?? [];
   if (claim === undefined || value === undefined || scope === undefined)
     throw new InvalidArgumentError("Must be claim=value:scope: groups=dba:admin.");
-  return [...(previous ?? []), { claim, value, scope: scope as ScopeRule["scope"] }];
+  return [...(previous ?? []), { claim, value, scope: checkedByServer(scope) }];
 }

@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { outputOption, printResult } from "../client/client-command.ts";
+import { MEMBER_CONFIG, outputOption, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import type { HostFinding } from "./host-finding.ts";
@@ -12,10 +12,7 @@ export function doctorCommand(ports: CliPorts) {
       "Checks this host before (or while) a member runs on it: the configuration, PostgreSQL's programs and system user, permissions, how long the disks take to sync, ports, addresses, the clock, and the watchdog if one is configured. It changes nothing and contacts no other host. Run it as the user who runs the member, or as root. Exit code 5 means that something is wrong.",
     )
     .addOption(outputOption())
-    .option(
-      "--config <file>",
-      "the member's configuration file (default: /etc/guacamole/guacamole.toml if it exists)",
-    )
+    .option(...MEMBER_CONFIG)
     .addHelpText("after", "\nExample:\n  guacamole doctor --config guacamole.toml")
     .action(async ({ config, output }) => {
       const findings = await ports.examineHost(config ?? null);

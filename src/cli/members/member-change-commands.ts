@@ -1,7 +1,7 @@
 import { Option } from "@commander-js/extra-typings";
 import type { MemberDocument } from "../../api/members/member-documents.ts";
 import { parseCustomTags } from "../../cluster/status/balancing.ts";
-import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { clientCommand, openClient, printResult, yesOrNo } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import type { BodyOf, Client } from "../client/typed-client.ts";
@@ -75,27 +75,10 @@ export function changeCommand(ports: CliPorts) {
       "among equally up-to-date standbys, the one with the highest number is promoted",
       wholeNumber,
     )
-    .addOption(
-      new Option("--failover <yes|no>", "whether it can become primary").choices(["yes", "no"] as const),
-    )
-    .addOption(
-      new Option("--sync <yes|no>", "whether it can be a synchronous standby").choices([
-        "yes",
-        "no",
-      ] as const),
-    )
-    .addOption(
-      new Option("--clone-source <yes|no>", "whether other members are cloned from it").choices([
-        "yes",
-        "no",
-      ] as const),
-    )
-    .addOption(
-      new Option("--load-balance <yes|no>", "whether health checks send readers to it").choices([
-        "yes",
-        "no",
-      ] as const),
-    )
+    .addOption(yesOrNo("--failover <yes|no>", "whether it can become primary"))
+    .addOption(yesOrNo("--sync <yes|no>", "whether it can be a synchronous standby"))
+    .addOption(yesOrNo("--clone-source <yes|no>", "whether other members are cloned from it"))
+    .addOption(yesOrNo("--load-balance <yes|no>", "whether health checks send readers to it"))
     .option("--custom <tags>", "tags of your own for health checks, 'dc=ams, disk=ssd'; '' removes them")
     .option("--zone <zone>", "a rack or data centre that fails as a whole; '' removes it")
     .addOption(

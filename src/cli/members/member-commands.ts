@@ -1,6 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import type { JoinTokenDocument } from "../../api/members/setup-documents.ts";
-import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { clientCommand, LINEARIZABLE, openClient, printResult } from "../client/client-command.ts";
 import { finishOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { seconds } from "../client/typed-values.ts";
@@ -59,7 +59,7 @@ function listCommand(ports: CliPorts) {
     .description(
       "Lists the members with their place in the Raft group: voter, learner, or leaving. Only the Raft leader knows how far the others have caught up.",
     )
-    .option("--linearizable", "wait until this member knows every committed change")
+    .option(...LINEARIZABLE)
     .action(async (options) => {
       const client = await openClient(ports, options);
       const consistency = options.linearizable && "linearizable";

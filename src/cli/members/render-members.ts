@@ -1,7 +1,7 @@
 import type { ConsensusDocument } from "../../api/members/consensus-documents.ts";
 import type { ForkDocument, MemberDocument } from "../../api/members/member-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
-import { renderTable, withoutControls } from "../client/render-table.ts";
+import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
 
 /** One row per member, with its role in the Raft group. Below are supervisors of another release. */
 export function renderMemberList(members: readonly MemberDocument[]): string {
@@ -39,9 +39,7 @@ export function renderMemberList(members: readonly MemberDocument[]): string {
     ]),
   );
   const notes = members.flatMap(renderOtherSupervisor);
-  return notes.length === 0
-    ? table
-    : `${table}\n${notes.map((note) => `${withoutControls(note)}\n`).join("")}`;
+  return notes.length === 0 ? table : `${table}\n${renderLines(notes)}`;
 }
 
 /** The tags that are set, without the priority. */

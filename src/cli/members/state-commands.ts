@@ -3,7 +3,7 @@ import { type FileHandle, open, rename, rm } from "node:fs/promises";
 import { dirname } from "node:path";
 import { renderBytes } from "../../base/byte-size.ts";
 import { messageOf } from "../../base/message-of.ts";
-import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { clientCommand, LINEARIZABLE, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderConsensus } from "./render-members.ts";
@@ -15,7 +15,7 @@ export function consensusCommand(ports: CliPorts) {
     .description(
       "Shows the Raft group as one member sees it. Only the Raft leader knows how far the others have caught up.",
     )
-    .option("--linearizable", "wait until this member knows every committed change")
+    .option(...LINEARIZABLE)
     .addHelpText("after", "\nExample:\n  guacamole consensus --output json | jq .group.voters")
     .action(async (options) => {
       const client = await openClient(ports, options);

@@ -1,10 +1,16 @@
 import { Argument, Command, Option } from "@commander-js/extra-typings";
 import type { ParametersChange, ParametersDocument } from "../../api/parameters/parameter-documents.ts";
-import { type ClientOptions, clientCommand, openClient, printResult } from "../client/client-command.ts";
+import {
+  type ClientOptions,
+  clientCommand,
+  openClient,
+  printResult,
+  REASON,
+} from "../client/client-command.ts";
 import { CliError, EXIT, isProblem } from "../client/exit-code.ts";
 import { finishOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
-import { withoutControls } from "../client/render-table.ts";
+import { renderLines } from "../client/render-table.ts";
 import { type Client, type Sent, TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
 import { numberFromOne } from "../client/typed-values.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
@@ -61,7 +67,7 @@ function rollbackCommand(ports: CliPorts) {
       "Restores the parameters of an earlier version, checked like 'guacamole config set'. Everything else stays: 'guacamole spec rollback' restores the whole spec.",
     )
     .argument("<generation>", "the version to restore", numberFromOne)
-    .option("--reason <text>", "the reason, for the history and the audit trail")
+    .option(...REASON)
     .addHelpText("after", '\nExample:\n  guacamole config rollback 11 --reason "INC-4711"')
     .action(async (generation, options) => {
       const client = await openClient(ports, options);
@@ -138,7 +144,6 @@ function setCommand(ports: CliPorts) {
     )
     .action(async (values, options) => {
       const changes = Object.fromEntries(values.map(parseAssignment));
-
       if (options.restart === true)
         await warnFirst(
           ports,
@@ -273,12 +278,12 @@ async function change(
     );
   const hindrance = notInForce(shown, options);
   // People see the values after the restart, which are the result. Programs get the change first, and then the operation.
-  const isShownLater =
-    restarts && options.output === "table" && shown.pendingRestart.length > 0 && hindrance === null;
+  const isTable = options.output === "table";
+  const isShownLater = restarts && isTable && shown.pendingRestart.length > 0 && hindrance === null;
   if (!isShownLater) print(shown);
-  else for (const notice of shown.notices) ports.terminal.out(`${withoutControls(notice)}\n`);
+  else ports.terminal.out(renderLines(shown.notices));
   if (hindrance !== null) {
-    if (restarts && options.output === "table") ports.terminal.err("Nothing is restarted.\n");
+    if (restarts && isTable) ports.terminal.err("Nothing is restarted.\n");
     throw hindrance;
   }
   if (!restarts) return;

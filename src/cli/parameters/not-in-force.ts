@@ -34,8 +34,8 @@ export function notInForce(seen: ParametersDocument, layer: Layer): CliError | n
   );
   const first = all.find(({ isLasting }) => isLasting) ?? all[0];
   if (first === undefined) return null;
-  const told = [...Map.groupBy(all, ({ name, why }) => `${name} ${why}`).values()].map(sentenceOf);
-  const message = `The change is committed, but ${told.join("; ")}.`;
+  const sentences = [...Map.groupBy(all, ({ name, why }) => `${name} ${why}`).values()].map(sentenceOf);
+  const message = `The change is committed, but ${sentences.join("; ")}.`;
   return new CliError(first.isLasting ? EXIT.failed : EXIT.unknown, message, first.hint);
 }
 

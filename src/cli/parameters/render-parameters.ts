@@ -1,6 +1,6 @@
 import type { ParametersDocument } from "../../api/parameters/parameter-documents.ts";
 import { USED_BY_GUACAMOLE } from "../../cluster/parameters/parameter-rules.ts";
-import { renderTable, widthOf, withoutControls } from "../client/render-table.ts";
+import { renderLines, renderTable, widthOf, withoutControls } from "../client/render-table.ts";
 
 type Parameter = ParametersDocument["parameters"][number];
 type MemberParameter = Parameter["members"][number];
@@ -52,8 +52,8 @@ function longValuesOf({ name, members }: Parameter): readonly string[] {
   ]);
   const long = values.filter(({ value }) => value.length > VALUE_MAX);
   return [...Map.groupBy(long, ({ kind, value }) => `${kind}: ${value}`)].map(
-    ([said, where]) =>
-      `${withoutControls(`${name} on ${where.map(({ member }) => member).join(",")}, ${said}`)}\n`,
+    ([value, where]) =>
+      `${withoutControls(`${name} on ${where.map(({ member }) => member).join(",")}, ${value}`)}\n`,
   );
 }
 
@@ -131,7 +131,7 @@ function describe({ name, description, allowed, takesEffect, needs, overrides }:
     }),
     ...(count > first.length ? [`  and ${count - first.length} more`] : []),
   ];
-  return lines.map((line) => `${withoutControls(line)}\n`).join("");
+  return renderLines(lines);
 }
 
 function notesOf({
@@ -154,5 +154,5 @@ function notesOf({
     ...fileErrors.map(({ member, file, line, error }) => `${member}: ${file}:${line}: ${error}`),
     ...unseen.map(({ member, why }) => `${member}: its PostgreSQL could not be asked (${why})`),
   ];
-  return notes.map((note) => `${withoutControls(note)}\n`).join("");
+  return renderLines(notes);
 }

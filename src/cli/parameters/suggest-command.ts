@@ -3,7 +3,7 @@ import type { SuggestionsDocument } from "../../api/parameters/suggest-routes.ts
 import { renderBytes } from "../../base/byte-size.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
-import { renderTable, withoutControls } from "../client/render-table.ts";
+import { renderLines, renderTable } from "../client/render-table.ts";
 import { TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
 import { renderParameters } from "./render-parameters.ts";
 
@@ -69,7 +69,7 @@ export function renderSuggestions(document: SuggestionsDocument): string {
       reason,
     ]),
   );
-  return `${[head, ...machines, ...unseen].map((line) => `${withoutControls(line)}\n`).join("")}\n${table}`;
+  return `${renderLines([head, ...machines, ...unseen])}\n${table}`;
 }
 
 function parseConnections(text: string): number {

@@ -1,4 +1,5 @@
 import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
+import { MEMBER_CONFIG } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 
 /** Called with the process's exit code. */
@@ -11,10 +12,7 @@ export function runCommand(ports: CliPorts, finish: Finish) {
     .description(
       "Runs guacamole on this host until SIGTERM or SIGINT. PostgreSQL keeps running afterwards. On a new host it waits for 'guacamole form' or 'guacamole join', and does not touch PostgreSQL.",
     )
-    .option(
-      "--config <file>",
-      "the member's configuration file (default: /etc/guacamole/guacamole.toml if it exists)",
-    )
+    .option(...MEMBER_CONFIG)
     .addHelpText(
       "after",
       "\nEvery key of the file is also an environment variable: data-dir of [postgres] is GUACAMOLE_POSTGRES_DATA_DIR.\n\nExamples:\n  guacamole run --config guacamole.toml\n  GUACAMOLE_NAME=m1 GUACAMOLE_POSTGRES_DATA_DIR=/data guacamole run",

@@ -29,9 +29,9 @@ export async function runCommandLine(
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
     if (!(error instanceof CliError)) throw error;
-    const told = hasChanged ? afterChange(error) : error;
-    explain(ports, told, isJsonWanted(argv));
-    return told.exitCode;
+    const shown = hasChanged ? afterChange(error) : error;
+    explain(ports, shown, isJsonWanted(argv));
+    return shown.exitCode;
   }
 }
 
@@ -75,8 +75,8 @@ export function settle(
       writeErr: (text) => ports.terminal.err(text),
       outputError: (text, write) => {
         const isOfWords = /^error: (unknown command|too many arguments)/.test(text);
-        const said = (isOfWords ? explain() : null) ?? text.replace(/^error: /, "");
-        write(`guacamole: ${said}`);
+        const message = (isOfWords ? explain() : null) ?? text.replace(/^error: /, "");
+        write(`guacamole: ${message}`);
       },
     });
   for (const each of command.commands) settle(each, ports, explain);

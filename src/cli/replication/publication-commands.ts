@@ -104,9 +104,11 @@ function nameOf(text: string): string {
   return new RegExp(`^${QUOTED}$`).test(name) ? name.slice(1, -1).replaceAll('""', '"') : name;
 }
 
+type Tables = Sent<NonNullable<PublicationRequest["tables"]>>;
+
 /** `shop.orders(id, total) where total > 0`. Without a schema: public. */
-export function tablesOf(texts: readonly string[]): NonNullable<PublicationRequest["tables"]> {
-  const tables: NonNullable<PublicationRequest["tables"]> = {};
+export function tablesOf(texts: readonly string[]): Tables {
+  const tables: { [schema: string]: Tables[string] } = {};
   for (const text of texts) {
     const { schema = "public", table, columns, where } = TABLE.exec(text)?.groups ?? {};
     if (table === undefined)
@@ -115,13 +117,7 @@ export function tablesOf(texts: readonly string[]): NonNullable<PublicationReque
         `'${text}' is not a table, with columns or a condition: 'orders(id) where id > 9'`,
       );
     const named = columns?.match(new RegExp(COLUMN, "g"))?.map(nameOf);
-    tables[nameOf(schema)] = {
-      ...tables[nameOf(schema)],
-      [nameOf(table)]: {
-        ...(named === undefined ? {} : { columns: named }),
-        ...(where === undefined ? {} : { where }),
-      },
-    };
+    tables[nameOf(schema)] = { ...tables[nameOf(schema)], [nameOf(table)]: { columns: named, where } };
   }
   return tables;
 }

@@ -61,7 +61,6 @@ function addCommand(ports: CliPorts) {
     )
     .action(async (name, options) => {
       const client = await openClient(ports, options);
-
       const { database, plugin } = options;
       if (database === undefined && plugin !== undefined)
         throw new CliError(EXIT.usage, "--plugin is for logical replication: add --database");
@@ -86,7 +85,6 @@ function removeCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole slot remove nightly_backup")
     .action(async (name, options) => {
       const client = await openClient(ports, options);
-
       const consumers = await client.get(CONSUMERS);
       const consumer = consumers.find(({ slot, isDeclared }) => slot === name && isDeclared);
       if (consumer !== undefined) {

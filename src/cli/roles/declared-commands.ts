@@ -48,7 +48,6 @@ export function declaredCommands<One extends Item, Many extends Items, Request>(
   kind: DeclaredNoun<One, Many, Request>,
 ) {
   const { noun, example } = kind;
-
   const render = (one: One) => renderOne(kind, one);
   const renderAll = (many: Many) => renderMany(kind, many);
 

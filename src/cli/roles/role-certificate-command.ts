@@ -10,7 +10,7 @@ import { clientCommand, openClient, printResult } from "../client/client-command
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readText } from "../client/read-text.ts";
-import { renderTable, withoutControls } from "../client/render-table.ts";
+import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { seconds } from "../client/typed-values.ts";
 import { COMMITTED, waitUntil, withWait } from "../client/wait.ts";
@@ -56,7 +56,7 @@ Examples:
         client.post(PATH, { params: { name }, body: { csrPem, forSeconds: options.for }, takesKey: false });
       if (options.csr !== undefined) {
         const made = await sign(await readText(options.csr));
-        for (const notice of made.notices) ports.terminal.err(`${withoutControls(notice)}\n`);
+        ports.terminal.err(renderLines(made.notices));
         printResult(ports, options.output, made, ({ certificatePem }) => certificatePem);
         return;
       }
@@ -128,9 +128,7 @@ export async function warnOfValidCertificates(ports: CliPorts, client: Client, n
   const count = certificates.filter(({ revoked }) => revoked === null).length;
   if (count === 0) return;
   const hint = `'guacamole role certificate revoke ${name} --all' revokes them.`;
-  ports.terminal.err(
-    withoutControls(`Certificates of ${name} that still work: ${count}. ${hint}`).concat("\n"),
-  );
+  ports.terminal.err(renderLines([`Certificates of ${name} that still work: ${count}. ${hint}`]));
 }
 
 /** Accepts a part of the serial number, capitals and colons, as OpenSSL prints them. */
@@ -216,7 +214,7 @@ function renderMade({
   serverIssuers,
 }: RoleCertificateDocument & { readonly files: Named }): string {
   const { key, certificate, ca } = files;
-  return [
+  return renderLines([
     `  certificate  ${certificate}, for the role ${role}, valid until ${expiresAt}`,
     `  key          ${key}`,
     `  authority    ${ca}`,
@@ -226,9 +224,7 @@ function renderMade({
         `  note         PostgreSQL shows a certificate of ${issuer}: sslrootcert is the root of that CA`,
     ),
     ...notices.map((notice) => `  note         ${notice}`),
-  ]
-    .map((line) => `${withoutControls(line)}\n`)
-    .join("");
+  ]);
 }
 
 function renderCertificates({ certificates }: RoleCertificatesDocument): string {

@@ -8,7 +8,7 @@ import { clientCommand, openClient, printResult } from "../client/client-command
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readPipedLine } from "../client/read-text.ts";
-import { withoutControls } from "../client/render-table.ts";
+import { renderLines, withoutControls } from "../client/render-table.ts";
 import { seconds } from "../client/typed-values.ts";
 import { COMMITTED, withWait } from "../client/wait.ts";
 
@@ -115,14 +115,14 @@ function renderRotated({ role, login, password, previous, notices }: Rotated): s
     ...(previous === null ? [] : [`  before    ${previousText(previous)}`]),
     ...notices.map((notice) => `  note      ${notice}`),
   ];
-  return lines.map((line) => `${withoutControls(line)}\n`).join("");
+  return renderLines(lines);
 }
 
 /** Which logins work. Nothing if the password was never rotated. */
 export function renderLogins({ name, logins }: RoleDocument): string {
   if (logins === undefined) return withoutControls(`The password of ${name} is not rotated.`).concat("\n");
   const lines = [`newest login: ${logins.newest}`, `login before: ${previousText(logins.previous)}`];
-  return lines.map((line) => `${withoutControls(line)}\n`).join("");
+  return renderLines(lines);
 }
 
 function previousText({ login, until, state }: NonNullable<Rotated["previous"]>): string {

@@ -1,6 +1,6 @@
 import type { SpecBody } from "../../api/spec/spec-body.ts";
 import type { SpecAppliedDocument, SpecChangeDocument } from "../../api/spec/spec-documents.ts";
-import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { clientCommand, openClient, printResult, REASON } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { checkedByServer, TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
@@ -24,7 +24,7 @@ export function applyCommand(ports: CliPorts, finish: (exitCode: number) => void
     .option("--declare", "also accept custom parameters, such as app.tenant")
     .option(...YES)
     .option("--if-generation <number>", "only if the spec still has this generation", numberFromOne)
-    .option("--reason <text>", "the reason, for the history and the audit trail")
+    .option(...REASON)
     .addHelpText(
       "after",
       `
@@ -77,7 +77,7 @@ export function editCommand(ports: CliPorts, only?: readonly (keyof SpecBody)[])
     .description(
       `Opens ${what} as YAML in $VISUAL or $EDITOR, and applies the result atomically. It is refused if somebody else changed the settings meanwhile. If a value is refused, you can edit the file again.`,
     )
-    .option("--reason <text>", "the reason, for the history and the audit trail")
+    .option(...REASON)
     .addHelpText("after", `\nExample:\n  EDITOR=nano guacamole ${command} edit --reason "INC-4711"`)
     .action(async (options) => {
       const client = await openClient(ports, options);

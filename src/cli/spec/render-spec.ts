@@ -6,7 +6,7 @@ import type {
   SpecHistoryDocument,
   SpecVersionDocument,
 } from "../../api/spec/spec-documents.ts";
-import { renderTable, withoutControls } from "../client/render-table.ts";
+import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
 
 export function renderHistory({ versions, generation, next }: SpecHistoryDocument): string {
   if (versions.length === 0) return `Generation ${generation}; no earlier version is stored.\n`;
@@ -34,11 +34,11 @@ export function renderChanges(changes: readonly SpecChangeDocument[], indent: st
 /** What a document changed, or would change. */
 export function renderApplied({ generation, isDryRun, changes, notices }: SpecAppliedDocument): string {
   if (changes.length === 0) return `Nothing to change (generation ${generation}).\n`;
-  const said = isDryRun
+  const result = isDryRun
     ? `This would change generation ${generation}. Nothing was changed.`
     : `This is generation ${generation}.`;
-  const told = notices.map((notice) => `${withoutControls(notice)}\n`).join("");
-  return `${renderChanges(changes, "")}${told}${said}\n`;
+  const notes = renderLines(notices);
+  return `${renderChanges(changes, "")}${notes}${result}\n`;
 }
 
 export function renderBlame({ values, untold }: SpecBlameDocument): string {

@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import type { SpecAtDocument, SpecDocument } from "../../api/spec/spec-documents.ts";
-import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { clientCommand, openClient, printResult, REASON } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { type Client, TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
 import { numberFromOne } from "../client/typed-values.ts";
@@ -126,7 +126,7 @@ function rollbackCommand(ports: CliPorts) {
       `Restores the settings of an earlier version, as a new version. Every reachable PostgreSQL checks them first. 'guacamole spec diff GENERATION' shows the differences.`,
     )
     .argument("<generation>", "the version to restore", numberFromOne)
-    .option("--reason <text>", "the reason, for the history and the audit trail")
+    .option(...REASON)
     .option(...YES)
     .addHelpText("after", '\nExample:\n  guacamole spec rollback 11 --reason "INC-4711: too little work_mem"')
     .action(async (generation, options) => {

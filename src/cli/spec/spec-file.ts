@@ -30,10 +30,10 @@ const SECTIONS: Readonly<Record<Section, string>> = {
 /** The file's text, of all sections or only these. The same spec always gives the same text. */
 export function renderSpecFile(spec: SpecBody, only?: readonly Section[]): string {
   const named = only ?? (Object.keys(SECTIONS) as Section[]);
-  const said = named
+  const sections = named
     .filter((key) => only !== undefined || key !== "replication" || hasReplication(spec))
     .flatMap((key) => (spec[key] === undefined ? [] : [[key, spec[key]] as const]));
-  const document = new Document(Object.fromEntries(said));
+  const document = new Document(Object.fromEntries(sections));
   document.commentBefore = HEAD;
   if (isMap(document.contents)) {
     for (const { key } of document.contents.items) {

@@ -2,6 +2,7 @@ import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import {
   clientCommand,
   formatResult,
+  LINEARIZABLE,
   type OutputFormat,
   openClient,
   printResult,
@@ -75,7 +76,7 @@ export function statusCommand(ports: CliPorts) {
     )
     .option("-w, --watch", "repeat every second, until Ctrl-C")
     .option("-v, --verbose", "also show the Raft group: leader, voters, learners")
-    .option("--linearizable", "wait until this member knows every committed change")
+    .option(...LINEARIZABLE)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole status --watch\n  guacamole status --output json | jq '.members[] | {name, role, state, lagBytes}'",

@@ -60,9 +60,9 @@ function renderReason(member: MemberDocument, primary: string | undefined): stri
   const { work, follows } = member;
   // Its last report is outdated.
   if (member.state === "unreachable") return "no answer";
-  const said = [member.reason, member.detail].filter((each) => each !== null && each !== "").join(": ");
+  const reason = [member.reason, member.detail].filter((each) => each !== null && each !== "").join(": ");
   const isCascaded = member.reason === "streaming" && follows != null && follows !== primary;
-  const base = isCascaded ? `${said} from ${follows}` : said;
+  const base = isCascaded ? `${reason} from ${follows}` : reason;
   if (work === null) return base;
   const done = renderProgress(work);
   return [base, `${work.kind} ${work.phase}`, done].filter((each) => each !== "").join(" · ");

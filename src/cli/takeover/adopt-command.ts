@@ -4,7 +4,7 @@ import { clientCommand, openClient, printResult } from "../client/client-command
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderOperation } from "../client/render-operation.ts";
-import { withoutControls } from "../client/render-table.ts";
+import { renderLines } from "../client/render-table.ts";
 import { withWait } from "../client/wait.ts";
 import { completeTakeover } from "./complete-takeover.ts";
 import { followTakeover } from "./follow-takeover.ts";
@@ -74,7 +74,7 @@ export function adoptCommand(ports: CliPorts) {
 
 function renderAdopted(member: string, { toDo }: ExistingServerDocument): string {
   const done = `The PostgreSQL on ${member} is the cluster's primary. 'guacamole status' shows the others.`;
-  return [done, ...toDo].map((line) => `${withoutControls(line)}\n`).join("");
+  return renderLines([done, ...toDo]);
 }
 
 /** Longer than the member waits for the hosts, and for their trials of the parameters. */

@@ -1,8 +1,8 @@
 import { Command } from "@commander-js/extra-typings";
-import { outputOption, printResult } from "../client/client-command.ts";
+import { MEMBER_CONFIG, outputOption, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
-import { withoutControls } from "../client/render-table.ts";
+import { renderLines } from "../client/render-table.ts";
 import type { Released } from "./released.ts";
 
 /** `guacamole release` */
@@ -13,10 +13,7 @@ export function releaseCommand(ports: CliPorts) {
       "Stops the PostgreSQL on this host, and writes its configuration to the usual files in its data directory, so that it starts without guacamole. A cluster of Debian's that was taken over gets it in /etc/postgresql, and starts at boot again. Pause automatic failover, and stop guacamole on this host first. Data and replication stay as they are.",
     )
     .addOption(outputOption())
-    .option(
-      "--config <file>",
-      "the member's configuration file (default: /etc/guacamole/guacamole.toml if it exists)",
-    )
+    .option(...MEMBER_CONFIG)
     .option("--yes", "do not ask for confirmation")
     .addHelpText(
       "after",
@@ -49,14 +46,12 @@ function renderReleased({
   const role = isStandby
     ? `It starts as a standby${follows === null ? "; 'pg_ctl promote' makes it a primary" : ` of ${follows}`}.`
     : "It starts as a primary.";
-  return [
+  return renderLines([
     debianCluster === undefined
       ? `PostgreSQL is released. ${role} As its system user:`
       : `PostgreSQL is Debian's cluster ${debianCluster} again. ${role} As root:`,
     `  ${startCommand}`,
     ...notes,
     `guacamole's files for it are in ${keptIn}. Remove them when you do not need them.`,
-  ]
-    .map((line) => `${withoutControls(line)}\n`)
-    .join("");
+  ]);
 }

@@ -1,7 +1,7 @@
 /** The plan of a takeover, for people. */
 import type { ExistingServerDocument } from "../../api/takeover/existing-server-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
-import { withoutControls } from "../client/render-table.ts";
+import { renderLines, withoutControls } from "../client/render-table.ts";
 
 type Plan = Pick<ExistingServerDocument, "changes" | "warnings" | "toDo" | "obstacles">;
 
@@ -26,7 +26,7 @@ export function renderExisting(server: ExistingServerDocument): string {
     ...(refusedWal === null ? [] : [`its archive refuses ${refusedWal}`]),
   ];
   return [
-    about.map((line) => `${withoutControls(line)}\n`).join(""),
+    renderLines(about),
     section(
       "These settings stay:",
       server.kept.map(({ name, value }) => `${name} = ${value === "" ? "''" : value}`),
