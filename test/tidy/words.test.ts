@@ -53,6 +53,8 @@ const BANS: readonly Ban[] = [
     word: /@ts-(?:ignore|nocheck|expect-error)/,
     instead: "a type that is true",
     within: CODE,
+    // It proves that wrong requests do not compile.
+    outside: /^test\/unit\/cli\/client\/typed-client\.test\.ts$/,
     sample: "// @ts-ignore",
   },
   { word: /\b(?:TODO|FIXME|XXX|HACK)\b/, instead: "the work itself, or an issue", sample: "// TODO: later" },

@@ -73,8 +73,6 @@ export const FormedSchema = t.Object(
   { title: "Formed" },
 );
 
-export type FormedDocument = Static<typeof FormedSchema>;
-
 export const address = t.String({
   pattern: "^(\\[[0-9A-Fa-f:.]+\\]|[A-Za-z0-9._-]+):[0-9]{1,5}$",
   maxLength: 300,
@@ -96,8 +94,6 @@ export const JoinedSchema = t.Object(
   { clusterId: t.String(), clusterName: t.String(), memberId: t.String() },
   { title: "Joined" },
 );
-
-export type JoinedDocument = Static<typeof JoinedSchema>;
 
 export const AdmitRequestSchema = t.Object(
   {
