@@ -230,11 +230,12 @@ export class LeaderLoop {
     this.#options.consensus.changeConfig({ voters, learners });
   }
 
-  /** Logs a decision when it changes. */
+  /** Logs a decision when it changes. A time in its detail grows with every turn, and is no change. */
   #note(decision: ClusterDecision): void {
     const detail = decision.kind === "hold" ? decision.detail : null;
     const { reason, kind } = decision;
-    const isNews = reason !== this.#decision?.reason || detail !== this.#decision.detail;
+    const isNews =
+      reason !== this.#decision?.reason || withoutTimes(detail) !== withoutTimes(this.#decision.detail);
     if (isNews)
       this.#options.log.info("cluster.decided", { decision: kind, text: REASONS[reason], reason, detail });
     const sinceMs = this.#decision?.reason === reason ? this.#decision.sinceMs : this.#options.clock.nowMs();
@@ -292,4 +293,8 @@ function stopping(view: ClusterView): ReadonlySet<MemberId> {
 function longSilent(view: ClusterView): ReadonlySet<MemberId> {
   const ids = view.state.members.map(({ id }) => id);
   return new Set(ids.filter((id) => silentMs(view, id) >= VOTER_SILENT_MS_MAX || isHostAway(view.state, id)));
+}
+
+function withoutTimes(detail: string | null): string | undefined {
+  return detail?.replaceAll(/\d+ ms\b/g, "");
 }

@@ -73,6 +73,9 @@ export class Narrator implements Observer {
     const why = whyOf(fields);
     const notes = this.#notesOf(host);
     if (event === "cluster.decided") {
+      const last = this.#cluster;
+      if (why !== null && why === whyOf(last) && fields["detail"] !== last["detail"])
+        throw new Error(`the leader logs a decision again, only with other durations: ${why}`);
       this.#cluster = fields;
       // The same reason with another detail gets a line only if that lasts.
       if (reason !== this.#hold.reason) this.addHold();
