@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT, readTypeScript } from "../support/source-tree.ts";
 import { type Import, readImports } from "./imports.ts";
-import { FIRST_IN_ENTRY, LAYERS, type Layer, PURE, TOO_HEAVY_FOR_SUPERVISOR } from "./layers.ts";
+import { FIRST_IN_ENTRY, LAYERS, type Layer, PURE, SHARED, TOO_HEAVY_FOR_SUPERVISOR } from "./layers.ts";
 
 const LEAST_FILES = 15;
 const LEAST_IMPORTS = 30;
@@ -45,6 +45,25 @@ describe("the layers", () => {
   test("imports run downward only", () => expect(upwardImports(imports)).toEqual([]));
 
   test("no files import each other in a circle, nor for types", () => expect(circles(imports)).toEqual([]));
+
+  test("shared folders load no subject, and the command line loads no server", () => {
+    const scanner = new Bun.Transpiler({ loader: "ts" });
+    // Bun's scanner leaves out imports of types.
+    const loaded = files.flatMap((file) => {
+      const specifiers = scanner.scanImports(file.text).map(({ path }) => path);
+      return readImports(file).filter(({ specifier }) => specifiers.includes(specifier));
+    });
+    const ofSubjects = SHARED.flatMap((shared) =>
+      loaded.filter(
+        ({ from, target }) =>
+          from.startsWith(`src/${shared}`) &&
+          target?.startsWith(`${folderOf(from)}/`) &&
+          !target.startsWith(shared),
+      ),
+    );
+    expect(ofSubjects.map(say)).toEqual([]);
+    expect(heavyBehind("cli/", loaded)).toEqual([]);
+  });
 
   test("each package is imported from its owner only", () => expect(foreignPackages(imports)).toEqual([]));
 

@@ -96,6 +96,9 @@ export const LAYERS: readonly Layer[] = [
   },
 ];
 
+/** Every subject of their layer uses these, so they import only types from the other folders of that layer. */
+export const SHARED: readonly string[] = ["api/http/", "cli/client/"];
+
 /** Has to be the very first thing that the entry file imports, or decorators of its owner's packages fail at start. */
 export const FIRST_IN_ENTRY = { from: "src/main/run-command.ts", packageName: "reflect-metadata" };
 

@@ -84,7 +84,7 @@ function commandsIn(document: SourceFile): readonly string[] {
 
 describe("links", () => {
   const pages = listFiles()
-    .filter(({ path }) => /^(?:README|CHANGELOG|(?:docs|roadmap)\/.*)\.md$/.test(path))
+    .filter(({ path }) => /^(?:README|CHANGELOG|CONTRIBUTING|(?:docs|roadmap)\/.*)\.md$/.test(path))
     .map(readSource);
 
   test("lead to existing files and headings", () => {
@@ -99,7 +99,10 @@ describe("links", () => {
 });
 
 test("source files that the manual names exist", () => {
-  const named = DOCUMENTS.flatMap(({ path, text }) =>
+  const contributing = listFiles()
+    .filter(({ path }) => path === "CONTRIBUTING.md")
+    .map(readSource);
+  const named = [...DOCUMENTS, ...contributing].flatMap(({ path, text }) =>
     [...text.matchAll(/`((?:src|test)\/[^` ]+)`/g)].map(([, file = ""]) => `${path}: ${file}`),
   );
   expect(named.length).toBeGreaterThan(20);
