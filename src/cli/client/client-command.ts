@@ -65,7 +65,7 @@ export function clientCommand(name: string) {
 /** @throws {CliError} if the options name no member. */
 export async function openClient(ports: CliPorts, options: ConnectionOptions): Promise<Client> {
   const transport = new ApiClient(await resolveConnection(ports, options), ports.onChange);
-  return new Client(transport, () => ports.newId());
+  return new Client(transport, () => ports.newId(), ports.interrupted);
 }
 
 /** The whole action of a simple command: connects, asks, and prints the answer. */

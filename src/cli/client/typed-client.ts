@@ -10,6 +10,7 @@ import type { Contract } from "../../api/http/endpoint.ts";
 import type { Contracts } from "../../api/server/endpoints.ts";
 import { parseJson } from "../../base/nesting.ts";
 import type { ApiClient, WriteOptions } from "./client.ts";
+import { CliError, EXIT } from "./exit-code.ts";
 import { readServerSentEvents } from "./server-sent-events.ts";
 
 /** For a change that every member's PostgreSQL tries first, which takes time. */
@@ -83,8 +84,11 @@ export class Client {
   /** For downloads, which have no types. */
   readonly transport: ApiClient;
   readonly #newKey: () => string;
+  readonly #interrupted: AbortSignal | undefined;
 
-  constructor(transport: ApiClient, newKey: () => string) {
+  /** @param interrupted after Ctrl-C no further write is sent, whichever wait it has ended. */
+  constructor(transport: ApiClient, newKey: () => string, interrupted?: AbortSignal) {
+    this.#interrupted = interrupted;
     this.transport = transport;
     this.#newKey = newKey;
   }
@@ -120,6 +124,7 @@ export class Client {
   }
 
   #optionsOf({ takesKey, ifMatch, reason, deadlineMs }: AnyRequest): WriteOptions {
+    if (this.#interrupted?.aborted) throw new CliError(EXIT.refused, "Interrupted. Nothing was changed.");
     return {
       idempotencyKey: takesKey === false ? undefined : this.#newKey(),
       ifMatch: ifMatch === undefined ? undefined : `"${ifMatch}"`,

@@ -3,13 +3,12 @@ import type {
   ClientCertificatesDocument,
   ClientCertificatesRequest,
 } from "../../api/identity/client-certificate-documents.ts";
-import { CERTIFICATE_ATTRIBUTES } from "../../cluster/identity/identity.ts";
+import { CERTIFICATE_ATTRIBUTES, SCOPES } from "../../cluster/identity/identity.ts";
 import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readCertificates } from "../client/read-text.ts";
 import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
-import { checkedByServer } from "../client/typed-client.ts";
 import { collect } from "../client/typed-values.ts";
 
 const PATH = "/v1/access/client-certificates";
@@ -111,15 +110,16 @@ function plainDigest(text: string): string {
 
 type CertificateRule = ClientCertificatesRequest["scopes"][number];
 
-const RULE = /^([a-z0-9]+)=(.+):(health|viewer|operator|access|admin)$/;
+const RULE = /^([a-z0-9]+)=(.+):([a-z]+)$/;
 
 /** Values may contain a colon, so the first `=` and the last `:` count. */
 function rule(text: string, previous: readonly CertificateRule[] | undefined): readonly CertificateRule[] {
-  const [, name, value, scope] = RULE.exec(text) ?? [];
+  const [, name, value, word] = RULE.exec(text) ?? [];
+  const scope = SCOPES.find((each) => each === word);
   const attribute = CERTIFICATE_ATTRIBUTES.find((each) => each === name);
   if (attribute === undefined || value === undefined || scope === undefined)
     throw new InvalidArgumentError(
       `Must be attribute=value:scope, with one of ${CERTIFICATE_ATTRIBUTES.join(", ")}: ou=dba:admin.`,
     );
-  return [...(previous ?? []), { attribute, value, scope: checkedByServer(scope) }];
+  return [...(previous ?? []), { attribute, value, scope }];
 }

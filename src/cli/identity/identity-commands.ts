@@ -4,6 +4,7 @@ import type {
   ProviderRequest,
   TokenExplanationDocument,
 } from "../../api/identity/identity-documents.ts";
+import { SCOPES } from "../../cluster/identity/identity.ts";
 import {
   askAndPrint,
   type ClientOptions,
@@ -197,12 +198,13 @@ function renderExplanation({ isGood, provider, by, name, scopes, why }: TokenExp
 
 type ScopeRule = ProviderRequest["scopes"][number];
 
-const RULE = /^([^=]+)=(.+):(health|viewer|operator|access|admin)$/;
+const RULE = /^([^=]+)=(.+):([a-z]+)$/;
 
 /** Values may contain a colon, and claims may be URLs, so the first `=` and the last `:` count. */
 function rule(text: string, previous: readonly ScopeRule[] | undefined): readonly ScopeRule[] {
-  const [, claim, value, scope] = RULE.exec(text) ?? [];
+  const [, claim, value, word] = RULE.exec(text) ?? [];
+  const scope = SCOPES.find((each) => each === word);
   if (claim === undefined || value === undefined || scope === undefined)
     throw new InvalidArgumentError("Must be claim=value:scope: groups=dba:admin.");
-  return [...(previous ?? []), { claim, value, scope: checkedByServer(scope) }];
+  return [...(previous ?? []), { claim, value, scope }];
 }

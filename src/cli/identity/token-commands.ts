@@ -1,12 +1,11 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import type { TokenDocument } from "../../api/identity/token-documents.ts";
+import { SCOPES } from "../../cluster/identity/identity.ts";
 import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable } from "../client/render-table.ts";
 import { seconds } from "../client/typed-values.ts";
-
-const SCOPES = ["health", "viewer", "operator", "access", "dba", "admin"] as const;
 
 /** `guacamole token …` */
 export function tokenCommand(ports: CliPorts) {

@@ -4,7 +4,7 @@ import { finishOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import type { Client } from "../client/typed-client.ts";
 import { seconds } from "../client/typed-values.ts";
-import { withWait } from "../client/wait.ts";
+import { pause, waitUntil, withWait } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
 import { strandedConsumers } from "../replication/warn-of-consumers.ts";
 import { renderMemberList } from "./render-members.ts";
@@ -61,19 +61,14 @@ export const SESSIONS_END = "The sessions on each restarted member end.";
 
 /** Servers report a pending restart within seconds. */
 const PENDING_MS_MAX = 10_000;
-const PENDING_LOOK_MS = 250;
 /** They report at different times, and the restart includes the later ones. */
 const PENDING_SPREAD_MS = 3_000;
 
 /** Waits for a pending restart to be reported, so that the command also works right after a change of parameters. */
 export async function untilPending(ports: CliPorts, client: Client): Promise<void> {
-  const untilMs = ports.clock.nowMs() + PENDING_MS_MAX;
-  while (ports.clock.nowMs() < untilMs) {
-    const members = await client.get("/v1/members");
-    if (members.some(({ pendingRestart }) => pendingRestart.length > 0))
-      return ports.clock.sleep(PENDING_SPREAD_MS);
-    await ports.clock.sleep(PENDING_LOOK_MS);
-  }
+  const isPending = async () =>
+    (await client.get("/v1/members")).some(({ pendingRestart }) => pendingRestart.length > 0);
+  if (await waitUntil(ports, PENDING_MS_MAX, isPending, Boolean)) await pause(ports, PENDING_SPREAD_MS);
 }
 
 /** `guacamole member restart` */

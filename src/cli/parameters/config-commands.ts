@@ -13,6 +13,7 @@ import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
 import { type Client, type Sent, TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
 import { numberFromOne } from "../client/typed-values.ts";
+import { pause } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
 import { SESSIONS_END, untilPending } from "../members/restart-commands.ts";
 import { strandedConsumers } from "../replication/warn-of-consumers.ts";
@@ -336,8 +337,7 @@ async function untilInEffect(
     return waitedMs < APPLY_MS_MAX && notInForce(document, layer)?.exitCode === EXIT.unknown;
   };
   let seen = changed;
-  while (isWorthWaiting(seen)) {
-    await ports.clock.sleep(RELOAD_LOOK_MS);
+  while (isWorthWaiting(seen) && (await pause(ports, RELOAD_LOOK_MS))) {
     seen = { ...(await readAgain(client, changed)), notices: changed.notices };
   }
   return seen;

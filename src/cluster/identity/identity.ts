@@ -170,4 +170,5 @@ export function isIdentityAuthor(by: string): boolean {
 }
 
 /** The scope of a token. `api/http/access.ts` says what each includes. */
-export type Scope = "health" | "viewer" | "operator" | "access" | "dba" | "admin";
+export type Scope = (typeof SCOPES)[number];
+export const SCOPES = ["health", "viewer", "operator", "access", "dba", "admin"] as const;

@@ -25,6 +25,12 @@ beforeEach(async () => {
 });
 afterEach(() => member.close());
 
+test("Ctrl-C during a wait keeps the next change from being sent", async () => {
+  member.onSleep = () => member.interrupt.abort();
+  const { code, err } = await member.guacamole(["restart", "--pending-only"]);
+  expect([code, err, member.fake.commands]).toEqual([3, expect.stringContaining("Interrupted"), []]);
+});
+
 describe("config set --restart", () => {
   test("succeeds, and announces no restart, if the servers run with the value already", async () => {
     const argv = ["config", "set", `max_connections=${CONNECTIONS.setting}`, "--restart"];

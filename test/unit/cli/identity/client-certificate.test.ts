@@ -49,10 +49,10 @@ test("trusted CAs are added, changed value by value, and removed", async () => {
   const digest = "AB:".repeat(31).concat("AB");
   await guacamole("set", "--block", digest);
   expect(agreed()).toEqual({ authorities: authority.pem, scopes, blocked: ["ab".repeat(32)] });
-  await guacamole("set", "--unblock", digest, "--map", "cn=ann:operator");
+  await guacamole("set", "--unblock", digest, "--map", "cn=ann:dba");
   expect(agreed()).toEqual({
     authorities: authority.pem,
-    scopes: [{ attribute: "cn", value: "ann", scope: "operator" }],
+    scopes: [{ attribute: "cn", value: "ann", scope: "dba" }],
   });
   expect((await guacamole("set", "--block", "abc")).err).toContain("is not a SHA-256 fingerprint");
   expect((await guacamole("set", "--map", "colour=red:admin")).err).toContain("attribute=value:scope");
