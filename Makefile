@@ -123,7 +123,7 @@ soak: build ## A random operator and random troubles on real servers, judged aft
 record: build ## Write transcripts, scenarios and the sabotages' seeds anew, or the samples of a page: TESTS=test/manual/first-day.test.ts (read the diff)
 	@RECORD=1 $(RUN_TESTS) $(or $(TESTS),test/transcripts test/scenarios test/simulation/control-plane/sabotages.test.ts)
 
-bench: build ## Consensus beside etcd, and what an idle cluster costs: ratios of one run (ARGS=--help)
+bench: build ## Consensus beside etcd, and a host at rest beside Patroni: ratios of one run (as root; ARGS=--help)
 	@TESTED_POSTGRES_BIN_DIR="$$($(BUN) test/support/postgres/find-postgres.ts)" $(RUN_ENCLOSED) test/bench/bench.ts $(ARGS)
 
 bench-failover: build ## Gaps after each failure: us, Patroni with etcd, pg_auto_failover, bare PostgreSQL (as root; ARGS=--help)

@@ -5,14 +5,11 @@
  * TLS and asks for a token; Patroni's, as Debian has it, does neither. Then what thousands of rules and roles cost ours.
  */
 import { randomInt } from "node:crypto";
-import { readFileSync, writeFileSync } from "node:fs";
 import { cpus, loadavg, release } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { systemClock } from "../../src/main/process/system-clock.ts";
-import { inspectInstallation } from "../../src/postgres/versions.ts";
 import { NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
-import { findPostgres } from "../support/postgres/find-postgres.ts";
 import { measureAmounts } from "./api/amounts.ts";
 import { type ApiReport, type ApiSample, markdown } from "./api/report.ts";
 import { CleanUps } from "./clean-ups.ts";
@@ -21,12 +18,10 @@ import type { Seen } from "./consensus/closed-loop.ts";
 import type { HttpTarget, LoadRequest } from "./consensus/load-client.ts";
 import { GuacamoleServers } from "./failover/rivals/guacamole.ts";
 import { PatroniServers } from "./failover/rivals/patroni.ts";
-import { runAndExit, say } from "./program.ts";
+import { runAndExit, say, testedPostgres, wholeNumber } from "./program.ts";
+import { publishTables } from "./publish.ts";
 
 const ROOT = resolve(import.meta.dir, "../..");
-const PAGE = join(ROOT, "docs/benchmarks.md");
-const PAGE_BEGIN = "<!-- api, measured: written by make bench-api -->";
-const PAGE_END = "<!-- api, measured: end -->";
 
 const HELP = `make bench-api ARGS="[options]"
 
@@ -47,7 +42,7 @@ them ours is measured alone.
 const WARM_UP_MS = 1_000;
 const CLIENTS = [1, 8] as const;
 /** Long enough for several looks at what is declared. */
-const STEADY_MS = 20_000;
+const STEADY_MS = 10_000;
 
 const { values: flags } = parseArgs({
   options: {
@@ -83,13 +78,10 @@ interface Subject {
 async function main(): Promise<void> {
   const refusal = NamespaceNetwork.refusal();
   if (refusal !== null) throw new Error(refusal);
-  const binDirectory = process.env["TESTED_POSTGRES_BIN_DIR"] ?? findPostgres()[0]?.binDirectory ?? "";
-  const installation = inspectInstallation(binDirectory);
-  if (!installation.ok) throw new Error(installation.error);
-  const postgresVersion = String(installation.value.version);
+  const { binDirectory, postgresVersion } = testedPostgres();
   const place = `PostgreSQL ${postgresVersion}, ${cpus().length} cores, Linux ${release()}, Bun ${Bun.version}`;
   say(`bench: ${place}`);
-  const common = { mode: "sync", binDirectory, postgresVersion, clock: systemClock } as const;
+  const common = { mode: "sync", binDirectory, postgresVersion, parameters: {}, clock: systemClock } as const;
   const samples: ApiSample[] = [];
   const versions: string[] = [];
   const subjects: Subject[] = [];
@@ -120,7 +112,7 @@ async function main(): Promise<void> {
     subjects.push({ name: "Patroni", target: patroniTarget(await patroni.leaderOrigin()) });
   }
 
-  const rounds = isSpeed ? wholeNumber(flags.rounds, "--rounds") : 0;
+  const rounds = isSpeed ? wholeNumber("--rounds", flags.rounds) : 0;
   for (let round = 1; round <= rounds; round += 1) {
     for (const subject of subjects) samples.push(...(await measure(subject, round)));
   }
@@ -128,15 +120,24 @@ async function main(): Promise<void> {
     flags.only === "speed"
       ? []
       : await measureAmounts(ours, {
-          rules: wholeNumber(flags.rules, "--rules"),
-          roles: wholeNumber(flags.roles, "--roles"),
+          rules: wholeNumber("--rules", flags.rules),
+          roles: wholeNumber("--roles", flags.roles),
           steadyMs: STEADY_MS,
           say,
         });
   const atWallMs = Date.now();
-  const report: ApiReport = { place, versions, samples, amounts, load: loadavg()[0] ?? 0, atWallMs };
+  const report: ApiReport = {
+    place,
+    versions,
+    samples,
+    rounds,
+    seconds: Number(flags.seconds),
+    amounts,
+    load: loadavg()[0] ?? 0,
+    atWallMs,
+  };
   process.stdout.write(`\n${markdown(report)}\n`);
-  if (flags.publish) publish(report);
+  if (flags.publish) publishTables("api", markdown(report));
 }
 
 /** The leader agrees by itself; another member hands a change on. */
@@ -187,7 +188,7 @@ async function measure({ name, target }: Subject, round: number): Promise<readon
         const load = {
           clients,
           warmUpMs: WARM_UP_MS,
-          measureMs: wholeNumber(flags.seconds, "--seconds") * 1_000,
+          measureMs: wholeNumber("--seconds", flags.seconds) * 1_000,
         };
         const seen = await client.ask<Seen>({ type: "load", kind, load });
         say(
@@ -200,19 +201,4 @@ async function measure({ name, target }: Subject, round: number): Promise<readon
   } finally {
     await client.end("SIGKILL");
   }
-}
-
-function publish(report: ApiReport): void {
-  const text = readFileSync(PAGE, "utf8");
-  const [begin, end] = [text.indexOf(PAGE_BEGIN), text.indexOf(PAGE_END)];
-  if (begin < 0 || end < begin) throw new Error(`${PAGE} has no place for the table: ${PAGE_BEGIN}`);
-  writeFileSync(PAGE, `${text.slice(0, begin)}${PAGE_BEGIN}\n\n${markdown(report)}\n\n${text.slice(end)}`);
-  say(`bench: wrote the table in ${PAGE}`);
-}
-
-function wholeNumber(text: string, option: string): number {
-  const value = Number(text);
-  if (!Number.isSafeInteger(value) || value < 1)
-    throw new Error(`${option} ${text}: a number from 1 is wanted`);
-  return value;
 }

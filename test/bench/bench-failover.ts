@@ -9,9 +9,7 @@ import { cpus, release } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { systemClock } from "../../src/main/process/system-clock.ts";
-import { inspectInstallation } from "../../src/postgres/versions.ts";
 import { NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
-import { findPostgres } from "../support/postgres/find-postgres.ts";
 import { CleanUps } from "./clean-ups.ts";
 import { Contest } from "./failover/contest.ts";
 import {
@@ -26,21 +24,20 @@ import {
 } from "./failover/effort.ts";
 import { drawGaps } from "./failover/gap-plot.ts";
 import { measureIndependence } from "./failover/independence.ts";
-import { type FailoverReport, lostRows, markdown } from "./failover/report.ts";
-import { MODES, type Mode, type Rival } from "./failover/rival.ts";
+import { type FailoverReport, lostRows, markdown, summary } from "./failover/report.ts";
+import { MODES, type Rival } from "./failover/rival.ts";
 import { BareServers } from "./failover/rivals/bare.ts";
+import type { RivalOptions } from "./failover/rivals/common-ground.ts";
 import { GuacamoleServers } from "./failover/rivals/guacamole.ts";
 import { PatroniServers } from "./failover/rivals/patroni.ts";
 import { AutoFailoverServers } from "./failover/rivals/pg-auto-failover.ts";
 import { SCENARIO_TEXTS, SCENARIOS } from "./failover/scenario.ts";
-import { runAndExit, say } from "./program.ts";
+import { runAndExit, say, testedPostgres, wholeNumber } from "./program.ts";
+import { minuteOf, publishTables } from "./publish.ts";
 
 const ROOT = resolve(import.meta.dir, "../..");
 const PICTURE = join(import.meta.dir, "failover/gaps.svg");
 const MEASURED = join(import.meta.dir, "failover/measured.json");
-const PAGE = join(ROOT, "docs/benchmarks.md");
-const PAGE_BEGIN = "<!-- failovers, measured: written by make bench-failover -->";
-const PAGE_END = "<!-- failovers, measured: end -->";
 
 const HELP = `make bench-failover ARGS="[rival …] [options]"
 
@@ -50,19 +47,19 @@ ours with a standby that follows another one, slots for members and a backup too
 Failures, each done to whoever is the primary:
 ${SCENARIOS.map((scenario) => `  ${scenario.padEnd(16)} ${SCENARIO_TEXTS[scenario].how}`).join("\n")}
 
-Without options: sync mode, tight settings of the peers, ours 3 times, theirs once (about 8 min).
+Without options: sync mode, tight settings of the peers, ours 3 times, theirs once (about 20 min).
 
   --full                 both modes, default settings too, ours 20 times, theirs 3 times, and whether ours depends on
-                         the size of the database and the number of clients (about 2 h; ours alone: 30 min)
-  --scenarios A,B        only these failures
+                         the size of the database and the number of clients (some hours)
+  --scenarios A,B        only these failures, in this order; A=5 does it five times
   --modes A,B            of ${MODES.join(", ")}
   --beside BINARY        another build of guacamole in the same run, as 'guacamole-beside'
   --rounds N             everybody in turn, so often: what changes on the machine meanwhile changes for all
   --runs N               of each failure, for everybody (of the frozen agent, which takes a minute: at most)
   --independence         also without --full; with --full --no-independence leaves it out
   --json FILE            every sample, as JSON, written after each
-  --continue             add to what that file holds (measured in several sittings, say)
-  --publish              write the picture, its data and the tables of docs/benchmarks.md anew
+  --continue             add to what that file holds (measured in several sittings, say); with --rounds 0, add nothing
+  --publish              write the picture, its data and the tables of docs/benchmarks.md and the README anew
   --keep-logs DIR        keep our members' logs
 
 It takes root, for network namespaces. Patroni, etcd and pg_auto_failover are looked for on PATH (Debian: patroni,
@@ -100,10 +97,7 @@ await runAndExit(main, cleanUps);
 async function main(): Promise<void> {
   const refusal = NamespaceNetwork.refusal();
   if (refusal !== null) throw new Error(refusal);
-  const binDirectory = process.env["TESTED_POSTGRES_BIN_DIR"] ?? findPostgres()[0]?.binDirectory ?? "";
-  const installation = inspectInstallation(binDirectory);
-  if (!installation.ok) throw new Error(installation.error);
-  const postgresVersion = String(installation.value.version);
+  const { binDirectory, postgresVersion } = testedPostgres();
   const place = `PostgreSQL ${postgresVersion}, ${cpus().length} cores, Linux ${release()}, Bun ${Bun.version}`;
   say(`bench: ${place}`);
   const chosen = chosenEffort(flags.full ? FULL : QUICK, {
@@ -116,7 +110,9 @@ async function main(): Promise<void> {
   const contest = new Contest(
     {
       effort,
-      newRival: (entrant, mode) => newRival(entrant, mode, binDirectory, postgresVersion),
+      newRival: (entrant, mode, parameters) =>
+        newRival(entrant, { mode, binDirectory, postgresVersion, parameters, clock: systemClock }),
+      pgbench: join(binDirectory, "pgbench"),
       cleanUps,
       clock: systemClock,
       say,
@@ -127,7 +123,7 @@ async function main(): Promise<void> {
   const { samples, bringUps, described } = contest;
   const report = (): FailoverReport => ({ place, described, bringUps, samples });
   try {
-    for (let round = 0; round < wholeNumber("--rounds", flags.rounds); round += 1) await contest.run();
+    for (let round = 0; round < wholeNumber("--rounds", flags.rounds, 0); round += 1) await contest.run();
     const isWanted = flags.independence ?? effort.independenceRuns > 0;
     if (isWanted && effort.entrants.some(({ system }) => system === "guacamole")) {
       const runs = chosenRuns() ?? Math.max(effort.independenceRuns, 3);
@@ -143,13 +139,7 @@ async function main(): Promise<void> {
   if (lostRows(ours) > 0) process.exitCode = 1;
 }
 
-function newRival(
-  { system, tuning }: Entrant,
-  mode: Mode,
-  binDirectory: string,
-  postgresVersion: string,
-): Rival | null {
-  const options = { mode, binDirectory, postgresVersion, clock: systemClock };
+function newRival({ system, tuning }: Entrant, options: RivalOptions): Rival | null {
   const peerTuning = tuning === "beside" || tuning === "replicating" ? "default" : tuning;
   switch (system) {
     case "bare":
@@ -179,32 +169,21 @@ function keep(report: FailoverReport): void {
 }
 
 function publish(report: FailoverReport): void {
-  const text = readFileSync(PAGE, "utf8");
-  const [begin, end] = [text.indexOf(PAGE_BEGIN), text.indexOf(PAGE_END)];
-  if (begin < 0 || end < begin) throw new Error(`${PAGE} has no place for the tables: ${PAGE_BEGIN}`);
+  if (report.samples.length === 0) throw new Error("nothing was measured, so nothing is published");
   writeFileSync(PICTURE, drawGaps(report));
   writeFileSync(MEASURED, `${JSON.stringify(report)}\n`);
-  const tables = `${markdown(report)}\n\n${report.place}; ${when(report)}.`;
-  writeFileSync(PAGE, `${text.slice(0, begin)}${PAGE_BEGIN}\n\n${tables}\n\n${text.slice(end)}`);
-  say(`bench: wrote ${PICTURE}, ${MEASURED} and the tables in ${PAGE}`);
+  publishTables("failovers", `${markdown(report)}\n\n${report.place}; ${when(report)}.`);
+  publishTables("failovers", summary(report), "README.md");
 }
 
 function when({ samples }: FailoverReport): string {
-  const minute = (wallMs: number): string => new Date(wallMs).toISOString().slice(0, 16).replace("T", " ");
   const times = samples.map(({ atWallMs }) => atWallMs);
   const loads = samples.map(({ load }) => load);
-  const [first, last] = [minute(Math.min(...times)), minute(Math.max(...times))];
+  const [first, last] = [minuteOf(Math.min(...times)), minuteOf(Math.max(...times))];
   const until = last.startsWith(first.slice(0, 10)) ? last.slice(11) : last;
   return `measured ${first} to ${until} UTC, load of the machine ${Math.min(...loads).toFixed(1)} to ${Math.max(...loads).toFixed(1)}`;
 }
 
 function chosenRuns(): number | null {
   return flags.runs === undefined ? null : wholeNumber("--runs", flags.runs);
-}
-
-function wholeNumber(flag: string, text: string): number {
-  const count = Number(text);
-  if (!Number.isSafeInteger(count) || count < 1)
-    throw new Error(`${flag} ${text}: a number from 1 is wanted`);
-  return count;
 }

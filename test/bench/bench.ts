@@ -3,43 +3,48 @@
  * in turn, in one run, on one machine: look at the ratios first. Failovers are `bench-failover.ts`'s.
  */
 import { randomInt } from "node:crypto";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { cpus, loadavg, release, tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { TIMING_PROFILES } from "../../src/cluster/spec/spec.ts";
-import { findPostgres } from "../support/postgres/find-postgres.ts";
+import { systemClock } from "../../src/main/process/system-clock.ts";
+import { NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
 import { remember } from "../support/runner/left-behind.ts";
 import { CleanUps } from "./clean-ups.ts";
 import { ConsensusBench } from "./consensus/consensus-bench.ts";
 import { CONSENSUS_PARTS, type ConsensusPart, DURATIONS, FULL, HOUR_MS, QUICK } from "./consensus/effort.ts";
 import { drawLatencyOverLoad } from "./consensus/latency-plot.ts";
 import { type ConsensusReport, markdown } from "./consensus/report.ts";
-import { type IdleProcess, idleTable, measureIdle } from "./idle-bench.ts";
+import { GuacamoleServers } from "./failover/rivals/guacamole.ts";
+import { PatroniServers } from "./failover/rivals/patroni.ts";
+import { type IdleCluster, idleTable, measureIdle } from "./idle-bench.ts";
+import { say, testedPostgres, wholeNumber } from "./program.ts";
+import { minuteOf, publishTables, versionOf } from "./publish.ts";
 
 type Part = ConsensusPart | "idle";
 
 const ROOT = resolve(import.meta.dir, "../..");
 const PICTURE = join(import.meta.dir, "consensus/latency-over-load.svg");
 const MEASURED = join(import.meta.dir, "consensus/measured.json");
-const PAGE = join(ROOT, "docs/benchmarks.md");
-const PAGE_BEGIN = "<!-- consensus, measured: written by make bench -->";
-const PAGE_END = "<!-- consensus, measured: end -->";
+const BINARY = resolve(process.env["TESTED_BINARY"] ?? join(ROOT, "dist/guacamole"));
 
 const HELP = `make bench ARGS="[what …] [options]"
 
   consensus              ours beside etcd and beside the bare disk
 ${DURATIONS.map(([part, quick, full]) => `    ${part.padEnd(20)} ${quick}; --full: ${full}`).join("\n")}
-  idle                   memory and processor time of three members that have nothing to do: 1 min
+  idle                   memory and processor time of a host at rest, beside Patroni with etcd (as root): 2 min
 
-Without a name: everything, quickly (about 4 min; --full: about 14 min).
+Without a name: everything, quickly (about 5 min; --full: about 15 min).
 
-  --full                 as many rounds as the tables of docs/benchmarks.md have
+  --full                 more rounds, more kills, longer loads
+  --rounds N             of each load
+  --kills N              of each group's leader
   --hour                 'steady' lasts an hour
   --json FILE            everything that was measured, as JSON
-  --publish              write the picture, its data and the page's table anew (of 'consensus --full')
+  --publish              write the tables of docs/benchmarks.md anew, with the picture and its data
 
-etcd is looked for on PATH (Debian: apt-get install etcd-server); without it ours is measured alone.
+etcd and Patroni are looked for on PATH (Debian: etcd-server, patroni); without them ours is measured alone.
 `;
 
 const { values: flags, positionals } = parseArgs({
@@ -47,6 +52,8 @@ const { values: flags, positionals } = parseArgs({
   options: {
     full: { type: "boolean", default: false },
     hour: { type: "boolean", default: false },
+    rounds: { type: "string" },
+    kills: { type: "string" },
     json: { type: "string" },
     publish: { type: "boolean", default: false },
     help: { type: "boolean", default: false },
@@ -97,7 +104,12 @@ async function runConsensus(parts: ReadonlySet<ConsensusPart>): Promise<Consensu
   }
   const { lan } = TIMING_PROFILES;
   const before = loadNow();
-  const effort = flags.full ? FULL : QUICK;
+  const usual = flags.full ? FULL : QUICK;
+  const effort = {
+    ...usual,
+    rounds: wholeNumber("--rounds", flags.rounds ?? String(usual.rounds)),
+    kills: wholeNumber("--kills", flags.kills ?? String(usual.kills)),
+  };
   const bench = new ConsensusBench({
     parts,
     effort: flags.hour ? { ...effort, steadyMs: HOUR_MS } : effort,
@@ -124,28 +136,32 @@ async function runConsensus(parts: ReadonlySet<ConsensusPart>): Promise<Consensu
   return report();
 }
 
-async function runIdle(): Promise<readonly IdleProcess[]> {
-  const binDirectory = process.env["TESTED_POSTGRES_BIN_DIR"] ?? findPostgres()[0]?.binDirectory ?? "";
-  const binary = resolve(process.env["TESTED_BINARY"] ?? join(ROOT, "dist/guacamole"));
-  const idle = await measureIdle({ binary, binDirectory, cleanUps, integer: randomInteger, say });
-  process.stdout.write(`\n${idleTable(idle)}\n`);
+async function runIdle(): Promise<readonly IdleCluster[]> {
+  const refusal = NamespaceNetwork.refusal();
+  if (refusal !== null) throw new Error(refusal);
+  const common = { mode: "sync", ...testedPostgres(), parameters: {}, clock: systemClock } as const;
+  const ours = { tuning: "default", binary: BINARY, integer: randomInteger, logsDirectory: null } as const;
+  const rivals = [
+    new GuacamoleServers({ ...common, ...ours }),
+    ...(PatroniServers.versions() === null ? [] : [new PatroniServers("default", common)]),
+  ];
+  const idle = await measureIdle({ rivals, cleanUps, clock: systemClock, say });
+  const facts = [...idle.map(({ version }) => version), `PostgreSQL ${common.postgresVersion}, ${place()}`];
+  const tables = `${idleTable(idle)}\n\n${facts.join("; ")}; measured ${minuteOf(Date.now())} UTC.`;
+  process.stdout.write(`\n${tables}\n`);
+  if (flags.publish) publishTables("idle", tables);
   await cleanUps.run();
   return idle;
 }
 
 function publish(report: ConsensusReport): void {
-  const text = readFileSync(PAGE, "utf8");
-  const [begin, end] = [text.indexOf(PAGE_BEGIN), text.indexOf(PAGE_END)];
-  if (begin < 0 || end < begin) throw new Error(`${PAGE} has no place for the table: ${PAGE_BEGIN}`);
   writeFileSync(PICTURE, drawLatencyOverLoad(report));
   writeFileSync(MEASURED, `${JSON.stringify(report, null, 2)}\n`);
-  const day = new Date(report.atWallMs).toISOString().slice(0, 10);
   const loads = report.loadAverages.map((load) => load.toFixed(1)).join(" before and ");
   const rounds = report.cells[0]?.rounds.length ?? 1;
   const how = `${rounds === 1 ? "one round" : `medians of ${rounds} rounds`}, load of the machine ${loads} after`;
-  const table = `${markdown(report)}\n\n${report.place}, ${day}; ${how}.`;
-  writeFileSync(PAGE, `${text.slice(0, begin)}${PAGE_BEGIN}\n\n${table}\n\n${text.slice(end)}`);
-  say(`bench: wrote ${PICTURE}, ${MEASURED} and the table in ${PAGE}`);
+  const facts = `${versionOf(BINARY)}; ${report.place}; measured ${minuteOf(report.atWallMs)} UTC; ${how}.`;
+  publishTables("consensus", `${markdown(report)}\n\n${facts}`);
 }
 
 function chosenParts(names: readonly string[]): ReadonlySet<Part> {
@@ -178,8 +194,4 @@ function loadNow(): number {
 
 function randomInteger(min: number, max: number): number {
   return randomInt(min, max + 1);
-}
-
-function say(line: string): void {
-  process.stderr.write(`${line}\n`);
 }

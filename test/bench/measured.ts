@@ -1,4 +1,4 @@
-/** Medians and percentiles of samples, and tables for the terminal. */
+/** Medians and percentiles of samples. */
 
 /** The middle one, or the mean of the two in the middle; NaN of nothing. */
 export function median(samples: readonly number[]): number {
@@ -12,19 +12,4 @@ export function median(samples: readonly number[]): number {
 export function percentile(samples: readonly number[], share: number): number {
   const sorted = [...samples].sort((a, b) => a - b);
   return sorted[Math.max(0, Math.ceil(sorted.length * share) - 1)] ?? Number.NaN;
-}
-
-/** Columns padded to their widest cell; the first to the left, the others to the right. */
-export function formatTable(rows: readonly (readonly string[])[]): string {
-  const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)));
-  return rows
-    .map((row) =>
-      row
-        .map((cell, column) =>
-          column === 0 ? cell.padEnd(widths[column] ?? 0) : cell.padStart(widths[column] ?? 0),
-        )
-        .join("  ")
-        .trimEnd(),
-    )
-    .join("\n");
 }

@@ -19,10 +19,10 @@ export function memoryOf(pid: number): Memory {
   return { rssMb: megabytes("Rss"), pssMb: megabytes("Pss"), anonymousMb: megabytes("Anonymous") };
 }
 
-/** Seconds on a processor so far, of all its threads. */
+/** Seconds on a processor so far, of all its threads, and of its children that have ended. */
 export function processorSeconds(pid: number): number {
   const text = readFileSync(`/proc/${pid}/stat`, "utf8");
-  // The name in brackets may hold blanks; utime and stime are the 14th and 15th field.
+  // The name in brackets may hold blanks; utime, stime, cutime and cstime are the 14th to 17th field.
   const fields = text.slice(text.lastIndexOf(")") + 2).split(" ");
-  return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND;
+  return fields.slice(11, 15).reduce((ticks, field) => ticks + Number(field), 0) / TICKS_PER_SECOND;
 }

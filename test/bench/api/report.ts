@@ -1,6 +1,7 @@
 /** What was measured of APIs, as a table for people: medians over the rounds, and ratios to Patroni's. */
 import type { Seen } from "../consensus/closed-loop.ts";
 import { percentile } from "../measured.ts";
+import { minuteOf } from "../publish.ts";
 import type { Amount } from "./amounts.ts";
 
 export interface ApiSample extends Seen {
@@ -12,6 +13,9 @@ export interface ApiReport {
   readonly place: string;
   readonly versions: readonly string[];
   readonly samples: readonly ApiSample[];
+  /** Each load is measured so often, for so long. */
+  readonly rounds: number;
+  readonly seconds: number;
   /** Empty: not measured. */
   readonly amounts: readonly Amount[];
   /** Of the machine, at the end. */
@@ -22,7 +26,8 @@ export interface ApiReport {
 const PEER = "Patroni";
 const TEXTS = { read: "reads of the cluster", write: "small changes" } as const;
 
-export function markdown({ place, versions, samples, amounts, load, atWallMs }: ApiReport): string {
+export function markdown(report: ApiReport): string {
+  const { place, versions, samples, rounds, seconds, amounts, load, atWallMs } = report;
   const subjects = [...new Set(samples.map(({ subject }) => subject))];
   const cells = [...new Set(samples.map(({ kind, clients }) => `${kind} ${clients}`))];
   const rows = cells.map((cell) => {
@@ -40,11 +45,13 @@ export function markdown({ place, versions, samples, amounts, load, atWallMs }: 
     `| --- |${" --- |".repeat(subjects.length)}`,
     ...rows,
     "",
+    `Medians of ${rounds} rounds of ${seconds} s.`,
+    "",
   ];
   return [
     ...(samples.length === 0 ? [] : speed),
     ...(amounts.length === 0 ? [] : [...amountRows(amounts), ""]),
-    `${versions.join("; ")}; ${place}; measured ${new Date(atWallMs).toISOString().slice(0, 16).replace("T", " ")} UTC, load of the machine ${load.toFixed(1)}.`,
+    `${versions.join("; ")}; ${place}; measured ${minuteOf(atWallMs)} UTC, load of the machine ${load.toFixed(1)}.`,
   ].join("\n");
 }
 
@@ -56,7 +63,7 @@ function amountRows(amounts: readonly Amount[]): readonly string[] {
     return `| ${[what, ...times, `${memoryMb.toFixed(0)} MB`, ...shares].join(" | ")} |`;
   });
   return [
-    "| there are | agreed after | in force everywhere after | one more in force after | all read in | memory of the primary's member | its share of a core, nothing happening | the busiest other's |",
+    "| there are (one run) | agreed after | in force everywhere after | one more in force after | all read in | memory of the primary's member (RSS) | its share of a core, nothing happening | the busiest other's |",
     `| --- |${" --- |".repeat(7)}`,
     ...rows,
   ];

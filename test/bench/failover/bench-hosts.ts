@@ -109,6 +109,13 @@ export class BenchHosts {
     }
   }
 
+  /** Nothing that another host sends arrives at this one; this process reaches all. */
+  deafen(host: NamespaceHost): void {
+    for (const other of this.hosts) {
+      if (other.name !== host.name) this.#network.cut(this.#own(other), this.#own(host));
+    }
+  }
+
   mend(): void {
     this.#network.mend();
   }

@@ -3,19 +3,25 @@ import { randomBytes } from "node:crypto";
 import { loadavg } from "node:os";
 import type { Clock } from "../../../src/base/clock.ts";
 import type { CleanUps } from "../clean-ups.ts";
+import { BUSY_PARAMETERS, type BusyPlace, loadTables, startSessions } from "./busy.ts";
 import { type Effort, type Entrant, nameOf } from "./effort.ts";
 import type { BringUp, Condition, Described, Sample } from "./report.ts";
 import type { Mode, Rival, RivalServer } from "./rival.ts";
-import { SCENARIO_TEXTS, SCENARIOS, type Scenario } from "./scenario.ts";
+import { isBusy, SCENARIO_TEXTS, type Scenario } from "./scenario.ts";
 import { Servers } from "./servers.ts";
-import { runTrial } from "./trial.ts";
+import { runTrial, type Trial } from "./trial.ts";
 import { createLedger, Writers } from "./writers.ts";
 import { ZombieWatch } from "./zombies.ts";
 
 export interface ContestOptions {
   readonly effort: Effort;
   /** Null: it is not on this machine. */
-  readonly newRival: (entrant: Entrant, mode: Mode) => Rival | null;
+  readonly newRival: (
+    entrant: Entrant,
+    mode: Mode,
+    parameters: Readonly<Record<string, string>>,
+  ) => Rival | null;
+  readonly pgbench: string;
   readonly cleanUps: CleanUps;
   readonly clock: Clock;
   readonly say: (line: string) => void;
@@ -33,7 +39,10 @@ export interface Arena {
 }
 
 /** Between two failures: checkpoints end, retries come to rest, and no reign is as short as in a loop of crashes. */
-const SETTLE_MS = 3_500;
+const SETTLE_MS = 3_000;
+const FLOOR_SETTLE_MS = 500;
+/** After the writers have connected. */
+const PREPARED_MS = 500;
 const SETTLED_MS_MAX = 120_000;
 const WHOLE_MS_MAX = 120_000;
 /** A rival that fell down is built anew this often, and then left out. */
@@ -62,14 +71,16 @@ export class Contest {
   async run(): Promise<void> {
     const { effort } = this.#options;
     for (const mode of effort.modes) {
-      for (const entrant of effort.entrants) await this.#measure(entrant, mode);
+      for (const isLoaded of [false, true]) {
+        for (const entrant of effort.entrants) await this.#measure(entrant, mode, isLoaded);
+      }
     }
   }
 
   /** From nothing to writers at work; what is made is removed at the latest with everything else. */
-  async enter(entrant: Entrant, mode: Mode): Promise<Arena | null> {
+  async enter(entrant: Entrant, mode: Mode, isLoaded: boolean): Promise<Arena | null> {
     const { newRival, clock, cleanUps, say } = this.#options;
-    const rival = newRival(entrant, mode);
+    const rival = newRival(entrant, mode, isLoaded ? BUSY_PARAMETERS : {});
     if (rival === null) {
       say(`bench: ${nameOf(entrant)} is not on this machine, and is left out`);
       return null;
@@ -84,11 +95,10 @@ export class Contest {
       servers.areWhole(mode),
     );
     const tookMs = clock.nowMs() - fromMs;
-    this.bringUps.push({ ...entrant, mode, tookMs, atWallMs: clock.wallMs() });
+    if (!isLoaded) this.bringUps.push({ ...entrant, mode, tookMs, atWallMs: clock.wallMs() });
     this.#describe(rival);
     say(`bench: ${nameOf(entrant)} ${mode}: three stream after ${seconds(tookMs)}`);
     const writers = new Writers({ servers: rival.servers, password, clock });
-    writers.start();
     let isClosed = false;
     const close = async (): Promise<void> => {
       if (isClosed) return;
@@ -97,19 +107,25 @@ export class Contest {
       await servers.close();
     };
     cleanUps.add(close);
-    return { rival, servers, writers, password, close };
+    const arena = { rival, servers, writers, password, close };
+    if (isLoaded) await loadTables(await this.#busyPlace(arena));
+    writers.start();
+    return arena;
   }
 
   /** One failure, and what there is to say of it. */
   async fail(arena: Arena, scenario: Scenario, condition: Condition): Promise<Sample> {
-    const { rival, servers, writers } = arena;
+    const { rival, writers } = arena;
     const { clock, say, keep } = this.#options;
     const { system, tuning, mode } = rival;
+    // The warm-up of a busy cluster lasts longer than that, and the floor has no reigns.
+    const restMs = isBusy(scenario) ? 0 : system === "bare" ? FLOOR_SETTLE_MS : SETTLE_MS;
+    await clock.sleep(restMs);
     await this.#until(`${nameOf(rival)} is at rest`, SETTLED_MS_MAX, () => rival.isSettled(scenario));
-    await clock.sleep(SETTLE_MS);
+    await writers.prepare(scenario === "deaf-primary" ? "ordinary" : "watchful");
+    await clock.sleep(PREPARED_MS);
     const load = loadavg()[0] ?? Number.NaN;
-    const zombies = new ZombieWatch(clock);
-    const trial = await runTrial(scenario, { rival, servers, writers, clock }).finally(() => zombies.end());
+    const trial = await (isBusy(scenario) ? this.#busyTrial(arena, scenario) : this.#trial(arena, scenario));
     const sample: Sample = { system, tuning, mode, scenario, condition, load, ...trial };
     this.samples.push(sample);
     keep();
@@ -117,6 +133,7 @@ export class Contest {
     const rest = [
       `worst writer ${seconds(worstWriterMs)}`,
       wholeMs === null ? "not whole again" : `whole after ${seconds(wholeMs)}`,
+      `${trial.acknowledged} rows checked`,
       ...(lost > 0 ? [`${lost} ROWS LOST`] : []),
       ...(problem === null ? [] : [problem]),
     ];
@@ -126,16 +143,40 @@ export class Contest {
     return sample;
   }
 
-  async #measure(entrant: Entrant, mode: Mode): Promise<void> {
+  #trial(arena: Arena, scenario: Scenario): Promise<Trial> {
+    const { clock } = this.#options;
+    const zombies = new ZombieWatch(clock);
+    return runTrial(scenario, { ...arena, clock }).finally(() => zombies.end());
+  }
+
+  async #busyTrial(arena: Arena, scenario: Scenario): Promise<Trial> {
+    const sessions = await startSessions(await this.#busyPlace(arena));
+    try {
+      const trial = await this.#trial(arena, scenario);
+      if (trial.problem !== null) return trial;
+      const { acknowledged, lost } = await sessions.count(await primaryOf(arena));
+      return { ...trial, acknowledged: trial.acknowledged + acknowledged, lost: trial.lost + lost };
+    } finally {
+      sessions.end();
+    }
+  }
+
+  async #busyPlace(arena: Arena): Promise<BusyPlace> {
+    const { pgbench, clock } = this.#options;
+    const { rival, password } = arena;
+    return { pgbench, servers: rival.servers, primary: await primaryOf(arena), password, clock };
+  }
+
+  async #measure(entrant: Entrant, mode: Mode, isLoaded: boolean): Promise<void> {
     const { effort, cleanUps, say } = this.#options;
-    const wanted = SCENARIOS.flatMap((scenario) =>
-      Array.from({ length: effort.runs(entrant, scenario) }, () => scenario),
-    );
+    const wanted = effort.scenarios
+      .filter((scenario) => isBusy(scenario) === isLoaded)
+      .flatMap((scenario) => Array.from({ length: effort.runs(entrant, scenario) }, () => scenario));
     let falls = 0;
     let arena: Arena | null = null;
     while (wanted.length > 0 && falls <= REBUILDS_MAX) {
       try {
-        arena ??= await this.enter(entrant, mode);
+        arena ??= await this.enter(entrant, mode, isLoaded);
         if (arena === null) return;
         const [scenario] = wanted;
         if (scenario === undefined) break;
@@ -170,6 +211,13 @@ export class Contest {
       await clock.sleep(20);
     }
   }
+}
+
+/** @throws if not exactly one server takes writes. */
+export async function primaryOf({ rival, servers }: Arena): Promise<RivalServer> {
+  const primary = rival.servers[(await servers.primary()) ?? -1];
+  if (primary === undefined) throw new Error("no server takes writes");
+  return primary;
 }
 
 /** On whichever server takes it. */

@@ -37,6 +37,8 @@ type Runs = Readonly<Record<Scenario, number>>;
 export interface Effort {
   readonly entrants: readonly Entrant[];
   readonly modes: readonly Mode[];
+  /** In the order in which they are done. */
+  readonly scenarios: readonly Scenario[];
   runs(entrant: Entrant, scenario: Scenario): number;
   /** Of the comparison of small and large databases, and of few and many clients. */
   readonly independenceRuns: number;
@@ -48,8 +50,11 @@ function sameRuns(runs: number, frozenAgent: number): Runs {
     crash: runs,
     "host-death": runs,
     partition: runs,
+    "deaf-primary": runs,
     "frozen-postgres": runs,
     switchover: runs,
+    "busy-crash": runs,
+    "busy-switchover": runs,
     "frozen-agent": frozenAgent,
   };
 }
@@ -73,6 +78,7 @@ export const QUICK: Effort = {
     ({ system, tuning }) => system === "bare" || system === "guacamole" || tuning === "tight",
   ),
   modes: ["sync"],
+  scenarios: SCENARIOS,
   runs: ({ system }, scenario) => QUICK_RUNS[system][scenario],
   independenceRuns: 0,
 };
@@ -80,6 +86,7 @@ export const QUICK: Effort = {
 export const FULL: Effort = {
   entrants: ENTRANTS,
   modes: MODES,
+  scenarios: SCENARIOS,
   runs: ({ system }, scenario) => FULL_RUNS[system][scenario],
   independenceRuns: 5,
 };
@@ -89,6 +96,7 @@ export function chosenEffort(
   base: Effort,
   chosen: {
     readonly names: readonly string[];
+    /** `crash`, or `crash=5` with its own number of runs. */
     readonly scenarios: readonly string[];
     readonly modes: readonly string[];
     readonly runs: number | null;
@@ -98,13 +106,16 @@ export function chosenEffort(
   const namesOf = (entrant: Entrant) =>
     entrant === REPLICATING ? [nameOf(entrant)] : [nameOf(entrant), entrant.system];
   const entrants = pick([...ENTRANTS, REPLICATING], chosen.names, namesOf, "rival");
-  const scenarios = new Set(pick(SCENARIOS, chosen.scenarios, (scenario) => [scenario], "scenario"));
-  const areNamed = chosen.scenarios.length > 0;
+  const named = new Map(chosen.scenarios.flatMap(namedScenario));
+  const areNamed = named.size > 0;
   return {
     entrants: chosen.names.length === 0 ? base.entrants : entrants,
     modes: chosen.modes.length === 0 ? base.modes : pick(MODES, chosen.modes, (mode) => [mode], "mode"),
+    scenarios: areNamed ? [...named.keys()] : base.scenarios,
     runs: (entrant, scenario) => {
-      if (!scenarios.has(scenario) || (entrant.system === "bare" && scenario === "frozen-agent")) return 0;
+      if (entrant.system === "bare" && scenario === "frozen-agent") return 0;
+      const own = named.get(scenario) ?? null;
+      if (own !== null) return own;
       // One that was asked for by name is measured, however quick all should be.
       const usual = areNamed ? Math.max(1, base.runs(entrant, scenario)) : base.runs(entrant, scenario);
       if (chosen.runs === null || usual === 0) return usual;
@@ -112,6 +123,12 @@ export function chosenEffort(
     },
     independenceRuns: base.independenceRuns,
   };
+}
+
+function namedScenario(text: string): readonly (readonly [Scenario, runs: number | null])[] {
+  const [, name = text, runs] = /^(.+)=(\d+)$/.exec(text) ?? [];
+  const found = pick(SCENARIOS, [name], (scenario) => [scenario], "scenario");
+  return found.map((scenario) => [scenario, runs === undefined ? null : Number(runs)]);
 }
 
 function pick<T>(

@@ -1,13 +1,13 @@
 /** Whether a failover takes longer with a large database, or with many clients. Ours alone, one cluster, in turn. */
 import { statfs } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import postgres from "postgres";
+import type postgres from "postgres";
 import type { Clock } from "../../../src/base/clock.ts";
 import { postmasterPid, signal } from "./bench-hosts.ts";
-import type { Arena, Contest } from "./contest.ts";
+import { type Arena, type Contest, primaryOf } from "./contest.ts";
 import type { Condition } from "./report.ts";
 import type { RivalServer } from "./rival.ts";
-import { connect } from "./writers.ts";
+import { connect, superuser } from "./writers.ts";
 
 export interface IndependenceOptions {
   readonly contest: Contest;
@@ -32,7 +32,7 @@ const WAIT_MS_MAX = 300_000;
 
 export async function measureIndependence(options: IndependenceOptions): Promise<void> {
   const { contest, say } = options;
-  const arena = await contest.enter({ system: "guacamole", tuning: "default" }, "sync");
+  const arena = await contest.enter({ system: "guacamole", tuning: "default" }, "sync", false);
   if (arena === null) return;
   await allowManyConnections(arena, options);
   await failRepeatedly(arena, "before", options, async () => undefined);
@@ -151,22 +151,6 @@ async function settle({ rival }: Arena): Promise<void> {
     }
   }
   Bun.spawnSync(["sync"]);
-}
-
-async function primaryOf({ rival, servers }: Arena): Promise<RivalServer> {
-  const primary = rival.servers[(await servers.primary()) ?? -1];
-  if (primary === undefined) throw new Error("no server takes writes");
-  return primary;
-}
-
-function superuser(server: RivalServer): postgres.Sql {
-  return postgres({
-    host: server.socketDirectory,
-    port: server.port,
-    username: "postgres",
-    database: "postgres",
-    max: 1,
-  });
 }
 
 async function waitUntil(

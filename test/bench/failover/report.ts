@@ -1,5 +1,6 @@
 /** What was found, and how people read it. */
-import { median, percentile } from "../measured.ts";
+import { median } from "../measured.ts";
+import { minuteOf, table } from "../publish.ts";
 import { BESIDE, type Entrant, nameOf, REPLICATING } from "./effort.ts";
 import { MODES, type Mode, type System, type Tuning } from "./rival.ts";
 import { SCENARIO_TEXTS, SCENARIOS, type Scenario } from "./scenario.ts";
@@ -90,6 +91,37 @@ export function markdown(report: FailoverReport): string {
   return parts.filter((part) => part !== "").join("\n\n");
 }
 
+const SUMMARY_ROWS: readonly (readonly [Scenario, title: string])[] = [
+  ["crash", "PostgreSQL killed"],
+  ["busy-crash", "PostgreSQL killed under 100 sessions"],
+  ["host-death", "host dead"],
+  ["switchover", "planned switchover"],
+];
+
+const SUMMARY_COLUMNS: Columns = [
+  { system: "guacamole", tuning: "default", title: "guacamole" },
+  { system: "patroni", tuning: "tight", title: "Patroni, shortest timeouts" },
+  { system: "patroni", tuning: "default", title: "Patroni, defaults" },
+];
+
+/** For the README: a few of the same medians. */
+export function summary(report: FailoverReport): string {
+  const rows = SUMMARY_ROWS.map(([scenario, title]) => [
+    title,
+    ...SUMMARY_COLUMNS.map((column) =>
+      short(median(samplesOf(report, column, "sync", scenario).map(({ gapMs }) => gapMs))),
+    ),
+  ]);
+  const versions = new Set(
+    SUMMARY_COLUMNS.flatMap(
+      (column) => report.described.find((each) => nameOf(each) === nameOf(column))?.version ?? [],
+    ),
+  );
+  const day = minuteOf(Math.max(...report.samples.map(({ atWallMs }) => atWallMs))).slice(0, 10);
+  const header = ["no writes for, median", ...SUMMARY_COLUMNS.map(({ title }) => title)];
+  return `${table(header, rows)}\n\n${[...versions, report.place, day].join("; ")}.`;
+}
+
 type Columns = typeof COLUMNS;
 
 function gapTable(report: FailoverReport, columns: Columns): string {
@@ -106,7 +138,7 @@ function gapTable(report: FailoverReport, columns: Columns): string {
   });
   return table(
     [
-      "longest silence of writes: median (p99), × floor",
+      "longest silence of writes: median (longest), × floor",
       "bare PostgreSQL, the floor",
       ...managers.map(({ title }) => title),
     ],
@@ -119,7 +151,7 @@ function gapCell(samples: readonly Sample[], floorMs: number): string {
   const gaps = samples.map(({ gapMs }) => gapMs);
   const middleMs = median(gaps);
   const ratio = Number.isFinite(floorMs) ? `, ×${ratioText(middleMs / floorMs)}` : "";
-  const spread = samples.length === 1 ? "" : ` (${short(percentile(gaps, 0.99))})`;
+  const spread = samples.length === 1 ? "" : ` (${short(Math.max(...gaps))})`;
   const lost = lostRows(samples);
   const failed = samples.filter(({ problem }) => problem !== null).length;
   const remarks = [
@@ -210,11 +242,6 @@ function settingsLines({ described }: FailoverReport): string {
     const settings = own.map(({ mode, settings: text }) => `${mode}: ${text}`);
     return [`- ${column.title}: ${first.version}; ${[...new Set(settings)].join("; ")}`];
   }).join("\n");
-}
-
-function table(header: readonly string[], rows: readonly (readonly string[])[]): string {
-  const line = (cells: readonly string[]): string => `| ${cells.join(" | ")} |`;
-  return [line(header), line(header.map(() => "---")), ...rows.map(line)].join("\n");
 }
 
 /** Of a duration: milliseconds below ten seconds. */

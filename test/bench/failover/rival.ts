@@ -42,7 +42,7 @@ export interface Rival {
    * Called right after a server's host or PostgreSQL was broken. The bare mechanics fail over here, as somebody would who
    * knows everything at once; whoever has eyes of his own does nothing.
    */
-  react(broken: number): Promise<void>;
+  react(scenario: Scenario): Promise<void>;
   /** The host works again: its cable is in, nothing runs there, or what runs there was frozen and is not any more. */
   restore(index: number): Promise<void>;
   /** It is at rest by its own account, and takes the next failure as if it were the first. Null: none is meant yet. */

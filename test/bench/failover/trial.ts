@@ -50,34 +50,41 @@ export async function runTrial(scenario: Scenario, place: TrialPlace): Promise<T
   const left = (): boolean => writers.allLeft(primary);
   let problem: string | null = null;
   let wholeFromMs = fromMs;
+  let wentOnMs = fromMs;
 
   const wait = async (what: string, isOver: () => Promise<boolean> | boolean) => {
     if (!(await reached(clock, isOver))) problem ??= `not in ${WAIT_MS_MAX / 1000} s: ${what}`;
   };
+  const waitForWriters = async (isOver = left) => {
+    await wait("every writer goes on", isOver);
+    wentOnMs = clock.nowMs();
+  };
 
   switch (scenario) {
-    case "crash": {
+    case "crash":
+    case "busy-crash": {
       const pid = postmasterPid(serverOf(rival, primary).dataDirectory);
       if (pid === null) throw new Error("the primary has no postmaster");
       signal(pid, "SIGKILL");
-      await rival.react(primary);
-      await wait("every writer goes on", () => left() || writers.allReconnectedSince(newest));
+      await rival.react(scenario);
+      await waitForWriters(() => left() || writers.allReconnectedSince(newest));
       await rival.restore(primary);
       break;
     }
     case "host-death": {
-      await rival.hosts.die(host);
-      await rival.react(primary);
-      await wait("every writer goes on elsewhere", left);
+      await Promise.all([rival.hosts.die(host), rival.react(scenario)]);
+      await waitForWriters();
       rival.hosts.mend();
       wholeFromMs = clock.nowMs();
       await rival.restore(primary);
       break;
     }
-    case "partition": {
-      rival.hosts.cutOff(host);
-      await rival.react(primary);
-      await wait("every writer goes on elsewhere", left);
+    case "partition":
+    case "deaf-primary": {
+      if (scenario === "partition") rival.hosts.cutOff(host);
+      else rival.hosts.deafen(host);
+      await rival.react(scenario);
+      await waitForWriters();
       await clock.sleep(STAYS_BROKEN_MS);
       rival.hosts.mend();
       wholeFromMs = clock.nowMs();
@@ -87,8 +94,8 @@ export async function runTrial(scenario: Scenario, place: TrialPlace): Promise<T
     case "frozen-postgres": {
       const frozen = rival.hosts.freeze(() => rival.hosts.postgresPids(host));
       try {
-        await rival.react(primary);
-        await wait("every writer goes on elsewhere", left);
+        await rival.react(scenario);
+        await waitForWriters();
         await clock.sleep(STAYS_BROKEN_MS);
       } finally {
         rival.hosts.wake(frozen);
@@ -97,9 +104,9 @@ export async function runTrial(scenario: Scenario, place: TrialPlace): Promise<T
       await rival.restore(primary);
       break;
     }
-    case "switchover": {
-      await rival.switchover();
-      await wait("every writer goes on elsewhere", left);
+    case "switchover":
+    case "busy-switchover": {
+      await Promise.all([rival.switchover(), waitForWriters()]);
       await rival.restore(primary);
       break;
     }
@@ -118,7 +125,8 @@ export async function runTrial(scenario: Scenario, place: TrialPlace): Promise<T
   await wait("three stream", () => servers.areWhole(rival.mode));
   const toMs = clock.nowMs();
   await wait("every writer writes", () => writers.allWriteSince(toMs));
-  const { allMs, worstMs } = writers.silence(fromMs, toMs);
+  // How the benchmark builds the floor's third server anew is no part of a failover.
+  const { allMs, worstMs } = writers.silence(fromMs, rival.system === "bare" ? wentOnMs : toMs);
   const last = await servers.primary();
   return {
     atWallMs: fromWallMs,

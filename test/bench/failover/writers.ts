@@ -4,7 +4,8 @@
  *
  * Each keeps a connection to every server, as a multi-host client with a pool does. While an insert stands still for
  * longer than its patience, the others are asked whether they were promoted: so the silence that is measured is the
- * cluster's, and not a client's time-out.
+ * cluster's, and not a client's time-out. As *ordinary* clients they do what libpq does with several hosts and
+ * `target_session_attrs=read-write`: one connection, no end to their patience, and then one host after the other.
  */
 import postgres from "postgres";
 import type { Clock } from "../../../src/base/clock.ts";
@@ -19,6 +20,8 @@ const PATIENCE_MS = 100;
 const ASK_MS_MAX = 1_000;
 const RETRY_MS = 3;
 const RECONNECT_MS = 20;
+
+export type Habit = "watchful" | "ordinary";
 
 interface Acknowledged {
   readonly row: number;
@@ -47,6 +50,7 @@ export class Writers {
   readonly #acknowledged: Acknowledged[] = [];
   readonly #latest: (Acknowledged | null)[] = Array.from({ length: WRITER_COUNT }, () => null);
   readonly #abort = new AbortController();
+  readonly #connections: readonly WriterConnections[];
   #running: Promise<unknown> = Promise.resolve();
   #nextRow = 1;
   #connectionsMade = 0;
@@ -54,6 +58,15 @@ export class Writers {
 
   constructor(options: WritersOptions) {
     this.#options = options;
+    const { servers, password, clock } = options;
+    this.#connections = this.#latest.map(
+      () => new WriterConnections(servers, password, clock, () => ++this.#connectionsMade),
+    );
+  }
+
+  /** Before a failure: each writer has the connections that it should have by this habit. */
+  async prepare(habit: Habit): Promise<void> {
+    await Promise.all(this.#connections.map((connections) => connections.prepare(habit)));
   }
 
   get acknowledgedCount(): number {
@@ -66,11 +79,13 @@ export class Writers {
   }
 
   start(): void {
-    this.#running = Promise.all(Array.from({ length: WRITER_COUNT }, (_, writer) => this.#write(writer)));
+    this.#running = Promise.all(this.#connections.map((own, writer) => this.#write(writer, own)));
   }
 
   async stop(): Promise<void> {
     this.#abort.abort();
+    // An ordinary client's insert ends only with its connection.
+    await Promise.all(this.#connections.map((connections) => connections.close()));
     await this.#running;
   }
 
@@ -126,9 +141,8 @@ export class Writers {
     }
   }
 
-  async #write(writer: number): Promise<void> {
-    const { clock, servers, password } = this.#options;
-    const connections = new WriterConnections(servers, password, clock, () => ++this.#connectionsMade);
+  async #write(writer: number, connections: WriterConnections): Promise<void> {
+    const { clock } = this.#options;
     try {
       while (!this.#abort.signal.aborted) {
         const row = this.#nextRow++;
@@ -170,6 +184,7 @@ class WriterConnections {
   readonly #nextSerial: () => number;
   readonly #connections: Connection[];
   #chosen = 0;
+  #habit: Habit = "watchful";
 
   constructor(servers: readonly RivalServer[], password: string, clock: Clock, nextSerial: () => number) {
     this.#servers = servers;
@@ -183,13 +198,22 @@ class WriterConnections {
     return this.#at(this.#chosen);
   }
 
+  async prepare(habit: Habit): Promise<void> {
+    this.#habit = habit;
+    for (const connection of this.#connections.filter(({ server }) => server !== this.#chosen)) {
+      // The driver connects at the first question.
+      this.#renew(connection);
+      if (habit === "watchful") await this.#ask(connection.server);
+    }
+  }
+
   async insert(row: number, signal: AbortSignal): Promise<InsertEnd> {
     const connection = this.current;
     const inserted = connection.sql`insert into ledger (row) values (${row})`.then(
       (): InsertEnd => "acknowledged",
       (error: unknown): InsertEnd => (isReadOnly(error) ? "refused" : "unknown"),
     );
-    const inTime = await this.#waitFor(inserted, PATIENCE_MS);
+    const inTime = await (this.#habit === "ordinary" ? inserted : this.#waitFor(inserted, PATIENCE_MS));
     const end = inTime ?? (await this.#insertedOrElsewhere(inserted, connection, signal));
     if (end === "unknown" || end === "moved") this.#renew(connection);
     return end;
@@ -197,6 +221,7 @@ class WriterConnections {
 
   /** Asks every server, each at its own pace: one that hangs must not hold up the news of another. */
   async findPrimary(signal: AbortSignal): Promise<void> {
+    if (this.#habit === "ordinary") return this.#tryInTurn(signal);
     const found = await this.#search(
       this.#servers.map((_, server) => server),
       () => signal.aborted,
@@ -206,6 +231,21 @@ class WriterConnections {
 
   async close(): Promise<void> {
     await Promise.all(this.#connections.map(({ sql }) => sql.end({ timeout: 0 })));
+  }
+
+  /** The server that it had comes first in its list, which is the worst order. */
+  async #tryInTurn(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      for (const step of this.#servers.keys()) {
+        const server = (this.#chosen + step) % this.#servers.length;
+        if ((await this.#ask(server)) === "primary") {
+          this.#chosen = server;
+          return;
+        }
+        this.#renew(this.#at(server));
+      }
+      await this.#clock.sleep(RECONNECT_MS);
+    }
   }
 
   /** The insert's own end, or `moved` once another server takes writes. */
@@ -250,7 +290,8 @@ class WriterConnections {
   async #ask(server: number): Promise<"primary" | "standby" | "silent"> {
     const connection = this.#at(server);
     try {
-      const asked = connection.sql<{ standby: boolean }[]>`select pg_is_in_recovery() as standby`;
+      const asked = connection.sql<{ standby: boolean }[]>`
+        select current_setting('transaction_read_only')::boolean as standby`;
       const [row] = await within(asked, ASK_MS_MAX, { clock: this.#clock, what: "role" });
       return row?.standby === false ? "primary" : "standby";
     } catch {
@@ -293,9 +334,7 @@ class WriterConnections {
 
 /** The role, the database and the table of the writers. Over the primary's Unix socket, as its superuser. */
 export async function createLedger(primary: RivalServer, password: string): Promise<void> {
-  const superuser = (database: string): postgres.Sql =>
-    postgres({ host: primary.socketDirectory, port: primary.port, username: "postgres", database, max: 1 });
-  const sql = superuser("postgres");
+  const sql = superuser(primary);
   try {
     await sql.unsafe(`create role ${BENCH_USER} login in role pg_monitor`);
     // A utility statement takes no parameters; the password is of this process's own making and needs no quoting.
@@ -310,6 +349,18 @@ export async function createLedger(primary: RivalServer, password: string): Prom
   } finally {
     await own.end({ timeout: 1 });
   }
+}
+
+/** Over the server's Unix socket. */
+export function superuser({ socketDirectory, port }: RivalServer, database = "postgres"): postgres.Sql {
+  return postgres({
+    host: socketDirectory,
+    port,
+    username: "postgres",
+    database,
+    max: 1,
+    fetch_types: false,
+  });
 }
 
 export function connect(server: RivalServer, password: string): postgres.Sql {

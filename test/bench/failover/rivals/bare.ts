@@ -1,6 +1,7 @@
 /**
  * The floor: three PostgreSQL servers and nothing around them. What a failover costs if everything is known at once: no
- * agents, no consensus, no TLS. The same steps in the same order as the protocol's.
+ * agents, no consensus, no TLS. It does only what is needed to lose no commit, does beforehand what can be done beforehand, and uses
+ * nothing that a manager with an agent on each host could not use.
  */
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,10 +9,20 @@ import postgres from "postgres";
 import type { Clock } from "../../../../src/base/clock.ts";
 import { BenchHosts, signal } from "../bench-hosts.ts";
 import type { Mode, Rival, RivalServer } from "../rival.ts";
-import { INITDB_ARGUMENTS, PORT, type RivalOptions, serversOn, TRUST_RULES } from "./common-ground.ts";
+import type { Scenario } from "../scenario.ts";
+import {
+  INITDB_ARGUMENTS,
+  PORT,
+  parameterLines,
+  type RivalOptions,
+  serversOn,
+  TRUST_RULES,
+} from "./common-ground.ts";
 
 const POLL_MS = 1;
 const WAIT_MS_MAX = 60_000;
+/** How long a standby pauses when it finds no WAL: as the tight rivals have it, and while it turns to the successor. */
+const RETRY = { usual: "100ms", eager: "5ms" } as const;
 
 interface Instance extends RivalServer {
   readonly index: number;
@@ -33,10 +44,14 @@ export class BareServers implements Rival {
   readonly hosts: BenchHosts;
   readonly servers: readonly Instance[];
   readonly #binDirectory: string;
+  readonly #parameters: RivalOptions["parameters"];
   readonly #clock: Clock;
   #primary: Instance;
+  /** The former primary stopped cleanly, so that it can follow its successor as it is. */
+  #isFormerClean = false;
 
-  constructor({ mode, binDirectory, postgresVersion, clock }: RivalOptions) {
+  constructor({ mode, binDirectory, postgresVersion, parameters, clock }: RivalOptions) {
+    this.#parameters = parameters;
     this.mode = mode;
     this.version = `PostgreSQL ${postgresVersion}`;
     this.#binDirectory = binDirectory;
@@ -59,10 +74,9 @@ export class BareServers implements Rival {
     const file = join(primary.dataDirectory, "postgresql.conf");
     writeFileSync(file, `${readFileSync(file, "utf8")}\ninclude_if_exists = 'bench.conf'\n`);
     writeFileSync(join(primary.dataDirectory, "pg_hba.conf"), `${TRUST_RULES.join("\n")}\n`);
-    this.#configure(primary, null, null);
+    this.#configure(primary, null);
     await this.#start(primary);
     await Promise.all(this.#others(primary).map((standby) => this.#clone(standby, primary)));
-    await this.#guard(primary);
   }
 
   agents(): readonly number[] {
@@ -71,25 +85,43 @@ export class BareServers implements Rival {
 
   async switchover(): Promise<void> {
     const old = this.#primary;
+    const [successor] = this.#others(old);
+    if (successor === undefined) throw new Error("nobody is left to promote");
+    // The second writes what was changed during the first, so that little is left for the one at the shutdown.
+    await this.#sqlOf(old)`checkpoint`;
+    await this.#sqlOf(old)`checkpoint`;
     old.process?.kill("SIGINT");
     await old.process?.exited;
-    await this.react();
+    // Both standbys have its last record: there is nothing to compare.
+    this.#isFormerClean = true;
+    await this.#promote(old, successor);
   }
 
-  async react(): Promise<void> {
+  async react(scenario: Scenario): Promise<void> {
     const old = this.#primary;
+    // Its host knows at once, too, and sends the clients away.
+    if (scenario === "deaf-primary") old.process?.kill("SIGQUIT");
     const positions = await Promise.all(this.#others(old).map((standby) => this.#revoke(standby)));
-    await this.#promote(old, positions);
+    const [best] = positions.sort((x, y) => Number(y.position - x.position));
+    if (best === undefined) throw new Error("nobody is left to promote");
+    this.#isFormerClean = false;
+    await this.#promote(old, best.standby);
   }
 
-  /** Whatever the former primary has become, it is built anew; nobody times this. */
+  /** Whatever a former primary that failed has become, it is built anew; nobody times this. */
   async restore(index: number): Promise<void> {
     const instance = this.servers[index];
     if (instance === undefined || instance === this.#primary) return;
     await this.#end(instance);
-    rmSync(instance.dataDirectory, { recursive: true, force: true });
-    await this.#clone(instance, this.#primary);
-    await this.#guard(this.#primary);
+    if (this.#isFormerClean) await this.#follow(instance, this.#primary);
+    else {
+      rmSync(instance.dataDirectory, { recursive: true, force: true });
+      await this.#clone(instance, this.#primary);
+    }
+    for (const standby of this.#others(this.#primary)) {
+      this.#configure(standby, this.#primary);
+      standby.process?.kill("SIGHUP");
+    }
   }
 
   async isSettled(): Promise<boolean> {
@@ -107,7 +139,7 @@ export class BareServers implements Rival {
 
   /** Takes the upstream away; resolves with the position once the walreceiver is gone. */
   async #revoke(standby: Instance): Promise<Position> {
-    this.#configure(standby, null, null);
+    this.#configure(standby, null);
     standby.process?.kill("SIGHUP");
     let position = 0n;
     await this.#until(`${standby.name} receives no more`, async () => {
@@ -120,24 +152,12 @@ export class BareServers implements Rival {
     return { standby, position };
   }
 
-  async #promote(old: Instance, positions: readonly Position[]): Promise<void> {
-    const [best] = [...positions].sort((x, y) => Number(y.position - x.position));
-    if (best === undefined) throw new Error("nobody is left to promote");
-    const successor = best.standby;
-    if (this.mode === "sync") {
-      this.#configure(successor, null, this.#others(successor));
-      successor.process?.kill("SIGHUP");
-      await this.#until("the rule holds", async () => {
-        const [row] = await this.#sqlOf(successor)<{ names: string }[]>`
-          select current_setting('synchronous_standby_names') as names`;
-        return row?.names !== "";
-      });
-    }
+  async #promote(old: Instance, successor: Instance): Promise<void> {
     writeFileSync(join(successor.dataDirectory, "promote"), "");
     successor.process?.kill("SIGUSR1");
     for (const standby of this.#others(successor)) {
       if (standby === old) continue;
-      this.#configure(standby, successor, null);
+      this.#configure(standby, successor, RETRY.eager);
       standby.process?.kill("SIGHUP");
     }
     await this.#until(`${successor.name} is promoted`, async () => {
@@ -149,29 +169,28 @@ export class BareServers implements Rival {
     this.#primary = successor;
   }
 
-  /** Any one standby must have each commit. */
-  async #guard(primary: Instance): Promise<void> {
-    if (this.mode === "async") return;
-    this.#configure(primary, null, this.#others(primary));
-    primary.process?.kill("SIGHUP");
-  }
-
   async #clone(standby: Instance, from: Instance): Promise<void> {
     await this.#run(standby, "pg_basebackup", [
       ...["-D", standby.dataDirectory, "-h", from.host, "-p", String(PORT), "-U", "postgres"],
       ...["-c", "fast", "-X", "stream"],
     ]);
-    this.#configure(standby, from, null);
+    await this.#follow(standby, from);
+  }
+
+  async #follow(standby: Instance, upstream: Instance): Promise<void> {
+    this.#configure(standby, upstream);
     writeFileSync(join(standby.dataDirectory, "standby.signal"), "");
     await this.#start(standby);
   }
 
-  #configure(instance: Instance, upstream: Instance | null, acknowledgers: readonly Instance[] | null): void {
+  #configure(instance: Instance, upstream: Instance | null, retry: string = RETRY.usual): void {
     const conninfo =
       upstream === null
         ? ""
         : `host=${upstream.host} port=${PORT} user=postgres application_name=${instance.name}`;
-    const rule = acknowledgers === null ? "" : `ANY 1 (${acknowledgers.map(({ name }) => name).join(",")})`;
+    // A standby has the rule already that it needs as the primary: any one of the others must have each commit.
+    const others = this.#others(instance).map(({ name }) => name);
+    const rule = this.mode === "async" ? "" : `ANY 1 (${others.join(",")})`;
     writeFileSync(
       join(instance.dataDirectory, "bench.conf"),
       [
@@ -181,12 +200,12 @@ export class BareServers implements Rival {
         `cluster_name = '${instance.name}'`,
         `primary_conninfo = '${conninfo}'`,
         `synchronous_standby_names = '${rule}'`,
-        `wal_retrieve_retry_interval = '${upstream === null ? "5s" : "100ms"}'`,
+        `wal_retrieve_retry_interval = '${upstream === null ? "5s" : retry}'`,
         "wal_receiver_status_interval = '1s'",
         "wal_keep_size = '512MB'",
         "wal_log_hints = on",
         "restart_after_crash = off",
-        "",
+        parameterLines(this.#parameters),
       ].join("\n"),
     );
   }

@@ -8,6 +8,8 @@ export interface RivalOptions {
   readonly mode: Mode;
   readonly binDirectory: string;
   readonly postgresVersion: string;
+  /** PostgreSQL's settings, on all three servers once they are up. */
+  readonly parameters: Readonly<Record<string, string>>;
   readonly clock: Clock;
 }
 
@@ -23,6 +25,13 @@ export const TRUST_RULES = [
   "local replication all trust",
   "host replication all 0.0.0.0/0 trust",
 ];
+
+/** As lines of a configuration file. */
+export function parameterLines(parameters: RivalOptions["parameters"]): string {
+  return Object.entries(parameters)
+    .map(([name, value]) => `${name} = '${value}'\n`)
+    .join("");
+}
 
 export function serversOn(hosts: BenchHosts): readonly RivalServer[] {
   return hosts.hosts.slice(0, 3).map(({ address, directory }, index) => ({

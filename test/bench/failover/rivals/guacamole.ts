@@ -7,6 +7,7 @@ import type { ConsumerDocument } from "../../../../src/api/replication/logical-d
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
 import { DEFAULT_FAILOVER } from "../../../../src/cluster/spec/spec.ts";
 import { LocalCluster } from "../../../../src/demo/local-cluster.ts";
+import { versionOf } from "../../publish.ts";
 import { AS_USER, BenchHosts, commandOf } from "../bench-hosts.ts";
 import type { Mode, Rival, RivalServer, Tuning } from "../rival.ts";
 import type { Scenario } from "../scenario.ts";
@@ -25,7 +26,12 @@ const SWITCHOVER_MS_MAX = 60_000;
 const CALM_MS = DEFAULT_FAILOVER.calmMs + 500;
 const WHOLE_MS_MAX = 60_000;
 /** Of a postmaster's end its supervisor tells, and a switchover is asked for: neither waits for a silence to last. */
-const JUDGED_BY_SILENCE: ReadonlySet<Scenario> = new Set(["host-death", "partition", "frozen-postgres"]);
+const JUDGED_BY_SILENCE: ReadonlySet<Scenario> = new Set([
+  "host-death",
+  "partition",
+  "deaf-primary",
+  "frozen-postgres",
+]);
 
 export class GuacamoleServers implements Rival {
   readonly system = "guacamole";
@@ -37,13 +43,23 @@ export class GuacamoleServers implements Rival {
   readonly servers: readonly RivalServer[];
   readonly #cluster: LocalCluster;
   readonly #logsDirectory: string | null;
+  readonly #parameters: RivalOptions["parameters"];
   #token = "";
 
-  constructor({ mode, tuning, binDirectory, binary, clock, integer, logsDirectory }: GuacamoleOptions) {
+  constructor({
+    mode,
+    tuning,
+    binDirectory,
+    binary,
+    clock,
+    integer,
+    logsDirectory,
+    parameters,
+  }: GuacamoleOptions) {
+    this.#parameters = parameters;
     this.tuning = tuning;
     this.mode = mode;
-    const said = Bun.spawnSync([binary, "version"]).stdout.toString().trim();
-    this.version = said.split("\n")[0] ?? "";
+    this.version = versionOf(binary);
     const durability = mode === "sync" ? "as it comes (quorum, ANY 1)" : "as it comes, durability async";
     const more = tuning === "replicating" ? ", m3 follows m2, physical and logical slots" : "";
     this.settings = `${durability}${more}`;
@@ -82,18 +98,24 @@ export class GuacamoleServers implements Rival {
       await members[0]?.api.patch<ClusterDocument>("/v1/topology", { durability: { mode: "async" } });
     }
     await this.#cluster.until("every member streams", WHOLE_MS_MAX, () => this.isSettled(null));
+    if (Object.keys(this.#parameters).length > 0) await this.#restartWith(this.#parameters);
     if (this.tuning === "replicating") await this.#replicate();
   }
 
-  async #replicate(): Promise<void> {
+  async #restartWith(parameters: RivalOptions["parameters"]): Promise<void> {
     const api = this.#cluster.member("m1").api;
-    await api.put("/v1/replication/slots/backup", {});
-    await api.patch("/v1/parameters", { cluster: { wal_level: "logical" } });
+    await api.patch("/v1/parameters", { cluster: parameters });
     await api.post("/v1/restart", {});
     await this.#cluster.until("PostgreSQL was restarted everywhere", WHOLE_MS_MAX, async () => {
       const seen = await this.#cluster.anyCluster();
       return seen !== null && seen.runningOperations.length === 0 && (await this.isSettled(null));
     });
+  }
+
+  async #replicate(): Promise<void> {
+    const api = this.#cluster.member("m1").api;
+    await api.put("/v1/replication/slots/backup", {});
+    await this.#restartWith({ wal_level: "logical" });
     await api.patch("/v1/topology", { upstreams: { m3: "m2" }, memberSlots: true });
     await api.put("/v1/replication/consumers/postgres/warehouse", {});
     await this.#cluster.until("standbys stream through their slots", WHOLE_MS_MAX, async () => {

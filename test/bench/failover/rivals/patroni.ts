@@ -54,6 +54,7 @@ export class PatroniServers implements Rival {
   readonly hosts: BenchHosts;
   readonly servers: readonly RivalServer[];
   readonly #binDirectory: string;
+  readonly #parameters: RivalOptions["parameters"];
   readonly #clock: Clock;
   readonly #running = new Map<number, Programs>();
 
@@ -67,7 +68,8 @@ export class PatroniServers implements Rival {
     return `Patroni ${said([patroni, "--version"], /patroni (\S+)/)} with etcd ${said([etcd, "--version"], /etcd Version: (\S+)/)}`;
   }
 
-  constructor(tuning: PeerTuning, { mode, binDirectory, clock }: RivalOptions) {
+  constructor(tuning: PeerTuning, { mode, binDirectory, parameters, clock }: RivalOptions) {
+    this.#parameters = parameters;
     this.tuning = tuning;
     this.mode = mode;
     this.version = PatroniServers.versions() ?? "";
@@ -175,7 +177,11 @@ export class PatroniServers implements Rival {
         dcs: {
           ...timing.patroni,
           synchronous_mode: this.mode === "sync" ? synchronousMode() : false,
-          postgresql: { use_pg_rewind: true, use_slots: true, parameters: timing.postgres },
+          postgresql: {
+            use_pg_rewind: true,
+            use_slots: true,
+            parameters: { ...timing.postgres, ...this.#parameters },
+          },
         },
         initdb: ["data-checksums", { encoding: "UTF8" }, { locale: "C" }],
       },

@@ -6,7 +6,8 @@ import type { Clock } from "../../../../src/base/clock.ts";
 import { within } from "../../../../src/base/within.ts";
 import { type BenchHost, BenchHosts } from "../bench-hosts.ts";
 import type { Mode, PeerTuning, Rival, RivalServer } from "../rival.ts";
-import { PORT, type RivalOptions, serversOn, TRUST_RULES } from "./common-ground.ts";
+import { superuser } from "../writers.ts";
+import { PORT, parameterLines, type RivalOptions, serversOn, TRUST_RULES } from "./common-ground.ts";
 
 interface Timing {
   /** Of the monitor, in milliseconds. */
@@ -43,6 +44,7 @@ export class AutoFailoverServers implements Rival {
   readonly hosts: BenchHosts;
   readonly servers: readonly RivalServer[];
   readonly #binDirectory: string;
+  readonly #parameters: RivalOptions["parameters"];
   readonly #clock: Clock;
   readonly #running = new Map<number, Bun.Subprocess>();
   #monitorSql: postgres.Sql | null = null;
@@ -55,7 +57,8 @@ export class AutoFailoverServers implements Rival {
     return `pg_auto_failover ${/pg_autoctl version (\S+)/.exec(said)?.[1] ?? "of an unknown version"}`;
   }
 
-  constructor(tuning: PeerTuning, { mode, binDirectory, clock }: RivalOptions) {
+  constructor(tuning: PeerTuning, { mode, binDirectory, parameters, clock }: RivalOptions) {
+    this.#parameters = parameters;
     this.tuning = tuning;
     this.mode = mode;
     this.version = AutoFailoverServers.versions() ?? "";
@@ -78,7 +81,10 @@ export class AutoFailoverServers implements Rival {
         ...(this.mode === "async" ? ["--replication-quorum", "false"] : []),
       ]);
       // The others are clones of the first.
-      if (index === 0) trustAll(server.dataDirectory);
+      if (index === 0) {
+        trustAll(server.dataDirectory);
+        appendFileSync(join(server.dataDirectory, "postgresql.auto.conf"), parameterLines(this.#parameters));
+      }
       if (this.tuning === "tight") {
         await this.#autoctl(host, [
           ...["config", "set", "--pgdata", server.dataDirectory],
@@ -151,13 +157,7 @@ export class AutoFailoverServers implements Rival {
   async #settings(): Promise<void> {
     if (this.tuning === "default") return;
     for (const server of this.servers) {
-      const sql = postgres({
-        host: server.socketDirectory,
-        port: PORT,
-        username: "postgres",
-        database: "postgres",
-        max: 1,
-      });
+      const sql = superuser(server);
       try {
         await sql`alter system set wal_retrieve_retry_interval = '100ms'`;
         await sql`select pg_reload_conf()`;
