@@ -9,7 +9,7 @@
  */
 
 import { unreachable } from "../base/assert.ts";
-import { type Applied, type ChangeOf, refuse } from "./applied.ts";
+import { type Applied, accept, type ChangeOf, refuse } from "./applied.ts";
 import { beginHostOperation } from "./backup/apply-host-operations.ts";
 import type { Change, Command } from "./command.ts";
 import { acceptLoss, changeSpec, pause, resume } from "./failover/apply-policy.ts";
@@ -188,6 +188,7 @@ const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
   "steer-authority": steerAuthority,
   "abort-switchover": abortSwitchover,
   "begin-host-operation": beginHostOperation,
+  "note-request": (state) => accept(state),
   "progress-operation": progressOperation,
   "finish-operation": finishOperation,
 };

@@ -61,6 +61,7 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "recover-group", field: ["epoch"], level: 6 },
   { kind: "appoint", field: ["continues"], level: 6 },
   { kind: "begin-host-operation", level: 6 },
+  { kind: "note-request", level: 6 },
   { kind: "note-replay-freed", level: 6 },
   { kind: "initialize", field: ["options", "formerSlots"], level: 6 },
   { kind: "ask-password", level: 6 },

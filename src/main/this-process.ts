@@ -12,7 +12,19 @@ export const EXIT_FAILED = 5;
 export const terminal = processTerminal();
 
 const shutdown = new AbortController();
-for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => shutdown.abort());
+let isTerminalLent = false;
+process.on("SIGTERM", () => shutdown.abort());
+process.on("SIGINT", () => isTerminalLent || shutdown.abort());
+
+/** While an editor has the terminal, Ctrl-C is meant for it. */
+export async function lendTerminal<T>(program: Promise<T>): Promise<T> {
+  isTerminalLent = true;
+  try {
+    return await program;
+  } finally {
+    isTerminalLent = false;
+  }
+}
 
 /** Aborted when this process must end. */
 export const shutdownSignal: AbortSignal = shutdown.signal;

@@ -107,7 +107,7 @@ export const restoreRoutes = [
         member,
         run: () =>
           askToRestore(ports, member, { kind: "forget-restore" }).then(() => describeAll(ports, true)),
-        ending: () => ({ status: "succeeded", message: `${member.name} keeps nothing of a restore` }),
+        ending: `${member.name} keeps nothing of a restore`,
       };
     },
     showAgain: ({ ports }) => describeAll(ports, true),

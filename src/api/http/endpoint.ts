@@ -7,8 +7,8 @@
  * | `command`    | one change of the cluster state           | Idempotency-Key, audit entry                              |
  * | `operation`  | a change that begins long work            | the same, and 202 with the operation and its `Location`   |
  * | `specChange` | a change of the spec                      | the same, and If-Match, ETag, retries, `?dryRun`          |
- * | `onHost`     | work on one member's host                 | the same, by an operation that is recorded first          |
- * | `action`     | a write that fits none of these           | `commit`, which makes the audit entry                     |
+ * | `onHost`     | long work on one member's host            | the same, by an operation that is recorded first          |
+ * | `action`     | a write that fits none of these           | an audit entry, also if it commits nothing                |
  * | `plain`      | files and health checks, without a cluster | nothing                                                  |
  *
  * Every kind gets the check of its scope and of its input, its OpenAPI entry, and its types in the command line's client.
@@ -31,6 +31,7 @@ import { etagOf } from "./spec-version.ts";
 import {
   type ChangeRequest,
   changeRequestOf,
+  noteRequest,
   operationOf,
   type RequestCaller,
   submit,
@@ -356,13 +357,22 @@ export function action<
     ...declared,
     kind: "action",
     route,
-    handle: (call: Call<P, Q, B>) =>
-      declared.run(call, (change, repeatAs) => {
-        const request = declared.takesKey
-          ? changeRequestFor(call, repeatAs)
-          : changeRequestOf(call.ports, call.caller);
-        return submit(call.ports, request, change);
-      }),
+    async handle(call: Call<P, Q, B>) {
+      const { ports, caller } = call;
+      let hasCommitted = false;
+      const answer = await declared.run(call, (change, repeatAs) => {
+        hasCommitted = true;
+        return submit(
+          ports,
+          declared.takesKey ? changeRequestFor(call, repeatAs) : changeRequestOf(ports, caller),
+          change,
+        );
+      });
+      // Without a token a host forms or joins a cluster, which commits by itself.
+      if (!hasCommitted && declared.scope !== "none" && declared.scope !== "local")
+        await noteRequest(ports, caller);
+      return answer;
+    },
   };
 }
 

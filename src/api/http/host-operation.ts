@@ -17,19 +17,14 @@ export interface OperationId {
   readonly operationId?: string;
 }
 
-interface Ending {
-  readonly status: "succeeded" | "failed";
-  readonly message: string;
-}
-
 export interface HostWork<Answer> {
   readonly member: Member;
   /** For the event and the operation's log, which every `viewer` reads. */
   readonly detail?: string;
   /** If it throws, the operation has failed. */
   run(operation: OperationId): Promise<Answer>;
-  /** For work that is over when `run` returns. Absent: it goes on, and the member ends the operation. */
-  ending?(answer: Answer): Ending;
+  /** The last line of the log, if the work is over when `run` returns. Absent: it goes on, and the member ends the operation. */
+  readonly ending?: string;
 }
 
 /** The operation that the same request began earlier. @throws {ApiProblem} 409 if that has failed, or is no longer stored. */
@@ -56,11 +51,15 @@ export async function runOnHost<Answer>(
   if (!(await record(ports, request, kind, work))) return work.run({});
   try {
     const answer = await work.run({ operationId: request.commandId });
-    if (work.ending !== undefined) await finish(ports, request, work.ending(answer));
+    if (work.ending !== undefined) await finish(ports, request, "succeeded", work.ending);
     return answer;
   } catch (error) {
-    const message = error instanceof ApiProblem ? error.parts.detail : messageOf(error);
-    await finish(ports, request, { status: "failed", message });
+    await finish(
+      ports,
+      request,
+      "failed",
+      error instanceof ApiProblem ? error.parts.detail : messageOf(error),
+    );
     throw error;
   }
 }
@@ -70,7 +69,7 @@ async function record(
   ports: ApiPorts,
   request: ChangeRequest,
   operationKind: HostOperationKind,
-  { member, detail = "" }: Pick<HostWork<never>, "member" | "detail">,
+  { member, detail = "" }: HostWork<unknown>,
 ): Promise<boolean> {
   if (readSnapshot(ports).state.featureLevel < LEVEL) return false;
   const { commandId: operationId, caller } = request;
@@ -103,9 +102,10 @@ async function record(
 async function finish(
   ports: ApiPorts,
   { commandId: operationId, caller }: ChangeRequest,
-  ending: Ending,
+  status: "succeeded" | "failed",
+  message: string,
 ): Promise<void> {
-  const change = { kind: "finish-operation", operationId, ...ending } as const;
+  const change = { kind: "finish-operation", operationId, status, message } as const;
   const command = { id: ports.newId(), atMs: ports.clock.wallMs(), by: caller.by, change };
   const result = await ports.consensus()?.propose(command, PROPOSE_DEADLINE_MS);
   if (result?.kind !== "applied") ports.log.warn("operation.not-ended", { operation: operationId });

@@ -7,8 +7,6 @@ const HOST_WORK = {
   restore: "recovers a backup",
   "restore-adopt": "is to become primary with restored data",
   "restore-forget": "removes what a restore has kept",
-  reload: "reloads PostgreSQL",
-  "takeover-completion": "completes the takeover",
 } as const;
 
 export const LINE_SENTENCES: { readonly [Code in LineCode]: (fields: LineFields[Code]) => string } = {

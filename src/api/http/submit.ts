@@ -108,6 +108,19 @@ export async function submit(ports: ApiPorts, changeRequest: ChangeRequest, chan
   await propose(consensus, command);
 }
 
+/** A remedy like a reload is needed most when the cluster is sick, so its answer waits only this long for the audit entry. */
+const NOTE_DEADLINE_MS = 1_000;
+
+/** Gives a request that was carried out without a command its audit entry. If that fails, the member's log has it. */
+export async function noteRequest(ports: ApiPorts, { by, asked }: RequestCaller): Promise<void> {
+  const consensus = requireConsensus(ports);
+  const change = { kind: "note-request" } as const;
+  if (!isUnderstoodByAll(consensus.state, change)) return;
+  const command = { id: ports.newId(), atMs: ports.clock.wallMs(), by, change, asked };
+  const { kind } = await consensus.propose(command, NOTE_DEADLINE_MS);
+  if (kind !== "applied") ports.log.warn("audit.not-recorded", { request: asked.request, by, why: kind });
+}
+
 /** Leaves out unchanged declarations: there may be thousands of roles. */
 export function withoutUnchangedRoles({ spec: present }: ClusterState, change: Change): Change {
   if (change.kind !== "change-spec" || present.declared === undefined) return change;

@@ -19,13 +19,12 @@ import {
   statusOf,
 } from "../http/cluster-snapshot.ts";
 import { showOperation } from "../http/describe-operation.ts";
-import { command, onHost, operation } from "../http/endpoint.ts";
+import { action, command, operation } from "../http/endpoint.ts";
 import { OperationSchema } from "../http/operation-document.ts";
-import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
 import { describeMember } from "./describe-member.ts";
-import { type MemberDocument, MemberSchema } from "./member-documents.ts";
+import { MemberSchema } from "./member-documents.ts";
 import { MemberRestartRequestSchema, RestartRequestSchema } from "./restart-documents.ts";
 
 const TIMEOUT_SECONDS = 120;
@@ -63,7 +62,7 @@ export const restartRoutes = [
       return planRestart(snapshot, operationId, { strategy: "in-place", ...body, members: [member] });
     },
   }),
-  onHost("POST /v1/members/:name/reload", {
+  action("POST /v1/members/:name/reload", {
     scope: "operator",
     group: "members",
     summary: "Reload a member's PostgreSQL",
@@ -72,17 +71,19 @@ export const restartRoutes = [
     params: MEMBER_PARAM,
     body: EmptyRequestSchema,
     answers: { 200: MemberSchema },
-    operationKind: "reload",
-    plan({ ports, state, params }) {
-      const member = namedMember(state, params.name);
+    takesKey: false,
+    async run({ ports, params }) {
+      const member = namedMember(readSnapshot(ports).state, params.name);
       if (member.kind === "witness") throw unsuitable(`${member.name} has no PostgreSQL`);
-      return {
-        member,
-        run: () => reload(ports, member),
-        ending: () => ({ status: "succeeded", message: "PostgreSQL was asked to read its files again" }),
-      };
+      const reloaded = await ports.ask(member.id, RELOAD, null);
+      if (reloaded.ok) return describeMember(readSnapshot(ports), member);
+      throw new ApiProblem({
+        status: 503,
+        code: "member-unreachable",
+        detail: `The PostgreSQL of ${member.name} was not reloaded: ${reloaded.error}.`,
+        hint: "'guacamole status' shows its state.",
+      });
     },
-    showAgain: ({ snapshot, state, params }) => describeMember(snapshot, namedMember(state, params.name)),
   }),
   steeringRoute(
     "pause",
@@ -96,18 +97,6 @@ export const restartRoutes = [
     "The member that is restarting comes back first. Members that were restarted stay so. A switchover can be cancelled until its primary begins to shut down.",
   ),
 ];
-
-/** @throws {ApiProblem} 503 */
-async function reload(ports: ApiPorts, member: Member): Promise<MemberDocument> {
-  const reloaded = await ports.ask(member.id, RELOAD, null);
-  if (reloaded.ok) return describeMember(readSnapshot(ports), member);
-  throw new ApiProblem({
-    status: 503,
-    code: "member-unreachable",
-    detail: `The PostgreSQL of ${member.name} was not reloaded: ${reloaded.error}.`,
-    hint: "'guacamole status' shows its state.",
-  });
-}
 
 type Steering = "pause" | "resume" | "cancel";
 

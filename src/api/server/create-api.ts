@@ -32,7 +32,7 @@ export interface Api {
     shown?: ShownCertificate | null,
   ): Promise<Response>;
   /**
-   * Records a connection scope client certificate was rejected, before it could send a request.
+   * Records a connection whose client certificate was rejected, before it could send a request.
    *
    * @param why is only called if the reason is recorded.
    */
@@ -75,7 +75,10 @@ export function createApi(ports: ApiPorts): Api {
     if (tokens === null && needsToken && ports.memberId() !== null) throw startingProblem();
     const authorization = request.headers.get("authorization");
     const vouched = needsToken ? gate.callerIn(authorization, shown) : null;
-    const address = vouched !== null || attempt.isWrite || isSecret ? attempt.learnAddress() : null;
+    // Only these can be recorded after a wait, when the connection may be closed.
+    const mayBeRecorded =
+      vouched !== null || attempt.isWrite || (need === "none" ? !isHealthCheck(method, pathname) : isSecret);
+    const address = mayBeRecorded ? attempt.learnAddress() : null;
     const known = vouched === null ? null : await vouched;
     const caller = authorize(need, origin, authorization, tokens, ports.clock.wallMs(), known);
     attempt.by = caller === NOBODY ? null : caller.by;

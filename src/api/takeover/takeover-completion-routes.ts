@@ -1,14 +1,12 @@
 /** Completes a takeover that release 0.3.0 made. */
-
-import type { Member } from "../../cluster/member.ts";
 import { namesOf } from "../../cluster/parameters/parameters.ts";
 import { postgresWithoutDefaults } from "../../cluster/spec/spec.ts";
-import { type ClusterState, memberById } from "../../cluster/state.ts";
+import { memberById } from "../../cluster/state.ts";
 import { CLOSE_FORMER_WAYS } from "../../cluster/takeover/calls.ts";
 import { type Completion, planCompletion } from "../../cluster/takeover/completion.ts";
 import { changeSpec, toSpec } from "../http/change-spec.ts";
 import { readSnapshot } from "../http/cluster-snapshot.ts";
-import { onHost, read } from "../http/endpoint.ts";
+import { action, read } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
 import { EmptyRequestSchema } from "../http/schema.ts";
@@ -29,7 +27,7 @@ export const takeoverCompletionRoutes = [
     answers: { 200: TakeoverCompletionSchema },
     show: async ({ ports }) => documentOf(await look(ports)),
   }),
-  onHost("POST /v1/cluster/takeover", {
+  action("POST /v1/cluster/takeover", {
     scope: "admin",
     group: "cluster",
     summary: "Complete the takeover of this cluster's PostgreSQL",
@@ -37,35 +35,17 @@ export const takeoverCompletionRoutes = [
       "Restarts nothing, and can be repeated. `changes` are those that a second look confirms; `obstacles` is what stays undone.",
     body: EmptyRequestSchema,
     answers: { 200: TakeoverCompletionSchema },
-    operationKind: "takeover-completion",
-    plan: ({ ports, caller, state }) => ({
-      member: adoptedPrimary(state),
-      run: () => complete(ports, caller),
-      ending,
-    }),
-    // Its steps leave alone what is done, and only a new look can say what is left.
-    showAgain: ({ ports, caller }) => complete(ports, caller),
+    takesKey: false,
+    run: ({ ports, caller }) => complete(ports, caller),
   }),
 ];
 
-/** @throws {ApiProblem} 409 if the cluster has made its data itself. */
-function adoptedPrimary(state: ClusterState): Member {
-  const primary = state.reign === null ? undefined : memberById(state, state.reign.primaryId);
-  if (state.initialization?.options.isExisting === true && primary !== undefined) return primary;
-  throw refused("this cluster has taken no PostgreSQL over.");
-}
-
-function ending({ obstacles }: TakeoverCompletionDocument) {
-  return obstacles.length === 0
-    ? ({ status: "succeeded", message: "nothing of the takeover is left undone" } as const)
-    : ({
-        status: "failed",
-        message: "a part is left undone: 'guacamole adopt --complete --dry-run' shows it",
-      } as const);
-}
-
 async function look(ports: ApiPorts): Promise<Completion> {
-  const { takeover, silent } = await lookAtHosts(ports, adoptedPrimary(readSnapshot(ports).state), {});
+  const { state } = readSnapshot(ports);
+  const primary = state.reign === null ? undefined : memberById(state, state.reign.primaryId);
+  if (state.initialization?.options.isExisting !== true || primary === undefined)
+    throw refused("this cluster has taken no PostgreSQL over.");
+  const { takeover, silent } = await lookAtHosts(ports, primary, {});
   const plan = planCompletion(takeover);
   return { ...plan, obstacles: [...silent, ...plan.obstacles] };
 }

@@ -121,7 +121,7 @@ export function memberReloadCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole member reload m2")
     .action(async (name, options) => {
       const client = await openClient(ports, options);
-      const member = await client.post("/v1/members/:name/reload", { params: { name } });
+      const member = await client.post("/v1/members/:name/reload", { params: { name }, takesKey: false });
       printResult(ports, options.output, member, (shown) => renderMemberList([shown]));
     });
 }

@@ -18,7 +18,7 @@ export async function completeTakeover(
   const isDryRun = options.dryRun === true;
   const answer = isDryRun
     ? await client.get(PATH, { deadlineMs: DEADLINE_MS })
-    : await client.post(PATH, { deadlineMs: DEADLINE_MS });
+    : await client.post(PATH, { takesKey: false, deadlineMs: DEADLINE_MS });
   printResult(ports, options.output, answer, (plan) => {
     const isComplete = plan.obstacles.length === 0 && (!isDryRun || plan.changes.length === 0);
     const shown = renderPlan({ ...plan, toDo: [], obstacles: isDryRun ? plan.obstacles : [] }).trimStart();

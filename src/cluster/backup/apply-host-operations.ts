@@ -1,4 +1,4 @@
-/** Backups, restores and reloads change nothing in the cluster state. They are recorded as operations, and so also in the audit trail. */
+/** Backups and restores change nothing in the cluster state. They are recorded as operations, and so also in the audit trail. */
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { line } from "../history/operation-lines.ts";

@@ -8,9 +8,8 @@ import { HOST_OPERATIONS, isHostOperation, type OperationKind } from "./operatio
 import { type CodedLine, line, type OperationLine } from "./operation-lines.ts";
 
 const OPERATIONS_MAX = 50;
-/** These come from timers and scripts, and must not push all other operations out. */
-const FREQUENT: readonly OperationKind[] = ["backup", "reload"];
-const FREQUENT_KEPT = 10;
+/** Backups come from a timer, and must not push all other operations out. */
+const BACKUPS_KEPT = 10;
 const OPERATION_LOG_MAX = 100;
 
 interface NewOperation {
@@ -36,12 +35,8 @@ export function beginOperation(state: ClusterState, command: Command, begun: New
     phase: begun.phase,
     log: [at(command, begun.line)],
   };
-  const surplus = FREQUENT.map((frequent) =>
-    state.operations
-      .filter(({ kind, status }) => kind === frequent && status !== "running")
-      .at(-FREQUENT_KEPT - 1),
-  );
-  const kept = state.operations.filter((each) => !surplus.includes(each));
+  const backups = state.operations.filter(({ kind, status }) => kind === "backup" && status !== "running");
+  const kept = state.operations.filter((each) => each !== backups.at(-BACKUPS_KEPT - 1));
   return { ...state, operations: [...kept.slice(1 - OPERATIONS_MAX), operation] };
 }
 

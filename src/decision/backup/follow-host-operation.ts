@@ -26,13 +26,6 @@ const ADOPTED_MS = 600_000;
 const PROGRESS_MS_MIN = 10_000;
 const MEGABYTE = 2 ** 20;
 
-const WHERE_TO_LOOK: Partial<Record<Operation["kind"], string>> = {
-  backup: "backup list",
-  restore: "restore status",
-  "restore-adopt": "restore status",
-  "restore-forget": "restore status",
-};
-
 /** Null: the record is up to date. */
 export function followHostOperation(view: HostOperationView): Step | null {
   const { operation, seenForMs, silentForMs } = view;
@@ -82,7 +75,7 @@ function unheardOf({ operation, seenForMs }: HostOperationView): News | null {
   if (operation.phase !== "starting")
     return { status: "failed", message: "it was cancelled, or the supervisor was restarted" };
   if (seenForMs < (isPassedOn ? PASSED_ON_MS : ADOPTED_MS)) return null;
-  const where = WHERE_TO_LOOK[operation.kind] ?? "status";
+  const where = operation.kind === "backup" ? "backup list" : "restore status";
   return {
     status: "failed",
     message: `nobody has reported its result; 'guacamole ${where}' shows what there is`,

@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { SPEC_BYTES_MAX } from "../../api/http/spec-size.ts";
 import { readText } from "../../cli/client/read-text.ts";
+import { lendTerminal } from "../this-process.ts";
 
 /** Lets a person edit a text, in a file that nobody else can read. Null: the editor failed. */
 export async function editText(
@@ -21,7 +22,7 @@ export async function editText(
       stdout: "inherit",
       stderr: "inherit",
     });
-    if ((await editing.exited) !== 0) return null;
+    if ((await lendTerminal(editing.exited)) !== 0) return null;
     // The edited text is kept, although the editor used another encoding.
     isKept = true;
     const edited = await readText(file, SPEC_BYTES_MAX);

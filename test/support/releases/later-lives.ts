@@ -54,6 +54,7 @@ function restoreLife(): Life {
       { kind: "accept-loss", ...shown, isRestored: true },
     )
     .ann({ kind: "reinitialize-member", memberId: id(3), operationId: "op-reinit", dataId: "given-up" })
+    .ann({ kind: "note-request" })
     .leader({ kind: "ask-password", memberId: id(3), isAsked: true })
     .leader({ kind: "note-replay-freed", memberId: id(3), how: "terminate", sessions: ["process 7"] })
     .leader(appointed(2, 1, []));

@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import type { Endpoint } from "../../../../src/api/http/endpoint.ts";
 import { endpointsOf, type Services } from "../../../../src/api/server/endpoints.ts";
-import { ok } from "../../../../src/base/result.ts";
+import { apply } from "../../../../src/cluster/apply.ts";
 import { type Fake, living, request } from "../fixture.ts";
 
 const KEY = { "idempotency-key": "once" };
@@ -11,13 +11,16 @@ function kinds(fake: Fake): readonly string[] {
   return fake.commands.map(({ change }) => change.kind);
 }
 
-test("only these writes are actions, which see to their audit entry and their repetition themselves", () => {
+test("only these writes are actions, which see to a repeated request themselves", () => {
   const all: readonly Endpoint[] = endpointsOf({ watch: {} } as Services);
   expect(all.filter(({ kind }) => kind === "action").map(({ route }) => route)).toEqual([
     // Its answer has a secret.
     "POST /v1/members",
     // Two commands.
     "PATCH /v1/members/:name",
+    // Repeating them is harmless.
+    "POST /v1/cluster/takeover",
+    "POST /v1/members/:name/reload",
     // Their answers have a secret, or a certificate that is not stored.
     "POST /v1/access/roles/:name/certificate",
     "POST /v1/access/break-glass",
@@ -69,23 +72,14 @@ test("a dry run commits nothing, and only an endpoint that declares one has one"
   expect(kinds(fake)).toEqual(["change-spec"]);
 });
 
-test("work on a host is recorded with its author, and runs once for a key", async () => {
+test("an action that commits nothing is in the audit trail, and needs no leader", async () => {
   const fake = living({ featureLevel: 6 });
-  let reloads = 0;
-  fake.hosts.reload = () => {
-    reloads += 1;
-    return ok({});
-  };
-  for (const _ of [1, 2])
-    expect((await request(fake, "POST", "/v1/members/m2/reload", {}, KEY)).status).toBe(200);
-  expect(reloads).toBe(1);
-  expect(fake.state?.operations).toMatchObject([{ kind: "reload", by: "admin-1", status: "succeeded" }]);
-  expect(fake.commands[0]?.asked?.request).toBe("POST /v1/members/m2/reload");
-});
-
-test("frequent reloads push no other operation out", async () => {
-  const fake = living({ featureLevel: 6 });
-  await request(fake, "POST", "/v1/members/m3/reinitialize", {});
-  for (let count = 0; count < 60; count += 1) await request(fake, "POST", "/v1/members/m2/reload", {});
-  expect(fake.state?.operations[0]?.kind).toBe("reinitialize");
+  expect((await request(fake, "POST", "/v1/members/m2/reload", {})).status).toBe(200);
+  const events = fake.commands.flatMap((command) => apply(fake.state, command).events);
+  expect(events).toMatchObject([
+    { fields: { by: "admin-1" }, audit: { request: "POST /v1/members/m2/reload" } },
+  ]);
+  fake.answer = { kind: "unknown", reason: "no answer in time" };
+  expect((await request(fake, "POST", "/v1/members/m2/reload", {})).status).toBe(200);
+  expect(fake.logged).toContain("audit.not-recorded");
 });

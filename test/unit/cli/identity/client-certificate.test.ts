@@ -11,7 +11,7 @@ let member: FakeMember;
 let directory: string;
 beforeEach(async () => {
   member = await startFakeMember();
-  member.fake.state = stateOf({ featureLevel: 4 });
+  member.fake.state = stateOf({ featureLevel: 5 });
   applyCommands(member.fake);
   directory = mkdtempSync(join(tmpdir(), "cli-certificate-"));
 });
