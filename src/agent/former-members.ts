@@ -6,7 +6,7 @@ import type { Clock } from "../base/clock.ts";
 import type { Log } from "../base/log.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 import { commonNameOf } from "../cluster/identity/common-name.ts";
-import { WakeableLoop } from "./wakeable-loop.ts";
+import { type Pause, WakeableLoop } from "./wakeable-loop.ts";
 
 export interface FormerMembersOptions {
   readonly consensus: Pick<Consensus, "state" | "onChange">;
@@ -43,11 +43,10 @@ export class FormerMembers {
     return this.#options.consensus.state.removed?.at(-1)?.id;
   }
 
-  /** @returns milliseconds until the next look. */
-  async #turn(): Promise<number> {
+  async #turn(): Promise<Pause> {
     const { consensus, endSessions, log } = this.#options;
     const { removed = [] } = consensus.state;
-    if (removed.length === 0) return CALM_MS;
+    if (removed.length === 0) return { until: () => this.#newest !== undefined };
     const isNews = this.#newest !== this.#seen;
     this.#seen = this.#newest;
     try {

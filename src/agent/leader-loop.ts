@@ -33,7 +33,8 @@ import { NO_RESTART_SEEN, type RestartSeen, seeRestart } from "../decision/membe
 import { NO_WAITS_SEEN, seeWaits, type WaitsSeen } from "../decision/members/waits-seen.ts";
 import { REASONS, type Reason } from "../decision/reasons.ts";
 import { type LeaseGrant, LeaseGrants } from "./failover/lease-grants.ts";
-import { WakeableLoop } from "./wakeable-loop.ts";
+import { LeaderRest } from "./leader-rest.ts";
+import { type Pause, WakeableLoop } from "./wakeable-loop.ts";
 
 export interface LeaderLoopOptions {
   readonly selfId: MemberId;
@@ -47,10 +48,8 @@ export interface LeaderLoopOptions {
   readonly mayHandOver: (primaryId: MemberId, targetId: MemberId) => Promise<Result<null, string>>;
 }
 
-/** Silence causes no event, so the loop looks this often. */
+/** Silence causes no event, so the loop looks this often, unless the cluster is at rest. */
 const LOOK_MS = 50;
-/** While not leading. A change of the leader wakes the loop. */
-const IDLE_MS = 1_000;
 const PROPOSE_DEADLINE_MS = 5_000;
 /** Votes and transfers need messages to take effect, so asking earlier would only repeat them. */
 const REPEAT_MS = 200;
@@ -78,6 +77,7 @@ export class LeaderLoop {
   #restart: RestartSeen = NO_RESTART_SEEN;
   #waits: WaitsSeen = NO_WAITS_SEEN;
   #replay: ReplaySeen | null = null;
+  readonly #rest = new LeaderRest();
   readonly #grants: LeaseGrants;
   #decision: { readonly reason: Reason; readonly detail: string | null; readonly sinceMs: number } | null =
     null;
@@ -105,7 +105,7 @@ export class LeaderLoop {
     this.#unsubscribe = this.#options.consensus.onChange(() => {
       this.#noteLeader();
       this.#noteReign();
-      if (this.#isLeading()) this.#loop.wake();
+      if (this.#isLeading() || this.#decision !== null) this.#loop.wake();
     });
     this.#loop.start();
   }
@@ -133,7 +133,7 @@ export class LeaderLoop {
     this.#reign = seeReign(this.#reign, consensus.state.reign, clock.nowMs());
   }
 
-  async #turn(): Promise<number> {
+  async #turn(): Promise<Pause> {
     const { consensus, clock, selfId } = this.#options;
     const { state, raft } = consensus;
     const nowMs = clock.nowMs();
@@ -147,7 +147,7 @@ export class LeaderLoop {
       this.#waits = NO_WAITS_SEEN;
       this.#replay = null;
       this.#grants.forget();
-      return IDLE_MS;
+      return { until: () => this.#isLeading() };
     }
     this.#grants.consider(raft.leadingSinceMs);
     this.#restart = seeRestart(this.#restart, state.restart?.step ?? null, consensus.observations, nowMs);
@@ -190,7 +190,7 @@ export class LeaderLoop {
       urgent.kind === "hold" && isInformed ? (decideMembership(view, group) ?? urgent) : urgent;
     // It comes every minute, and says nothing of the cluster.
     this.#note(decision.reason === "log-noted" ? urgent : decision);
-    return this.#carryOut(decision, nowMs);
+    return this.#rest.pauseMs(view, decision) ?? this.#carryOut(decision, nowMs);
   }
 
   /** Whether everything that was committed before this member's leadership is applied here. */

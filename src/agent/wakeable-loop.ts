@@ -4,6 +4,20 @@ import type { Consensus } from "../cluster/consensus.ts";
 /** Why a sleep ended. Without a reason each wake-up would create an error with its stack, some hundred times a second. */
 const WOKEN = "woken";
 
+/** What ends idleness is mostly a promotion, which has the processor and PostgreSQL to itself for so long. */
+const SETTLE_MS = 500;
+
+/** A loop has no work, and takes no turn before it has. */
+export interface Idle {
+  /** Whether it has. Asked at each change in consensus, the member's own status included, of a loop that was started with that. */
+  readonly until: () => boolean;
+  /** Absent: no timer is set. */
+  readonly atMostMs?: number;
+}
+
+/** What a turn asks for: the milliseconds until the next one, or none for now. */
+export type Pause = number | Idle;
+
 /**
  * A loop whose turn starts after an event, and at the latest after the time that the last turn asked for.
  *
@@ -11,14 +25,15 @@ const WOKEN = "woken";
  */
 export class WakeableLoop {
   readonly #clock: Clock;
-  readonly #turn: () => Promise<number>;
+  readonly #turn: () => Promise<Pause>;
   readonly #stop = new AbortController();
   #wake: AbortController = new AbortController();
+  #idle: { readonly until: () => boolean; readonly over: AbortController } | null = null;
   #ended: Promise<void> = Promise.resolve();
   #unsubscribe: () => void = () => {};
 
-  /** `turn` does the work and resolves with the milliseconds until the next turn, if nothing wakes it earlier. */
-  constructor(clock: Clock, turn: () => Promise<number>) {
+  /** `turn` does the work and resolves with the pause before the next turn, which a wake-up ends. */
+  constructor(clock: Clock, turn: () => Promise<Pause>) {
     this.#clock = clock;
     this.#turn = turn;
   }
@@ -28,9 +43,10 @@ export class WakeableLoop {
   }
 
   /** The same, and each change in consensus after which `describe` gives another text starts a turn. */
-  startWith(consensus: Pick<Consensus, "onChange">, describe: () => string): void {
+  startWith(consensus: Pick<Consensus, "onChange">, describe = () => ""): void {
     let before = "";
     this.#unsubscribe = consensus.onChange(() => {
+      if (this.#idle?.until() === true) this.#idle.over.abort(WOKEN);
       const now = describe();
       if (now === before) return;
       before = now;
@@ -42,6 +58,7 @@ export class WakeableLoop {
   /** Starts another turn as soon as the present one has ended. */
   wake(): void {
     this.#wake.abort(WOKEN);
+    this.#idle?.over.abort(WOKEN);
   }
 
   /** No turn starts after this. Resolves when the present one has ended. */
@@ -55,14 +72,26 @@ export class WakeableLoop {
   async #run(): Promise<void> {
     while (!this.#stop.signal.aborted) {
       this.#wake = new AbortController();
-      const delayMs = await this.#turn();
+      const pause = await this.#turn();
       if (this.#stop.signal.aborted) return;
-      await this.#sleep(delayMs);
+      await (typeof pause === "number" ? this.#sleep(pause) : this.#rest(pause));
     }
   }
 
-  async #sleep(delayMs: number): Promise<void> {
-    const { signal } = this.#wake;
+  async #rest({ until, atMostMs }: Idle): Promise<void> {
+    if (!this.#wake.signal.aborted && !until()) {
+      const over = new AbortController();
+      this.#idle = { until, over };
+      await (atMostMs === undefined
+        ? new Promise((resolve) => over.signal.addEventListener("abort", resolve))
+        : this.#sleep(atMostMs, over));
+      this.#idle = null;
+      if (!over.signal.aborted) return;
+    }
+    await this.#sleep(SETTLE_MS);
+  }
+
+  async #sleep(delayMs: number, { signal } = this.#wake): Promise<void> {
     if (signal.aborted) return;
     try {
       await this.#clock.sleep(delayMs, signal);

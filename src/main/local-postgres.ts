@@ -3,10 +3,14 @@
 import { accessSync, constants } from "node:fs";
 import type { LocalPostgres } from "../agent/ports.ts";
 import { messageOf } from "../base/message-of.ts";
+import type { IdAges } from "../cluster/status/obstacles.ts";
 import type { OwnSettings } from "../cluster/takeover/host.ts";
 import { majorOfData } from "../postgres/data-directory.ts";
 import { hashSettings } from "../postgres/parameters/render-config.ts";
 import { Probe, type ProbeOptions } from "../postgres/probe.ts";
+import { BreakGlassRoles } from "../postgres/roles/break-glass-roles.ts";
+import { Catalog } from "../postgres/roles/catalog.ts";
+import { readIdAges } from "../postgres/status/id-ages.ts";
 import { ownSettingsOf } from "../postgres/takeover/own-settings.ts";
 import { usualPlaces } from "../postgres/takeover/released-config.ts";
 import { installationOf } from "../postgres/versions.ts";
@@ -73,6 +77,10 @@ export function linkSupervisor(
 export interface OwnPostgres extends LocalPostgres {
   readonly supervisor: SupervisorLink;
   readonly probe: Probe;
+  /** Each has a session of its own. */
+  readonly newCatalog: () => Catalog;
+  readonly breakGlassRoles: BreakGlassRoles;
+  readonly idAges: () => Promise<IdAges>;
   readonly backupDirectory: string | null;
 }
 
@@ -83,10 +91,16 @@ export function ownPostgres(
   options: Omit<ProbeOptions, "socketDirectory" | "port">,
 ): OwnPostgres {
   const probe = new Probe({ ...options, socketDirectory: postgres.socketDir, port: postgres.listen.port });
+  const settings = localSettings(postgres);
+  const place = { socketDirectory: settings.socketDirectory, port: settings.port, clock: options.clock };
+  const home = () => probe.home;
   return {
     supervisor,
     probe,
-    settings: localSettings(postgres),
+    newCatalog: () => new Catalog({ ...place, home }),
+    breakGlassRoles: new BreakGlassRoles({ ...settings, home }),
+    idAges: () => readIdAges(place, probe.home),
+    settings,
     hashSettings,
     backupDirectory: postgres.backupDir,
   };

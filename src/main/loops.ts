@@ -1,4 +1,4 @@
-/** The loops that run beside the member's main loop. A new one is one entry in `declareLoops`. */
+/** The loops that run beside the member's main loop. A new one is one entry in `declareLoops`, and reaches PostgreSQL by `local`. */
 
 import { ArchiveLoop } from "../agent/backup/archive-loop.ts";
 import { HostOperationsLoop } from "../agent/backup/host-operations-loop.ts";
@@ -16,9 +16,6 @@ import type { MemberId } from "../base/ids.ts";
 import type { Change } from "../cluster/command.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 import { whyUnresolved } from "../postgres/resolve-name.ts";
-import { BreakGlassRoles } from "../postgres/roles/break-glass-roles.ts";
-import { Catalog } from "../postgres/roles/catalog.ts";
-import { readIdAges } from "../postgres/status/id-ages.ts";
 import { checkedWalFile } from "./backup/checked-wal-file.ts";
 import type { OwnPostgres } from "./local-postgres.ts";
 import type { MemberProcessOptions } from "./member-options.ts";
@@ -50,10 +47,7 @@ export function declareLoops(
     const obstacles = reporting("obstacles", new ObstacleWatch({ ...common, whyUnresolved, local: null }));
     return { loops: [obstacles, memberLoop], catalogLoop: null };
   }
-  const { supervisor, probe, settings, backupDirectory } = local;
-  const { socketDirectory, port } = settings;
-  const home = () => probe.home;
-  const newCatalog = () => new Catalog({ socketDirectory, port, clock, home });
+  const { supervisor, probe, backupDirectory, newCatalog } = local;
   const propose = (change: Change) => proposeFound(consensus, selfId, clock.wallMs(), change, log);
   const isPrimary = () => catalogLoop.isPrimary;
   // These two read each other.
@@ -67,10 +61,7 @@ export function declareLoops(
     watch: () => subscriptionWatch,
   });
   const loops = [
-    reporting(
-      "breakGlass",
-      new BreakGlassLoop({ ...common, supervisor, roles: new BreakGlassRoles({ ...settings, home }) }),
-    ),
+    reporting("breakGlass", new BreakGlassLoop({ ...common, supervisor, roles: local.breakGlassRoles })),
     reporting(
       "archive",
       new ArchiveLoop({
@@ -84,14 +75,7 @@ export function declareLoops(
     new HostOperationsLoop({ ...common, supervisor, backupDirectory, newId }),
     reporting("slots", new SlotLoop({ ...common, server: probe })),
     reporting("logical", new LogicalSlotLoop({ ...common, server: probe })),
-    reporting(
-      "obstacles",
-      new ObstacleWatch({
-        ...common,
-        whyUnresolved,
-        local: { supervisor, idAges: () => readIdAges({ ...settings, clock }, probe.home) },
-      }),
-    ),
+    reporting("obstacles", new ObstacleWatch({ ...common, whyUnresolved, local })),
     memberLoop,
     reporting("declared", catalogLoop),
     new PowerfulRolesLoop({

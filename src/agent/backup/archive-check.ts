@@ -89,7 +89,11 @@ export class ArchiveCheck {
 
   constructor(options: ArchiveCheckOptions) {
     this.#options = options;
-    this.#loop = new WakeableLoop(options.clock, async () => this.turn());
+    this.#loop = new WakeableLoop(options.clock, async () => {
+      const delayMs = this.turn();
+      const hasArchive = () => options.segmentBytes() !== null;
+      return hasArchive() ? delayMs : { until: hasArchive };
+    });
     this.#checked = options.checkedStore.read();
     this.#stored = this.#checked;
     this.#backups = options.backupDirectory === null ? [] : null;
@@ -102,6 +106,11 @@ export class ArchiveCheck {
 
   start(): void {
     this.#loop.start();
+  }
+
+  /** Call it when `segmentBytes` has changed. */
+  wake(): void {
+    this.#loop.wake();
   }
 
   async stop(): Promise<void> {

@@ -28,7 +28,7 @@ import {
 import { decideUnarchived } from "../../decision/backup/decide-unarchived.ts";
 import type { SupervisorRequest, SupervisorResponse } from "../../supervisor/socket/protocol.ts";
 import type { SupervisorPort } from "../ports.ts";
-import { WakeableLoop } from "../wakeable-loop.ts";
+import { type Pause, WakeableLoop } from "../wakeable-loop.ts";
 import { ArchiveCheck, type CheckedWalStore } from "./archive-check.ts";
 import { ForeignTimelineWatch } from "./foreign-timeline-watch.ts";
 
@@ -109,7 +109,7 @@ export class ArchiveLoop {
   }
 
   start(): void {
-    this.#loop.start();
+    this.#loop.startWith(this.#options.consensus);
     this.#check.start();
   }
 
@@ -118,21 +118,25 @@ export class ArchiveLoop {
     await this.#loop.stop();
   }
 
-  /** @returns milliseconds until the next look. */
-  async #turn(): Promise<number> {
+  async #turn(): Promise<Pause> {
     const { status, log } = this.#options;
-    const postgres = status()?.postgres;
-    if (postgres?.kind !== "primary" && postgres?.kind !== "standby") return TURN_MS;
+    const { postgres, instance } = status() ?? {};
+    const isOtherServer = () => status()?.postgres.kind !== postgres?.kind || status()?.instance !== instance;
+    if (postgres?.kind !== "primary" && postgres?.kind !== "standby") return { until: isOtherServer };
     // Only a start as another than before leaves some behind.
     this.#hasUnarchived ||= postgres.kind !== this.#kind;
     this.#kind = postgres.kind;
     try {
       const archiver = await this.#options.archiver(DEADLINE_MS);
+      const before = this.#segmentBytes;
       this.#segmentBytes = archiver?.segmentBytes ?? null;
+      if (this.#segmentBytes !== before) this.#check.wake();
       if (archiver === null) await this.#forget();
       else if (postgres.kind === "primary") await this.#lookAsPrimary(archiver, postgres.timeline);
       else await this.#lookAsStandby(archiver);
       this.#complaint = null;
+      // Only a start changes `archive_mode`.
+      if (archiver === null) return { until: isOtherServer };
     } catch (error) {
       // PostgreSQL or its supervisor does not answer: that is others' to say.
       const complaint = messageOf(error);

@@ -16,7 +16,7 @@ import {
   planLogicalSlots,
 } from "../../decision/replication/plan-logical-slots.ts";
 import type { LogicalSlotsPort } from "../ports.ts";
-import { WakeableLoop } from "../wakeable-loop.ts";
+import { type Pause, WakeableLoop } from "../wakeable-loop.ts";
 import type { SlotLoopOptions } from "./slot-loop.ts";
 
 export interface LogicalSlotLoopOptions extends Omit<SlotLoopOptions, "server"> {
@@ -24,7 +24,6 @@ export interface LogicalSlotLoopOptions extends Omit<SlotLoopOptions, "server"> 
 }
 
 const TURN_MS = 2_000;
-const IDLE_MS = 1_000;
 const DEADLINE_MS = 2_000;
 
 export class LogicalSlotLoop {
@@ -57,14 +56,12 @@ export class LogicalSlotLoop {
     await this.#loop.stop();
   }
 
-  /** @returns milliseconds until the next look. */
-  async #turn(): Promise<number> {
+  async #turn(): Promise<Pause> {
     const isWanted = wantsLogicalSlots(this.#options.consensus.state);
     const primary = this.#primary();
-    // There a consumer can make a slot that nothing copies, and an operator must learn of it before the primary changes.
-    const isWatched = primary === null && decodesOnDemand(this.#options.status()?.postgresMajor ?? 0);
+    const isWatched = this.#isWatched();
     if (!isWanted && !isWatched) this.#status = null;
-    if (primary === undefined || !(isWanted || isWatched || this.#mayHaveSlots)) return IDLE_MS;
+    if (primary === undefined || !this.#hasWork()) return { until: () => this.#hasWork() };
     try {
       const seen = await this.#tend(isWanted, primary);
       if (!isWanted && isWatched) this.#status = describeUncopiedSlots(seen);
@@ -77,6 +74,16 @@ export class LogicalSlotLoop {
       this.#complaint = why;
     }
     return TURN_MS;
+  }
+
+  /** There a consumer can make a slot that nothing copies, and an operator must learn of it before the primary changes. */
+  #isWatched(): boolean {
+    return this.#primary() === null && decodesOnDemand(this.#options.status()?.postgresMajor ?? 0);
+  }
+
+  #hasWork(): boolean {
+    const isWanted = wantsLogicalSlots(this.#options.consensus.state);
+    return (isWanted || this.#mayHaveSlots || this.#isWatched()) && this.#primary() !== undefined;
   }
 
   async #tend(isWanted: boolean, primary: readonly LogicalSlot[] | null): Promise<SeenLogicalSlots> {

@@ -27,7 +27,7 @@ import {
 } from "../../decision/replication/plan-slots.ts";
 import { retentionView } from "../../decision/replication/retention-view.ts";
 import type { SlotsPort } from "../ports.ts";
-import { WakeableLoop } from "../wakeable-loop.ts";
+import { type Pause, WakeableLoop } from "../wakeable-loop.ts";
 
 export interface SlotLoopOptions {
   readonly selfId: MemberId;
@@ -39,9 +39,15 @@ export interface SlotLoopOptions {
 }
 
 const TURN_MS = 5_000;
-/** While there are none, only a change of the settings matters. */
-const IDLE_MS = 1_000;
 const DEADLINE_MS = 2_000;
+
+function slotNames({ spec, droppedSlots = [] }: ClusterState): readonly string[] {
+  return [...declaredSlots(spec), ...droppedSlots.map(({ name }) => name)];
+}
+
+function hasSlots(state: ClusterState): boolean {
+  return slotNames(state).length + retainingMembers(state).length > 0;
+}
 
 export class SlotLoop {
   readonly #options: SlotLoopOptions;
@@ -73,17 +79,16 @@ export class SlotLoop {
     await this.#loop.stop();
   }
 
-  /** @returns milliseconds until the next look. */
-  async #turn(): Promise<number> {
+  async #turn(): Promise<Pause> {
     const { state } = this.#options.consensus;
-    const names = [...declaredSlots(state.spec), ...(state.droppedSlots ?? []).map(({ name }) => name)];
+    const names = slotNames(state);
     if (retainingMembers(state).length > 0) this.#mayRetain = true;
     if (names.length === 0 && !this.#mayRetain) {
       this.#status = null;
-      return IDLE_MS;
+      return { until: () => hasSlots(this.#options.consensus.state) };
     }
     const primary = this.#primary();
-    if (primary === undefined) return IDLE_MS;
+    if (primary === undefined) return { until: () => this.#primary() !== undefined };
     try {
       const look = async () =>
         this.#views(state, primary, await this.#options.server.slots(names, DEADLINE_MS));

@@ -8,7 +8,7 @@ import type { SubscriptionSample, SubscriptionTrouble } from "../../cluster/repl
 import type { DatabaseSpec } from "../../cluster/roles/declared.ts";
 import { maskedText } from "../../cluster/spec/secrets.ts";
 import { errorIn, type Progress, progressAfter } from "../../decision/replication/subscription-progress.ts";
-import { WakeableLoop } from "../wakeable-loop.ts";
+import { type Pause, WakeableLoop } from "../wakeable-loop.ts";
 
 export interface SubscriptionWatchOptions {
   readonly consensus: Consensus;
@@ -55,7 +55,7 @@ export class SubscriptionWatch {
   }
 
   start(): void {
-    this.#loop.start();
+    this.#loop.startWith(this.#options.consensus);
   }
 
   async stop(): Promise<void> {
@@ -63,16 +63,18 @@ export class SubscriptionWatch {
     await this.#options.catalog.close();
   }
 
-  async #turn(): Promise<number> {
+  async #turn(): Promise<Pause> {
     const { consensus, isPrimary, clock, log } = this.#options;
     if (!isPrimary()) {
       this.#progress.clear();
       this.#troubles = [];
       this.#lookedAtMs = Number.NEGATIVE_INFINITY;
-      return LOOK_MS;
+      return { until: isPrimary };
     }
-    const hasAny = this.#progress.size + declaredSubscriptions(consensus.state.spec.declared).length > 0;
-    if (!hasAny && clock.nowMs() - this.#lookedAtMs < CALM_MS) return LOOK_MS;
+    const hasAny = () =>
+      this.#progress.size + declaredSubscriptions(consensus.state.spec.declared).length > 0;
+    const atMostMs = this.#lookedAtMs + CALM_MS - clock.nowMs();
+    if (!hasAny() && atMostMs > 0) return { until: () => hasAny() || !isPrimary(), atMostMs };
     try {
       await this.#look(clock.nowMs());
       this.#complaint = null;

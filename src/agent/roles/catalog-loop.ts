@@ -30,7 +30,7 @@ import { withoutRemovedSlots } from "../../decision/replication/plan-declared-sl
 import type { CatalogPlan, CatalogStep } from "../../decision/roles/catalog-step.ts";
 import { planCatalog } from "../../decision/roles/plan-catalog.ts";
 import type { CatalogPort } from "../ports.ts";
-import { WakeableLoop } from "../wakeable-loop.ts";
+import { type Pause, WakeableLoop } from "../wakeable-loop.ts";
 
 export interface CatalogLoopOptions {
   readonly selfId: MemberId;
@@ -53,8 +53,6 @@ export interface CatalogLoopOptions {
 
 /** How soon a change by hand is noticed. */
 const LOOK_MS = 5_000;
-/** While there is nothing to do; a change of what is agreed wakes the loop. */
-const IDLE_MS = 1_000;
 /** What is in a database shows in no catalog that all share: it is looked for this often. */
 const INSIDE_MS = 60_000;
 /** While a subscription or a slot is not as declared: its publisher may be back, or its table emptied. */
@@ -176,15 +174,16 @@ export class CatalogLoop {
     return reign?.primaryId === selfId && reign.fence === null && postgres()?.kind === "primary";
   }
 
-  async #turn(): Promise<number> {
+  async #turn(): Promise<Pause> {
     const { consensus, selfId, log } = this.#options;
     if (!this.isPrimary) {
       this.#paused = null;
-      const { reign, restorePause } = consensus.state;
-      const isRestoredHere =
-        reign?.primaryId === selfId && reign.fence === null && reign.epoch === restorePause?.epoch;
+      const isRestoredHere = () => {
+        const { reign, restorePause } = consensus.state;
+        return reign?.primaryId === selfId && reign.fence === null && reign.epoch === restorePause?.epoch;
+      };
       await this.#rest();
-      return isRestoredHere ? PROMOTION_MS : IDLE_MS;
+      return isRestoredHere() ? PROMOTION_MS : { until: () => this.isPrimary || isRestoredHere() };
     }
     try {
       await this.#keepPaused();
@@ -192,7 +191,8 @@ export class CatalogLoop {
       if (declared === undefined) await this.#rest();
       const pauseMs = declared === undefined ? LOOK_MS : await this.#look(declared);
       this.#complaint = null;
-      return pauseMs;
+      const isIdle = declared === undefined && this.#paused?.marked.length === 0;
+      return isIdle ? { until: () => !this.isPrimary } : pauseMs;
     } catch (error) {
       const complaint = messageOf(error);
       if (complaint !== this.#complaint) log.warn("declared.look-failed", { error: complaint });

@@ -12,7 +12,7 @@ import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import type { PowerfulRoles } from "../../cluster/roles/declared.ts";
 import { powerfulWithGroups } from "../../decision/roles/powerful-roles.ts";
 import type { CatalogPort } from "../ports.ts";
-import { WakeableLoop } from "../wakeable-loop.ts";
+import { type Pause, WakeableLoop } from "../wakeable-loop.ts";
 
 export interface PowerfulRolesLoopOptions {
   readonly consensus: Consensus;
@@ -28,8 +28,6 @@ export interface PowerfulRolesLoopOptions {
 /** While a rule depends on it. */
 const ATTENTIVE_MS = 1_000;
 const CALM_MS = 60_000;
-/** Until this member is the one that looks. */
-const IDLE_MS = 1_000;
 
 export class PowerfulRolesLoop {
   readonly #options: PowerfulRolesLoopOptions;
@@ -57,16 +55,15 @@ export class PowerfulRolesLoop {
     await this.#options.catalog.close();
   }
 
-  /** @returns milliseconds until the next look. */
-  async #turn(): Promise<number> {
+  async #turn(): Promise<Pause> {
     const { consensus, catalog, log, isPrimary } = this.#options;
-    const isWanted =
+    const isWanted = () =>
       isPrimary() && isUnderstoodByAll(consensus.state, { kind: "record-powerful-roles", roles: null });
-    if (!isWanted) {
+    if (!isWanted()) {
       this.#settled = null;
       if (this.#isOpen) await catalog.close();
       this.#isOpen = false;
-      return IDLE_MS;
+      return { until: isWanted };
     }
     try {
       this.#isOpen = true;

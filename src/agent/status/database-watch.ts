@@ -40,6 +40,11 @@ interface Tried {
   readonly troubles: readonly DatabaseTrouble[] | null;
 }
 
+interface Due {
+  readonly name?: string;
+  readonly dueMs: number;
+}
+
 export class DatabaseWatch {
   readonly #options: DatabaseWatchOptions;
   readonly #loop: WakeableLoop;
@@ -73,8 +78,8 @@ export class DatabaseWatch {
     if (kind !== "primary" && kind !== "standby") return TURN_MS;
     try {
       if (clock.nowMs() - this.#listedAtMs >= LIST_MS) await this.#list();
-      const name = this.#due(clock.nowMs());
-      if (name === undefined) return TURN_MS;
+      const { name, dueMs } = this.#next();
+      if (name === undefined || dueMs > clock.nowMs()) return Math.max(PAUSE_MS, dueMs - clock.nowMs());
       // First: a database that tells nothing must not keep the others waiting.
       this.#tried.set(name, { atMs: clock.nowMs(), troubles: this.#tried.get(name)?.troubles ?? null });
       this.#tried.set(name, { atMs: clock.nowMs(), troubles: await server.tryDatabase(name, DEADLINE_MS) });
@@ -97,20 +102,20 @@ export class DatabaseWatch {
     if (this.#status !== null || names.length === 0) this.#sumUp();
   }
 
-  /** The one that has been due for the longest time. */
-  #due(nowMs: number): string | undefined {
+  /** The one that is due first. Without a name: none is before the next list. */
+  #next(): Due {
     const reports = [...this.#options.consensus.observations.values()].map(({ status }) => status.databases);
     const troubles = [this.#status, ...reports].flatMap((each) => each?.troubles ?? []);
     const troubled = new Set(
       troubles.filter(({ kind }) => kind !== "version").map(({ database }) => database),
     );
     const calmMs = Math.max(CALM_MS, this.#tried.size * TURN_MS);
-    let first: { readonly name?: string; readonly dueMs: number } = { dueMs: nowMs };
+    let first: Due = { dueMs: this.#listedAtMs + LIST_MS };
     for (const [name, { atMs, troubles }] of this.#tried) {
       const dueMs = atMs + (troubled.has(name) || troubles === null ? TROUBLED_MS : calmMs);
       if (dueMs < first.dueMs) first = { name, dueMs };
     }
-    return first.name;
+    return first;
   }
 
   #sumUp(): void {

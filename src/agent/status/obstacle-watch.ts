@@ -18,11 +18,11 @@ import {
 import { upstreamOf } from "../../decision/desired-settings.ts";
 import { TRY_UPSTREAM_MS_MAX } from "../../postgres/replication/try-upstream.ts";
 import type { SupervisorPort } from "../ports.ts";
-import { WakeableLoop } from "../wakeable-loop.ts";
+import { type Pause, WakeableLoop } from "../wakeable-loop.ts";
 
 export interface ObstacleWatchOptions {
   readonly selfId: MemberId;
-  readonly consensus: Pick<Consensus, "state">;
+  readonly consensus: Pick<Consensus, "state" | "onChange">;
   readonly status: () => MemberStatus | null;
   /** Null: this host resolves the name. Never rejects. */
   readonly whyUnresolved: (host: string) => Promise<string | null>;
@@ -50,7 +50,6 @@ export class ObstacleWatch {
   #missed: string | null = null;
   #upstream: UpstreamRefusal | null = null;
   #wraparound: Wraparound | null = null;
-  #agesDueAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: ObstacleWatchOptions) {
     this.#options = options;
@@ -70,7 +69,7 @@ export class ObstacleWatch {
   }
 
   start(): void {
-    for (const loop of this.#loops) loop.start();
+    for (const loop of this.#loops) loop.startWith(this.#options.consensus);
   }
 
   /** Does not wait for a question that is under way: its answer changes nothing, and the member's end would wait for a name server. */
@@ -112,14 +111,14 @@ export class ObstacleWatch {
   }
 
   /** Only at the second turn in a row, so that an ordinary failover starts no program. */
-  async #tryUpstream(): Promise<number> {
+  async #tryUpstream(): Promise<Pause> {
     const { consensus, local, log } = this.#options;
     const missed = this.#missedPrimary();
     const isLasting = missed?.address === this.#missed;
     this.#missed = missed?.address ?? null;
     if (missed === null || local === null || !isLasting) {
       this.#upstream = null;
-      return TURN_MS;
+      return missed === null ? { until: () => this.#missedPrimary() !== null } : TURN_MS;
     }
     try {
       const request = { kind: "try-upstream", source: upstreamOf(consensus.state, missed.id) } as const;
@@ -134,21 +133,19 @@ export class ObstacleWatch {
     return TURN_MS;
   }
 
-  async #readAges(): Promise<number> {
-    const { local, status, clock, log } = this.#options;
-    if (local === null || status()?.postgres.kind !== "primary") {
+  async #readAges(): Promise<Pause> {
+    const { local, status, log } = this.#options;
+    const isPrimary = () => status()?.postgres.kind === "primary";
+    if (local === null || !isPrimary()) {
       this.#wraparound = null;
-      this.#agesDueAtMs = Number.NEGATIVE_INFINITY;
-      return TURN_MS;
+      return { until: () => local !== null && isPrimary() };
     }
-    if (this.#wraparound === null && clock.nowMs() < this.#agesDueAtMs) return TURN_MS;
-    this.#agesDueAtMs = clock.nowMs() + AGES_MS;
     try {
       this.#wraparound = wraparoundOf(await local.idAges());
     } catch (error) {
       // What was seen last stands. Why the server does not answer, the member's own look says.
       log.info("obstacles.ages-not-read", { why: messageOf(error) });
     }
-    return TURN_MS;
+    return this.#wraparound === null ? { until: () => !isPrimary(), atMostMs: AGES_MS } : TURN_MS;
   }
 }

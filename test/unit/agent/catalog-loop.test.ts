@@ -99,6 +99,7 @@ class Life {
     for (let time = 0; time < times; time += 1) {
       for (let turn = 0; turn < 50; turn += 1) await Promise.resolve();
       this.#wake?.();
+      this.fake.changed();
     }
     for (let turn = 0; turn < 50; turn += 1) await Promise.resolve();
   }

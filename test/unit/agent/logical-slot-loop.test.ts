@@ -29,7 +29,7 @@ async function reported(postgresMajor: number) {
     },
   } as unknown as LogicalSlotLoopOptions);
   loop.start();
-  await untilTrue("it has turned", () => turns >= 3);
+  await untilTrue("it has turned", () => turns >= (postgresMajor < 19 ? 1 : 3));
   await loop.stop();
   return { status: loop.status, looks };
 }

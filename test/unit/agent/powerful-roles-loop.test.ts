@@ -38,6 +38,7 @@ test("privileged roles are recorded once, and again when they change", async () 
   };
   const pass = async () => {
     wake();
+    fake.changed();
     for (let turn = 0; turn < 50; turn += 1) await Promise.resolve();
   };
   const consensus = fake.ports.consensus();

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { WakeableLoop } from "../../../src/agent/wakeable-loop.ts";
 import type { Clock } from "../../../src/base/clock.ts";
+import { CountingClock } from "../../support/counting-clock.ts";
 
 /** A clock whose sleeps end only when they are aborted. */
 const frozen: Clock = {
@@ -65,4 +66,33 @@ test("no turn starts after stop()", async () => {
   loop.wake();
   await settle();
   expect(turns).toBe(1);
+});
+
+test("an idle loop takes no turn until it has work, it is woken, or its longest pause is over", async () => {
+  using clock = new CountingClock(0);
+  let [turns, hasWork, changed] = [0, false, () => {}];
+  const loop = new WakeableLoop(clock, async () => {
+    turns += 1;
+    hasWork = false;
+    return { until: () => hasWork, ...(turns === 3 ? { atMostMs: 5_000 } : {}) };
+  });
+  loop.startWith({
+    onChange: (listener) => {
+      changed = listener;
+      return () => {};
+    },
+  });
+  changed();
+  await clock.pass(60_000);
+  expect(turns).toBe(1);
+  hasWork = true;
+  changed();
+  await clock.pass(1_000);
+  expect(turns).toBe(2);
+  loop.wake();
+  await clock.pass(0);
+  expect(turns).toBe(3);
+  await clock.pass(60_000);
+  expect(turns).toBe(4);
+  await loop.stop();
 });
