@@ -18,6 +18,7 @@ import type { MemberStatus, Observation } from "../cluster/observation.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { PeerProof } from "../peer/transport.ts";
 import { withParts } from "./state-parts.ts";
+import { withTimes } from "./status/observation-times.ts";
 import {
   EXIT_CONSENSUS_BROKEN,
   EXIT_REMOVED,
@@ -94,6 +95,7 @@ class ConsensusClient implements MemberConsensus {
   #handler: ((from: MemberId, method: string, payload: unknown) => Promise<unknown>) | null = null;
   #state: ClusterState | null = null;
   #raft: RaftStatus | null = null;
+  #reported: (FromWorker & { type: "observations" }) | null = null;
   #appliedIndex = 0 as LogIndex;
   /** Add it to a time of the worker to get a time of `clock`. */
   #offsetMs = 0;
@@ -148,6 +150,7 @@ class ConsensusClient implements MemberConsensus {
   }
 
   get observations(): ReadonlyMap<MemberId, Observation> {
+    this.#readTimes();
     const own = this.#observations.get(this.#options.memberId);
     // This member always hears itself.
     if (own !== undefined) {
@@ -180,6 +183,7 @@ class ConsensusClient implements MemberConsensus {
     const nowMs = clock.nowMs();
     this.#observations.set(memberId, { status, statusAtMs: nowMs, heardAtMs: nowMs, isConnected: true });
     this.#post({ type: "publish", status, atMs: nowMs - this.#offsetMs });
+    this.#notify();
   }
 
   call(to: MemberId | null, method: string, payload: unknown, deadlineMs: number): Promise<unknown> {
@@ -322,20 +326,8 @@ class ConsensusClient implements MemberConsensus {
         break;
       }
       case "observations":
-        this.#takeObservations(message.observations);
+        this.#takeObservations(message);
         break;
-      case "heard":
-        for (const { memberId, statusAtMs, heardAtMs } of message.heard) {
-          const known = this.#observations.get(memberId);
-          if (known === undefined || memberId === this.#options.memberId) continue;
-          this.#observations.set(memberId, {
-            ...known,
-            statusAtMs: statusAtMs + this.#offsetMs,
-            heardAtMs: heardAtMs + this.#offsetMs,
-          });
-        }
-        // Passing time is not a change. Callers with a deadline look again then.
-        return;
       default: {
         const { requestId } = message;
         const resolve = this.#requests.get(requestId);
@@ -349,21 +341,26 @@ class ConsensusClient implements MemberConsensus {
     this.#notify();
   }
 
-  #takeObservations(observations: readonly Observation[]): void {
+  #takeObservations(message: FromWorker & { type: "observations" }): void {
     const { memberId } = this.#options;
-    const ids = new Set(observations.map(({ status }) => status.memberId));
+    const ids = new Set(message.observations.map(({ status }) => status.memberId));
     for (const id of this.#observations.keys()) {
       if (!ids.has(id) && id !== memberId) this.#observations.delete(id);
     }
-    for (const found of observations) {
+    this.#reported = message;
+    this.#readTimes();
+  }
+
+  /** Passing time is not a change. Callers with a deadline look again then. */
+  #readTimes(): void {
+    if (this.#reported === null) return;
+    const { observations, times } = this.#reported;
+    observations.forEach((found, index) => {
+      const id = found.status.memberId;
       // The latest published status may not have come back yet.
-      if (found.status.memberId === memberId) continue;
-      this.#observations.set(found.status.memberId, {
-        ...found,
-        statusAtMs: found.statusAtMs + this.#offsetMs,
-        heardAtMs: found.heardAtMs + this.#offsetMs,
-      });
-    }
+      if (id !== this.#options.memberId)
+        this.#observations.set(id, withTimes(found, times, index, this.#offsetMs));
+    });
   }
 
   /** Once for all messages of a turn. */

@@ -219,7 +219,7 @@ export class ConsensusWorker {
     this.#followTiming();
     if (this.#raft.role === "leader") this.#exchange.sendDigest(this.#timing.heartbeatMs);
     this.#postState();
-    this.#news.postObservations(this.#raft.role === "leader");
+    this.#news.postObservations();
   }
 
   /** The only function that writes to disk. */

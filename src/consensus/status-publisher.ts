@@ -1,15 +1,13 @@
-/** Reports to the main thread: each change once, and passing time now and then. */
+/** Reports to the main thread: each change once. Passing time wakes nobody. */
 import type { LogIndex } from "../base/ids.ts";
 import type { RaftStatus, StateHash } from "../cluster/consensus.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { NodeStatus } from "../raft/node.ts";
 import { partsToTell } from "./state-parts.ts";
 import type { ObservationBoard } from "./status/observation-board.ts";
-import { REPEAT_MS } from "./status/status-exchange.ts";
+import { newTimes, type ObservationTimes, writeTimes } from "./status/observation-times.ts";
 import type { FromWorker } from "./worker-protocol.ts";
 
-/** How often the main thread learns that members were merely heard. */
-const HEARD_EVERY_MS = 100;
 /** The progress of followers changes all the time. It is reported this often, if nothing else changes. */
 const FOLLOWERS_EVERY_MS = 500;
 
@@ -26,8 +24,7 @@ export interface PublisherPorts {
 export class StatusPublisher {
   readonly #ports: PublisherPorts;
   #state: ClusterState | null = null;
-  #boardVersion = -1;
-  #heardAtMs = Number.NEGATIVE_INFINITY;
+  #posted: { readonly version: number; readonly times: ObservationTimes } | null = null;
   #followers = "";
   #followersAtMs = Number.NEGATIVE_INFINITY;
 
@@ -82,25 +79,16 @@ export class StatusPublisher {
     return isDue && describeFollowers(status) !== this.#followers;
   }
 
-  postObservations(isLeading: boolean): void {
+  postObservations(): void {
     const { board } = this.#ports;
-    const nowMs = this.#ports.nowMs();
-    if (board.version !== this.#boardVersion) {
-      this.#boardVersion = board.version;
-      this.#heardAtMs = nowMs;
-      this.#ports.post({ type: "observations", observations: board.observations(nowMs) });
+    const observations = board.observations(this.#ports.nowMs());
+    if (board.version === this.#posted?.version) {
+      writeTimes(this.#posted.times, observations);
       return;
     }
-    // A follower learns about the others only from digests.
-    const everyMs = isLeading ? HEARD_EVERY_MS : REPEAT_MS;
-    if (nowMs - this.#heardAtMs < everyMs || board.size <= 1) return;
-    this.#heardAtMs = nowMs;
-    const heard = board.observations(nowMs).map(({ status, statusAtMs, heardAtMs }) => ({
-      memberId: status.memberId,
-      statusAtMs,
-      heardAtMs,
-    }));
-    this.#ports.post({ type: "heard", heard });
+    const times = newTimes(observations);
+    this.#posted = { version: board.version, times };
+    this.#ports.post({ type: "observations", observations, times });
   }
 }
 

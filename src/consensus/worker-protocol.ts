@@ -17,6 +17,7 @@ import type { MemberStatus, Observation } from "../cluster/observation.ts";
 import type { PeerProof } from "../peer/transport.ts";
 import type { EngineLimits } from "../raft/engine/limits.ts";
 import type { StateParts } from "./state-parts.ts";
+import type { ObservationTimes } from "./status/observation-times.ts";
 
 export interface WorkerStart {
   readonly databasePath: string;
@@ -79,9 +80,11 @@ export type FromWorker =
   /** The changed parts of the cluster state. */
   | { readonly type: "state"; readonly parts: StateParts; readonly appliedIndex: LogIndex }
   | { readonly type: "raft"; readonly raft: RaftStatus; readonly appliedIndex: LogIndex }
-  | { readonly type: "observations"; readonly observations: readonly Observation[] }
-  /** Nothing has changed except when members were last heard. */
-  | { readonly type: "heard"; readonly heard: readonly Heard[] }
+  | {
+      readonly type: "observations";
+      readonly observations: readonly Observation[];
+      readonly times: ObservationTimes;
+    }
   | { readonly type: "proposed"; readonly requestId: RequestId; readonly result: ProposeResult }
   | { readonly type: "barred"; readonly requestId: RequestId; readonly result: BarrierResult }
   | { readonly type: "backed-up"; readonly requestId: RequestId; readonly result: BackupResult }
@@ -110,12 +113,6 @@ export type FromWorker =
 export type BackupResult =
   | { readonly ok: true; readonly backup: StateBackup }
   | { readonly ok: false; readonly message: string };
-
-export interface Heard {
-  readonly memberId: MemberId;
-  readonly statusAtMs: number;
-  readonly heardAtMs: number;
-}
 
 /** The disk failed during a durable write (sysexits: EX_IOERR). */
 export const EXIT_DISK_FAILED = 74;

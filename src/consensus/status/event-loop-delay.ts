@@ -14,12 +14,14 @@ interface Sample {
 export class EventLoopDelay {
   readonly #samples: Sample[] = [];
   #lateSinceMs: number | null = null;
+  #lastLateAtMs = Number.NEGATIVE_INFINITY;
 
   /** Adds a wake-up at `nowMs` that was planned `lateMs` earlier. */
   add(lateMs: number, nowMs: number, limitMs: number): void {
     this.#samples.push({ atMs: nowMs, lateMs: Math.max(0, lateMs) });
     if (this.#samples.length > SAMPLES_MAX) this.#samples.shift();
-    if (this.p99Ms(nowMs) <= limitMs) this.#lateSinceMs = null;
+    if (lateMs > limitMs) this.#lastLateAtMs = nowMs;
+    if (nowMs - this.#lastLateAtMs > WINDOW_MS || this.p99Ms(nowMs) <= limitMs) this.#lateSinceMs = null;
     else this.#lateSinceMs ??= nowMs;
   }
 

@@ -72,6 +72,7 @@ export class ObservationBoard {
     }
     const content = contentOf(status);
     const isNew = content !== row.content;
+    const isNews = isNew && content.replace(MOVING, "") !== row.content.replace(MOVING, "");
     if (isOtherLife) {
       row.pastBootIds.add(row.status?.bootId ?? "");
       row.statusAtMs = 0;
@@ -82,10 +83,8 @@ export class ObservationBoard {
     row.content = content;
     row.statusAtMs = Math.max(row.statusAtMs, nowMs - ageMs);
     row.heardAtMs = Math.max(row.heardAtMs, nowMs - ageMs);
-    if (isNew) {
-      this.#version += 1;
-      this.#news += 1;
-    }
+    if (isNew) this.#version += 1;
+    if (isNews) this.#news += 1;
     return isNew;
   }
 
@@ -194,7 +193,10 @@ export class ObservationBoard {
   }
 }
 
-/** The parts of a status that others should learn at once: not milliseconds and bytes that change all the time. */
+/** What changes with every status of a server that is written to. The leader decides by it, and the next regular digest tells the others. */
+const MOVING = /"(?:(?:written|flushed|received|replayed)Lsn|heldMs)":\d+/g;
+
+/** The parts of a status that the leader should learn at once: not milliseconds and bytes that change all the time. */
 function contentOf({ lease, disks, checks, ...status }: MemberStatus): string {
   return JSON.stringify({
     ...status,
@@ -206,6 +208,7 @@ function contentOf({ lease, disks, checks, ...status }: MemberStatus): string {
       slowSteps(checks.connectionFailingMs),
       slowSteps(checks.writeFailingMs),
       slowSteps(checks.postmasterStoppedMs),
+      checks.refusal && [checks.refusal.cause, slowSteps(checks.refusal.forMs)],
     ],
   });
 }
