@@ -8,6 +8,7 @@ import type { CliPorts } from "../cli/client/ports.ts";
 import { runProcessProgram, runsProcess } from "../cli/program/process-program.ts";
 import { allWritten } from "../cli/program/terminal.ts";
 import { readerGone } from "./process/reader-gone.ts";
+import { applyRuntimeSettings } from "./process/runtime-settings.ts";
 import { systemClock } from "./process/system-clock.ts";
 import { newId } from "./process/system-random.ts";
 import { selfCommand, shutdownSignal, terminal } from "./this-process.ts";
@@ -61,7 +62,10 @@ const ports: CliPorts = {
 };
 
 async function main(argv: readonly string[]): Promise<number> {
-  if (runsProcess(argv)) return runProcessProgram(ports, argv);
+  if (runsProcess(argv)) {
+    applyRuntimeSettings();
+    return runProcessProgram(ports, argv);
+  }
   const { runProgram } = await import("../cli/program/program.ts");
   const exitCode = await runProgram(ports, argv);
   await allWritten();
