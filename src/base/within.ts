@@ -1,5 +1,8 @@
 import type { Clock } from "./clock.ts";
 
+/** Why the timer of a deadline is aborted. Without a reason each answer would create an error with its stack. */
+export const IN_TIME = "answered in time";
+
 /** There was no answer in time. The work may still continue. */
 export class DeadlineExceeded extends Error {
   override readonly name = "DeadlineExceeded";
@@ -26,6 +29,6 @@ export async function within<T>(
   try {
     return await Promise.race([work, late]);
   } finally {
-    done.abort();
+    done.abort(IN_TIME);
   }
 }

@@ -266,13 +266,14 @@ export class MemberProcess {
       onFatal: (exitCode, message) => this.#onFatal(exitCode, message),
       signal: this.#startingPlane.signal,
     });
-    const { supervisor } = this.#plane;
+    const { supervisor, consensus, memberLoop } = this.#plane;
     if (supervisor === null || this.#startingPlane.signal.aborted) return;
     const api = defined(this.#api, "the API listens before the control plane starts");
     this.#healthRelay = new HealthRelay({
       supervisor,
       listener: defined(this.#listener, "the API listens before the control plane starts"),
       health: () => api.health(),
+      sources: () => [consensus.state, memberLoop.status],
       clock: this.#options.clock,
     });
   }

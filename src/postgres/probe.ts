@@ -1,6 +1,7 @@
 import postgres from "postgres";
 import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/message-of.ts";
+import { IN_TIME } from "../base/within.ts";
 import type { Preparation, WalEnd } from "../cluster/backup/backup.ts";
 import { REPLICATION_ROLE } from "../cluster/hba/hba-own.ts";
 import { STANDBY_LIMITS } from "../cluster/parameters/parameter-rules.ts";
@@ -533,7 +534,7 @@ export class Probe {
     try {
       return await Promise.race([work, timeout]);
     } finally {
-      timer.abort();
+      timer.abort(IN_TIME);
     }
   }
 
@@ -606,10 +607,8 @@ function requireTrust<R extends { readonly sees_all: boolean }>(
 }
 
 async function writeLittle(sql: postgres.Sql): Promise<void> {
-  await sql.begin("read write", async (transaction) => {
-    await transaction.unsafe(WRITE_STATEMENTS.local);
-    await transaction.unsafe(WRITE_STATEMENTS.write);
-  });
+  // The statements of one message are one transaction.
+  await sql.unsafe(`SET TRANSACTION READ WRITE; ${WRITE_STATEMENTS.local}; ${WRITE_STATEMENTS.write}`);
 }
 
 function describeFailure(error: unknown, deadlineMs: number): ProbedStatus {

@@ -27,8 +27,8 @@ import { forgetReachedData, hasReachedData } from "../postgres/parameters/dry-st
 import { saidOf } from "../postgres/parameters/try-config.ts";
 import { giveOrdinaryPriority, serverEnvironment } from "../postgres/program.ts";
 import { lostSocket } from "./lost-socket.ts";
-import { hasProcessEnded, openProcess } from "./process/libc.ts";
-import { isSameProcess, parentOf, processState, processTitle } from "./process/process-table.ts";
+import { onProcessEnd } from "./process/process-end.ts";
+import { parentOf, processState, processTitle } from "./process/process-table.ts";
 
 export interface RunningPostmaster {
   readonly pid: number;
@@ -63,8 +63,8 @@ export interface PostmasterOptions {
   readonly onExited: (exit: PostmasterExit) => void;
 }
 
-/** How often a postmaster that is not our child is looked at. The look is nothing; waking up costs 0.5 % of a core. */
-const WATCH_INTERVAL_MS = 20;
+/** How often a stranger that was told to end is looked at. */
+const STRANGER_END_MS = 20;
 const POLL_MS = 3;
 const STRANGER_LOOK_MS = 250;
 /** During a fast stop: how often the senders are looked at, and how long a standby may take to confirm the last byte. */
@@ -93,7 +93,8 @@ interface Held extends RunningPostmaster {
 export class Postmaster {
   readonly #options: PostmasterOptions;
   #running: Held | null = null;
-  #watch: { readonly timer: Timer; readonly fileDescriptor: number | null } | null = null;
+  /** Ends the watch of a postmaster that is not our child. */
+  #unwatch: (() => void) | null = null;
   #isStopping = false;
   #isReloadOwed = false;
   #logStart = 0;
@@ -139,15 +140,9 @@ export class Postmaster {
     const parent = parentOf(file.pid);
     if (parent !== null && postgresIn(directory, parent) !== null) return;
     const { startTicks } = own;
-    const fileDescriptor = openProcess(file.pid);
     this.#begin({ pid: file.pid, startedAtMs: file.startedAtMs, startTicks, own });
     this.#logStart = Math.max(0, fileSize(this.#options.logFile) - LOG_TAIL_BYTES);
-    const hasEnded = (): boolean =>
-      fileDescriptor === null ? !isSameProcess(file.pid, startTicks) : hasProcessEnded(fileDescriptor);
-    const timer = setInterval(() => {
-      if (hasEnded()) this.#end(null, null);
-    }, WATCH_INTERVAL_MS);
-    this.#watch = { timer, fileDescriptor };
+    this.#unwatch = onProcessEnd(own, () => this.#end(null, null));
     this.#options.log.info("supervisor.postmaster.adopted", { pid: file.pid });
   }
 
@@ -280,7 +275,7 @@ export class Postmaster {
     const untilMs = clock.nowMs() + deadlineMs;
     while (this.strangerPid !== null) {
       if (clock.nowMs() >= untilMs) return false;
-      await clock.sleep(WATCH_INTERVAL_MS);
+      await clock.sleep(STRANGER_END_MS);
     }
     return true;
   }
@@ -333,11 +328,8 @@ export class Postmaster {
 
   /** Stops watching; PostgreSQL lives on. */
   release(): void {
-    if (this.#watch !== null) {
-      clearInterval(this.#watch.timer);
-      if (this.#watch.fileDescriptor !== null) closeSync(this.#watch.fileDescriptor);
-      this.#watch = null;
-    }
+    this.#unwatch?.();
+    this.#unwatch = null;
   }
 
   #begin(postmaster: Omit<Held, "ended">): void {

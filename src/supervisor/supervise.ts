@@ -239,7 +239,7 @@ function answer(
 ): void {
   const notice = parseNotice(text);
   if (notice !== null) {
-    health.hear(notice.health, socket.data.line);
+    health.hear(() => notice().health, socket.data.line);
     return;
   }
   const envelope = parseEnvelope(text);

@@ -12,6 +12,8 @@ export interface HealthRelayOptions {
   readonly supervisor: SupervisorLink;
   readonly listener: ApiListener;
   readonly health: () => HealthNotice;
+  /** The notice is built again when one of these is another object. */
+  readonly sources: () => readonly unknown[];
   readonly clock: Clock;
 }
 
@@ -25,6 +27,7 @@ export class HealthRelay {
   readonly #options: HealthRelayOptions;
   readonly #startedAtMs: number;
   readonly #timer: Timer;
+  #built: { readonly sources: readonly unknown[]; readonly notice: HealthNotice } | null = null;
 
   constructor(options: HealthRelayOptions) {
     this.#options = options;
@@ -36,9 +39,16 @@ export class HealthRelay {
     clearInterval(this.#timer);
   }
 
+  #notice(): HealthNotice {
+    const [built, sources] = [this.#built, this.#options.sources()];
+    if (built?.sources.every((each, index) => each === sources[index]) === true) return built.notice;
+    this.#built = { sources, notice: this.#options.health() };
+    return this.#built.notice;
+  }
+
   #tell(): void {
-    const { supervisor, listener, health, clock } = this.#options;
-    const notice = health();
+    const { supervisor, listener, clock } = this.#options;
+    const notice = this.#notice();
     const isPatient = clock.nowMs() - this.#startedAtMs < START_MS_MAX;
     const postgres = notice.view?.self?.postgres.kind;
     // The first looks of a member on a busy host may end before PostgreSQL answers. Until one does, the supervisor knows more.

@@ -2,9 +2,10 @@ import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
+import { IN_TIME } from "../../base/within.ts";
 import { LineFraming } from "./line-framing.ts";
 import type { MemberNotice, SupervisorEvent, SupervisorRequest, SupervisorResponse } from "./protocol.ts";
-import { SocketWriter } from "./socket-writer.ts";
+import { lineOf, SocketWriter } from "./socket-writer.ts";
 
 export interface ConnectSupervisorOptions {
   readonly socketPath: string;
@@ -30,6 +31,7 @@ export class SupervisorClient {
   readonly #disconnectListeners = new Set<() => void>();
   #socket: Bun.Socket<undefined> | null = null;
   #nextId = 1;
+  #told: { readonly health: MemberNotice["health"]; readonly line: Uint8Array } | null = null;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -84,13 +86,15 @@ export class SupervisorClient {
       return await answer.promise;
     } finally {
       this.#open.delete(id);
-      timer.abort();
+      timer.abort(IN_TIME);
     }
   }
 
-  /** Says something that is not answered. */
-  tell(notice: MemberNotice): void {
-    if (this.#socket !== null) this.#writer.send(this.#socket, notice);
+  /** Says something that is not answered. What is said again and again is serialised once. */
+  tell({ health }: MemberNotice): void {
+    if (this.#socket === null) return;
+    if (this.#told?.health !== health) this.#told = { health, line: lineOf({ health }) };
+    this.#writer.sendLine(this.#socket, this.#told.line);
   }
 
   /** @returns a function that removes the listener. */

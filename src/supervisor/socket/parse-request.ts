@@ -52,10 +52,10 @@ export function parseEnvelope(line: string): Result<Envelope, MalformedRequest> 
 }
 
 /** A message of the member that gets no answer. Null: the line is none. */
-export function parseNotice(line: string): MemberNotice | null {
+export function parseNotice(line: string): (() => MemberNotice) | null {
   if (!line.startsWith(NOTICE_BEGINNING)) return null;
   // Our own member wrote it, whole. That of another release may have another form, which `HealthResponder` allows for.
-  return parseJson(line) as MemberNotice;
+  return () => parseJson(line) as MemberNotice;
 }
 
 const NOTICE_BEGINNING = '{"health":';

@@ -1,9 +1,18 @@
+/** A message as it travels. */
+export function lineOf(message: unknown): Uint8Array {
+  return Buffer.from(`${JSON.stringify(message)}\n`);
+}
+
 /** Writes complete lines to a socket whose buffer may be full. The rest is sent on `drain`. */
 export class SocketWriter {
   #pending: Uint8Array[] = [];
 
   send(socket: Bun.Socket<unknown>, message: unknown): void {
-    this.#pending.push(Buffer.from(`${JSON.stringify(message)}\n`));
+    this.sendLine(socket, lineOf(message));
+  }
+
+  sendLine(socket: Bun.Socket<unknown>, line: Uint8Array): void {
+    this.#pending.push(line);
     this.flush(socket);
   }
 

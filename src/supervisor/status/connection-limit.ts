@@ -23,6 +23,9 @@ export interface ConnectionLimitOptions {
 /** Far above what load balancers, monitoring and people need together. */
 const CONNECTIONS_MAX = 4_096;
 const LOOK_MS = 100;
+/** While there is no crowd, and one would have to open so many connections in this time to take all descriptors. */
+const CALM_MS = 500;
+export const CALM_DESCRIPTORS_MIN = 16_384;
 /** The log names a crowd this often. */
 const TELL_MS = 60_000;
 
@@ -30,35 +33,42 @@ export class ConnectionLimit {
   readonly #options: ConnectionLimitOptions;
   readonly #descriptorsMax = descriptorsMax();
   readonly #connectionsMax: number;
-  readonly #timer: Timer;
+  #timer: Timer;
   #ended = 0;
-  #quietLooks = TELL_MS / LOOK_MS;
+  #quietMs = TELL_MS;
 
   constructor(options: ConnectionLimitOptions) {
     this.#options = options;
     this.#connectionsMax =
       options.connectionsMax ?? Math.min(CONNECTIONS_MAX, Math.floor(this.#descriptorsMax / 2));
-    this.#timer = setInterval(() => this.#look(), LOOK_MS);
-    this.#timer.unref();
+    this.#timer = this.#lookIn(LOOK_MS);
   }
 
   stop(): void {
-    clearInterval(this.#timer);
+    clearTimeout(this.#timer);
+  }
+
+  #lookIn(delayMs: number): Timer {
+    return setTimeout(() => {
+      this.#quietMs += delayMs;
+      this.#look();
+    }, delayMs).unref();
   }
 
   #look(): void {
-    this.#quietLooks += 1;
     const next = nextDescriptor() ?? this.#descriptorsMax;
+    const isCalm = next < this.#connectionsMax / 2 && this.#descriptorsMax >= CALM_DESCRIPTORS_MIN;
+    this.#timer = this.#lookIn(isCalm ? CALM_MS : LOOK_MS);
     // A new descriptor gets the lowest free number. So there cannot be more connections than that, but for those that a crowd left behind.
     if (next > this.#connectionsMax) this.#endSurplus();
-    if (this.#ended === 0 || this.#quietLooks < TELL_MS / LOOK_MS) return;
+    if (this.#ended === 0 || this.#quietMs < TELL_MS) return;
     this.#options.log.warn("connections.ended", {
       ended: this.#ended,
       connectionsMax: this.#connectionsMax,
       ports: this.#options.ports(),
     });
     this.#ended = 0;
-    this.#quietLooks = 0;
+    this.#quietMs = 0;
   }
 
   /** Their list needs a descriptor itself. Without one, every number is in use. */
@@ -112,7 +122,8 @@ function nextDescriptor(): number | null {
   }
 }
 
-function descriptorsMax(): number {
+/** How many files this process may have open. */
+export function descriptorsMax(): number {
   const found = /^Max open files\s+(\d+)/m.exec(readFileSync("/proc/self/limits", "utf8"))?.[1];
   return found === undefined ? CONNECTIONS_MAX : Number(found);
 }

@@ -1,5 +1,6 @@
-import { access, type FileHandle, open, stat, statfs } from "node:fs/promises";
-import { dirname, join } from "node:path";
+import { constants } from "node:fs";
+import { access, chmod, stat, statfs, truncate, writeFile } from "node:fs/promises";
+import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import type { DiskStatus } from "../../cluster/observation.ts";
 import { fileModeIn } from "../../postgres/data-files.ts";
@@ -83,7 +84,7 @@ export class DiskProbe {
       if (!(await isWanted())) return this.#forget();
       const { bavail, blocks, bsize } = await statfs(directory);
       this.#room = { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
-      await writeAndSync(join(directory, PROBE_FILE));
+      await writeAndSync(directory);
       this.#isFull = false;
       this.#refusedSinceMs = null;
       this.#lastSyncMs = Math.round(this.#clock.nowMs() - startedAtMs);
@@ -104,17 +105,11 @@ export class DiskProbe {
   }
 }
 
-/** Allocates space each time, so that a full disk is noticed, and frees it again. */
-async function writeAndSync(path: string): Promise<void> {
-  let file: FileHandle | null = null;
-  try {
-    file = await open(path, "w", 0o600);
-    const mode = fileModeIn(await stat(dirname(path)));
-    if (mode !== 0o600) await file.chmod(mode);
-    await file.writeFile(PROBE_BYTES);
-    await file.datasync();
-    await file.truncate(0);
-  } finally {
-    await file?.close();
-  }
+/** Allocates space each time, so that a full disk is noticed, and frees it again. In few calls, because each wakes two threads. */
+async function writeAndSync(directory: string): Promise<void> {
+  const path = join(directory, PROBE_FILE);
+  const flag = constants.O_WRONLY | constants.O_CREAT | constants.O_TRUNC | constants.O_DSYNC;
+  const [found] = await Promise.all([stat(directory), writeFile(path, PROBE_BYTES, { flag, mode: 0o600 })]);
+  const mode = fileModeIn(found);
+  await Promise.all([mode === 0o600 || chmod(path, mode), truncate(path)]);
 }

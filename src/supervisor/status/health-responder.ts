@@ -25,13 +25,18 @@ export interface HealthResponderOptions {
   readonly server: () => string | null;
 }
 
+/** While the member is gone or silent. */
 const TICK_MS = 100;
+/** A member that speaks is heard again before this time, so nothing wakes this process in between. */
+const FIRST_TICK_MS = 300;
 /** A load balancer gives a server up that does not answer three times, half a second each: it is to be answered the third time. */
 const SILENCE_MS = 700;
 /** This process stood still for so long itself: what the member said meanwhile has not been read yet. */
 const OWN_PAUSE_MS = 400;
 
-interface Told extends HealthNotice {
+interface Told {
+  /** Parsed only for an answer: few notices are ever needed. */
+  readonly read: () => HealthNotice;
   /** The PostgreSQL that ran then. */
   readonly server: string | null;
 }
@@ -48,7 +53,7 @@ export class HealthResponder {
   readonly #next = new NextRelease();
   #given: Listener = "first";
   #problem: string | null = null;
-  #timer: Timer | null = null;
+  #timer: Timer | undefined;
   readonly #connectionLimit: ConnectionLimit;
 
   constructor(options: HealthResponderOptions) {
@@ -70,14 +75,14 @@ export class HealthResponder {
     this.#noteHeard();
     this.#open();
     this.#steer();
-    this.#timer ??= setInterval(() => this.#tick(), TICK_MS);
   }
 
-  hear(notice: HealthNotice, line: number): void {
+  hear(read: () => HealthNotice, line: number): void {
     if (line !== this.#line) return;
-    this.#told = { ...notice, server: this.#options.server() };
+    this.#told = { read, server: this.#options.server() };
     this.#noteHeard();
     this.#steer();
+    if (this.#place !== null) void this.#next.look(this.#place.program);
   }
 
   /** A connection ended. */
@@ -89,14 +94,21 @@ export class HealthResponder {
   }
 
   close(): void {
-    if (this.#timer !== null) clearInterval(this.#timer);
-    this.#timer = null;
+    clearTimeout(this.#timer);
+    this.#line = null;
     this.#connectionLimit.stop();
     this.#close();
   }
 
   #noteHeard(): void {
     this.#heardAtMs = this.#options.clock.nowMs();
+    this.#tickedAtMs = this.#heardAtMs;
+    this.#tickIn(FIRST_TICK_MS);
+  }
+
+  #tickIn(delayMs: number): void {
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => this.#tick(), delayMs);
   }
 
   #tick(): void {
@@ -106,6 +118,7 @@ export class HealthResponder {
     this.#tickedAtMs = nowMs;
     this.#steer();
     if (this.#place === null) return;
+    this.#tickIn(TICK_MS);
     void this.#next.look(this.#place.program);
     if (this.#line !== null) return;
     if (this.#next.sharesPorts) {
@@ -159,9 +172,9 @@ export class HealthResponder {
     const check = Object.hasOwn(HEALTH_CHECKS, pathname) ? HEALTH_CHECKS[pathname] : undefined;
     if (check === undefined || !["GET", "HEAD", "OPTIONS"].includes(request.method)) return memberIsAway();
     const headers = { "cache-control": "no-store", "x-content-type-options": "nosniff", connection: "close" };
-    const told = this.#told;
     const silentMs = this.#options.clock.nowMs() - this.#heardAtMs;
     try {
+      const told = this.#told && { ...this.#told.read(), server: this.#told.server };
       const view =
         told?.view == null ? null : viewAlone(told.view, { ...this.#options.known(told.server), silentMs });
       const { isOk, reason } = check(view, searchParams, "the member does not answer: its supervisor does");
