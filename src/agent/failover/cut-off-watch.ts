@@ -20,13 +20,16 @@ export class CutOffWatch {
     { postgres, settingsHash }: Pick<MemberView, "postgres" | "settingsHash">,
     nowMs: number,
   ): Pick<MemberView, "leaderlessMs" | "unwitnessedMs" | "hasLetGo"> {
-    if (nowMs - this.#lookedAtMs > LOOKS_APART_MS_MAX) {
+    const isAnew = nowMs - this.#lookedAtMs > LOOKS_APART_MS_MAX;
+    const muteMs = allMuteMs(postgres);
+    if (isAnew) {
       this.#leaderlessSinceMs = null;
       this.#unwitnessedSinceMs = null;
     }
     this.#lookedAtMs = nowMs;
     this.#leaderlessSinceMs = isLed ? null : (this.#leaderlessSinceMs ?? nowMs);
-    this.#unwitnessedSinceMs = isUnwitnessed(postgres) ? (this.#unwitnessedSinceMs ?? nowMs) : null;
+    this.#unwitnessedSinceMs =
+      muteMs === null ? null : (this.#unwitnessedSinceMs ?? nowMs - (isAnew ? 0 : muteMs));
     // Under other settings there were other sessions.
     if (settingsHash !== this.#settingsHash) this.#hasLetGo = false;
     this.#settingsHash = settingsHash;
@@ -42,8 +45,12 @@ export class CutOffWatch {
   }
 }
 
-/** A primary from which no standby streams that says anything. */
-function isUnwitnessed(postgres: PostgresStatus): boolean {
-  if (postgres.kind !== "primary") return false;
-  return !postgres.standbys.some(({ state, stuckMs = 0 }) => state === "streaming" && stuckMs < MUTE_MS);
+/** For how long every standby of a primary has been mute; 0 if none streams. Null: one is not, or this is no primary. */
+function allMuteMs(postgres: PostgresStatus): number | null {
+  if (postgres.kind !== "primary") return null;
+  const stuck = postgres.standbys.flatMap(({ state, stuckMs = 0 }) =>
+    state === "streaming" ? [stuckMs] : [],
+  );
+  if (stuck.length === 0) return 0;
+  return Math.min(...stuck) < MUTE_MS ? null : MUTE_MS;
 }

@@ -13,8 +13,10 @@ import type { MemberView } from "../member-view.ts";
 import { act, type Plan, wait } from "../plan.ts";
 import { needsLease } from "./quorum.ts";
 
-/** Both must last for so long: an election takes less, and so does a standby that connects anew. */
-const CUT_OFF_MS = 4_000;
+/** No standby has confirmed anything for so long. One that connects anew takes less. */
+const UNWITNESSED_MS = 2_000;
+/** And no leader was known for two elections, but at most for so long. */
+const LEADERLESS_MS_MAX = 4_000;
 /**
  * A commit that waits for standbys becomes visible when its session ends, and its successor may not have it. So load balancers first hear
  * that this is no primary, and get this time to send readers elsewhere.
@@ -35,7 +37,13 @@ export function settingsIfCutOff(view: MemberView, settings: ManagedSettings): M
   const readOnly: ManagedSettings = { ...settings, parameters };
   // A member that has just started does not know for how long; it goes on with what the one before it found.
   const isReadOnly = view.settingsHash === view.hashSettings(readOnly);
-  return isReadOnly || Math.min(leaderlessMs, unwitnessedMs) >= CUT_OFF_MS ? readOnly : settings;
+  return isReadOnly || cutOffMs(view) >= 0 ? readOnly : settings;
+}
+
+/** For how long the primary counts as cut off. Negative: not yet. */
+function cutOffMs({ state, leaderlessMs, unwitnessedMs }: MemberView): number {
+  const electionsMs = Math.min(2 * state.spec.timing.electionMsMax, LEADERLESS_MS_MAX);
+  return Math.min((leaderlessMs ?? 0) - electionsMs, (unwitnessedMs ?? 0) - UNWITNESSED_MS);
 }
 
 /**
@@ -50,9 +58,8 @@ function mayAcknowledge(state: ClusterState): boolean {
 
 /** Once it is read-only. */
 export function letClientsGo(view: MemberView, { commitWaitMs }: PrimaryStatus): Plan {
-  const { hasLetGo = false, leaderlessMs, unwitnessedMs } = view;
-  if (Math.min(leaderlessMs ?? 0, unwitnessedMs ?? 0) < CUT_OFF_MS + ANNOUNCED_MS) return wait("cut-off");
-  if (!hasLetGo) return act("cut-off", { kind: "end-sessions", whose: "clients" });
+  if (cutOffMs(view) < ANNOUNCED_MS) return wait("cut-off");
+  if (view.hasLetGo !== true) return act("cut-off", { kind: "end-sessions", whose: "clients" });
   const isHanging = (commitWaitMs ?? 0) >= HANGS_MS;
   return isHanging ? act("cut-off", { kind: "end-sessions", whose: "waiting-clients" }) : wait("cut-off");
 }

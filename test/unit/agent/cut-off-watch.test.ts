@@ -19,7 +19,11 @@ test("a standby whose connection stands, and that flushes nothing, is none", () 
   const watch = new CutOffWatch();
   const { postgres } = seen(["m2"]);
   const stuck = { ...postgres, standbys: postgres.standbys.map((each) => ({ ...each, stuckMs: 2_000 })) };
-  expect(watch.look(true, { postgres: stuck, settingsHash: "a" }, 0)).toMatchObject({ unwitnessedMs: 0 });
+  watch.look(true, seen(["m2"]), 0);
+  const look = (nowMs: number) =>
+    watch.look(true, { postgres: stuck, settingsHash: "a" }, nowMs).unwitnessedMs;
+  // It counts from its last flush, unless this process stood still meanwhile.
+  expect([look(500), look(1_000), look(60_000)]).toEqual([2_000, 2_500, 0]);
 });
 
 test("a process that stood still begins to count again", () => {

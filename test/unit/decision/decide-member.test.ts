@@ -616,15 +616,15 @@ describe("a primary that is cut off", () => {
 
   test("becomes read-only once it has heard neither a majority nor a standby for seconds", () => {
     expect(hashReadOnly).toContain('"default_transaction_read_only":"on"');
-    expect(decide({ leaderlessMs: 4_000, unwitnessedMs: 4_000 })).toBe(CLOSES);
-    expect(decide({ leaderlessMs: 4_000, unwitnessedMs: 3_999 })).toBe("serving");
-    expect(decide({ leaderlessMs: 3_999, unwitnessedMs: 4_000 })).toBe("serving");
+    expect(decide({ leaderlessMs: 1_600, unwitnessedMs: 2_000 })).toBe(CLOSES);
+    expect(decide({ leaderlessMs: 1_600, unwitnessedMs: 1_999 })).toBe("serving");
+    expect(decide({ leaderlessMs: 1_599, unwitnessedMs: 2_000 })).toBe("serving");
   });
 
   test("then ends the sessions of clients, and later those whose commits hang all the same", () => {
     const closed = { ...LONG, settingsHash: hashReadOnly };
     // Load balancers hear of it first: what waits becomes visible when its session ends.
-    expect(decide({ ...closed, unwitnessedMs: 4_999 })).toBe("cut-off");
+    expect(decide({ ...closed, unwitnessedMs: 2_999 })).toBe("cut-off");
     expect(decide(closed)).toBe("cut-off: end-sessions");
     expect(decide({ ...closed, hasLetGo: true })).toBe("cut-off");
     const hanging = { ...primary(1, ["m2", "m3"]), commitWaitMs: 1_000 };
