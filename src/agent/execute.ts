@@ -40,7 +40,7 @@ export async function perform(action: Action, postgres: LocalPostgres): Promise<
     case "end-sessions":
       return postgres.probe.endClients(action.whose, SECOND_MS);
     case "checkpoint":
-      return postgres.probe.checkpoint(action.attemptMs ?? HOUR_MS);
+      return postgres.probe.checkpoint(action.attemptMs ?? HOUR_MS, action.attemptMs !== undefined);
     default: {
       const ask = (what: SupervisorAction) => postgres.supervisor.request(requestOf(what), deadlineMs(what));
       let response = await ask(action);

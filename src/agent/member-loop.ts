@@ -51,7 +51,7 @@ import { SlotWatch } from "./replication/slot-watch.ts";
 import { StreamingMonitor } from "./replication/streaming-monitor.ts";
 import { UpstreamWatch } from "./replication/upstream-watch.ts";
 import { RetryLater } from "./retry-later.ts";
-import { endsServer, keyOf, mayOvertake } from "./running-plans.ts";
+import { endsServer, isFailoverStep, isStreamOpen, keyOf, mayOvertake, stepOf } from "./running-plans.ts";
 import { HealthChecks } from "./status/health-checks.ts";
 import { OutsideView, witnessesOf } from "./status/outside-view.ts";
 import { WakeableLoop } from "./wakeable-loop.ts";
@@ -164,6 +164,8 @@ export class MemberLoop {
   #isMet = false;
   #status: MemberStatus | null = null;
   #turnedAtMs: number | null = null;
+  /** Null: a plan or an event has changed PostgreSQL since. */
+  #lastView: MemberView | null = null;
   #seen: { readonly state: ClusterState; readonly others: string } | null = null;
 
   constructor(options: MemberLoopOptions) {
@@ -207,6 +209,7 @@ export class MemberLoop {
           const wasStarting =
             this.#status?.postgres.kind === "starting" || this.#running?.plan.reason === "starting";
           if (event.kind === "postmaster-exited") this.#down.noteStop(this.#options.clock.nowMs());
+          this.#lastView = null;
           this.#failedStarts.note(event, wasStarting, this.#isOutOfSpace);
           this.#loop.wake();
         }),
@@ -225,8 +228,29 @@ export class MemberLoop {
     const { state } = this.#options.consensus;
     const others = newsOf(this.#options.consensus, this.#primary(), this.#options.selfId);
     if (state === this.#seen?.state && others === this.#seen.others) return;
+    const isNextStep = stepOf(state) !== stepOf(this.#seen?.state);
     this.#seen = { state, others };
-    this.#loop.wake();
+    if (!isNextStep || !this.#actOnLastLook()) this.#loop.wake();
+  }
+
+  /** A standby's step in a failover does not wait for another look. A look is always older than its plan, so no promise rests on its age. */
+  #actOnLastLook(): boolean {
+    const { local, clock } = this.#options;
+    if (local === null || this.#lastView?.postgres.kind !== "standby" || this.#running !== null) return false;
+    const plan = decideMember({ ...this.#lastView, ...this.#seeCluster(clock.nowMs()) });
+    if (!isFailoverStep(plan)) return false;
+    this.#noteReason(plan, "standby", plan.detail);
+    this.#carryOut(plan, local);
+    return this.#running !== null;
+  }
+
+  /** The part of a view that needs no look. */
+  #seeCluster(nowMs: number) {
+    const { state, observations } = this.#options.consensus;
+    this.#reign = seeReign(this.#reign, state.reign, nowMs);
+    const { sinceMs, fenceSinceMs } = this.#reign;
+    const fenceKnownMs = fenceSinceMs === null ? null : nowMs - fenceSinceMs;
+    return { state, observations, primary: this.#primary(), reignKnownMs: nowMs - sinceMs, fenceKnownMs };
   }
 
   #primary(): Observation | null {
@@ -270,7 +294,6 @@ export class MemberLoop {
     const takesConnections = status.postgres.kind === "standby" || status.postgres.kind === "primary";
     if (this.#isReloadOwed && takesConnections) await this.#reload(local);
     const nowMs = this.#options.clock.nowMs();
-    this.#reign = seeReign(this.#reign, consensus.state.reign, nowMs);
     const isAnswered = status.postgres.kind !== "unknown" && status.postgres.kind !== "unresponsive";
     this.#silentSinceMs = isAnswered ? null : (this.#silentSinceMs ?? beganAtMs);
     const isMute = status.postgres.kind === "unresponsive";
@@ -278,7 +301,7 @@ export class MemberLoop {
     const isStarting = status.postgres.kind === "starting";
     this.#startingSinceMs = isStarting ? (this.#startingSinceMs ?? nowMs) : null;
     const view: MemberView = {
-      state: consensus.state,
+      ...this.#seeCluster(nowMs),
       selfId,
       isUnproven: this.#isUnproven(nowMs),
       postgres: status.postgres,
@@ -300,8 +323,6 @@ export class MemberLoop {
       isBeingStarted: this.#running?.plan.actions.some(({ kind }) => kind === "start") === true,
       isDiskFull: status.disks.some(({ isFull }) => isFull),
       lacksWalRoom: status.lacksWalRoom === true,
-      reignKnownMs: nowMs - this.#reign.sinceMs,
-      fenceKnownMs: this.#reign.fenceSinceMs === null ? null : nowMs - this.#reign.fenceSinceMs,
       ...this.#failedStarts.seen,
       ...this.#cutOff.look(consensus.raft.leaderId !== null, status, nowMs),
       settingsHash: status.settingsHash,
@@ -312,13 +333,12 @@ export class MemberLoop {
       takesPassword: status.takesPassword !== false,
       hashSettings: local.hashSettings,
       local: local.settings,
-      observations: consensus.observations,
-      primary: this.#primary(),
       avoidedUpstreamId: this.#upstream.avoidedId(nowMs),
       canCopySlots: status.canCopySlots === true,
       avoidsSlot: this.#slot.isAvoided(nowMs),
     };
-    const plan = decideMember(this.#replay.note(view, nowMs));
+    this.#lastView = this.#replay.note(view, nowMs);
+    const plan = decideMember(this.#lastView);
     this.#upstream.note(view, consensus.state.reign, nowMs);
     this.#slot.note(view, nowMs);
     this.#publish(status, plan, cohortKnown);
@@ -343,7 +363,8 @@ export class MemberLoop {
   /** A lease must be renewed, a commit that waits be noticed, and a stream of a primary that falls silent be looked at in time. */
   #attentionMs({ postgres, postmasterState }: LocalStatus): number {
     if (postmasterState === "stopped") return ATTENTION_MS_MIN;
-    const { reign, spec } = this.#options.consensus.state;
+    const { reign, spec, switchover } = this.#options.consensus.state;
+    if (switchover !== null && reign?.fence === null && isStreamOpen(postgres)) return SOON_MS;
     const primary = this.#primary();
     if (postgres.kind === "standby" && primary !== null)
       return Math.max(ATTENTION_MS_MIN, this.#untilSuspicionMs(primary));
@@ -396,7 +417,7 @@ export class MemberLoop {
 
   #publish(status: LocalStatus, plan: Plan, cohortKnown: CohortName | null): void {
     this.#noteSpec(status, plan);
-    const { selfId, bootId, life, upgradedAtMs, version, release, consensus, hooks, log } = this.#options;
+    const { selfId, bootId, life, upgradedAtMs, version, release, consensus, hooks } = this.#options;
     const access = accessStatus(consensus.state, status);
     const checks = this.#checks?.consider(
       status.postgres,
@@ -448,19 +469,17 @@ export class MemberLoop {
       this.#synchronous.forget();
       this.#watch.forget();
     }
-    if (plan.reason !== this.#reason) {
-      log.info("member.decided", {
-        text: REASONS[plan.reason],
-        reason: plan.reason,
-        was: this.#reason,
-        postgres: status.postgres.kind,
-        detail,
-      });
-      this.#reason = plan.reason;
-    }
+    this.#noteReason(plan, status.postgres.kind, detail);
     hooks?.tellRole(servedRole(consensus.state, this.#status));
     hooks?.tellChanges(primaryChanges(consensus.state));
     consensus.publish(this.#status);
+  }
+
+  #noteReason({ reason }: Plan, postgres: string, detail: string | null): void {
+    const was = this.#reason;
+    if (reason !== was)
+      this.#options.log.info("member.decided", { text: REASONS[reason], reason, was, postgres, detail });
+    this.#reason = reason;
   }
 
   /** This member reigns, or is about to, and only under a lease. */
@@ -562,6 +581,7 @@ export class MemberLoop {
     }
     this.#decidedOn.delete(decidedOn);
     this.#performed += 1;
+    this.#lastView = null;
     this.#retryLater.done(key, clock.nowMs(), clock.nowMs() - startedAtMs, failure);
   }
 }

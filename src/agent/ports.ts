@@ -35,7 +35,7 @@ export interface ProbePort {
   /** @param instance names the server that runs. Absent: not known. */
   look(deadlineMs: number, instance?: string | null): Promise<ProbedStatus>;
   provision(deadlineMs: number): Promise<void>;
-  checkpoint(deadlineMs: number): Promise<void>;
+  checkpoint(deadlineMs: number, isBeforeStop?: boolean): Promise<void>;
   /** Ends what holds up a standby's replay, if anything does. `onEnded` is told each session; null stands for a pause. */
   freeReplay(deadlineMs: number, onEnded: (session: string | null) => void): Promise<void>;
   /** Ends the sessions of clients, as `Action` says it. */

@@ -432,7 +432,7 @@ function decidePromotion(view: MemberView, reign: Reign, postgres: StandbyStatus
     if (isReplayHeld(postgres) && view.promises.walEpoch === reign.epoch)
       return act("promoting", { kind: "free-replay", replayedLsn: postgres.replayedLsn });
     const wasAsked = view.promises.walEpoch === reign.epoch && view.reignKnownMs < PROMOTE_AGAIN_MS;
-    return wasAsked ? wait("promoting", null, "urgent") : act("promoting", promote);
+    return wasAsked ? wait("promoting", null, "soon") : act("promoting", promote);
   }
   const configure: Action = { kind: "configure", ...reignOf(reign), settings };
   const reload: Action = { kind: "reload" };

@@ -61,6 +61,14 @@ export function allPostgresIn(directory: DirectoryId): readonly OwnProcess[] {
     .flatMap((name) => postgresIn(directory, Number(name)) ?? []);
 }
 
+/** The children of a postmaster. Much quicker than `allPostgresIn` on a host with many processes, but it may miss one while others end. */
+export function postgresChildrenOf({ pid, directory }: OwnProcess): readonly OwnProcess[] {
+  const children = readProcess(pid, `task/${pid}/children`);
+  // Not every kernel has that file.
+  if (children === null) return allPostgresIn(directory);
+  return (children.match(/\d+/g) ?? []).flatMap((child) => postgresIn(directory, Number(child)) ?? []);
+}
+
 /** Whether a process of this group works in the directory. The group's leader may have ended. */
 export function hasGroupIn(directory: DirectoryId, group: number): boolean {
   return readdirSync("/proc")
@@ -119,7 +127,7 @@ export function startTicksIn(stat: readonly string[]): number {
 /** A file of a process in `/proc`. Null: the process has ended, or cannot be inspected. */
 export function readProcess(
   pid: number,
-  file: "stat" | "comm" | "cmdline" | "environ" | `task/${number}/stat`,
+  file: "stat" | "comm" | "cmdline" | "environ" | `task/${number}/${"stat" | "children"}`,
 ): string | null {
   try {
     return readFileSync(`/proc/${pid}/${file}`, "utf8");

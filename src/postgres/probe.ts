@@ -164,10 +164,15 @@ export class Probe {
     await this.#alone(deadlineMs, (sql) => inTransaction(sql, passwordStatements(verifier)));
   }
 
-  /** Writes a checkpoint: from then on the control file shows the present timeline. Rejects if it took too long. */
-  async checkpoint(deadlineMs: number): Promise<void> {
+  /**
+   * Writes a checkpoint: from then on the control file shows the present timeline. Rejects if it took too long.
+   *
+   * @param isBeforeStop a second one writes the pages that were changed during the first, which the shutdown would have to write.
+   */
+  async checkpoint(deadlineMs: number, isBeforeStop = false): Promise<void> {
     await this.#work(deadlineMs, false, async (sql) => {
       await sql.unsafe("CHECKPOINT");
+      if (isBeforeStop) await sql.unsafe("CHECKPOINT");
     });
   }
 

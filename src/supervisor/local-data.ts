@@ -54,7 +54,8 @@ export class LocalData {
   readonly #options: LocalDataOptions;
   readonly #paths: StatePaths;
   #needsClone: string | null;
-  #control: { readonly key: string; readonly data: ControlData } | null = null;
+  /** Also while it is being read, so that callers share one run of `pg_controldata`. */
+  #control: { readonly key: string; readonly read: Promise<Result<ControlData, string>> } | null = null;
   #mark: { readonly key: string; readonly mark: string } | null = null;
   #noted: NotedData | null;
   /** The latest verdict of `data-watch.ts`. It is on no disk. Null: the data is the member's own, or there is none. */
@@ -321,19 +322,20 @@ export class LocalData {
    * read.
    */
   async readControl(): Promise<ControlData | null> {
-    const { dataDirectory } = this.#paths;
     const { postmaster, installation, log } = this.#options;
-    const cached = this.#control;
     const key = this.#controlKey();
-    if (cached !== null && (postmaster.running !== null || cached.key === key)) return cached.data;
-    const read = await readControlData(installation.binDirectory, dataDirectory);
-    if (!read.ok) {
-      log.warn("supervisor.control-data.unreadable", { message: read.error });
-      return null;
-    }
+    const kept = this.#control;
+    const isCurrent = kept !== null && (postmaster.running !== null || kept.key === key);
+    const control = isCurrent
+      ? kept
+      : { key, read: readControlData(installation.binDirectory, this.#paths.dataDirectory) };
+    this.#control = control;
+    const read = await control.read;
     // If the file has changed meanwhile, it is read again next time.
-    if (this.#controlKey() === key) this.#control = { key, data: read.value };
-    return read.value;
+    const isOutdated = !read.ok || (!isCurrent && this.#controlKey() !== key);
+    if (isOutdated && this.#control === control) this.#control = null;
+    if (!read.ok) log.warn("supervisor.control-data.unreadable", { message: read.error });
+    return read.ok ? read.value : null;
   }
 
   get #controlFile(): string {

@@ -19,6 +19,7 @@ import {
   type DirectoryId,
   directoryId,
   type OwnProcess,
+  postgresChildrenOf,
   postgresIn,
   signalOwn,
   workingDirectoryOf,
@@ -312,7 +313,8 @@ export class Postmaster {
    */
   endWalReceiver(clusterName: string): void {
     const title = `postgres: ${clusterName}: walreceiver`;
-    for (const own of this.processes()) {
+    const postmaster = this.#running?.own ?? null;
+    for (const own of postmaster === null ? [] : postgresChildrenOf(postmaster)) {
       if (processTitle(own.pid)?.startsWith(title)) signalOwn(own, "SIGTERM");
     }
   }

@@ -477,7 +477,6 @@ export class Supervisor {
     this.#promotion.set(running);
     this.#restoring.noteAdopted();
     this.#fencing.keep(withWal(this.#fencing.current, request));
-    this.#data.forgetControl();
     if (!isStandby(this.#paths.dataDirectory)) return;
     // It died during its first promotion in this epoch, and was noted as a standby since: it would not be recognized as a primary.
     if (this.#data.noted?.walEpoch === epoch) this.#data.forgetNoted();
@@ -553,6 +552,8 @@ export class Supervisor {
     const phase = isBeforeData ? ({ isBeforeData: true } as const) : {};
     this.#options.onEvent({ kind: "postmaster-exited", code, signal, ...phase });
     this.#options.log.info("supervisor.postmaster.exited", { code, signal, wasStopped });
+    // A failover waits for the member's next look, which needs both.
+    void Promise.allSettled([this.#data.readControl(), this.#watch.look()]);
   }
 
   async #look(asked: Look = {}): Promise<SupervisorReport> {

@@ -7,7 +7,17 @@ import type { Consensus } from "../../../src/cluster/consensus.ts";
 import type { ProbedStatus } from "../../../src/cluster/probed-server.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import type { SupervisorReport } from "../../../src/supervisor/socket/protocol.ts";
-import { clusterState, epoch, id, lsn, primary, promises, timeline } from "../../support/situation.ts";
+import {
+  clusterState,
+  epoch,
+  id,
+  lsn,
+  primary,
+  promises,
+  reign,
+  standby,
+  timeline,
+} from "../../support/situation.ts";
 
 /** A clock whose sleeps end only when they are aborted. */
 const frozen: Clock = {
@@ -22,15 +32,19 @@ const HANDING_OVER = clusterState({
   switchover: { operationId: "op", epoch: epoch(1), targetId: id("m3") },
 });
 
-/** m1, which is primary, and whose checkpoints end when the test says so. */
-class Primary {
+const FENCED = reign({ fence: { reason: "switchover", fencedAtWallMs: 0, preferredId: id("m3") } });
+
+/** m1, the primary, or m2, a standby. Its checkpoints end when the test says so. */
+class Member {
+  /** Requests of this kind to the supervisor wait. */
+  held: { readonly kind: string; readonly until: Promise<void> } | null = null;
   state: ClusterState;
   readonly asked: string[] = [];
   readonly checkpoints: PromiseWithResolvers<void>[] = [];
   readonly loop: MemberLoop;
   #tell = () => {};
 
-  constructor(state: ClusterState) {
+  constructor(state: ClusterState, name: "m1" | "m2" = "m1") {
     this.state = state;
     const raft = { role: "follower", leaderId: id("m2") };
     const consensus = Object.defineProperties(
@@ -46,13 +60,13 @@ class Primary {
       { state: { get: () => this.state } },
     );
     this.loop = new MemberLoop({
-      selfId: id("m1"),
+      selfId: id(name),
       bootId: "boot",
       life: 1,
       version: "test",
       consensus: consensus as unknown as Consensus,
       leading: () => null,
-      local: this.#local(),
+      local: this.#local(name === "m1"),
       hooks: null,
       reports: () => [],
       clock: frozen,
@@ -60,7 +74,7 @@ class Primary {
     });
   }
 
-  #local(): LocalPostgres {
+  #local(isPrimary: boolean): LocalPostgres {
     const { synchronous, ancestors, ...seen } = primary(1, ["m2", "m3"]);
     const report: SupervisorReport = {
       postgresVersion: "18.0",
@@ -70,7 +84,7 @@ class Primary {
         systemIdentifier: seen.systemIdentifier,
         timeline: timeline(2),
         checkpointLsn: lsn(60),
-        state: "in production",
+        state: isPrimary ? "in production" : "in archive recovery",
       },
       postmaster: { pid: 4711, startedAtMs: 0, state: "running" },
       promises: promises(),
@@ -81,7 +95,7 @@ class Primary {
       ancestorsOf: timeline(2),
       lastExit: null,
       hasAside: false,
-      hasStandbySignal: false,
+      hasStandbySignal: !isPrimary,
     };
     const probed: ProbedStatus = {
       ...seen,
@@ -93,12 +107,13 @@ class Primary {
       supervisor: {
         request: async ({ kind }) => {
           if (kind !== "look" && kind !== "reload") this.asked.push(kind);
+          if (kind === this.held?.kind) await this.held.until;
           return { ok: true, look: report };
         },
         onEvent: () => () => {},
       },
       probe: {
-        look: async () => probed,
+        look: async () => (isPrimary ? probed : standby()),
         provision: async () => {},
         freeReplay: async () => {},
         endClients: async () => {},
@@ -126,7 +141,7 @@ async function settle(): Promise<void> {
 }
 
 test("a switchover that was cancelled during its checkpoint stops nothing", async () => {
-  const member = new Primary(HANDING_OVER);
+  const member = new Member(HANDING_OVER);
   member.loop.start();
   await settle();
   expect(member.checkpoints).toHaveLength(1);
@@ -138,7 +153,7 @@ test("a switchover that was cancelled during its checkpoint stops nothing", asyn
 });
 
 test("a switchover continues with the shutdown as soon as its checkpoint is written", async () => {
-  const member = new Primary(HANDING_OVER);
+  const member = new Member(HANDING_OVER);
   member.loop.start();
   await settle();
   expect(member.asked).toEqual([]);
@@ -149,13 +164,42 @@ test("a switchover continues with the shutdown as soon as its checkpoint is writ
 });
 
 test("the checkpoint of a cancelled switchover delays no later decision", async () => {
-  const member = new Primary(HANDING_OVER);
+  const member = new Member(HANDING_OVER);
   member.loop.start();
   await settle();
-  const { reign } = SETTLED;
-  if (reign === null) throw new Error("it has a reign");
-  member.agree({ ...SETTLED, reign: { ...reign, pendingCohort: { k: 1, standbyIds: [id("m2")] } } });
+  member.agree({ ...SETTLED, reign: reign({ pendingCohort: { k: 1, standbyIds: [id("m2")] } }) });
   await settle();
   expect(member.asked).toEqual(["configure"]);
+  await member.loop.stop();
+});
+
+test("the fence of a switchover does not cut the old primary's shutdown short", async () => {
+  const member = new Member(HANDING_OVER);
+  const stopped = Promise.withResolvers<void>();
+  member.held = { kind: "stop", until: stopped.promise };
+  member.loop.start();
+  await settle();
+  member.checkpoints[0]?.resolve();
+  await settle();
+  member.agree({ ...HANDING_OVER, reign: FENCED });
+  await settle();
+  expect(member.asked).toEqual(["stop"]);
+  member.held = null;
+  stopped.resolve();
+  await settle();
+  expect(member.asked.slice(0, 2)).toEqual(["stop", "pledge"]);
+  await member.loop.stop();
+});
+
+test("a standby pledges without waiting for another look", async () => {
+  const member = new Member(SETTLED, "m2");
+  member.loop.start();
+  await settle();
+  const looked = Promise.withResolvers<void>();
+  member.held = { kind: "look", until: looked.promise };
+  member.agree({ ...SETTLED, reign: FENCED });
+  await settle();
+  expect(member.asked).toEqual(["pledge"]);
+  looked.resolve();
   await member.loop.stop();
 });
