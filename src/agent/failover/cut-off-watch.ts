@@ -11,6 +11,7 @@ const LOOKS_APART_MS_MAX = 2_000;
 export class CutOffWatch {
   #leaderlessSinceMs: number | null = null;
   #unwitnessedSinceMs: number | null = null;
+  #muteMs = 0;
   #settingsHash: string | null = null;
   #hasLetGo = false;
   #lookedAtMs = Number.NEGATIVE_INFINITY;
@@ -20,16 +21,17 @@ export class CutOffWatch {
     { postgres, settingsHash }: Pick<MemberView, "postgres" | "settingsHash">,
     nowMs: number,
   ): Pick<MemberView, "leaderlessMs" | "unwitnessedMs" | "hasLetGo"> {
-    const isAnew = nowMs - this.#lookedAtMs > LOOKS_APART_MS_MAX;
-    const muteMs = allMuteMs(postgres);
-    if (isAnew) {
+    if (nowMs - this.#lookedAtMs > LOOKS_APART_MS_MAX) {
       this.#leaderlessSinceMs = null;
       this.#unwitnessedSinceMs = null;
+      this.#muteMs = 0;
     }
+    const muteMs = leastMuteMs(postgres);
+    // The silence that the look before saw counts, too.
+    this.#unwitnessedSinceMs = muteMs < MUTE_MS ? null : (this.#unwitnessedSinceMs ?? nowMs - this.#muteMs);
+    this.#muteMs = muteMs;
     this.#lookedAtMs = nowMs;
     this.#leaderlessSinceMs = isLed ? null : (this.#leaderlessSinceMs ?? nowMs);
-    this.#unwitnessedSinceMs =
-      muteMs === null ? null : (this.#unwitnessedSinceMs ?? nowMs - (isAnew ? 0 : muteMs));
     // Under other settings there were other sessions.
     if (settingsHash !== this.#settingsHash) this.#hasLetGo = false;
     this.#settingsHash = settingsHash;
@@ -45,12 +47,9 @@ export class CutOffWatch {
   }
 }
 
-/** For how long every standby of a primary has been mute; 0 if none streams. Null: one is not, or this is no primary. */
-function allMuteMs(postgres: PostgresStatus): number | null {
-  if (postgres.kind !== "primary") return null;
-  const stuck = postgres.standbys.flatMap(({ state, stuckMs = 0 }) =>
-    state === "streaming" ? [stuckMs] : [],
-  );
-  if (stuck.length === 0) return 0;
-  return Math.min(...stuck) < MUTE_MS ? null : MUTE_MS;
+/** For how long the liveliest standby of a primary has been mute. Infinite if none streams; 0 if this is no primary. */
+function leastMuteMs(postgres: PostgresStatus): number {
+  if (postgres.kind !== "primary") return 0;
+  const streaming = postgres.standbys.filter(({ state }) => state === "streaming");
+  return Math.min(...streaming.map(({ stuckMs = 0 }) => stuckMs));
 }

@@ -37,7 +37,7 @@ interface Moment {
 const FAILED_STARTS = 10;
 
 /** For so long after an acknowledgement a primary keeps its clients. */
-const KEPT_ON_MS = 3_500;
+const KEPT_ON_MS = 2_900;
 /** So long a member may take from one look at its PostgreSQL to the next. */
 const LOOKS_APART_MS = 500;
 /** So long a look, a decision and what follows from it may take. */

@@ -18,12 +18,13 @@ test("it counts from the look at which nobody was heard any more", () => {
 test("a standby whose connection stands, and that flushes nothing, is none", () => {
   const watch = new CutOffWatch();
   const { postgres } = seen(["m2"]);
-  const stuck = { ...postgres, standbys: postgres.standbys.map((each) => ({ ...each, stuckMs: 2_000 })) };
-  watch.look(true, seen(["m2"]), 0);
-  const look = (nowMs: number) =>
-    watch.look(true, { postgres: stuck, settingsHash: "a" }, nowMs).unwitnessedMs;
-  // It counts from its last flush, unless this process stood still meanwhile.
-  expect([look(500), look(1_000), look(60_000)]).toEqual([2_000, 2_500, 0]);
+  const look = (nowMs: number, stuckMs: number) => {
+    const standbys = postgres.standbys.map((each) => ({ ...each, stuckMs }));
+    return watch.look(true, { postgres: { ...postgres, standbys }, settingsHash: "a" }, nowMs).unwitnessedMs;
+  };
+  // The silence before counts, unless another standby spoke meanwhile, or this process stood still.
+  expect([look(0, 1_500), look(500, 2_000), look(1_000, 2_500)]).toEqual([null, 1_500, 2_000]);
+  expect([look(1_500, 0), look(2_000, 3_500), look(60_000, 9_000)]).toEqual([null, 0, 0]);
 });
 
 test("a process that stood still begins to count again", () => {
