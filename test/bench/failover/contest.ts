@@ -40,7 +40,6 @@ export interface Arena {
 
 /** Between two failures: checkpoints end, retries come to rest, and no reign is as short as in a loop of crashes. */
 const SETTLE_MS = 3_000;
-const FLOOR_SETTLE_MS = 500;
 /** After the writers have connected. */
 const PREPARED_MS = 500;
 const SETTLED_MS_MAX = 120_000;
@@ -118,9 +117,8 @@ export class Contest {
     const { rival, writers } = arena;
     const { clock, say, keep } = this.#options;
     const { system, tuning, mode } = rival;
-    // The warm-up of a busy cluster lasts longer than that, and the floor has no reigns.
-    const restMs = isBusy(scenario) ? 0 : system === "bare" ? FLOOR_SETTLE_MS : SETTLE_MS;
-    await clock.sleep(restMs);
+    // The warm-up of a busy cluster lasts longer than that.
+    if (!isBusy(scenario)) await clock.sleep(SETTLE_MS);
     await this.#until(`${nameOf(rival)} is at rest`, SETTLED_MS_MAX, () => rival.isSettled(scenario));
     await writers.prepare(scenario === "deaf-primary" ? "ordinary" : "watchful");
     await clock.sleep(PREPARED_MS);

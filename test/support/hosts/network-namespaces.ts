@@ -223,8 +223,10 @@ function removeNamespace(name: string): void {
 /** It goes with its namespace, but only once the last process there has ended: perhaps just now. */
 function removeDevice(name: string): void {
   const removed = Bun.spawnSync(["ip", "link", "delete", name], { stdout: "ignore", stderr: "pipe" });
-  if (!removed.success && existsSync(`${DEVICES}/${name}`))
-    throw new Error(`${name} cannot be removed: ${removed.stderr.toString().trim()}`);
+  const complaint = removed.stderr.toString().trim();
+  // A device that the kernel is taking away stays in /sys a moment longer than `ip` finds it.
+  if (!removed.success && !complaint.includes("Cannot find device") && existsSync(`${DEVICES}/${name}`))
+    throw new Error(`${name} cannot be removed: ${complaint}`);
 }
 
 function freeSubnet(): string {
