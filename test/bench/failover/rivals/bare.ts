@@ -21,8 +21,6 @@ import {
 
 const POLL_MS = 1;
 const WAIT_MS_MAX = 60_000;
-/** How long a standby pauses when it finds no WAL: as the tight rivals have it, and while it turns to the successor. */
-const RETRY = { usual: "100ms", eager: "5ms" } as const;
 
 interface Instance extends RivalServer {
   readonly index: number;
@@ -118,10 +116,6 @@ export class BareServers implements Rival {
       rmSync(instance.dataDirectory, { recursive: true, force: true });
       await this.#clone(instance, this.#primary);
     }
-    for (const standby of this.#others(this.#primary)) {
-      this.#configure(standby, this.#primary);
-      standby.process?.kill("SIGHUP");
-    }
   }
 
   async isSettled(): Promise<boolean> {
@@ -157,7 +151,7 @@ export class BareServers implements Rival {
     successor.process?.kill("SIGUSR1");
     for (const standby of this.#others(successor)) {
       if (standby === old) continue;
-      this.#configure(standby, successor, RETRY.eager);
+      this.#configure(standby, successor);
       standby.process?.kill("SIGHUP");
     }
     await this.#until(`${successor.name} is promoted`, async () => {
@@ -183,7 +177,7 @@ export class BareServers implements Rival {
     await this.#start(standby);
   }
 
-  #configure(instance: Instance, upstream: Instance | null, retry: string = RETRY.usual): void {
+  #configure(instance: Instance, upstream: Instance | null): void {
     const conninfo =
       upstream === null
         ? ""
@@ -200,7 +194,7 @@ export class BareServers implements Rival {
         `cluster_name = '${instance.name}'`,
         `primary_conninfo = '${conninfo}'`,
         `synchronous_standby_names = '${rule}'`,
-        `wal_retrieve_retry_interval = '${upstream === null ? "5s" : retry}'`,
+        `wal_retrieve_retry_interval = '${upstream === null ? "5s" : "100ms"}'`,
         "wal_receiver_status_interval = '1s'",
         "wal_keep_size = '512MB'",
         "wal_log_hints = on",
