@@ -54,8 +54,6 @@ answerQuestions<MemberRequest>(async (request) => {
       return admit(request.setup);
     case "configure":
       return consensus().changeConfig(request.target);
-    case "raise-feature-level":
-      return agree({ kind: "raise-feature-level", level: FEATURE_LEVEL });
     case "look":
       return { raft: consensus().raft, appliedIndex: consensus().appliedIndex } satisfies MemberLook;
     case "load":
