@@ -1,4 +1,4 @@
-import { existsSync, linkSync, readFileSync, rmSync, statSync } from "node:fs";
+import { existsSync, linkSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { ClusterId, TimelineId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
@@ -56,6 +56,7 @@ export class LocalData {
   #needsClone: string | null;
   /** Also while it is being read, so that callers share one run of `pg_controldata`. */
   #control: { readonly key: string; readonly read: Promise<Result<ControlData, string>> } | null = null;
+  #isControlInDoubt = false;
   #mark: { readonly key: string; readonly mark: string } | null = null;
   #noted: NotedData | null;
   /** The latest verdict of `data-watch.ts`. It is on no disk. Null: the data is the member's own, or there is none. */
@@ -151,7 +152,7 @@ export class LocalData {
 
   /** The control file may have changed. */
   forgetControl(): void {
-    this.#control = null;
+    this.#isControlInDoubt = true;
   }
 
   contents(): DirectoryContents {
@@ -323,9 +324,11 @@ export class LocalData {
    */
   async readControl(): Promise<ControlData | null> {
     const { postmaster, installation, log } = this.#options;
-    const key = this.#controlKey();
     const kept = this.#control;
-    const isCurrent = kept !== null && (postmaster.running !== null || kept.key === key);
+    const isTrusted = kept !== null && postmaster.running !== null && !this.#isControlInDoubt;
+    const key = isTrusted ? kept.key : this.#controlKey();
+    const isCurrent = kept?.key === key;
+    this.#isControlInDoubt = false;
     const control = isCurrent
       ? kept
       : { key, read: readControlData(installation.binDirectory, this.#paths.dataDirectory) };
@@ -342,11 +345,13 @@ export class LocalData {
     return join(this.#paths.dataDirectory, "global", "pg_control");
   }
 
+  /** Its content: the time of a change is too coarse to tell two changes apart. */
   #controlKey(): string {
-    const file = this.#controlFile;
-    if (!existsSync(file)) return "absent";
-    const { ino, mtimeMs } = statSync(file);
-    return `${ino}:${mtimeMs}`;
+    try {
+      return readFileSync(this.#controlFile, "latin1");
+    } catch (error) {
+      return messageOf(error);
+    }
   }
 
   #readMark(): Result<DistrustMark | null, string> {
