@@ -1,8 +1,6 @@
 import type { PostgresStatus } from "../../cluster/observation.ts";
+import { MUTE_MS } from "../../cluster/status/writable.ts";
 import type { MemberView } from "../../decision/member-view.ts";
-
-/** A standby that has flushed nothing of what it lacks for so long says nothing: its connection may outlive its host. */
-const MUTE_MS = 2_000;
 
 /** Between looks that are farther apart anything may have been heard: this process, or its host, stood still. */
 const LOOKS_APART_MS_MAX = 2_000;

@@ -12,7 +12,13 @@ import { type ClusterState, memberByName, memberName, type Reign } from "../../c
 import { whyUnfit } from "../../cluster/status/fitness.ts";
 import { stopsWrites } from "../../cluster/status/obstacles.ts";
 import { keepsAllOut } from "../../cluster/status/refusal.ts";
-import { cohortInForce, isReigning, isWritable, streamingOf } from "../../cluster/status/writable.ts";
+import {
+  cohortInForce,
+  isReigning,
+  isWritable,
+  MUTE_MS,
+  streamingOf,
+} from "../../cluster/status/writable.ts";
 import { firstStep } from "./first-step.ts";
 import type { ApiPorts } from "./ports.ts";
 import { ApiProblem, notReadyProblem } from "./problem.ts";
@@ -152,6 +158,8 @@ export function writability(snapshot: ClusterSnapshot): {
   if (postgres.kind !== "primary")
     return no(`PostgreSQL on ${name} does not accept connections (${postgres.kind})`);
   if (!isReigning(reign, status)) return no(`${name} has given up its role as primary`);
+  if (status.reason === "cut-off")
+    return no(`${name} hears neither a majority nor a standby, and is read-only`);
   if (stopsWrites(status.obstacles?.wraparound))
     return no(`PostgreSQL on ${name} assigns no more transaction IDs, to prevent a wraparound`);
   const cohort = cohortInForce(state, reign, postgres);
@@ -164,6 +172,9 @@ export function writability(snapshot: ClusterSnapshot): {
         : `${name} is primary, and waits for its standbys to receive its first WAL`,
     );
   }
+  const standbys = postgres.standbys.filter(({ stuckMs = 0 }) => stuckMs < MUTE_MS);
+  if (!isWritable(state, reign.primaryId, { ...postgres, standbys }))
+    return no(`commits wait: the standbys of ${name} are connected, and too few confirm its WAL`);
   return {
     isWritable: true,
     reason: `${name} accepts writes, and ${streaming} synchronous ${streaming === 1 ? "standby streams" : "standbys stream"}`,

@@ -4,6 +4,9 @@ import { renderSynchronousStandbyNames } from "../failover/synchronous-standby-n
 import type { MemberStatus, PostgresStatus, PrimaryStatus } from "../observation.ts";
 import { type ClusterState, type Cohort, type NamedMembers, type Reign, standbyNameOf } from "../state.ts";
 
+/** A standby that has flushed nothing of what it lacks for so long says nothing: its connection may outlive its host. */
+export const MUTE_MS = 2_000;
+
 /** What `synchronous_standby_names` should say on the primary now. While a cohort is pending, the pending one. */
 export function desiredSynchronousStandbyNames(state: ClusterState): string {
   const cohort = state.reign?.pendingCohort ?? state.reign?.cohort;

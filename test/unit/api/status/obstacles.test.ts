@@ -109,3 +109,16 @@ test("an invalidated logical slot is a warning on the primary, and its copy on a
   expect(describeLostSlots(seeing({ logical }))[0]?.hint).toContain("pg_drop_replication_slot('feed') on m1");
   expect(describeLostSlots(seeing({}, { logical }))).toEqual([]);
 });
+
+test("a primary is not called writable while it is cut off, or its standbys confirm nothing", () => {
+  const stuck = (...stuckMs: number[]) => {
+    const standbys = PRIMARY.standbys.map((each, index) => ({ ...each, stuckMs: stuckMs[index] ?? 0 }));
+    return writability(seeing({ postgres: { ...PRIMARY, standbys } }));
+  };
+  expect(stuck(9_000, 0).isWritable).toBe(true);
+  expect(stuck(9_000, 2_000)).toMatchObject({
+    isWritable: false,
+    reason: expect.stringContaining("confirm"),
+  });
+  expect(writability(seeing({ reason: "cut-off" })).reason).toContain("read-only");
+});
