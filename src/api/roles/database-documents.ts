@@ -92,7 +92,7 @@ const SchemaSpecSchema = t.Object(
     ),
     defaultPrivileges: defaultsField("in this schema, in addition to those for all schemas"),
   },
-  { ...closed, title: "SchemaWish" },
+  closed,
 );
 
 const databaseFields = {
@@ -176,18 +176,15 @@ export const DatabaseSchema = t.Object(
   { title: "Database" },
 );
 
-export const DatabasesSchema = t.Object(
-  {
-    generation: t.Number(),
-    drift: t.Union([t.Literal("correct"), t.Literal("report")]),
-    detail: t.Union([t.String(), t.Null()], { description: "Why the state on the primary is unknown" }),
-    databases: t.Array(DatabaseSchema, { maxItems: DECLARED_MAX }),
-    corrected: t.Array(t.Object({ name: t.String(), what: t.String(), at: t.String() }), {
-      description: "Manual changes that were reverted since this server became primary",
-    }),
-  },
-  { title: "Databases" },
-);
+export const DatabasesSchema = t.Object({
+  generation: t.Number(),
+  drift: t.Union([t.Literal("correct"), t.Literal("report")]),
+  detail: t.Union([t.String(), t.Null()], { description: "Why the state on the primary is unknown" }),
+  databases: t.Array(DatabaseSchema, { maxItems: DECLARED_MAX }),
+  corrected: t.Array(t.Object({ name: t.String(), what: t.String(), at: t.String() }), {
+    description: "Manual changes that were reverted since this server became primary",
+  }),
+});
 
 export type DatabaseRequest = Static<typeof DatabaseRequestSchema>;
 export type DatabaseDocument = Static<typeof DatabaseSchema>;

@@ -43,36 +43,33 @@ export const SpecAtSchema = t.Object(
     generation: t.Integer(),
     spec: SpecBodySchema,
   },
-  { title: "SpecAt", description: "All settings of that version. Secrets are masked" },
+  { description: "All settings of that version. Secrets are masked" },
 );
 export type SpecAtDocument = Static<typeof SpecAtSchema>;
 
-export const SpecSchema = t.Object(
-  {
-    generation: t.Integer({ description: "Send it as If-Match to change only this version" }),
-    spec: SpecBodySchema,
-    checksum: orNull(
-      t.String({ description: "Checksum of the newest version (`/v1/spec/history`). Null: none is stored" }),
-    ),
-    members: t.Array(
-      t.Object({
-        name: t.String(),
-        state: t.Union(
-          [t.Literal("in-force"), t.Literal("behind"), t.Literal("different"), t.Literal("unknown")],
-          {
-            description:
-              "in-force: applied (`/v1/parameters` shows pending restarts). different: the member has another version with the same number",
-          },
-        ),
-        generation: orNull(
-          t.Integer({ description: "The version that the member has applied. Null: unknown" }),
-        ),
-      }),
-      { description: "The version on each member, as it reports it" },
-    ),
-  },
-  { title: "Spec" },
-);
+export const SpecSchema = t.Object({
+  generation: t.Integer({ description: "Send it as If-Match to change only this version" }),
+  spec: SpecBodySchema,
+  checksum: orNull(
+    t.String({ description: "Checksum of the newest version (`/v1/spec/history`). Null: none is stored" }),
+  ),
+  members: t.Array(
+    t.Object({
+      name: t.String(),
+      state: t.Union(
+        [t.Literal("in-force"), t.Literal("behind"), t.Literal("different"), t.Literal("unknown")],
+        {
+          description:
+            "in-force: applied (`/v1/parameters` shows pending restarts). different: the member has another version with the same number",
+        },
+      ),
+      generation: orNull(
+        t.Integer({ description: "The version that the member has applied. Null: unknown" }),
+      ),
+    }),
+    { description: "The version on each member, as it reports it" },
+  ),
+});
 export type SpecDocument = Static<typeof SpecSchema>;
 
 export const SpecAppliedSchema = t.Object(
