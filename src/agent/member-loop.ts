@@ -51,7 +51,7 @@ import { SlotWatch } from "./replication/slot-watch.ts";
 import { StreamingMonitor } from "./replication/streaming-monitor.ts";
 import { UpstreamWatch } from "./replication/upstream-watch.ts";
 import { RetryLater } from "./retry-later.ts";
-import { endsServer, isFailoverStep, isStreamOpen, keyOf, mayOvertake, stepOf } from "./running-plans.ts";
+import { endsServer, isFailoverStep, keyOf, mayOvertake, stepOf } from "./running-plans.ts";
 import { HealthChecks } from "./status/health-checks.ts";
 import { OutsideView, witnessesOf } from "./status/outside-view.ts";
 import { WakeableLoop } from "./wakeable-loop.ts";
@@ -360,11 +360,21 @@ export class MemberLoop {
     return !this.#isMet;
   }
 
+  /** A switchover goes on once the primary shuts down and its streams have ended. That is long before its last process is gone. */
+  #isStreamEnding(postgres: LocalStatus["postgres"]): boolean {
+    const { reign, switchover } = this.#options.consensus.state;
+    if (switchover === null || reign?.fence !== null) return false;
+    // The look after the checkpoint decides on the stop.
+    if (postgres.kind === "primary") return this.#acting === "stop" || this.#deciding !== null;
+    const isStreaming = postgres.kind === "standby" && postgres.walReceiver !== null;
+    return isStreaming && this.#primary()?.status.postgres.kind !== "primary";
+  }
+
   /** A lease must be renewed, a commit that waits be noticed, and a stream of a primary that falls silent be looked at in time. */
   #attentionMs({ postgres, postmasterState }: LocalStatus): number {
     if (postmasterState === "stopped") return ATTENTION_MS_MIN;
-    const { reign, spec, switchover } = this.#options.consensus.state;
-    if (switchover !== null && reign?.fence === null && isStreamOpen(postgres)) return SOON_MS;
+    if (this.#isStreamEnding(postgres)) return SOON_MS;
+    const { reign, spec } = this.#options.consensus.state;
     const primary = this.#primary();
     if (postgres.kind === "standby" && primary !== null)
       return Math.max(ATTENTION_MS_MIN, this.#untilSuspicionMs(primary));
@@ -493,7 +503,9 @@ export class MemberLoop {
   #carryOut(plan: Plan, local: LocalPostgres): number {
     const paceMs = this.#paceMs(plan);
     if (plan.actions.length === 0) return paceMs;
-    if (this.#running !== null && !mayOvertake(plan, this.#running.plan, this.#acting)) return BUSY_MS;
+    const waitedMs = this.#options.clock.nowMs() - this.#awaited.sinceMs;
+    if (this.#running !== null && !mayOvertake(plan, this.#running.plan, this.#acting, waitedMs))
+      return BUSY_MS;
     const key = keyOf(plan);
     const delayMs = this.#retryLater.delayMs(key, this.#options.clock.nowMs());
     if (delayMs > 0) return Math.min(delayMs, paceMs);

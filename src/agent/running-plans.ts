@@ -1,8 +1,13 @@
 /** How a plan relates to the one that is being carried out. */
 
-import type { PostgresStatus } from "../cluster/observation.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { Action, Plan } from "../decision/plan.ts";
+
+/**
+ * A switchover is fenced while the old primary still archives its last WAL and its processes end. They get this long; writes may wait for
+ * its pledge.
+ */
+const LAST_PROCESSES_MS = 300;
 
 /** What is carried out again if it is decided again. */
 export function keyOf({ actions }: Plan): string {
@@ -17,11 +22,15 @@ export function endsServer({ kind }: Action): boolean {
  * A promise never waits behind long work (the supervisor ends that work), and nothing waits behind a checkpoint that only
  * prepares what comes after it.
  */
-export function mayOvertake(plan: Plan, running: Plan, acting: Action["kind"] | null): boolean {
+export function mayOvertake(
+  plan: Plan,
+  running: Plan,
+  acting: Action["kind"] | null,
+  waitedMs: number,
+): boolean {
   const isPreparing = acting === "checkpoint" && running.actions[0]?.kind === "checkpoint";
   if (isPreparing) return plan.reason !== running.reason;
-  // Its stop has a limit, and a pledge follows. Until then PostgreSQL archives its last WAL.
-  if (running.reason === "handing-over") return false;
+  if (running.reason === "handing-over" && waitedMs < LAST_PROCESSES_MS) return false;
   const isPromise = plan.reason === "pledging" || plan.reason === "superseded";
   return isPromise && running.reason !== plan.reason;
 }
@@ -34,9 +43,4 @@ export function stepOf(state: ClusterState | undefined): string {
 /** Writes wait for it: a pledge, a promotion, or following the new primary. */
 export function isFailoverStep({ reason, actions }: Plan): boolean {
   return actions.length > 0 && (reason === "pledging" || reason === "promoting" || reason === "configuring");
-}
-
-/** A switchover goes on once the primary shuts down and its streams have ended. That is long before its last process is gone. */
-export function isStreamOpen(postgres: PostgresStatus): boolean {
-  return postgres.kind === "primary" || (postgres.kind === "standby" && postgres.walReceiver !== null);
 }

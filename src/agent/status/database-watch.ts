@@ -13,7 +13,7 @@ import {
 import { WakeableLoop } from "../wakeable-loop.ts";
 
 export interface DatabaseWatchOptions {
-  readonly consensus: Pick<Consensus, "observations">;
+  readonly consensus: Pick<Consensus, "observations" | "onChange">;
   /** Both reject if they learn nothing. */
   readonly server: {
     databases(deadlineMs: number): Promise<readonly string[]>;
@@ -65,7 +65,7 @@ export class DatabaseWatch {
   }
 
   start(): void {
-    this.#loop.start();
+    this.#loop.startWith(this.#options.consensus, () => this.#troubled().join("\n"));
   }
 
   stop(): Promise<void> {
@@ -102,13 +102,16 @@ export class DatabaseWatch {
     if (this.#status !== null || names.length === 0) this.#sumUp();
   }
 
-  /** The one that is due first. Without a name: none is before the next list. */
-  #next(): Due {
+  /** The databases with which any member has trouble. */
+  #troubled(): readonly string[] {
     const reports = [...this.#options.consensus.observations.values()].map(({ status }) => status.databases);
     const troubles = [this.#status, ...reports].flatMap((each) => each?.troubles ?? []);
-    const troubled = new Set(
-      troubles.filter(({ kind }) => kind !== "version").map(({ database }) => database),
-    );
+    return troubles.filter(({ kind }) => kind !== "version").map(({ database }) => database);
+  }
+
+  /** The one that is due first. Without a name: none is before the next list. */
+  #next(): Due {
+    const troubled = new Set(this.#troubled());
     const calmMs = Math.max(CALM_MS, this.#tried.size * TURN_MS);
     let first: Due = { dueMs: this.#listedAtMs + LIST_MS };
     for (const [name, { atMs, troubles }] of this.#tried) {

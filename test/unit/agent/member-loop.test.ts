@@ -38,6 +38,7 @@ const FENCED = reign({ fence: { reason: "switchover", fencedAtWallMs: 0, preferr
 class Member {
   /** Requests of this kind to the supervisor wait. */
   held: { readonly kind: string; readonly until: Promise<void> } | null = null;
+  nowMs = 0;
   state: ClusterState;
   readonly asked: string[] = [];
   readonly checkpoints: PromiseWithResolvers<void>[] = [];
@@ -69,7 +70,7 @@ class Member {
       local: this.#local(name === "m1"),
       hooks: null,
       reports: () => [],
-      clock: frozen,
+      clock: { ...frozen, nowMs: () => this.nowMs },
       log: QUIET,
     });
   }
@@ -173,7 +174,7 @@ test("the checkpoint of a cancelled switchover delays no later decision", async 
   await member.loop.stop();
 });
 
-test("the fence of a switchover does not cut the old primary's shutdown short", async () => {
+test("the fence of a switchover cuts the old primary's shutdown short only if that drags on", async () => {
   const member = new Member(HANDING_OVER);
   const stopped = Promise.withResolvers<void>();
   member.held = { kind: "stop", until: stopped.promise };
@@ -184,10 +185,11 @@ test("the fence of a switchover does not cut the old primary's shutdown short", 
   member.agree({ ...HANDING_OVER, reign: FENCED });
   await settle();
   expect(member.asked).toEqual(["stop"]);
-  member.held = null;
-  stopped.resolve();
+  member.nowMs = 400;
+  member.agree({ ...member.state });
   await settle();
-  expect(member.asked.slice(0, 2)).toEqual(["stop", "pledge"]);
+  expect(member.asked).toEqual(["stop", "stop"]);
+  stopped.resolve();
   await member.loop.stop();
 });
 
