@@ -5,7 +5,10 @@ import type { Release } from "./releases.ts";
 
 const REPOSITORY = resolve(import.meta.dir, "../../..");
 
-/** The path of the binary. Built once, with the packages that are installed now. */
+/**
+ * The path of the binary. Built once, with the packages that are installed now, since tests have no network. A package that only a
+ * release needs stays among `devDependencies`: `@elysiajs/swagger`.
+ */
 export function releasedBinary({ commit }: Release): string {
   const releases = join(REPOSITORY, ".tools", "released");
   const binary = join(releases, `guacamole-${commit}`);
