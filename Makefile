@@ -49,7 +49,7 @@ POSTGRES_IMAGE ?= postgres:18
 IMAGE ?= guacamole:$(VERSION)
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo check static format test test-long test-some simulate simulate-long faults soak record bench bench-failover bench-api build prepare package image clean distclean
+.PHONY: help setup demo check static format test test-long test-some simulate simulate-long faults soak record record-pages bench bench-failover bench-api build prepare package image clean distclean
 
 help: ## Show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1@\2/p' Makefile | awk -F@ '{ printf "%-20s %s\n", $$1, $$2 }'
@@ -120,8 +120,11 @@ soak: build ## A random operator and random troubles on real servers, judged aft
 	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
 	@$(RUN_ENCLOSED) --in-memory test/soak/run-soak.ts $(ARGS)
 
-record: build ## Write transcripts, scenarios and the sabotages' seeds anew, or the samples of a page: TESTS=test/manual/first-day.test.ts (read the diff)
+record: build $(if $(TESTS),,record-pages) ## Write generated tables, transcripts, scenarios and the sabotages' seeds anew, or the samples of a page: TESTS=test/manual/first-day.test.ts (read the diff)
 	@RECORD=1 $(RUN_TESTS) $(or $(TESTS),test/transcripts test/scenarios test/simulation/control-plane/sabotages.test.ts)
+
+record-pages: setup ## Write only the tables of the manual that are generated from the code
+	@RECORD=1 $(RUN_TESTS) $$(grep -rl --include='*.test.ts' 'expectGenerated(' test)
 
 bench: build ## Consensus beside etcd, and a host at rest beside Patroni: ratios of one run (as root; ARGS=--help)
 	@TESTED_POSTGRES_BIN_DIR="$$($(BUN) test/support/postgres/find-postgres.ts)" $(RUN_ENCLOSED) test/bench/bench.ts $(ARGS)
