@@ -24,6 +24,7 @@ const SUBJECTS: readonly string[] = [
   "identity",
   "spec",
   "history",
+  "monitoring",
 ];
 const KEBAB = /^[a-z0-9]+(?:-[a-z0-9]+)*(?:\.[a-z0-9-]+)*$/;
 /** Names that say where a thing lies instead of what it is. */

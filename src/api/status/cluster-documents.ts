@@ -6,6 +6,7 @@ import { ArchiveSchema } from "../backup/archive-documents.ts";
 import { CohortSchema, DurabilitySchema } from "../failover/policy-documents.ts";
 import { closed, instant, memberName, orNull } from "../http/schema.ts";
 import { MemberSchema } from "../members/member-documents.ts";
+import { STATUS_WARNING_CODES } from "../monitoring/warning-codes.ts";
 
 export const FreshnessSchema = t.Object(
   {
@@ -32,47 +33,7 @@ export const ReignSchema = t.Object(
 
 export const WarningSchema = t.Object(
   {
-    code: t.Union([
-      t.Literal("majority-lost"),
-      t.Literal("disk-full"),
-      t.Literal("disk-low"),
-      t.Literal("commits-unguarded"),
-      t.Literal("read-only-by-default"),
-      t.Literal("name-unresolved"),
-      t.Literal("primary-unreachable"),
-      t.Literal("wraparound"),
-      t.Literal("standby-name-shared"),
-      t.Literal("declared-otherwise"),
-      t.Literal("subscriptions-paused"),
-      t.Literal("subscription-stalled"),
-      t.Literal("subscription-unmet"),
-      t.Literal("subscription-unsafe"),
-      t.Literal("passwords-overlap"),
-      t.Literal("start-refused"),
-      t.Literal("superuser-locked-out"),
-      t.Literal("sessions-refused"),
-      t.Literal("server-full"),
-      t.Literal("database-unusable"),
-      t.Literal("collation-differs"),
-      t.Literal("replay-paused"),
-      t.Literal("replay-held-up"),
-      t.Literal("slot-unused"),
-      t.Literal("slot-lost"),
-      t.Literal("slot-behind"),
-      t.Literal("member-stopped"),
-      t.Literal("archive-failing"),
-      t.Literal("archive-differs"),
-      t.Literal("archive-unreadable"),
-      t.Literal("restored-by-hand"),
-      t.Literal("delayed-data-kept"),
-      t.Literal("certificate"),
-      t.Literal("audit-syslog"),
-      t.Literal("postgres-untested"),
-      t.Literal("releases-differ"),
-      t.Literal("authority-changing"),
-      t.Literal("break-glass-open"),
-      t.Literal("break-glass-waiting"),
-    ]),
+    code: t.Union(STATUS_WARNING_CODES.map((code) => t.Literal(code))),
     text: t.String(),
     hint: t.String({ description: "What to do about it" }),
   },

@@ -1,0 +1,40 @@
+import { mayDegrade } from "../../cluster/spec/spec.ts";
+import { memberName } from "../../cluster/state.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import type { ApiPorts } from "../http/ports.ts";
+
+export interface FailoverReadiness {
+  /** If the primary's host were lost now, another member would take over by itself, and commits would go on there. */
+  readonly isPossible: boolean;
+  /** Why not, as a sentence. Null: it is possible. */
+  readonly reason: string | null;
+}
+
+/** By the decisions of a real failover. Null: there is no primary to lose, or no other member with PostgreSQL, so none is expected. */
+export function failoverReadiness(
+  snapshot: ClusterSnapshot,
+  ports: Pick<ApiPorts, "explain" | "reasonOf">,
+): FailoverReadiness | null {
+  const { state } = snapshot;
+  const { reign } = state;
+  if (reign === null || state.members.filter(({ kind }) => kind === "data").length < 2) return null;
+  const explained = ports.explain(new Set([reign.primaryId]));
+  if (explained === null) return null;
+  const { outcome, reason, detail, cohort, successorId } = explained;
+  if (outcome !== "failover" || successorId === null) {
+    const why = reason === null ? "No member could take over." : (ports.reasonOf(reason)?.text ?? reason);
+    return { isPossible: false, reason: detail === null ? why : `${why} (${detail})` };
+  }
+  if (cohort === null || cohort.k === 0 || mayDegrade(state.spec)) return { isPossible: true, reason: null };
+  const left = cohort.standbyIds.filter(
+    (id) =>
+      id !== reign.primaryId &&
+      !isUnreachable(snapshot, id) &&
+      statusOf(snapshot, id)?.postgres.kind === "standby",
+  );
+  if (left.length >= cohort.k) return { isPossible: true, reason: null };
+  return {
+    isPossible: false,
+    reason: `${memberName(state, successorId)} would take over, and its commits would wait: too few standbys would be left.`,
+  };
+}

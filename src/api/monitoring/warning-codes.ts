@@ -1,0 +1,215 @@
+/**
+ * Everything that a person may be told, by its code. The API's schema, metrics, alert rules, notifications and the page of remedies are
+ * made from this table, so a new code is one entry.
+ */
+
+/** `critical`: data or service is at risk now, so somebody should be woken. `warning`: it can wait for the morning. `info`: it may be meant. */
+export const SEVERITIES = ["critical", "warning", "info"] as const;
+export type Severity = (typeof SEVERITIES)[number];
+
+export interface Trouble {
+  readonly severity: Severity;
+  readonly meaning: string;
+  /** In general; the hint in `status` has the names. Commands stand between backquotes. */
+  readonly remedy: string;
+}
+
+const entry =
+  (severity: Severity) =>
+  (meaning: string, remedy: string): Trouble => ({ severity, meaning, remedy });
+const critical = entry("critical");
+const warning = entry("warning");
+const info = entry("info");
+
+const LOG = "PostgreSQL's log (`postgresql.log` in `<data-dir>.guacamole`)";
+
+/** The warnings of `status`. */
+export const STATUS_WARNINGS = {
+  "majority-lost": critical(
+    "Too few members reach each other. There is no failover, and no change of settings.",
+    "Start guacamole on the other hosts, or repair the network between them. If most hosts are lost for good, see `guacamole recover --help`.",
+  ),
+  "disk-full": critical(
+    "A disk has no room left.",
+    "Enlarge it, or free space: `guacamole status` names the disk and its largest contents. Never delete files in `pg_wal`. PostgreSQL starts again by itself.",
+  ),
+  "disk-low": warning(
+    "A disk is nearly full.",
+    "Enlarge it, or free space: `guacamole status` names the disk and its largest contents. If that is WAL, look at `guacamole slot list` and at the archive.",
+  ),
+  "commits-unguarded": warning(
+    "A role or database lowers synchronous_commit, so a failover may lose its commits.",
+    "Run `ALTER ROLE … RESET synchronous_commit`, or the same for the database. Open sessions keep the old value until they reconnect.",
+  ),
+  "read-only-by-default": warning(
+    "default_transaction_read_only is on, and writes are refused.",
+    "`guacamole status` says where it is set, and how to reset it. If it is meant, declare it with `guacamole database set`.",
+  ),
+  "name-unresolved": warning(
+    "A member cannot resolve the name of another one. A failover or a restart would need it.",
+    "Repair DNS on that host, or put the names into `/etc/hosts`.",
+  ),
+  "primary-unreachable": warning(
+    "A standby cannot connect to PostgreSQL on the primary, and gets no WAL.",
+    "`guacamole status` has the error: often a firewall, an address or a certificate. The standby keeps trying.",
+  ),
+  wraparound: critical(
+    "Transaction IDs run out, and PostgreSQL stops writes to prevent a wraparound. A failover does not help.",
+    "End the transaction or drop the slot that `guacamole status` names, and run `VACUUM` in that database.",
+  ),
+  "standby-name-shared": warning(
+    "Two servers receive WAL under one standby's name, so commits do not wait for that standby.",
+    "If a host was copied, stop guacamole and PostgreSQL on the copy. Give any other program another `application_name`.",
+  ),
+  "declared-otherwise": warning(
+    "Roles, databases, publications, subscriptions or slots are not as declared.",
+    "`guacamole role list` and `guacamole database list` show which, and why; so do the lists of the other three.",
+  ),
+  "subscriptions-paused": warning(
+    "A restore has paused subscriptions. Their publishers keep WAL meanwhile.",
+    "Make a new copy of their tables, or go on without the missing changes: `guacamole subscription resume`.",
+  ),
+  "subscription-stalled": warning(
+    "A subscription makes no progress. Its publisher keeps WAL meanwhile.",
+    `\`guacamole subscription list\` says where it stands, and ${LOG} on the primary has the error.`,
+  ),
+  "subscription-unmet": warning(
+    "A subscription is not as declared.",
+    "`guacamole subscription list` says what is missing.",
+  ),
+  "subscription-unsafe": warning(
+    "A subscription confirms changes before a standby has them, so a failover would lose them.",
+    "Run `ALTER SUBSCRIPTION … SET (synchronous_commit = on)` in its database.",
+  ),
+  "passwords-overlap": info(
+    "After a rotation, the previous password of a role still works.",
+    "Give all clients the new one. `guacamole role overlap` ends or extends that time.",
+  ),
+  "start-refused": critical(
+    "PostgreSQL does not start on a member.",
+    "`guacamole status` has its message. Correct the parameter (`guacamole config show`) or free space, then run `guacamole restart --pending-only`.",
+  ),
+  "superuser-locked-out": warning(
+    "guacamole cannot log in as superuser. Failover works; declared roles and break-glass access do not.",
+    "Run the statement that `guacamole status` prints, as another superuser on the primary.",
+  ),
+  "sessions-refused": critical(
+    "PostgreSQL runs on a member, and refuses new sessions.",
+    `Repair the cause that \`guacamole status\` and ${LOG} name, then run \`guacamole member restart NAME\`.`,
+  ),
+  "server-full": critical(
+    "PostgreSQL has no connection left on a member. A failover would not help.",
+    "End sessions that are not needed (`pg_stat_activity`), use a pooler, or raise the limit with `guacamole config set`.",
+  ),
+  "database-unusable": warning(
+    "A database cannot be used on a host, which lacks a locale or an extension's library.",
+    "Install it there, and run `guacamole member restart NAME`. Until then that member does not take over.",
+  ),
+  "collation-differs": warning(
+    "A host sorts text differently than the indexes were built, so they may give wrong results there.",
+    "Give all hosts the same C library and ICU. If that is a new version, run `REINDEX DATABASE` on the primary, and then the statement that `guacamole status` prints.",
+  ),
+  "replay-paused": warning(
+    "Replay is paused on a standby, which shows old data.",
+    "Run `SELECT pg_wal_replay_resume()` there, or `guacamole member restart NAME`.",
+  ),
+  "replay-held-up": warning(
+    "A query holds up replay on a standby, which receives no WAL meanwhile.",
+    "End that query (`pg_stat_activity` there), or lower `max_standby_streaming_delay`.",
+  ),
+  "slot-unused": warning(
+    "A member keeps WAL for a replication slot that nothing uses.",
+    "Start its consumer, or drop the slot with the statement that `guacamole status` prints. A slot that is needed after a failover is declared with `guacamole slot add`.",
+  ),
+  "slot-lost": warning(
+    "PostgreSQL has removed WAL that a slot kept, so its consumer cannot go on.",
+    "Let the consumer begin anew, with a new slot, and raise `max_slot_wal_keep_size`. If nothing needs the slot: `guacamole slot remove NAME`.",
+  ),
+  "slot-behind": warning(
+    "A declared slot keeps more than 1 GB of WAL, or is missing on a member.",
+    "Start its consumer: `guacamole slot list` shows each. If nothing needs it: `guacamole slot remove NAME`.",
+  ),
+  "member-stopped": info(
+    "Somebody has stopped a member, so the cluster survives one failure fewer.",
+    "`guacamole member start NAME` brings it back, or `guacamole maintenance off NAME`.",
+  ),
+  "archive-failing": critical(
+    "The primary cannot archive WAL. It fills the disk, and the latest commits are in no backup.",
+    `${LOG} on the primary says why; \`guacamole config show archive_command\` shows the command.`,
+  ),
+  "archive-differs": critical(
+    "The archive has other WAL under the names that this cluster writes, so a restore goes wrong there.",
+    "If the archive belongs to this cluster alone, move the files that `guacamole status` names out of it. Otherwise give this cluster an archive of its own.",
+  ),
+  "archive-unreadable": warning(
+    "restore_command does not return WAL that a backup needs.",
+    "Try `restore_command` with that file, as PostgreSQL's system user. If the file is lost, run `guacamole backup create`.",
+  ),
+  "restored-by-hand": warning(
+    "Somebody has put other data into a member's data directory. It stays stopped.",
+    "`guacamole member reinit NAME` gives that data up. `guacamole restore adopt NAME` makes it the cluster's, and loses all that was written since.",
+  ),
+  "delayed-data-kept": warning(
+    "A delayed standby cannot follow the primary any more, and keeps its older data.",
+    "Read what you need from it, then run `guacamole member reinit NAME`.",
+  ),
+  certificate: warning(
+    "A certificate ends soon or cannot be used, or hosts differ in the certificates that they show or trust.",
+    "`guacamole status` names the host and the file; `guacamole certificates show` has the dates.",
+  ),
+  "audit-syslog": warning(
+    "The audit trail does not reach syslog.",
+    "Start the daemon: sending goes on by itself. `guacamole audit` has all changes.",
+  ),
+  "postgres-untested": info(
+    "A member runs a major version of PostgreSQL that this release was not tested with.",
+    "Upgrade guacamole, or try a failover before you rely on it: `guacamole switchover`.",
+  ),
+  "releases-differ": info(
+    "Members or their supervisors run different releases of guacamole.",
+    "Finish the upgrade on all hosts: `guacamole upgrade` shows each.",
+  ),
+  "authority-changing": info(
+    "The cluster's certificate authority is being replaced.",
+    "It goes on by itself while all members run. `guacamole certificates show` names the one that it waits for.",
+  ),
+  "break-glass-open": warning(
+    "Somebody has emergency access as superuser.",
+    "`guacamole break-glass list` says who and why; `guacamole break-glass revoke ID` ends it.",
+  ),
+  "break-glass-waiting": warning(
+    "Emergency access waits for a second person.",
+    "`guacamole break-glass list` says who and why; `guacamole break-glass approve ID` grants it.",
+  ),
+} as const satisfies Readonly<Record<string, Trouble>>;
+
+/** `status` shows these in its own lines and not as warnings, because programs may wait until there are no warnings. */
+const CONDITIONS = {
+  "not-writable": critical(
+    "The cluster accepts no writes, or its commits wait.",
+    "`guacamole explain` says what holds the failover or the commits, and names the command that helps.",
+  ),
+  "member-unreachable": warning(
+    "A member does not answer.",
+    "Start its host, or see `journalctl -u guacamole` there. If the host is lost for good: `guacamole member replace NAME`.",
+  ),
+  "no-failover": warning(
+    "If the primary failed now, writes would not go on by themselves.",
+    "`guacamole explain --lost PRIMARY` says why: a member that is down, a standby that may not take over, or a pause (`guacamole resume`).",
+  ),
+} as const satisfies Readonly<Record<string, Trouble>>;
+
+export const WARNINGS = { ...CONDITIONS, ...STATUS_WARNINGS } as const;
+
+export type StatusWarningCode = keyof typeof STATUS_WARNINGS;
+export type WarningCode = keyof typeof WARNINGS;
+
+export const STATUS_WARNING_CODES = Object.keys(STATUS_WARNINGS) as readonly StatusWarningCode[];
+
+/** Each member serves the remedies of its own release here, without a token. */
+export const REMEDIES_PATH = "/remedies";
+
+/** @param apiAddress host:port of a member's API. */
+export function remedyLink(apiAddress: string, code: string): string {
+  return `https://${apiAddress}${REMEDIES_PATH}#${code}`;
+}
