@@ -55,6 +55,7 @@ import { beginRestartStep, endRestartStep, planRestart, steerRestart } from "./m
 import { form, initialize, raiseFeatureLevel, recordSystem } from "./members/apply-setup.ts";
 import { startMember, stopMember } from "./members/apply-stop.ts";
 import { recoverGroup } from "./members/recover-group.ts";
+import { noteDelivery, noteWarnings } from "./monitoring/apply-monitoring.ts";
 import { asRelease020 } from "./release-0-2-0/answers.ts";
 import { forgetSlots } from "./replication/apply-slots.ts";
 import {
@@ -170,6 +171,8 @@ const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
   "note-hook": noteHook,
   "note-drift": noteDrift,
   "note-replay-freed": noteReplayFreed,
+  "note-warnings": noteWarnings,
+  "note-delivery": noteDelivery,
   "request-break-glass": requestBreakGlass,
   "approve-break-glass": approveBreakGlass,
   "extend-break-glass": extendBreakGlass,

@@ -6,6 +6,7 @@ import type { AuthorityAdvance, CertificateAuthority } from "./identity/authorit
 import type { Scope } from "./identity/identity.ts";
 import type { DataNote, Member, MemberAddresses, MemberTags, VotingChoice } from "./member.ts";
 import type { RestartStep, RestartStrategy } from "./members/restart.ts";
+import type { BegunWarning, WarningKey } from "./monitoring/open-warnings.ts";
 import type { ConfigDrift, HookResult } from "./observation.ts";
 import type { FreedReplay } from "./replication/freed-replay.ts";
 import type { DroppedSlot } from "./replication/replication-slots.ts";
@@ -261,6 +262,14 @@ export type Change =
   | ({ readonly kind: "note-drift"; readonly memberId: MemberId } & ConfigDrift)
   /** Records what a member has ended, because commits waited for its replay. */
   | ({ readonly kind: "note-replay-freed"; readonly memberId: MemberId } & FreedReplay)
+  /** Records that warnings have begun and ended. What is recorded already is passed over. */
+  | {
+      readonly kind: "note-warnings";
+      readonly begun: readonly BegunWarning[];
+      readonly ended: readonly WarningKey[];
+    }
+  /** A receiver of notifications needs no event up to this one. Null: no host names it any more. */
+  | { readonly kind: "note-delivery"; readonly receiverId: string; readonly eventId: number | null }
   /** Creates a temporary superuser for one person and one client address. The password is not part of the command. */
   | {
       readonly kind: "request-break-glass";

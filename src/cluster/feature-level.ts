@@ -62,6 +62,8 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "appoint", field: ["continues"], level: 6 },
   { kind: "begin-host-operation", level: 6 },
   { kind: "note-request", level: 6 },
+  { kind: "note-warnings", level: 6 },
+  { kind: "note-delivery", level: 6 },
   { kind: "note-replay-freed", level: 6 },
   { kind: "initialize", field: ["options", "formerSlots"], level: 6 },
   { kind: "ask-password", level: 6 },

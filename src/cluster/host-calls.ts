@@ -1,4 +1,5 @@
 /** All calls to a host: the exports of each `calls.ts`, which has no others. Only these can be made, and each must have a handler. */
+
 import type { MemberId } from "../base/ids.ts";
 import type { Result } from "../base/result.ts";
 import * as backup from "./backup/calls.ts";
@@ -6,6 +7,7 @@ import * as failover from "./failover/calls.ts";
 import * as hba from "./hba/calls.ts";
 import type { HostCall } from "./host-call.ts";
 import * as members from "./members/calls.ts";
+import * as monitoring from "./monitoring/calls.ts";
 import * as parameters from "./parameters/calls.ts";
 import * as replication from "./replication/calls.ts";
 import * as roles from "./roles/calls.ts";
@@ -16,6 +18,7 @@ export const HOST_CALLS = [
   ...Object.values(failover),
   ...Object.values(hba),
   ...Object.values(members),
+  ...Object.values(monitoring),
   ...Object.values(parameters),
   ...Object.values(replication),
   ...Object.values(roles),

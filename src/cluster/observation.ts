@@ -6,6 +6,7 @@ import type { FoundRestore } from "./backup/restore.ts";
 import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
 import type { AuthorityStep } from "./identity/authority-change.ts";
 import type { OwnTlsInUse } from "./identity/own-tls.ts";
+import type { ReceiverStatus } from "./monitoring/receivers.ts";
 import type { StandbyLimit } from "./parameters/parameter-rules.ts";
 import type { LogicalStatus } from "./replication/logical-slots.ts";
 import type { SubscriptionPlace } from "./replication/paused-subscriptions.ts";
@@ -127,6 +128,8 @@ export interface MemberStatus {
   readonly obstacles?: Obstacles;
   /** The state of the audit trail's copy in syslog. Absent: syslog is not configured. */
   readonly syslog?: SyslogStatus;
+  /** The receivers of notifications that this host names. Absent: none. */
+  readonly receivers?: readonly ReceiverStatus[];
   /** When the certificates expire. Absent: an older release. */
   readonly certificates?: CertificatesStatus;
   /**

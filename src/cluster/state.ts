@@ -7,6 +7,8 @@ import type { AuthorityChange, CertificateAuthority } from "./identity/authority
 import type { Scope } from "./identity/identity.ts";
 import type { Member } from "./member.ts";
 import type { PlannedRestart, RestartStep } from "./members/restart.ts";
+import type { OpenWarning } from "./monitoring/open-warnings.ts";
+import type { Delivery } from "./monitoring/receivers.ts";
 import type { RestorePause } from "./replication/paused-subscriptions.ts";
 import type { DroppedSlot, FormerSlot } from "./replication/replication-slots.ts";
 import type { BreakGlassGrant } from "./roles/break-glass.ts";
@@ -103,6 +105,10 @@ export interface ClusterState {
   readonly roleCertificates?: readonly RoleCertificate[];
   /** How often role certificates were revoked. Absent: never. */
   readonly revocationCount?: number;
+  /** Warnings that have begun and not ended, oldest first, up to a limit. Absent: there was none. */
+  readonly openWarnings?: readonly OpenWarning[];
+  /** How far each receiver of notifications has got, up to a limit. Absent: no host has named one. */
+  readonly deliveries?: readonly Delivery[];
   /** The planned restart. Absent or null: there is none. */
   readonly restart?: PlannedRestart | null;
 }

@@ -177,7 +177,12 @@ async function startLoops(
           log,
         });
   await ownTls?.prepare();
-  const { loops, catalogLoop } = declareLoops(options, { selfId: memberId, consensus, memberLoop, local });
+  const { loops, catalogLoop, notifier } = declareLoops(options, {
+    selfId: memberId,
+    consensus,
+    memberLoop,
+    local,
+  });
   const called: CalledMember = {
     memberId,
     memberName: config.name,
@@ -191,6 +196,7 @@ async function startLoops(
     ownSettings: ownSettingsHere(config.postgres),
     hooks,
     catalogLoop,
+    notifier,
   };
   const ask = askFrom(consensus, called);
   consensus.onCall(async (from, method, payload) => {

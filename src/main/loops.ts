@@ -20,6 +20,8 @@ import { checkedWalFile } from "./backup/checked-wal-file.ts";
 import type { OwnPostgres } from "./local-postgres.ts";
 import type { MemberProcessOptions } from "./member-options.ts";
 import { proposeFound } from "./members/note-for-record.ts";
+import { Notifier } from "./monitoring/notifier.ts";
+import { WarningWatch } from "./monitoring/warning-watch.ts";
 import { newId } from "./process/system-random.ts";
 
 export interface Loop {
@@ -41,11 +43,20 @@ export interface LoopParts {
 export function declareLoops(
   { config, clock, log }: MemberProcessOptions,
   { selfId, consensus, memberLoop, local }: LoopParts,
-): { readonly loops: readonly Loop[]; readonly catalogLoop: CatalogLoop | null } {
+): {
+  readonly loops: readonly Loop[];
+  readonly catalogLoop: CatalogLoop | null;
+  readonly notifier: Notifier | null;
+} {
   const common = { selfId, consensus, status: () => memberLoop.status, clock, log };
+  const notifier = config.notify === null ? null : new Notifier(common, config.notify, config);
+  const monitoring = [
+    new WarningWatch(common),
+    ...(notifier === null ? [] : [reporting("receivers", notifier)]),
+  ];
   if (local === null) {
     const obstacles = reporting("obstacles", new ObstacleWatch({ ...common, whyUnresolved, local: null }));
-    return { loops: [obstacles, memberLoop], catalogLoop: null };
+    return { loops: [...monitoring, obstacles, memberLoop], catalogLoop: null, notifier };
   }
   const { supervisor, probe, backupDirectory, newCatalog } = local;
   const propose = (change: Change) => proposeFound(consensus, selfId, clock.wallMs(), change, log);
@@ -61,6 +72,7 @@ export function declareLoops(
     watch: () => subscriptionWatch,
   });
   const loops = [
+    ...monitoring,
     reporting("breakGlass", new BreakGlassLoop({ ...common, supervisor, roles: local.breakGlassRoles })),
     reporting(
       "archive",
@@ -91,7 +103,7 @@ export function declareLoops(
     }),
     reporting("databases", new DatabaseWatch({ ...common, server: probe })),
   ];
-  return { loops, catalogLoop };
+  return { loops, catalogLoop, notifier };
 }
 
 /** A loop whose `status` is this field of the member's status. */

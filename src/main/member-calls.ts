@@ -18,6 +18,7 @@ import type { OwnSettings } from "../cluster/takeover/host.ts";
 import type { Probe } from "../postgres/probe.ts";
 import type { SupervisorRequest } from "../supervisor/socket/protocol.ts";
 import type { Hooks } from "./failover/hooks.ts";
+import type { Notifier } from "./monitoring/notifier.ts";
 import type { SupervisorLink } from "./supervisor-link.ts";
 
 /** What a member answers from. Null: it has none. */
@@ -29,6 +30,7 @@ export interface CalledMember {
   readonly ownSettings: (() => OwnSettings) | null;
   readonly catalogLoop: CatalogLoop | null;
   readonly hooks: Hooks | null;
+  readonly notifier: Notifier | null;
   readonly memberName: string;
   /** Where backups are made; the host's owner names it. */
   readonly backupDirectory: string | null;
@@ -77,6 +79,8 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
     const result = hooks === null ? ok(null) : await hooks.beforeSwitchover(to);
     return result.ok ? null : result.error;
   },
+
+  "test-receivers": async ({ notifier }) => (await notifier?.test()) ?? [],
 
   "try-access": async (called, { lines }, deadlineMs) => {
     if (called.supervisor === null) return { kind: "untried", why: "there is no PostgreSQL" };

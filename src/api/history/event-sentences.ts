@@ -84,6 +84,8 @@ export const EVENT_SENTENCES: Sentences = {
   "role.certificate-revoked": ({ role, unnamed, count, by }) =>
     `${by} revoked ${count === 1 ? "a certificate" : `${count} certificates`} of ${listText(role, unnamed)}`,
   "replay.freed": (fields) => `commits waited for the replay on ${fields.member}, so ${freedText(fields)}`,
+  "warning.begun": ({ text }) => text,
+  "warning.ended": ({ text }) => `no longer so: ${text}`,
   "hook.ran": (fields) => hookText(fields, "ran"),
   "hook.failed": (fields) => hookText(fields, "failed"),
   "config.drift": (fields) => `${driftText(fields)}: it stays, and overrides the settings of the cluster`,

@@ -10,7 +10,7 @@ import {
 import type { CertificatesStatus } from "../../cluster/observation.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
 import { certificateFingerprint } from "../http/credential.ts";
-import type { ClusterDocument } from "../status/cluster-documents.ts";
+import type { Warning } from "../status/warning.ts";
 import type { AuthorityDocument } from "./authority-documents.ts";
 
 const WAITS: Readonly<Record<AuthorityWait, string>> = {
@@ -95,7 +95,7 @@ function certificatesOf(
 }
 
 /** The progress of a replacement, and the members that it waits for. */
-export function describeAuthorityChange(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+export function describeAuthorityChange(snapshot: ClusterSnapshot): Warning[] {
   const change = snapshot.state.authorityChange;
   if (change == null) return [];
   const waits = describeChange(snapshot, change).members.flatMap(({ member, waitsFor }) =>
@@ -105,6 +105,7 @@ export function describeAuthorityChange(snapshot: ClusterSnapshot): ClusterDocum
   return [
     {
       code: "authority-changing",
+      reporters: [],
       text: `The cluster's certificate authority is being replaced, ${authorityPhase(change)}${who}`,
       hint: "'guacamole certificates show' shows each member. A member that stays down blocks the next step until it is removed.",
     },

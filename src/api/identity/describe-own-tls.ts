@@ -1,7 +1,7 @@
 /** The owner's certificates on PostgreSQL's port, across the hosts. */
 import { NO_OWN_TLS, type OwnTlsInUse } from "../../cluster/identity/own-tls.ts";
 import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
-import type { ClusterDocument } from "../status/cluster-documents.ts";
+import type { Warning } from "../status/warning.ts";
 
 interface Host extends OwnTlsInUse {
   readonly name: string;
@@ -19,7 +19,7 @@ function hostsOf(snapshot: ClusterSnapshot): readonly Host[] {
 const namesOf = (hosts: readonly Host[]): string => hosts.map(({ name }) => name).join(", ");
 
 /** What works with one primary would not with the next. */
-export function describeDifferentTls(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+export function describeDifferentTls(snapshot: ClusterSnapshot): Warning[] {
   const hosts = hostsOf(snapshot);
   const warn = (those: readonly Host[], among: readonly Host[], text: string, key: string) =>
     those.length === 0 || those.length === among.length
@@ -27,6 +27,8 @@ export function describeDifferentTls(snapshot: ClusterSnapshot): ClusterDocument
       : [
           {
             code: "certificate" as const,
+            about: key,
+            reporters: hosts.map(({ name }) => name),
             text: `${namesOf(those)}: ${text}`,
             hint: `Set [postgres] ${key} alike on all hosts.`,
           },
@@ -63,9 +65,7 @@ export function describeDifferentTls(snapshot: ClusterSnapshot): ClusterDocument
 }
 
 /** Different intermediate CAs below one root are the same to a client. */
-export function describeDifferentRoots(
-  hosts: readonly Pick<Host, "name" | "shown">[],
-): ClusterDocument["warnings"] {
+export function describeDifferentRoots(hosts: readonly Pick<Host, "name" | "shown">[]): Warning[] {
   const roots = hosts.flatMap(({ name, shown }) =>
     shown?.path === undefined ? [] : [{ host: name, ...shown.path.root }],
   );
@@ -78,6 +78,8 @@ export function describeDifferentRoots(
   return [
     {
       code: "certificate",
+      about: "roots",
+      reporters: roots.map(({ host }) => host),
       text: `PostgreSQL's certificates lead to different CAs (${each.join("; ")}). A failover would lock out clients that trust only one of them`,
       hint: "Give all hosts certificates below one root, each with its intermediate CAs in [postgres] certificate-file.",
     },

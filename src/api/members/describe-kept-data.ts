@@ -5,9 +5,7 @@ import { doubtOf } from "../../cluster/failover/known-data.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
-import type { ClusterDocument } from "../status/cluster-documents.ts";
-
-type Warning = ClusterDocument["warnings"][number];
+import type { Warning } from "../status/warning.ts";
 
 export function describeKeptData(snapshot: ClusterSnapshot): Warning[] {
   return snapshot.state.members.flatMap((member) => {
@@ -53,6 +51,7 @@ function describeOther(
   ];
   return {
     code: "restored-by-hand",
+    member: name,
     text: `Somebody has put other data in the data directory of ${name}: ${foundBy}. ${state}.${ended}${failed}`,
     hint: hints.filter((hint) => hint !== null).join(" "),
   };
@@ -61,6 +60,7 @@ function describeOther(
 function describeDelayed({ name }: Member, { detail }: MemberStatus): Warning {
   return {
     code: "delayed-data-kept",
+    member: name,
     text: `${name} cannot follow the primary any more: ${detail}. It is a delayed standby, so its older data stays in its data directory, and gets no more changes.`,
     hint: `Read what you need from it. Then 'guacamole member reinit ${name}' gives it up, and clones ${name} again.`,
   };

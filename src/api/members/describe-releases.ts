@@ -4,7 +4,7 @@ import type { MemberId } from "../../base/ids.ts";
 import { type PendingUpgrade, pendingUpgrade } from "../../cluster/members/upgrade.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
-import type { ClusterDocument } from "../status/cluster-documents.ts";
+import type { Warning } from "../status/warning.ts";
 
 /** Null: not every member is upgraded yet, or no upgrade is pending. */
 export function upgradeOf(snapshot: ClusterSnapshot): PendingUpgrade | null {
@@ -16,11 +16,11 @@ export function heardStatusOf(snapshot: ClusterSnapshot, id: MemberId): MemberSt
   return isUnreachable(snapshot, id) ? null : statusOf(snapshot, id);
 }
 
-export function describeReleases(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+export function describeReleases(snapshot: ClusterSnapshot): Warning[] {
   return [...describeMembers(snapshot), ...describeSupervisors(snapshot)];
 }
 
-function describeMembers(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+function describeMembers(snapshot: ClusterSnapshot): Warning[] {
   const namesByRelease = new Map<string, string[]>();
   for (const { id, name } of snapshot.state.members) {
     const status = statusOf(snapshot, id);
@@ -33,16 +33,17 @@ function describeMembers(snapshot: ClusterSnapshot): ClusterDocument["warnings"]
   const all = [...namesByRelease].map(([release, names]) => `${names.join(", ")} ${release}`).join("; ");
   const hint =
     "Run the same release on all members. 'guacamole upgrade' shows until when a downgrade is possible.";
-  return [{ code: "releases-differ", text: `Members run different releases: ${all}.`, hint }];
+  const reporters = [...namesByRelease.values()].flat();
+  return [{ code: "releases-differ", reporters, text: `Members run different releases: ${all}.`, hint }];
 }
 
-function describeSupervisors(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+function describeSupervisors(snapshot: ClusterSnapshot): Warning[] {
   return snapshot.state.members.flatMap(({ id, name }) => {
     const status = statusOf(snapshot, id);
     const { release, whyKept } = status?.supervisor ?? {};
     if (whyKept === undefined || release === status?.release) return [];
     const text = `${name}: its supervisor runs release ${release}, the member ${status?.release ?? status?.version}: ${whyKept}.`;
     const hint = `Until then the supervisor of ${name} lacks the fixes of the newer release.`;
-    return [{ code: "releases-differ", text, hint }];
+    return [{ code: "releases-differ", member: name, text, hint }];
   });
 }

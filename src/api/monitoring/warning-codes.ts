@@ -161,6 +161,10 @@ export const STATUS_WARNINGS = {
     "The audit trail does not reach syslog.",
     "Start the daemon: sending goes on by itself. `guacamole audit` has all changes.",
   ),
+  "notifications-failing": warning(
+    "The webhook or the hook on-event has accepted no notification for a minute. They wait meanwhile.",
+    "`guacamole notify test` shows what the receiver answers to each host. Sending goes on by itself.",
+  ),
   "postgres-untested": info(
     "A member runs a major version of PostgreSQL that this release was not tested with.",
     "Upgrade guacamole, or try a failover before you rely on it: `guacamole switchover`.",

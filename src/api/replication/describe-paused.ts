@@ -1,7 +1,7 @@
 /** Subscriptions that a restore has paused: why, and the ways out. */
 import { isAmong, type SubscriptionPlace } from "../../cluster/replication/paused-subscriptions.ts";
 import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
-import type { ClusterDocument } from "../status/cluster-documents.ts";
+import type { Warning } from "../status/warning.ts";
 
 const NAMED_MAX = 10;
 const WHY = "what the publisher sent between the restored moment and the restore does not come again";
@@ -20,7 +20,7 @@ export function whyPaused(snapshot: ClusterSnapshot, place: SubscriptionPlace): 
 }
 
 /** One warning for those that guacamole resumes, and one for those that SQL does. */
-export function describePausedSubscriptions(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+export function describePausedSubscriptions(snapshot: ClusterSnapshot): Warning[] {
   const groups = Map.groupBy(pausedSubscriptions(snapshot), (place) => isInState(snapshot, place));
   return [...groups.values()].flatMap((places) => {
     const [first] = places;
@@ -29,6 +29,7 @@ export function describePausedSubscriptions(snapshot: ClusterSnapshot): ClusterD
     const more = places.length > NAMED_MAX ? ` and ${places.length - NAMED_MAX} more` : "";
     return {
       code: "subscriptions-paused" as const,
+      about: isInState(snapshot, first) ? "declared" : "undeclared",
       text: `A restore has paused these subscriptions: ${names.join(", ")}${more}. The reason: ${WHY}. Publishers keep WAL for them meanwhile.`,
       hint: waysOut(snapshot, first),
     };

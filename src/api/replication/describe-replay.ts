@@ -2,13 +2,13 @@
 import type { MemberStatus, StandbyStatus } from "../../cluster/observation.ts";
 import { STANDBY_LIMITS } from "../../cluster/parameters/parameter-rules.ts";
 import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
-import type { ClusterDocument } from "../status/cluster-documents.ts";
+import type { Warning } from "../status/warning.ts";
 
 /** What replay was paused for may be forgotten. A query that holds it up is no news while WAL arrives. */
-export function describeHeldReplay(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+export function describeHeldReplay(snapshot: ClusterSnapshot): Warning[] {
   const { members, reign } = snapshot.state;
   const primary = reign === null ? null : statusOf(snapshot, reign.primaryId);
-  return members.flatMap(({ id, name }): ClusterDocument["warnings"] => {
+  return members.flatMap(({ id, name }): Warning[] => {
     const status = statusOf(snapshot, id);
     const postgres = status?.postgres;
     // An operator wants it so.
@@ -18,6 +18,7 @@ export function describeHeldReplay(snapshot: ClusterSnapshot): ClusterDocument["
     return [
       {
         code: "replay-held-up",
+        member: name,
         text: `${name} receives no WAL, because a query holds up replay there. ${WHEN_NEEDED}`,
         hint: `It connects when that query has ended; pg_stat_activity on ${name} lists the sessions.`,
       },
@@ -38,17 +39,14 @@ function lowerLimit({ limits }: MemberStatus, primary: MemberStatus | null): str
   return STANDBY_LIMITS.find((limit) => limits[limit].running < theirs[limit].running);
 }
 
-function describePause(
-  name: string,
-  postgres: StandbyStatus,
-  limit: string | undefined,
-): ClusterDocument["warnings"][number] {
+function describePause(name: string, postgres: StandbyStatus, limit: string | undefined): Warning {
   const paused =
     isReceiving(postgres) || postgres.late !== undefined
       ? `${name} ${isReceiving(postgres) ? "receives WAL" : "runs"}, but replay is paused there: it shows the data of that moment.`
       : `${name} receives no WAL, because replay is paused there: it shows the data of that moment. ${WHEN_NEEDED}`;
   return {
     code: "replay-paused",
+    member: name,
     text: limit === undefined ? paused : `${paused} Its ${limit} is lower than the primary's.`,
     hint:
       limit === undefined

@@ -1,7 +1,7 @@
 /** Warnings about subscriptions that make no progress, miss rows, or would lose some in a failover. */
 import type { SubscriptionTrouble } from "../../cluster/replication/subscriptions.ts";
 import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
-import type { ClusterDocument } from "../status/cluster-documents.ts";
+import type { Warning } from "../status/warning.ts";
 
 /** By the primary's last look. */
 export function subscriptionTroubles(snapshot: ClusterSnapshot): readonly SubscriptionTrouble[] {
@@ -12,22 +12,26 @@ export function subscriptionTroubles(snapshot: ClusterSnapshot): readonly Subscr
 }
 
 /** One for each trouble. */
-export function describeSubscriptionTroubles(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+export function describeSubscriptionTroubles(snapshot: ClusterSnapshot): Warning[] {
   return subscriptionTroubles(snapshot).map(({ database, name, kind, detail }) => {
+    const about = `${name} in ${database}`;
     if (kind === "unmet")
       return {
         code: "subscription-unmet" as const,
+        about,
         text: `In ${database}: ${detail}`,
         hint: "'guacamole subscription list' shows where it stands.",
       };
     if (kind === "stalled")
       return {
         code: "subscription-stalled" as const,
+        about,
         text: `The subscription ${name} in ${database} makes no progress: ${detail}.`,
         hint: "Its publisher keeps WAL for it meanwhile. PostgreSQL's log on the primary has the details.",
       };
     return {
       code: "subscription-unsafe" as const,
+      about,
       text: `The subscription ${name} in ${database} confirms changes that no standby has yet. A failover loses them, and its publisher does not send them again.`,
       hint: `In ${database}: ALTER SUBSCRIPTION "${name.replaceAll('"', '""')}" SET (synchronous_commit = on).`,
     };

@@ -23,6 +23,7 @@ import { restartRoutes } from "../members/restart-routes.ts";
 import { setupRoutes } from "../members/setup-routes.ts";
 import { stopRoutes } from "../members/stop-routes.ts";
 import { upgradeRoutes } from "../members/upgrade-routes.ts";
+import { notificationRoutes } from "../monitoring/notification-routes.ts";
 import { parameterRoutes } from "../parameters/parameter-routes.ts";
 import { suggestRoutes } from "../parameters/suggest-routes.ts";
 import { consumerRoutes, publicationRoutes, subscriptionRoutes } from "../replication/logical-routes.ts";
@@ -61,6 +62,7 @@ export function endpointsOf({ tokenUse, watch, gate, observer }: Services) {
     existingServerRoutes,
     takeoverCompletionRoutes,
     historyRoutes,
+    notificationRoutes,
     auditRoutes(watch.remembered),
     restartRoutes,
     stopRoutes,

@@ -9,9 +9,7 @@ import {
   type Taken,
 } from "../../cluster/status/disk-room.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
-import type { ClusterDocument } from "./cluster-documents.ts";
-
-type Warning = ClusterDocument["warnings"][number];
+import type { Warning } from "./warning.ts";
 
 const PLACES: Readonly<Record<DiskPlace, string>> = {
   data: "PostgreSQL's data",
@@ -96,6 +94,8 @@ function describeDisk(name: string, status: MemberStatus, disk: LowDisk, isPast:
   const remedies = takers.flatMap((each) => remedyFor(each, disk, status) ?? []);
   return {
     code: isFull(disk) ? "disk-full" : "disk-low",
+    member: name,
+    about: path,
     text: sentences.join(" "),
     hint: ["Enlarge the disk, or free space on it.", ...remedies].join(" "),
   };

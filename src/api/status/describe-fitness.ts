@@ -4,10 +4,8 @@ import type { DatabaseTrouble } from "../../cluster/status/database-troubles.ts"
 import { whyUnfit } from "../../cluster/status/fitness.ts";
 import type { RefusalCause } from "../../cluster/status/refusal.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
-import type { ClusterDocument } from "./cluster-documents.ts";
 import { lacksRoomToStart } from "./describe-disks.ts";
-
-type Warnings = ClusterDocument["warnings"];
+import type { Warning } from "./warning.ts";
 
 const byItself = (name: string) =>
   `guacamole restarts or replaces it within seconds where that is safe. Otherwise run 'guacamole member restart ${name}', which also ends a pause of replay`;
@@ -37,7 +35,7 @@ function lacksRoom(snapshot: ClusterSnapshot, id: MemberId): boolean {
 /** A server that ends, as in a restart, refuses sessions for a moment. */
 const TOLD_AFTER_MS = 1_000;
 
-export function describeRefusals(snapshot: ClusterSnapshot): Warnings {
+export function describeRefusals(snapshot: ClusterSnapshot): Warning[] {
   return snapshot.state.members.flatMap(({ id, name }) => {
     const refusal = isUnreachable(snapshot, id) ? undefined : statusOf(snapshot, id)?.checks?.refusal;
     if (refusal === undefined || refusal.forMs < TOLD_AFTER_MS) return [];
@@ -49,6 +47,7 @@ export function describeRefusals(snapshot: ClusterSnapshot): Warnings {
     return [
       {
         code: cause === "full" ? "server-full" : "sessions-refused",
+        member: name,
         text: `PostgreSQL on ${name} refuses ${whom}: ${why}.`,
         hint: cause === "fault" && lacksRoom(snapshot, id) ? FREE_SPACE : HINTS[cause](name),
       },
@@ -59,7 +58,7 @@ export function describeRefusals(snapshot: ClusterSnapshot): Warnings {
 const TROUBLES_TOLD = 5;
 
 /** A trouble that several members have is shown once. */
-export function describeDatabaseTroubles(snapshot: ClusterSnapshot): Warnings {
+export function describeDatabaseTroubles(snapshot: ClusterSnapshot): Warning[] {
   const { reign } = snapshot.state;
   const members = snapshot.state.members.filter(({ kind }) => kind === "data");
   const found = members.flatMap(({ id, name: member }) => {
@@ -68,16 +67,19 @@ export function describeDatabaseTroubles(snapshot: ClusterSnapshot): Warnings {
     return (status?.databases?.troubles ?? []).map((trouble) => ({ ...trouble, id, member, isUnfit }));
   });
   const groups = [...Map.groupBy(found, ({ kind, why }) => `${kind} ${why}`).values()];
-  return groups.slice(0, TROUBLES_TOLD).flatMap((same): Warnings => {
+  return groups.slice(0, TROUBLES_TOLD).flatMap((same): Warning[] => {
     const [first] = same;
     if (first === undefined) return [];
     const databases = [...new Set(same.map(({ database }) => database))];
     const what = `${databases.length > 1 ? "The databases" : "The database"} ${databases.join(", ")}`;
-    const where = [...new Set(same.map(({ member }) => member))].join(", ");
+    const reporters = [...new Set(same.map(({ member }) => member))];
+    const where = reporters.join(", ");
     if (first.kind === "version")
       return [
         {
           code: "collation-differs",
+          about: first.database,
+          reporters,
           text: `${what} on ${where}: ${first.why}. Indexes on text may give wrong results there.`,
           hint: `Give all hosts the same C library and ICU. If that is the new version, run REINDEX DATABASE on the primary, and then ${refreshOf(first)}.`,
         },
@@ -91,6 +93,8 @@ export function describeDatabaseTroubles(snapshot: ClusterSnapshot): Warnings {
     return [
       {
         code: "database-unusable",
+        about: first.database,
+        reporters,
         text: `${what} cannot be ${first.kind === "login" ? "used" : "fully used"} on ${where}: ${first.why}.${consequence}`,
         hint: `${first.kind === "login" && lacksRoom(snapshot, first.id) ? FREE_SPACE : REMEDIES[first.kind]}${isOfPrimaryAlone ? " Meanwhile 'guacamole switchover' moves the primary to another host." : ""}`,
       },

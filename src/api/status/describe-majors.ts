@@ -1,14 +1,15 @@
 import { UNTESTED_HINT, whyUntested } from "../../cluster/members/tested-majors.ts";
 import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
-import type { ClusterDocument } from "./cluster-documents.ts";
+import type { Warning } from "./warning.ts";
 
 /** One warning for each major version of PostgreSQL that members have, and that this release was never tested with. */
-export function describeUntestedMajors(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+export function describeUntestedMajors(snapshot: ClusterSnapshot): Warning[] {
   const byMajor = Map.groupBy(snapshot.state.members, ({ id }) => statusOf(snapshot, id)?.postgresMajor);
   return [...byMajor].flatMap(([major, members]) => {
     const why = major === undefined ? null : whyUntested(major);
     if (why === null) return [];
-    const text = `PostgreSQL ${major} is on ${members.map(({ name }) => name).join(", ")}: ${why}.`;
-    return [{ code: "postgres-untested", text, hint: UNTESTED_HINT }];
+    const reporters = members.map(({ name }) => name);
+    const text = `PostgreSQL ${major} is on ${reporters.join(", ")}: ${why}.`;
+    return [{ code: "postgres-untested", about: String(major), reporters, text, hint: UNTESTED_HINT }];
   });
 }

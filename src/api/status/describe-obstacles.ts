@@ -3,12 +3,10 @@ import type { MemberStatus } from "../../cluster/observation.ts";
 import { memberName } from "../../cluster/state.ts";
 import { type Holder, type Obstacles, stopsWrites, type Wraparound } from "../../cluster/status/obstacles.ts";
 import { type ClusterSnapshot, isUnreachable, seenPrimary, statusOf } from "../http/cluster-snapshot.ts";
-import type { ClusterDocument } from "./cluster-documents.ts";
 import { lacksRoomToStart } from "./describe-disks.ts";
+import type { Warning } from "./warning.ts";
 
-type Warnings = ClusterDocument["warnings"];
-
-export function describeObstacles(snapshot: ClusterSnapshot): Warnings {
+export function describeObstacles(snapshot: ClusterSnapshot): Warning[] {
   return [...describeNames(snapshot), ...describeUpstreams(snapshot), ...describeWraparound(snapshot)];
 }
 
@@ -22,7 +20,7 @@ function foundBy(snapshot: ClusterSnapshot): readonly (Obstacles & { readonly me
 const NAMES_HINT =
   "Repair DNS on these hosts, or put the names into /etc/hosts: the rest happens by itself. A name that exists only while its container runs comes back with it.";
 
-function describeNames(snapshot: ClusterSnapshot): Warnings {
+function describeNames(snapshot: ClusterSnapshot): Warning[] {
   const told = foundBy(snapshot).flatMap(({ member, names = [] }) =>
     names.length === 0
       ? []
@@ -30,11 +28,12 @@ function describeNames(snapshot: ClusterSnapshot): Warnings {
   );
   if (told.length === 0) return [];
   const text = `${told.join("; ")}. Open connections go on, but a failover or a restart needs new ones.`;
-  return [{ code: "name-unresolved", text, hint: NAMES_HINT }];
+  const reporters = foundBy(snapshot).flatMap(({ member, names = [] }) => (names.length === 0 ? [] : member));
+  return [{ code: "name-unresolved", reporters, text, hint: NAMES_HINT }];
 }
 
 /** A primary that does not run refuses everybody, and that is said elsewhere. */
-function describeUpstreams(snapshot: ClusterSnapshot): Warnings {
+function describeUpstreams(snapshot: ClusterSnapshot): Warning[] {
   const { reign } = snapshot.state;
   if (reign === null || seenPrimary(snapshot) === null) return [];
   const primary = memberName(snapshot.state, reign.primaryId);
@@ -44,6 +43,7 @@ function describeUpstreams(snapshot: ClusterSnapshot): Warnings {
     return [
       {
         code: "primary-unreachable",
+        member,
         text: `${member} gets no WAL, because it cannot connect to PostgreSQL on ${primary}: ${upstream.why}`,
         hint: `Repair what this message names. ${member} keeps trying, and streams again by itself.`,
       },
@@ -119,7 +119,7 @@ export function namesBeforeMajority({ selfStatus }: ClusterSnapshot): string {
     : "First make the names of the other members resolve on this host. If that is not enough: ";
 }
 
-function describeWraparound(snapshot: ClusterSnapshot): Warnings {
+function describeWraparound(snapshot: ClusterSnapshot): Warning[] {
   const { reign } = snapshot.state;
   const wraparound = reign === null ? undefined : statusOf(snapshot, reign.primaryId)?.obstacles?.wraparound;
   if (reign === null || wraparound === undefined) return [];

@@ -8,6 +8,7 @@ import { READ_ONLY, type ReadOnlyDefaults } from "../../cluster/status/read-only
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
 import { sourceOfFile } from "../parameters/describe-parameters.ts";
 import type { ClusterDocument } from "./cluster-documents.ts";
+import type { Warning } from "./warning.ts";
 
 type Told = ClusterDocument["advice"];
 type Override = ReadOnlyDefaults["overrides"][number];
@@ -16,9 +17,11 @@ const UNLESS = "unless a session turns that off";
 const OPEN_SESSIONS = "Open sessions keep the old value until they reconnect.";
 const NAMES_TOLD = 5;
 
-export function describeReadOnly(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+export function describeReadOnly(snapshot: ClusterSnapshot): Warning[] {
   return [
-    ...snapshot.state.members.flatMap((member) => describeServer(snapshot, member)),
+    ...snapshot.state.members.flatMap((member) =>
+      describeServer(snapshot, member).map((told) => ({ ...told, member: member.name })),
+    ),
     ...describeOverrides(overridesOf(snapshot).filter((each) => !mayBeMeant(snapshot, each))),
   ].map((warning) => ({ code: "read-only-by-default", ...warning }));
 }

@@ -15,6 +15,7 @@ import { describeDifferentTls } from "../identity/describe-own-tls.ts";
 import { describeKeptData } from "../members/describe-kept-data.ts";
 import { describeStop } from "../members/describe-member.ts";
 import { describeReleases } from "../members/describe-releases.ts";
+import { describeFailingReceivers } from "../monitoring/describe-receivers.ts";
 import { describeConsumers, LOST } from "../replication/describe-consumers.ts";
 import { describeLostSlots } from "../replication/describe-lost-slots.ts";
 import { describePausedSubscriptions } from "../replication/describe-paused.ts";
@@ -27,9 +28,15 @@ import { describeDatabaseTroubles, describeRefusals } from "./describe-fitness.t
 import { describeUntestedMajors } from "./describe-majors.ts";
 import { describeObstacles, namesBeforeMajority } from "./describe-obstacles.ts";
 import { adviceOnReadOnly, describeReadOnly } from "./describe-read-only.ts";
+import type { Warning } from "./warning.ts";
 
 /** Everything that a person should know or repair. */
 export function describeWarnings(snapshot: ClusterSnapshot, now: string): ClusterDocument["warnings"] {
+  return findWarnings(snapshot, now).map(({ code, text, hint }) => ({ code, text, hint }));
+}
+
+/** The same, each with what it is about. */
+export function findWarnings(snapshot: ClusterSnapshot, now: string): Warning[] {
   return [
     ...describeLostMajority(snapshot),
     ...describeDisks(snapshot),
@@ -59,6 +66,7 @@ export function describeWarnings(snapshot: ClusterSnapshot, now: string): Cluste
     ...describeCertificateProblems(snapshot),
     ...describeDifferentTls(snapshot),
     ...describeSyslogProblems(snapshot),
+    ...describeFailingReceivers(snapshot),
     ...describeUntestedMajors(snapshot),
     ...describeReleases(snapshot),
     ...describeAuthorityChange(snapshot),
@@ -69,7 +77,7 @@ export function describeWarnings(snapshot: ClusterSnapshot, now: string): Cluste
  * Only the answering member can report this. If a majority is connected, an election is running, which needs no
  * warning.
  */
-function describeLostMajority(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+export function describeLostMajority(snapshot: ClusterSnapshot): Warning[] {
   const { state, raft, selfId, observations } = snapshot;
   const others = state.members.filter(({ id }) => id !== selfId);
   const heard = raft.voterIds.filter((id) => id === selfId || observations.get(id)?.isConnected === true);
@@ -118,7 +126,7 @@ function adviceOnTls({ spec, initialization, requiresTls }: ClusterState): Clust
   return requiresTls === true || spec.access !== undefined || initialization === null ? [] : [TLS_ADVICE];
 }
 
-function describeBreakGlass({ breakGlass = [], tokens }: ClusterState): ClusterDocument["warnings"] {
+function describeBreakGlass({ breakGlass = [], tokens }: ClusterState): Warning[] {
   return breakGlass
     .filter(({ ended }) => ended === null)
     .map((grant) => {
@@ -128,18 +136,22 @@ function describeBreakGlass({ breakGlass = [], tokens }: ClusterState): ClusterD
       return until === null
         ? {
             code: "break-glass-waiting",
+            about: grant.id,
+            reporters: [],
             text: `Break-glass access ${what} waits for an approval: ${grant.reason}`,
             hint: `Somebody else can approve it: 'guacamole break-glass approve ${grant.id}'.`,
           }
         : {
             code: "break-glass-open",
+            about: grant.id,
+            reporters: [],
             text: `Break-glass access is open ${what} until ${toInstant(until)}: ${grant.reason}`,
             hint: `'guacamole break-glass revoke ${grant.id}' ends it.`,
           };
     });
 }
 
-function describeUnguarded(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+function describeUnguarded(snapshot: ClusterSnapshot): Warning[] {
   const { reign, spec } = snapshot.state;
   const postgres = reign === null ? undefined : statusOf(snapshot, reign.primaryId)?.postgres;
   const unguarded = postgres?.kind === "primary" ? (postgres.unguarded ?? []) : [];
@@ -153,7 +165,7 @@ function describeUnguarded(snapshot: ClusterSnapshot): ClusterDocument["warnings
   ];
 }
 
-function describeRivals(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+function describeRivals(snapshot: ClusterSnapshot): Warning[] {
   const { state } = snapshot;
   const postgres = state.reign === null ? undefined : statusOf(snapshot, state.reign.primaryId)?.postgres;
   if (postgres?.kind !== "primary") return [];
@@ -166,6 +178,7 @@ function describeRivals(snapshot: ClusterSnapshot): ClusterDocument["warnings"] 
     return [
       {
         code: "standby-name-shared",
+        member: name,
         text: `More than one server receives WAL under the name of ${name} (${rivals.join("; ")}). Commits do not wait for ${name} until only one does.`,
         hint: `If the host of ${name} was copied, stop guacamole and PostgreSQL on the copy. If it is another program, give it another application_name.`,
       },
@@ -173,7 +186,7 @@ function describeRivals(snapshot: ClusterSnapshot): ClusterDocument["warnings"] 
   });
 }
 
-function describeDeclared(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+function describeDeclared(snapshot: ClusterSnapshot): Warning[] {
   const { reign } = snapshot.state;
   const declared = reign === null ? undefined : statusOf(snapshot, reign.primaryId)?.declared;
   const { impossible = 0, drift = 0 } = declared ?? {};
@@ -189,7 +202,7 @@ function describeDeclared(snapshot: ClusterSnapshot): ClusterDocument["warnings"
 
 const OVERLAPS_TOLD = 5;
 
-function describeOverlaps({ spec }: ClusterState, now: string): ClusterDocument["warnings"] {
+function describeOverlaps({ spec }: ClusterState, now: string): Warning[] {
   const told = Object.entries(spec.declared?.roles ?? {}).flatMap(([role, { logins, isAbsent }]) => {
     if (logins === undefined || isAbsent === true || previousState(logins, now) === "ended") return [];
     const { newest, previous } = logins;
@@ -202,13 +215,14 @@ function describeOverlaps({ spec }: ClusterState, now: string): ClusterDocument[
   return [
     {
       code: "passwords-overlap",
+      reporters: [],
       text: `The previous password still works for ${told.slice(0, OVERLAPS_TOLD).join("; ")}${more}.`,
       hint: "'guacamole role overlap' ends or extends that time.",
     },
   ];
 }
 
-function describeStartProblems(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+function describeStartProblems(snapshot: ClusterSnapshot): Warning[] {
   return snapshot.state.members.flatMap(({ id, name }) => {
     const status = statusOf(snapshot, id);
     const why = status?.startProblem;
@@ -220,12 +234,12 @@ function describeStartProblems(snapshot: ClusterSnapshot): ClusterDocument["warn
     const hint = lacksRoomToStart(status)
       ? `Enlarge the full disk of ${name}, or free space on it: PostgreSQL then starts by itself.`
       : ofParameter;
-    return [{ code: "start-refused", text: `${name}: ${why}.`, hint }];
+    return [{ code: "start-refused", member: name, text: `${name}: ${why}.`, hint }];
   });
 }
 
 /** Roles and databases are replicated, so most members report the same problem. It is shown once. */
-function describeEntryProblems(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+function describeEntryProblems(snapshot: ClusterSnapshot): Warning[] {
   const problems = snapshot.state.members.flatMap(({ id, name }) => {
     const entry = statusOf(snapshot, id)?.entry;
     return entry === undefined ? [] : [{ name, ...entry }];
@@ -234,6 +248,7 @@ function describeEntryProblems(snapshot: ClusterSnapshot): ClusterDocument["warn
     const [{ why, remedy } = { why: "", remedy: "" }] = same;
     return {
       code: "superuser-locked-out",
+      reporters: same.map(({ name }) => name),
       text: `guacamole cannot log in to PostgreSQL as superuser on ${same.map(({ name }) => name).join(", ")}: ${why}. Failover works; declared roles and break-glass access do not.`,
       hint: `As another superuser, on the primary: ${remedy}.`,
     };
@@ -241,7 +256,7 @@ function describeEntryProblems(snapshot: ClusterSnapshot): ClusterDocument["warn
 }
 
 /** It may be forgotten, and the cluster survives one failure fewer meanwhile. */
-function describeStopped(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+function describeStopped(snapshot: ClusterSnapshot): Warning[] {
   return snapshot.state.members.flatMap((member) => {
     const { name } = member;
     const stopped = describeStop(snapshot.state, member);
@@ -252,6 +267,8 @@ function describeStopped(snapshot: ClusterSnapshot): ClusterDocument["warnings"]
     return [
       {
         code: "member-stopped",
+        member: name,
+        reporters: [],
         text: `${what}, by ${by} since ${at}${reason === null ? "" : `: ${reason}`}.`,
         hint: `'guacamole ${command} ${name}' brings it back.`,
       },
@@ -266,7 +283,7 @@ const KEPT_BYTES_TOLD = 2 ** 30;
  * Slots are not copied to other members. After a change of the primary they stay on the old one, and keep WAL until
  * its disk is full.
  */
-function describeIdleSlots(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+function describeIdleSlots(snapshot: ClusterSnapshot): Warning[] {
   const { members, reign } = snapshot.state;
   const ours = describeSlots(snapshot).map(({ name }) => name);
   const isOurs = (name: string) => ours.includes(name) || isMemberSlot(name);
@@ -282,6 +299,7 @@ function describeIdleSlots(snapshot: ClusterSnapshot): ClusterDocument["warnings
     return [
       {
         code: "slot-unused",
+        member: name,
         text: `${where} keeps WAL for replication slots that nothing uses: ${slots.join(", ")}. Slots stay behind at a failover or switchover.`,
         hint: idleSlotHint(snapshot.state, first, name, isPrimary),
       },
@@ -300,7 +318,7 @@ function idleSlotHint({ spec }: ClusterState, slot: NamedSlot, member: string, i
 }
 
 /** A declared slot that keeps much WAL on the primary, or that a member does not have as declared. */
-function describeDeclaredSlots(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+function describeDeclaredSlots(snapshot: ClusterSnapshot): Warning[] {
   const { reign } = snapshot.state;
   const primary = reign === null ? null : memberName(snapshot.state, reign.primaryId);
   return describeSlots(snapshot).flatMap(({ name, owner, isDeclared, members }) => {
@@ -314,6 +332,7 @@ function describeDeclaredSlots(snapshot: ClusterSnapshot): ClusterDocument["warn
         ? []
         : [
             {
+              member: problem.member,
               text: `The replication slot ${slot} is missing on ${problem.member}: ${problem.problem}.`,
               hint: `It is tried again by itself. ${remove} gives it up.`,
             },
@@ -327,12 +346,12 @@ function describeDeclaredSlots(snapshot: ClusterSnapshot): ClusterDocument["warn
             },
           ]),
     ];
-    return warnings.map((warning) => ({ code: "slot-behind" as const, ...warning }));
+    return warnings.map((warning) => ({ code: "slot-behind" as const, about: name, ...warning }));
   });
 }
 
 /** Only the primary archives WAL. Its disk keeps WAL until the archive accepts it. */
-function describeArchiveFailure({ state, ...others }: ClusterSnapshot): ClusterDocument["warnings"] {
+function describeArchiveFailure({ state, ...others }: ClusterSnapshot): Warning[] {
   const { reign } = state;
   const failure =
     reign === null ? undefined : statusOf({ state, ...others }, reign.primaryId)?.archiveFailure;
@@ -352,7 +371,7 @@ function describeArchiveFailure({ state, ...others }: ClusterSnapshot): ClusterD
 }
 
 /** Two histories in one archive, or a copy that was cut short when the old primary died. */
-function describeArchiveConflicts(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+function describeArchiveConflicts(snapshot: ClusterSnapshot): Warning[] {
   const { reign } = snapshot.state;
   const conflicts =
     (reign === null ? undefined : statusOf(snapshot, reign.primaryId)?.archive?.conflicts) ?? [];
@@ -366,10 +385,11 @@ function describeArchiveConflicts(snapshot: ClusterSnapshot): ClusterDocument["w
   ];
 }
 
-function describeCertificateProblems(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+function describeCertificateProblems(snapshot: ClusterSnapshot): Warning[] {
   return snapshot.state.members.flatMap(({ id, name }) =>
     (statusOf(snapshot, id)?.certificates?.problems ?? []).map((problem) => ({
       code: "certificate",
+      member: name,
       text: `${name}: ${problem}`,
       hint: `'guacamole member list' shows when certificates expire; the log of ${name} has the details.`,
     })),
@@ -377,7 +397,7 @@ function describeCertificateProblems(snapshot: ClusterSnapshot): ClusterDocument
 }
 
 /** The audit trail itself is complete. Only the copy in syslog lacks entries. */
-function describeSyslogProblems(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+function describeSyslogProblems(snapshot: ClusterSnapshot): Warning[] {
   return snapshot.state.members.flatMap(({ id, name }) => {
     const syslog = statusOf(snapshot, id)?.syslog;
     if (syslog === undefined) return [];
@@ -390,11 +410,12 @@ function describeSyslogProblems(snapshot: ClusterSnapshot): ClusterDocument["war
         ? []
         : [
             {
+              about: "lost",
               text: `${name}: up to ${lost} entries of the audit trail did not reach ${target}`,
               hint: LOST_HINT,
             },
           ]),
-    ].map((warning) => ({ code: "audit-syslog", ...warning }));
+    ].map((warning) => ({ code: "audit-syslog", member: name, ...warning }));
   });
 }
 

@@ -20,6 +20,7 @@ import { formCommand, joinCommand } from "../members/setup-commands.ts";
 import { backupStateCommand, consensusCommand } from "../members/state-commands.ts";
 import { maintenanceCommand } from "../members/stop-commands.ts";
 import { upgradeCommand } from "../members/upgrade-commands.ts";
+import { notifyCommand } from "../monitoring/notify-commands.ts";
 import { configCommand } from "../parameters/config-commands.ts";
 import { publicationCommand } from "../replication/publication-commands.ts";
 import { slotCommand } from "../replication/slot-commands.ts";
@@ -95,6 +96,7 @@ export function createProgram(
     .addCommand(auditCommand(ports))
     .addCommand(consensusCommand(ports))
     .addCommand(hooksCommand(ports))
+    .addCommand(notifyCommand(ports))
     .commandsGroup("Change the primary, restart PostgreSQL")
     .addCommand(switchoverCommand(ports))
     .addCommand(failoverCommand(ports))

@@ -110,6 +110,9 @@ export interface EventFields {
   };
   /** `sessions`: the first few of `count`. */
   readonly "replay.freed": OfMember & { how: FreedReplay["how"]; sessions: string; count: number };
+  readonly "warning.begun": WarningFields & { hint: string };
+  /** `text`: as at its beginning. */
+  readonly "warning.ended": WarningFields & { begunAtMs: number };
   readonly "hook.ran": HookFields;
   readonly "hook.failed": HookFields;
   readonly "config.drift": DriftFields;
@@ -119,6 +122,7 @@ export interface EventFields {
 type OfMember = { member: string };
 type OfOperation = { operation: string };
 type TokenFields = { token: string; scope: Scope; name?: string };
+type WarningFields = { code: string; member: string | null; about: string | null; text: string };
 type HookFields = { member: string; hook: string; attempts: number; detail: string };
 type DriftFields = { member: string; place: "file" | "alter-system"; names: string };
 type GrantFields = { grant: string; role: string; address: string; durationMs: number };

@@ -10,6 +10,7 @@ import type { FoundingConfig } from "../../founding/founder.ts";
 import { parseWatchdogMode, WATCHDOG_MODES, type WatchdogMode } from "../../supervisor/failover/watchdog.ts";
 import { defaultSocketPath } from "../../supervisor/supervise.ts";
 import { FACILITIES, parseSyslogTarget, type SyslogConfig } from "../history/syslog-target.ts";
+import { buildNotify, type NotifyConfig } from "../monitoring/notify-config.ts";
 import {
   buildCertificateFiles,
   buildOwnTls,
@@ -41,6 +42,8 @@ export interface MemberConfig {
   readonly watchdog: WatchdogConfig;
   /** Null: there are none. */
   readonly hooks: HooksConfig | null;
+  /** Null: this host names no receiver of notifications. */
+  readonly notify: NotifyConfig | null;
   /** Where entries of the audit trail are sent. Null: nowhere. */
   readonly syslog: SyslogConfig | null;
   readonly tags: MemberTags;
@@ -405,6 +408,7 @@ function build(reader: Reader, facts: HostFacts, warnings: readonly string[]): M
     supervisorSocket: reader.path("supervisor.socket", supervisorSocketPath(dataDir, postgres)),
     watchdog: buildWatchdog(reader),
     hooks: buildHooks(reader),
+    notify: buildNotify(reader, reader.number("hooks.timeout-seconds", HOOK_SECONDS) * 1_000),
     syslog: buildSyslog(reader),
     tags: buildTags(reader),
     balancing: buildBalancing(reader),

@@ -13,6 +13,9 @@ import { asSystemUser } from "../../supervisor/process/spawn.ts";
 import type { HooksConfig, MemberConfig } from "../config/config.ts";
 import { readPair } from "../identity/own-certificate.ts";
 import { readMemberTls } from "../members/member-files.ts";
+import { hookUserOf } from "../monitoring/event-hook.ts";
+import type { WebhookConfig } from "../monitoring/notify-config.ts";
+import { readWebhookFiles } from "../monitoring/webhook.ts";
 import type { CertificateFiles, OwnTlsConfig } from "../own-tls/config.ts";
 import { listProblems, readClients, readShown } from "../own-tls/files.ts";
 import { whyClientsWait, whyShownWaits } from "../own-tls/validity.ts";
@@ -22,7 +25,7 @@ const DAY_MS = 86_400_000;
 const ENDS_SOON_MS = 14 * DAY_MS;
 
 export function examineFiles(
-  { dataDir, apiCertificate, syslog, hooks, postgres }: MemberConfig,
+  { dataDir, apiCertificate, syslog, hooks, notify, postgres }: MemberConfig,
   wallMs: number,
 ): readonly HostFinding[] {
   return [
@@ -33,6 +36,8 @@ export function examineFiles(
     ...examineOwnTls(postgres?.ownTls ?? null, wallMs),
     ...(syslog?.caFile == null ? [] : [examineAuthority(syslog.caFile)]),
     ...(hooks === null || postgres === null ? [] : examineHooks(hooks, postgres.user)),
+    ...(notify?.hook == null ? [] : [examineHook(notify.hook.program, hookUserOf(postgres))]),
+    ...(notify?.webhook == null ? [] : [examineWebhook(notify.webhook)]),
   ];
 }
 
@@ -109,15 +114,28 @@ function examineAuthority(caFile: string): HostFinding {
 function examineHooks(hooks: HooksConfig, user: string): readonly HostFinding[] {
   const { onRoleChange, beforeSwitchover, afterSwitchover, afterFailover } = hooks;
   const programs = [...new Set([onRoleChange, beforeSwitchover, afterSwitchover, afterFailover])];
-  return programs.flatMap((program): readonly HostFinding[] => {
-    if (program === null) return [];
-    const flaw = whyNotRun(program, user);
-    const subject = "hook";
-    if (flaw === null) return [{ subject, state: "good", detail: program, hint: null }];
-    return [
-      { subject, state: "doubtful", detail: flaw, hint: "Correct [hooks]: this hook would always fail." },
-    ];
-  });
+  return programs.flatMap((program) => (program === null ? [] : examineHook(program, user)));
+}
+
+function examineHook(program: string, user: string): HostFinding {
+  const flaw = whyNotRun(program, user);
+  const subject = "hook";
+  if (flaw === null) return { subject, state: "good", detail: program, hint: null };
+  return { subject, state: "doubtful", detail: flaw, hint: "Correct [hooks]: this hook would always fail." };
+}
+
+function examineWebhook(config: WebhookConfig): HostFinding {
+  const subject = "webhook";
+  const files = readWebhookFiles(config);
+  if (!files.ok)
+    return {
+      subject,
+      state: "doubtful",
+      detail: files.error,
+      hint: "Correct [notify]: this host sends nothing.",
+    };
+  const detail = config.secretFile === null ? "not signed" : `signed with ${config.secretFile}`;
+  return { subject, state: "good", detail, hint: "'guacamole notify test' tries the receiver." };
 }
 
 /** As a sentence. Null: it can be run. */

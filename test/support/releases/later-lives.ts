@@ -37,6 +37,8 @@ export function livesOfLevel6(): Readonly<Record<string, Life>> {
   return { "going-on": goingOnLife(), restore: restoreLife() };
 }
 
+const LOW_DISK = { code: "disk-low", member: "m3", about: "/data" };
+
 function restoreLife(): Life {
   const [memberId, operationId] = [id(2), "op-restore"];
   const shown = { epoch: epoch(1), memberId, position: position(3, 4_096), expiresAtMs: FOR_EVER_MS };
@@ -56,6 +58,13 @@ function restoreLife(): Life {
     .ann({ kind: "reinitialize-member", memberId: id(3), operationId: "op-reinit", dataId: "given-up" })
     .ann({ kind: "note-request" })
     .leader({ kind: "ask-password", memberId: id(3), isAsked: true })
+    .leader({
+      kind: "note-warnings",
+      begun: [{ ...LOW_DISK, text: "low", hint: "Free space.", reporters: ["m3"] }],
+      ended: [],
+    })
+    .leader({ kind: "note-warnings", begun: [], ended: [LOW_DISK] })
+    .leader({ kind: "note-delivery", receiverId: "webhook-1", eventId: 7 })
     .leader({ kind: "note-replay-freed", memberId: id(3), how: "terminate", sessions: ["process 7"] })
     .leader(appointed(2, 1, []));
 }

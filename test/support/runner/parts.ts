@@ -199,6 +199,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   "manual-recipes": onHosts(
     MANUAL,
     ...["backup-and-restore", "pgbackrest", "lone-member", "replication", "logical-replication", "security"],
+    "notifications",
   ),
 
   // The manual: existing databases.
@@ -216,6 +217,8 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     "copy-data",
     "patroni-counterparts",
   ),
+
+  monitoring: lives("notifications"),
 
   // The random operator.
   soak: [paths("test/soak")],

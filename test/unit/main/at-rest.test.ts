@@ -2,6 +2,7 @@
  * What a host may do in a minute in which nothing happens. Whatever has no line in a budget may do nothing, so a new loop either sleeps
  * until it has work (`Idle` in `agent/wakeable-loop.ts`), or is given one here.
  */
+
 import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -14,6 +15,8 @@ import type { MemberStatus } from "../../../src/cluster/observation.ts";
 import type { OwnPostgres } from "../../../src/main/local-postgres.ts";
 import { declareLoops } from "../../../src/main/loops.ts";
 import type { MemberProcessOptions } from "../../../src/main/member-options.ts";
+import { Notifier } from "../../../src/main/monitoring/notifier.ts";
+import { WarningWatch } from "../../../src/main/monitoring/warning-watch.ts";
 import { HealthRelay } from "../../../src/main/status/health-relay.ts";
 import type { SupervisorLink } from "../../../src/main/supervisor-link.ts";
 import { Watchdog } from "../../../src/supervisor/failover/watchdog.ts";
@@ -25,6 +28,7 @@ import { CALM_DESCRIPTORS_MIN, descriptorsMax } from "../../../src/supervisor/st
 import { HealthResponder } from "../../../src/supervisor/status/health-responder.ts";
 import { Supervisor } from "../../../src/supervisor/supervisor.ts";
 import { CountingClock } from "../../support/counting-clock.ts";
+import { WatchedCluster } from "../../support/monitoring/watched-cluster.ts";
 import {
   clusterState,
   clusterView,
@@ -227,7 +231,7 @@ test.each([
     hooks: null,
     reports: () => [],
   });
-  const options = { config: { dataDir: root }, clock, log } as unknown as MemberProcessOptions;
+  const options = { config: { dataDir: root, notify: null }, clock, log } as unknown as MemberProcessOptions;
   const loops = [...declareLoops(options, { ...common, memberLoop, local }).loops, leaderLoop];
   for (const loop of loops) loop.start();
   const tooOften = await overspent(clock, budget);
@@ -238,6 +242,27 @@ test.each([
     warnings: [],
     leader: "steady",
   });
+});
+
+test.each([
+  ["the leader", "m2", { "warning-watch: turns": 12 }],
+  ["the sender", "m1", {}],
+])("warnings and notifications cost %s no more than this", async (_, name, budget) => {
+  using clock = new CountingClock(NOW_MS);
+  const webhook = { url: "http://127.0.0.1:1/", secretFile: null, caFile: null };
+  const cluster = new WatchedCluster(clock);
+  const watcher = cluster.watcher(name);
+  const config = { webhook, hook: null, events: [], minSeverity: "info" } as const;
+  const notifier = new Notifier(watcher, config, { name, dataDir: root, postgres: null });
+  const loops = [new WarningWatch(watcher), ...(name === "m1" ? [notifier] : [])];
+  for (const loop of loops) loop.start();
+  await cluster.pass(5);
+  clock.counts.clear();
+  await cluster.pass(60);
+  for (const loop of loops) await loop.stop();
+  expect(Object.fromEntries(clock.counts)).toEqual(budget);
+  // The receiver's first position.
+  expect(cluster.entries).toBe(name === "m1" ? 1 : 0);
 });
 
 test("the timers of a supervisor that hears its member stay within their budget", async () => {

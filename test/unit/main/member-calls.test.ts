@@ -13,6 +13,7 @@ const witness: CalledMember = {
   unloggedTables: null,
   ownSettings: null,
   catalogLoop: null,
+  notifier: null,
   hooks: null,
   backupDirectory: null,
 };

@@ -78,6 +78,7 @@ const NEEDS: Readonly<Record<string, Need>> = {
   "get /v1/history": "viewer",
   "get /v1/history/{number}": "viewer",
   "get /v1/hooks": "viewer",
+  "post /v1/notifications/test": "admin",
   "post /v1/join": "local",
   "get /v1/members": "viewer",
   "post /v1/members": "admin",

@@ -20,6 +20,7 @@ test("only these writes are actions, which see to a repeated request themselves"
     "PATCH /v1/members/:name",
     // Repeating them is harmless.
     "POST /v1/cluster/takeover",
+    "POST /v1/notifications/test",
     "POST /v1/members/:name/reload",
     // Their answers have a secret, or a certificate that is not stored.
     "POST /v1/access/roles/:name/certificate",

@@ -1,0 +1,21 @@
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import type { Warning } from "../status/warning.ts";
+
+/** One warning for each receiver of notifications that has long been failing, however many hosts try it. */
+export function describeFailingReceivers(snapshot: ClusterSnapshot): Warning[] {
+  const failing = snapshot.state.members
+    .filter(({ id }) => !isUnreachable(snapshot, id))
+    .flatMap(({ id, name }) => (statusOf(snapshot, id)?.receivers ?? []).map((each) => ({ ...each, name })))
+    .filter(({ isFailingLong }) => isFailingLong);
+  return [...Map.groupBy(failing, ({ id }) => id)].map(([id, same]) => {
+    const reporters = same.map(({ name }) => name);
+    const what = same[0]?.kind === "webhook" ? "the webhook" : "the hook on-event";
+    return {
+      code: "notifications-failing",
+      about: id,
+      reporters,
+      text: `Notifications from ${reporters.join(", ")} do not reach ${what}: ${same[0]?.problem}.`,
+      hint: "They wait, and are sent when it accepts them. 'guacamole notify test' shows what it answers to each host.",
+    };
+  });
+}

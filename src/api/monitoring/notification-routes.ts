@@ -1,0 +1,59 @@
+import { t } from "elysia";
+import type { Member } from "../../cluster/member.ts";
+import { TEST_RECEIVERS } from "../../cluster/monitoring/calls.ts";
+import { heardStatus } from "../../cluster/monitoring/hearing.ts";
+import { NOTIFYING_LEVEL } from "../../cluster/monitoring/receivers.ts";
+import { namedMember, readSnapshot } from "../http/cluster-snapshot.ts";
+import { action } from "../http/endpoint.ts";
+import { closed, memberName, orNull } from "../http/schema.ts";
+
+const TrialsSchema = t.Object(
+  {
+    trials: t.Array(
+      t.Object({
+        member: t.String(),
+        receiver: orNull(
+          t.String({ description: "`webhook` or `on-event`. Null: the member could not be asked" }),
+        ),
+        isOk: t.Boolean(),
+        detail: t.String({ description: "What the receiver answered, or why it did not" }),
+      }),
+      { description: "One for each receiver of each host" },
+    ),
+    sendsEvents: t.Boolean({
+      description: "False until an upgrade is finished: only a lost majority is sent",
+    }),
+  },
+  { title: "NotificationTrials" },
+);
+
+export const notificationRoutes = [
+  action("POST /v1/notifications/test", {
+    scope: "admin",
+    group: "operations",
+    summary: "Send a test notification from each host",
+    description:
+      "To the webhook and the hook on-event that the host's guacamole.toml names. It is sent once, whatever [notify] chooses.",
+    body: t.Object({ member: t.Optional(memberName) }, closed),
+    answers: { 200: TrialsSchema },
+    takesKey: false,
+    async run({ ports, body }) {
+      const snapshot = readSnapshot(ports);
+      const { state } = snapshot;
+      const tryFrom = async ({ id, name: member }: Member) => {
+        const status = heardStatus(snapshot, id);
+        // Members of earlier releases have none, and do not know the call.
+        if (status !== null && status.receivers === undefined) return [];
+        const asked = await ports.ask(id, TEST_RECEIVERS, null);
+        if (!asked.ok)
+          return [
+            { member, receiver: null, isOk: false, detail: `no answer from the member: ${asked.error}` },
+          ];
+        return asked.value.map((trial) => ({ member, ...trial }));
+      };
+      const members = body.member === undefined ? state.members : [namedMember(state, body.member)];
+      const trials = await Promise.all(members.map(tryFrom));
+      return { trials: trials.flat(), sendsEvents: state.featureLevel >= NOTIFYING_LEVEL };
+    },
+  }),
+];

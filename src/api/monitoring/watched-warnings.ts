@@ -1,0 +1,109 @@
+/** What becomes an event when it begins and ends: the warnings of `status`, and three conditions that it shows in other places. */
+
+import { heardStatus } from "../../cluster/monitoring/hearing.ts";
+import type { BegunWarning, OpenWarning } from "../../cluster/monitoring/open-warnings.ts";
+import { memberByName, memberName } from "../../cluster/state.ts";
+import { type ClusterSnapshot, seenPrimary, writability } from "../http/cluster-snapshot.ts";
+import type { Warning } from "../status/warning.ts";
+import { describeLostMajority, findWarnings } from "../status/warnings.ts";
+import type { FailoverReadiness } from "./failover-readiness.ts";
+import type { WarningCode } from "./warning-codes.ts";
+
+type Watched = Omit<Warning, "code"> & { readonly code: WarningCode };
+
+/** As the leader sees them. */
+export function watchedWarnings(
+  snapshot: ClusterSnapshot,
+  failover: FailoverReadiness | null,
+  now: string,
+): readonly BegunWarning[] {
+  return [
+    ...describeService(snapshot, failover),
+    ...describeUnheard(snapshot),
+    ...findWarnings(snapshot, now),
+  ].map(recorded);
+}
+
+/** Whether a warning that is not found has ended. Of a member that is not heard nothing is known. */
+export function canTell(
+  snapshot: ClusterSnapshot,
+  found: readonly BegunWarning[],
+  open: OpenWarning,
+): boolean {
+  const isFull = ({ code, member, about }: BegunWarning) =>
+    code === "disk-full" && member === open.member && about === open.about;
+  if (open.code === "disk-low" && found.some(isFull)) return false;
+  if (open.reporters === null) return seenPrimary(snapshot) !== null;
+  return open.reporters.every((name) => {
+    const member = memberByName(snapshot.state, name);
+    return member === undefined || heardStatus(snapshot, member.id) !== null;
+  });
+}
+
+/** What a member without a leader says by itself. Connections may still be open, so `status` may not have this warning. */
+export function leaderlessWarning(snapshot: ClusterSnapshot): BegunWarning {
+  const member = memberName(snapshot.state, snapshot.selfId);
+  const [told] = describeLostMajority(snapshot);
+  return recorded({
+    code: "majority-lost",
+    member,
+    text: `${member}: ${told?.text ?? "There is no majority: the members elect no leader, so there is no failover and no change of settings."}`,
+    hint: told?.hint ?? "'guacamole consensus' on each host shows whom it hears.",
+  });
+}
+
+/** A cluster that is still being set up lacks both, and nobody needs to be told. */
+function describeService(snapshot: ClusterSnapshot, failover: FailoverReadiness | null): readonly Watched[] {
+  const { reign, operations } = snapshot.state;
+  if (reign === null || operations.some(({ kind, status }) => kind === "initialize" && status === "running"))
+    return [];
+  const writes = writability(snapshot);
+  const found: Watched[] = [];
+  if (!writes.isWritable)
+    found.push({
+      code: "not-writable",
+      reporters: [],
+      text: `The cluster accepts no writes: ${writes.reason}.`,
+      hint: "'guacamole status' says what the leader waits for, and the way out.",
+    });
+  if (failover?.isPossible === false)
+    found.push({
+      code: "no-failover",
+      reporters: [],
+      text: `No failover is possible. ${failover.reason}`,
+      hint: `'guacamole explain --lost ${memberName(snapshot.state, reign.primaryId)}' says what would happen if the primary were lost now.`,
+    });
+  return found;
+}
+
+/** A host that an operator took out of service has a warning of its own. */
+function describeUnheard(snapshot: ClusterSnapshot): readonly Watched[] {
+  return snapshot.state.members
+    .filter(
+      ({ id, stopped }) =>
+        id !== snapshot.selfId && stopped?.isHostAway !== true && heardStatus(snapshot, id) === null,
+    )
+    .map(({ name }) => ({
+      code: "member-unreachable",
+      member: name,
+      text: `The member ${name} cannot be reached.`,
+      hint: `Start its host, and guacamole on it. If it is lost for good: 'guacamole member replace ${name}'.`,
+    }));
+}
+
+const TEXT_MAX = 1_000;
+
+function recorded({ code, member, about, reporters, text, hint }: Watched): BegunWarning {
+  return {
+    code,
+    member: member ?? null,
+    about: about === undefined ? null : cut(about),
+    reporters: reporters ?? (member === undefined ? null : [member]),
+    text: cut(text),
+    hint: cut(hint),
+  };
+}
+
+function cut(text: string): string {
+  return text.length <= TEXT_MAX ? text : `${text.slice(0, TEXT_MAX).toWellFormed()}…`;
+}

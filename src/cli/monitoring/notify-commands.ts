@@ -1,0 +1,60 @@
+import { Command } from "@commander-js/extra-typings";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { renderTable } from "../client/render-table.ts";
+import { TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
+
+/** `guacamole notify` */
+export function notifyCommand(ports: CliPorts) {
+  return new Command("notify")
+    .summary("try the webhook and the hook that are told of warnings and failovers")
+    .description(
+      "Each host names its receivers in guacamole.toml: [notify] webhook-url, and [hooks] on-event. They are told when a warning begins and ends, and of failovers.",
+    )
+    .addHelpText("after", "\nExample:\n  guacamole notify test")
+    .addCommand(testCommand(ports));
+}
+
+const NOT_YET = "Until the upgrade is finished ('guacamole upgrade'), only a lost majority is sent.\n";
+
+function testCommand(ports: CliPorts) {
+  return clientCommand("test")
+    .summary("send a test notification from each host, and show the answers")
+    .description(
+      "Each host sends one notification to each of its receivers, because any host may have to. It fails if one of them is not accepted.",
+    )
+    .argument("[member]", "only from this member")
+    .addHelpText("after", "\nExample:\n  guacamole notify test m2")
+    .action(async (member, options) => {
+      const client = await openClient(ports, options);
+      const body = member === undefined ? {} : { member };
+      const answer = await client.post("/v1/notifications/test", {
+        body,
+        takesKey: false,
+        deadlineMs: TRIAL_DEADLINE_MS,
+      });
+      const { trials, sendsEvents } = answer;
+      if (trials.length === 0)
+        throw new CliError(
+          EXIT.refused,
+          `${member === undefined ? "No host names a" : `${member} names no`} receiver of notifications.`,
+          "Set [notify] webhook-url or [hooks] on-event in guacamole.toml, and restart guacamole.",
+        );
+      const rows = trials.map((each) => [
+        each.member,
+        each.receiver ?? "-",
+        each.isOk ? "accepted" : "FAILED",
+        each.detail,
+      ]);
+      const table = renderTable(["member", "receiver", "result", "answer"], rows);
+      printResult(ports, options.output, answer, () => `${table}${sendsEvents ? "" : NOT_YET}`);
+      const failed = trials.filter(({ isOk }) => !isOk).length;
+      if (failed > 0)
+        throw new CliError(
+          EXIT.failed,
+          `${failed} of ${trials.length} test notifications failed.`,
+          "'guacamole doctor' on that host checks its keys and files.",
+        );
+    });
+}

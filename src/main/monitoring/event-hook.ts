@@ -1,0 +1,56 @@
+/** Runs the hook `on-event` for a notification. */
+import { runProgram } from "../../postgres/program.ts";
+import { asSystemUser } from "../../supervisor/process/spawn.ts";
+import type { EventHookConfig } from "./notify-config.ts";
+import { type Receiver, receiverId } from "./receiver.ts";
+
+const TOLD_CHARACTERS = 300;
+
+/** Whom a member that is root runs the hook as. A witness has no user of PostgreSQL. */
+export function hookUserOf(postgres: { readonly user: string } | null): string {
+  return postgres?.user ?? "nobody";
+}
+
+/** Texts are in its environment, which the process list does not show. */
+export function eventHook({ program, timeoutMs }: EventHookConfig, user: string, member: string): Receiver {
+  return {
+    id: receiverId("on-event", program),
+    kind: "on-event",
+    async send(notification, stop) {
+      const { id, name, severity, cluster, text } = notification;
+      const command = asSystemUser(user, [program, "on_event", severity, cluster, name]);
+      if (!command.ok) return { isOk: false, detail: `${program} was not run: ${command.error}` };
+      const environment = {
+        GUACAMOLE_HOOK: "on_event",
+        GUACAMOLE_MEMBER: member,
+        GUACAMOLE_EVENT_ID: id,
+        GUACAMOLE_EVENT_TEXT: text,
+        GUACAMOLE_EVENT_JSON: JSON.stringify(notification),
+      };
+      const limit = new AbortController();
+      const timer = setTimeout(() => limit.abort(), timeoutMs);
+      const end = () => limit.abort();
+      stop.addEventListener("abort", end);
+      // A child that has left the process group is not ended, and may keep the output open for ever.
+      const ended = new Promise<null>((resolve) =>
+        limit.signal.addEventListener("abort", () => resolve(null)),
+      );
+      const ran = await Promise.race([
+        ended,
+        runProgram({ command: command.value, environment, signal: limit.signal }),
+      ]);
+      clearTimeout(timer);
+      stop.removeEventListener("abort", end);
+      if (ran === null)
+        return { isOk: false, detail: `${program} took longer than ${timeoutMs / 1_000} s and was stopped` };
+      const said = ran.ok ? ran.value.stdout.trim() || "exit code 0" : ran.error.message;
+      return {
+        isOk: ran.ok,
+        detail: said
+          .replace(/\p{Cc}+/gu, " ")
+          .slice(0, TOLD_CHARACTERS)
+          .toWellFormed(),
+      };
+    },
+  };
+}

@@ -1,0 +1,141 @@
+/** Posts notifications, signed as Standard Webhooks specifies. No message from here has the URL or the secret. */
+import { createHmac } from "node:crypto";
+import { unescape as percentDecoded } from "node:querystring";
+import type { Notification } from "../../api/monitoring/notification.ts";
+import type { Clock } from "../../base/clock.ts";
+import { certificatesIn } from "../../base/pem.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import { readTextFile } from "../../cli/client/read-text.ts";
+import type { WebhookConfig } from "./notify-config.ts";
+import { type Attempt, type Receiver, receiverId } from "./receiver.ts";
+
+const TIMEOUT_MS = 10_000;
+/** 24 to 64 bytes. */
+const SECRET = /^(?:whsec_)?([A-Za-z0-9+/]{32,86}={0,2})$/;
+/** The old one and the new one. */
+const SECRETS_MAX = 2;
+const BODY_TOLD = 200;
+
+interface WebhookFiles {
+  readonly secrets: readonly Buffer[];
+  readonly authorities: string | null;
+}
+
+/** The files are read for each attempt, so they can be replaced without a restart. */
+export function webhook(config: WebhookConfig, clock: Clock): Receiver {
+  return {
+    id: receiverId("webhook", config.url),
+    kind: "webhook",
+    async send(notification, stop) {
+      const files = readWebhookFiles(config);
+      if (!files.ok) return { isOk: false, detail: files.error };
+      const limit = new AbortController();
+      const timer = setTimeout(() => limit.abort(), TIMEOUT_MS);
+      try {
+        const signal = AbortSignal.any([stop, limit.signal]);
+        return await post(config.url, files.value, notification, clock.wallMs(), signal);
+      } catch (error) {
+        const detail = limit.signal.aborted
+          ? `no answer within ${TIMEOUT_MS / 1_000} s`
+          : `the request failed (${codeOf(error)})`;
+        return { isOk: false, detail };
+      } finally {
+        clearTimeout(timer);
+      }
+    },
+  };
+}
+
+/** The error names the file, and quotes nothing of it. */
+export function readWebhookFiles({ secretFile, caFile }: WebhookConfig): Result<WebhookFiles, string> {
+  const secrets = secretFile === null ? ok([]) : readSecrets(secretFile);
+  if (!secrets.ok) return secrets;
+  if (caFile === null) return ok({ secrets: secrets.value, authorities: null });
+  const text = readTextFile(caFile);
+  if (!text.ok) return text;
+  const certificates = certificatesIn(text.value);
+  if (!certificates.ok) return err(`${caFile} ${certificates.error}`);
+  return ok({ secrets: secrets.value, authorities: certificates.value.join("") });
+}
+
+function readSecrets(file: string): Result<readonly Buffer[], string> {
+  const text = readTextFile(file);
+  if (!text.ok) return text;
+  const lines = text.value.trim().split(/\s+/);
+  const secrets = lines.flatMap((line) => SECRET.exec(line)?.[1] ?? []);
+  if (secrets.length < lines.length || secrets.length > SECRETS_MAX)
+    return err(
+      `${file} must have one or two lines, each with 24 to 64 bytes in base64: 'openssl rand -base64 32' makes one`,
+    );
+  return ok(secrets.map((secret) => Buffer.from(secret, "base64")));
+}
+
+async function post(
+  target: string,
+  { secrets, authorities }: WebhookFiles,
+  notification: Notification,
+  wallMs: number,
+  signal: AbortSignal,
+): Promise<Attempt> {
+  const { id } = notification;
+  const body = JSON.stringify({ ...notification, text: forChat(notification.text) });
+  const timestamp = String(Math.floor(wallMs / 1_000));
+  const sign = (secret: Buffer) =>
+    `v1,${createHmac("sha256", secret).update(`${id}.${timestamp}.${body}`).digest("base64")}`;
+  const url = new URL(target);
+  const login = percentDecoded(`${url.username}:${url.password}`);
+  url.username = "";
+  url.password = "";
+  const response = await fetch(url, {
+    method: "POST",
+    headers: {
+      "content-type": "application/json",
+      "user-agent": "guacamole",
+      "webhook-id": id,
+      "webhook-timestamp": timestamp,
+      ...(secrets.length === 0 ? {} : { "webhook-signature": secrets.map(sign).join(" ") }),
+      ...(login === ":" ? {} : { authorization: `Basic ${Buffer.from(login).toString("base64")}` }),
+    },
+    body,
+    redirect: "manual",
+    keepalive: false,
+    signal,
+    ...(authorities === null ? {} : { tls: { ca: authorities } }),
+  });
+  const { ok: isOk, status } = response;
+  const detail = `HTTP ${status}${status >= 300 && status < 400 ? ", and redirects are not followed" : ""}`;
+  const said = withoutPartsOf(target, await beginningOf(response))
+    .replace(/[\p{Cc}\s]+/gu, " ")
+    .trim();
+  return { isOk, detail, ...(said === "" ? {} : { body: said.slice(0, BODY_TOLD).toWellFormed() }) };
+}
+
+/** Somebody's reason for a pause must not become a link, or call a whole channel. */
+function forChat(text: string): string {
+  return text.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll(">", "&gt;");
+}
+
+/** One chunk: a body may have no end. The status counts, also if the body breaks off. */
+async function beginningOf({ body }: Response): Promise<string> {
+  try {
+    for await (const chunk of body ?? []) return new TextDecoder().decode(chunk.subarray(0, 4_096));
+    return "";
+  } catch (error) {
+    return `(the body broke off: ${codeOf(error)})`;
+  }
+}
+
+/** Servers quote the path that they do not know. */
+function withoutPartsOf(url: string, text: string): string {
+  const parts = url.split(/[/?&=:@#]/).filter((part) => part.length >= 6);
+  return [...parts, ...parts.map((part) => percentDecoded(part))].reduce(
+    (rest, part) => rest.replaceAll(part, "…"),
+    text,
+  );
+}
+
+/** The runtime's own messages may quote the URL. */
+function codeOf(error: unknown): string {
+  if (!(error instanceof Error)) return "unknown";
+  return "code" in error && typeof error.code === "string" ? error.code : error.name;
+}

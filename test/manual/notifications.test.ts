@@ -1,0 +1,78 @@
+/** docs/notifications.md, with a receiver on a host of its own. */
+import { expect } from "bun:test";
+import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
+import { Page } from "./runner/page.ts";
+
+const page = new Page("docs/notifications.md");
+
+/** One request on standard input, as systemd hands it over. It keeps what a signature is made of. */
+const RECEIVER = `#!/bin/bash
+while IFS=$': \\r' read -r name value && [ -n "$name" ]; do
+  case "\${name,,}" in
+    content-length) length=$value ;;
+    webhook-id) id=$value ;;
+    webhook-timestamp) timestamp=$value ;;
+    webhook-signature) signature=$value ;;
+  esac
+done
+echo "$id $timestamp $signature $(head -c "$length")" >>/root/requests
+printf 'HTTP/1.1 204 No Content\\r\\n\\r\\n'
+`;
+
+async function restart(story: ManualHosts, receivers: number): Promise<void> {
+  for (const host of story.hosts) {
+    await page.inline("systemctl restart", host);
+    await story.untilWhole();
+  }
+  await story.until("each host has reported its receivers", async () => {
+    const tried = await story.host("m1").succeed("sh", "-c", "guacamole notify test || true");
+    return tried.match(/ accepted /g)?.length === receivers * story.hosts.length;
+  });
+}
+
+describeManual(import.meta.path, {}, (part) => {
+  part("each host reaches the webhook, and the signature is as described", async (story) => {
+    await story.startCluster();
+    const [m1, app] = [story.host("m1"), await story.addHost()];
+    app.write("/root/receiver", RECEIVER);
+    await app.succeed(
+      "systemd-run",
+      "systemd-socket-activate",
+      "-l",
+      "8080",
+      "--inetd",
+      "-a",
+      "/bin/bash",
+      "/root/receiver",
+    );
+    await page.run("secret", story.hosts);
+    const secret = await m1.succeed("cat", "/etc/guacamole/webhook.secret");
+    for (const host of story.hosts)
+      await host.succeed("sh", "-c", 'printf %s "$0" >/etc/guacamole/webhook.secret', secret);
+    page.configure("webhook", story.hosts, { fill: { "https://alerts.example": "http://10.0.0.9:8080" } });
+    await restart(story, 1);
+    await page.session("test", story.hosts);
+    const [id = "", timestamp = "", signature = "", ...body] = (
+      await app.succeed("tail", "-n1", "/root/requests")
+    )
+      .trim()
+      .split(" ");
+    const values = [`ID=${id}`, `TIMESTAMP=${timestamp}`, `BODY=${body.join(" ")}`];
+    expect(`v1,${(await m1.succeed("env", ...values, "sh", "-c", page.text("verify"))).trim()}`).toBe(
+      signature,
+    );
+  });
+
+  part("the program is told of a pause", async (story) => {
+    const m1 = story.host("m1");
+    await page.write("program", story.hosts);
+    page.configure("hook", story.hosts);
+    await restart(story, 2);
+    await m1.succeed("guacamole", "pause", "--reason", "a drill");
+    await story.until("the journal has it", async () =>
+      /\[orders\] warning: .* paused automatic failover: a drill/.test(
+        await m1.succeed("journalctl", "-t", "guacamole-event"),
+      ),
+    );
+  });
+});
