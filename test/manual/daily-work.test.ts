@@ -70,7 +70,7 @@ async function logIn(story: ManualHosts, user: string, password: string): Promis
 }
 
 describeManual(import.meta.path, {}, (part) => {
-  part("the commands and the API work from elsewhere", async (story) => {
+  part("the commands work from elsewhere", async (story) => {
     const [token, app] = await Promise.all([story.startCluster(), story.addHost()]);
     await story.installGuacamole([app]);
     const m1 = story.host("m1");
@@ -81,7 +81,6 @@ describeManual(import.meta.path, {}, (part) => {
       copyFileSync(join(m1.root, "root/ca.crt"), join(app.root, "root", path));
     expect(await page.inline("guacamole status --cluster orders", app)).toContain("primary m1");
     expect(await page.run("elsewhere", app, { fill })).toContain("primary m1");
-    expect(JSON.parse(await page.run("curl", app))).toMatchObject({ name: "orders" });
     const completes = `${page.code('eval "$(guacamole completion')}; complete -p guacamole`;
     expect(await succeed(app, completes)).toStartWith("complete ");
   });

@@ -6,13 +6,18 @@ type Command = ReturnType<typeof createProgram>;
 
 let printed = "";
 const ports = { version: "0", terminal: { out: (text: string) => (printed += text) } };
-const PROGRAM: Command = createProgram(ports as unknown as CliPorts, () => undefined);
+export const PROGRAM: Command = createProgram(ports as unknown as CliPorts, () => undefined);
+
+/** What `--help` prints. */
+export function helpOf(command: Command): string {
+  printed = "";
+  command.outputHelp();
+  return printed;
+}
 
 /** The examples in the help of every command. */
 export function examplesInHelp(command: Command = PROGRAM): readonly string[] {
-  printed = "";
-  command.outputHelp();
-  const examples = printed
+  const examples = helpOf(command)
     .split("\n")
     .flatMap((line) => /^ {2}(?:\d\. |\w+=\S+ |.*\| )?(guacamole .*?)(?: {2}|$)/.exec(line)?.[1] ?? []);
   return [...examples, ...command.commands.flatMap(examplesInHelp)];

@@ -56,7 +56,7 @@ export const DurabilitySchema = t.Union(
     t.Object({ mode: t.Literal("quorum"), ...quorumFields }, { ...closed, ...ofQuorum }),
     t.Object({ mode: t.Literal("async"), ...asyncFields }, { ...closed, ...ofAsync }),
   ],
-  { title: "Durability" },
+  { title: "Durability", description: "When a commit is acknowledged, and so what a failover can lose" },
 );
 
 /** The mode is required, other fields only if they change. */
@@ -109,14 +109,27 @@ export const FailoverPolicySchema = t.Object(
       description: "If a small file takes longer than this to reach the disk, the disk has stalled",
     }),
   } satisfies Record<keyof FailoverSpec, TSchema>,
-  { ...closed, title: "FailoverPolicy" },
+  { ...closed, title: "FailoverPolicy", description: "When a failover happens by itself" },
 );
 
 export const TimingSchema = t.Object(
   {
-    heartbeatMs: t.Integer({ minimum: 10, maximum: 60_000 }),
-    electionMsMin: t.Integer({ minimum: 50, maximum: 600_000 }),
-    electionMsMax: t.Integer({ minimum: 60, maximum: 600_000 }),
+    heartbeatMs: t.Integer({
+      minimum: 10,
+      maximum: 60_000,
+      description:
+        "How often the Raft leader sends a heartbeat. At most a fifth of `electionMsMin`, and a quarter of `suspectMs`",
+    }),
+    electionMsMin: t.Integer({
+      minimum: 50,
+      maximum: 600_000,
+      description: "The shortest silence of the Raft leader after which a voter begins an election",
+    }),
+    electionMsMax: t.Integer({
+      minimum: 60,
+      maximum: 600_000,
+      description: "The longest such silence: each voter draws its own between the two",
+    }),
     suspectMs: t.Integer({
       minimum: 100,
       maximum: 600_000,
@@ -125,7 +138,8 @@ export const TimingSchema = t.Object(
     leaseMs: t.Integer({
       minimum: 500,
       maximum: 3_600_000,
-      description: "How long a primary continues without contact to the leader, in async mode",
+      description:
+        "How long a primary continues without contact to the leader, in async mode or with `staleReads: refuse`. At least twice `suspectMs`",
     }),
   } satisfies Record<keyof Timing, TSchema>,
   { ...closed, title: "Timing" },

@@ -35,7 +35,11 @@ export const timing = section("timing", {
   scope: "operator",
   schema: t.Object(
     { ...TimingSchema.properties, leaseMs: t.Optional(TimingSchema.properties.leaseMs) },
-    { ...closed, description: "If `leaseMs` is absent, the lease follows `suspectMs`" },
+    {
+      ...closed,
+      description:
+        "How fast a failure is noticed. If `leaseMs` is absent, the lease is four times `suspectMs`",
+    },
   ),
   show: (_stored, state) => effectiveTiming(state),
   read({ leaseMs, ...rest }, { state }) {

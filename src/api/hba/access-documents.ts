@@ -41,7 +41,7 @@ const ruleFields = {
   ),
   method: t.String({ maxLength: 40, description: "scram-sha-256, reject, cert, peer, ldap, …" }),
   options: t.Optional(t.Record(t.String(), t.String(), { description: "The options of the method" })),
-  comment: t.Optional(t.String({ maxLength: 2_000 })),
+  comment: t.Optional(t.String({ maxLength: 2_000, description: "A note for people" })),
   roles: t.Optional(
     t.Array(t.Union([t.Literal("primary"), t.Literal("standby")]), {
       minItems: 1,

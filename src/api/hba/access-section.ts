@@ -16,8 +16,13 @@ export const access = section("access", {
   schema: orNull(
     t.Object(
       {
-        rules: t.Array(HbaRuleSchema, { maxItems: RULES_MAX }),
-        identMaps: t.Optional(t.Array(IdentMapSchema, { maxItems: IDENT_MAPS_MAX })),
+        rules: t.Array(HbaRuleSchema, {
+          maxItems: RULES_MAX,
+          description: "The lines of pg_hba.conf, after guacamole's own. The first that matches decides",
+        }),
+        identMaps: t.Optional(
+          t.Array(IdentMapSchema, { maxItems: IDENT_MAPS_MAX, description: "The lines of pg_ident.conf" }),
+        ),
       },
       { ...closed, description: "Who can connect; null: the default rules" },
     ),

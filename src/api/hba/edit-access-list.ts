@@ -20,7 +20,7 @@ export interface AccessList<Item extends ListItem> {
   /** What messages call an item. */
   readonly noun: "rule" | "entry";
   /** The same in error codes, and in the id of a repeated request. */
-  readonly word: string;
+  readonly word: "rule" | "ident-map";
   readonly itemsOf: (state: ClusterState) => readonly Item[];
   /** The rules for connections with these items instead. @throws {ApiProblem} 422 */
   readonly accessWith: (state: ClusterState, items: readonly Item[]) => AccessSpec;

@@ -4,6 +4,7 @@ import { isCertificateAuthor } from "../../cluster/identity/identity.ts";
 import type { ApiToken } from "../../cluster/state.ts";
 import { parseToken, secretMatches } from "./credential.ts";
 import { ApiProblem } from "./problem.ts";
+import type { ProblemCode } from "./problem-codes.ts";
 
 /**
  * Where a request arrived. `local`: the Unix socket, which only the member's owner can open (mode 0600). `in-clear`:
@@ -146,7 +147,7 @@ export function expiredToken(by: string | null, hint: string, why: string | null
 }
 
 function unauthorized(
-  code: string,
+  code: ProblemCode,
   detail: string,
   hint: string,
   by: string | null = null,

@@ -12,6 +12,7 @@ import type { MemberStatus } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { Balancing } from "../../cluster/status/balancing.ts";
 import type { AuditRecordDocument } from "../history/event-documents.ts";
+import type { ProblemCode } from "./problem-codes.ts";
 
 /**
  * Everything that the API needs from the rest of the member. `main` supplies it, so the API does not depend on Raft,
@@ -159,11 +160,11 @@ export interface Admission {
 }
 
 /**
- * Why a request was refused. `code` is a RefusalCode or another stable word. `status` is the HTTP status: 409 unless
+ * Why a request was refused. `status` is the HTTP status: 409 unless
  * the fault lies elsewhere (422 bad input, 500 this host, 502 the other member, 503 no leader, 504 unknown result).
  */
 export interface Refusal {
-  readonly code: string;
+  readonly code: ProblemCode;
   readonly message: string;
   readonly hint: string | null;
   readonly status: 401 | 403 | 409 | 422 | 500 | 502 | 503 | 504;

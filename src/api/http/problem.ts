@@ -2,6 +2,7 @@ import type { Log } from "../../base/log.ts";
 import { shortened } from "../../base/shortened.ts";
 import type { LossOfferDocument } from "../failover/failover-documents.ts";
 import type { ApiPorts, Refusal } from "./ports.ts";
+import type { ProblemCode } from "./problem-codes.ts";
 import { type RefusedOutcome, refusalText } from "./refusal-sentences.ts";
 
 /** The body of an error, `application/problem+json` (RFC 9457). `code` is stable, for scripts. */
@@ -41,7 +42,7 @@ const TITLES: Readonly<Record<number, string>> = {
 
 interface ProblemParts {
   readonly status: number;
-  readonly code: string;
+  readonly code: ProblemCode;
   readonly detail: string;
   readonly hint?: string | null;
   readonly errors?: ProblemDocument["errors"];

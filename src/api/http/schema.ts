@@ -13,7 +13,7 @@ export const instant = t.String({ format: "date-time", description: "ISO 8601, U
 
 export const memberName = t.String({ pattern: "^[a-z][a-z0-9_-]{0,39}$", description: "Name of a member" });
 
-const scopes = (options: { readonly description?: string } = {}) =>
+const scopes = (options: { readonly description: string }) =>
   t.Union(
     [
       t.Literal("health"),
@@ -26,8 +26,7 @@ const scopes = (options: { readonly description?: string } = {}) =>
     options,
   );
 
-/** In a rule, whose own description says what the scope is for. */
-export const ScopeWord = scopes();
+export const ScopeWord = scopes({ description: "The scope that the rule gives" });
 
 export const ScopeSchema = scopes({
   description:

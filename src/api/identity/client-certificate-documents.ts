@@ -61,6 +61,7 @@ export const CLIENT_CERTIFICATES_EXAMPLE = {
 export const ClientCertificatesRequestSchema = t.Object(fields, {
   ...closed,
   title: "ClientCertificatesRequest",
+  description: "The client certificates that the API accepts in place of a token",
   examples: [CLIENT_CERTIFICATES_EXAMPLE],
 });
 export type ClientCertificatesRequest = Static<typeof ClientCertificatesRequestSchema>;

@@ -1,7 +1,7 @@
 import type { Static, TSchema } from "@sinclair/typebox";
 import { t } from "elysia";
 import { IDENTITY_DEFAULTS, type IdentityProvider, PROVIDERS_MAX } from "../../cluster/identity/identity.ts";
-import { closed, orNull, ScopeWord } from "../http/schema.ts";
+import { closed, orNull, ScopeSchema, ScopeWord } from "../http/schema.ts";
 
 /** Schemas of identity providers. */
 
@@ -116,7 +116,12 @@ const ProviderRequestSchema = t.Object(fields, {
 export type ProviderRequest = Static<typeof ProviderRequestSchema>;
 
 export const IdentityRequestSchema = t.Object(
-  { providers: t.Array(ProviderRequestSchema, { maxItems: PROVIDERS_MAX }) },
+  {
+    providers: t.Array(ProviderRequestSchema, {
+      maxItems: PROVIDERS_MAX,
+      description: "The OpenID Connect providers whose tokens are accepted",
+    }),
+  },
   { ...closed, title: "IdentityRequest", examples: [{ providers: [EXAMPLE] }] },
 );
 
@@ -162,7 +167,7 @@ export const TokenExplanationSchema = t.Object(
     provider: orNull(t.String()),
     by: orNull(t.String({ description: "The identity in the audit trail: `issuer#subject`" })),
     name: orNull(t.String()),
-    scopes: t.Array(ScopeWord),
+    scopes: t.Array(ScopeSchema),
     why: orNull(t.String({ description: "Why it would be refused" })),
   },
   { title: "TokenExplanation" },

@@ -124,7 +124,8 @@ async function readRefusal(response: Response, address: string): Promise<Refusal
     // The log with the details is on the other host.
     const message =
       response.status === 500 ? `The member at ${address} failed: ${problem.detail}` : problem.detail;
-    return { status, code: problem.code, message, hint: problem.hint ?? null };
+    // A newer release may have codes that this one lacks. They are passed on.
+    return { status, code: problem.code as Refusal["code"], message, hint: problem.hint ?? null };
   } catch {
     return {
       status: 502,
@@ -137,7 +138,7 @@ async function readRefusal(response: Response, address: string): Promise<Refusal
 
 function refuse(
   status: Refusal["status"],
-  code: string,
+  code: Refusal["code"],
   message: string,
   hint: string | null,
 ): { readonly ok: false; readonly error: Refusal } {

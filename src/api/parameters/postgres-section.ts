@@ -11,21 +11,31 @@ import { DriftSchema } from "./parameter-documents.ts";
 import { parseChange } from "./requested-parameters.ts";
 import { validateParameters } from "./validate-parameters.ts";
 
-const ValuesSchema = t.Record(t.String(), t.Union([t.String({ maxLength: 4_000 }), t.Number(), t.Boolean()]));
+const values = (description: string) =>
+  t.Record(t.String(), t.Union([t.String({ maxLength: 4_000 }), t.Number(), t.Boolean()]), { description });
 
 const LayersSchema = t.Object(
   {
-    cluster: t.Optional(ValuesSchema),
-    primary: t.Optional(ValuesSchema),
-    standby: t.Optional(ValuesSchema),
-    members: t.Optional(t.Record(t.String(), ValuesSchema, { description: "By the member's name" })),
+    cluster: t.Optional(values("For every member, by parameter")),
+    primary: t.Optional(values("For the member that is primary, by parameter")),
+    standby: t.Optional(values("For the standbys, by parameter")),
+    members: t.Optional(
+      t.Record(t.String(), values("By parameter"), {
+        description: "For single members, by the member's name",
+      }),
+    ),
   },
-  closed,
+  { ...closed, description: "A member's own value overrides that of its role, and that one the cluster's" },
 );
 
 export const postgres = section("postgres", {
   scope: "operator",
-  schema: orNull(t.Object({ parameters: LayersSchema, drift: t.Optional(DriftSchema) }, closed)),
+  schema: orNull(
+    t.Object(
+      { parameters: LayersSchema, drift: t.Optional(DriftSchema) },
+      { ...closed, description: "PostgreSQL's parameters" },
+    ),
+  ),
   whileUnset: {},
   show({ parameters = {}, drift }, state, hides) {
     const { cluster, primary, standby, members } = describeLayers(state, parameters);

@@ -86,7 +86,10 @@ export const SubscriptionRequestSchema = t.Object(
         description: "Of `source.user`. PostgreSQL stores it; it is never shown. ***: the present one",
       }),
     ),
-    publications: t.Array(name("A publication of the publisher"), { minItems: 1 }),
+    publications: t.Array(name("A publication of the publisher"), {
+      minItems: 1,
+      description: "The publisher's publications that it receives",
+    }),
     isEnabled: t.Optional(
       t.Boolean({ description: "false: it is paused, and the publisher keeps WAL for it" }),
     ),

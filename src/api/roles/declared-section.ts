@@ -30,9 +30,16 @@ export const declared = section("declared", {
   schema: orNull(
     t.Object(
       {
-        drift: t.Optional(t.Union([t.Literal("correct"), t.Literal("report")])),
-        roles: t.Optional(t.Record(t.String(), RoleRequestSchema)),
-        databases: t.Optional(t.Record(t.String(), DatabaseRequestSchema)),
+        drift: t.Optional(
+          t.Union([t.Literal("correct"), t.Literal("report")], {
+            description:
+              "What happens to changes by SQL of what is declared. `correct`: reverted; `report`: kept and reported",
+          }),
+        ),
+        roles: t.Optional(t.Record(t.String(), RoleRequestSchema, { description: "By the role's name" })),
+        databases: t.Optional(
+          t.Record(t.String(), DatabaseRequestSchema, { description: "By the database's name" }),
+        ),
       },
       {
         ...closed,

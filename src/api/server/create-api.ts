@@ -1,8 +1,9 @@
 import type { HealthNotice } from "../../cluster/status/health-notice.ts";
 import { authorize, NOBODY, type Origin } from "../http/access.ts";
 import { tryReadSnapshot } from "../http/cluster-snapshot.ts";
+import type { Endpoint } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { startingProblem, tlsRequired, toProblem } from "../http/problem.ts";
+import { invalidField, startingProblem, tlsRequired, toProblem } from "../http/problem.ts";
 import { IdentityGate } from "../identity/identity-gate.ts";
 import type { ShownCertificate } from "../identity/shown-certificate.ts";
 import { TokenUse } from "../identity/token-use.ts";
@@ -84,6 +85,7 @@ export function createApi(ports: ApiPorts): Api {
     attempt.by = caller === NOBODY ? null : caller.by;
     attempt.byName = caller.name ?? null;
     tokenUse.note(caller.by);
+    if (attempt.isWrite) refuseUnknownDryRun(endpoint, attempt.target);
     const headers = new Headers(request.headers);
     const body = attempt.isWrite
       ? await readInTime(ports, request, { takes, isFromStranger: need === "none" })
@@ -159,6 +161,17 @@ export function createApi(ports: ApiPorts): Api {
       body: describeForMonitoring(tryReadSnapshot(ports), ports.name, ports.version, ports.clock.wallMs()),
     }),
   };
+}
+
+/** Other unknown parameters are ignored. With this one, the change that somebody only wanted to try would be made. */
+function refuseUnknownDryRun({ kind, query = {} }: Endpoint, { searchParams }: URL): void {
+  if (kind === "read" || "dryRun" in query) return;
+  if (searchParams.getAll("dryRun").every((value) => value === "false")) return;
+  throw invalidField(
+    "dryRun",
+    "this route has no dry run",
+    "Nothing was changed. 'PUT /v1/spec?dryRun=true' tries any setting.",
+  );
 }
 
 const REASON_LENGTH_MAX = 200;

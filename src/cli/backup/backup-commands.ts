@@ -31,6 +31,10 @@ function createCommand(ports: CliPorts) {
     .description("Makes a full backup from a standby, and checks every file of it with pg_verifybackup.")
     .option("--member <member>", "the member whose PostgreSQL is copied (default: a standby)")
     .option("--no-wait", "return once it has begun")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole backup create\n  guacamole backup create --member m3 --no-wait",
+    )
     .action(async (options) => {
       const client = await openClient(ports, options);
       const begun = await client.post("/v1/backups", {
@@ -69,6 +73,7 @@ function listCommand(ports: CliPorts) {
   return clientCommand("list")
     .summary("list backups, and from when to when everything can be restored")
     .description("Lists backups, and from when to when everything can be restored.")
+    .addHelpText("after", "\nExample:\n  guacamole backup list")
     .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/backups"), renderBackups));
 }
 

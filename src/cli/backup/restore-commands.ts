@@ -82,6 +82,7 @@ function adoptCommand(ports: CliPorts) {
     )
     .argument("<member>", "name of the member")
     .option(...YES)
+    .addHelpText("after", "\nExample:\n  guacamole restore adopt m3")
     .action(async (member, options) => {
       const client = await openClient(ports, options);
       const known = await client.get("/v1/restore");
@@ -135,6 +136,7 @@ function listCommand(ports: CliPorts) {
   return clientCommand("status")
     .summary("show restores, and the data that they have kept")
     .description("Shows the restore of each member, where it ended, and where the data from before is kept.")
+    .addHelpText("after", "\nExample:\n  guacamole restore status")
     .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/restore"), renderRestores));
 }
 
@@ -146,6 +148,7 @@ function forgetCommand(ports: CliPorts) {
     )
     .argument("<member>", "name of the member")
     .option(...YES)
+    .addHelpText("after", "\nExample:\n  guacamole restore forget m3")
     .action(async (member, options) => {
       const client = await openClient(ports, options);
       await warnFirst(

@@ -13,6 +13,7 @@ export function historyCommand(ports: CliPorts) {
   const list = clientCommand("list")
     .summary("list failovers and switchovers, newest first")
     .description("Lists failovers and switchovers, newest first.")
+    .addHelpText("after", "\nExample:\n  guacamole history list")
     .action(async (options) => {
       const client = await openClient(ports, options);
       const failovers = await client.get("/v1/history");

@@ -24,6 +24,7 @@ export function operationCommand(ports: CliPorts) {
   const list = clientCommand("list")
     .summary("list operations, newest first")
     .description("Lists operations, newest first.")
+    .addHelpText("after", "\nExample:\n  guacamole operation list")
     .action((options) =>
       askAndPrint(ports, options, (client) => client.get("/v1/operations"), renderOperations),
     );
@@ -31,6 +32,7 @@ export function operationCommand(ports: CliPorts) {
     .summary("show an operation with its log")
     .description("Shows an operation with its log.")
     .argument("<id>", "id of the operation; its beginning is enough")
+    .addHelpText("after", "\nExample:\n  guacamole operation show key-f496")
     .action(async (id, options) => {
       const client = await openClient(ports, options);
       const operation = await client.get("/v1/operations/:id", {

@@ -16,7 +16,7 @@ export function tokenCommand(ports: CliPorts) {
 
   health     metrics
   viewer     reads everything except tokens and the audit trail
-  operator   as viewer; switchovers, restarts, parameters, members
+  operator   as viewer; switchovers, restarts, parameters, durability
   access     as viewer; PostgreSQL's roles, databases, pg_hba.conf
   dba        as operator and access
   admin      everything`,

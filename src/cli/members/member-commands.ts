@@ -60,6 +60,7 @@ function listCommand(ports: CliPorts) {
       "Lists the members with their place in the Raft group: voter, learner, or leaving. Only the Raft leader knows how far the others have caught up.",
     )
     .option(...LINEARIZABLE)
+    .addHelpText("after", "\nExamples:\n  guacamole member list\n  guacamole member list --output json")
     .action(async (options) => {
       const client = await openClient(ports, options);
       const consistency = options.linearizable && "linearizable";

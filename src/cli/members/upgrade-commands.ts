@@ -10,6 +10,7 @@ export function upgradeCommand(ports: CliPorts) {
   const show = clientCommand("show")
     .summary("show the release of each member")
     .description("Shows the release of each member, and until when a downgrade is possible.")
+    .addHelpText("after", "\nExample:\n  guacamole upgrade show")
     .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/upgrade"), renderUpgrade));
   const finish = clientCommand("finish")
     .summary("finish an upgrade now; a downgrade is impossible afterwards")
@@ -17,6 +18,7 @@ export function upgradeCommand(ports: CliPorts) {
       "Finishes an upgrade now, instead of a day after the last member was upgraded. After that, a downgrade is impossible.",
     )
     .option(...YES)
+    .addHelpText("after", "\nExample:\n  guacamole upgrade finish")
     .action(async (options) => {
       const client = await openClient(ports, options);
       await warnFirst(ports, options, "This finishes the upgrade: a downgrade is impossible afterwards.");

@@ -34,6 +34,10 @@ export function superviseCommand(ports: CliPorts, finish: Finish) {
     .option("--watchdog <mode>", "watchdog for a primary with a lease: off, automatic, required", "off")
     .option("--watchdog-device <path>", "the watchdog device", "/dev/watchdog")
     .option("--replace", "replace a running supervisor of another release; PostgreSQL keeps running")
+    .addHelpText(
+      "after",
+      "\nExample:\n  guacamole supervise --socket /run/guacamole/supervisor.sock --data-dir /data --container",
+    )
     .action(async ({ socket, dataDir, binDir, container, watchdog, watchdogDevice, replace }) =>
       finish(
         await ports.supervise({
@@ -59,6 +63,7 @@ export function demoCommand(ports: CliPorts, finish: Finish) {
     .option("--plain", "plain lines instead of a live table")
     .option("--seconds <number>", "how long to write around each failure", parseSeconds, 5)
     .option("--bin-dir <dir>", "directory of PostgreSQL's programs (default: found by itself)")
+    .addHelpText("after", "\nExamples:\n  guacamole demo\n  guacamole demo --keep")
     .action(async ({ keep, plain, seconds, binDir }) =>
       finish(
         await ports.demo({

@@ -145,7 +145,7 @@ export function createProgram(
     new Command("completion")
       .summary("print a completion script for a shell")
       .description("Prints a script that lets a shell complete commands, options and values with TAB.")
-      .addArgument(new Argument("<shell>").choices(["bash", "zsh", "fish"] as const))
+      .addArgument(new Argument("<shell>", "the shell").choices(["bash", "zsh", "fish"] as const))
       .addHelpText("after", '\nExample:\n  eval "$(guacamole completion bash)"')
       .action((shell) => ports.terminal.out(renderCompletion(shell, completionsOf(program)))),
   );

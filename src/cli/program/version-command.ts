@@ -8,6 +8,7 @@ export function versionCommand(ports: CliPorts) {
     .summary("print the version")
     .description("Prints the version of this binary.")
     .addOption(outputOption())
+    .addHelpText("after", "\nExample:\n  guacamole version --output json")
     .action(({ output }) => {
       const value = { version: ports.version };
       ports.terminal.out(formatResult(output, value, ({ version }) => `guacamole ${version}\n`));

@@ -33,6 +33,7 @@ function listCommand(ports: CliPorts) {
     .description(
       "Lists the declared slots and those for members, and on each member how much WAL is kept for them.",
     )
+    .addHelpText("after", "\nExample:\n  guacamole slot list")
     .action(async (options) => {
       const client = await openClient(ports, options);
       const slots = await client.get(PATH);

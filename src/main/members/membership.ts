@@ -246,7 +246,7 @@ export function hostsOf({ api, peer, postgres }: MemberConfig): readonly string[
 /** The API's answer to a request that was not carried out. */
 export function refusal(
   status: Refusal["status"],
-  code: string,
+  code: Refusal["code"],
   message: string,
   hint: string | null = null,
 ): Refusal {

@@ -193,7 +193,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   packages: [[...onHosts(PACKAGES, "containers"), ...onHosts(MANUAL, "install")].flat()],
 
   // The manual: from the installation to daily work.
-  "manual-basics": onHosts(MANUAL, "daily-work", "readme", "connect", "first-day"),
+  "manual-basics": onHosts(MANUAL, "daily-work", "readme", "connect", "first-day", "api"),
 
   // The manual: backups, replication and security.
   "manual-recipes": onHosts(

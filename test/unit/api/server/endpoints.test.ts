@@ -84,3 +84,14 @@ test("an action that commits nothing is in the audit trail, and needs no leader"
   expect((await request(fake, "POST", "/v1/members/m2/reload", {})).status).toBe(200);
   expect(fake.logged).toContain("audit.not-recorded");
 });
+
+test.each([
+  ["PUT", "/v1/access/roles/app"],
+  ["DELETE", "/v1/members/m3"],
+])("%s %s has no dry run, and refuses one instead of making the change", async (method, path) => {
+  const fake = living({ featureLevel: 6 });
+  const refused = await request(fake, method, `${path}?dryRun=true`, {});
+  expect(await refused.json()).toMatchObject({ status: 422, errors: [{ field: "dryRun" }] });
+  expect(kinds(fake)).toEqual([]);
+  expect((await request(fake, method, `${path}?dryRun=false`, {})).ok).toBe(true);
+});
