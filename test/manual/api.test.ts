@@ -26,6 +26,7 @@ describeManual(import.meta.path, {}, (part) => {
   part("a token and the CA open the API, and so does the socket", async (story) => {
     const [, app] = await Promise.all([story.startCluster(), story.addHost()]);
     const m1 = story.host("m1");
+    await Promise.all([m1.install("jq"), app.install("jq")]);
     const token = tokenIn(await page.run("credentials", m1));
     copyFileSync(join(m1.root, "root/ca.crt"), join(app.root, "root/ca.crt"));
     const connect = page.text("connect", { fill: { "gcm_…": token } });
@@ -87,14 +88,4 @@ describeManual(import.meta.path, {}, (part) => {
     await untilEach(story, "SELECT datdba::regrole FROM pg_database WHERE datname = 'orders'", "app app app");
     await succeed(m1, "guacamole apply -f spec.yaml --dry-run");
   });
-  // TEMP
-  part("temp", async (story) => {
-    console.log(
-      await succeed(
-        story.host("m3"),
-        `systemctl status guacamole --no-pager -n0 | cut -c1-110; p=$(systemctl status guacamole --no-pager -l -n0| grep -oE '[0-9]+ [^ ]*guacamole supervise' | cut -d' ' -f1); kill $p; systemctl restart guacamole; sleep 4; systemctl status guacamole --no-pager -n0 | cut -c1-110; guacamole status`,
-      ),
-    );
-  });
-  // END
 });

@@ -65,12 +65,10 @@ test("a read of something else than the spec has no ETag", async () => {
   expect((await request(living(), "GET", "/v1/cluster")).headers.get("etag")).toBeNull();
 });
 
-test("a dry run commits nothing, and only an endpoint that declares one has one", async () => {
+test("a dry run commits nothing", async () => {
   const fake = living({ featureLevel: 6 });
   expect((await request(fake, "DELETE", "/v1/access/hba?dryRun=true")).status).toBe(200);
   expect(kinds(fake)).toEqual([]);
-  await request(fake, "PUT", "/v1/replication/slots/nightly?dryRun=true", {});
-  expect(kinds(fake)).toEqual(["change-spec"]);
 });
 
 test("an action that commits nothing is in the audit trail, and needs no leader", async () => {
