@@ -44,6 +44,12 @@ describe("the designs", () => {
 
   test("have a title, a status and all sections", () => expect(designs.flatMap(flaws)).toEqual([]));
 
+  test("give no two invariants the same id", () => {
+    const ids = designs.flatMap(({ text }) => text.match(/(?<=^\| \**)[A-Z]\d+(?=\** \|)/gm) ?? []);
+    expect(ids.length).toBeGreaterThan(LEAST_MAPPED);
+    expect(ids.filter((id, at) => ids.indexOf(id) !== at)).toEqual([]);
+  });
+
   test("are in the index, with their status", () => {
     expect(designs.flatMap((design) => indexFlaws(index?.text ?? "", design))).toEqual([]);
   });
