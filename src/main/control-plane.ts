@@ -39,6 +39,7 @@ import { hostsOf, namedAddressesOf } from "./members/membership.ts";
 import { noteForRecord, proposeFound } from "./members/note-for-record.ts";
 import { REPORT_METHOD, reportAddresses, reportFor } from "./members/report-addresses.ts";
 import { noteUpgrade } from "./members/upgraded-at.ts";
+import { memberFile } from "./monitoring/member-sources.ts";
 import { OwnTlsKeeper } from "./own-tls/keeper.ts";
 import { newId, systemRandom } from "./process/system-random.ts";
 import { RoomWatch } from "./status/room-watch.ts";
@@ -65,6 +66,8 @@ export interface Dependencies {
   readonly memberId: MemberId;
   readonly readyFromIndex: LogIndex;
   readonly listener: ApiListener;
+  /** Reads this member's own API, as `Api.view` does. */
+  readonly view: (path: string) => Promise<Response>;
   /** Where client certificates are taken. Null: the host's file names no port. */
   readonly certificateListener: ClientCertificateListener | null;
   /** The owner's certificate for the API; null: there is none. */
@@ -197,6 +200,8 @@ async function startLoops(
     hooks,
     catalogLoop,
     notifier,
+    supportFile: (name) =>
+      memberFile(name, options, { consensus, supervisor, probe: local?.probe ?? null, view: dependencies.view }),
   };
   const ask = askFrom(consensus, called);
   consensus.onCall(async (from, method, payload) => {

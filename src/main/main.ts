@@ -45,6 +45,8 @@ const ports: CliPorts = {
   },
   examineHost: async (configPath) =>
     (await import("./doctor/examine-host.ts")).examineHost(configPath, process.env),
+  readHostFiles: async (configPath) =>
+    (await import("./monitoring/host-sources.ts")).readHostFiles(configPath, process.env, systemClock),
   release: async (...args) => (await import("./takeover/release-command.ts")).release(...args),
   accessLocally: async (options) => (await import("./roles/local-access-command.ts")).accessLocally(options),
   run: async (options) => (await import("./run-command.ts")).run(options),

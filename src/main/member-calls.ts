@@ -14,6 +14,7 @@ import {
   type HostMethod,
   type RequestOf,
 } from "../cluster/host-calls.ts";
+import type { SupportFile, SupportFileName } from "../cluster/monitoring/support-files.ts";
 import type { OwnSettings } from "../cluster/takeover/host.ts";
 import type { Probe } from "../postgres/probe.ts";
 import type { SupervisorRequest } from "../supervisor/socket/protocol.ts";
@@ -34,6 +35,7 @@ export interface CalledMember {
   readonly memberName: string;
   /** Where backups are made; the host's owner names it. */
   readonly backupDirectory: string | null;
+  readonly supportFile: (name: SupportFileName) => Promise<SupportFile>;
 }
 
 /** `deadlineMs` is the call's. @throws {Error} that says why there is no answer. */
@@ -92,6 +94,8 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
     await askSupervisor(called, { kind: "reload" }, deadlineMs);
     return {};
   },
+
+  "support-file": ({ supportFile }, { name }) => supportFile(name),
 
   "describe-machine": async (called, _request, deadlineMs) =>
     requireField((await askSupervisor(called, { kind: "describe-machine" }, deadlineMs)).machine),

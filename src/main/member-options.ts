@@ -5,6 +5,10 @@ import type { MemberConfig } from "./config/config.ts";
 
 export interface MemberProcessOptions {
   readonly config: MemberConfig;
+  /** The file that `config` is from. Null or absent: the usual one. */
+  readonly configPath?: string | null;
+  /** The latest lines of `log`. Absent: they are not kept. */
+  readonly recentLog?: () => string;
   /** How this program starts itself: `[path of the binary]`, or bun with the entry file. */
   readonly selfCommand: readonly string[];
   readonly environment: Readonly<Record<string, string | undefined>>;

@@ -256,10 +256,12 @@ export class MemberProcess {
 
   async #startControlPlane(memberId: MemberId, readyFromIndex: LogIndex): Promise<void> {
     this.#memberId = memberId;
+    const api = defined(this.#api, "the API listens before the control plane starts");
     this.#plane = await startControlPlane(this.#options, {
       memberId,
       readyFromIndex,
       listener: defined(this.#listener, "the API listens before the control plane starts"),
+      view: (path) => api.view(path),
       certificateListener: this.#certificateListener,
       own: this.#own,
       syslogForwarder: this.#syslogForwarder,
@@ -268,7 +270,6 @@ export class MemberProcess {
     });
     const { supervisor, consensus, memberLoop } = this.#plane;
     if (supervisor === null || this.#startingPlane.signal.aborted) return;
-    const api = defined(this.#api, "the API listens before the control plane starts");
     this.#healthRelay = new HealthRelay({
       supervisor,
       listener: defined(this.#listener, "the API listens before the control plane starts"),

@@ -8,6 +8,7 @@ import { StoreError } from "../store/store-error.ts";
 import { loadMemberConfig } from "./config/config-file.ts";
 import { CannotStart } from "./member-options.ts";
 import { MemberProcess } from "./member-process.ts";
+import { rememberingLog } from "./monitoring/recent-log.ts";
 import { ServiceManager } from "./process/service-manager.ts";
 import { systemClock } from "./process/system-clock.ts";
 import { EXIT_FAILED, EXIT_OK, EXIT_USAGE, fail, interrupted, openLog, selfCommand } from "./this-process.ts";
@@ -17,12 +18,14 @@ import { RELEASE, VERSION } from "./version.ts";
 export async function run({ configPath }: RunOptions): Promise<number> {
   const config = loadMemberConfig(configPath, process.env);
   if (!config.ok) return fail(`the configuration is not valid:\n  ${config.error.join("\n  ")}`, EXIT_USAGE);
-  const log = openLog({ member: config.value.name });
+  const log = rememberingLog(openLog({ member: config.value.name }), systemClock);
   for (const warning of config.value.warnings) log.warn("config.warning", { warning });
   const { env: environment, pid: processId } = process;
   const serviceManager = new ServiceManager({ environment, processId, clock: systemClock, log });
   const member = new MemberProcess({
     config: config.value,
+    configPath,
+    recentLog: log.recent,
     selfCommand: selfCommand(),
     environment,
     version: VERSION,

@@ -38,6 +38,8 @@ export interface Api {
    * @param why is only called if the reason is recorded.
    */
   turnedAway(address: string, why: () => string): void;
+  /** Answers a GET of this member's own as it would one with the scope `viewer`, who is shown no secret. */
+  view(path: string): Promise<Response>;
   /** What the supervisor needs to answer health checks while this member does not run. */
   health(): HealthNotice;
 }
@@ -154,6 +156,10 @@ export function createApi(ports: ApiPorts): Api {
       response.headers.set("x-content-type-options", "nosniff");
       response.headers.set("cache-control", "no-store");
       return response;
+    },
+    view(path) {
+      const caller = { by: "local", scopes: ["viewer"], asked: { address: null, request: `GET ${path}` } } as const;
+      return app.handle(new AuthorizedRequest(caller, `http://localhost${path}`, { method: "GET" }));
     },
     turnedAway: (address, why) => watch.turnedAway(address, why),
     health: () => ({

@@ -24,6 +24,7 @@ import { setupRoutes } from "../members/setup-routes.ts";
 import { stopRoutes } from "../members/stop-routes.ts";
 import { upgradeRoutes } from "../members/upgrade-routes.ts";
 import { notificationRoutes } from "../monitoring/notification-routes.ts";
+import { supportRoutes } from "../monitoring/support-routes.ts";
 import { parameterRoutes } from "../parameters/parameter-routes.ts";
 import { suggestRoutes } from "../parameters/suggest-routes.ts";
 import { consumerRoutes, publicationRoutes, subscriptionRoutes } from "../replication/logical-routes.ts";
@@ -89,6 +90,7 @@ export function endpointsOf({ tokenUse, watch, gate, observer }: Services) {
     identityRoutes(gate),
     clientCertificateRoutes,
     consensusRoutes,
+    supportRoutes,
     authorityRoutes,
     setupRoutes,
     swaggerRoutes,

@@ -1,5 +1,6 @@
 import type { Clock } from "../../base/clock.ts";
 import type { Result } from "../../base/result.ts";
+import type { MemberFiles } from "../../cluster/monitoring/support-files.ts";
 import type { HostFinding } from "../members/host-finding.ts";
 import type { RecoverPorts } from "../members/recover-ports.ts";
 import type { Terminal } from "../program/terminal.ts";
@@ -48,6 +49,8 @@ export interface CliPorts {
   readonly recover: RecoverPorts;
   /** Checks whether a member can run on this host. Changes nothing. `configPath` null: the default. */
   examineHost(configPath: string | null): Promise<readonly HostFinding[]>;
+  /** This host's files for a support bundle. `configPath` null: the default. Null: no member is set up here. */
+  readHostFiles(configPath: string | null): Promise<MemberFiles | null>;
   /** Makes this host's PostgreSQL a plain one. `configPath` null: the default. */
   release(configPath: string | null, onChange?: () => void): Promise<Result<Released, string>>;
   /** These resolve with the process's exit code. */

@@ -21,6 +21,7 @@ import { backupStateCommand, consensusCommand } from "../members/state-commands.
 import { maintenanceCommand } from "../members/stop-commands.ts";
 import { upgradeCommand } from "../members/upgrade-commands.ts";
 import { notifyCommand } from "../monitoring/notify-commands.ts";
+import { supportBundleCommand } from "../monitoring/support-bundle-command.ts";
 import { configCommand } from "../parameters/config-commands.ts";
 import { publicationCommand } from "../replication/publication-commands.ts";
 import { slotCommand } from "../replication/slot-commands.ts";
@@ -137,6 +138,7 @@ export function createProgram(
     .addCommand(restoreCommand(ports))
     .addCommand(backupStateCommand(ports))
     .addCommand(recoverCommand(ports))
+    .addCommand(supportBundleCommand(ports))
     .commandsGroup("Other commands")
     .helpCommand("help [command]", "show the help of a command")
     .addCommand(superviseCommand(ports, finish))

@@ -100,6 +100,7 @@ export async function startFakeMember(): Promise<FakeMember> {
         recover: NOTHING_TO_RECOVER,
         release: async () => ({ ok: false, error: "there is nothing to release" }),
         examineHost: async () => [],
+        readHostFiles: async () => null,
         accessLocally: start,
         run: start,
         supervise: start,

@@ -16,6 +16,7 @@ const witness: CalledMember = {
   notifier: null,
   hooks: null,
   backupDirectory: null,
+  supportFile: async (name) => ({ name, state: "none", text: "", note: null }),
 };
 const ask = askFrom({ call: (_to, method, request) => answerMember(witness, method, request) }, witness);
 

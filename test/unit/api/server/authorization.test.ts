@@ -138,6 +138,7 @@ const NEEDS: Readonly<Record<string, Need>> = {
   "get /v1/spec/history": "viewer",
   "get /v1/spec/history/{generation}": "viewer",
   "post /v1/spec/history/{generation}/rollback": "admin",
+  "get /v1/support-files": "admin",
   "get /v1/switchover": "viewer",
   "post /v1/switchover": "operator",
   "get /v1/tokens": "admin",

@@ -1,0 +1,55 @@
+import { t } from "elysia";
+import { SUPPORT_FILE } from "../../cluster/monitoring/calls.ts";
+import { type MemberFiles, SUPPORT_FILES, type SupportFile } from "../../cluster/monitoring/support-files.ts";
+import type { Member } from "../../cluster/member.ts";
+import { namedMember, readSnapshot } from "../http/cluster-snapshot.ts";
+import { plain } from "../http/endpoint.ts";
+import type { ApiPorts } from "../http/ports.ts";
+
+const MemberFilesSchema = t.Object({
+  member: t.String(),
+  files: t.Array(
+    t.Object({
+      name: t.String(),
+      state: t.Union([t.Literal("included"), t.Literal("missing"), t.Literal("none")], {
+        description: "`missing`: it could not be had. `none`: that host has no such thing",
+      }),
+      text: t.String(),
+      note: t.Union([t.String(), t.Null()], { description: "Why it is not included, or what it lacks" }),
+    }),
+  ),
+  problem: t.Union([t.String(), t.Null()], {
+    description: "Why the member gave no files, or no further ones",
+  }),
+});
+
+/** What `guacamole support-bundle` puts into its archive. */
+export const supportRoutes = [
+  plain("GET /v1/support-files", {
+    scope: "admin",
+    group: "cluster",
+    summary: "Collect one member's state, history, settings and logs, without secrets",
+    description:
+      "Each file has at most 1 MiB. It needs no majority, only a connection from the answering member to that one. The audit trail records the read.",
+    query: { member: t.String({ maxLength: 100, description: "The member's name", examples: ["m1"] }) },
+    answers: { 200: MemberFilesSchema },
+    isSecret: true,
+    handle: ({ ports, query }) => collect(ports, namedMember(readSnapshot(ports).state, query.member, 404)),
+  }),
+];
+
+/** One file after the other, so that heartbeats pass between them. */
+async function collect(ports: ApiPorts, { id, name: member }: Member): Promise<MemberFiles> {
+  const files: SupportFile[] = [];
+  for (const name of SUPPORT_FILES) {
+    const answer = await ports.ask(id, SUPPORT_FILE, { name });
+    if (!answer.ok) {
+      const problem = answer.error.includes(`'${SUPPORT_FILE.method}'`)
+        ? "it runs a release before 0.4.0, which sends no files"
+        : `it does not answer ${ports.name} (${answer.error})`;
+      return { member, files, problem };
+    }
+    files.push(answer.value);
+  }
+  return { member, files, problem: null };
+}

@@ -1,0 +1,130 @@
+import { type FileHandle, open, rm } from "node:fs/promises";
+import { renderBytes } from "../../base/byte-size.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type { MemberFiles } from "../../cluster/monitoring/support-files.ts";
+import { documentWithoutSecrets } from "../../cluster/monitoring/without-secrets.ts";
+import { type ClientOptions, clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { resolveConnection } from "../client/connection.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import type { Client } from "../client/typed-client.ts";
+import { type Bundle, gapsOf, renderContents, renderGaps, SENSITIVE } from "./bundle-contents.ts";
+
+/** Enough for a member whose disk, supervisor and PostgreSQL all hang. */
+const MEMBER_DEADLINE_MS = 60_000;
+
+/** `guacamole support-bundle` */
+export function supportBundleCommand(ports: CliPorts) {
+  return clientCommand("support-bundle")
+    .summary("collect state, history, settings and logs of all members in one archive, without secrets")
+    .description(
+      "Writes a .tar.gz with what explains an incident: each member's view of the cluster, failovers, events, settings, and the ends of the logs. It needs the scope admin, and no majority. On a host whose member does not run, it collects that host's files. It ends with 0 if the archive is written, and says what is missing from it.",
+    )
+    .argument("[file]", "a new file; only its owner can read it (default: guacamole-support-TIME.tar.gz)")
+    .addHelpText("after", "\nExample:\n  sudo guacamole support-bundle incident.tar.gz")
+    .action(async (named, options) => {
+      const at = new Date(ports.clock.wallMs()).toISOString();
+      const folder = `guacamole-support-${at.replace(/[-:]|\.\d+/g, "")}`;
+      const file = named ?? `${folder}.tar.gz`;
+      // First, so that nobody waits for a bundle that cannot be written.
+      const handle = await create(file);
+      try {
+        const bundle = await unlessInterrupted(collect(ports, options), ports.interrupted);
+        const archive = await pack(folder, bundle, renderContents(bundle, ports.version, at));
+        await write(handle, archive, file);
+        const members = bundle.members.flatMap(({ member, files }) => (files.length > 0 ? member : []));
+        const result = { file, bytes: archive.length, members, missing: gapsOf(bundle) };
+        printResult(ports, options.output, result, ({ bytes, missing }) => {
+          const of = members.length === 0 ? "no member" : members.join(", ");
+          return `${file}: ${renderBytes(bytes)}, with files of ${of}.\n${renderGaps(missing)}${SENSITIVE}`;
+        });
+      } catch (error) {
+        await rm(file, { force: true });
+        throw error;
+      } finally {
+        await handle.close();
+      }
+    });
+}
+
+async function collect(ports: CliPorts, options: ClientOptions): Promise<Bundle> {
+  const { targets } = await resolveConnection(ports, options);
+  // A socket alone does not say which file its member has.
+  const isHere = targets[0]?.kind === "unix" && (options.socket === undefined || options.config !== undefined);
+  const here = isHere ? await ports.readHostFiles(options.config ?? null) : null;
+  const client = await openClient(ports, options);
+  const status = await client.get("/v1/cluster").catch((error: unknown) => {
+    if (here === null || !(error instanceof CliError)) throw error;
+    return error;
+  });
+  if (status instanceof CliError) {
+    const problem = "its member did not answer, so only the host's files were read";
+    return { status: null, members: here === null ? [] : [{ ...here, problem }], problem: status.message };
+  }
+  const asked = await Promise.all(status.members.map(({ name }) => filesOf(client, name)));
+  const members = asked.map((each) => (each.member === here?.member ? completed(each, here) : each));
+  return { status: documentWithoutSecrets(status, []), members, problem: null };
+}
+
+async function filesOf(client: Client, member: string): Promise<MemberFiles> {
+  try {
+    const path = `/v1/support-files?member=${encodeURIComponent(member)}`;
+    return await client.transport.get<MemberFiles>(path, MEMBER_DEADLINE_MS);
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error;
+    const { status, code } = error.problem ?? {};
+    if (status === 401 || status === 403) throw error;
+    const isOlder = status === 404 && code !== "member-unknown";
+    const problem = isOlder ? "the member that was asked runs a release before 0.4.0" : error.message;
+    return { member, files: [], problem };
+  }
+}
+
+/** The command may read what its member cannot: under sudo, the journal. */
+function completed(sent: MemberFiles, here: MemberFiles): MemberFiles {
+  const files = new Map(sent.files.map((file) => [file.name, file]));
+  for (const file of here.files) {
+    const state = files.get(file.name)?.state;
+    if (state === undefined || (state === "missing" && file.state === "included")) files.set(file.name, file);
+  }
+  return { ...sent, files: [...files.values()] };
+}
+
+function pack(folder: string, { status, members }: Bundle, contents: string): Promise<Uint8Array> {
+  const entries: Record<string, string> = { [`${folder}/CONTENTS.txt`]: contents };
+  if (status !== null) entries[`${folder}/status.json`] = `${JSON.stringify(status, null, 2)}\n`;
+  for (const { member, files } of members)
+    for (const { name, state, text } of files)
+      if (state === "included") entries[`${folder}/members/${member}/${name}`] = text;
+  return new Bun.Archive(entries, { compress: "gzip" }).bytes();
+}
+
+function unlessInterrupted<T>(work: Promise<T>, interrupted: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const stop = () => reject(new CliError(EXIT.refused, "Interrupted. No file was written."));
+    if (interrupted.aborted) stop();
+    interrupted.addEventListener("abort", stop, { once: true });
+    work.then(resolve, reject);
+  });
+}
+
+async function create(file: string): Promise<FileHandle> {
+  if (file === "-") throw new CliError(EXIT.usage, "The bundle cannot go to standard output.", "Name a file.");
+  try {
+    return await open(file, "wx", 0o600);
+  } catch (error) {
+    const exists = (error as NodeJS.ErrnoException).code === "EEXIST";
+    const why = exists ? "already exists" : `cannot be written: ${messageOf(error)}`;
+    throw new CliError(EXIT.usage, `${file} ${why}`, "Name another file, such as /tmp/incident.tar.gz.");
+  }
+}
+
+async function write(handle: FileHandle, archive: Uint8Array, file: string): Promise<void> {
+  try {
+    await handle.writeFile(archive);
+    await handle.sync();
+  } catch (error) {
+    const hint = "Name a file on a disk that has room.";
+    throw new CliError(EXIT.failed, `${file} could not be written: ${messageOf(error)}`, hint);
+  }
+}

@@ -1,0 +1,146 @@
+/**
+ * What a support bundle has of PostgreSQL's log. Any message may quote a statement, a row or a command, and `RAISE` writes any text. So
+ * only messages that are known to be about the server itself are kept, and the others are counted.
+ */
+import { MASK } from "../spec/secrets.ts";
+
+interface Message {
+  /** The time and the process. The rest of `log_line_prefix` has texts that clients choose. */
+  readonly origin: string;
+  readonly severity: string;
+  readonly text: string;
+}
+
+/** How such messages begin, in PostgreSQL 15 to 18. */
+const ABOUT_SERVER = new RegExp(
+  `^(?:${[
+    "starting (?:PostgreSQL|backup recovery|archive recovery|point-in-time recovery|logical decoding)",
+    "listening on |ending log output|redirecting log output|Future log output",
+    "(?:the )?database system |received (?:\\w+ shutdown|promote) request|received SIGHUP|shutting down",
+    "aborting (?:any active transactions|startup)|abnormal database system|all server processes terminated",
+    "terminating (?:any other|walsender|walreceiver|logical replication|connection (?:due to|because))",
+    "issuing SIG|canceling (?:statement due to|(?:the )?wait for synchronous)",
+    "[\\w -]+ \\(PID \\d+\\) (?:was terminated|exited)",
+    "(?:checkpoint|restartpoint) (?:starting|complete)|checkpoints are occurring|recovery restart point",
+    "entering standby mode|redo (?:starts|done|is not|in progress)|consistent recovery state|completed backup recovery",
+    "recovery (?:stopping|has paused|aborted|ended|still waiting|finished waiting)|archive recovery complete",
+    "last completed transaction|Last completed transaction|selected new timeline|new (?:target )?timeline",
+    "requested (?:timeline|starting point|WAL segment|recovery stop point)|highest timeline|fetching timeline history",
+    "(?:re)?started (?:WAL )?streaming|replication terminated|primary server contains no more|waiting for WAL",
+    "invalid (?:record length|magic number|resource manager|contrecord|primary checkpoint|checkpoint record|page in block)",
+    "unexpected (?:pageaddr|timeline|EOF on standby)|record with incorrect|incorrect resource manager|page verification failed",
+    'restored log file |standby "[^"]*" is now|(?:archive|restore) command (?:failed|was terminated)|archiving write-ahead log',
+    "could not (?:connect to the primary|receive data from|send data to|start WAL streaming|locate a valid|fork|bind|map|resize)",
+    "could not (?:open|read|write|fsync|extend|create|remove|rename|stat|access|truncate|restore|load) (?:to |from )?" +
+      "(?:file|directory|block|log|lock file|WAL|shared memory|any TCP|server certificate|private key|library|status of)",
+    'streaming replication receiver "|replication slot "|invalidating (?:obsolete replication )?slot|out of (?:shared )?memory',
+    'parameter "[\\w.]+" (?:changed|cannot be changed|removed)|configuration file "|hot standby is not possible',
+    'logical replication \\w+(?: \\w+)? worker for subscription "|logical decoding found|deadlock detected',
+    "process \\d+ (?:still waiting for|acquired) |sorry, too many clients|remaining connection slots|number of requested standby",
+    "End of WAL reached|Latest checkpoint (?:is|in)|This server's history|The slot's restart_lsn|max_\\w+ = \\d+ is a lower",
+    "The transaction has already committed locally|Consistent recovery state",
+  ].join("|")})`,
+);
+/** After these words even such a message quotes a command, a value or a connection string. */
+const QUOTING = /(changed to |command (?=")|connection (?:string|option)|invalid URI|invalid \w+ value).*/;
+/** These end a process, and SQL cannot raise them: their words are PostgreSQL's, up to the first quoted text. */
+const GRAVE: ReadonlySet<string> = new Set(["FATAL", "PANIC"]);
+/** They belong to the message before them. */
+const ADDITIONS = /^(?:DETAIL|HINT|CONTEXT|STATEMENT|QUERY|LOCATION|BACKTRACE)$/;
+
+/** A severity in any language, and with `log_error_verbosity = verbose` the SQLSTATE. */
+const SEVERITY = /(?<!\p{Lu})(\p{Lu}{3,14}) ?: {2}(?:[0-9A-Z]{5}: )?/u;
+const TIME = /\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:\.\d+)?(?: (?:[A-Z]{2,5}\b|[+-]\d+))?/;
+const CSV_RECORD = /\n(?=\d{4}-\d\d-\d\d [\d:.]+ [^\s,]+,)/;
+
+/** `log_destination` */
+export type LogFormat = "stderr" | "csvlog" | "jsonlog";
+
+/** The messages about the server itself, one in each line. The log may begin in the middle of a message. */
+export function serverMessages(log: string, format: LogFormat): string {
+  const lines: string[] = [];
+  const left = new Map<string, number>();
+  let leftFrom = "";
+  const countLeft = (): void => {
+    const counts = [...left].map(([severity, count]) => `${count} ${severity}`);
+    if (counts.length > 0) lines.push(`${leftFrom}(left out: ${counts.join(", ")})\n`);
+    left.clear();
+  };
+  let wasKept = false;
+  for (const message of READERS[format](log)) {
+    const { origin, severity } = message;
+    const text = keptOf(message);
+    if (ADDITIONS.test(severity)) {
+      if (wasKept && text !== null) lines.push(`${origin}${severity}:  ${text}\n`);
+      continue;
+    }
+    wasKept = text !== null;
+    if (wasKept) {
+      countLeft();
+      lines.push(`${origin}${severity}:  ${text}\n`);
+    } else {
+      if (left.size === 0) leftFrom = origin;
+      left.set(severity, (left.get(severity) ?? 0) + 1);
+    }
+  }
+  countLeft();
+  return lines.join("");
+}
+
+/** For a text of guacamole's that ends with lines of PostgreSQL's log, or with the output of one of its programs. */
+export function withServerMessages(text: string): string {
+  const at = text.search(SEVERITY);
+  if (at === -1) return text;
+  return text.slice(0, at) + serverMessages(text.slice(at), "stderr").trimEnd();
+}
+
+function keptOf({ severity, text }: Message): string | null {
+  const [line = ""] = text.split("\n", 1);
+  if (severity === "CONTEXT") return /^WAL redo at [0-9A-F/]+ for [\w/+]+/.exec(line)?.[0] ?? null;
+  if (severity === "STATEMENT" || severity === "QUERY") return null;
+  if (ABOUT_SERVER.test(line)) return line.replace(QUOTING, `$1${MASK}`);
+  return GRAVE.has(severity) ? line.replace(/["'«»„“].*/, MASK) : null;
+}
+
+const READERS: Readonly<Record<LogFormat, (log: string) => readonly Message[]>> = {
+  stderr: (log) =>
+    log.split("\n").flatMap((line) => {
+      // PostgreSQL begins each further line of a message with a tab. Lines without a severity are the output of commands.
+      const found = line.startsWith("\t") ? null : SEVERITY.exec(line);
+      if (found === null) return [];
+      const prefix = line.slice(0, found.index);
+      const origin = originOf(prefix, /\[(\d+)[\]-]/.exec(prefix)?.[1]);
+      return [{ origin, severity: found[1] ?? "", text: line.slice(found.index + found[0].length) }];
+    }),
+  csvlog: (log) =>
+    log.split(CSV_RECORD).flatMap((record) => {
+      const fields = [...record.matchAll(/(?:"([^"]*(?:""[^"]*)*)"|([^,"]*)),/gy)].map(
+        ([, quoted, plain]) => quoted?.replaceAll('""', '"') ?? plain,
+      );
+      return messagesOf([0, 3, 11, 13, 14].map((column) => fields[column]));
+    }),
+  jsonlog: (log) =>
+    log.split("\n").flatMap((line) => {
+      try {
+        const { timestamp, pid, error_severity, message, detail } = JSON.parse(line);
+        return messagesOf([timestamp, pid, error_severity, message, detail]);
+      } catch {
+        // The first line may lack its beginning, and the last its end.
+        return [];
+      }
+    }),
+};
+
+function messagesOf([time, pid, severity, text, detail = ""]: readonly unknown[]): readonly Message[] {
+  if (typeof severity !== "string" || !/^\p{Lu}{3,14}$/u.test(severity)) return [];
+  const origin = originOf(String(time), /^\d+$/.exec(String(pid))?.[0]);
+  return [
+    { origin, severity, text: String(text) },
+    { origin, severity: "DETAIL", text: String(detail) },
+  ];
+}
+
+function originOf(prefix: string, pid: string | undefined): string {
+  const time = TIME.exec(prefix)?.[0];
+  return `${time === undefined ? "" : `${time} `}${pid === undefined ? "" : `[${pid}] `}`;
+}

@@ -1,0 +1,98 @@
+/** Takes secrets out of guacamole's own documents and logs, for a support bundle. It is stricter than the API, because a bundle is passed on. */
+import { MASK, masked, maskedText, mayCarrySecret, STATE_PLACE } from "../spec/secrets.ts";
+import type { ClusterState } from "../state.ts";
+import { withServerMessages } from "./server-messages.ts";
+
+/** Secrets that have a form of their own. The first group stays. */
+const FORMS: readonly RegExp[] = [
+  /(-----BEGIN [A-Z ]*PRIVATE KEY-----)[^-]*/g,
+  /(SCRAM-SHA-256\$)[\w+/=:$]+/g,
+  /\b(md5)[0-9a-f]{32}\b/g,
+  /\b(gcm[a-z]*_)[\w.-]{16,}/g,
+  /\b(eyJ)[\w-]+\.[\w-]+\.[\w-]*/g,
+  /\b((?:ldap|radius)[a-z]+=)(?:"[^"]*"|\S+)/g,
+  /\b(PASSWORD\s+)E?'(?:[^']|'')*'?/gi,
+  /\b(https?:\/\/[^\s?"]+\?)[^\s"]+/g,
+  // Rows, in the errors of subscriptions.
+  /(Key \([^)]*\)=|Failing row contains |(?:local|remote) (?:tuple|row) (?=\()|invalid input (?:syntax|value) for ).*/g,
+];
+/** The options of a rule for connections that name nothing of another system. */
+const PLAIN_OPTIONS: ReadonlySet<string> = new Set(["map", "clientcert", "clientname"]);
+/** A number with its unit, or a switch; also as JSON. */
+const PLAIN_VALUE = /^"?(?:-?\d{1,10}(?:\.\d+)? ?[a-z]{0,3}|on|off|true|false|null)"?$/i;
+/** A shorter one would be found in ordinary words. */
+const KNOWN_LENGTH_MIN = 8;
+
+/** Whether a parameter's text is left out: a command, a connection string, or that of an extension or an application. */
+export function hidesParameter(name: string): boolean {
+  return name.includes(".") || /_command$|conninfo/i.test(name) || mayCarrySecret(name);
+}
+
+/** The secrets of the cluster state, to look for them in all other texts. Hashes and verifiers are left to `FORMS`: there may be thousands. */
+export function secretsOf(state: ClusterState): readonly string[] {
+  const differing = (whole: unknown, shown: unknown): readonly string[] => {
+    if (typeof whole === "string") return shown === MASK ? [whole] : [];
+    if (!isObject(whole)) return [];
+    return Object.entries(whole).flatMap(([key, each]) =>
+      differing(each, isObject(shown) ? shown[key] : shown),
+    );
+  };
+  return differing(state, masked(state, STATE_PLACE, mayCarrySecret)).filter(
+    (secret) => !/^SCRAM-SHA-256\$|^[0-9a-f]{64}$/.test(secret),
+  );
+}
+
+/** The text without the known secrets, and without what has the form of one. */
+export function textWithoutSecrets(text: string, known: readonly string[]): string {
+  const withoutKnown = known
+    .filter((secret) => secret.length >= KNOWN_LENGTH_MIN)
+    .reduce((rest, secret) => rest.replaceAll(secret, MASK), text);
+  return maskedText(FORMS.reduce((rest, form) => rest.replace(form, `$1${MASK}`), withoutKnown));
+}
+
+/** A JSON value without secrets, the output of hooks, comments, and the texts that settings were changed from and to. */
+export function documentWithoutSecrets(value: unknown, known: readonly string[], isOfHook = false): unknown {
+  if (typeof value === "string") return textWithoutSecrets(withServerMessages(value), known);
+  if (Array.isArray(value)) return value.map((each) => documentWithoutSecrets(each, known, isOfHook));
+  if (!isObject(value)) return value;
+  const kind = [value["event"], value["code"], "fields" in value ? value["name"] : ""].join(" ");
+  const isHook = isOfHook || "hook" in value || /\bhook\b/.test(kind);
+  const shown = (key: string, each: unknown): unknown => {
+    if (each === null || each === undefined || each === "") return each;
+    if (key === "comment" || (isHook && /^(?:detail|message|text)$/.test(key))) return MASK;
+    if ("path" in value && (key === "before" || key === "after"))
+      return !isObject(each) && PLAIN_VALUE.test(String(each)) ? each : MASK;
+    if (key === "options" && "method" in value && isObject(each))
+      return mapValues(each, (option, text) => (PLAIN_OPTIONS.has(option) ? text : MASK));
+    return documentWithoutSecrets(each, known, isHook);
+  };
+  return mapValues(value, shown);
+}
+
+/** The same for the log of a member or a supervisor, in either format. */
+export function logWithoutSecrets(log: string, known: readonly string[]): string {
+  const shown = (line: string): string => {
+    try {
+      return JSON.stringify(documentWithoutSecrets(JSON.parse(line), known));
+    } catch {
+      // The format `text`, or the runtime's last words. Where a field ends is not certain there.
+      const cut = line
+        .replace(/( (?:hook|audit)\.\S+ .*?\b(?:detail|changes|values)=).*/, `$1${MASK}`)
+        .replaceAll("\\n", "\n");
+      const quoted = known.map((secret) => JSON.stringify(secret).slice(1, -1));
+      return textWithoutSecrets(withServerMessages(cut), [...known, ...quoted]).replaceAll("\n", "\\n");
+    }
+  };
+  return log
+    .split("\n")
+    .map((line) => (line === "" ? line : shown(line)))
+    .join("\n");
+}
+
+function mapValues(object: object, map: (key: string, value: unknown) => unknown): unknown {
+  return Object.fromEntries(Object.entries(object).map(([key, value]) => [key, map(key, value)]));
+}
+
+function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === "object" && value !== null;
+}

@@ -1,0 +1,60 @@
+/** Reads the ends of log files. */
+import { constants } from "node:fs";
+import { lstat, open, readdir } from "node:fs/promises";
+import { basename, dirname, join } from "node:path";
+
+export interface LogEnd {
+  /** Whole lines. */
+  readonly text: string;
+  /** There are earlier lines. */
+  readonly isCut: boolean;
+}
+
+/** The last bytes of a log that consists of these files, the newest first. Null: none of them exists. */
+export async function readLogEnd(paths: readonly string[], bytesMax: number): Promise<LogEnd | null> {
+  const texts: string[] = [];
+  let left = bytesMax;
+  for (const path of paths) {
+    // A member may run as root, and PostgreSQL's user can put a link or a pipe here.
+    const file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK).catch(
+      nullIfAbsent,
+    );
+    if (file === null) continue;
+    try {
+      const { size } = await file.stat();
+      const length = Math.min(size, left);
+      const { buffer, bytesRead } = await file.read(Buffer.alloc(length), 0, length, size - length);
+      const text = buffer.toString("utf8", 0, bytesRead);
+      if (length < size) return { text: [fromNextLine(text), ...texts].join(""), isCut: true };
+      texts.unshift(text === "" || text.endsWith("\n") ? text : `${text}\n`);
+      left -= length;
+    } finally {
+      await file.close();
+    }
+  }
+  return texts.length === 0 ? null : { text: texts.join(""), isCut: false };
+}
+
+/** The text without its first line, which may lack its beginning. */
+export function fromNextLine(text: string): string {
+  return text.replace(/^[^\n]*\n?/, "");
+}
+
+/** The file that PostgreSQL's logging collector writes, and those that it wrote before: their names differ in the time. The newest first. */
+export async function collectorFiles(current: string): Promise<readonly string[]> {
+  const shapeOf = (name: string) => name.replace(/\d+|Mon|Tue|Wed|Thu|Fri|Sat|Sun/g, "0");
+  const directory = dirname(current);
+  const names = (await readdir(directory)).filter((name) => shapeOf(name) === shapeOf(basename(current)));
+  const files = await Promise.all(
+    names.map(async (name) => {
+      const path = join(directory, name);
+      return { path, atMs: (await lstat(path).catch(nullIfAbsent))?.mtimeMs ?? 0 };
+    }),
+  );
+  return files.toSorted((a, b) => b.atMs - a.atMs).map(({ path }) => path);
+}
+
+function nullIfAbsent(error: NodeJS.ErrnoException): null {
+  if (error.code === "ENOENT") return null;
+  throw error;
+}

@@ -1,0 +1,94 @@
+/** The files of a support bundle as a running member makes them: its own view of the cluster, and its host's files. */
+import { describeEvent } from "../../api/history/describe-event.ts";
+import { isForEverybody } from "../../api/history/event-pages.ts";
+import type { Consensus, StoredEvent } from "../../cluster/consensus.ts";
+import type { SupportFile, SupportFileName } from "../../cluster/monitoring/support-files.ts";
+import { hidesParameter, secretsOf } from "../../cluster/monitoring/without-secrets.ts";
+import type { ServerSetting } from "../../cluster/parameters/server-settings.ts";
+import { MASK, masked, SPEC_PLACE } from "../../cluster/spec/secrets.ts";
+import type { Probe } from "../../postgres/probe.ts";
+import type { MemberProcessOptions } from "../member-options.ts";
+import type { SupervisorLink } from "../supervisor-link.ts";
+import { hostSources, WITNESS } from "./host-sources.ts";
+import { type Content, type Source, supportFile } from "./support-file.ts";
+
+const EVENTS_MAX = 2_000;
+const ASK_DEADLINE_MS = 3_000;
+
+export interface RunningMember {
+  readonly consensus: Consensus;
+  /** Null: a witness. */
+  readonly supervisor: SupervisorLink | null;
+  readonly probe: Probe | null;
+  readonly view: (path: string) => Promise<Response>;
+}
+
+/** Never rejects: the file says why it could not be had. */
+export function memberFile(
+  name: SupportFileName,
+  options: MemberProcessOptions,
+  { consensus, supervisor, probe, view }: RunningMember,
+): Promise<SupportFile> {
+  const host = hostSources({ ...options, configPath: options.configPath ?? null });
+  const read = async (path: string): Promise<string> => {
+    const response = await view(path);
+    const text = await response.text();
+    if (!response.ok) throw new Error(`GET ${path} was answered with ${response.status}: ${text}`);
+    return text;
+  };
+  const documentAt = (path: string) => async () => ({ document: JSON.parse(await read(path)) });
+  const sources: Readonly<Record<SupportFileName, Source>> = {
+    ...host.sources,
+    "status.json": documentAt("/v1/cluster"),
+    "consensus.json": documentAt("/v1/consensus"),
+    "explain.json": documentAt("/v1/explain"),
+    "upgrade.json": documentAt("/v1/upgrade"),
+    "slots.json": documentAt("/v1/replication/slots"),
+    "metrics.txt": async () => ({ text: await read("/metrics") }),
+    "spec.json": async () => ({ document: masked(consensus.state.spec, SPEC_PLACE, hidesParameter) }),
+    "spec-history.json": documentAt("/v1/spec/history?limit=200"),
+    "failovers.json": documentAt("/v1/history"),
+    "operations.json": documentAt("/v1/operations"),
+    "events.jsonl": () => latestEvents(consensus),
+    "member.log": async () => ({
+      log: options.recentLog?.() ?? "",
+      note: "the latest lines since the member's start, from its memory",
+    }),
+    "supervisor.json": async () => {
+      if (supervisor === null) return WITNESS;
+      const answer = await supervisor.request({ kind: "look" }, ASK_DEADLINE_MS);
+      if (!answer.ok) throw new Error(answer.message);
+      return { document: answer.look };
+    },
+    "postgresql-settings.txt": async () => {
+      if (probe === null) return WITNESS;
+      const { settings } = await probe.settings(null, ASK_DEADLINE_MS);
+      return { text: settings.map(settingLine).join("") };
+    },
+  };
+  return supportFile(name, sources[name], [...host.secrets, ...secretsOf(consensus.state)], options.clock);
+}
+
+async function latestEvents(consensus: Consensus): Promise<Content> {
+  let latest: readonly StoredEvent[] = [];
+  let count = 0;
+  for (let afterId = 0; ; ) {
+    const page = await consensus.readEvents(afterId, EVENTS_MAX);
+    const last = page.at(-1);
+    if (last === undefined) break;
+    const wanted = page.filter(isForEverybody);
+    latest = [...latest, ...wanted].slice(-EVENTS_MAX);
+    count += wanted.length;
+    afterId = last.id;
+  }
+  return {
+    log: latest.map((event) => `${JSON.stringify(describeEvent(event))}\n`).join(""),
+    note: count > EVENTS_MAX ? `the latest ${EVENTS_MAX} of ${count}` : undefined,
+  };
+}
+
+function settingLine({ name, setting, unit, type, source, pendingRestart }: ServerSetting): string {
+  const value = type === "string" && setting !== "" && hidesParameter(name) ? MASK : setting;
+  const notes = [unit, source, pendingRestart ? "waits for a restart" : null].filter((note) => note !== null);
+  return `${name} = ${JSON.stringify(value)}  # ${notes.join(", ")}\n`;
+}

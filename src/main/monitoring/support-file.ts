@@ -1,0 +1,64 @@
+/** Makes one file of a support bundle from its source: in time, without secrets, and within the limit. */
+import { renderBytes } from "../../base/byte-size.ts";
+import type { Clock } from "../../base/clock.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { within } from "../../base/within.ts";
+import { FILE_BYTES_MAX, type SupportFile } from "../../cluster/monitoring/support-files.ts";
+import {
+  documentWithoutSecrets,
+  logWithoutSecrets,
+  textWithoutSecrets,
+} from "../../cluster/monitoring/without-secrets.ts";
+import { fromNextLine } from "./log-ends.ts";
+
+const DEADLINE_MS = 4_000;
+
+/** The form of the content decides how secrets are taken out. `none` says why this host has no such file. */
+export type Content = { readonly note?: string | undefined } & (
+  | { readonly document: unknown }
+  /** Lines that guacamole wrote. */
+  | { readonly log: string }
+  | { readonly text: string }
+  | { readonly none: string }
+);
+
+/** @throws {Error} that says why the file cannot be had. */
+export type Source = (signal: AbortSignal) => Promise<Content>;
+
+/** Never rejects. @param known secrets of this host and its cluster. */
+export async function supportFile(
+  name: string,
+  source: Source,
+  known: readonly string[],
+  clock: Clock,
+): Promise<SupportFile> {
+  const over = new AbortController();
+  try {
+    const content = await within(source(over.signal), DEADLINE_MS, { clock, what: "reading it" });
+    if ("none" in content) return { name, state: "none", text: "", note: content.none };
+    const { text, cut } = limited(name, textOf(content, known));
+    const notes = [content.note, cut].filter((note) => note !== undefined);
+    return { name, state: "included", text, note: notes.length === 0 ? null : notes.join("; ") };
+  } catch (error) {
+    const why = String(documentWithoutSecrets(messageOf(error), known));
+    return { name, state: "missing", text: "", note: why.replace(/\s+/g, " ").trim() };
+  } finally {
+    over.abort();
+  }
+}
+
+function textOf(content: Exclude<Content, { readonly none: string }>, known: readonly string[]): string {
+  if ("log" in content) return logWithoutSecrets(content.log, known);
+  if ("text" in content) return textWithoutSecrets(content.text, known);
+  return `${JSON.stringify(documentWithoutSecrets(content.document, known), null, 2)}\n`;
+}
+
+/** A log keeps its end. Lists in documents begin with the newest, and keep their beginning. */
+function limited(name: string, text: string): { readonly text: string; readonly cut?: string } {
+  const bytes = Buffer.from(text);
+  if (bytes.length <= FILE_BYTES_MAX) return { text };
+  const limit = renderBytes(FILE_BYTES_MAX);
+  return /\.(?:log|jsonl)$/.test(name)
+    ? { text: fromNextLine(bytes.subarray(-FILE_BYTES_MAX).toString()), cut: `cut to its last ${limit}` }
+    : { text: bytes.toString("utf8", 0, FILE_BYTES_MAX - 3), cut: `cut to its first ${limit}` };
+}
