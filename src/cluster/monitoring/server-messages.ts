@@ -42,7 +42,8 @@ const ABOUT_SERVER = new RegExp(
   ].join("|")})`,
 );
 /** After these words even such a message quotes a command, a value or a connection string. */
-const QUOTING = /(changed to |command (?=")|connection (?:string|option)|invalid URI|invalid \w+ value).*/;
+const QUOTING =
+  /((?<!"synchronous_standby_names" )changed to |command (?=")|connection (?:string|option)|invalid URI|invalid \w+ value).*/;
 /** These end a process, and SQL cannot raise them: their words are PostgreSQL's, up to the first quoted text. */
 const GRAVE: ReadonlySet<string> = new Set(["FATAL", "PANIC"]);
 /** They belong to the message before them. */

@@ -20,8 +20,10 @@ const FORMS: readonly RegExp[] = [
 const PLAIN_OPTIONS: ReadonlySet<string> = new Set(["map", "clientcert", "clientname"]);
 /** A number with its unit, or a switch; also as JSON. */
 const PLAIN_VALUE = /^"?(?:-?\d{1,10}(?:\.\d+)? ?[a-z]{0,3}|on|off|true|false|null)"?$/i;
-/** A shorter one would be found in ordinary words. */
-const KNOWN_LENGTH_MIN = 8;
+/** In a path, the parameters of extensions and applications are quoted. There even a number may be a secret. */
+const SECRET_PATH = /"|options|passw/;
+/** Such a secret also occurs as an ordinary word, and masks in those places would give it away. */
+const LIKE_A_WORD = /^(?:.{0,7}|[a-z]{8,11})$/;
 
 /** Whether a parameter's text is left out: a command, a connection string, or that of an extension or an application. */
 export function hidesParameter(name: string): boolean {
@@ -45,23 +47,27 @@ export function secretsOf(state: ClusterState): readonly string[] {
 /** The text without the known secrets, and without what has the form of one. */
 export function textWithoutSecrets(text: string, known: readonly string[]): string {
   const withoutKnown = known
-    .filter((secret) => secret.length >= KNOWN_LENGTH_MIN)
+    .filter((secret) => !LIKE_A_WORD.test(secret))
     .reduce((rest, secret) => rest.replaceAll(secret, MASK), text);
   return maskedText(FORMS.reduce((rest, form) => rest.replace(form, `$1${MASK}`), withoutKnown));
 }
 
-/** A JSON value without secrets, the output of hooks, comments, and the texts that settings were changed from and to. */
+/** A JSON value without secrets, what hooks and receivers have said, comments, and the texts that settings were changed from and to. */
 export function documentWithoutSecrets(value: unknown, known: readonly string[], isOfHook = false): unknown {
   if (typeof value === "string") return textWithoutSecrets(withServerMessages(value), known);
   if (Array.isArray(value)) return value.map((each) => documentWithoutSecrets(each, known, isOfHook));
   if (!isObject(value)) return value;
-  const kind = [value["event"], value["code"], "fields" in value ? value["name"] : ""].join(" ");
-  const isHook = isOfHook || "hook" in value || /\bhook\b/.test(kind);
+  // A line of the log, a warning, or an event, which may be that of a warning.
+  const { event, code, name, fields } = value;
+  const kind = [event, code, ...(isObject(fields) ? [name, fields["code"]] : [])].join(" ");
+  const isHook = isOfHook || "hook" in value || "receiver" in value || /\b(?:hook\b|notif)/.test(kind);
   const shown = (key: string, each: unknown): unknown => {
     if (each === null || each === undefined || each === "") return each;
-    if (key === "comment" || (isHook && /^(?:detail|message|text)$/.test(key))) return MASK;
+    if (key === "comment" || (isHook && /^(?:detail|message|text|problem)$/.test(key))) return MASK;
     if ("path" in value && (key === "before" || key === "after"))
-      return !isObject(each) && PLAIN_VALUE.test(String(each)) ? each : MASK;
+      return !isObject(each) && PLAIN_VALUE.test(String(each)) && !SECRET_PATH.test(String(value["path"]))
+        ? each
+        : MASK;
     if (key === "options" && "method" in value && isObject(each))
       return mapValues(each, (option, text) => (PLAIN_OPTIONS.has(option) ? text : MASK));
     return documentWithoutSecrets(each, known, isHook);
@@ -77,7 +83,7 @@ export function logWithoutSecrets(log: string, known: readonly string[]): string
     } catch {
       // The format `text`, or the runtime's last words. Where a field ends is not certain there.
       const cut = line
-        .replace(/( (?:hook|audit)\.\S+ .*?\b(?:detail|changes|values)=).*/, `$1${MASK}`)
+        .replace(/( (?:hook|notify|audit)\.\S+ .*?\b(?:detail|problem|changes|values)=).*/, `$1${MASK}`)
         .replaceAll("\\n", "\n");
       const quoted = known.map((secret) => JSON.stringify(secret).slice(1, -1));
       return textWithoutSecrets(withServerMessages(cut), [...known, ...quoted]).replaceAll("\n", "\\n");

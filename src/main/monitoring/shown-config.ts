@@ -25,7 +25,7 @@ export function shownConfig(fileText: string, environment: Environment): ShownCo
   const tree = parseToml(fileText);
   const secrets: string[] = [];
   const line = (name: string, key: string, value: unknown): string => {
-    const isHarmless = Object.hasOwn(KEYS, key) && HARMLESS.test(key);
+    const isHarmless = Object.hasOwn(KEYS, key) && (HARMLESS.test(key) || isProgram(key, value));
     if (!isHarmless && key !== "tags.custom")
       secrets.push(...[value].flat().filter((each) => typeof each === "string"));
     return `${name} = ${JSON.stringify(isHarmless ? value : MASK)}\n`;
@@ -38,6 +38,11 @@ export function shownConfig(fileText: string, environment: Environment): ShownCo
     return value === undefined ? [] : [line(`# ${environmentName(key)}`, key, value)];
   });
   return { text: [...inFile, ...inEnvironment].join(""), secrets };
+}
+
+/** A hook is the path of a program. With arguments it is not valid, and they may be secrets. */
+function isProgram(key: string, value: unknown): boolean {
+  return key.startsWith("hooks.") && /^\/[\w./-]+$/.test(String(value));
 }
 
 function flat(table: object, prefix: string): readonly (readonly [string, unknown])[] {

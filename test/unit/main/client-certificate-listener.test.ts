@@ -22,6 +22,7 @@ const bob = await authority.issue({ subject: [{ CN: ["bob"] }] });
 const OK: Api = {
   handle: async () => new Response("ok"),
   turnedAway() {},
+  view: async () => new Response("ok"),
   health: () => ({ view: null, body: {} }),
 };
 
@@ -50,6 +51,7 @@ beforeEach(() => {
       return answer(request);
     },
     health: () => ({ view: null, body: {} }),
+    view: OK.view,
     turnedAway: (address, why) => void told.push(`${address} ${why()}`),
   };
   const note = (event: string, fields?: object) => void told.push(`${event} ${JSON.stringify(fields)}`);

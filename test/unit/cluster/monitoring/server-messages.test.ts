@@ -1,0 +1,45 @@
+import { expect, test } from "bun:test";
+import { serverMessages } from "../../../../src/cluster/monitoring/server-messages.ts";
+import {
+  documentWithoutSecrets,
+  logWithoutSecrets,
+} from "../../../../src/cluster/monitoring/without-secrets.ts";
+
+const AT = "2027-03-01 03:00:00.000 UTC";
+
+test.each([
+  ["LOG:  00000: started streaming WAL from primary", "LOG:  started streaming WAL from primary"],
+  ['FATAL:  role "hunter2" does not exist', "FATAL:  role ***"],
+  ['LOG:  parameter "app.code" changed to "hunter2"', 'LOG:  parameter "app.code" changed to ***'],
+  ["FEHLER:  ungültige Eingabesyntax: »hunter2«", "(left out: 1 FEHLER)"],
+  ["LOG:  statement: SELECT '\n\tLOG:  database system hunter2'\nKEY=hunter2", "(left out: 1 LOG)"],
+])("of %j a bundle has %j", (message, kept) => {
+  expect(serverMessages(`${AT} [7] ann@shop ${message}\n`, "stderr")).toBe(`${AT} [7] ${kept}\n`);
+});
+
+test("a CSV log may begin inside a statement", () => {
+  const log = `hunter2'",,\n${AT},"ann","shop",7,,1.2,1,,${AT},,0,PANIC,53100,"could not write to file ""pg_wal/x""","hunter2",,\n`;
+  expect(serverMessages(log, "csvlog")).toBe(`${AT} [7] PANIC:  could not write to file "pg_wal/x"\n`);
+});
+
+test("the lines of PostgreSQL that guacamole quotes after a crash lose their statement", () => {
+  const crash = "LOG:  server process (PID 9) was terminated by signal 9";
+  const why = `it ended: ${crash}\nDETAIL:  Failed process was running: SELECT 'hunter2'`;
+  expect(documentWithoutSecrets({ why }, [])).toEqual({ why: `it ended: ${crash}` });
+  expect(logWithoutSecrets(`WARN ended why=${JSON.stringify(why)}`, [])).toBe(
+    `WARN ended why="it ended: ${crash}`,
+  );
+});
+
+test("a log in the format text loses known secrets and the output of hooks", () => {
+  const log = 'T WARN  hook.failed hook=x detail="a b"\nT INFO  ran command="push \\"k3y-k3y\\""\n';
+  expect(logWithoutSecrets(log, ['push "k3y-k3y"'])).toBe(
+    'T WARN  hook.failed hook=x detail=***\nT INFO  ran command="***"\n',
+  );
+});
+
+test("the event of a warning loses what a receiver has said", () => {
+  const fields = { code: "notifications-failing", text: "hunter2" };
+  const event = { name: "warning.began", message: "hunter2", fields };
+  expect(JSON.stringify(documentWithoutSecrets(event, []))).not.toContain("hunter2");
+});
