@@ -201,7 +201,12 @@ async function startLoops(
     catalogLoop,
     notifier,
     supportFile: (name) =>
-      memberFile(name, options, { consensus, supervisor, probe: local?.probe ?? null, view: dependencies.view }),
+      memberFile(name, options, {
+        consensus,
+        supervisor,
+        probe: local?.probe ?? null,
+        view: dependencies.view,
+      }),
   };
   const ask = askFrom(consensus, called);
   consensus.onCall(async (from, method, payload) => {

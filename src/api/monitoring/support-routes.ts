@@ -1,7 +1,7 @@
 import { t } from "elysia";
+import type { Member } from "../../cluster/member.ts";
 import { SUPPORT_FILE } from "../../cluster/monitoring/calls.ts";
 import { type MemberFiles, SUPPORT_FILES, type SupportFile } from "../../cluster/monitoring/support-files.ts";
-import type { Member } from "../../cluster/member.ts";
 import { namedMember, readSnapshot } from "../http/cluster-snapshot.ts";
 import { plain } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";

@@ -158,7 +158,11 @@ export function createApi(ports: ApiPorts): Api {
       return response;
     },
     view(path) {
-      const caller = { by: "local", scopes: ["viewer"], asked: { address: null, request: `GET ${path}` } } as const;
+      const caller = {
+        by: "local",
+        scopes: ["viewer"],
+        asked: { address: null, request: `GET ${path}` },
+      } as const;
       return app.handle(new AuthorizedRequest(caller, `http://localhost${path}`, { method: "GET" }));
     },
     turnedAway: (address, why) => watch.turnedAway(address, why),

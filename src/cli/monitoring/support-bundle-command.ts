@@ -50,7 +50,8 @@ export function supportBundleCommand(ports: CliPorts) {
 async function collect(ports: CliPorts, options: ClientOptions): Promise<Bundle> {
   const { targets } = await resolveConnection(ports, options);
   // A socket alone does not say which file its member has.
-  const isHere = targets[0]?.kind === "unix" && (options.socket === undefined || options.config !== undefined);
+  const isHere =
+    targets[0]?.kind === "unix" && (options.socket === undefined || options.config !== undefined);
   const here = isHere ? await ports.readHostFiles(options.config ?? null) : null;
   const client = await openClient(ports, options);
   const status = await client.get("/v1/cluster").catch((error: unknown) => {
@@ -109,7 +110,8 @@ function unlessInterrupted<T>(work: Promise<T>, interrupted: AbortSignal): Promi
 }
 
 async function create(file: string): Promise<FileHandle> {
-  if (file === "-") throw new CliError(EXIT.usage, "The bundle cannot go to standard output.", "Name a file.");
+  if (file === "-")
+    throw new CliError(EXIT.usage, "The bundle cannot go to standard output.", "Name a file.");
   try {
     return await open(file, "wx", 0o600);
   } catch (error) {

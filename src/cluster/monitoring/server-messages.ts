@@ -2,6 +2,7 @@
  * What a support bundle has of PostgreSQL's log. Any message may quote a statement, a row or a command, and `RAISE` writes any text. So
  * only messages that are known to be about the server itself are kept, and the others are counted.
  */
+import { parseJson } from "../../base/nesting.ts";
 import { MASK } from "../spec/secrets.ts";
 
 interface Message {
@@ -123,7 +124,10 @@ const READERS: Readonly<Record<LogFormat, (log: string) => readonly Message[]>> 
   jsonlog: (log) =>
     log.split("\n").flatMap((line) => {
       try {
-        const { timestamp, pid, error_severity, message, detail } = JSON.parse(line);
+        const { timestamp, pid, error_severity, message, detail } = parseJson(line) as Record<
+          string,
+          unknown
+        >;
         return messagesOf([timestamp, pid, error_severity, message, detail]);
       } catch {
         // The first line may lack its beginning, and the last its end.

@@ -1,4 +1,5 @@
 /** Takes secrets out of guacamole's own documents and logs, for a support bundle. It is stricter than the API, because a bundle is passed on. */
+import { parseJson } from "../../base/nesting.ts";
 import { MASK, masked, maskedText, mayCarrySecret, STATE_PLACE } from "../spec/secrets.ts";
 import type { ClusterState } from "../state.ts";
 import { withServerMessages } from "./server-messages.ts";
@@ -79,7 +80,7 @@ export function documentWithoutSecrets(value: unknown, known: readonly string[],
 export function logWithoutSecrets(log: string, known: readonly string[]): string {
   const shown = (line: string): string => {
     try {
-      return JSON.stringify(documentWithoutSecrets(JSON.parse(line), known));
+      return JSON.stringify(documentWithoutSecrets(parseJson(line), known));
     } catch {
       // The format `text`, or the runtime's last words. Where a field ends is not certain there.
       const cut = line

@@ -1,8 +1,10 @@
 /** The files of a support bundle that come from the host, and need no running member. */
+
 import { existsSync } from "node:fs";
 import { availableParallelism, freemem, hostname, loadavg, release, totalmem, uptime } from "node:os";
 import { join, resolve } from "node:path";
 import type { Clock } from "../../base/clock.ts";
+import { parseJson } from "../../base/nesting.ts";
 import { ok, type Result } from "../../base/result.ts";
 import { readTextFile } from "../../cli/client/read-text.ts";
 import { type LogFormat, serverMessages } from "../../cluster/monitoring/server-messages.ts";
@@ -118,9 +120,14 @@ async function readJournal(signal: AbortSignal): Promise<Content> {
   const [output, said] = await Promise.all([child.stdout.text(), child.stderr.text(), child.exited]);
   const lines = output.split("\n").flatMap((line) => {
     if (!line.startsWith("{")) return [];
-    const { MESSAGE: message, __REALTIME_TIMESTAMP: microseconds } = JSON.parse(line);
+    const { MESSAGE: message, __REALTIME_TIMESTAMP: microseconds } = parseJson(line) as Record<
+      string,
+      unknown
+    >;
     if (typeof message !== "string") return [];
-    return message.startsWith("{") ? message : `${new Date(microseconds / 1000).toISOString()} ${message}`;
+    return message.startsWith("{")
+      ? message
+      : `${new Date(Number(microseconds) / 1000).toISOString()} ${message}`;
   });
   if (lines.length > 0) return { log: `${lines.join("\n")}\n`, note: noteOf(lines.length >= JOURNAL_LINES) };
   if (said === "" && child.exitCode === 0) return { none: "the journal has nothing of guacamole.service" };

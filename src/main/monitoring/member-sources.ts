@@ -1,6 +1,8 @@
 /** The files of a support bundle as a running member makes them: its own view of the cluster, and its host's files. */
+
 import { describeEvent } from "../../api/history/describe-event.ts";
 import { isForEverybody } from "../../api/history/event-pages.ts";
+import { parseJson } from "../../base/nesting.ts";
 import type { Consensus, StoredEvent } from "../../cluster/consensus.ts";
 import type { SupportFile, SupportFileName } from "../../cluster/monitoring/support-files.ts";
 import { hidesParameter, secretsOf } from "../../cluster/monitoring/without-secrets.ts";
@@ -36,7 +38,7 @@ export function memberFile(
     if (!response.ok) throw new Error(`GET ${path} was answered with ${response.status}: ${text}`);
     return text;
   };
-  const documentAt = (path: string) => async () => ({ document: JSON.parse(await read(path)) });
+  const documentAt = (path: string) => async () => ({ document: parseJson(await read(path)) });
   const sources: Readonly<Record<SupportFileName, Source>> = {
     ...host.sources,
     "status.json": documentAt("/v1/cluster"),

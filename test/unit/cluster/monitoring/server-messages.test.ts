@@ -40,6 +40,6 @@ test("a log in the format text loses known secrets and the output of hooks", () 
 
 test("the event of a warning loses what a receiver has said", () => {
   const fields = { code: "notifications-failing", text: "hunter2" };
-  const event = { name: "warning.began", message: "hunter2", fields };
+  const event = { name: "warning.begun", message: "hunter2", fields };
   expect(JSON.stringify(documentWithoutSecrets(event, []))).not.toContain("hunter2");
 });
