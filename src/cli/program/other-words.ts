@@ -11,7 +11,7 @@ const INSTEAD: Readonly<Record<string, string>> = {
   flush: "guacamole switchover --cancel",
   reload: "guacamole member reload MEMBER",
   remove: "guacamole member remove MEMBER",
-  query: 'psql "$(guacamole dsn)"',
+  query: 'psql "$(guacamole dsn --format libpq)"',
   // pg_autoctl, repmgr, kubectl
   show: "guacamole status",
   promote: "guacamole switchover MEMBER",

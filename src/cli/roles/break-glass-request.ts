@@ -100,7 +100,7 @@ function psqlLine({ role, password }: NewBreakGlassDocument, cluster: ClusterDoc
     database: "postgres",
     // Without a primary a standby can still be read.
     role: cluster.reign === null ? "any" : "primary",
-    format: "uri",
+    format: "libpq",
     more: { sslmode: "require" },
   });
   return `PGPASSWORD=${quoteForShell(password)} psql ${quoteForShell(dsn)}`;

@@ -1,9 +1,16 @@
-/** Writes connection strings that name all hosts of the cluster. */
+/**
+ * Writes connection strings that name all hosts of the cluster.
+ *
+ * Each driver has a format of its own, because no time limit is understood by all: asyncpg, pgx and postgres.js send a parameter that they
+ * do not know to the server, which refuses the session or takes it as its own setting. So `uri` and `keywords` have no limit.
+ */
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 
-export const FORMATS = ["uri", "keywords", "jdbc"] as const;
+export const FORMATS = ["uri", "keywords", "libpq", "jdbc", "pgx", "npgsql", "postgres.js"] as const;
 export const TARGETS = ["primary", "standby", "any"] as const;
+
+type Values = Readonly<Record<string, string | number | undefined>>;
 
 export interface Connecting {
   readonly user?: string | undefined;
@@ -11,48 +18,159 @@ export interface Connecting {
   /** The role of the server that the client should find. */
   readonly role: (typeof TARGETS)[number];
   readonly format: (typeof FORMATS)[number];
-  /** Other parameters of libpq. */
-  readonly more?: Readonly<Record<string, string>>;
+  /** Members that are configured to replay with a delay. One that is down does not say so itself. */
+  readonly delayed?: readonly string[];
+  /** Other parameters of the driver. */
+  readonly more?: Values;
 }
+
+/** For each host, with TLS and the login. A lost SYN is sent again after 1 and after 3 seconds. */
+const CONNECT_SECONDS = 5;
+/** A host answers probes however long its query takes, so they end only a connection to one that is dead. */
+const KEEPALIVE = { idleSeconds: 5, intervalSeconds: 2, count: 3 } as const;
+/** No probe is sent while data waits for its acknowledgement: that has this limit. */
+const UNACKNOWLEDGED_MS = 10_000;
+/** pgJDBC and Npgsql remember each host's role, by default for 10 s: longer than a failover takes. */
+const RECHECK_SECONDS = 1;
 
 /** `read-write` and not `primary`: a primary that is cut off is read-only, and another one may have taken its place. */
 const ATTRIBUTES = { primary: "read-write", standby: "prefer-standby", any: "any" } as const;
 /** pgJDBC's names for the same roles. */
 const SERVER_TYPES = { primary: "primary", standby: "preferSecondary", any: "any" } as const;
+/** postgres.js takes a standby for `read-write`, and refuses `any`. */
+const POSTGRES_JS_ATTRIBUTES = { primary: "primary", standby: "prefer-standby", any: undefined } as const;
 
-/** @throws {CliError} if no member has PostgreSQL. */
+type Writer = (addresses: readonly string[], asked: Connecting) => string;
+
+const WRITERS: Readonly<Record<Connecting["format"], Writer>> = {
+  uri,
+  keywords,
+  libpq: (addresses, asked) =>
+    uri(addresses, asked, {
+      connect_timeout: CONNECT_SECONDS,
+      keepalives_idle: KEEPALIVE.idleSeconds,
+      keepalives_interval: KEEPALIVE.intervalSeconds,
+      keepalives_count: KEEPALIVE.count,
+      tcp_user_timeout: UNACKNOWLEDGED_MS,
+    }),
+  jdbc,
+  // Keywords have a port for each host, and need no brackets for IPv6. With `prefer`, pgx tries a standby once more without TLS, and
+  // version 4 gives up if a rule refuses that.
+  pgx: (addresses, asked) =>
+    keywords(addresses, asked, { sslmode: "require", connect_timeout: CONNECT_SECONDS }),
+  npgsql,
+  "postgres.js": postgresJs,
+};
+
+/** @throws {CliError} if no member has PostgreSQL, or the driver cannot read their addresses. */
 export function connectionString({ members }: ClusterDocument, asked: Connecting): string {
-  const addresses = members.flatMap(({ postgresAddress }) => postgresAddress ?? []);
+  const addresses = members
+    .filter(({ kind }) => kind !== "witness")
+    // Readers would get old rows from a delayed standby. Writers pass over it, and need it if it ever is an ordinary one again.
+    .filter(
+      ({ name, state }) =>
+        asked.role === "primary" || !(state === "delayed" || asked.delayed?.includes(name)),
+    )
+    .map(({ postgresAddress }) => postgresAddress);
   if (addresses.length === 0)
     throw new CliError(
       EXIT.refused,
       "No member has PostgreSQL yet.",
       "'guacamole status' says what to do first.",
     );
-  const { user, database, role, format, more = {} } = asked;
-  if (format === "keywords") {
-    const places = addresses.map(split);
-    return renderKeywords({
-      host: places.map(({ host }) => host).join(","),
-      port: places.map(({ port }) => port).join(","),
-      ...(user === undefined ? {} : { user }),
-      ...(database === undefined ? {} : { dbname: database }),
-      target_session_attrs: ATTRIBUTES[role],
-      ...more,
-    });
-  }
-  const path = `${addresses.join(",")}/${encodeURIComponent(database ?? "")}`;
-  if (format === "jdbc") {
-    const query = { ...(user === undefined ? {} : { user }), targetServerType: SERVER_TYPES[role], ...more };
-    return `jdbc:postgresql://${path}?${renderQuery(query)}`;
-  }
-  const who = user === undefined ? "" : `${encodeURIComponent(user)}@`;
-  return `postgresql://${who}${path}?${renderQuery({ target_session_attrs: ATTRIBUTES[role], ...more })}`;
+  return WRITERS[asked.format](addresses, asked);
 }
 
 /** Quotes a word for a shell, if that is necessary. */
 export function quoteForShell(text: string): string {
   return `'${text.replaceAll("'", "'\\''")}'`;
+}
+
+function uri(
+  addresses: readonly string[],
+  { user, database = "", role, more }: Connecting,
+  own: Values = {},
+): string {
+  const who = user === undefined ? "" : `${encodeURIComponent(user)}@`;
+  const query = renderQuery({ target_session_attrs: ATTRIBUTES[role], ...own, ...more });
+  return `postgresql://${who}${addresses.join(",")}/${encodeURIComponent(database)}?${query}`;
+}
+
+function keywords(
+  addresses: readonly string[],
+  { user, database, role, more }: Connecting,
+  own: Values = {},
+): string {
+  const places = addresses.map(split);
+  const values = {
+    host: places.map(({ host }) => host).join(","),
+    port: places.map(({ port }) => port).join(","),
+    user,
+    dbname: database,
+    target_session_attrs: ATTRIBUTES[role],
+    ...own,
+    ...more,
+  };
+  return render(values, " ", (value) =>
+    /^[^\s'\\]+$/.test(value) ? value : `'${value.replaceAll(/['\\]/g, "\\$&")}'`,
+  );
+}
+
+/** No `socketTimeout`: it also ends a query that only takes long. */
+function jdbc(addresses: readonly string[], { user, database = "", role, more }: Connecting): string {
+  const query = renderQuery({
+    user,
+    targetServerType: SERVER_TYPES[role],
+    connectTimeout: CONNECT_SECONDS,
+    hostRecheckSeconds: RECHECK_SECONDS,
+    tcpKeepAlive: "true",
+    ...more,
+  });
+  return `jdbc:postgresql://${addresses.join(",")}/${encodeURIComponent(database)}?${query}`;
+}
+
+function npgsql(addresses: readonly string[], { user, database, role, more }: Connecting): string {
+  const values = {
+    Host: addresses.join(","),
+    Username: user,
+    Database: database,
+    // Npgsql refuses a role with only one host.
+    "Target Session Attributes": addresses.length > 1 && role !== "any" ? ATTRIBUTES[role] : undefined,
+    Timeout: CONNECT_SECONDS,
+    "Host Recheck Seconds": RECHECK_SECONDS,
+    "TCP Keepalive Time": KEEPALIVE.idleSeconds,
+    "TCP Keepalive Interval": KEEPALIVE.intervalSeconds,
+    ...more,
+  };
+  return render(values, ";", (value) =>
+    /^[^\s;='"]+$/.test(value) ? value : `"${value.replaceAll('"', '""')}"`,
+  );
+}
+
+function postgresJs(addresses: readonly string[], asked: Connecting): string {
+  const unreadable = addresses.find((address) => split(address).host.includes(":"));
+  if (unreadable !== undefined)
+    throw new CliError(
+      EXIT.refused,
+      `postgres.js cannot read the IPv6 address ${unreadable} in a connection string.`,
+      "Give it the hosts and ports of 'guacamole dsn --format keywords' as arrays, in its options host and port.",
+    );
+  const { database = "", role } = asked;
+  // postgres.js does not decode the path. It sends the parameter to the server, in place of the path.
+  const isPlain = encodeURIComponent(database) === database && !/^\.\.?$/.test(database);
+  return uri(
+    addresses,
+    { ...asked, database: isPlain ? database : "" },
+    {
+      // With `prefer-standby` it never settles for the primary.
+      target_session_attrs: addresses.length > 1 ? POSTGRES_JS_ATTRIBUTES[role] : undefined,
+      database: isPlain ? undefined : database,
+      // The default of the other drivers. Its own is no TLS.
+      sslmode: "prefer",
+      connect_timeout: CONNECT_SECONDS,
+      keep_alive: KEEPALIVE.idleSeconds,
+    },
+  );
 }
 
 function split(address: string): { readonly host: string; readonly port: string } {
@@ -61,17 +179,12 @@ function split(address: string): { readonly host: string; readonly port: string 
 }
 
 /** `URLSearchParams` writes a blank as a plus sign, which libpq does not turn back. */
-function renderQuery(values: Readonly<Record<string, string>>): string {
-  return Object.entries(values)
-    .map(([name, value]) => `${name}=${encodeURIComponent(value)}`)
-    .join("&");
+function renderQuery(values: Values): string {
+  return render(values, "&", encodeURIComponent);
 }
 
-function renderKeywords(values: Readonly<Record<string, string>>): string {
+function render(values: Values, separator: string, quote: (value: string) => string): string {
   return Object.entries(values)
-    .map(([name, value]) => {
-      const isPlain = /^[^\s'\\]+$/.test(value);
-      return `${name}=${isPlain ? value : `'${value.replaceAll(/['\\]/g, "\\$&")}'`}`;
-    })
-    .join(" ");
+    .flatMap(([name, value]) => (value === undefined ? [] : `${name}=${quote(String(value))}`))
+    .join(separator);
 }

@@ -218,7 +218,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     "patroni-counterparts",
   ),
 
-  monitoring: lives("notifications", "support-bundle"),
+  monitoring: lives("drivers", "notifications", "support-bundle"),
 
   // The random operator.
   soak: [paths("test/soak")],

@@ -27,7 +27,7 @@ test("a request ends when the primary lets the role in, with the whole command",
   expect(out).toContain(
     `\n  PGPASSWORD='${/password +(\S+)/.exec(out)?.[1]}' psql 'postgresql://${role}@m1.test:5432,`,
   );
-  expect(out).toContain("target_session_attrs=read-write&sslmode=require'\n");
+  expect(out).toMatch(/target_session_attrs=read-write&connect_timeout=5&.*&sslmode=require'\n/);
   expect(out).not.toContain("not yet");
 });
 

@@ -5,6 +5,8 @@ import {
   connectionString,
   quoteForShell,
 } from "../../../../src/cli/status/connection-string.ts";
+import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { applyCommands, stateOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
@@ -14,7 +16,14 @@ beforeEach(async () => {
 afterEach(() => member.close());
 
 const at = (...addresses: readonly (string | null)[]) =>
-  ({ members: addresses.map((postgresAddress) => ({ postgresAddress })) }) as unknown as ClusterDocument;
+  ({
+    members: addresses.map((address, index) => ({
+      name: `m${index + 1}`,
+      kind: address === null ? "witness" : "data",
+      // A witness has an address too, at which nothing listens.
+      postgresAddress: address ?? "10.0.0.9:5432",
+    })),
+  }) as unknown as ClusterDocument;
 
 test("dsn names every host that has PostgreSQL", async () => {
   const { code, out } = await member.guacamole(["dsn", "--user", "app", "--database", "orders"]);
@@ -35,11 +44,63 @@ const cases: readonly [Connecting, string][] = [
   ],
   [
     { user: "app", database: "orders", role: "standby", format: "jdbc" },
-    "jdbc:postgresql://10.0.0.1:5432,[fd00::2]:5433/orders?user=app&targetServerType=preferSecondary",
+    "jdbc:postgresql://10.0.0.1:5432,[fd00::2]:5433/orders?user=app&targetServerType=preferSecondary&connectTimeout=5&hostRecheckSeconds=1&tcpKeepAlive=true",
+  ],
+  [
+    { role: "primary", format: "libpq" },
+    "postgresql://10.0.0.1:5432,[fd00::2]:5433/?target_session_attrs=read-write&connect_timeout=5&keepalives_idle=5&keepalives_interval=2&keepalives_count=3&tcp_user_timeout=10000",
+  ],
+  [
+    { role: "primary", format: "pgx" },
+    "host=10.0.0.1,fd00::2 port=5432,5433 target_session_attrs=read-write sslmode=require connect_timeout=5",
+  ],
+  [
+    { user: "app", database: 'a;b="c"', role: "primary", format: "npgsql" },
+    'Host=10.0.0.1:5432,[fd00::2]:5433;Username=app;Database="a;b=""c""";Target Session Attributes=read-write;Timeout=5;Host Recheck Seconds=1;TCP Keepalive Time=5;TCP Keepalive Interval=2',
   ],
 ];
 test.each(cases)("%p", (asked, expected) => {
   expect(connectionString(at("10.0.0.1:5432", null, "[fd00::2]:5433"), asked)).toBe(expected);
+});
+
+test.each(["npgsql", "postgres.js"] as const)("%s is asked for no role where there is one host", (format) => {
+  expect(connectionString(at("10.0.0.1:5432"), { role: "standby", format })).not.toContain("standby");
+});
+
+test("postgres.js gets no IPv6 address, which it would misread", () => {
+  expect(() => connectionString(at("[fd00::2]:5433"), { role: "primary", format: "postgres.js" })).toThrow(
+    "cannot read the IPv6 address [fd00::2]:5433",
+  );
+});
+
+test("readers are not sent to a delayed standby", async () => {
+  const postgres = { parameters: { cluster: { restore_command: "cp /wal/%f %p" } } };
+  member.fake.state = stateOf({ featureLevel: 5, spec: { ...DEFAULT_SPEC, postgres } });
+  applyCommands(member.fake);
+  expect(await member.guacamole(["topology", "set", "--apply-delay", "m3=4h"])).toMatchObject({ code: 0 });
+  const hostsFor = async (role: string) =>
+    (await member.guacamole(["dsn", "--role", role])).out.match(/m\d/g);
+  expect(await hostsFor("standby")).toEqual(["m1", "m2"]);
+  expect(await hostsFor("any")).toEqual(["m1", "m2"]);
+  expect(await hostsFor("primary")).toEqual(["m1", "m2", "m3"]);
+});
+
+test("a person is told that a plain string has no time limits, and a script is not", async () => {
+  let err = "";
+  const terminal = {
+    isInteractive: true,
+    hasColors: false,
+    widthMax: () => null,
+    out: () => {},
+    err: (text: string) => {
+      err += text;
+    },
+  };
+  expect((await member.guacamole(["dsn"])).err).toBe("");
+  await member.guacamole(["dsn", "--format", "libpq"], { terminal });
+  expect(err).toBe("");
+  await member.guacamole(["dsn"], { terminal });
+  expect(err).toContain("no time limits");
 });
 
 test("without PostgreSQL there is nothing to connect to, and that is said", () => {
