@@ -45,6 +45,7 @@ export function apiPorts(
     reasonOf,
     ask: async (to, call, request) =>
       (await plane()?.ask(to, call, request)) ?? err("this member is starting"),
+    measureHost: async () => (await plane()?.measureHost()) ?? null,
     signRole: ({ csrPem, role, expiresAtMs }) => {
       const authority = plane()?.consensus.state.authority;
       if (authority === undefined) return Promise.resolve(err("this member belongs to no cluster yet"));

@@ -14,6 +14,7 @@ import { err, ok } from "../base/result.ts";
 import { BEFORE_SWITCHOVER } from "../cluster/failover/calls.ts";
 import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
 import type { Ask } from "../cluster/host-calls.ts";
+import type { HostMeasures } from "../cluster/monitoring/host-measures.ts";
 import type { FreedReplay } from "../cluster/replication/freed-replay.ts";
 import { memberById, memberName } from "../cluster/state.ts";
 import { type MemberConsensus, startConsensus } from "../consensus/consensus-client.ts";
@@ -39,6 +40,7 @@ import { hostsOf, namedAddressesOf } from "./members/membership.ts";
 import { noteForRecord, proposeFound } from "./members/note-for-record.ts";
 import { REPORT_METHOD, reportAddresses, reportFor } from "./members/report-addresses.ts";
 import { noteUpgrade } from "./members/upgraded-at.ts";
+import { hostGauges } from "./monitoring/host-gauges.ts";
 import { memberFile } from "./monitoring/member-sources.ts";
 import { OwnTlsKeeper } from "./own-tls/keeper.ts";
 import { newId, systemRandom } from "./process/system-random.ts";
@@ -59,6 +61,7 @@ export interface ControlPlane extends CalledMember {
   /** In the order in which they stop. */
   readonly loops: readonly Loop[];
   readonly ask: Ask;
+  readonly measureHost: () => Promise<HostMeasures>;
 }
 
 /** What the process has already. */
@@ -209,6 +212,7 @@ async function startLoops(
       }),
   };
   const ask = askFrom(consensus, called);
+  const measureHost = hostGauges({ memberId, consensus, roomWatch, probe: called.probe, ask, clock, log });
   consensus.onCall(async (from, method, payload) => {
     if (method === REPORT_METHOD) return reportFor({ consensus, clock, newId }, from, payload);
     if (method !== LEASE_METHOD) return answerMember(called, method, payload);
@@ -224,7 +228,18 @@ async function startLoops(
   memberLoop.start();
   for (const loop of loops) if (loop !== memberLoop) loop.start();
   leaderLoop.start();
-  return { ...called, ask, consensus, certificates, ownTls, roomWatch, memberLoop, leaderLoop, loops };
+  return {
+    ...called,
+    ask,
+    measureHost,
+    consensus,
+    certificates,
+    ownTls,
+    roomWatch,
+    memberLoop,
+    leaderLoop,
+    loops,
+  };
 }
 
 /** Nothing is decided or done any more; consensus and PostgreSQL go on. */

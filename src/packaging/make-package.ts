@@ -53,6 +53,8 @@ export function sharedFiles(
     ["usr/share/bash-completion/completions/guacamole", say("completion", "bash")],
     ["usr/share/zsh/vendor-completions/_guacamole", say("completion", "zsh")],
     ["usr/share/fish/vendor_completions.d/guacamole.fish", say("completion", "fish")],
+    ["usr/share/guacamole/prometheus-rules.yml", say("monitoring", "rules")],
+    ["usr/share/guacamole/grafana-dashboard.json", say("monitoring", "dashboard")],
     ["usr/share/man/man1/guacamole.1.gz", zipped(commandsPage(say))],
     [
       "usr/share/man/man5/guacamole.toml.5.gz",

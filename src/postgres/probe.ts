@@ -281,6 +281,12 @@ export class Probe {
     return row;
   }
 
+  /** Rejects if it took too long. */
+  async allSlots(deadlineMs: number): Promise<SeenSlots["slots"]> {
+    const [row] = await this.#ask<SeenSlots>(SLOTS_QUERY, ["[]", ""], deadlineMs);
+    return row?.slots ?? [];
+  }
+
   /** Creates, drops or moves on a replication slot. Rejects with PostgreSQL's message. */
   async changeSlot(step: SlotStep, deadlineMs: number): Promise<void> {
     const [text, ...parameters] = slotStatement(step);

@@ -8,6 +8,7 @@ import type { ExplainedLoss } from "../../cluster/failover/explained-loss.ts";
 import type { Ask } from "../../cluster/host-calls.ts";
 import type { CertificateAuthority } from "../../cluster/identity/authority-change.ts";
 import type { Member, MemberTags } from "../../cluster/member.ts";
+import type { HostMeasures } from "../../cluster/monitoring/host-measures.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { Balancing } from "../../cluster/status/balancing.ts";
@@ -66,6 +67,8 @@ export interface ApiPorts {
     hasOffer?: boolean,
   ): { readonly text: string; readonly wayOut: string | null } | null;
   readonly ask: Ask;
+  /** Answers within a second. Null until this member formed or joined. */
+  measureHost(): Promise<HostMeasures | null>;
   /** Called for refusals and reads of secrets, which only this member records. */
   onAttempt?(record: AuditRecordDocument): void;
   /** The port for client certificates; null: none. A problem: why the member does not listen. */

@@ -27,7 +27,7 @@ const LOG = "PostgreSQL's log (`postgresql.log` in `<data-dir>.guacamole`)";
 export const STATUS_WARNINGS = {
   "majority-lost": critical(
     "Too few members reach each other. There is no failover, and no change of settings.",
-    "Start guacamole on the other hosts, or repair the network between them. If most hosts are lost for good, see `guacamole recover --help`.",
+    "Start guacamole on the other hosts, or repair the network between them. If most hosts are lost for good, see `guacamole recover force-new-group --help`.",
   ),
   "disk-full": critical(
     "A disk has no room left.",
@@ -171,7 +171,7 @@ export const STATUS_WARNINGS = {
   ),
   "releases-differ": info(
     "Members or their supervisors run different releases of guacamole.",
-    "Finish the upgrade on all hosts: `guacamole upgrade` shows each.",
+    "Finish the upgrade on all hosts: `guacamole upgrade show` lists each.",
   ),
   "authority-changing": info(
     "The cluster's certificate authority is being replaced.",
@@ -205,6 +205,37 @@ const CONDITIONS = {
 
 export const WARNINGS = { ...CONDITIONS, ...STATUS_WARNINGS } as const;
 
+/** Only Prometheus sees these: they need its history, its limits, or a view from outside. */
+const ALERTS = {
+  "no-member-answers": critical(
+    "Prometheus reaches no member of the cluster, so no other alert can fire. PostgreSQL may still work.",
+    "Check the hosts, and `systemctl status guacamole` on each. If they run, Prometheus' page of targets has the error: often a revoked token, or a CA that was replaced (`guacamole certificates ca`).",
+  ),
+  "not-scraped": warning(
+    "Prometheus cannot read a target, and no member reports it as down.",
+    "Prometheus' page of targets has the error. It needs a token (`guacamole token create prometheus --scope health`) and the cluster's CA (`guacamole certificates ca`). Take removed members out of its targets.",
+  ),
+  failover: warning(
+    "The primary has failed in the last 15 minutes, and a failover began.",
+    "`guacamole history list` says why, for how long writes stood still, and whether anything was lost. `guacamole status` shows whether the former primary is back.",
+  ),
+  "standby-down": warning(
+    "A member answers, but its PostgreSQL does not stream.",
+    "`guacamole status` says what it waits for. `guacamole member restart NAME` restarts it; `guacamole member reinit NAME` clones it anew.",
+  ),
+  "standby-behind": warning(
+    "A standby replays WAL late. Its readers see old data, and a failover to it takes longer.",
+    "Look for long queries on it (`pg_stat_activity`), and at its disk and network. `guacamole status` shows the lag in bytes.",
+  ),
+  "backup-old": warning(
+    "The newest backup in backup-dir is too old, or there is none.",
+    "`guacamole backup list` shows the last error, and `guacamole backup create` makes one. Check the timer that makes them, and that the directory is mounted.",
+  ),
+} as const satisfies Readonly<Record<string, Trouble>>;
+
+export const TROUBLES = { ...WARNINGS, ...ALERTS } as const;
+
+export type TroubleCode = keyof typeof TROUBLES;
 export type StatusWarningCode = keyof typeof STATUS_WARNINGS;
 export type WarningCode = keyof typeof WARNINGS;
 

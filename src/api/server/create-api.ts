@@ -7,9 +7,9 @@ import { invalidField, startingProblem, tlsRequired, toProblem } from "../http/p
 import { IdentityGate } from "../identity/identity-gate.ts";
 import type { ShownCertificate } from "../identity/shown-certificate.ts";
 import { TokenUse } from "../identity/token-use.ts";
+import { PATRONI_METRICS_PATH } from "../monitoring/patroni-metrics.ts";
 import { describeForMonitoring } from "../status/compatible-reads.ts";
 import { HealthObserver } from "../status/health-observer.ts";
-import { PATRONI_METRICS_PATH } from "../status/patroni-metrics.ts";
 import { isHealthCheck } from "../status/probe-routes.ts";
 import { refuseCrossSite } from "./cross-site.ts";
 import { endpointsOf } from "./endpoints.ts";

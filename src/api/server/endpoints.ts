@@ -23,6 +23,7 @@ import { restartRoutes } from "../members/restart-routes.ts";
 import { setupRoutes } from "../members/setup-routes.ts";
 import { stopRoutes } from "../members/stop-routes.ts";
 import { upgradeRoutes } from "../members/upgrade-routes.ts";
+import { metricsRoutes } from "../monitoring/metrics-routes.ts";
 import { notificationRoutes } from "../monitoring/notification-routes.ts";
 import { supportRoutes } from "../monitoring/support-routes.ts";
 import { parameterRoutes } from "../parameters/parameter-routes.ts";
@@ -55,6 +56,7 @@ export interface Services {
 export function endpointsOf({ tokenUse, watch, gate, observer }: Services) {
   return [
     probeRoutes(observer),
+    metricsRoutes,
     clusterRoutes,
     initializeRoutes,
     switchoverRoutes,

@@ -4,6 +4,7 @@ import { HEALTH_CHECKS, HEALTH_MEANINGS } from "../../cluster/status/health.ts";
 import { type ClusterSnapshot, tryReadSnapshot } from "../http/cluster-snapshot.ts";
 import { type Call, plain } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
+import { PATRONI_METRICS_PATH } from "../monitoring/patroni-metrics.ts";
 import {
   describeClusterForMonitoring,
   describeConfigForMonitoring,
@@ -12,8 +13,6 @@ import {
 } from "./compatible-reads.ts";
 import { frontPage, wantsPage } from "./front-page.ts";
 import type { HealthObserver } from "./health-observer.ts";
-import { renderMetrics } from "./metrics.ts";
-import { PATRONI_METRICS_PATH, renderPatroniMetrics } from "./patroni-metrics.ts";
 
 const AS_PATRONI = { additionalProperties: true, description: "With the field names of Patroni's answer" };
 const MEMBER_FIELDS = {
@@ -71,7 +70,7 @@ export function isHealthCheck(method: string, path: string): boolean {
   return isKnown && CHECK_METHODS.includes(method);
 }
 
-/** Health checks for load balancers, reads for existing monitoring, and `/metrics`. */
+/** Health checks for load balancers, and reads for existing monitoring. */
 export function probeRoutes(observer: HealthObserver) {
   const open = { scope: "none", group: "health" } as const;
   const checks = Object.entries(HEALTH_CHECKS).flatMap(([path, check]) => {
@@ -106,27 +105,5 @@ export function probeRoutes(observer: HealthObserver) {
         handle: ({ ports }) => Response.json(read(tryReadSnapshot(ports), ports)),
       }),
     ),
-    plain("GET /metrics", {
-      scope: "health",
-      group: "health",
-      summary: "Metrics for Prometheus",
-      produces: "text/plain",
-      handle: ({ ports }) =>
-        asMetrics(renderMetrics(tryReadSnapshot(ports), ports.name, ports.version) + patroniMetrics(ports)),
-    }),
-    plain(`GET ${PATRONI_METRICS_PATH}`, {
-      ...open,
-      summary: "Metrics under Patroni's names; on the port health-listen, /metrics has them too",
-      produces: "text/plain",
-      handle: ({ ports }) => asMetrics(patroniMetrics(ports)),
-    }),
   ];
-}
-
-function patroniMetrics(ports: ApiPorts): string {
-  return renderPatroniMetrics(tryReadSnapshot(ports), ports.name, ports.version, ports.clock.wallMs());
-}
-
-function asMetrics(text: string): Response {
-  return new Response(text, { headers: { "content-type": "text/plain; version=0.0.4; charset=utf-8" } });
 }

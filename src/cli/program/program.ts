@@ -20,6 +20,7 @@ import { formCommand, joinCommand } from "../members/setup-commands.ts";
 import { backupStateCommand, consensusCommand } from "../members/state-commands.ts";
 import { maintenanceCommand } from "../members/stop-commands.ts";
 import { upgradeCommand } from "../members/upgrade-commands.ts";
+import { monitoringCommand } from "../monitoring/monitoring-commands.ts";
 import { notifyCommand } from "../monitoring/notify-commands.ts";
 import { supportBundleCommand } from "../monitoring/support-bundle-command.ts";
 import { configCommand } from "../parameters/config-commands.ts";
@@ -97,6 +98,7 @@ export function createProgram(
     .addCommand(auditCommand(ports))
     .addCommand(consensusCommand(ports))
     .addCommand(hooksCommand(ports))
+    .addCommand(monitoringCommand(ports))
     .addCommand(notifyCommand(ports))
     .commandsGroup("Change the primary, restart PostgreSQL")
     .addCommand(switchoverCommand(ports))

@@ -16,11 +16,15 @@ export interface Room {
   readonly totalInodes: number;
 }
 
-/** One file system that is full, or nearly so. */
-export interface LowDisk extends Room {
+/** One file system that a member uses. */
+export interface SeenDisk extends Room {
   /** The directory of the first place. */
   readonly path: string;
   readonly places: readonly DiskPlace[];
+}
+
+/** One that is full, or nearly so. */
+export interface LowDisk extends SeenDisk {
   readonly lacks: "bytes" | "inodes";
   /** The largest first. Absent: not measured yet. */
   readonly takers?: readonly Taken[];

@@ -6,7 +6,13 @@ import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
-import { type LowDisk, lackOf, type Room, type Taken } from "../../cluster/status/disk-room.ts";
+import {
+  type LowDisk,
+  lackOf,
+  type Room,
+  type SeenDisk,
+  type Taken,
+} from "../../cluster/status/disk-room.ts";
 import { ifVisible, localPlaces, type MemberPaths, measureTakers, type Place } from "./disk-places.ts";
 
 const CALM_MS = 5_000;
@@ -75,6 +81,21 @@ export class RoomWatch {
     return { lowDisks };
   }
 
+  /** As they were seen last. */
+  get disks(): readonly SeenDisk[] {
+    return [...this.#byDevice().values()];
+  }
+
+  #byDevice(): ReadonlyMap<number, SeenDisk> {
+    const all = this.#lanes.flatMap(({ seen }) => seen);
+    return new Map(
+      all.filter(isFirstOnDevice).map(({ device, path, room }) => {
+        const places = [...new Set(all.filter((each) => each.device === device).map(({ place }) => place))];
+        return [device, { path, places, ...room }];
+      }),
+    );
+  }
+
   /** It looks at once when the Raft log meets a full disk: the others should know before this member may have to end. */
   start(consensus: Pick<Consensus, "raft" | "onChange">): void {
     this.#loop.startWith(consensus, () => (consensus.raft.isDiskFull === true ? "full" : ""));
@@ -104,8 +125,7 @@ export class RoomWatch {
 
   #judge(): void {
     const low = new Map<number, LowDisk>();
-    const all = this.#lanes.flatMap(({ seen }) => seen);
-    for (const { device, path, room } of all.filter(isFirstOnDevice)) {
+    for (const [device, { path, places, ...room }] of this.#byDevice()) {
       const wasLow = this.#low.has(device);
       const lacks = lackOf(room, wasLow);
       if (lacks === null) {
@@ -114,7 +134,6 @@ export class RoomWatch {
         continue;
       }
       if (!wasLow) this.#log.warn("disk.low", { path, lacks, ...room });
-      const places = [...new Set(all.filter((each) => each.device === device).map(({ place }) => place))];
       low.set(device, { path, places, lacks, ...room });
     }
     this.#low = low;

@@ -193,7 +193,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   packages: [[...onHosts(PACKAGES, "containers"), ...onHosts(MANUAL, "install")].flat()],
 
   // The manual: from the installation to daily work.
-  "manual-basics": onHosts(MANUAL, "daily-work", "readme", "connect", "first-day", "api"),
+  "manual-basics": onHosts(MANUAL, "daily-work", "readme", "connect", "first-day", "api", "monitoring"),
 
   // The manual: backups, replication and security.
   "manual-recipes": onHosts(
@@ -218,7 +218,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     "patroni-counterparts",
   ),
 
-  monitoring: lives("drivers", "notifications", "support-bundle"),
+  monitoring: lives("prometheus", "drivers", "notifications", "support-bundle"),
 
   // The random operator.
   soak: [paths("test/soak")],

@@ -328,6 +328,7 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
         }),
       answerDiscovery: async (question) => (question === "sealed" ? "answered" : null),
       succeedAuthority: async () => NEXT_AUTHORITY,
+      measureHost: async () => ({ disks: [], slots: [], lastBackupAtMs: null, ageBeyondMs: () => 0 }),
       certificateListener: () => ({ port: null, problem: null }),
       signRole: async ({ csrPem, role, expiresAtMs }) =>
         csrPem === "CSR"

@@ -1,0 +1,45 @@
+import { tryReadSnapshot } from "../http/cluster-snapshot.ts";
+import { plain } from "../http/endpoint.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { renderMetrics } from "./metrics.ts";
+import { PATRONI_METRICS_PATH, renderPatroniMetrics } from "./patroni-metrics.ts";
+import { remediesPage } from "./remedies-page.ts";
+import { REMEDIES_PATH } from "./warning-codes.ts";
+
+/** What Prometheus reads, and the page that its alerts link to. */
+export const metricsRoutes = [
+  plain("GET /metrics", {
+    scope: "health",
+    group: "health",
+    summary: "Metrics for Prometheus",
+    produces: "text/plain",
+    handle: async ({ ports }) => {
+      const host = await ports.measureHost();
+      const snapshot = tryReadSnapshot(ports);
+      const seen = snapshot === null || host === null ? null : { ...snapshot, host };
+      return asMetrics(renderMetrics(ports, seen) + patroniMetrics(ports));
+    },
+  }),
+  plain(`GET ${PATRONI_METRICS_PATH}`, {
+    scope: "none",
+    group: "health",
+    summary: "Metrics under Patroni's names; on the port health-listen, /metrics has them too",
+    produces: "text/plain",
+    handle: ({ ports }) => asMetrics(patroniMetrics(ports)),
+  }),
+  plain(`GET ${REMEDIES_PATH}`, {
+    scope: "none",
+    group: "health",
+    summary: "What each warning and alert means, and what helps",
+    produces: "text/html",
+    handle: remediesPage,
+  }),
+];
+
+function patroniMetrics(ports: ApiPorts): string {
+  return renderPatroniMetrics(tryReadSnapshot(ports), ports.name, ports.version, ports.clock.wallMs());
+}
+
+function asMetrics(text: string): Response {
+  return new Response(text, { headers: { "content-type": "text/plain; version=0.0.4; charset=utf-8" } });
+}

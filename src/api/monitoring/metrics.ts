@@ -1,0 +1,287 @@
+/** Every metric under guacamole's own name. `/metrics` and the manual's table are made from this list. */
+import type { Member } from "../../cluster/member.ts";
+import type { HostMeasures } from "../../cluster/monitoring/host-measures.ts";
+import type { MemberStatus } from "../../cluster/observation.ts";
+import { delayOf } from "../../cluster/replication/delays.ts";
+import {
+  type ClusterSnapshot,
+  isUnreachable,
+  lagOf,
+  leadingOf,
+  seenPrimary,
+  statusOf,
+  writability,
+} from "../http/cluster-snapshot.ts";
+import { toInstant } from "../http/instant.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { stateOf } from "../members/describe-member.ts";
+import { describeWarnings } from "../status/warnings.ts";
+import { failoverReadiness } from "./failover-readiness.ts";
+import { type Family, renderFamily, type Sample } from "./prometheus-text.ts";
+import { STATUS_WARNING_CODES, STATUS_WARNINGS } from "./warning-codes.ts";
+
+interface Seen extends ClusterSnapshot {
+  readonly host: HostMeasures;
+  readonly ports: ApiPorts;
+}
+
+/** Null or undefined: not known. The sample is then left out, and never shown as 0. */
+type Value = number | boolean | null | undefined;
+type Row = readonly [...labels: string[], value: Value];
+
+interface Metric extends Family {
+  readonly rows: (seen: Seen) => readonly Row[];
+}
+
+const ROLES = { follower: 0, "pre-candidate": 1, candidate: 2, leader: 3 } as const;
+
+const labelled = (name: string, labels: readonly string[], help: string, rows: Metric["rows"]): Metric => ({
+  name: `guacamole_${name}`,
+  type: name.endsWith("_total") ? "counter" : "gauge",
+  labels,
+  help,
+  rows,
+});
+
+const single = (name: string, help: string, value: (seen: Seen) => Value): Metric =>
+  labelled(name, [], help, (seen) => [[value(seen)]]);
+
+type OfMember<T> = (seen: Seen, member: Member, status: MemberStatus | null) => T;
+
+const perMember = (name: string, labels: readonly string[], help: string, rows: OfMember<readonly Row[]>) =>
+  labelled(name, ["member", ...labels], help, (seen) =>
+    seen.state.members.flatMap((member) =>
+      rows(seen, member, statusOf(seen, member.id)).map((row): Row => [member.name, ...row]),
+    ),
+  );
+
+const ofMember = (name: string, help: string, value: OfMember<Value>): Metric =>
+  perMember(name, [], help, (...given) => [[value(...given)]]);
+
+/** The last report of a member that does not answer is no measurement. */
+const ofHeard = (name: string, help: string, value: (seen: Seen, status: MemberStatus) => Value): Metric =>
+  ofMember(name, help, (seen, { id }, status) =>
+    status === null || isUnreachable(seen, id) ? null : value(seen, status),
+  );
+
+const ofDisk = (name: string, help: string, value: (disk: HostMeasures["disks"][number]) => Value): Metric =>
+  labelled(name, ["member", "path", "holds"], help, ({ host, ports }) =>
+    host.disks.map((disk) => [ports.name, disk.path, disk.places.join(","), value(disk)]),
+  );
+
+const ofSlot = (name: string, help: string, value: (slot: HostMeasures["slots"][number]) => Value): Metric =>
+  labelled(name, ["member", "slot"], help, ({ host, ports }) =>
+    host.slots.map((slot) => [ports.name, slot.name, value(slot)]),
+  );
+
+const ofWork = (name: string, help: string, field: "doneBytes" | "totalBytes"): Metric =>
+  perMember(name, ["kind"], help, (_seen, _member, status) =>
+    status?.work == null ? [] : [[status.work.kind, status.work[field]]],
+  );
+
+function reigning(seen: Seen): MemberStatus | null {
+  const { reign } = seen.state;
+  return reign === null ? null : statusOf(seen, reign.primaryId);
+}
+
+const seconds = (ms: number | null | undefined): Value => (ms == null ? null : Math.floor(ms / 1000));
+
+const BUILD_INFO: Family = {
+  name: "guacamole_build_info",
+  type: "gauge",
+  labels: ["member", "version"],
+  help: "Version of this member's binary.",
+};
+
+const FORMED: Family = {
+  name: "guacamole_formed",
+  type: "gauge",
+  labels: [],
+  help: "1 if this member belongs to a cluster.",
+};
+
+const OF_CLUSTER: readonly Metric[] = [
+  labelled(
+    "cluster_info",
+    ["cluster_name", "cluster_id", "member", "api"],
+    "The cluster that this member belongs to, and the address of its API.",
+    ({ state, selfId }) =>
+      state.members
+        .filter(({ id }) => id === selfId)
+        .map(({ name, apiAddress }) => [state.name, state.clusterId, name, apiAddress, 1]),
+  ),
+  single(
+    "cluster_initialized",
+    "1 once 'guacamole init' has started.",
+    (s) => s.state.initialization !== null,
+  ),
+  single(
+    "cluster_writable",
+    "1 if writes are accepted and acknowledged, as this member sees it.",
+    (seen) => writability(seen).isWritable,
+  ),
+  single(
+    "failover_possible",
+    "1 if writes would go on by themselves after the loss of the primary's host. Absent with only one PostgreSQL.",
+    (seen) => failoverReadiness(seen, seen.ports)?.isPossible,
+  ),
+  labelled("warning", ["code", "severity"], "How many warnings with this code 'status' shows.", (seen) => {
+    const codes = describeWarnings(seen, toInstant(seen.ports.clock.wallMs())).map(({ code }) => code);
+    return STATUS_WARNING_CODES.map((code) => [
+      code,
+      STATUS_WARNINGS[code].severity,
+      codes.filter((each) => each === code).length,
+    ]);
+  }),
+  labelled("leader_reason", ["reason"], "1 for the step that the leader takes or waits for.", (seen) => {
+    const leading = leadingOf(seen);
+    return leading === null ? [] : [[leading.reason, 1]];
+  }),
+  single("epoch", "Epoch of the current primary.", ({ state }) => state.reign?.epoch),
+  single(
+    "fenced",
+    "1 while the current primary is being replaced.",
+    ({ state: { reign } }) => reign && reign.fence !== null,
+  ),
+  single("cohort_standbys", "Synchronous standbys.", ({ state }) => state.reign?.cohort.standbyIds.length),
+  single("cohort_k", "Standbys that must acknowledge a commit.", ({ state }) => state.reign?.cohort.k),
+  single("failovers_total", "Failovers.", ({ state }) => state.failoverCount),
+  single("switchovers_total", "Switchovers.", ({ state }) => state.switchoverCount),
+  single("failover_last_seconds", "When the last automatic failover began, in seconds since 1970.", (seen) =>
+    seconds(seen.state.failovers?.findLast(({ kind }) => kind === "automatic")?.atMs),
+  ),
+  single(
+    "operations_running",
+    "Running operations.",
+    ({ state }) => state.operations.filter(({ status }) => status === "running").length,
+  ),
+
+  ofMember(
+    "member_primary",
+    "1 for the member that is appointed primary.",
+    ({ state }, { id }) => state.reign?.primaryId === id,
+  ),
+  ofMember("member_connected", "1 if the connection to the member works.", (seen, { id }, status) =>
+    status === null && id !== seen.selfId ? null : !isUnreachable(seen, id),
+  ),
+  perMember("member_state", ["state"], "1 for the member's present state.", (...given) => [
+    [stateOf(...given), 1],
+  ]),
+  ofMember(
+    "member_stopped",
+    "1 if an operator has stopped the member, or taken its host out of service.",
+    (_seen, { stopped }) => stopped != null,
+  ),
+  ofHeard("member_timeline", "PostgreSQL timeline of the member.", (_seen, { postgres }) =>
+    "timeline" in postgres ? postgres.timeline : null,
+  ),
+  perMember(
+    "certificate_end_seconds",
+    ["certificate"],
+    "Expiry of a certificate, in seconds since 1970.",
+    (_seen, _member, status) => [
+      ["member", seconds(status?.certificates?.memberEndsAtMs)],
+      ["api", seconds(status?.certificates?.apiEndsAtMs)],
+      ["authority", seconds(status?.certificates?.authorityEndsAtMs)],
+      ["postgres", seconds(status?.certificates?.postgres?.shown?.endsAtMs)],
+    ],
+  ),
+  ofWork("work_done_bytes", "Progress of long work on a member.", "doneBytes"),
+  ofWork("work_total_bytes", "Size of long work on a member.", "totalBytes"),
+
+  single(
+    "primary_written_lsn_bytes",
+    "WAL position flushed by the primary.",
+    (s) => seenPrimary(s)?.writtenLsn,
+  ),
+  ofHeard(
+    "standby_receive_lag_bytes",
+    "WAL written by the primary that the standby has not received.",
+    (seen, status) => lagOf(seen, status)?.receivedBytes,
+  ),
+  ofHeard(
+    "standby_replay_lag_bytes",
+    "WAL written by the primary that the standby has not replayed.",
+    (seen, status) => lagOf(seen, status)?.replayedBytes,
+  ),
+  ofHeard(
+    "standby_replay_lag_seconds",
+    "Age of the oldest WAL that the standby has not replayed, counted from this member's start at the earliest. 0 on a quiet cluster.",
+    (seen, status) =>
+      lagOf(seen, status) === null || status.postgres.kind !== "standby"
+        ? null
+        : seconds(seen.host.ageBeyondMs(status.postgres.replayedLsn)),
+  ),
+  ofMember(
+    "standby_apply_delay_seconds",
+    "The configured delay of a delayed standby.",
+    ({ state }, { name }) => seconds(delayOf(state.spec, name)?.ms),
+  ),
+  ofSlot("slot_kept_bytes", "WAL that a replication slot keeps on this host.", (slot) => slot.keptBytes),
+  ofSlot("slot_active", "1 if a consumer is connected to the slot.", (slot) => slot.isActive),
+
+  ofDisk("disk_free_bytes", "Room on a file system that this host uses for the cluster.", (d) => d.freeBytes),
+  ofDisk(
+    "disk_size_bytes",
+    "Its size, without the part that is kept for root.",
+    (d) => d.freeBytes + d.usedBytes,
+  ),
+  ofDisk("disk_free_inodes", "Its free inodes, if they are limited.", ({ freeInodes, totalInodes }) =>
+    totalInodes === 0 ? null : freeInodes,
+  ),
+
+  single(
+    "archive_waiting_files",
+    "WAL files of the primary that wait to be archived.",
+    (seen) => reigning(seen)?.archive?.waiting,
+  ),
+  single(
+    "archive_last_success_seconds",
+    "When the archive took a WAL file last, in seconds since 1970.",
+    (seen) => reigning(seen)?.archive?.lastTakenAt,
+  ),
+  single("archive_failing", "1 while the archive refuses WAL.", (seen) => {
+    const status = reigning(seen);
+    return status?.archive && status.archiveFailure !== undefined;
+  }),
+  single(
+    "backup_last_success_seconds",
+    "When the newest backup in this host's backup-dir ended, in seconds since 1970. 0: none is there, or it cannot be read.",
+    ({ host }) => seconds(host.lastBackupAtMs),
+  ),
+
+  single("raft_term", "Raft term of this member.", ({ raft }) => raft.term),
+  single(
+    "raft_role",
+    "Raft role of this member: 0 follower, 1 pre-candidate, 2 candidate, 3 leader.",
+    ({ raft }) => ROLES[raft.role],
+  ),
+  single("raft_has_leader", "1 if this member knows a Raft leader.", ({ raft }) => raft.leaderId !== null),
+  single("raft_commit_index", "Committed log index as this member knows it.", ({ raft }) => raft.commitIndex),
+  single("raft_applied_index", "Log index that this member has applied.", (seen) => seen.appliedIndex),
+  single("raft_last_index", "Last index of this member's log.", ({ raft }) => raft.lastIndex),
+  single("raft_voters", "Voters in the Raft configuration.", ({ raft }) => raft.voterIds.length),
+];
+
+export const METRICS: readonly Family[] = [BUILD_INFO, FORMED, ...OF_CLUSTER];
+
+/** @param seen null: this member belongs to no cluster yet. */
+export function renderMetrics(
+  ports: ApiPorts,
+  seen: (ClusterSnapshot & { readonly host: HostMeasures }) | null,
+): string {
+  const families = [
+    renderFamily(BUILD_INFO, [{ labels: [ports.name, ports.version], value: 1 }]),
+    renderFamily(FORMED, [{ labels: [], value: Number(seen !== null) }]),
+  ];
+  if (seen === null) return families.join("");
+  const given = { ...seen, ports };
+  return [...families, ...OF_CLUSTER.map((each) => renderFamily(each, each.rows(given).flatMap(known)))].join(
+    "",
+  );
+}
+
+function known(row: Row): readonly Sample[] {
+  const value = row.at(-1);
+  return value == null ? [] : [{ labels: row.slice(0, -1).map(String), value: Number(value) }];
+}

@@ -1,0 +1,137 @@
+/** The alert rules for Prometheus: one for each code in `TROUBLES`. */
+import {
+  remedyLink,
+  type Severity,
+  STATUS_WARNING_CODES,
+  type StatusWarningCode,
+  TROUBLES,
+  type Trouble,
+  type TroubleCode,
+} from "../../api/monitoring/warning-codes.ts";
+import { believedOf, CLUSTER, SAME_TARGET } from "./cluster-queries.ts";
+
+export interface RuleChoices {
+  readonly lagSeconds: number;
+  readonly backupAgeSeconds: number;
+  /** A copy of docs/troubleshooting.md. Null: links lead to a member that answers. */
+  readonly runbook: string | null;
+}
+
+export const DEFAULT_CHOICES: RuleChoices = { lagSeconds: 60, backupAgeSeconds: 26 * 3_600, runbook: null };
+
+interface Condition {
+  readonly expr: string;
+  readonly for: string;
+}
+
+export interface AlertRule extends Condition {
+  readonly alert: string;
+  readonly labels: Readonly<Record<string, string>>;
+  readonly annotations: Readonly<Record<string, string>>;
+}
+
+const INFO = "guacamole_cluster_info";
+const BELIEVED = "guacamole:believed";
+/** When each target last named its cluster. It renews itself, so a dead host stays known for as long as it is a target. */
+const KNOWN = "guacamole:known";
+const OF_MEMBER = "on (cluster_id, member)";
+const LASTS: Readonly<Record<Severity, string>> = { critical: "30s", warning: "1m", info: "15m" };
+
+/** The highest value that any member reports. `labels` are kept beside the cluster's. */
+function highest(series: string, labels: readonly string[] = [], from = BELIEVED): string {
+  return `max by (${[CLUSTER, ...labels].join(", ")}) (${series} * ${SAME_TARGET} group_left (${CLUSTER}) ${from})`;
+}
+
+const ofMembers = (series: string): string => highest(series, ["member"]);
+const STOPPED = `${ofMembers("guacamole_member_stopped")} == 1`;
+const UNHEARD = `${ofMembers("guacamole_member_primary")} unless ${OF_MEMBER} ${ofMembers("guacamole_member_connected")} == 1`;
+const HAS_PRIMARY = `on (cluster_id) ${highest("guacamole_epoch")}`;
+const DOWN = `${KNOWN} and ${SAME_TARGET} up == 0`;
+
+function conditionsOf({
+  lagSeconds,
+  backupAgeSeconds,
+}: RuleChoices): Record<Exclude<TroubleCode, StatusWarningCode> | "majority-lost", Condition> {
+  const delay = ofMembers("guacamole_standby_apply_delay_seconds");
+  const lag = ofMembers("guacamole_standby_replay_lag_seconds");
+  const resting = 'guacamole_member_state{state!~"running|streaming|delayed|voting|unreachable|cloning"}';
+  return {
+    "not-writable": { expr: `${highest("guacamole_cluster_writable")} == 0 and ${HAS_PRIMARY}`, for: "30s" },
+    "majority-lost": { expr: `${highest("guacamole_raft_has_leader")} == 0`, for: "30s" },
+    "no-member-answers": {
+      expr: `count by (${CLUSTER}) (${DOWN}) unless on (cluster_id) ${INFO}`,
+      for: "1m",
+    },
+    // A member of a known cluster is left to the other alerts while they can speak of it.
+    "not-scraped": {
+      expr: `count by (job) (up{job=~".*guacamole.*"} == 0 unless ${SAME_TARGET} (${KNOWN} unless ${OF_MEMBER} ${ofMembers("guacamole_member_connected")} == 1))`,
+      for: "5m",
+    },
+    failover: { expr: `time() - ${highest("guacamole_failover_last_seconds")} < 900`, for: "0s" },
+    "no-failover": { expr: `${highest("guacamole_failover_possible")} == 0`, for: "2m" },
+    "member-unreachable": { expr: `(${UNHEARD}) unless ${OF_MEMBER} ${STOPPED}`, for: "1m" },
+    "standby-down": {
+      expr: `(${ofMembers(resting)} and ${OF_MEMBER} ${ofMembers("guacamole_member_connected")} == 1 and ${HAS_PRIMARY}) unless ${OF_MEMBER} ${STOPPED}`,
+      for: "10m",
+    },
+    "standby-behind": { expr: `(${lag} - ${delay} or ${lag}) > ${lagSeconds}`, for: "5m" },
+    // Each host sees its own directory, whether it has a leader or not.
+    "backup-old": {
+      expr: `time() - ${highest("guacamole_backup_last_success_seconds", [], INFO)} > ${backupAgeSeconds} and ${HAS_PRIMARY}`,
+      for: "1h",
+    },
+  };
+}
+
+export function alertRules(choices: RuleChoices): readonly AlertRule[] {
+  const conditions: Partial<Record<string, Condition>> = conditionsOf(choices);
+  const known = Object.entries(TROUBLES).map(([code, trouble]): AlertRule => {
+    const condition = conditions[code] ?? {
+      expr: `${highest(`guacamole_warning{code="${code}"}`)} > 0`,
+      for: LASTS[trouble.severity],
+    };
+    return {
+      alert: `Guacamole${code.replaceAll(/(?:^|-)(.)/g, (_, first: string) => first.toUpperCase())}`,
+      ...condition,
+      labels: { severity: trouble.severity, code },
+      annotations: annotationsOf(code, trouble, choices),
+    };
+  });
+  const later = {
+    meaning: "There is the warning {{ $labels.code }}, which these rules do not know.",
+    remedy:
+      "`guacamole status` has the details. `guacamole monitoring rules` prints the rules of this release.",
+  };
+  const unknown: AlertRule = {
+    alert: "GuacamoleWarning",
+    expr: `${highest(`guacamole_warning{code!~"${STATUS_WARNING_CODES.join("|")}"}`, ["code", "severity"])} > 0`,
+    for: LASTS.warning,
+    labels: {},
+    annotations: annotationsOf("{{ $labels.code }}", later, choices),
+  };
+  return [...known, unknown];
+}
+
+function annotationsOf(
+  code: string,
+  { meaning, remedy }: Omit<Trouble, "severity">,
+  { runbook }: RuleChoices,
+): AlertRule["annotations"] {
+  const who = "{{ or $labels.cluster_name $labels.job }}{{ with $labels.member }}, {{ . }}{{ end }}";
+  const ofCluster = "{cluster_id='%[1]s'}";
+  const member = `printf "${INFO}${ofCluster} or on () ${KNOWN}${ofCluster}" $labels.cluster_id | query`;
+  const link = remedyLink('{{ . | sortByLabel "member" | first | label "api" }}', code);
+  return {
+    summary: `${who}: ${meaning}`,
+    description: remedy,
+    runbook_url: runbook === null ? `{{ with ${member} }}${link}{{ end }}` : `${runbook}#${code}`,
+  };
+}
+
+/** The content of a file for Prometheus' `rule_files`. */
+export function ruleFile(choices: RuleChoices): unknown {
+  const believed = { record: BELIEVED, expr: `max by (job, instance, ${CLUSTER}) (${believedOf(INFO)})` };
+  const before = `topk by (job, instance) (1, last_over_time(${KNOWN}[1d])) and ${SAME_TARGET} up`;
+  const known = { record: KNOWN, expr: `timestamp(${INFO}) or ${SAME_TARGET} (${before})` };
+  return { groups: [{ name: "guacamole", rules: [believed, known, ...alertRules(choices)] }] };
+}

@@ -1,0 +1,178 @@
+/** The dashboard for Grafana: availability. Statements and tables are postgres_exporter's. */
+import { believedOf, SAME_TARGET } from "./cluster-queries.ts";
+
+const INFO = 'guacamole_cluster_info{cluster_id="$cluster_id"}';
+const SOURCE = { type: "prometheus", uid: "$datasource" };
+const COLUMNS = 24;
+
+/** As the cluster sees it. */
+const seen = (series: string, by = "") =>
+  `max by (${by}) (${series} and ${SAME_TARGET} (${believedOf(INFO)}))`;
+/** As each host measures it. */
+const measured = (series: string, by = "") => `max by (${by}) (${series} and ${SAME_TARGET} ${INFO})`;
+
+interface Panel {
+  readonly title: string;
+  readonly description: string;
+  readonly type: "stat" | "timeseries" | "state-timeline";
+  readonly width: number;
+  readonly expr: string;
+  readonly legend?: string;
+  readonly defaults?: Readonly<Record<string, unknown>>;
+  readonly options?: Readonly<Record<string, unknown>>;
+}
+
+const steps = (...all: readonly (readonly [from: number | null, color: string])[]) => ({
+  thresholds: { mode: "absolute", steps: all.map(([value, color]) => ({ value, color })) },
+});
+
+const words = (no: string, yes: string, colorOfNo: string) => ({
+  mappings: [
+    { type: "value", options: { 0: { text: no, color: colorOfNo }, 1: { text: yes, color: "green" } } },
+  ],
+});
+
+const stat = (title: string, description: string, expr: string, more: Partial<Panel> = {}): Panel => ({
+  ...{ title, description, expr, type: "stat", width: 4 },
+  ...more,
+  defaults: { ...steps([null, "text"]), ...more.defaults },
+});
+
+const graph = (title: string, description: string, expr: string, legend: string, unit: string): Panel => ({
+  ...{ title, description, expr, legend, type: "timeseries", width: 8 },
+  defaults: { unit, min: 0 },
+});
+
+const timeline = (title: string, description: string, expr: string, legend: string): Panel => ({
+  ...{ title, description, expr, legend, type: "state-timeline", width: 12 },
+  defaults: { color: { mode: "palette-classic" } },
+  options: { showValue: "never", legend: { showLegend: false } },
+});
+
+const PANELS: readonly Panel[] = [
+  stat("Writes", "Commits are accepted and acknowledged.", seen("guacamole_cluster_writable"), {
+    defaults: words("not accepted", "accepted", "red"),
+  }),
+  stat("Primary", "The member that is appointed.", `${seen("guacamole_member_primary", "member")} == 1`, {
+    legend: "{{member}}",
+    options: { textMode: "name" },
+  }),
+  stat(
+    "Failover",
+    "Writes would go on after the loss of the primary's host.",
+    seen("guacamole_failover_possible"),
+    { defaults: words("not possible", "possible", "orange") },
+  ),
+  stat("Majority", "A member knows a Raft leader.", seen("guacamole_raft_has_leader"), {
+    defaults: words("lost", "there", "red"),
+  }),
+  stat("Warnings", "'guacamole status' has the details.", `sum(${seen("guacamole_warning", "code")})`, {
+    defaults: steps([null, "green"], [1, "orange"]),
+  }),
+  stat(
+    "Last backup",
+    "Age of the newest backup in backup-dir.",
+    `time() - (${measured("guacamole_backup_last_success_seconds")} > 0)`,
+    { defaults: { unit: "s", noValue: "none" } },
+  ),
+  timeline(
+    "Members",
+    "The state of each member.",
+    seen("guacamole_member_state", "member, state"),
+    "{{member}} {{state}}",
+  ),
+  {
+    ...timeline("Warnings by code", "Each member explains them at /remedies.", "", "{{code}}"),
+    expr: `${seen("guacamole_warning", "code")} > 0`,
+  },
+  graph(
+    "Replay lag",
+    "Age of the oldest WAL that a standby has not replayed.",
+    seen("guacamole_standby_replay_lag_seconds", "member"),
+    "{{member}}",
+    "s",
+  ),
+  graph(
+    "WAL not received",
+    "WAL of the primary that a standby lacks.",
+    seen("guacamole_standby_receive_lag_bytes", "member"),
+    "{{member}}",
+    "bytes",
+  ),
+  graph(
+    "WAL written",
+    "By the primary.",
+    `clamp_min(deriv((${seen("guacamole_primary_written_lsn_bytes")})[$__rate_interval:$__interval]), 0)`,
+    "WAL",
+    "Bps",
+  ),
+  graph(
+    "Free disk",
+    "Each file system that a member uses.",
+    measured("guacamole_disk_free_bytes / guacamole_disk_size_bytes", "member, holds"),
+    "{{member}}: {{holds}}",
+    "percentunit",
+  ),
+  graph(
+    "WAL kept by slots",
+    "A slot whose consumer is away fills the disk.",
+    measured("guacamole_slot_kept_bytes", "member, slot"),
+    "{{member}}: {{slot}}",
+    "bytes",
+  ),
+  graph(
+    "WAL waiting for the archive",
+    "Files on the primary.",
+    seen("guacamole_archive_waiting_files"),
+    "files",
+    "none",
+  ),
+  {
+    ...timeline("Leader", "The step that the Raft leader takes or waits for.", "", "{{reason}}"),
+    expr: seen("guacamole_leader_reason", "reason"),
+  },
+  {
+    ...timeline("Primary over time", "Each change is a failover or a switchover.", "", "{{member}}"),
+    expr: `${seen("guacamole_member_primary", "member")} == 1`,
+  },
+];
+
+function variable(name: string, label: string, query: string) {
+  return { name, label, type: "query", datasource: SOURCE, query, refresh: 2, sort: 1 };
+}
+
+export function dashboard() {
+  let [x, y] = [0, 0];
+  const panels = PANELS.map(({ title, description, type, width, expr, legend, defaults, options }, at) => {
+    const gridPos = { x, y, w: width, h: type === "stat" ? 4 : 8 };
+    x = (x + width) % COLUMNS;
+    if (x === 0) y += gridPos.h;
+    // A figure is of now. The last value of a range would hide that nothing answers.
+    const when = { instant: type === "stat", range: type !== "stat" };
+    return {
+      ...{ id: at + 1, title, description, type, gridPos, datasource: SOURCE, options: options ?? {} },
+      fieldConfig: { defaults: defaults ?? {}, overrides: [] },
+      targets: [{ refId: "A", datasource: SOURCE, expr, legendFormat: legend ?? "", ...when }],
+    };
+  });
+  const variables = [
+    { name: "datasource", label: "Prometheus", type: "datasource", query: "prometheus" },
+    variable("cluster_name", "Cluster", "label_values(guacamole_cluster_info, cluster_name)"),
+    variable(
+      "cluster_id",
+      "Id",
+      'label_values(guacamole_cluster_info{cluster_name="$cluster_name"}, cluster_id)',
+    ),
+  ];
+  return {
+    uid: "guacamole",
+    title: "guacamole",
+    tags: ["guacamole", "postgresql"],
+    schemaVersion: 39,
+    time: { from: "now-3h", to: "now" },
+    refresh: "30s",
+    graphTooltip: 1,
+    templating: { list: variables },
+    panels,
+  };
+}

@@ -1,0 +1,66 @@
+import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
+import { stringify } from "yaml";
+import type { CliPorts } from "../client/ports.ts";
+import { seconds } from "../client/typed-values.ts";
+import { DEFAULT_CHOICES, ruleFile } from "./alert-rules.ts";
+import { dashboard } from "./dashboard.ts";
+
+/** `guacamole monitoring …` */
+export function monitoringCommand(ports: CliPorts) {
+  return new Command("monitoring")
+    .summary("print alert rules for Prometheus, and a dashboard for Grafana")
+    .description(
+      "Prints alert rules for Prometheus, and a dashboard for Grafana. They serve any number of clusters, and printing them needs none.",
+    )
+    .addCommand(rulesCommand(ports))
+    .addCommand(dashboardCommand(ports));
+}
+
+function rulesCommand(ports: CliPorts) {
+  return new Command("rules")
+    .summary("print alert rules for Prometheus (YAML)")
+    .description(
+      "Prints a file for Prometheus' rule_files. Each alert fires once for a cluster, and links to its remedy.",
+    )
+    .option(
+      "--lag <duration>",
+      "how far a standby may be behind, beyond its configured delay (default: 60s)",
+      seconds,
+    )
+    .option("--backup-age <duration>", "how old the newest backup may be (default: 26h)", seconds)
+    .option(
+      "--runbook <url>",
+      "link to your copy of docs/troubleshooting.md (default: to /remedies of a member that answers)",
+      runbookUrl,
+    )
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole monitoring rules > /etc/prometheus/guacamole-rules.yml\n  guacamole monitoring rules --backup-age 8d --runbook https://wiki.example/guacamole",
+    )
+    .action(({ lag, backupAge, runbook }) => {
+      const rules = ruleFile({
+        lagSeconds: lag ?? DEFAULT_CHOICES.lagSeconds,
+        backupAgeSeconds: backupAge ?? DEFAULT_CHOICES.backupAgeSeconds,
+        runbook: runbook ?? null,
+      });
+      ports.terminal.out(`# Printed by 'guacamole monitoring rules'.\n${stringify(rules, { lineWidth: 0 })}`);
+    });
+}
+
+function dashboardCommand(ports: CliPorts) {
+  return new Command("dashboard")
+    .summary("print a dashboard for Grafana (JSON)")
+    .description(
+      "Prints a dashboard for Grafana, to import or to provision. It does not need the alert rules.",
+    )
+    .addHelpText("after", "\nExample:\n  guacamole monitoring dashboard > guacamole.json")
+    .action(() => ports.terminal.out(`${JSON.stringify(dashboard(), null, 2)}\n`));
+}
+
+/** Braces would be a template for Prometheus, and each alert adds an anchor of its own. */
+function runbookUrl(text: string): string {
+  if (/^https?:\/\/[^\s{}#]{1,500}$/.test(text)) return text;
+  throw new InvalidArgumentError(
+    "Give an http or https URL of at most 500 characters, without blanks, braces and '#'.",
+  );
+}

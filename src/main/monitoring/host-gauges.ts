@@ -1,0 +1,96 @@
+/** Measures this host when metrics are asked for. Nothing is asked of PostgreSQL or of a disk otherwise. */
+import type { Clock } from "../../base/clock.ts";
+import type { MemberId } from "../../base/ids.ts";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { BACKUPS } from "../../cluster/backup/calls.ts";
+import type { Consensus } from "../../cluster/consensus.ts";
+import type { Ask } from "../../cluster/host-calls.ts";
+import type { HostMeasures } from "../../cluster/monitoring/host-measures.ts";
+import { WalTimes } from "../../cluster/monitoring/wal-times.ts";
+import type { Probe } from "../../postgres/probe.ts";
+import type { RoomWatch } from "../status/room-watch.ts";
+
+export interface HostGaugesOptions {
+  readonly memberId: MemberId;
+  readonly consensus: Consensus;
+  readonly roomWatch: Pick<RoomWatch, "disks">;
+  /** Null: a witness. */
+  readonly probe: Pick<Probe, "allSlots"> | null;
+  readonly ask: Ask;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+/** A server or a storage that hangs must not keep the other metrics from Prometheus. */
+const WAIT_MS = 500;
+const SLOTS_DEADLINE_MS = 2_000;
+const SLOTS_KEPT_MS = 5_000;
+const BACKUPS_KEPT_MS = 30_000;
+
+export function hostGauges(options: HostGaugesOptions): () => Promise<HostMeasures> {
+  const { memberId, consensus, roomWatch, probe, ask, clock, log } = options;
+  const times = new WalTimes();
+  const noteWal = () => {
+    const { reign } = consensus.state;
+    const postgres =
+      reign === null ? undefined : consensus.observations.get(reign.primaryId)?.status.postgres;
+    if (postgres?.kind === "primary") times.note(postgres.writtenLsn, clock.nowMs());
+  };
+  consensus.onChange(noteWal);
+
+  const slots = remembered<HostMeasures["slots"]>(clock, SLOTS_KEPT_MS, async () => {
+    try {
+      return (await probe?.allSlots(SLOTS_DEADLINE_MS)) ?? [];
+    } catch (error) {
+      log.debug("metrics.slots-not-read", { problem: messageOf(error) });
+      return [];
+    }
+  });
+  const lastBackup = remembered(clock, BACKUPS_KEPT_MS, async () => {
+    const report = await ask(memberId, BACKUPS, { isNew: false });
+    if (!report.ok) {
+      log.debug("metrics.backups-not-read", { problem: report.error });
+      return 0;
+    }
+    if (report.value === null) return null;
+    const own = report.value.backups.filter(
+      (each) => each.systemIdentifier === consensus.state.systemIdentifier,
+    );
+    return own.at(-1)?.endedAtMs ?? 0;
+  });
+
+  return async () => {
+    const [seenSlots, lastBackupAtMs] = await Promise.all([slots(), lastBackup()]);
+    noteWal();
+    return {
+      disks: roomWatch.disks,
+      slots: seenSlots ?? [],
+      lastBackupAtMs,
+      ageBeyondMs: (lsn) => times.ageBeyondMs(lsn, clock.nowMs()),
+    };
+  };
+}
+
+/**
+ * One reading at a time, however many ask. A slow one goes on, and until it ends the previous one is the answer; null before the first.
+ *
+ * @param read never rejects.
+ */
+function remembered<T>(clock: Clock, keptMs: number, read: () => Promise<T>): () => Promise<T | null> {
+  let value: T | null = null;
+  let dueAtMs = Number.NEGATIVE_INFINITY;
+  let waited: Promise<unknown> = Promise.resolve();
+  return async () => {
+    if (clock.nowMs() >= dueAtMs) {
+      dueAtMs = Number.POSITIVE_INFINITY;
+      const reading = read().then((found) => {
+        value = found;
+        dueAtMs = clock.nowMs() + keptMs;
+      });
+      waited = Promise.race([reading, clock.sleep(WAIT_MS)]);
+    }
+    await waited;
+    return value;
+  };
+}

@@ -1,0 +1,54 @@
+/** The tables of docs/monitoring.md and docs/troubleshooting.md are the code's. */
+import { expect, test } from "bun:test";
+import { METRICS } from "../../src/api/monitoring/metrics.ts";
+import { TROUBLES } from "../../src/api/monitoring/warning-codes.ts";
+import { alertRules, DEFAULT_CHOICES } from "../../src/cli/monitoring/alert-rules.ts";
+import * as protocol from "../../src/consensus/worker-protocol.ts";
+import { REASONS, type Reason } from "../../src/decision/reasons.ts";
+import { WAYS_OUT } from "../../src/decision/ways-out.ts";
+import { documentAt } from "../support/documents.ts";
+import { expectGenerated, markdownTable } from "../support/generated.ts";
+
+const MONITORING = "docs/monitoring.md";
+const TROUBLESHOOTING = "docs/troubleshooting.md";
+
+const withCode = (text: string) =>
+  text.replaceAll(/(?<![\w])'((?:guacamole|journalctl|pg_ctl) [^']*)'/g, "`$1`");
+
+test("every metric is listed", () => {
+  const rows = METRICS.map(({ name, labels, help }) => [`\`${name}\``, labels.join(", "), withCode(help)]);
+  expectGenerated(MONITORING, "metrics", markdownTable(["metric", "labels", "meaning"], rows));
+});
+
+test("every alert is listed, with the link to its remedy", () => {
+  const rows = alertRules(DEFAULT_CHOICES).flatMap(
+    ({ alert, for: lasts, labels: { code, severity = "" } }) =>
+      code === undefined ? [] : [[`[${alert}](troubleshooting.md#${code})`, severity, lasts]],
+  );
+  const sorted = rows.toSorted((one, other) => rank(one) - rank(other));
+  expectGenerated(MONITORING, "alerts", markdownTable(["alert", "severity", "fires after"], sorted));
+});
+
+const rank = ([, severity = ""]: readonly string[]) => ["critical", "warning", "info"].indexOf(severity);
+
+test("every code has a remedy", () => {
+  const sections = Object.entries(TROUBLES)
+    .toSorted(([one], [other]) => one.localeCompare(other))
+    .map(([code, { meaning, remedy }]) => `### ${code}\n\n${meaning}\n${remedy}`);
+  expectGenerated(TROUBLESHOOTING, "remedies", sections.join("\n\n"));
+});
+
+test("every hold has a way out", () => {
+  const rows = Object.entries(WAYS_OUT).map(([reason, wayOut]) => [
+    `\`${reason}\``,
+    withCode(REASONS[reason as Reason]),
+    withCode(wayOut),
+  ]);
+  expectGenerated(TROUBLESHOOTING, "holds", markdownTable(["reason", "meaning", "way out"], rows));
+});
+
+test("every exit code of the consensus is explained", () => {
+  const codes = Object.entries(protocol).filter(([name]) => name.startsWith("EXIT_"));
+  expect(codes.length).toBeGreaterThan(0);
+  for (const [, code] of codes) expect(documentAt(TROUBLESHOOTING).text).toContain(`\n| ${code} | `);
+});
