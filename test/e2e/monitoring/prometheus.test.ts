@@ -1,7 +1,8 @@
 /** A real Prometheus with the printed rules watches a real cluster through a failover, a full disk and a lost majority. */
 import { afterAll, expect } from "bun:test";
-import { chownSync, mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { makeOwned } from "../../support/backup/backup-tools.ts";
 import { type ClusterLife, describeLife, makeCluster, socketOf } from "../../support/cluster-life.ts";
 import { mountRefusal, TinyDisk } from "../../support/hosts/small-disk.ts";
 import { Prometheus, prometheusRefusal } from "../../support/monitoring/prometheus.ts";
@@ -24,12 +25,7 @@ async function untilFiring(life: ClusterLife, alert: string): Promise<readonly s
   return prometheus.firing();
 }
 
-const backupsOf = (life: ClusterLife, name: string) => join(life.cluster.member(name).directory, "backups");
-
-function giveTo(path: string, { directory }: { readonly directory: string }): void {
-  const { uid, gid } = statSync(directory);
-  chownSync(path, uid, gid);
-}
+const backupsOf = (life: ClusterLife, name: string) => join(life.cluster.root, `backups-${name}`);
 
 describeLife(
   "a cluster that Prometheus watches",
@@ -37,8 +33,7 @@ describeLife(
   (part) => {
     part("has metrics that promtool accepts, and no alert while it is healthy", async (life) => {
       const m2 = life.cluster.member("m2");
-      mkdirSync(backupsOf(life, "m2"));
-      giveTo(backupsOf(life, "m2"), m2);
+      makeOwned(backupsOf(life, "m2"));
       for (const { name, configPath } of life.cluster.members) {
         const keys = `[postgres]\nbackup-dir = "${backupsOf(life, name)}"\n`;
         writeFileSync(configPath, readFileSync(configPath, "utf8").replace("[postgres]\n", keys));
@@ -116,7 +111,6 @@ describeLife(
     part("fires one alert for a full disk, which ends when there is room", async (life) => {
       const disk = TinyDisk.mount(backupsOf(life, "m3"), 16);
       try {
-        giveTo(disk.directory, life.cluster.member("m3"));
         disk.fill();
         const firing = await untilFiring(life, "GuacamoleDiskFull");
         expect(firing.filter((alert) => alert.includes("Disk"))).toEqual(["GuacamoleDiskFull"]);

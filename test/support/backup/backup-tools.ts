@@ -85,7 +85,7 @@ async function archiveBy(life: ClusterLife, archiveCommand: string, restoreComma
   await life.untilWhole();
 }
 
-function makeOwned(directory: string): string {
+export function makeOwned(directory: string): string {
   const { uid, gid } = postgresUser();
   mkdirSync(directory, { mode: 0o700 });
   chownSync(directory, uid, gid);
