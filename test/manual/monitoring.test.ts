@@ -12,6 +12,10 @@ describeManual(import.meta.path, {}, (part) => {
     await page.run("files", m1);
     await page.write("configuration", m1);
     await page.run("restart", m1);
+    await story.until(
+      "Prometheus is ready",
+      async () => (await m1.run("curl", "-sf", "localhost:9090/-/ready")).exitCode === 0,
+    );
     await page.run("kill", await story.primary());
     let fired = "";
     await story.until("an alert fires", async () => {

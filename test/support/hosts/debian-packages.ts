@@ -15,7 +15,9 @@ const ARCHITECTURES: Readonly<Record<string, string>> = { x64: "amd64", arm64: "
 function make(output: string, version: string, executable: string, release: string): DebianPackage {
   const architecture = ARCHITECTURES[process.arch] ?? process.arch;
   // The program takes a while to say all that manual pages and completion need.
-  makeDebian({ version, architecture, executable, shared: sharedFiles(() => ""), output });
+  const say = (...args: readonly string[]) =>
+    args[0] === "monitoring" ? Bun.spawnSync([executable, ...args]).stdout.toString() : "";
+  makeDebian({ version, architecture, executable, shared: sharedFiles(say), output });
   return { file: join(output, `guacamole_${version}_${architecture}.deb`), release };
 }
 
