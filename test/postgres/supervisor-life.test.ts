@@ -15,6 +15,7 @@ import type { TimelineId } from "../../src/base/ids.ts";
 import type { Lsn } from "../../src/base/lsn.ts";
 import type { TimelineEpoch } from "../../src/cluster/failover/timelines.ts";
 import { hashSettings } from "../../src/postgres/parameters/render-config.ts";
+import { makeOwned } from "../support/backup/backup-tools.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres/postgres-majors.ts";
@@ -333,11 +334,16 @@ describe.each(majors.map((installation) => [installation.major, installation] as
         forkTimeline: 2 as TimelineId,
         forkLsn,
       } as const;
+      for (const [name, { paths }] of Object.entries({ m1, m2 })) {
+        const logs = makeOwned(join(paths.dataDirectory, "log"));
+        writeFileSync(join(logs, `${name}.log`), name);
+      }
       expect(await m1.refusal({ ...rewind, source: { host: "127.0.0.1", port: 1 } })).toBe("program-failed");
       expect((await m1.look()).needsClone).toBeNull();
 
       const rewound = await m1.ask({ ...rewind, source: m2.upstream });
       expect(rewound.needsClone).toBeNull();
+      expect(readdirSync(join(m1.paths.dataDirectory, "log"))).toEqual(["m1.log"]);
       expect(rewound.promises.walEpoch).toBe(epoch(2));
       const kept = readdirSync(m1.paths.forkedDirectory);
       expect(kept.length).toBe(1);
@@ -387,6 +393,7 @@ describe.each(majors.map((installation) => [installation.major, installation] as
 
       const cloned = await m1.ask({ ...anew, replace: "a rewind was interrupted" });
       expect(cloned).toMatchObject({ needsClone: null, hasAside: true });
+      expect(readdirSync(join(m1.paths.dataDirectory, "log"))).toEqual(["m1.log"]);
       await m1.follow(m2, epoch(2));
       await m1.ask({ kind: "start", epoch: epoch(2) });
       await m1.isStreaming();

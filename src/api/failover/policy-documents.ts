@@ -43,12 +43,15 @@ export const asyncFields = {
   }),
 } satisfies Record<Exclude<keyof AsyncDurability, "mode">, TSchema>;
 
-export const ofQuorum = { title: "QuorumDurability", description: "No acknowledged commit is ever lost" };
+export const ofQuorum = {
+  title: "QuorumDurability",
+  description: "With the mode `quorum`, a failover loses no acknowledged commit",
+};
 
 export const ofAsync = {
   title: "AsyncDurability",
   description:
-    "The primary acknowledges commits alone, under a lease. A failover may lose commits that were not replicated",
+    "With the mode `async`, the primary acknowledges commits alone, under a lease. A failover may lose commits that were not replicated",
 };
 
 export const DurabilitySchema = t.Union(
@@ -139,7 +142,7 @@ export const TimingSchema = t.Object(
       minimum: 500,
       maximum: 3_600_000,
       description:
-        "How long a primary continues without contact to the leader, in async mode or with `staleReads: refuse`. At least twice `suspectMs`",
+        "How long a primary continues without contact to the leader, in async mode or with `staleReads: refuse`. At least twice `suspectMs`; if it is left out, four times",
     }),
   } satisfies Record<keyof Timing, TSchema>,
   { ...closed, title: "Timing" },

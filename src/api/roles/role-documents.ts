@@ -80,7 +80,7 @@ export const RoleRequestSchema = t.Object(
     ...roleFields,
     password: nullable(
       t.String({ minLength: 1, maxLength: 1_000 }),
-      "A password, or its SCRAM-SHA-256 verifier. Only the verifier is stored. Null: the role has no password",
+      "A SCRAM-SHA-256 verifier, or a password, of which only the verifier is stored. A spec takes no password, and `***` keeps the present one. Null: the role has no password",
     ),
   },
   {

@@ -3,7 +3,7 @@ import { renderBytes } from "../../base/byte-size.ts";
 import type { MemberFiles } from "../../cluster/monitoring/support-files.ts";
 
 export interface Bundle {
-  /** The status as the asked member sees it, without secrets. Null: no member answered. */
+  /** The status as the asked member sees it, if no member has sent its own. Null: one has, or none answered. */
   readonly status: unknown;
   readonly members: readonly MemberFiles[];
   /** Why the cluster's members are not known. Null: they are. */

@@ -59,12 +59,16 @@ async function collect(ports: CliPorts, options: ClientOptions): Promise<Bundle>
     return error;
   });
   if (status instanceof CliError) {
-    const problem = "its member did not answer, so only the host's files were read";
+    const problem = "its member gave no status, so only the host's files were read";
     return { status: null, members: here === null ? [] : [{ ...here, problem }], problem: status.message };
   }
   const asked = await Promise.all(status.members.map(({ name }) => filesOf(client, name)));
   const members = asked.map((each) => (each.member === here?.member ? completed(each, here) : each));
-  return { status: documentWithoutSecrets(status, []), members, problem: null };
+  // A member's own status.json is better: it knows the secrets to look for. One of an earlier release sends none.
+  const isSent = asked.some(({ files }) =>
+    files.some(({ name, state }) => name === "status.json" && state === "included"),
+  );
+  return { status: isSent ? null : documentWithoutSecrets(status, []), members, problem: null };
 }
 
 async function filesOf(client: Client, member: string): Promise<MemberFiles> {

@@ -39,13 +39,14 @@ const ABOUT_SERVER = new RegExp(
     'logical replication \\w+(?: \\w+)? worker for subscription "|logical decoding found|deadlock detected',
     "process \\d+ (?:still waiting for|acquired) |sorry, too many clients|remaining connection slots|number of requested standby",
     "End of WAL reached|Latest checkpoint (?:is|in)|This server's history|The slot's restart_lsn|max_\\w+ = \\d+ is a lower",
+    'database (?:is not accepting commands|"[^"]*" must be vacuumed)|could not flush dirty data|missing chunk number \\d',
     "The transaction has already committed locally|Consistent recovery state",
   ].join("|")})`,
 );
 /** After these words even such a message quotes a command, a value or a connection string. */
 const QUOTING =
   /((?<!"synchronous_standby_names" )changed to |command (?=")|connection (?:string|option)|invalid URI|invalid \w+ value).*/;
-/** These end a process, and SQL cannot raise them: their words are PostgreSQL's, up to the first quoted text. */
+/** These end a process, and SQL cannot raise them: their words are PostgreSQL's, but for the quoted texts. */
 const GRAVE: ReadonlySet<string> = new Set(["FATAL", "PANIC"]);
 /** They belong to the message before them. */
 const ADDITIONS = /^(?:DETAIL|HINT|CONTEXT|STATEMENT|QUERY|LOCATION|BACKTRACE)$/;
@@ -53,6 +54,8 @@ const ADDITIONS = /^(?:DETAIL|HINT|CONTEXT|STATEMENT|QUERY|LOCATION|BACKTRACE)$/
 /** A severity in any language, and with `log_error_verbosity = verbose` the SQLSTATE. */
 const SEVERITY = /(?<!\p{Lu})(\p{Lu}{3,14}) ?: {2}(?:[0-9A-Z]{5}: )?/u;
 const TIME = /\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:\.\d+)?(?: (?:[A-Z]{2,5}\b|[+-]\d+))?/;
+/** In such a log, a line that begins with a severity is the output of a command. */
+const PREFIXED = /^[^\t\n].* \p{Lu}{3,14} ?: {2}/mu;
 const CSV_RECORD = /\n(?=\d{4}-\d\d-\d\d [\d:.]+ [^\s,]+,)/;
 
 /** `log_destination` */
@@ -93,7 +96,9 @@ export function serverMessages(log: string, format: LogFormat): string {
 export function withServerMessages(text: string): string {
   const at = text.search(SEVERITY);
   if (at === -1) return text;
-  return text.slice(0, at) + serverMessages(text.slice(at), "stderr").trimEnd();
+  // The first line's prefix stays with the text before it.
+  const prefix = at === 0 || text[at - 1] === "\n" ? "" : " ";
+  return text.slice(0, at) + serverMessages(prefix + text.slice(at), "stderr").trimEnd();
 }
 
 function keptOf({ severity, text }: Message): string | null {
@@ -101,19 +106,24 @@ function keptOf({ severity, text }: Message): string | null {
   if (severity === "CONTEXT") return /^WAL redo at [0-9A-F/]+ for [\w/+]+/.exec(line)?.[0] ?? null;
   if (severity === "STATEMENT" || severity === "QUERY") return null;
   if (ABOUT_SERVER.test(line)) return line.replace(QUOTING, `$1${MASK}`);
-  return GRAVE.has(severity) ? line.replace(/["'«»„“].*/, MASK) : null;
+  if (!GRAVE.has(severity)) return null;
+  // The reason often follows the name of a file. After a colon it may be anybody's text, but for the system's words for an error.
+  const [, before, after] = /^([^"'«»„“]*)"[^"]*"((?: [a-z ]+)?(?:: [A-Z][a-z/ -]+)?)$/.exec(text) ?? [];
+  return before === undefined ? line.replace(/["'«»„“].*/, MASK) : `${before}${MASK}${after}`;
 }
 
 const READERS: Readonly<Record<LogFormat, (log: string) => readonly Message[]>> = {
-  stderr: (log) =>
-    log.split("\n").flatMap((line) => {
+  stderr: (log) => {
+    const hasPrefix = PREFIXED.test(log);
+    return log.split("\n").flatMap((line) => {
       // PostgreSQL begins each further line of a message with a tab. Lines without a severity are the output of commands.
       const found = line.startsWith("\t") ? null : SEVERITY.exec(line);
-      if (found === null) return [];
+      if (found === null || (found.index === 0 && hasPrefix)) return [];
       const prefix = line.slice(0, found.index);
       const origin = originOf(prefix, /\[(\d+)[\]-]/.exec(prefix)?.[1]);
       return [{ origin, severity: found[1] ?? "", text: line.slice(found.index + found[0].length) }];
-    }),
+    });
+  },
   csvlog: (log) =>
     log.split(CSV_RECORD).flatMap((record) => {
       const fields = [...record.matchAll(/(?:"([^"]*(?:""[^"]*)*)"|([^,"]*)),/gy)].map(

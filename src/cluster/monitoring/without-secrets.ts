@@ -14,9 +14,16 @@ const FORMS: readonly RegExp[] = [
   /\b((?:ldap|radius)[a-z]+=)(?:"[^"]*"|\S+)/g,
   /\b(PASSWORD\s+)E?'(?:[^']|'')*'?/gi,
   /\b(https?:\/\/[^\s?"]+\?)[^\s"]+/g,
+  // A hook's output, and all that an error of a subscription quotes.
+  /(refuses the switchover: ).*/gs,
+  /(PostgreSQL's last error: [^"'«»„“]*)["'«»„“].*/gs,
+  /(invalid \w+ value )".*/g,
   // Rows, in the errors of subscriptions.
   /(Key \([^)]*\)=|Failing row contains |(?:local|remote) (?:tuple|row) (?=\()|invalid input (?:syntax|value) for ).*/g,
 ];
+/** The part that is kept of a failure of a hook or the webhook. */
+const HOW_IT_FAILED =
+  /\b(?:HTTP|ended with|exit code) \d{1,3}\b|the request failed \(\w+\)|no answer within \d+ s/;
 /** The options of a rule for connections that name nothing of another system. */
 const PLAIN_OPTIONS: ReadonlySet<string> = new Set(["map", "clientcert", "clientname"]);
 /** A number with its unit, or a switch; also as JSON. */
@@ -64,7 +71,9 @@ export function documentWithoutSecrets(value: unknown, known: readonly string[],
   const isHook = isOfHook || "hook" in value || "receiver" in value || /\b(?:hook\b|notif)/.test(kind);
   const shown = (key: string, each: unknown): unknown => {
     if (each === null || each === undefined || each === "") return each;
-    if (key === "comment" || (isHook && /^(?:detail|message|text|problem)$/.test(key))) return MASK;
+    if (key === "comment") return MASK;
+    if (isHook && /^(?:detail|message|text|problem)$/.test(key))
+      return [HOW_IT_FAILED.exec(String(each))?.[0] ?? [], MASK].flat().join(" ");
     if ("path" in value && (key === "before" || key === "after"))
       return !isObject(each) && PLAIN_VALUE.test(String(each)) && !SECRET_PATH.test(String(value["path"]))
         ? each

@@ -28,6 +28,7 @@ import type { SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused, refuseIf } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { isReachable, removeData, whyNoRoomBeside } from "./clone-room.ts";
+import { dropCopiedLogs, moveLogs } from "./own-logs.ts";
 import { putWalInPlace, removeWalWork, separateWalOf, walWorkDirectory } from "./separate-wal.ts";
 
 export interface CloningOptions {
@@ -156,6 +157,7 @@ export class Cloning {
       if (request.fork !== undefined) await data.keepFork(request.fork);
       if (mustRemoveFirst) await this.#removeFirst(request, requireWanted);
       requireSuccess(await runBaseBackup(run));
+      dropCopiedLogs(this.#paths.cloneWorkDirectory, log);
       await this.discardAside();
       // A pledge or a stop may have come while the old copy was removed.
       requireWanted();
@@ -286,6 +288,7 @@ export class Cloning {
         renameDurably(dataDirectory, asideDirectory);
       }
       renameDurably(cloneWorkDirectory, dataDirectory);
+      if (hasOld) moveLogs(asideDirectory, dataDirectory, log);
     }
     if (reign.walDirectory !== undefined) putWalInPlace(reign.walDirectory, dataDirectory, asideDirectory);
     installation.follow(dataDirectory);

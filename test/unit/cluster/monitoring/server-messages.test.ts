@@ -9,7 +9,13 @@ const AT = "2027-03-01 03:00:00.000 UTC";
 
 test.each([
   ["LOG:  00000: started streaming WAL from primary", "LOG:  started streaming WAL from primary"],
-  ['FATAL:  role "hunter2" does not exist', "FATAL:  role ***"],
+  ['FATAL:  role "hunter2" does not exist', "FATAL:  role *** does not exist"],
+  [
+    'PANIC:  could not fdatasync file "x": Input/output error',
+    "PANIC:  could not fdatasync file ***: Input/output error",
+  ],
+  ['FATAL:  invalid value for parameter "a": hunter2', "FATAL:  invalid value for parameter ***"],
+  ["LOG:  database system is ready\nFATAL:  a command says hunter2", "LOG:  database system is ready"],
   ['LOG:  parameter "app.code" changed to "hunter2"', 'LOG:  parameter "app.code" changed to ***'],
   ["FEHLER:  ungültige Eingabesyntax: »hunter2«", "(left out: 1 FEHLER)"],
   ["LOG:  statement: SELECT '\n\tLOG:  database system hunter2'\nKEY=hunter2", "(left out: 1 LOG)"],
@@ -42,4 +48,20 @@ test("the event of a warning loses what a receiver has said", () => {
   const fields = { code: "notifications-failing", text: "hunter2" };
   const event = { name: "warning.begun", message: "hunter2", fields };
   expect(JSON.stringify(documentWithoutSecrets(event, []))).not.toContain("hunter2");
+});
+
+test.each([
+  [
+    { why: "the hook before-switchover of m1 refuses the switchover: + a\n+ TOKEN=hunter2" },
+    "refuses the switchover: ***",
+  ],
+  [
+    { text: `no progress. PostgreSQL's last error: malformed array literal: "hunter2".` },
+    "array literal: ***",
+  ],
+  [{ hook: "on-event", detail: "/bin/tell ended with exit code 7: hunter2" }, "exit code 7 ***"],
+])("of %j a bundle has the cause, and not what is quoted", (document, kept) => {
+  const shown = JSON.stringify(documentWithoutSecrets(document, []));
+  expect(shown).toContain(kept);
+  expect(shown).not.toContain("hunter2");
 });
