@@ -164,10 +164,12 @@ export interface EntryProblem {
   readonly remedy: string;
 }
 
-/** The WAL file that was refused last, and the time of the last success (seconds since 1970; null: never). */
+/** The WAL file that the archive does not take, and the time of the last success (seconds since 1970; null: never). */
 export interface ArchiveFailure {
   readonly wal: string;
   readonly lastTakenAt: number | null;
+  /** It has waited for minutes, and no failure was counted. Absent: an older release. */
+  readonly isStalled?: boolean;
 }
 
 /** A replication slot that nothing uses, but that keeps WAL. */
@@ -333,6 +335,8 @@ export interface Checks {
   readonly refusal?: LastingRefusal;
   /** The last new session that a standby let in, and what it had replayed before. Absent: there was none, or an older release. */
   readonly admitted?: { readonly agoMs: number; readonly replayedLsn: Lsn };
+  /** A standby has WAL to replay, and has replayed none for a while, without a pause, a query or a delay as the cause. Absent: it is not so. */
+  readonly isReplayStuck?: true;
   readonly detail: string | null;
 }
 

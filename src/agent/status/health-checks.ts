@@ -3,8 +3,14 @@
  * written. Asked once a second, beside the member's loop: what hangs here must not hold up a pledge.
  */
 import type { Clock } from "../../base/clock.ts";
-import type { Lsn } from "../../base/lsn.ts";
-import type { Checks, MemberStatus, PostgresStatus, PostmasterState } from "../../cluster/observation.ts";
+import { type Lsn, mayBeInsideRecord } from "../../base/lsn.ts";
+import type {
+  Checks,
+  MemberStatus,
+  PostgresStatus,
+  PostmasterState,
+  StandbyStatus,
+} from "../../cluster/observation.ts";
 import type { CheckResult } from "../../cluster/probed-server.ts";
 import type { LastingRefusal, Refusal } from "../../cluster/status/refusal.ts";
 import type { ProbePort } from "../ports.ts";
@@ -17,6 +23,8 @@ const SECOND_DEADLINE_MS = 3_000;
 const PAUSED_MS = 3_000;
 /** A commit that did not wait for the disk is on it after this time. */
 const FLUSHED_MS = 1_000;
+/** Single records, such as the copy of a database, take seconds on a healthy disk, too. */
+const REPLAY_STUCK_MS = 15_000;
 /** Of so many checks one asks what waits for a start: every parameter is read for that. */
 const CHECKS_PER_PENDING = 4;
 
@@ -41,6 +49,7 @@ export class HealthChecks {
   #answers: Partial<CheckResult> = {};
   #refusing: (Omit<LastingRefusal, "forMs"> & { readonly sinceMs: number }) | null = null;
   #admitted: { readonly atMs: number; readonly replayedLsn: Lsn } | null = null;
+  #replayStill: { readonly lsn: Lsn; readonly sinceMs: number } | null = null;
   /** The server that is asked: what another one said is none of it. */
   #instance: string | null = null;
   #checkCount = 0;
@@ -116,11 +125,19 @@ export class HealthChecks {
       writeFailingMs: sinceOf(this.#writeFailingSinceMs),
       postmasterStoppedMs: sinceOf(this.#stoppedSinceMs),
       detail: this.#detail,
+      ...(this.#isReplayStuck(postgres, nowMs) ? { isReplayStuck: true } : {}),
       ...(refusal === null ? {} : { refusal }),
       ...(admitted === null
         ? {}
         : { admitted: { agoMs: Math.round(nowMs - admitted.atMs), replayedLsn: admitted.replayedLsn } }),
     };
+  }
+
+  #isReplayStuck(postgres: PostgresStatus, nowMs: number): boolean {
+    if (postgres.kind !== "standby" || !shouldReplay(postgres)) this.#replayStill = null;
+    else if (this.#replayStill?.lsn !== postgres.replayedLsn)
+      this.#replayStill = { lsn: postgres.replayedLsn, sinceMs: nowMs };
+    return this.#replayStill !== null && nowMs - this.#replayStill.sinceMs >= REPLAY_STUCK_MS;
   }
 
   #noteRefusal(refusal: Refusal | null, postgres: PostgresStatus, nowMs: number): void {
@@ -192,4 +209,10 @@ export class HealthChecks {
     this.#answers = {};
     this.#admitted = null;
   }
+}
+
+/** WAL that may end inside a record does not count: the rest of it may never come. */
+function shouldReplay({ receivedLsn, replayedLsn, isPaused, isHeldUp, late }: StandbyStatus): boolean {
+  const isMeant = isPaused === true || isHeldUp === true || late !== undefined;
+  return !isMeant && receivedLsn > replayedLsn && !mayBeInsideRecord(receivedLsn);
 }

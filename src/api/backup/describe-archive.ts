@@ -38,7 +38,7 @@ export function describeForeignTimeline(snapshot: ClusterSnapshot): ClusterDocum
   if (reign === null || reign.fence !== null || snapshot.raft.leaderId === null) return [];
   const status = statusOf(snapshot, reign.primaryId);
   if (status?.postgres.kind !== "primary") return [];
-  const refused = status.archiveFailure?.wal;
+  const refused = status.archiveFailure?.isStalled === true ? undefined : status.archiveFailure?.wal;
   // Nobody can ask the archive then, so the operator has to look.
   const suspected = restoreCommandOf(spec) === "" && refused?.endsWith(".history") ? refused : undefined;
   const wal = status.archive?.foreignFrom ?? suspected;

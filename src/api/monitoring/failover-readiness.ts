@@ -1,3 +1,4 @@
+import type { MemberId } from "../../base/ids.ts";
 import { mayDegrade } from "../../cluster/spec/spec.ts";
 import { memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
@@ -25,11 +26,18 @@ export function failoverReadiness(
     const why = reason === null ? "No member could take over." : (ports.reasonOf(reason)?.text ?? reason);
     return { isPossible: false, reason: detail === null ? why : `${why} (${detail})` };
   }
+  const isStuck = (id: MemberId) => statusOf(snapshot, id)?.checks?.isReplayStuck === true;
+  if (isStuck(successorId))
+    return {
+      isPossible: false,
+      reason: `${memberName(state, successorId)} would be chosen, and does not replay its WAL.`,
+    };
   if (cohort === null || cohort.k === 0 || mayDegrade(state.spec)) return { isPossible: true, reason: null };
   const left = cohort.standbyIds.filter(
     (id) =>
       id !== reign.primaryId &&
       !isUnreachable(snapshot, id) &&
+      !isStuck(id) &&
       statusOf(snapshot, id)?.postgres.kind === "standby",
   );
   if (left.length >= cohort.k) return { isPossible: true, reason: null };

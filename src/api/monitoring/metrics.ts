@@ -117,7 +117,7 @@ const OF_CLUSTER: readonly Metric[] = [
   ),
   single(
     "cluster_writable",
-    "1 if writes are accepted and acknowledged, as this member sees it.",
+    "1 if the primary accepts writes and they are acknowledged, as this member sees it. default_transaction_read_only is a warning instead.",
     (seen) => writability(seen).isWritable,
   ),
   single(
@@ -240,7 +240,7 @@ const OF_CLUSTER: readonly Metric[] = [
     "When the archive took a WAL file last, in seconds since 1970.",
     (seen) => reigning(seen)?.archive?.lastTakenAt,
   ),
-  single("archive_failing", "1 while the archive refuses WAL.", (seen) => {
+  single("archive_failing", "1 while the archive refuses WAL, or leaves it waiting for minutes.", (seen) => {
     const status = reigning(seen);
     return status?.archive && status.archiveFailure !== undefined;
   }),

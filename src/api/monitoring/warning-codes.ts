@@ -67,7 +67,7 @@ export const STATUS_WARNINGS = {
   ),
   "subscriptions-paused": warning(
     "A restore has paused subscriptions. Their publishers keep WAL meanwhile.",
-    "Make a new copy of their tables, or go on without the missing changes: `guacamole subscription resume`.",
+    "Make a new copy of their tables, or go on without the missing changes: `guacamole subscription resume DATABASE NAME`.",
   ),
   "subscription-stalled": warning(
     "A subscription makes no progress. Its publisher keeps WAL meanwhile.",
@@ -83,7 +83,7 @@ export const STATUS_WARNINGS = {
   ),
   "passwords-overlap": info(
     "After a rotation, the previous password of a role still works.",
-    "Give all clients the new one. `guacamole role overlap` ends or extends that time.",
+    "Give all clients the new one. `guacamole role overlap --help` says how to end or extend that time.",
   ),
   "start-refused": critical(
     "PostgreSQL does not start on a member.",
@@ -117,6 +117,10 @@ export const STATUS_WARNINGS = {
     "A query holds up replay on a standby, which receives no WAL meanwhile.",
     "End that query (`pg_stat_activity` there), or lower `max_standby_streaming_delay`.",
   ),
+  "replay-stuck": warning(
+    "A standby has replayed none of its WAL for 15 seconds, without a pause or a query as the cause. It is of no use in a failover.",
+    "Check the disk with its data, and its startup process. `guacamole member restart NAME` starts replay anew.",
+  ),
   "slot-unused": warning(
     "A member keeps WAL for a replication slot that nothing uses.",
     "Start its consumer, or drop the slot with the statement that `guacamole status` prints. A slot that is needed after a failover is declared with `guacamole slot add`.",
@@ -134,11 +138,11 @@ export const STATUS_WARNINGS = {
     "`guacamole member start NAME` brings it back, or `guacamole maintenance off NAME`.",
   ),
   "archive-failing": critical(
-    "The primary cannot archive WAL. It fills the disk, and the latest commits are in no backup.",
+    "The archive refuses WAL, or has taken none of the waiting files for two minutes. WAL fills the disk, and the latest commits are in no backup.",
     `${LOG} on the primary says why; \`guacamole config show archive_command\` shows the command.`,
   ),
   "archive-differs": critical(
-    "The archive has other WAL under the names that this cluster writes, so a restore goes wrong there.",
+    "The archive has other WAL under the names that this cluster writes, or refuses a timeline's history as if it had. A restore would go wrong there.",
     "If the archive belongs to this cluster alone, move the files that `guacamole status` names out of it. Otherwise give this cluster an archive of its own.",
   ),
   "archive-unreadable": warning(

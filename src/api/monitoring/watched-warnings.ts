@@ -24,7 +24,13 @@ export function watchedWarnings(
   ].map(recorded);
 }
 
-/** Whether a warning that is not found has ended. Of a member that is not heard nothing is known. */
+/** A member finds these without its PostgreSQL. */
+const OF_HOST: ReadonlySet<string> = new Set<WarningCode>([
+  ...(["disk-full", "disk-low", "name-unresolved", "certificate", "audit-syslog"] as const),
+  ...(["notifications-failing", "releases-differ", "postgres-untested", "member-unreachable"] as const),
+]);
+
+/** Whether a warning that is not found has ended. Nothing is known of a member that is not heard, or of a server that does not answer. */
 export function canTell(
   snapshot: ClusterSnapshot,
   found: readonly BegunWarning[],
@@ -36,7 +42,11 @@ export function canTell(
   if (open.reporters === null) return seenPrimary(snapshot) !== null;
   return open.reporters.every((name) => {
     const member = memberByName(snapshot.state, name);
-    return member === undefined || heardStatus(snapshot, member.id) !== null;
+    if (member === undefined) return true;
+    const status = heardStatus(snapshot, member.id);
+    if (status === null || OF_HOST.has(open.code)) return status !== null;
+    const isServing = status.postgres.kind === "primary" || status.postgres.kind === "standby";
+    return isServing && status.checks?.refusal === undefined && seenPrimary(snapshot) !== null;
   });
 }
 
@@ -47,7 +57,7 @@ export function leaderlessWarning(snapshot: ClusterSnapshot): BegunWarning {
   return recorded({
     code: "majority-lost",
     member,
-    text: `${member}: ${told?.text ?? "There is no majority: the members elect no leader, so there is no failover and no change of settings."}`,
+    text: `${member}: ${told?.text ?? "This member reaches no Raft leader. Unless the others have one, there is no failover and no change of settings."}`,
     hint: told?.hint ?? "'guacamole consensus' on each host shows whom it hears.",
   });
 }

@@ -14,6 +14,15 @@ export function describeHeldReplay(snapshot: ClusterSnapshot): Warning[] {
     // An operator wants it so.
     if (status === null || postgres?.kind !== "standby" || postgres.late?.untilMs != null) return [];
     if (postgres.isPaused === true) return [describePause(name, postgres, lowerLimit(status, primary))];
+    if (status.checks?.isReplayStuck === true)
+      return [
+        {
+          code: "replay-stuck",
+          member: name,
+          text: `${name} has WAL that it does not replay. After a failover it could neither take over nor follow the new primary.`,
+          hint: `Check the disk with its data, and its startup process. 'guacamole member restart ${name}' starts replay anew.`,
+        },
+      ];
     if (postgres.isHeldUp !== true || isReceiving(postgres) || postgres.late !== undefined) return [];
     return [
       {

@@ -356,7 +356,11 @@ function describeArchiveFailure({ state, ...others }: ClusterSnapshot): Warning[
   const failure =
     reign === null ? undefined : statusOf({ state, ...others }, reign.primaryId)?.archiveFailure;
   if (reign === null || failure === undefined) return [];
-  const { wal, lastTakenAt } = failure;
+  const { wal, lastTakenAt, isStalled } = failure;
+  const how =
+    isStalled === true
+      ? "has waited for minutes (the command hangs, is empty or is not found)"
+      : "was refused";
   const last =
     lastTakenAt === null
       ? "nothing was archived yet"
@@ -364,7 +368,7 @@ function describeArchiveFailure({ state, ...others }: ClusterSnapshot): Warning[
   return [
     {
       code: "archive-failing",
-      text: `${memberName(state, reign.primaryId)} cannot archive WAL: ${wal} was refused, and ${last}. Until that is repaired, WAL fills its disk.`,
+      text: `${memberName(state, reign.primaryId)} cannot archive WAL: ${wal} ${how}, and ${last}. Until that is repaired, WAL fills its disk.`,
       hint: "PostgreSQL's log on that host says why: postgresql.log in <data-dir>.guacamole. 'guacamole config show archive_command' shows the command.",
     },
   ];

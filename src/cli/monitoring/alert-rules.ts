@@ -58,8 +58,9 @@ function conditionsOf({
   return {
     "not-writable": { expr: `${highest("guacamole_cluster_writable")} == 0 and ${HAS_PRIMARY}`, for: "30s" },
     "majority-lost": { expr: `${highest("guacamole_raft_has_leader")} == 0`, for: "30s" },
+    // Not while the job has an answer from the same cluster under a new id, after a recovery, or from a release that names none.
     "no-member-answers": {
-      expr: `count by (${CLUSTER}) (${DOWN}) unless on (cluster_id) ${INFO}`,
+      expr: `count by (${CLUSTER}) (${DOWN} unless on (job, cluster_name) ${INFO} unless on (job) (up == 1 unless ${SAME_TARGET} ${INFO})) unless on (cluster_id) ${INFO}`,
       for: "1m",
     },
     // A member of a known cluster is left to the other alerts while they can speak of it.

@@ -100,6 +100,18 @@ export interface SettingsRow {
   readonly file_errors: ServerSettings["fileErrors"];
 }
 
+/**
+ * A file that waits for the archive, and was refused or has waited for two minutes in which no other was taken. The statistics alone do not
+ * tell: they count nothing for a command that hangs or is not installed, and keep a failure when archiving has long been turned off.
+ */
+export const ARCHIVE_FAILURE = `CASE WHEN current_setting('archive_mode') <> 'off' AND NOT pg_is_in_recovery() THEN (
+  SELECT json_build_object('wal', wal, 'lastTakenAt', extract(epoch FROM last_archived_time)::bigint, 'isStalled', NOT is_refused)
+  FROM pg_stat_archiver, pg_ls_archive_statusdir(), left(name, -length('.ready')) AS wal,
+    coalesce(wal = last_failed_wal AND last_failed_time > coalesce(last_archived_time, '-infinity'), false) AS is_refused
+  WHERE name LIKE '%.ready'
+    AND (is_refused OR greatest(modification, last_archived_time, pg_postmaster_start_time()) < now() - interval '2 minutes')
+  ORDER BY is_refused DESC, wal LIMIT 1) END`;
+
 /** So many slots are named. */
 const SLOTS_MAX = 5;
 
@@ -124,8 +136,7 @@ export const PENDING_QUERY = `
       FROM pg_replication_slots
       WHERE wal_status = 'lost' AND NOT starts_with(slot_name::text, '${MEMBER_SLOT_PREFIX}')) AS "lostSlots",
     ${READ_ONLY_DEFAULTS} AS "readOnly",
-    (SELECT json_build_object('wal', last_failed_wal, 'lastTakenAt', extract(epoch FROM last_archived_time)::bigint)
-      FROM pg_stat_archiver WHERE last_failed_time > coalesce(last_archived_time, '-infinity')) AS "archiveFailure",
+    ${ARCHIVE_FAILURE} AS "archiveFailure",
     (SELECT json_object_agg(name, json_strip_nulls(json_build_object(
         'running', setting::bigint,
         'wanted', (CASE WHEN pending_restart OR source = 'command line' THEN ${IN_FILES} ELSE setting END)::bigint,

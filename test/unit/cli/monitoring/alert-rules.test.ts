@@ -36,18 +36,19 @@ interface Story {
   /** What single members report instead. `dies`: after the second step. */
   readonly by?: Readonly<Record<string, Series | "dies">>;
   readonly id?: string;
+  readonly job?: string;
 }
 
 const STEPS = 200;
 
-function seriesOf({ all = {}, by = {}, id = "a" }: Story) {
+function seriesOf({ all = {}, by = {}, id = "a", job = id }: Story) {
   return MEMBERS.flatMap((member) => {
     const own = by[member] ?? {};
     const info = `guacamole_cluster_info{cluster_name="orders",cluster_id="${id}",member="${member}",api="${member}:8008"}`;
     const reported = { [info]: 1, ...HEALTHY, ...all, ...(own === "dies" ? {} : own) };
     return Object.entries(reported).flatMap(([name, value]) => {
       if (value === null) return [];
-      const target = `job="guacamole",instance="${id}-${member}"`;
+      const target = `job="guacamole-${job}",instance="${id}-${member}"`;
       const series = name.includes("{") ? name.replace("{", `{${target},`) : `${name}{${target}}`;
       const lasting = typeof value === "string" ? value : `${value}x${STEPS}`;
       return [
@@ -150,6 +151,14 @@ describe.skipIf(Bun.which("promtool") === null)(
 
     test("a healthy cluster hides no other of the same name", () => {
       expectFiring([{}, { id: "b", all: { guacamole_cluster_writable: 0 } }], ["NotWritable"]);
+    });
+
+    test("dead hosts are no dead cluster if it answers under a new id, or from an earlier release", () => {
+      expectFiring([DEAD, { id: "recovered", job: "a" }], []);
+      expectFiring([DEAD, { id: "b" }], ["NoMemberAnswers"]);
+      const earlier = { series: 'up{job="guacamole-a",instance="m4"}', values: "1x20" };
+      const none = { expr: "ALERTS", eval_time: "10m", exp_samples: [] };
+      promtool({ input_series: [...seriesOf(DEAD), earlier], promql_expr_test: [none] });
     });
 
     test("hosts that are dead for days stay an alert", () => {

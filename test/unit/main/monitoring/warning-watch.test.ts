@@ -120,3 +120,15 @@ test("a receiver is forgotten only when no member can name it", async () => {
   await cluster.pass(20);
   expect(cluster.state.deliveries).toEqual([]);
 });
+
+test("a warning of a server does not end because that server has stopped", async () => {
+  const running = cluster.seen["m3"];
+  cluster.report("m3", { idleSlots: [{ name: "forgotten", keptBytes: 1 }] });
+  await cluster.pass(20);
+  cluster.seen["m3"] = { postgres: { kind: "starting", detail: "" } };
+  await cluster.pass(60);
+  expect(told().filter((each) => each.includes("slot-unused"))).toEqual(["warning.begun slot-unused m3"]);
+  Object.assign(cluster.seen, { m3: running });
+  await cluster.pass(30);
+  expect(told()).toContain("warning.ended slot-unused m3");
+});
