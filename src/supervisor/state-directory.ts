@@ -64,6 +64,8 @@ export interface StatePaths {
   readonly trialDirectory: string;
   /** WAL from before the fork, during a rewind. */
   readonly commonWalDirectory: string;
+  /** The files of the logging collector, during a rewind. */
+  readonly keptLogsDirectory: string;
   /** WAL that this member had not archived when it was primary last. */
   readonly unarchivedDirectory: string;
   /** Exists during a rewind, and after one that was interrupted. */
@@ -133,6 +135,7 @@ export function statePaths(namedDirectory: string): StatePaths {
     presenceFile: inside("presence.json"),
     promotionFile: inside("promotion.json"),
     socketFile: inside("supervisor.sock"),
+    keptLogsDirectory: inside("kept-logs"),
     lockFile: inside("supervisor.lock"),
     postgresLogFile: inside("postgresql.log"),
     supervisorLogFile: inside("supervisor.log"),

@@ -336,14 +336,14 @@ describe.each(majors.map((installation) => [installation.major, installation] as
       } as const;
       for (const [name, { paths }] of Object.entries({ m1, m2 })) {
         const logs = makeOwned(join(paths.dataDirectory, "log"));
-        writeFileSync(join(logs, `${name}.log`), name);
+        writeFileSync(join(logs, `postgresql-${name}.log`), name);
       }
       expect(await m1.refusal({ ...rewind, source: { host: "127.0.0.1", port: 1 } })).toBe("program-failed");
       expect((await m1.look()).needsClone).toBeNull();
 
       const rewound = await m1.ask({ ...rewind, source: m2.upstream });
       expect(rewound.needsClone).toBeNull();
-      expect(readdirSync(join(m1.paths.dataDirectory, "log"))).toEqual(["m1.log"]);
+      expect(readdirSync(join(m1.paths.dataDirectory, "log"))).toEqual(["postgresql-m1.log"]);
       expect(rewound.promises.walEpoch).toBe(epoch(2));
       const kept = readdirSync(m1.paths.forkedDirectory);
       expect(kept.length).toBe(1);
@@ -393,7 +393,7 @@ describe.each(majors.map((installation) => [installation.major, installation] as
 
       const cloned = await m1.ask({ ...anew, replace: "a rewind was interrupted" });
       expect(cloned).toMatchObject({ needsClone: null, hasAside: true });
-      expect(readdirSync(join(m1.paths.dataDirectory, "log"))).toEqual(["m1.log"]);
+      expect(readdirSync(join(m1.paths.dataDirectory, "log"))).toEqual(["postgresql-m1.log"]);
       await m1.follow(m2, epoch(2));
       await m1.ask({ kind: "start", epoch: epoch(2) });
       await m1.isStreaming();

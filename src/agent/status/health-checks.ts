@@ -136,7 +136,10 @@ export class HealthChecks {
   #isReplayStuck(postgres: PostgresStatus, nowMs: number): boolean {
     if (postgres.kind !== "standby" || !shouldReplay(postgres)) this.#replayStill = null;
     else if (this.#replayStill?.lsn !== postgres.replayedLsn)
-      this.#replayStill = { lsn: postgres.replayedLsn, sinceMs: nowMs };
+      // The time begins with a whole record to replay: the rest of another may never come.
+      this.#replayStill = mayBeInsideRecord(postgres.receivedLsn)
+        ? null
+        : { lsn: postgres.replayedLsn, sinceMs: nowMs };
     return this.#replayStill !== null && nowMs - this.#replayStill.sinceMs >= REPLAY_STUCK_MS;
   }
 
@@ -211,8 +214,7 @@ export class HealthChecks {
   }
 }
 
-/** WAL that may end inside a record does not count: the rest of it may never come. */
 function shouldReplay({ receivedLsn, replayedLsn, isPaused, isHeldUp, late }: StandbyStatus): boolean {
   const isMeant = isPaused === true || isHeldUp === true || late !== undefined;
-  return !isMeant && receivedLsn > replayedLsn && !mayBeInsideRecord(receivedLsn);
+  return !isMeant && receivedLsn > replayedLsn;
 }

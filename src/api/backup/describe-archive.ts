@@ -27,7 +27,7 @@ export function explainArchive(snapshot: ClusterSnapshot): string | null {
   if (status?.archive === undefined) return null;
   const { waiting = 0 } = status.archive;
   if (waiting === 0) return "The archive has all complete WAL files.";
-  const why = status.archiveFailure === undefined ? "" : ", because the archive refuses them";
+  const why = status.archiveFailure === undefined ? "" : ", because the archive does not take them";
   return `${waiting} WAL files wait to be archived${why}. If the primary is lost, the next one archives what it has of them.`;
 }
 

@@ -28,7 +28,7 @@ import type { SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused, refuseIf } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { isReachable, removeData, whyNoRoomBeside } from "./clone-room.ts";
-import { dropCopiedLogs, moveLogs } from "./own-logs.ts";
+import { dropCopiedLogs, logsOf, putLogsBack } from "./own-logs.ts";
 import { putWalInPlace, removeWalWork, separateWalOf, walWorkDirectory } from "./separate-wal.ts";
 
 export interface CloningOptions {
@@ -288,7 +288,8 @@ export class Cloning {
         renameDurably(dataDirectory, asideDirectory);
       }
       renameDurably(cloneWorkDirectory, dataDirectory);
-      if (hasOld) moveLogs(asideDirectory, dataDirectory, log);
+      if (hasOld) putLogsBack(logsOf(asideDirectory), dataDirectory, log);
+      putLogsBack(this.#paths.keptLogsDirectory, dataDirectory, log);
     }
     if (reign.walDirectory !== undefined) putWalInPlace(reign.walDirectory, dataDirectory, asideDirectory);
     installation.follow(dataDirectory);

@@ -12,7 +12,7 @@ import type { LocalData } from "../local-data.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused, refuseIf } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
-import { dropCopiedLogs, moveLogs } from "./own-logs.ts";
+import { dropCopiedLogs, putLogsAside, putLogsBack } from "./own-logs.ts";
 import { separateWalOf } from "./separate-wal.ts";
 
 export interface RewindingOptions {
@@ -38,7 +38,6 @@ export class Rewinding {
   /** What a rewind that was cut short left behind. */
   recover(): void {
     for (const directory of this.#keptPlaces()) forgetCommonWal(directory);
-    moveLogs(this.#paths.stateDirectory, this.#paths.dataDirectory, this.#options.log);
   }
 
   async rewind(request: RewindRequest): Promise<void> {
@@ -63,7 +62,7 @@ export class Rewinding {
       log.info("supervisor.rewind.started", { epoch: request.epoch, kept });
       const directory = await data.inspect();
       data.distrust("a rewind was interrupted, so the data directory is inconsistent", directory);
-      moveLogs(this.#paths.dataDirectory, this.#paths.stateDirectory, log);
+      const areLogsAside = putLogsAside(this.#paths.dataDirectory, this.#paths.keptLogsDirectory, log);
       task.progressed("rewind", "comparing", null);
       const rewindBy = (database: string) =>
         runRewind({
@@ -84,13 +83,14 @@ export class Rewinding {
         requireSuccess(rewound);
       }
       if (rewound.ok && keptDirectory !== null) this.#putCommonBack(keptDirectory);
-      if (rewound.ok) dropCopiedLogs(this.#paths.dataDirectory, log);
+      if (rewound.ok && areLogsAside) dropCopiedLogs(this.#paths.dataDirectory, log);
       ensureStandbySignal(this.#paths.dataDirectory);
       markDataDirectory(this.#paths.dataDirectory, clusterId);
       if (rewound.ok) fencing.keep(withWal(fencing.current, request));
       data.trust();
       requireSuccess(rewound);
     } finally {
+      putLogsBack(this.#paths.keptLogsDirectory, this.#paths.dataDirectory, log);
       this.recover();
       task.finish();
     }

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import type { ProbePort } from "../../../src/agent/ports.ts";
 import { HealthChecks } from "../../../src/agent/status/health-checks.ts";
+import type { Lsn } from "../../../src/base/lsn.ts";
 import type { CheckResult } from "../../../src/cluster/probed-server.ts";
 import { primary, standby } from "../../support/situation.ts";
 
@@ -147,4 +148,17 @@ test("HealthChecks counts a refusal from when it was seen, and does not hold it 
   });
   expect(checks.refusalOf("second")).toBeNull();
   expect(checks.consider(PRIMARY, "running", "second").refusal).toBeUndefined();
+});
+
+test("replay is stuck once a whole record has waited, wherever later WAL ends", () => {
+  const { checks, at } = checked();
+  const isStuck = (timeMs: number, receivedLsn: number, more = {}) => {
+    at(timeMs);
+    const postgres = standby({ receivedLsn: receivedLsn as Lsn, replayedLsn: 1_000 as Lsn, ...more });
+    return checks.consider(postgres, "running").isReplayStuck === true;
+  };
+  const endOfPage = 8_192;
+  expect([isStuck(0, endOfPage), isStuck(60_000, endOfPage)]).toEqual([false, false]);
+  expect([isStuck(61_000, endOfPage + 8), isStuck(80_000, 2 * endOfPage)]).toEqual([false, true]);
+  expect(isStuck(81_000, 2 * endOfPage + 8, { isPaused: true })).toBe(false);
 });
