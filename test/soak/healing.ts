@@ -7,9 +7,12 @@ import { PATIENCE_MS, type World } from "./world.ts";
 
 /** Nobody acts on a line of `status` at once. */
 const ADVICE_AFTER_MS = 25_000;
-/** Commands that only show something, that need a word filled in, or that give up commits: no disk with the only copy is ever lost. */
+/**
+ * Commands that only show something, that need a word filled in, or that give up commits: no disk with the only copy is ever lost. Nor is a
+ * slot declared that has no consumer in the books.
+ */
 const NOT_FOLLOWED =
-  /\b(list|show|status|explain|events|diff|doctor|run|supervise|consensus|forks|recover|adopt|accept-loss|[A-Z]{2,})\b|…|^(upgrade|certificates)$/;
+  /\b(list|show|status|explain|events|diff|doctor|run|supervise|consensus|forks|recover|adopt|accept-loss|[A-Z]{2,})\b|…|^(upgrade|certificates)$|^slot add /;
 
 const SQL_ADVICE = /(SELECT \w+\([^)]*\)) on (m\d)/g;
 
