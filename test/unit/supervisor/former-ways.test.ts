@@ -244,6 +244,9 @@ describe("a former configuration", () => {
     mkdirSync(paths.dataDirectory);
     const env = { PGDATA: dirname(file) };
     await using server = Bun.spawn([program], { cwd: paths.dataDirectory, env, stdin: "pipe" });
+    // The kernel shows the name and the environment of a process only a moment after its start.
+    await server.stdin.write("running\n");
+    await server.stdout.getReader().read();
     write("by-environment/main/postmaster.pid", `${server.pid}\n`);
     expect(findConfigurations(paths, [])).toMatchObject([{ file }]);
   });
