@@ -66,6 +66,7 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "note-delivery", level: 6 },
   { kind: "note-replay-freed", level: 6 },
   { kind: "initialize", field: ["options", "formerSlots"], level: 6 },
+  { kind: "change-spec", field: ["spec", "backups"], level: 6 },
   { kind: "ask-password", level: 6 },
   { kind: "set-member-tags", field: ["tags", "isNoLoadBalance"], level: 6 },
   { kind: "set-member-tags", field: ["tags", "custom"], level: 6 },

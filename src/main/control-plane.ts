@@ -192,7 +192,7 @@ async function startLoops(
   const called: CalledMember = {
     memberId,
     memberName: config.name,
-    backupDirectory: local?.backupDirectory ?? null,
+    backupTool: local?.backupTool ?? null,
     supervisor,
     probe: local?.probe ?? null,
     unloggedTables:
@@ -335,7 +335,8 @@ function keepCertificates(
 
 function watchRoom({ config: { dataDir, postgres }, clock, log }: MemberProcessOptions): RoomWatch {
   const paths = postgres === null ? null : statePaths(postgres.dataDir);
-  return new RoomWatch({ own: dataDir, postgres: paths, backups: postgres?.backupDir ?? null }, clock, log);
+  const backups = postgres?.backupTool?.kind === "pg_basebackup" ? postgres.backupTool.directory : null;
+  return new RoomWatch({ own: dataDir, postgres: paths, backups }, clock, log);
 }
 
 function makeHooks(

@@ -3,6 +3,7 @@
 import { accessSync, constants } from "node:fs";
 import type { LocalPostgres } from "../agent/ports.ts";
 import { messageOf } from "../base/message-of.ts";
+import type { BackupTool } from "../cluster/backup/backup-tool.ts";
 import type { IdAges } from "../cluster/status/obstacles.ts";
 import type { OwnSettings } from "../cluster/takeover/host.ts";
 import { majorOfData } from "../postgres/data-directory.ts";
@@ -81,7 +82,7 @@ export interface OwnPostgres extends LocalPostgres {
   readonly newCatalog: () => Catalog;
   readonly breakGlassRoles: BreakGlassRoles;
   readonly idAges: () => Promise<IdAges>;
-  readonly backupDirectory: string | null;
+  readonly backupTool: BackupTool | null;
 }
 
 /** Its probe connects when it is first asked. */
@@ -102,7 +103,7 @@ export function ownPostgres(
     idAges: () => readIdAges(place, probe.home),
     settings,
     hashSettings,
-    backupDirectory: postgres.backupDir,
+    backupTool: postgres.backupTool,
   };
 }
 

@@ -58,7 +58,7 @@ export function declareLoops(
     const obstacles = reporting("obstacles", new ObstacleWatch({ ...common, whyUnresolved, local: null }));
     return { loops: [...monitoring, obstacles, memberLoop], catalogLoop: null, notifier };
   }
-  const { supervisor, probe, backupDirectory, newCatalog } = local;
+  const { supervisor, probe, backupTool, newCatalog } = local;
   const propose = (change: Change) => proposeFound(consensus, selfId, clock.wallMs(), change, log);
   const isPrimary = () => catalogLoop.isPrimary;
   // These two read each other.
@@ -80,11 +80,11 @@ export function declareLoops(
         ...common,
         supervisor,
         archiver: (deadlineMs) => probe.archiver(deadlineMs),
-        backupDirectory,
+        backupTool,
         checkedStore: checkedWalFile(config.dataDir, log),
       }),
     ),
-    new HostOperationsLoop({ ...common, supervisor, backupDirectory, newId }),
+    new HostOperationsLoop({ ...common, supervisor, backupTool, newId }),
     reporting("slots", new SlotLoop({ ...common, server: probe })),
     reporting("logical", new LogicalSlotLoop({ ...common, server: probe })),
     reporting("obstacles", new ObstacleWatch({ ...common, whyUnresolved, local })),

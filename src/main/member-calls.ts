@@ -4,6 +4,7 @@ import type { CatalogLoop } from "../agent/roles/catalog-loop.ts";
 import type { MemberId } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok } from "../base/result.ts";
+import { type BackupTool, toolFields } from "../cluster/backup/backup-tool.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 import type { UnloggedTables } from "../cluster/failover/unlogged-tables.ts";
 import { trusted } from "../cluster/host-call.ts";
@@ -33,8 +34,8 @@ export interface CalledMember {
   readonly hooks: Hooks | null;
   readonly notifier: Notifier | null;
   readonly memberName: string;
-  /** Where backups are made; the host's owner names it. */
-  readonly backupDirectory: string | null;
+  /** Null: this host makes no backups. */
+  readonly backupTool: BackupTool | null;
   readonly supportFile: (name: SupportFileName) => Promise<SupportFile>;
 }
 
@@ -51,15 +52,18 @@ const OLDER_SUPERVISOR = "its supervisor runs an older release";
 
 const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, AnswerOf<Method>> } = {
   backups: async (called, { isNew, ...operation }, deadlineMs) => {
-    const { backupDirectory: directory, memberName: member } = called;
-    if (directory === null || called.supervisor === null) {
-      if (isNew) throw new Error("its configuration names no directory for backups (postgres.backup-dir)");
+    const { backupTool: tool, memberName: member } = called;
+    if (tool === null || called.supervisor === null) {
+      if (isNew)
+        throw new Error(
+          "its configuration names no directory for backups (postgres.backup-dir), and no other tool (backup.tool)",
+        );
       return null;
     }
     const question: SupervisorRequest =
       isNew === true
-        ? { ...operation, kind: "make-backup", directory, member }
-        : { kind: "list-backups", directory };
+        ? { ...operation, kind: "make-backup", ...toolFields(tool), member }
+        : { kind: "list-backups", ...toolFields(tool) };
     return (await askSupervisor(called, question, deadlineMs)).backups ?? null;
   },
   prepare: ({ probe }, { what }, deadlineMs) =>

@@ -9,6 +9,7 @@ import type { Lsn, Position } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { type ArchiveStatus, historyFileName } from "../../cluster/backup/archive.ts";
 import { type Backup, isBackupOf } from "../../cluster/backup/backup.ts";
+import { type BackupTool, toolFields } from "../../cluster/backup/backup-tool.ts";
 import {
   type CheckedWal,
   type CheckStatus,
@@ -54,8 +55,8 @@ export interface ArchiveCheckOptions {
   readonly ask: (request: SupervisorRequest) => Promise<Extract<SupervisorResponse, { ok: true }>>;
   /** The size of a WAL file. Null: nothing is archived. */
   readonly segmentBytes: () => number | null;
-  /** Where backups are made. Null: nowhere on this host. */
-  readonly backupDirectory: string | null;
+  /** Null: this host makes no backups. */
+  readonly backupTool: BackupTool | null;
   readonly checkedStore: CheckedWalStore;
   readonly status: () => MemberStatus | null;
   readonly clock: Clock;
@@ -96,7 +97,7 @@ export class ArchiveCheck {
     });
     this.#checked = options.checkedStore.read();
     this.#stored = this.#checked;
-    this.#backups = options.backupDirectory === null ? [] : null;
+    this.#backups = options.backupTool === null ? [] : null;
   }
 
   /** Null: there is no archive. */
@@ -119,7 +120,7 @@ export class ArchiveCheck {
 
   /** @returns milliseconds until the next turn. */
   turn(): number {
-    const { consensus, clock, backupDirectory } = this.#options;
+    const { consensus, clock, backupTool } = this.#options;
     const segmentBytes = this.#options.segmentBytes();
     const own = this.#options.status();
     if (segmentBytes === null) this.#status = null;
@@ -127,7 +128,7 @@ export class ArchiveCheck {
     const history = consensus.state.reign?.lineage ?? null;
     if (segmentBytes === null || own === null || history === null) return TURN_MS;
     const nowMs = clock.nowMs();
-    if (backupDirectory !== null && nowMs >= this.#listAtMs) void this.#list(backupDirectory);
+    if (backupTool !== null && nowMs >= this.#listAtMs) void this.#list(backupTool);
     const others = [...consensus.observations.values()].filter(
       ({ status }) => status.memberId !== own.memberId,
     );
@@ -208,11 +209,11 @@ export class ArchiveCheck {
     }
   }
 
-  async #list(directory: string): Promise<void> {
+  async #list(tool: BackupTool): Promise<void> {
     const { ask, clock, log } = this.#options;
     this.#listAtMs = Number.POSITIVE_INFINITY;
     try {
-      this.#backups = (await ask({ kind: "list-backups", directory })).backups?.backups ?? null;
+      this.#backups = (await ask({ kind: "list-backups", ...toolFields(tool) })).backups?.backups ?? null;
     } catch (error) {
       this.#backups = null;
       log.info("archive.backups-unknown", { error: messageOf(error) });

@@ -15,6 +15,7 @@ import {
   type NotedArchive,
   timelineOfWal,
 } from "../../cluster/backup/archive.ts";
+import type { BackupTool } from "../../cluster/backup/backup-tool.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
@@ -37,8 +38,8 @@ export interface ArchiveLoopOptions {
   readonly supervisor: SupervisorPort;
   /** Null: nothing is archived. */
   readonly archiver: (deadlineMs: number) => Promise<ArchiverReport | null>;
-  /** Where backups are made. Null: nowhere on this host. */
-  readonly backupDirectory: string | null;
+  /** Null: this host makes no backups. */
+  readonly backupTool: BackupTool | null;
   readonly checkedStore: CheckedWalStore;
   readonly status: () => MemberStatus | null;
   readonly clock: Clock;

@@ -3,6 +3,7 @@ import type { Clock } from "../../base/clock.ts";
 import type { MemberId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
+import { type BackupTool, toolFields } from "../../cluster/backup/backup-tool.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import { isHostOperation } from "../../cluster/history/operation-kind.ts";
 import { memberName, type Operation } from "../../cluster/state.ts";
@@ -15,7 +16,7 @@ export interface HostOperationsLoopOptions {
   readonly consensus: Consensus;
   readonly supervisor: SupervisorPort;
   /** Null: this host makes no backups. */
-  readonly backupDirectory: string | null;
+  readonly backupTool: BackupTool | null;
   readonly newId: () => string;
   readonly clock: Clock;
   readonly log: Log;
@@ -88,10 +89,10 @@ export class HostOperationsLoop {
   }
 
   async #reportsOf({ kind }: Operation): Promise<Pick<HostOperationView, "backups" | "restore">> {
-    const { supervisor, backupDirectory: directory } = this.#options;
-    const isBackup = kind === "backup" && directory !== null;
+    const { supervisor, backupTool: tool } = this.#options;
+    const isBackup = kind === "backup" && tool !== null;
     const answer = await supervisor.request(
-      isBackup ? { kind: "list-backups", directory } : { kind: "describe-restore" },
+      isBackup ? { kind: "list-backups", ...toolFields(tool) } : { kind: "describe-restore" },
       DEADLINE_MS,
     );
     if (!answer.ok) throw new Error(answer.message);

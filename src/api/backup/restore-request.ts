@@ -2,7 +2,7 @@
 import type { Static } from "@sinclair/typebox";
 import type { TimelineId } from "../../base/ids.ts";
 import { parseLsn } from "../../base/lsn.ts";
-import { isBackupOf } from "../../cluster/backup/backup.ts";
+import { isBackupOf, restoreSourceOf } from "../../cluster/backup/backup.ts";
 import { BACKUPS, RESTORE } from "../../cluster/backup/calls.ts";
 import { historyOf } from "../../cluster/backup/histories.ts";
 import type { RestoreExpectation, RestoreRequest } from "../../cluster/backup/restore.ts";
@@ -165,8 +165,9 @@ async function sourceOf(
   const fromWal = statusOf(snapshot, standbys[0].id)?.archive?.fromWal ?? null;
   const name = chooseBackup(all, aim, expected.history, fromWal)?.name;
   const seen = told.find(({ report }) => report?.backups.some((each) => each.name === name));
-  if (seen?.report != null)
-    return { member: seen.member, source: { kind: "directory", value: `${seen.report.directory}/${name}` } };
+  const backup = seen?.report?.backups.find((each) => each.name === name);
+  if (seen?.report != null && backup !== undefined)
+    return { member: seen.member, source: restoreSourceOf(seen.report, backup) };
   const [oldest] = all;
   const known =
     oldest === undefined

@@ -5,6 +5,7 @@ import { isSameJson } from "../../base/json-hash.ts";
 import type { Hides } from "../../cluster/spec/secrets.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
+import { backups } from "../backup/backups-section.ts";
 import { durability, failover, timing } from "../failover/policy-sections.ts";
 import { access } from "../hba/access-section.ts";
 import { closed } from "../http/schema.ts";
@@ -25,6 +26,7 @@ const BY_KEY = {
   consensus,
   postgres,
   replication,
+  backups,
   access,
   declared,
   breakGlass,

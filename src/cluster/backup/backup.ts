@@ -1,6 +1,8 @@
 /** Full backups of PostgreSQL's data, made by guacamole. */
 
 import type { Lsn, Position } from "../../base/lsn.ts";
+import type { BackupType } from "./backup-tool.ts";
+import type { RestoreRequest } from "./restore.ts";
 
 export interface Backup {
   /** Of its directory. */
@@ -18,6 +20,12 @@ export interface Backup {
   readonly isVerified: boolean;
   /** Absent: its control file is missing, or a supervisor of 0.3.0 lists it. */
   readonly systemIdentifier?: string;
+  /** Absent: it is full. */
+  readonly type?: BackupType;
+  /** The name of the backup that it builds on. Absent: it is full. */
+  readonly prior?: string;
+  /** The shell command that brings it to `%p`. Absent: it is the directory `name` in that of the report. */
+  readonly command?: string;
   /** The member's data has a tablespace that it lacks, and recovery stops where that was created. */
   readonly lacksTablespace?: true;
 }
@@ -57,4 +65,14 @@ export type Preparation = "close-wal" | "checkpoint-tablespaces";
 export interface WalEnd {
   readonly lsn: Lsn;
   readonly wal: string;
+}
+
+/** How a restore gets a backup of this report. */
+export function restoreSourceOf(
+  { directory }: BackupReport,
+  { name, command }: Backup,
+): RestoreRequest["source"] {
+  return command === undefined
+    ? { kind: "directory", value: `${directory}/${name}` }
+    : { kind: "command", value: command };
 }

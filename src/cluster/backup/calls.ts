@@ -1,12 +1,13 @@
 import { hostCall, trusted } from "../host-call.ts";
 import type { BackupReport, Preparation, WalEnd } from "./backup.ts";
+import type { BackupType } from "./backup-tool.ts";
 import type { RestoreQuestion, RestoreReport } from "./restore.ts";
 
 /** The backups that a member sees; with `isNew` it begins another. Null: its host has no directory for any. */
 export const BACKUPS = hostCall({
   method: "backups",
   deadlineMs: 10_000,
-  request: trusted<{ readonly isNew: boolean; readonly operationId?: string }>,
+  request: trusted<{ readonly isNew: boolean; readonly type?: BackupType; readonly operationId?: string }>,
   answer: trusted<BackupReport | null>,
   answerField: "backups",
 });

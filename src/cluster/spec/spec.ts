@@ -1,4 +1,5 @@
 import { err, ok, type Result } from "../../base/result.ts";
+import type { BackupsSpec } from "../backup/backups-spec.ts";
 import type { AccessSpec } from "../hba/hba-rule.ts";
 import type { IdentitySpec } from "../identity/identity.ts";
 import type { ParameterLayers } from "../parameters/parameters.ts";
@@ -26,6 +27,8 @@ export interface ClusterSpec {
   readonly postgres?: PostgresSpec;
   /** Absent: the members replicate from the primary, and nobody else does through a slot. */
   readonly replication?: ReplicationSpec;
+  /** Absent: backups are made on request, and never removed. */
+  readonly backups?: BackupsSpec;
   /** Absent: `DEFAULT_BREAK_GLASS`. */
   readonly breakGlass?: BreakGlassPolicy;
   /**

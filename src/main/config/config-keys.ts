@@ -30,6 +30,12 @@ export const KEYS: Readonly<Record<string, Kind>> = {
   "postgres.client-crl-file": "string",
   "postgres.socket-dir": "string",
   "postgres.user": "string",
+  "backup.tool": "string",
+  "backup.wal-dir": "string",
+  "backup.stanza": "string",
+  "backup.program": "string",
+  "backup.config-file": "string",
+  "backup.repository": "integer",
   "supervisor.socket": "string",
   "watchdog.mode": "string",
   "watchdog.device": "string",
@@ -61,3 +67,12 @@ export const KEYS: Readonly<Record<string, Kind>> = {
 export const SECTIONS = [
   ...new Set(Object.keys(KEYS).flatMap((key) => (key.includes(".") ? [key.split(".")[0] ?? ""] : []))),
 ];
+
+/** Reads the keys of a section. A problem is noted, so that one run names them all. */
+export interface Keys {
+  text(key: string): string | null;
+  number(key: string, fallback: number): number;
+  list(key: string): readonly string[];
+  path(key: string, fallback: string): string;
+  fail(key: string, sentence: string): void;
+}

@@ -4,11 +4,13 @@ import { DEPTH_MAX, isTooDeep, TOO_DEEP } from "../../base/nesting.ts";
 import { plainValue } from "../../base/plain-text.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { shortened } from "../../base/shortened.ts";
+import type { BackupTool } from "../../cluster/backup/backup-tool.ts";
 import { DEFAULT_TAGS, type MemberTags, ZONE } from "../../cluster/member.ts";
 import { type Balancing, parseCustomTags } from "../../cluster/status/balancing.ts";
 import type { FoundingConfig } from "../../founding/founder.ts";
 import { parseWatchdogMode, WATCHDOG_MODES, type WatchdogMode } from "../../supervisor/failover/watchdog.ts";
 import { defaultSocketPath } from "../../supervisor/supervise.ts";
+import { buildBackupTool } from "../backup/backup-config.ts";
 import { FACILITIES, parseSyslogTarget, type SyslogConfig } from "../history/syslog-target.ts";
 import { buildNotify, type NotifyConfig } from "../monitoring/notify-config.ts";
 import {
@@ -65,8 +67,8 @@ export interface PostgresConfig extends Endpoint {
   /** Null: to be found. */
   readonly binDir: string | null;
   readonly dataDir: string;
-  /** Where backups are made. Null: nowhere. */
-  readonly backupDir: string | null;
+  /** Null: this host makes no backups. */
+  readonly backupTool: BackupTool | null;
   readonly socketDir: string;
   /** Names and addresses besides its own under which clients reach it: of a load balancer, in DNS. */
   readonly certificateNames: readonly string[];
@@ -574,7 +576,7 @@ function buildPostgres(reader: Reader, facts: HostFacts, memberDataDir: string):
     ...reader.endpoint("postgres", "0.0.0.0:5432", facts.firstAddress),
     binDir: reader.text("postgres.bin-dir") === null ? null : reader.path("postgres.bin-dir", ""),
     dataDir,
-    backupDir: reader.text("postgres.backup-dir") === null ? null : reader.path("postgres.backup-dir", ""),
+    backupTool: buildBackupTool(reader),
     socketDir: reader.path("postgres.socket-dir", "/run/postgresql"),
     certificateNames: buildCertificateNames(reader),
     ...buildOwnTls(reader, dataDir),

@@ -3,6 +3,7 @@ import { EVENT_SENTENCES } from "../../api/history/event-sentences.ts";
 import { type Choice, matchesName } from "../../api/monitoring/notification.ts";
 import { SEVERITIES } from "../../api/monitoring/warning-codes.ts";
 import { nearest } from "../config/config-diagnostics.ts";
+import type { Keys } from "../config/config-keys.ts";
 
 /** At least one of the receivers is there. */
 export interface NotifyConfig extends Choice {
@@ -22,13 +23,6 @@ export interface WebhookConfig {
 export interface EventHookConfig {
   readonly program: string;
   readonly timeoutMs: number;
-}
-
-interface Keys {
-  text(key: string): string | null;
-  list(key: string): readonly string[];
-  path(key: string, fallback: string): string;
-  fail(key: string, sentence: string): void;
 }
 
 const URL_LENGTH_MAX = 2_000;

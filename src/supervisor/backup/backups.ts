@@ -8,6 +8,7 @@ import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
 import type { Backup, BackupReport } from "../../cluster/backup/backup.ts";
+import { type BackupTool, toolIn } from "../../cluster/backup/backup-tool.ts";
 import type { ManagedSettings } from "../../cluster/managed-settings.ts";
 import { renameDurably, writeDurably } from "../../disk/durable-file.ts";
 import { readHead } from "../../disk/read-part.ts";
@@ -66,7 +67,8 @@ export class Backups {
     }
   }
 
-  async report(directory: string): Promise<BackupReport> {
+  async report(tool: BackupTool): Promise<BackupReport> {
+    const directory = directoryOf(tool);
     // That storage may hang: then one list waits for it, and no other work.
     this.#listing ??= this.#list(directory).finally(() => {
       this.#listing = null;
@@ -86,7 +88,8 @@ export class Backups {
     this.#stop.abort();
   }
 
-  begin({ directory, member, operationId }: Question<"make-backup">): void {
+  begin({ member, operationId, ...question }: Question<"make-backup">): void {
+    const directory = directoryOf(toolIn(question));
     const { paths, server, clock, log } = this.#options;
     if (this.#running !== null)
       throw new RequestRefused("unavailable", `a backup is being made here already: ${this.#running.name}`);
@@ -150,6 +153,11 @@ export class Backups {
       await removeUnfinished(path);
     }
   }
+}
+
+function directoryOf(tool: BackupTool): string {
+  if (tool.kind === "pg_basebackup") return tool.directory;
+  throw new RequestRefused("unavailable", `this supervisor cannot run ${tool.kind}`);
 }
 
 /** Makes the directory of a new backup. @returns its name, which has a number at its end if another backup has the one that is wanted. */

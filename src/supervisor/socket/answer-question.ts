@@ -1,4 +1,6 @@
 /** The handler of each question in `questions.ts`. They run beside all other work, unless they join the queue of `task`. */
+
+import { toolIn } from "../../cluster/backup/backup-tool.ts";
 import { listForks } from "../../postgres/failover/forks.ts";
 import { tryOwnTls } from "../../postgres/hba/access-trial.ts";
 import { tryUpstream } from "../../postgres/replication/try-upstream.ts";
@@ -97,9 +99,9 @@ const HANDLERS: Handlers = {
 
   "make-backup": async ({ backups }, question) => {
     backups.begin(question);
-    return { backups: await backups.report(question.directory) };
+    return { backups: await backups.report(toolIn(question)) };
   },
-  "list-backups": async ({ backups }, { directory }) => ({ backups: await backups.report(directory) }),
+  "list-backups": async ({ backups }, question) => ({ backups: await backups.report(toolIn(question)) }),
 
   "begin-restore": async ({ restoring }, { restore }) => ({ restore: await restoring.begin(restore) }),
   "describe-restore": async ({ restoring }, { withOutput }) => ({

@@ -9,6 +9,7 @@ import type {
   UnarchivedWal,
 } from "../../cluster/backup/archive.ts";
 import type { BackupReport } from "../../cluster/backup/backup.ts";
+import { BACKUP_TYPES, type BackupTool, type BackupType } from "../../cluster/backup/backup-tool.ts";
 import type { RestoreReport } from "../../cluster/backup/restore.ts";
 import type { Fork } from "../../cluster/failover/fork.ts";
 import type { AccessTrial } from "../../cluster/hba/access-trial.ts";
@@ -61,6 +62,9 @@ const ABOUT_HOST = {
   "list-local-access": { told: texts },
 } satisfies Record<string, Shape>;
 
+/** See `ToolFields`. */
+const TOOL = { tool: optional(backupTool), directory: optional(text) };
+
 const QUESTIONS = {
   ...ABOUT_HOST,
   /** Whether PostgreSQL would start with these parameters instead of its present ones: `program-failed`, with its message, if not. */
@@ -86,8 +90,8 @@ const QUESTIONS = {
   "forget-wal": { wal: walFile },
 
   // The answers have `backups`.
-  "make-backup": { directory: text, member: text, operationId: optional(text) },
-  "list-backups": { directory: text },
+  "make-backup": { ...TOOL, member: text, type: optional(backupType), operationId: optional(text) },
+  "list-backups": TOOL,
 
   // `RestoreQuestion` describes these. The answers have `restore`.
   "begin-restore": {
@@ -171,6 +175,21 @@ function notedArchive(value: unknown, name: string): NotedArchive {
     name,
   );
   return filledBefore === null ? noted : { ...noted, filledBefore };
+}
+
+function backupTool(value: unknown, name: string): BackupTool {
+  const { kind } = record(value, name);
+  if (kind === "pg_basebackup")
+    return { kind, ...object({ directory: text, walDirectory: orNull(text) })(value, name) };
+  if (kind !== "pgbackrest") throw new Error(`${name} is of no known kind`);
+  const fields = { program: text, stanza: text, configFile: orNull(text), repository: orNull(whole) };
+  return { kind, ...object(fields)(value, name) };
+}
+
+function backupType(value: unknown, name: string): BackupType {
+  const type = BACKUP_TYPES.find((each) => each === value);
+  if (type === undefined) throw new Error(`${name} must be one of ${BACKUP_TYPES.join(", ")}`);
+  return type;
 }
 
 function walMark(value: unknown, name: string): "offered" | "kept" | "archived" {

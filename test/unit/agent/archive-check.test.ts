@@ -83,7 +83,7 @@ class World {
         return { ok: true, look, walProblem: isThere ? null : "absent" };
       },
       segmentBytes: () => BYTES,
-      backupDirectory: "/b",
+      backupTool: { kind: "pg_basebackup", directory: "/b", walDirectory: null },
       checkedStore: {
         read: () => this.#stored.get(member) ?? null,
         write: (checked) => this.#stored.set(member, checked),

@@ -191,7 +191,7 @@ function postgresOf(name: string, clock: CountingClock): OwnPostgres {
     },
     settings: { listenAddresses: "", port: 1, socketDirectory: "" },
     hashSettings: () => "",
-    backupDirectory: null,
+    backupTool: null,
   };
 }
 

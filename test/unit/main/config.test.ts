@@ -124,7 +124,7 @@ describe("a valid configuration", () => {
         dataDir: "/var/lib/postgresql/15/main",
         listen: { host: "::", port: 5432 },
         advertise: "m1.example:5432",
-        backupDir: null,
+        backupTool: null,
         socketDir: "/tmp",
         certificateNames: ["orders-db.example", "10.0.0.100"],
         user: "pg",

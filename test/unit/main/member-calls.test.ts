@@ -15,7 +15,7 @@ const witness: CalledMember = {
   catalogLoop: null,
   notifier: null,
   hooks: null,
-  backupDirectory: null,
+  backupTool: null,
   supportFile: async (name) => ({ name, state: "none", text: "", note: null }),
 };
 const ask = askFrom({ call: (_to, method, request) => answerMember(witness, method, request) }, witness);

@@ -1,0 +1,127 @@
+/** The spec's section `backups`: schedule, retention and rehearsal. */
+import { type Static, t } from "elysia";
+import { formatDuration, parseDuration } from "../../base/duration.ts";
+import { whyNoSchedule, whyNoTimeZone } from "../../base/schedule.ts";
+import type { BackupsSpec, Retention } from "../../cluster/backup/backups-spec.ts";
+import { closed, ONE_LINE, orNull } from "../http/schema.ts";
+import { contradiction, section } from "../spec/section.ts";
+
+const line = (description: string) => t.String({ pattern: ONE_LINE, maxLength: 200, description });
+
+const CheckSchema = t.Object(
+  {
+    database: t.String({ pattern: ONE_LINE, maxLength: 63, description: "Where the query runs" }),
+    sql: t.String({
+      minLength: 1,
+      maxLength: 4_000,
+      pattern: "^[^\\u0000]*$",
+      description: "A query that must return true, in one row with one column",
+    }),
+  },
+  closed,
+);
+
+export const BackupPolicySchema = t.Object(
+  {
+    schedule: t.Optional(
+      t.Object(
+        {
+          full: t.Optional(line("When a full backup is made: as in crontab, or `every 6h`")),
+          differential: t.Optional(line("When the changes since the last full backup are saved")),
+          incremental: t.Optional(line("When the changes since the last backup are saved")),
+        },
+        { ...closed, description: "When backups are made. `pg_basebackup` makes only full ones" },
+      ),
+    ),
+    timeZone: t.Optional(line("Of these schedules, such as `Europe/Berlin`. Default: UTC")),
+    retention: t.Optional(
+      t.Object(
+        {
+          window: t.Optional(line("Every moment of this time before now stays restorable, such as `14d`")),
+          fullBackups: t.Optional(
+            t.Integer({
+              minimum: 1,
+              maximum: 10_000,
+              description: "So many of the newest full backups stay",
+            }),
+          ),
+        },
+        { ...closed, description: "Backups and WAL that neither field needs are removed. Default: none are" },
+      ),
+    ),
+    rehearsal: t.Optional(
+      t.Object(
+        {
+          schedule: t.Optional(line("When the newest backup is restored for a test")),
+          checks: t.Optional(
+            t.Array(CheckSchema, { maxItems: 32, description: "Queries for the restored copy" }),
+          ),
+        },
+        { ...closed, description: "Test restores" },
+      ),
+    ),
+  },
+  { ...closed, title: "BackupPolicy", description: "Schedule, retention and rehearsal of backups" },
+);
+
+export type BackupPolicy = Static<typeof BackupPolicySchema>;
+
+/** A retention removes backups, and a check runs as a superuser: so the scope is `admin`. */
+export const backups = section("backups", {
+  scope: "admin",
+  schema: orNull(BackupPolicySchema),
+  show: describeBackupPolicy,
+  read: backupsFrom,
+});
+
+export function describeBackupPolicy({ retention, rehearsal, ...rest }: BackupsSpec): BackupPolicy {
+  const { windowMs, ...count } = retention ?? {};
+  const { checks, ...when } = rehearsal ?? {};
+  return withoutEmpty({
+    ...rest,
+    retention: { ...(windowMs === undefined ? {} : { window: formatDuration(windowMs) }), ...count },
+    rehearsal: { ...when, ...(checks === undefined ? {} : { checks: [...checks] }) },
+  });
+}
+
+/** Null: nothing is set. @throws {ApiProblem} 422 */
+export function backupsFrom({ retention = {}, rehearsal = {}, ...rest }: BackupPolicy): BackupsSpec | null {
+  const { schedule = {}, timeZone } = rest;
+  for (const [type, text] of Object.entries(schedule)) requireSchedule(`backups.schedule.${type}`, text);
+  if (rehearsal.schedule !== undefined) requireSchedule("backups.rehearsal.schedule", rehearsal.schedule);
+  if (timeZone !== undefined) requireTimeZone("backups.timeZone", timeZone);
+  if (schedule.full === undefined && Object.keys(schedule).length > 0)
+    throw contradiction("backups.schedule", "it needs 'full': the other backups build on a full one");
+  const spec = withoutEmpty({
+    ...rest,
+    retention: retentionFrom(retention),
+    rehearsal: withoutEmpty(rehearsal),
+  });
+  return Object.keys(spec).length === 0 ? null : spec;
+}
+
+function retentionFrom({ window, ...count }: NonNullable<BackupPolicy["retention"]>): Retention {
+  if (window === undefined) return count;
+  const parsed = parseDuration(window);
+  if (!parsed.ok) throw contradiction("backups.retention.window", parsed.error);
+  if (parsed.value < 1_000) throw contradiction("backups.retention.window", "it must be at least 1s");
+  return { windowMs: parsed.value, ...count };
+}
+
+/** @throws {ApiProblem} 422 */
+export function requireSchedule(field: string, text: string): void {
+  const why = whyNoSchedule(text);
+  if (why !== null) throw contradiction(field, why);
+}
+
+/** @throws {ApiProblem} 422 */
+export function requireTimeZone(field: string, timeZone: string): void {
+  const why = whyNoTimeZone(timeZone);
+  if (why !== null) throw contradiction(field, why);
+}
+
+/** Without empty objects and lists. */
+function withoutEmpty<Fields extends object>(fields: Fields): Partial<Fields> {
+  const isEmpty = (value: unknown) => typeof value === "object" && Object.keys(value ?? {}).length === 0;
+  return Object.fromEntries(Object.entries(fields).filter(([, value]) => !isEmpty(value))) as Partial<Fields>;
+}
