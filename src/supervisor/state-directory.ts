@@ -11,7 +11,7 @@ import {
   realpathSync,
   statSync,
 } from "node:fs";
-import { dirname, join, resolve } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 import { messageOf } from "../base/message-of.ts";
 import { tryLock } from "./process/libc.ts";
 
@@ -162,6 +162,24 @@ export function statePaths(namedDirectory: string): StatePaths {
     tablespacesEmptiedFile: inside("tablespaces-emptied"),
     restoreDirectory: `${dataDirectory}.restored`,
     beforeRestoreDirectory: `${dataDirectory}.before-restore`,
+  };
+}
+
+/**
+ * The paths with which `copyBackup`, `recoverCopy` and `removeCopy` work on a copy that is not the restore's.
+ *
+ * @param directory becomes the copy. A backup tool also fills `<directory>.tablespaces`.
+ * @param workDirectory exists, and is the caller's alone: for the notes about the copy, and for its server's socket and log.
+ */
+export function pathsForCopy(paths: StatePaths, directory: string, workDirectory: string): StatePaths {
+  const inside = (file: string): string => join(workDirectory, basename(file));
+  return {
+    ...paths,
+    restoreDirectory: directory,
+    stateDirectory: workDirectory,
+    restoreProgramFile: inside(paths.restoreProgramFile),
+    restorePlacesFile: inside(paths.restorePlacesFile),
+    tablespacesEmptiedFile: inside(paths.tablespacesEmptiedFile),
   };
 }
 
