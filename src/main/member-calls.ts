@@ -66,8 +66,9 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
         : { kind: "list-backups", ...toolFields(tool) };
     return (await askSupervisor(called, question, deadlineMs)).backups ?? null;
   },
-  prepare: ({ probe }, { what }, deadlineMs) =>
-    requirePostgres(probe).prepare(what, deadlineMs - WAY_BACK_MS),
+  prepare: ({ probe }, { what, point }, deadlineMs) =>
+    requirePostgres(probe).prepare(what, deadlineMs - WAY_BACK_MS, point),
+  rehearsal: () => Promise.reject(new Error(OLDER_SUPERVISOR)),
   restore: async (called, question, deadlineMs) => {
     if (called.supervisor === null) return null;
     const { restore } = await askSupervisor(called, question, deadlineMs);

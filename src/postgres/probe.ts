@@ -206,8 +206,8 @@ export class Probe {
   }
 
   /** Rejects if it took too long. */
-  prepare(what: Preparation, deadlineMs: number): Promise<WalEnd | null> {
-    return this.#alone(deadlineMs, (sql) => prepare(sql, what));
+  prepare(what: Preparation, deadlineMs: number, point?: string): Promise<WalEnd | null> {
+    return this.#alone(deadlineMs, (sql) => prepare(sql, what, point));
   }
 
   /** As superuser, in a session of its own: it must end no other work. */

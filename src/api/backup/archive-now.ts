@@ -2,6 +2,7 @@
 import type { Lsn } from "../../base/lsn.ts";
 import { err } from "../../base/result.ts";
 import { laterWal } from "../../cluster/backup/archive.ts";
+import type { WalEnd } from "../../cluster/backup/backup.ts";
 import { PREPARE } from "../../cluster/backup/calls.ts";
 import { historyOf, isOnHistory } from "../../cluster/backup/histories.ts";
 import { positionOf } from "../../cluster/observation.ts";
@@ -17,17 +18,24 @@ export interface ArchiveEnd {
   readonly isEndUnknown?: true;
   /** Why the archive may not have all of that, as a clause. Null: it has, or the cluster does not archive. */
   readonly lack: string | null;
+  /** What the primary has closed and archived. Absent: nothing. */
+  readonly closed?: WalEnd;
 }
 
 const ARCHIVED_MS_MAX = 15_000;
 const POLL_MS = 100;
 
-/** The primary commits first: PostgreSQL ends a recovery at a time only when it reads a later commit. */
-export async function archiveNow(ports: ApiPorts): Promise<ArchiveEnd> {
+/** The primary commits first: PostgreSQL ends a recovery at a time only when it reads a later commit. `point` names a restore point to make. */
+export async function archiveNow(
+  ports: ApiPorts,
+  { waitMs = ARCHIVED_MS_MAX, ...named }: { readonly point?: string; readonly waitMs?: number } = {},
+): Promise<ArchiveEnd> {
   const before = readSnapshot(ports);
   const primaryId = before.state.reign?.primaryId;
   const isLiving = primaryId !== undefined && statusOf(before, primaryId)?.postgres.kind === "primary";
-  const closed = isLiving ? await ports.ask(primaryId, PREPARE, { what: "close-wal" }) : err("none runs");
+  const closed = isLiving
+    ? await ports.ask(primaryId, PREPARE, { what: "close-wal", ...named })
+    : err("none runs");
   const known = { lastWal: archivedBy(before), endLsn: heldByMembers(before) };
   if (!closed.ok)
     return {
@@ -37,10 +45,10 @@ export async function archiveNow(ports: ApiPorts): Promise<ArchiveEnd> {
     };
   if (closed.value === null) return { ...known, lack: null };
   const { wal, lsn: endLsn } = closed.value;
-  const untilMs = ports.clock.nowMs() + ARCHIVED_MS_MAX;
+  const untilMs = ports.clock.nowMs() + waitMs;
   while (true) {
     const lastWal = archivedBy(readSnapshot(ports));
-    if (lastWal !== null && lastWal >= wal) return { lastWal, endLsn, lack: null };
+    if (lastWal !== null && lastWal >= wal) return { lastWal, endLsn, lack: null, closed: closed.value };
     if (ports.clock.nowMs() >= untilMs) {
       const has = lastWal === null ? "is not known to have any file" : `has all up to ${lastWal}`;
       return { lastWal, endLsn, lack: `the primary's WAL goes up to ${wal}, and the archive ${has}` };

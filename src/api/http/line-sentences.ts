@@ -7,6 +7,7 @@ const HOST_WORK = {
   restore: "recovers a backup",
   "restore-adopt": "is to become primary with restored data",
   "restore-forget": "removes what a restore has kept",
+  rehearsal: "restores a backup for a test",
 } as const;
 
 export const LINE_SENTENCES: { readonly [Code in LineCode]: (fields: LineFields[Code]) => string } = {

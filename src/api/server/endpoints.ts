@@ -1,6 +1,7 @@
 /** Every endpoint of the API, in the order of the OpenAPI document. */
 
 import { backupRoutes } from "../backup/backup-routes.ts";
+import { rehearsalRoutes } from "../backup/rehearsal-routes.ts";
 import { restoreRoutes } from "../backup/restore-routes.ts";
 import { failoverRoutes } from "../failover/failover-routes.ts";
 import { policyRoutes } from "../failover/policy-routes.ts";
@@ -74,6 +75,7 @@ export function endpointsOf({ tokenUse, watch, gate, observer }: Services) {
     subscriptionRoutes,
     consumerRoutes,
     backupRoutes,
+    rehearsalRoutes,
     restoreRoutes,
     parameterRoutes,
     suggestRoutes,

@@ -1,6 +1,7 @@
 import { hostCall, trusted } from "../host-call.ts";
 import type { BackupReport, Preparation, WalEnd } from "./backup.ts";
 import type { BackupType } from "./backup-tool.ts";
+import type { RehearsalQuestion, RehearsalReport } from "./rehearsal.ts";
 import type { RestoreQuestion, RestoreReport } from "./restore.ts";
 
 /** The backups that a member sees; with `isNew` it begins another. Null: its host has no directory for any. */
@@ -12,13 +13,22 @@ export const BACKUPS = hostCall({
   answerField: "backups",
 });
 
-/** The primary writes WAL that a backup or a restore needs. Null: there was nothing to do. */
+/** The primary writes WAL that a backup or a restore needs. `point` names a restore point that `close-wal` makes first. Null: there was nothing to do. */
 export const PREPARE = hostCall({
   method: "prepare",
   deadlineMs: 25_000,
-  request: trusted<{ readonly what: Preparation }>,
+  request: trusted<{ readonly what: Preparation; readonly point?: string }>,
   answer: trusted<WalEnd | null>,
   answerField: "written",
+});
+
+/** Has a member restore a backup for a test, or report how that went. Null: it has made no rehearsal. */
+export const REHEARSAL = hostCall({
+  method: "rehearsal",
+  deadlineMs: 20_000,
+  request: trusted<RehearsalQuestion>,
+  answer: trusted<RehearsalReport | null>,
+  answerField: "rehearsal",
 });
 
 /** Has a member recover a backup, or report how that went. Null: it restored nothing. */

@@ -12,7 +12,7 @@ export type OperationKind =
   | HostOperationKind;
 
 /** Work on one host, beside its PostgreSQL. `restore` recovers a backup, which `restore-adopt` then makes the cluster's. */
-export const HOST_OPERATIONS = ["backup", "restore", "restore-adopt", "restore-forget"] as const;
+export const HOST_OPERATIONS = ["backup", "restore", "restore-adopt", "restore-forget", "rehearsal"] as const;
 
 export type HostOperationKind = (typeof HOST_OPERATIONS)[number];
 

@@ -13,10 +13,11 @@ const NEW_TABLESPACES = `
   WHERE oid >= 16384 AND age(xmin) <= age(split_part(next_xid, ':', 2)::xid)`;
 const POSITION = "SELECT lsn::text, pg_walfile_name(lsn - 1) AS wal FROM pg_current_wal_flush_lsn() AS lsn";
 
-/** Null: there was nothing to do. */
-export async function prepare(sql: postgres.Sql, what: Preparation): Promise<WalEnd | null> {
+/** `point` names a restore point that comes first. Null: there was nothing to do. */
+export async function prepare(sql: postgres.Sql, what: Preparation, point?: string): Promise<WalEnd | null> {
   const isClosing = what === "close-wal";
   if ((await sql.unsafe(isClosing ? ARCHIVES : NEW_TABLESPACES)).length === 0) return null;
+  if (point !== undefined) await sql.unsafe("SELECT pg_create_restore_point($1)", [point]);
   if (isClosing)
     await sql.begin(async (transaction) => {
       await transaction.unsafe(WRITE_STATEMENTS.local);

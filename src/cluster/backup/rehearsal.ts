@@ -1,0 +1,31 @@
+/** A test restore: a backup is recovered to a fresh restore point, checked, and removed (`roadmap/0022-backups.md`). */
+import type { Position } from "../../base/lsn.ts";
+import type { RehearsalCheck } from "./backups-spec.ts";
+import type { RestoreExpectation, RestoreRequest } from "./restore.ts";
+
+export interface RehearsalRequest
+  extends Pick<RestoreExpectation, "history" | "takenTimeline" | "systemIdentifier"> {
+  readonly operationId: string;
+  readonly backup: { readonly name: string; readonly bytes: number; readonly startWal: string };
+  readonly source: RestoreRequest["source"];
+  readonly restoreCommand: string;
+  /** No other restore point has its name. It lies before that position, up to which the archive has all WAL. */
+  readonly point: Position & { readonly name: string };
+  readonly checks: readonly RehearsalCheck[];
+}
+
+/** What a member is asked about a rehearsal. */
+export type RehearsalQuestion =
+  | { readonly kind: "begin-rehearsal"; readonly rehearsal: RehearsalRequest }
+  | { readonly kind: "describe-rehearsal" };
+
+/** What a member's supervisor says of its last rehearsal. Every `viewer` reads it, so it has no rows and no error texts of queries. */
+export interface RehearsalReport {
+  readonly operationId: string;
+  readonly backup: string;
+  readonly point: Position;
+  /** The last two come when the copy is gone. */
+  readonly phase: "copying" | "verifying" | "recovering" | "checking" | "removing" | "succeeded" | "failed";
+  /** The progress, or the result. */
+  readonly message: string;
+}
