@@ -21,7 +21,13 @@ const BY_HOST: Readonly<Record<string, string>> = {
   "postgres.advertise": '"10.0.0.1:5432"',
   "supervisor.socket": '"/data.guacamole/supervisor.sock"',
 };
-const WITHOUT_DEFAULT: readonly string[] = ["none", "required", "newest complete installation"];
+const WITHOUT_DEFAULT: readonly string[] = [
+  "none",
+  "required",
+  "newest complete installation",
+  "pgBackRest's",
+  "the one in PATH",
+];
 
 const rows = rowsOf(documentAt("docs/configuration.md").text);
 
@@ -73,16 +79,17 @@ function isDefault({ key, byDefault }: Row): boolean {
   return parsed(key, literal) === parsed(key, null);
 }
 
-/** Numbers and flags always have one; of text only the parser knows. */
+/** Numbers and flags have one, unless it is pgBackRest's; of text only the parser knows. */
 const HAS_DEFAULT = keysInSources().flatMap((each) => {
   const [key = "", type] = each.split(": ");
-  return type === "string" ? [] : [key];
+  return type === "string" || key === "backup.repository" ? [] : [key];
 });
 
 /** A file in which every part of the configuration counts, with this value of the key, or without the key. */
 function parsed(key: string, literal: string | null): string {
   const values = new Map([
     ["postgres.data-dir", '"/data"'],
+    ["postgres.backup-dir", '"/backup"'],
     ["hooks.on-role-change", '"/bin/true"'],
     ["audit.syslog", '"unix:/dev/log"'],
   ]);
