@@ -2,6 +2,7 @@ import type { Epoch, LogIndex, MemberId, TimelineId } from "../base/ids.ts";
 import { type Lsn, mayBeInsideRecord, type Position } from "../base/lsn.ts";
 import { isSameAddress } from "../base/same-address.ts";
 import type { ArchiveStatus } from "./backup/archive.ts";
+import type { BackupTool } from "./backup/backup-tool.ts";
 import type { FoundRestore } from "./backup/restore.ts";
 import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
 import type { AuthorityStep } from "./identity/authority-change.ts";
@@ -103,6 +104,8 @@ export interface MemberStatus {
   readonly logical?: LogicalStatus;
   /** How far the archive has all WAL. Absent: there is no archive, or nothing is known of it yet. */
   readonly archive?: ArchiveStatus;
+  /** With what this host makes backups. Absent: a witness, or an older release. */
+  readonly backupTool?: BackupTool["kind"] | "none";
   /** The WAL archive refuses files. Absent: it works, or there is none. */
   readonly archiveFailure?: ArchiveFailure;
   /** Identifies the running server; each start has a new id. Absent: none runs, or unknown. */

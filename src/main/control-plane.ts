@@ -193,6 +193,7 @@ async function startLoops(
     memberId,
     memberName: config.name,
     backupTool: local?.backupTool ?? null,
+    hasRetention: () => consensus.state.spec.backups?.retention != null,
     supervisor,
     probe: local?.probe ?? null,
     unloggedTables:

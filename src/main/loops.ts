@@ -84,7 +84,7 @@ export function declareLoops(
         checkedStore: checkedWalFile(config.dataDir, log),
       }),
     ),
-    new HostOperationsLoop({ ...common, supervisor, backupTool, newId }),
+    reporting("backupTool", new HostOperationsLoop({ ...common, supervisor, backupTool, newId })),
     reporting("slots", new SlotLoop({ ...common, server: probe })),
     reporting("logical", new LogicalSlotLoop({ ...common, server: probe })),
     reporting("obstacles", new ObstacleWatch({ ...common, whyUnresolved, local })),

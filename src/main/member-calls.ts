@@ -36,6 +36,7 @@ export interface CalledMember {
   readonly memberName: string;
   /** Null: this host makes no backups. */
   readonly backupTool: BackupTool | null;
+  readonly hasRetention: () => boolean;
   readonly supportFile: (name: SupportFileName) => Promise<SupportFile>;
 }
 
@@ -60,9 +61,10 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
         );
       return null;
     }
+    const kept = called.hasRetention() ? ({ keepsOld: true } as const) : {};
     const question: SupervisorRequest =
       isNew === true
-        ? { ...operation, kind: "make-backup", ...toolFields(tool), member }
+        ? { ...operation, ...kept, kind: "make-backup", ...toolFields(tool), member }
         : { kind: "list-backups", ...toolFields(tool) };
     return (await askSupervisor(called, question, deadlineMs)).backups ?? null;
   },

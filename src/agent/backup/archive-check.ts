@@ -67,9 +67,14 @@ const TURN_MS = 1_000;
 /** After a fetch the archive is left alone for as long as that took, within these limits. */
 const PAUSE_MS_MIN = 100;
 const PAUSE_MS_MAX = 10_000;
-const BACKUPS_MS = 15_000;
-/** Until there is a backup, somebody waits for it. */
-const FIRST_BACKUP_MS = 5_000;
+/**
+ * How often backups are listed; until there is one, somebody waits for it. pgBackRest's list costs a process, and requests to a storage that
+ * may charge for each. The end of a backup's operation, and WAL that is newly missing, have them listed at once.
+ */
+const LIST_MS = {
+  pg_basebackup: { some: 15_000, none: 5_000 },
+  pgbackrest: { some: 600_000, none: 60_000 },
+} as const;
 const UNABLE_MS = 60_000;
 const NO_LOOKS: Looks = { first: null, other: null, failedAtMs: null };
 
@@ -86,6 +91,9 @@ export class ArchiveCheck {
   #listAtMs = Number.NEGATIVE_INFINITY;
   #fetchAtMs = Number.NEGATIVE_INFINITY;
   #ableAtMs = Number.NEGATIVE_INFINITY;
+  /** The last operation that has made a backup. */
+  #madeId: string | undefined;
+  #isListOld = false;
   #status: CheckStatus | null = null;
 
   constructor(options: ArchiveCheckOptions) {
@@ -128,7 +136,13 @@ export class ArchiveCheck {
     const history = consensus.state.reign?.lineage ?? null;
     if (segmentBytes === null || own === null || history === null) return TURN_MS;
     const nowMs = clock.nowMs();
-    if (backupTool !== null && nowMs >= this.#listAtMs) void this.#list(backupTool);
+    const made = consensus.state.operations.findLast(
+      ({ kind, status }) => kind === "backup" && status === "succeeded",
+    );
+    if (made?.id !== this.#madeId) this.#isListOld = true;
+    this.#madeId = made?.id;
+    const isListDue = nowMs >= this.#listAtMs || (this.#isListOld && Number.isFinite(this.#listAtMs));
+    if (backupTool !== null && isListDue) void this.#list(backupTool);
     const others = [...consensus.observations.values()].filter(
       ({ status }) => status.memberId !== own.memberId,
     );
@@ -189,8 +203,11 @@ export class ArchiveCheck {
       if (checked?.commandMark !== view.checked.commandMark || checked.timeline !== view.checked.timeline)
         return;
       const problem = walProblem === null ? null : { member, why: walProblem };
-      if (problem !== null && !isSameJson(file, checked.missing?.file))
+      if (problem !== null && !isSameJson(file, checked.missing?.file)) {
         log.warn("archive.not-returned", { wal, why: walProblem });
+        // It may have expired with its backup.
+        this.#isListOld = true;
+      }
       this.#note(afterCheck({ ...view, checked }, file, problem));
       const atMs = clock.nowMs();
       this.#looks = {
@@ -212,13 +229,14 @@ export class ArchiveCheck {
   async #list(tool: BackupTool): Promise<void> {
     const { ask, clock, log } = this.#options;
     this.#listAtMs = Number.POSITIVE_INFINITY;
+    this.#isListOld = false;
     try {
       this.#backups = (await ask({ kind: "list-backups", ...toolFields(tool) })).backups?.backups ?? null;
     } catch (error) {
       this.#backups = null;
       log.info("archive.backups-unknown", { error: messageOf(error) });
     }
-    this.#listAtMs = clock.nowMs() + (this.#backups?.length ? BACKUPS_MS : FIRST_BACKUP_MS);
+    this.#listAtMs = clock.nowMs() + LIST_MS[tool.kind][this.#backups?.length ? "some" : "none"];
   }
 
   #note(checked: CheckedWal): void {

@@ -38,6 +38,10 @@ export class HostOperationsLoop {
     this.#loop = new WakeableLoop(options.clock, () => this.#turn());
   }
 
+  get status(): BackupTool["kind"] | "none" {
+    return this.#options.backupTool?.kind ?? "none";
+  }
+
   start(): void {
     this.#loop.startWith(this.#options.consensus, () => this.#running().at(-1)?.id ?? "");
   }
@@ -92,7 +96,9 @@ export class HostOperationsLoop {
     const { supervisor, backupTool: tool } = this.#options;
     const isBackup = kind === "backup" && tool !== null;
     const answer = await supervisor.request(
-      isBackup ? { kind: "list-backups", ...toolFields(tool) } : { kind: "describe-restore" },
+      isBackup
+        ? { kind: "list-backups", ...toolFields(tool), onlyProgress: true }
+        : { kind: "describe-restore" },
       DEADLINE_MS,
     );
     if (!answer.ok) throw new Error(answer.message);

@@ -4,16 +4,23 @@ import { t } from "elysia";
 import { closed, instant, memberName, orNull } from "../http/schema.ts";
 import { RestorableNoteSchema, RestorableSchema } from "./archive-documents.ts";
 
+const backupType = t.Union([t.Literal("full"), t.Literal("differential"), t.Literal("incremental")]);
+
 export const BackupSchema = t.Object(
   {
     name: t.String(),
-    member: t.String({ description: "On whose host it was made" }),
+    member: t.String({ description: "On whose host it was made. Empty if guacamole did not make it" }),
+    type: t.Optional(backupType),
+    prior: t.Optional(t.String({ description: "The backup that it builds on. Absent if it is full" })),
     startedAt: instant,
     endedAt: instant,
     bytes: t.Number(),
-    isVerified: t.Boolean({ description: "`pg_verifybackup` has checked every file" }),
+    isVerified: t.Boolean({
+      description:
+        "`pg_verifybackup` has checked every file, or pgBackRest has found no page with a wrong checksum",
+    }),
     seenBy: t.Array(t.String(), { description: "The members whose hosts have it" }),
-    path: t.String({ description: "Its directory there" }),
+    path: t.String({ description: "Its directory there, or pgBackRest's stanza" }),
   },
   { title: "Backup" },
 );
@@ -27,6 +34,7 @@ export const BackupsSchema = t.Object(
         name: t.String(),
         doneBytes: orNull(t.Number()),
         totalBytes: orNull(t.Number()),
+        percent: t.Optional(t.Number({ description: "How much pgBackRest has copied" })),
       }),
     ),
     problems: t.Array(t.Object({ member: t.String(), problem: t.String() }), {
@@ -44,7 +52,10 @@ export const BegunBackupSchema = t.Object(
   {
     ...BackupsSchema.properties,
     name: t.Optional(
-      t.String({ description: "Of the backup that has begun. Absent if the request is a repetition" }),
+      t.String({
+        description:
+          "Of the backup that has begun; pgBackRest gives it another at its end. Absent if the request is a repetition",
+      }),
     ),
     operation: t.Optional(
       t.String({ description: "Its operation. Absent below feature level 6, and without a Raft leader" }),
@@ -56,6 +67,6 @@ export const BegunBackupSchema = t.Object(
 export type BegunBackupDocument = Static<typeof BegunBackupSchema>;
 
 export const BackupRequestSchema = t.Object(
-  { member: t.Optional(memberName) },
-  { ...closed, title: "BackupRequest", examples: [{}, { member: "m2" }] },
+  { member: t.Optional(memberName), type: t.Optional(backupType) },
+  { ...closed, title: "BackupRequest", examples: [{}, { member: "m2" }, { type: "incremental" }] },
 );

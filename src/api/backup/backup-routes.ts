@@ -1,3 +1,4 @@
+import type { BackupType } from "../../cluster/backup/backup-tool.ts";
 import { BACKUPS, PREPARE } from "../../cluster/backup/calls.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { StandbyStatus } from "../../cluster/observation.ts";
@@ -38,15 +39,18 @@ export const backupRoutes = [
   onHost("POST /v1/backups", {
     scope: "operator",
     group: "backups",
-    summary: "Make a full backup",
+    summary: "Make a backup",
     description:
-      "With `pg_basebackup`, into the directory `postgres.backup-dir` of the member's host, and checked by `pg_verifybackup`. `GET /v1/backups` shows the progress.",
+      "With the tool of the member's host. `type` is `full` by default, and always with `pg_basebackup`. `GET /v1/backups` shows the progress.",
     body: BackupRequestSchema,
     answers: { 202: BegunBackupSchema },
     operationKind: "backup",
     plan({ ports, snapshot, state, body }) {
       const member = body.member === undefined ? sourceOf(snapshot) : namedMember(state, body.member);
-      return { member, run: (operation) => beginBackup(ports, member, operation) };
+      return {
+        member,
+        run: (operation) => beginBackup(ports, member, { ...operation, type: body.type ?? "full" }),
+      };
     },
     showAgain: async ({ ports }, { id }) => ({ ...(await describeBackups(ports)), operation: id }),
   }),
@@ -55,7 +59,7 @@ export const backupRoutes = [
 async function beginBackup(
   ports: ApiPorts,
   member: Member,
-  operation: OperationId,
+  operation: OperationId & { readonly type: BackupType },
 ): Promise<BegunBackupDocument> {
   await checkpointTablespaces(ports, member);
   const begun = await ports.ask(member.id, BACKUPS, { isNew: true, ...operation });
@@ -156,12 +160,14 @@ async function describeBackups(ports: ApiPorts): Promise<BackupsDocument> {
     backups: backups.map(({ backup, seenBy, directory }) => ({
       name: backup.name,
       member: backup.member,
+      type: backup.type ?? "full",
+      ...(backup.prior === undefined ? {} : { prior: backup.prior }),
       startedAt: toInstant(backup.startedAtMs),
       endedAt: toInstant(backup.endedAtMs),
       bytes: backup.bytes,
       isVerified: backup.isVerified,
       seenBy,
-      path: `${directory}/${backup.name}`,
+      path: backup.command === undefined ? `${directory}/${backup.name}` : directory,
     })),
     running: answers.flatMap(({ name, report }) =>
       report?.running == null ? [] : [{ member: name, ...report.running }],

@@ -1,6 +1,7 @@
-import { Command } from "@commander-js/extra-typings";
+import { Command, Option } from "@commander-js/extra-typings";
 import type { BackupsDocument, BegunBackupDocument } from "../../api/backup/backup-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
+import { BACKUP_TYPES } from "../../cluster/backup/backup-tool.ts";
 import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { followOperation } from "../client/follow-operation.ts";
@@ -17,9 +18,9 @@ const BEGIN_DEADLINE_MS = 70_000;
 /** `guacamole backup` */
 export function backupCommand(ports: CliPorts) {
   return new Command("backup")
-    .summary("make and list full backups of PostgreSQL's data")
+    .summary("make and list backups of PostgreSQL's data")
     .description(
-      "Makes full backups with pg_basebackup, in the directory that 'backup-dir' names in the section [postgres] of guacamole.toml.",
+      "Makes backups with the tool that each host's guacamole.toml names: pg_basebackup ('backup-dir' under [postgres]), or pgBackRest ([backup]).",
     )
     .addCommand(createCommand(ports), { isDefault: true })
     .addCommand(listCommand(ports));
@@ -27,18 +28,26 @@ export function backupCommand(ports: CliPorts) {
 
 function createCommand(ports: CliPorts) {
   return clientCommand("create")
-    .summary("make a full backup from a standby, and check it")
-    .description("Makes a full backup from a standby, and checks every file of it with pg_verifybackup.")
-    .option("--member <member>", "the member whose PostgreSQL is copied (default: a standby)")
+    .summary("make a backup, and check it")
+    .description(
+      "Makes a backup. pg_basebackup copies a standby, and pg_verifybackup checks every file. pgBackRest copies the primary.",
+    )
+    .option("--member <member>", "the member whose PostgreSQL is copied (default: one that fits the tool)")
+    .addOption(
+      new Option(
+        "--type <type>",
+        "how much pgBackRest copies; pg_basebackup copies all (default: full)",
+      ).choices(BACKUP_TYPES),
+    )
     .option("--no-wait", "return once it has begun")
     .addHelpText(
       "after",
-      "\nExamples:\n  guacamole backup create\n  guacamole backup create --member m3 --no-wait",
+      "\nExamples:\n  guacamole backup create\n  guacamole backup create --type incremental\n  guacamole backup create --member m3 --no-wait",
     )
     .action(async (options) => {
       const client = await openClient(ports, options);
       const begun = await client.post("/v1/backups", {
-        body: { member: options.member },
+        body: { member: options.member, type: options.type },
         deadlineMs: BEGIN_DEADLINE_MS,
       });
       const backups = options.wait ? await untilMade(ports, client, begun) : begun;
@@ -64,7 +73,13 @@ async function untilMade(
       throw new CliError(EXIT.unknown, "The backup goes on.", "'guacamole backup list' shows it.");
     backups = await client.get("/v1/backups");
   }
-  if (backups.backups.some((each) => each.name === name)) return backups;
+  // pgBackRest names a backup at its end.
+  const maker = begun.running.find((each) => each.name === name)?.member;
+  const known = new Set(begun.backups.map((each) => each.name));
+  const isMade = backups.backups.some(
+    (each) => each.name === name || (each.member === maker && !known.has(each.name)),
+  );
+  if (isMade) return backups;
   const problems = backups.problems.map(({ member, problem }) => `${member}: ${problem}`);
   throw new CliError(EXIT.failed, `The backup failed: ${problems.join("; ") || "it was interrupted"}`);
 }
@@ -78,8 +93,9 @@ function listCommand(ports: CliPorts) {
 }
 
 function renderBackups({ backups, running, problems, ...known }: BackupsDocument): string {
-  const rows = backups.map(({ name, endedAt, bytes, isVerified, path }) => [
+  const rows = backups.map(({ name, type = "full", endedAt, bytes, isVerified, path }) => [
     name,
+    type,
     endedAt,
     renderBytes(bytes),
     isVerified ? "yes" : "no",
@@ -91,6 +107,6 @@ function renderBackups({ backups, running, problems, ...known }: BackupsDocument
     ...problems.map(({ member, problem }) => `${member}: ${problem}`),
   ];
   const table =
-    rows.length === 0 ? "" : `${renderTable(["backup", "ended", "size", "checked", "path"], rows)}\n`;
+    rows.length === 0 ? "" : `${renderTable(["backup", "type", "ended", "size", "checked", "path"], rows)}\n`;
   return `${table}${notes.join("\n")}\n`;
 }

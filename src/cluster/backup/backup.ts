@@ -1,13 +1,13 @@
-/** Full backups of PostgreSQL's data, made by guacamole. */
+/** Backups of PostgreSQL's data, made by guacamole. */
 
 import type { Lsn, Position } from "../../base/lsn.ts";
 import type { BackupType } from "./backup-tool.ts";
 import type { RestoreRequest } from "./restore.ts";
 
 export interface Backup {
-  /** Of its directory. */
+  /** Of its directory, or pgBackRest's label. */
   readonly name: string;
-  /** On whose host it was made. */
+  /** On whose host it was made. Empty: guacamole did not make it. */
   readonly member: string;
   readonly startedAtMs: number;
   /** From this moment on everything can be restored, as far as the archive has the WAL. */
@@ -38,21 +38,25 @@ export function isBackupOf(
   return (backup.systemIdentifier ?? systemIdentifier) === systemIdentifier;
 }
 
+/** How far a copy is. `pg_basebackup` counts bytes, and pgBackRest gives a percentage. Neither: it has not begun. */
+export interface BackupProgress {
+  readonly doneBytes: number | null;
+  readonly totalBytes: number | null;
+  readonly percent?: number;
+}
+
 /** What a member's supervisor says of backups. */
 export interface BackupReport {
+  /** For backups that have a `command`: words that say where they are. */
   readonly directory: string;
   /** The complete ones in the directory, oldest first. */
   readonly backups: readonly Backup[];
-  /** One is being made now. */
-  readonly running: {
-    readonly name: string;
-    readonly doneBytes: number | null;
-    readonly totalBytes: number | null;
-  } | null;
+  /** One is being made now. pgBackRest gives it another name at its end. */
+  readonly running: ({ readonly name: string } & BackupProgress) | null;
   /** Why the last one failed that was begun here. */
   readonly problem: string | null;
   /** The last one that was begun here, and its operation. Absent: none since the supervisor started, or it had no operation. */
-  readonly begun?: { readonly name: string; readonly operationId: string };
+  readonly begun?: { readonly name: string; readonly operationId: string; readonly isComplete?: true };
 }
 
 /**

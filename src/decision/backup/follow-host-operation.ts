@@ -39,7 +39,7 @@ export function followHostOperation(view: HostOperationView): Step | null {
 }
 
 function newsOf({ operation, reign, backups, restore }: HostOperationView): News | null {
-  if (backups?.begun?.operationId === operation.id) return ofBackup(backups, backups.begun.name);
+  if (backups?.begun?.operationId === operation.id) return ofBackup(backups, backups.begun);
   if (restore?.operationId === operation.id) return ofRestore(restore);
   const isPrimary = reign?.primaryId === operation.memberId && reign.lineage !== null;
   return operation.kind === "restore-adopt" && restore?.phase === "adopted" && isPrimary
@@ -47,7 +47,14 @@ function newsOf({ operation, reign, backups, restore }: HostOperationView): News
     : null;
 }
 
-function ofBackup({ running, backups, problem, directory }: BackupReport, name: string): News {
+function ofBackup(
+  { running, problem, directory }: BackupReport,
+  { name, isComplete }: NonNullable<BackupReport["begun"]>,
+): News {
+  if (running?.percent !== undefined)
+    return running.percent < 100
+      ? { phase: "copying", message: `${Math.floor(running.percent)}% copied` }
+      : { phase: "checking", message: "all is copied; waiting for its WAL in the archive" };
   if (running !== null) {
     const [done, total] = [running.doneBytes, running.totalBytes].map((bytes) =>
       Math.floor((bytes ?? 0) / MEGABYTE),
@@ -57,8 +64,8 @@ function ofBackup({ running, backups, problem, directory }: BackupReport, name: 
       ? { phase: "checking", message: `${total} MB copied; checking every file` }
       : { phase: "copying", message: `${done} of ${total} MB copied` };
   }
-  return backups.some((each) => each.name === name)
-    ? { status: "succeeded", message: `${directory}/${name} is complete` }
+  return isComplete === true
+    ? { status: "succeeded", message: `${name} is complete in ${directory}` }
     : { status: "failed", message: problem ?? `${name} is not in ${directory}` };
 }
 

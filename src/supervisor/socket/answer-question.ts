@@ -98,10 +98,14 @@ const HANDLERS: Handlers = {
   },
 
   "make-backup": async ({ backups }, question) => {
-    backups.begin(question);
-    return { backups: await backups.report(toolIn(question)) };
+    await backups.begin(question);
+    return { backups: backups.progress(toolIn(question)) };
   },
-  "list-backups": async ({ backups }, question) => ({ backups: await backups.report(toolIn(question)) }),
+  "list-backups": async ({ backups }, question) => ({
+    backups: question.onlyProgress
+      ? backups.progress(toolIn(question))
+      : await backups.report(toolIn(question)),
+  }),
 
   "begin-restore": async ({ restoring }, { restore }) => ({ restore: await restoring.begin(restore) }),
   "describe-restore": async ({ restoring }, { withOutput }) => ({

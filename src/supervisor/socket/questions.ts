@@ -90,8 +90,16 @@ const QUESTIONS = {
   "forget-wal": { wal: walFile },
 
   // The answers have `backups`.
-  "make-backup": { ...TOOL, member: text, type: optional(backupType), operationId: optional(text) },
-  "list-backups": TOOL,
+  "make-backup": {
+    ...TOOL,
+    member: text,
+    type: optional(backupType),
+    operationId: optional(text),
+    /** The spec has a retention, so pgBackRest does not apply its own. */
+    keepsOld: flag,
+  },
+  /** With `onlyProgress` the storage is not asked, and no backup is listed. */
+  "list-backups": { ...TOOL, onlyProgress: flag },
 
   // `RestoreQuestion` describes these. The answers have `restore`.
   "begin-restore": {

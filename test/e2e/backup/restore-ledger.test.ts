@@ -7,7 +7,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { RestoreDocument } from "../../../src/api/backup/restore-documents.ts";
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
-import { archiveOf, type BackupTool, OWN_BACKUPS, PGBACKREST } from "../../support/backup/backup-tools.ts";
+import { archiveOf, commandOf, OWN_BACKUPS, PGBACKREST } from "../../support/backup/backup-tools.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
 import { SeededRandom } from "../../support/seeded-random.ts";
 import { bareEnvironment } from "../../support/tested-binary.ts";
@@ -66,7 +66,7 @@ for (const tool of [OWN_BACKUPS, PGBACKREST]) {
         part(`is written through a change of the primary, in history ${history}`, async (life) => {
           if (history > 1) {
             const { time, rows } = any(moments.flat());
-            await life.command("restore", "begin", "--to", time, ...tool.source(life), "--yes");
+            await life.command("restore", "begin", "--to", time, "--yes");
             await life.untilWhole();
             for (const member of life.cluster.members)
               await life.until(
@@ -77,8 +77,7 @@ for (const tool of [OWN_BACKUPS, PGBACKREST]) {
           }
           moments.push([]);
           await write(life);
-          // pgBackRest brings its newest backup, whatever the target.
-          if (tool === OWN_BACKUPS) await tool.backUp(life);
+          await tool.backUp(life);
           await changePrimary(life, history === 1 || random.integer(0, 1) === 1);
           await write(life);
         });
@@ -86,7 +85,7 @@ for (const tool of [OWN_BACKUPS, PGBACKREST]) {
       for (let count = 1; count <= 10; count += 1)
         part(`comes back as it was at moment ${count}`, async (life) => {
           const { time, rows } = any(moments[count % HISTORIES] ?? []);
-          expect({ time, rows: await rowsAt(life, tool, time) }).toEqual({ time, rows });
+          expect({ time, rows: await rowsAt(life, time) }).toEqual({ time, rows });
         });
 
       part("is not taken from a backup that is newer than the moment", async (life) => {
@@ -102,7 +101,10 @@ for (const tool of [OWN_BACKUPS, PGBACKREST]) {
           readdirSync(backups)
             .sort()
             .findLast((name) => !name.endsWith(".json")) ?? "";
-        const source = tool === OWN_BACKUPS ? ["--from", join(backups, newest())] : tool.source(life);
+        const source =
+          tool === OWN_BACKUPS
+            ? ["--from", join(backups, newest())]
+            : ["--command", `${commandOf(life)} --pg1-path=%p --type=none restore`];
         const { exitCode, stderr } = await life.ask(
           primary,
           "restore",
@@ -141,17 +143,8 @@ for (const tool of [OWN_BACKUPS, PGBACKREST]) {
 }
 
 /** Read from the recovered copy by a server of its own, and removed. */
-async function rowsAt(life: ClusterLife, tool: BackupTool, time: string): Promise<string> {
-  const told = await life.command(
-    "restore",
-    "begin",
-    "--to",
-    time,
-    ...tool.source(life),
-    "--only-recover",
-    "-o",
-    "json",
-  );
+async function rowsAt(life: ClusterLife, time: string): Promise<string> {
+  const told = await life.command("restore", "begin", "--to", time, "--only-recover", "-o", "json");
   const [{ member = "", copyIn = "" } = {}] = JSON.parse(told) as RestoreDocument[];
   const { uid, gid } = postgresUser();
   const { stdout, stderr } = Bun.spawnSync(

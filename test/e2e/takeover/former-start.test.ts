@@ -164,7 +164,7 @@ describeLife(
     });
 
     part("is restored by guacamole, and has the guard then, too", async (life) => {
-      await life.command("restore", "begin", "--latest", ...PGBACKREST.source(life), "--yes");
+      await life.command("restore", "begin", "--latest", "--yes");
       await life.untilWhole();
       await expectNoSecondPrimary(life, await life.primary());
     });

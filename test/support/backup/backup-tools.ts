@@ -1,6 +1,6 @@
 /** The two ways to back up a cluster whose members share one host. */
 import { expect } from "bun:test";
-import { chownSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { appendFileSync, chownSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { LocalCluster, LocalMember } from "../../../src/demo/local-cluster.ts";
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
@@ -16,8 +16,6 @@ export interface BackupTool {
   /** Of a cluster that is up. */
   setUp(life: ClusterLife): Promise<void>;
   backUp(life: ClusterLife): Promise<void>;
-  /** The options of `restore begin` that bring the backup. */
-  source(life: ClusterLife): readonly string[];
 }
 
 export const archiveOf = ({ cluster }: ClusterLife) => join(cluster.root, "archive");
@@ -42,7 +40,6 @@ export const OWN_BACKUPS: BackupTool = {
   async backUp(life) {
     await life.command("backup", "create");
   },
-  source: () => [],
 };
 
 const PROGRAM = Bun.which("pgbackrest");
@@ -52,9 +49,9 @@ const DEBIANS = postgresMajors().find(({ binDirectory }) => binDirectory.startsW
 export const PGBACKREST: BackupTool = {
   name: "pgBackRest",
   refusal: PROGRAM === null || DEBIANS === undefined ? "pgbackrest or Debian's PostgreSQL is missing" : null,
-  makeCluster: () => makeCluster(3, DEBIANS),
-  async setUp(life) {
-    const { root } = life.cluster;
+  makeCluster() {
+    const cluster = makeCluster(3, DEBIANS);
+    const { root } = cluster;
     const places = ["repo1-path", "log-path", "lock-path", "spool-path"].map(
       (key) => `${key}=${makeOwned(join(root, `pgbackrest-${key}`))}`,
     );
@@ -68,15 +65,19 @@ export const PGBACKREST: BackupTool = {
       "",
     ];
     writeFileSync(join(root, "pgbackrest.conf"), lines.join("\n"));
+    const section = `[backup]\ntool = "pgbackrest"\nstanza = "orders"\nconfig-file = "${root}/pgbackrest.conf"\n`;
+    for (const { configPath } of cluster.members) appendFileSync(configPath, `\n${section}`);
+    return cluster;
+  },
+  async setUp(life) {
     pgbackrest(life, await life.primary(), "stanza-create");
     // Each host has its own configuration file, which names the member's data directory. Here they share one.
     const own = `${commandOf(life)} --pg1-path="$(pwd | sed 's/.restored$//')"`;
     await archiveBy(life, `${own} archive-push %p`, `${own} archive-get %f "%p"`);
   },
   async backUp(life) {
-    pgbackrest(life, await life.primary(), "backup", "--type=full");
+    await life.command("backup", "create", "--member", (await life.primary()).name);
   },
-  source: (life) => ["--command", `${commandOf(life)} --pg1-path=%p --type=none restore`],
 };
 
 async function archiveBy(life: ClusterLife, archiveCommand: string, restoreCommand: string): Promise<void> {
@@ -92,7 +93,7 @@ export function makeOwned(directory: string): string {
   return directory;
 }
 
-const commandOf = ({ cluster }: ClusterLife) =>
+export const commandOf = ({ cluster }: ClusterLife) =>
   `${PROGRAM} --config=${join(cluster.root, "pgbackrest.conf")} --stanza=orders`;
 
 /** As its system user, for this member. It must succeed. */

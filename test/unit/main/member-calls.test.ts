@@ -16,6 +16,7 @@ const witness: CalledMember = {
   notifier: null,
   hooks: null,
   backupTool: null,
+  hasRetention: () => false,
   supportFile: async (name) => ({ name, state: "none", text: "", note: null }),
 };
 const ask = askFrom({ call: (_to, method, request) => answerMember(witness, method, request) }, witness);

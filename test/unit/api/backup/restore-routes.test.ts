@@ -173,7 +173,9 @@ test("a backup has succeeded only if it is there, and work that nobody reports f
       ...over,
     });
   expect(step({})).toMatchObject({ status: "failed", message: "b is not in /backup" });
-  expect(step({ backups: { ...report, backups: [{ name: "b" }] } })).toMatchObject({ status: "succeeded" });
+  expect(
+    step({ backups: { ...report, begun: { name: "b", operationId: "op", isComplete: true } } }),
+  ).toMatchObject({ status: "succeeded" });
   const running = { ...report, running: { name: "b", doneBytes: 2 ** 20, totalBytes: 2 ** 22 } };
   expect(step({ backups: running })).toBeNull();
   expect(step({ backups: running, silentForMs: 10_000 })).toMatchObject({ message: "1 of 4 MB copied" });

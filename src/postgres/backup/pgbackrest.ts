@@ -1,0 +1,167 @@
+/**
+ * pgBackRest's command lines, and what its `info` says. Pure.
+ *
+ * @see https://pgbackrest.org/command.html
+ */
+import type { TimelineId } from "../../base/ids.ts";
+import { parseLsn } from "../../base/lsn.ts";
+import { requireShallowJson } from "../../base/nesting.ts";
+import { timelineOfWal } from "../../cluster/backup/archive.ts";
+import type { Backup } from "../../cluster/backup/backup.ts";
+import type { BackupType, PgBackRest } from "../../cluster/backup/backup-tool.ts";
+
+/** The keys of the annotations that guacamole gives a backup. */
+export const ANNOTATION = {
+  member: "guacamole-member",
+  operation: "guacamole-operation",
+  /** OIDs with commas between them, or `none`. `info` has them only for one backup at a time. */
+  tablespaces: "guacamole-tablespaces",
+} as const;
+
+export const TYPE_OPTION: Readonly<Record<BackupType, string>> = {
+  full: "full",
+  differential: "diff",
+  incremental: "incr",
+};
+
+/** The program with the host's file, stanza and repository, and then `args`. `stanza-create` and `check` take no repository. */
+export function pgbackrestCommand(tool: PgBackRest, ...args: readonly string[]): readonly string[] {
+  return [
+    tool.program,
+    ...(tool.configFile === null ? [] : [`--config=${tool.configFile}`]),
+    `--stanza=${tool.stanza}`,
+    ...(tool.repository === null ? [] : [`--repo=${tool.repository}`]),
+    ...args,
+  ];
+}
+
+/** The words as a command of the shell, in which no `%p` is left to be replaced. */
+export function shellCommand(words: readonly string[]): string {
+  const quoted = (word: string) => (/^[\w./=-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
+  return words.map((word) => quoted(word).replaceAll("%p", "%''p")).join(" ");
+}
+
+/** The host's file may have options for restores in place. They would write into the live WAL and tablespaces, or leave databases out. */
+const WHOLE_AND_APART = [
+  "--no-delta",
+  "--no-link-all",
+  "--reset-link-map",
+  "--reset-tablespace-map",
+  "--reset-db-include",
+  "--reset-db-exclude",
+];
+
+function restoreCommand(tool: PgBackRest, label: string): string {
+  const words = pgbackrestCommand(tool, `--set=${label}`, "--type=none", ...WHOLE_AND_APART);
+  return `${shellCommand(words)} --pg1-path=%p --tablespace-map-all=%p.tablespaces restore`;
+}
+
+interface Status {
+  readonly code: number;
+  readonly message: string;
+}
+
+interface InfoBackup {
+  readonly label: string;
+  readonly type: string;
+  readonly prior: string | null;
+  /** Null: it was made of a stopped server. */
+  readonly archive: { readonly start: string | null; readonly stop: string | null };
+  /** Absent: made by a release before 2.38. */
+  readonly lsn?: { readonly stop: string };
+  readonly timestamp: { readonly start: number; readonly stop: number };
+  readonly info: { readonly size: number };
+  readonly database: { readonly id: number; readonly "repo-key": number };
+  /** Pages with wrong checksums were found. */
+  readonly error?: boolean;
+  readonly annotation?: Readonly<Record<string, string>>;
+  /** Only with `--set`. */
+  readonly tablespace?: readonly { readonly oid: number }[] | null;
+}
+
+interface InfoStanza {
+  readonly name: string;
+  readonly status: Status;
+  readonly repo?: readonly { readonly key: number; readonly status: Status }[];
+  readonly db: readonly { readonly id: number; readonly "repo-key": number; readonly "system-id": string }[];
+  readonly backup: readonly InfoBackup[];
+}
+
+export interface ListedBackup {
+  readonly backup: Backup;
+  /** The OIDs. Null: this answer does not say. */
+  readonly tablespaces: readonly string[] | null;
+}
+
+/** The codes of a repository's status. */
+const [FINE, NO_STANZA_PATH, NO_BACKUP, NO_STANZA_DATA] = [0, 1, 2, 3];
+
+/** The repository has no such stanza. A directory that is not mounted looks the same. */
+export class StanzaMissing extends Error {}
+
+/**
+ * The backups of the tool's repository in the output of `info --output=json`, oldest first.
+ *
+ * @throws {Error} if the repository cannot be read, which `info` reports with exit code 0.
+ */
+export function backupsInInfo(tool: PgBackRest, output: string): readonly ListedBackup[] {
+  const stanza = parseInfo(output).find(({ name }) => name === tool.stanza);
+  const repository = stanza?.repo?.find(({ key }) => key === (tool.repository ?? key));
+  if (stanza === undefined || repository === undefined)
+    throw new Error(`pgBackRest's info says nothing of a repository with stanza ${tool.stanza}`);
+  const { key, status } = repository;
+  if (status.code === NO_STANZA_PATH || status.code === NO_STANZA_DATA)
+    throw new StanzaMissing(
+      `pgBackRest's repository ${key} has no stanza ${tool.stanza} (${status.message}): it is not mounted, or stanza-create was not run`,
+    );
+  if (status.code !== FINE && status.code !== NO_BACKUP)
+    throw new Error(`pgBackRest cannot read repository ${key}: ${status.message}`);
+  return stanza.backup
+    .filter(({ database }) => database["repo-key"] === key)
+    .flatMap((each) => listed({ ...tool, repository: key }, stanza, each));
+}
+
+function parseInfo(output: string): readonly InfoStanza[] {
+  requireShallowJson(output);
+  // A system identifier has more digits than a number keeps.
+  const info: unknown = JSON.parse(output, (key, value: unknown, context?: { source?: string }) =>
+    key === "system-id" ? context?.source : value,
+  );
+  if (!Array.isArray(info)) throw new Error("pgBackRest's info is no list of stanzas");
+  return info;
+}
+
+/** None for a backup of a stopped server: it does not say where its WAL begins. */
+function listed(tool: PgBackRest, { db }: InfoStanza, told: InfoBackup): readonly ListedBackup[] {
+  const { label, prior, archive, timestamp, database, annotation = {} } = told;
+  if (archive.start === null || archive.stop === null) return [];
+  const lsn = parseLsn(told.lsn?.stop ?? "");
+  const timeline: TimelineId = timelineOfWal(archive.stop);
+  const system = db.find((each) => each.id === database.id && each["repo-key"] === tool.repository);
+  const backup: Backup = {
+    name: label,
+    member: annotation[ANNOTATION.member] ?? "",
+    startedAtMs: timestamp.start * 1_000,
+    // pgBackRest cuts the fraction off, and no moment before the end can be restored.
+    endedAtMs: (timestamp.stop + 1) * 1_000,
+    startWal: archive.start,
+    ...(lsn.ok ? { end: { timeline, lsn: lsn.value } } : {}),
+    bytes: told.info.size,
+    isVerified: told.error === false,
+    ...(system === undefined ? {} : { systemIdentifier: system["system-id"] }),
+    type: told.type === "full" ? "full" : told.type === "diff" ? "differential" : "incremental",
+    ...(prior === null ? {} : { prior }),
+    command: restoreCommand(tool, label),
+  };
+  const noted = annotation[ANNOTATION.tablespaces]?.split(",").filter((oid) => oid !== "none");
+  const detailed = told.tablespace === undefined ? null : (told.tablespace ?? []).map(({ oid }) => `${oid}`);
+  return [{ backup, tablespaces: detailed ?? noted ?? null }];
+}
+
+/** What a line of `backup --log-level-console=detail` says: the percentage that is copied, or the label. */
+export function parseBackupLine(line: string): { readonly percent?: number; readonly label?: string } {
+  const label = /INFO: new backup label = (\S+)$/.exec(line)?.[1];
+  if (label !== undefined) return { label };
+  const percent = /DETAIL: .*[(,] ?[\d.]+[KMGT]?B, ([\d.]+)%\)/.exec(line)?.[1];
+  return percent === undefined ? {} : { percent: Number(percent) };
+}

@@ -1,0 +1,42 @@
+/** What the supervisor needs of a tool for backups. */
+import type { Clock } from "../../base/clock.ts";
+import type { Log } from "../../base/log.ts";
+import type { Backup, BackupProgress } from "../../cluster/backup/backup.ts";
+import type { BackupType } from "../../cluster/backup/backup-tool.ts";
+import type { ManagedSettings } from "../../cluster/managed-settings.ts";
+import type { Programs } from "../programs.ts";
+import type { StatePaths } from "../state-directory.ts";
+
+export interface BackupDriver {
+  /** Where the backups are, for people. With `pg_basebackup` it is their directory. */
+  readonly place: string;
+  /**
+   * The complete backups, oldest first.
+   *
+   * @param dataDirectory the member's, whose tablespaces a backup may lack.
+   * @throws {Error} with the reason if the storage is missing or cannot be read.
+   */
+  list(dataDirectory: string): Promise<readonly Backup[]>;
+  /** @returns the name of the complete backup. @throws {Error} with the reason. */
+  make(job: BackupJob): Promise<string>;
+}
+
+export interface BackupJob {
+  /** Made of the time and the member. A tool may choose another. */
+  readonly name: string;
+  readonly member: string;
+  readonly startedAtMs: number;
+  readonly type: BackupType;
+  readonly operationId: string | undefined;
+  /** The tool removes no old backups afterwards. */
+  readonly keepsOld: boolean;
+  readonly server: Pick<ManagedSettings, "socketDirectory" | "port">;
+  readonly paths: StatePaths;
+  readonly installation: Programs;
+  readonly signal: AbortSignal;
+  /** Nothing is known to stand in the way, and the copy begins under this name. */
+  readonly onBegun: (name: string) => void;
+  readonly onProgress: (progress: BackupProgress) => void;
+  readonly clock: Clock;
+  readonly log: Log;
+}

@@ -1,0 +1,177 @@
+/** Full backups by `pg_basebackup`, in a directory that the host's owner names: each with a file beside it that says what it is. */
+import { accessSync, constants, existsSync, rmdirSync } from "node:fs";
+import { exists, readdir, readFile, rm } from "node:fs/promises";
+import { join } from "node:path";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { parseJson } from "../../base/nesting.ts";
+import type { Backup } from "../../cluster/backup/backup.ts";
+import type { PgBasebackup } from "../../cluster/backup/backup-tool.ts";
+import { renameDurably, writeDurably } from "../../disk/durable-file.ts";
+import { readHead } from "../../disk/read-part.ts";
+import { readBackupEnd } from "../../postgres/backup/backup-manifest.ts";
+import { locationsOf, whyNotMappable } from "../../postgres/backup/backup-tablespaces.ts";
+import { makeBackup } from "../../postgres/backup/make-backup.ts";
+import { makeDataDirectory } from "../../postgres/data-files.ts";
+import { readJson } from "../json-file.ts";
+import { noteProgram } from "../process/left-program.ts";
+import { bytesIn } from "../replication/clone-room.ts";
+import type { StatePaths } from "../state-directory.ts";
+import type { BackupDriver, BackupJob } from "./backup-driver.ts";
+
+const INCOMPLETE = ".incomplete";
+
+export function basebackupDriver({ directory }: PgBasebackup): BackupDriver {
+  return {
+    place: directory,
+    list: (dataDirectory) => listBackups(directory, dataDirectory),
+    make: (job) => make(directory, job),
+  };
+}
+
+/** Only what was recorded here is removed: other hosts write to that directory, too. Never rejects. */
+export async function removeLastIfUnfinished(paths: StatePaths, log: Log): Promise<void> {
+  try {
+    const begun = readJson(paths.begunBackupFile);
+    if (!begun.ok) throw new Error(begun.error);
+    if (typeof begun.value === "string") await removeUnfinished(begun.value);
+  } catch (error) {
+    log.warn("supervisor.backup.not-removed", { problem: messageOf(error) });
+  }
+}
+
+async function make(directory: string, job: BackupJob): Promise<string> {
+  const { member, startedAtMs, paths, installation, clock, log } = job;
+  const tablespaces = locationsOf(paths.dataDirectory);
+  const obstacle = whyNotMappable(tablespaces);
+  if (obstacle !== null) throw new Error(obstacle);
+  requireWritable(directory);
+  // Once more: the storage may not have been mounted when this supervisor started.
+  await removeLastIfUnfinished(paths, log);
+  const name = reserveName(directory, job.name, paths.dataDirectory);
+  const path = join(directory, name);
+  const target = `${path}${INCOMPLETE}`;
+  try {
+    writeDurably(paths.begunBackupFile, `${JSON.stringify(path)}\n`);
+    job.onBegun(name);
+    const made = await makeBackup({
+      binDirectory: installation.binDirectory,
+      socketDirectory: job.server.socketDirectory,
+      port: job.server.port,
+      tablespaces,
+      target,
+      stateDirectory: paths.stateDirectory,
+      signal: job.signal,
+      onStarted: (pid) => noteProgram(paths.backupProgramFile, pid),
+      onProgress: job.onProgress,
+    });
+    if (!made.ok) throw new Error(made.error);
+    const bytes = await bytesIn(target);
+    const backup: Backup = { name, member, startedAtMs, ...made.value, bytes, endedAtMs: clock.wallMs() };
+    // First: a backup without it would never be listed.
+    writeDurably(`${path}${DESCRIPTION}`, `${JSON.stringify(backup)}\n`);
+    renameDurably(target, path);
+    return name;
+  } finally {
+    await removeUnfinished(path);
+  }
+}
+
+/** Makes the directory of a new backup. @returns its name, which has a number at its end if another backup has the one that is wanted. */
+function reserveName(directory: string, wanted: string, dataDirectory: string): string {
+  for (let number = 1; ; number += 1) {
+    const name = number === 1 ? wanted : `${wanted}-${number}`;
+    const path = join(directory, name);
+    try {
+      makeDataDirectory(`${path}${INCOMPLETE}`, dataDirectory);
+    } catch (error) {
+      if (error instanceof Error && "code" in error && error.code === "EEXIST") continue;
+      throw error;
+    }
+    // Only now: until then another backup could get this name.
+    if (!existsSync(path)) return name;
+    rmdirSync(`${path}${INCOMPLETE}`);
+  }
+}
+
+/** A complete backup has no such directory any more, and stays. */
+async function removeUnfinished(path: string): Promise<void> {
+  if (!(await exists(`${path}${INCOMPLETE}`))) return;
+  if (!(await exists(path))) await rm(`${path}${DESCRIPTION}`, { force: true });
+  await rm(`${path}${INCOMPLETE}`, { recursive: true, force: true });
+}
+
+/** The complete backups in a directory, oldest first. A file without its backup says nothing. */
+async function listBackups(directory: string, ownData: string): Promise<readonly Backup[]> {
+  const names = new Set(await readdir(directory).catch((error: unknown) => unreadable(directory, error)));
+  const described = [...names].filter(
+    (name) => name.endsWith(DESCRIPTION) && names.has(name.slice(0, -DESCRIPTION.length)),
+  );
+  const read = await Promise.all(described.map((name) => readBackup(join(directory, name), ownData)));
+  return read.filter((backup) => backup !== null).sort((one, other) => one.endedAtMs - other.endedAtMs);
+}
+
+const DESCRIPTION = ".json";
+
+function unreadable(directory: string, error: unknown): never {
+  throw new Error(`${directory} cannot be read, and may not be mounted: ${messageOf(error)}`);
+}
+
+/** None where the directory is missing. */
+async function namesIn(directory: string): Promise<readonly string[]> {
+  try {
+    return await readdir(directory);
+  } catch (error) {
+    if (error instanceof Error && "code" in error && error.code === "ENOENT") return [];
+    throw error;
+  }
+}
+
+/** Null: it is something else. */
+async function readBackup(file: string, ownData: string): Promise<Backup | null> {
+  try {
+    const value = parseJson(await readFile(file, "utf8"));
+    if (!isBackup(value)) return null;
+    const directory = file.slice(0, -DESCRIPTION.length);
+    const [end, systemIdentifier] = [await readBackupEnd(directory), await systemOf(directory)];
+    const [theirs, ours] = [
+      await namesIn(join(directory, "pg_tblspc")),
+      await namesIn(join(ownData, "pg_tblspc")),
+    ];
+    return {
+      ...value,
+      ...(end === null ? {} : { end }),
+      ...(systemIdentifier === null ? {} : { systemIdentifier }),
+      ...(ours.every((oid) => theirs.includes(oid)) ? {} : { lacksTablespace: true }),
+    };
+  } catch (error) {
+    if (error instanceof SyntaxError) return null;
+    throw error;
+  }
+}
+
+/** The control file begins with the system identifier. */
+async function systemOf(dataDirectory: string): Promise<string | null> {
+  const first = await readHead(join(dataDirectory, "global", "pg_control"), 8);
+  return first?.length === 8 ? String(first.readBigUInt64LE()) : null;
+}
+
+/** Other files may lie there, too. */
+function isBackup(value: unknown): value is Backup {
+  return (
+    typeof value === "object" &&
+    value !== null &&
+    "name" in value &&
+    "startWal" in value &&
+    "endedAtMs" in value &&
+    typeof value.endedAtMs === "number"
+  );
+}
+
+function requireWritable(directory: string): void {
+  try {
+    accessSync(directory, constants.W_OK | constants.X_OK);
+  } catch (error) {
+    throw new Error(`PostgreSQL's system user cannot write to ${directory}: ${messageOf(error)}`);
+  }
+}
