@@ -5,7 +5,7 @@
  */
 import type { TimelineId } from "../../base/ids.ts";
 import { parseLsn } from "../../base/lsn.ts";
-import { requireShallowJson } from "../../base/nesting.ts";
+import { parseJson } from "../../base/nesting.ts";
 import { timelineOfWal } from "../../cluster/backup/archive.ts";
 import type { Backup } from "../../cluster/backup/backup.ts";
 import type { BackupType, PgBackRest } from "../../cluster/backup/backup-tool.ts";
@@ -122,11 +122,8 @@ export function backupsInInfo(tool: PgBackRest, output: string): readonly Listed
 }
 
 function parseInfo(output: string): readonly InfoStanza[] {
-  requireShallowJson(output);
   // A system identifier has more digits than a number keeps.
-  const info: unknown = JSON.parse(output, (key, value: unknown, context?: { source?: string }) =>
-    key === "system-id" ? context?.source : value,
-  );
+  const info = parseJson(output.replace(/(?<=[{,]"system-id":)\d+/g, '"$&"'));
   if (!Array.isArray(info)) throw new Error("pgBackRest's info is no list of stanzas");
   return info;
 }
