@@ -10,7 +10,7 @@
 
 import { unreachable } from "../base/assert.ts";
 import { type Applied, accept, type ChangeOf, refuse } from "./applied.ts";
-import { beginHostOperation } from "./backup/apply-host-operations.ts";
+import { beginHostOperation, cancelHostOperation } from "./backup/apply-host-operations.ts";
 import type { Change, Command } from "./command.ts";
 import { acceptLoss, changeSpec, pause, resume } from "./failover/apply-policy.ts";
 import {
@@ -191,6 +191,7 @@ const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
   "steer-authority": steerAuthority,
   "abort-switchover": abortSwitchover,
   "begin-host-operation": beginHostOperation,
+  "cancel-host-operation": cancelHostOperation,
   "note-request": (state) => accept(state),
   "progress-operation": progressOperation,
   "finish-operation": finishOperation,

@@ -356,6 +356,8 @@ export type Change =
       /** Two requests with one Idempotency-Key have one command. This tells whose was committed. */
       readonly attempt: string;
     }
+  /** The member stops the work, and then ends the operation. */
+  | { readonly kind: "cancel-host-operation"; readonly operationId: string }
   /** Changes nothing. It gives a request that acted only on a host, like a reload, its entry in the audit trail. */
   | { readonly kind: "note-request" }
   | { readonly kind: "abort-switchover"; readonly operationId: string; readonly reason: string }

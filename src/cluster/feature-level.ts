@@ -61,6 +61,7 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "recover-group", field: ["epoch"], level: 6 },
   { kind: "appoint", field: ["continues"], level: 6 },
   { kind: "begin-host-operation", level: 6 },
+  { kind: "cancel-host-operation", level: 6 },
   { kind: "note-request", level: 6 },
   { kind: "note-warnings", level: 6 },
   { kind: "note-delivery", level: 6 },

@@ -357,6 +357,8 @@ export interface Operation {
   readonly finishedAtMs: number | null;
   readonly status: "running" | "succeeded" | "failed";
   readonly phase: string;
+  /** Who has cancelled this work on a host. It may have succeeded all the same. Absent: nobody. */
+  readonly cancelledBy?: string;
   /** The log of the operation, oldest first, up to a limit. */
   readonly log: readonly OperationLine[];
 }

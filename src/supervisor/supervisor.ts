@@ -281,7 +281,7 @@ export class Supervisor {
     this.#leases.stopTicking();
     this.#breakGlass.stopTicking();
     this.#task.stopAll();
-    this.#backups.stop();
+    this.#backups.giveUp("the supervisor was stopped");
     await this.#task.idle();
     await this.#disks.stop(DISKS_STOP_MS);
     await this.#logs.stop();

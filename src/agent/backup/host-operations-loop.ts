@@ -1,4 +1,4 @@
-/** Records the progress and the end of this host's backups and restores. It sleeps while none runs. */
+/** Records the progress and the end of this host's backups and restores, and passes cancellations on. It sleeps while none runs. */
 import type { Clock } from "../../base/clock.ts";
 import type { MemberId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
@@ -31,6 +31,8 @@ export class HostOperationsLoop {
   readonly #loop: WakeableLoop;
   /** By the id of a running operation. */
   readonly #times = new Map<string, { readonly seenAtMs: number; toldAtMs: number }>();
+  /** Cancelled operations that have ended, and whose work the supervisor was told to stop. */
+  readonly #stopped = new Set<string>();
   #complaint: string | null = null;
 
   constructor(options: HostOperationsLoopOptions) {
@@ -43,7 +45,8 @@ export class HostOperationsLoop {
   }
 
   start(): void {
-    this.#loop.startWith(this.#options.consensus, () => this.#running().at(-1)?.id ?? "");
+    const newest = () => `${this.#running().at(-1)?.id} ${this.#cancelled().at(-1)?.id}`;
+    this.#loop.startWith(this.#options.consensus, newest);
   }
 
   async stop(): Promise<void> {
@@ -57,20 +60,42 @@ export class HostOperationsLoop {
     );
   }
 
+  /** Also those that the leader has ended since, because this member was away: its supervisor may still be at work. */
+  #cancelled(): readonly Operation[] {
+    const { consensus, selfId } = this.#options;
+    return consensus.state.operations.filter(
+      ({ id, memberId, cancelledBy }) =>
+        cancelledBy !== undefined && memberId === selfId && !this.#stopped.has(id),
+    );
+  }
+
+  /** While the operation runs it is said at each turn: the request for the work may still be on its way. */
+  async #cancel({ id, status }: Operation): Promise<void> {
+    const answer = await this.#options.supervisor.request(
+      { kind: "cancel-work", operationId: id },
+      DEADLINE_MS,
+    );
+    if (status !== "running") this.#stopped.add(id);
+    if (!answer.ok) throw new Error(answer.message);
+  }
+
   async #turn(): Promise<number> {
+    for (const operation of this.#cancelled()) await this.#complaining(this.#cancel(operation));
     const running = this.#running();
     for (const id of this.#times.keys()) if (!running.some((each) => each.id === id)) this.#times.delete(id);
-    for (const operation of running) {
-      try {
-        await this.#follow(operation);
-      } catch (error) {
-        const complaint = messageOf(error);
-        if (complaint !== this.#complaint)
-          this.#options.log.warn("operation.not-followed", { error: complaint });
-        this.#complaint = complaint;
-      }
+    for (const operation of running) await this.#complaining(this.#follow(operation));
+    return running.length + this.#cancelled().length === 0 ? IDLE_MS : TURN_MS;
+  }
+
+  async #complaining(step: Promise<void>): Promise<void> {
+    try {
+      await step;
+    } catch (error) {
+      const complaint = messageOf(error);
+      if (complaint !== this.#complaint)
+        this.#options.log.warn("operation.not-followed", { error: complaint });
+      this.#complaint = complaint;
     }
-    return running.length === 0 ? IDLE_MS : TURN_MS;
   }
 
   async #follow(operation: Operation): Promise<void> {

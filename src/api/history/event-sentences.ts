@@ -32,6 +32,7 @@ export const EVENT_SENTENCES: Sentences = {
     `${by} ${isHostAway ? `takes the host of ${member} out of service` : `stops PostgreSQL on ${member}`}${reason === null ? "" : `: ${reason}`}`,
   "member.starting": ({ member, by }) => `${by} starts PostgreSQL on ${member}`,
   "host-operation.begun": (fields) => `${LINE_SENTENCES["host-operation.begun"](fields)}, by ${fields.by}`,
+  "host-operation.cancelled": ({ member, kind, by }) => `${by} cancelled the ${kind} on ${member}`,
   "join-token.created": ({ by }) => `${by} created a join token`,
   "token.created": ({ scope, by }) => `${by} created a token with scope ${scope}`,
   "token.revoked": ({ scope, by }) => `${by} revoked a token with scope ${scope}`,

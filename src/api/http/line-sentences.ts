@@ -30,6 +30,7 @@ export const LINE_SENTENCES: { readonly [Code in LineCode]: (fields: LineFields[
   "member.otherwise": ({ by }) => `${by} has asked for the opposite`,
   "host-operation.begun": ({ member, kind, detail }) =>
     `${member} ${HOST_WORK[kind]}${detail === "" ? "" : `: ${detail}`}`,
+  "host-operation.cancelled": ({ member, by }) => `${by} cancelled it; ${member} is to stop the work`,
   "restart.planned": ({ members }) => `PostgreSQL is to be restarted on ${members}`,
   "restart.member": ({ member, method }) =>
     `PostgreSQL of ${member} is being restarted${method === "in-place" ? " in place" : ""}`,

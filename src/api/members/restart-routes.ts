@@ -1,6 +1,7 @@
 import { t } from "elysia";
 import type { Change } from "../../cluster/command.ts";
 import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
+import { isCancellableWork } from "../../cluster/history/operation-kind.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
 import { RELOAD } from "../../cluster/members/calls.ts";
 import type { RestartStrategy } from "../../cluster/members/restart.ts";
@@ -93,8 +94,8 @@ export const restartRoutes = [
   steeringRoute("resume", "Resume a paused rolling restart"),
   steeringRoute(
     "cancel",
-    "Cancel a rolling restart, or a switchover",
-    "The member that is restarting comes back first. Members that were restarted stay so. A switchover can be cancelled until its primary begins to shut down.",
+    "Cancel a rolling restart, a switchover, a backup, a restore or a rehearsal",
+    "The member that is restarting comes back first. Members that were restarted stay so. A switchover can be cancelled until its primary begins to shut down. A backup, a rehearsal and a restore that copies or recovers are stopped by their member, which then ends the operation.",
   ),
 ];
 
@@ -120,7 +121,9 @@ function steeringRoute<Word extends Steering>(wish: Word, summary: string, descr
  * failover may lose commits.
  */
 function steering(snapshot: ClusterSnapshot, operationId: string, wish: Steering, caller: Caller): Change {
-  const { switchover, reign } = snapshot.state;
+  const { switchover, reign, operations } = snapshot.state;
+  if (wish === "cancel" && operations.some(({ id, kind }) => id === operationId && isCancellableWork(kind)))
+    return { kind: "cancel-host-operation", operationId };
   const by = caller.name ?? snapshot.state.tokens.find(({ id }) => id === caller.by)?.name ?? caller.by;
   const isLossless = reign?.cohort.isLeased !== true && reign?.pendingCohort?.isLeased !== true;
   const isEarly =

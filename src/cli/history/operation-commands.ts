@@ -41,9 +41,9 @@ export function operationCommand(ports: CliPorts) {
       printResult(ports, options.output, operation, renderOperation);
     });
   return new Command("operation")
-    .summary("show long-running operations; pause, resume or cancel a rolling restart")
+    .summary("show long-running operations; pause, resume or cancel one")
     .description(
-      "Shows long-running operations and their results. A rolling restart can be paused, resumed and cancelled, and a switchover cancelled. An operation that makes no progress ends by itself, and says what it waited for.",
+      "Shows long-running operations and their results. A rolling restart can be paused, resumed and cancelled, and a switchover, a backup, a restore or a rehearsal cancelled. An operation that makes no progress ends by itself, and says what it waited for.",
     )
     .addCommand(list)
     .addCommand(show)
@@ -63,9 +63,9 @@ const STEERING = {
     description: "Continues a rolling restart after 'guacamole operation pause'.",
   },
   cancel: {
-    summary: "cancel a rolling restart, or a switchover",
+    summary: "cancel a rolling restart, a switchover, a backup, a restore or a rehearsal",
     description:
-      "Cancels a rolling restart. The member that is restarting comes back first, and no further member is restarted. A switchover can be cancelled until its primary begins to shut down.",
+      "Cancels a rolling restart. The member that is restarting comes back first, and no further member is restarted. A switchover can be cancelled until its primary begins to shut down. A backup, a rehearsal and a restore that copies or recovers are stopped, and their copy is removed; the command waits for that.",
   },
 } as const;
 
@@ -80,8 +80,35 @@ function steerCommand(ports: CliPorts, wish: keyof typeof STEERING) {
       const client = await openClient(ports, options);
       const params = { id: await operationId(client, id) };
       const steered = await client.post(`/v1/operations/:id/${wish}`, { params });
-      printResult(ports, options.output, steered, renderOperation);
+      const shown = steered.phase === "cancelling" ? await untilStopped(ports, client, steered) : steered;
+      printResult(ports, options.output, shown, renderOperation);
     });
+}
+
+const POLL_MS = 250;
+const STOPPED_MS_MAX = 60_000;
+
+/** Of work on a host. @throws {CliError} unless it is seen to end without its result. */
+async function untilStopped(
+  ports: CliPorts,
+  client: Client,
+  cancelled: OperationDocument,
+): Promise<OperationDocument> {
+  const { id, kind, member } = cancelled;
+  const hint = `'guacamole operation show ${id}' shows the result.`;
+  const untilMs = ports.clock.nowMs() + STOPPED_MS_MAX;
+  let operation = cancelled;
+  while (operation.status === "running") {
+    if (ports.clock.nowMs() > untilMs || !(await pause(ports, POLL_MS)))
+      throw new CliError(
+        EXIT.unknown,
+        `The ${kind} is cancelled, but ${member} has not stopped it yet.`,
+        hint,
+      );
+    operation = await client.get("/v1/operations/:id", { params: { id } });
+  }
+  if (operation.status === "failed") return operation;
+  throw new CliError(EXIT.failed, `The ${kind} was complete before ${member} could stop it.`, hint);
 }
 
 /** The id that starts with this text. @throws {CliError} for none, and for more than one. */

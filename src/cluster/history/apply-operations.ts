@@ -13,7 +13,11 @@ export function progressOperation(
   command: Command,
   change: ChangeOf<"progress-operation">,
 ): Applied {
-  if (!isRunning(state, change.operationId)) return refuse(state, "stale-operation");
+  // The phase of a cancelled one stays until its end.
+  const isCancelled = state.operations.some(
+    ({ id, cancelledBy }) => id === change.operationId && cancelledBy !== undefined,
+  );
+  if (isCancelled || !isRunning(state, change.operationId)) return refuse(state, "stale-operation");
   return accept(logOperation(state, command, change.operationId, change.phase, change.message));
 }
 

@@ -63,6 +63,7 @@ export interface EventFields {
   readonly "switchover.unscheduled": ScheduleFields;
   readonly "switchover.not-done": ScheduleFields & { reason: string };
   readonly "host-operation.begun": OfMember & OfOperation & { kind: HostOperationKind; detail: string };
+  readonly "host-operation.cancelled": OfMember & OfOperation & { kind: string };
   readonly "operation.succeeded": EndedOperation;
   readonly "operation.failed": EndedOperation;
   readonly "restart.planned": { members: string; operation: string };

@@ -20,3 +20,11 @@ export type HostOperationKind = (typeof HOST_OPERATIONS)[number];
 export function isHostOperation(kind: OperationKind): kind is HostOperationKind {
   return HOST_OPERATIONS.some((each) => each === kind);
 }
+
+/** Long work that a supervisor can stop: its question `cancel-work` goes to each of these. */
+const CANCELLABLE: readonly OperationKind[] = ["backup", "restore", "rehearsal"];
+
+/** Whether `guacamole operation cancel` has its member stop the work. */
+export function isCancellableWork(kind: OperationKind): boolean {
+  return CANCELLABLE.includes(kind);
+}

@@ -29,6 +29,7 @@ export interface LineFields {
   readonly "member.starting": { member: string };
   /** An operator wanted the opposite before the operation had ended. */
   readonly "member.otherwise": { by: string };
+  readonly "host-operation.cancelled": { member: string; by: string };
   readonly "host-operation.begun": {
     member: string;
     kind: HostOperationKind;

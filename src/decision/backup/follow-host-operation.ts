@@ -33,6 +33,7 @@ export function followHostOperation(view: HostOperationView): Step | null {
   const news = newsOf(view) ?? unheardOf(view);
   if (news === null) return null;
   if ("status" in news) return { kind: "finish-operation", operationId, ...news };
+  if (operation.cancelledBy !== undefined) return null;
   // Ever more rarely, so that the log of long work fits its limit.
   const isDue = news.phase !== operation.phase || silentForMs >= Math.max(PROGRESS_MS_MIN, seenForMs / 4);
   return isDue ? { kind: "progress-operation", operationId, ...news } : null;
@@ -79,8 +80,15 @@ function ofRestore({ phase, progress, problem, reached, missing }: RestoreReport
 /** The supervisor has no report of this operation. */
 function unheardOf({ operation, seenForMs }: HostOperationView): News | null {
   const isPassedOn = operation.kind === "backup" || operation.kind === "restore";
+  if (operation.cancelledBy !== undefined) return { status: "failed", message: "it was cancelled" };
   if (operation.phase !== "starting")
-    return { status: "failed", message: "it was cancelled, or the supervisor was restarted" };
+    return {
+      status: "failed",
+      message:
+        operation.kind === "restore"
+          ? "it was forgotten, or the supervisor was restarted"
+          : "the supervisor was restarted",
+    };
   if (seenForMs < (isPassedOn ? PASSED_ON_MS : ADOPTED_MS)) return null;
   const where = operation.kind === "backup" ? "backup list" : "restore status";
   return {

@@ -25,6 +25,8 @@ export interface BackupsOptions {
 /** For so long a request waits to hear that its backup cannot begin. A later reason is in the report. */
 const REFUSAL_MS_MAX = 4_000;
 
+const CANCELLED = "it was cancelled";
+
 function driverOf(tool: BackupTool): BackupDriver {
   return tool.kind === "pg_basebackup" ? basebackupDriver(tool) : pgbackrestDriver(tool);
 }
@@ -42,7 +44,10 @@ export class Backups {
   #begun: Pick<BackupReport, "begun"> = {};
   #listing: Promise<Pick<BackupReport, "backups" | "running">> | null = null;
   #recovered: Promise<void> = Promise.resolve();
-  readonly #stop = new AbortController();
+  /** Operations: the request for one may come after its cancellation. */
+  readonly #cancelled = new Set<string | undefined>();
+  /** Of the last backup. Its reason says why that was given up. */
+  #stop = new AbortController();
 
   constructor(options: BackupsOptions) {
     this.#options = options;
@@ -76,9 +81,14 @@ export class Backups {
     return { running, backups: await listBackups(tool, this.#options.paths.dataDirectory) };
   }
 
-  /** Gives up the running backup. */
-  stop(): void {
-    this.#stop.abort();
+  /** Ends the running backup, which then has this problem. */
+  giveUp(why: string): void {
+    this.#stop.abort(new Error(why));
+  }
+
+  cancel(operationId: string): void {
+    this.#cancelled.add(operationId);
+    if (this.#begun.begun?.operationId === operationId) this.giveUp(CANCELLED);
   }
 
   /** @throws {RequestRefused} if the backup cannot begin. */
@@ -87,8 +97,11 @@ export class Backups {
     const { paths, installation, clock, log } = this.#options;
     if (this.#running !== null)
       throw new RequestRefused("unavailable", `a backup is being made here already: ${this.#running.name}`);
+    if (this.#cancelled.has(operationId)) throw new RequestRefused("unavailable", CANCELLED);
     const server = this.#options.server();
     if (server === null) throw notRunning();
+    this.#stop = new AbortController();
+    const { signal } = this.#stop;
     const startedAtMs = clock.wallMs();
     let name = `${new Date(startedAtMs).toISOString().slice(0, 19).replaceAll(":", "")}Z-${member}`;
     const note = (more: { readonly isComplete?: true } = {}) => {
@@ -102,7 +115,7 @@ export class Backups {
       ...{ name, member, startedAtMs, operationId, server, paths, installation, onProgress, clock, log },
       type: question.type ?? "full",
       keepsOld: question.keepsOld === true,
-      signal: this.#stop.signal,
+      signal,
       onBegun: (chosen) => {
         name = chosen;
         note();
@@ -121,7 +134,7 @@ export class Backups {
         note({ isComplete: true });
         log.info("supervisor.backup.made", { name });
       } catch (error) {
-        this.#problem = messageOf(error);
+        this.#problem = messageOf(signal.aborted ? signal.reason : error);
         log.warn("supervisor.backup.failed", { name, problem: this.#problem });
       }
       this.#running = null;

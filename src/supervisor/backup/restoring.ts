@@ -66,6 +66,7 @@ type Taken = Omit<Other, "isFading">;
 
 /** Only the data from before is left of a restore. */
 const NO_RECORD = { phase: "adopted", target: null, reached: null, position: null, problem: null } as const;
+const CANCELLED = new Error("it was cancelled");
 const RECOVERED_FIRST = "it is being recovered first; 'guacamole restore status' shows when it is ready";
 
 function keptOf({ why, found }: Taken): Kept & { readonly position: Position } {
@@ -79,6 +80,8 @@ export class Restoring {
   readonly #paths: StatePaths;
   #kept: Kept | null;
   #cancel = new AbortController();
+  /** Operations: the request for one may come after its cancellation. */
+  readonly #cancelled = new Set<string | undefined>();
   /** The present copy or recovery. It never rejects. */
   #work: Promise<void> = Promise.resolve();
   #progress: RestoreProgress | null = null;
@@ -226,6 +229,14 @@ export class Restoring {
     return this.describe();
   }
 
+  /** Stops the copy or the recovery of this operation, and removes what it has brought. */
+  cancel(operationId: string): void {
+    this.#cancelled.add(operationId);
+    const { phase, operationId: running } = this.#kept ?? {};
+    if (running === operationId && (phase === "copying" || phase === "recovering"))
+      this.#cancel.abort(CANCELLED);
+  }
+
   async #alone(change: () => Promise<void>): Promise<void> {
     if (this.#isChanging)
       throw new RequestRefused("unavailable", "another request about a restore is being carried out here");
@@ -267,6 +278,7 @@ export class Restoring {
     this.#options.data.requireRenamable();
     await requireFit(this.#options, request);
     const { target, source, history, operationId } = request;
+    if (this.#cancelled.has(operationId)) throw new RequestRefused("unavailable", CANCELLED.message);
     const kept: Kept = {
       phase: "copying",
       target,
@@ -299,7 +311,13 @@ export class Restoring {
     this.#cancel = new AbortController();
     const { clock, log } = this.#options;
     this.#progress = new RestoreProgress(this.#paths, clock, kept.backup ?? null);
-    this.#work = work(this.#cancel.signal)
+    const { signal } = this.#cancel;
+    this.#work = work(signal)
+      .catch(async (error: unknown) => {
+        if (signal.reason !== CANCELLED) throw error;
+        await removeCopy(this.#options);
+        throw CANCELLED;
+      })
       .catch((error: unknown) => {
         const problem = messageOf(error);
         log.warn("supervisor.restore.failed", { problem });

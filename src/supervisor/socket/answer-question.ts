@@ -118,6 +118,11 @@ const HANDLERS: Handlers = {
       return { restore: await restoring.adopt(question) };
     }),
   "forget-restore": async ({ restoring }) => ({ restore: await restoring.forget() }),
+
+  "cancel-work": async ({ backups, restoring }, { operationId }) => {
+    for (const work of [backups, restoring]) work.cancel(operationId);
+    return {};
+  },
 };
 
 /** @throws {RequestRefused} with the reason. */

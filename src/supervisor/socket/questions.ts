@@ -130,6 +130,9 @@ const QUESTIONS = {
     takenTimeline: optional(timelineId),
   },
   "forget-restore": {},
+
+  /** Stops the work of this operation, if it runs here. Its report says when that is over. */
+  "cancel-work": { operationId: text },
 } satisfies Record<string, Shape>;
 
 /** The fields that questions add to the supervisor's response. */

@@ -55,6 +55,7 @@ function restoreLife(): Life {
       },
       { kind: "accept-loss", ...shown, isRestored: true },
     )
+    .ann({ kind: "cancel-host-operation", operationId })
     .ann({ kind: "reinitialize-member", memberId: id(3), operationId: "op-reinit", dataId: "given-up" })
     .ann({ kind: "note-request" })
     .leader({ kind: "ask-password", memberId: id(3), isAsked: true })
