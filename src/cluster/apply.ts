@@ -10,7 +10,8 @@
 
 import { unreachable } from "../base/assert.ts";
 import { type Applied, accept, type ChangeOf, refuse } from "./applied.ts";
-import { beginHostOperation, cancelHostOperation } from "./backup/apply-host-operations.ts";
+import { beginHostOperation, beginJob, cancelHostOperation } from "./backup/apply-host-operations.ts";
+import { withJobsRecorded } from "./backup/record-jobs.ts";
 import type { Change, Command } from "./command.ts";
 import { acceptLoss, changeSpec, pause, resume } from "./failover/apply-policy.ts";
 import {
@@ -108,7 +109,7 @@ function applySafely(state: ClusterState | null, command: Command): Applied {
 
 function applyAudited(state: ClusterState | null, command: Command): Applied {
   const applied = revokedWithRoles(state, command, applyUnaudited(state, command));
-  return audited(state, command, versioned(state, command, applied));
+  return withJobsRecorded(state, command, audited(state, command, versioned(state, command, applied)));
 }
 
 function applyUnaudited(state: ClusterState | null, command: Command): Applied {
@@ -192,6 +193,7 @@ const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
   "abort-switchover": abortSwitchover,
   "begin-host-operation": beginHostOperation,
   "cancel-host-operation": cancelHostOperation,
+  "begin-job": beginJob,
   "note-request": (state) => accept(state),
   "progress-operation": progressOperation,
   "finish-operation": finishOperation,

@@ -1,5 +1,6 @@
 import type { ClusterId, Epoch, Generation, LogIndex, MemberId } from "../base/ids.ts";
 import type { Position } from "../base/lsn.ts";
+import type { DueRun, Job } from "./backup/job-records.ts";
 import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
 import type { HostOperationKind } from "./history/operation-kind.ts";
 import type { AuthorityAdvance, CertificateAuthority } from "./identity/authority-change.ts";
@@ -358,6 +359,14 @@ export type Change =
     }
   /** The member stops the work, and then ends the operation. */
   | { readonly kind: "cancel-host-operation"; readonly operationId: string }
+  /** The leader begins a backup or a rehearsal that is due. */
+  | {
+      readonly kind: "begin-job";
+      readonly job: Job;
+      readonly operationId: string;
+      readonly memberId: MemberId;
+      readonly run: DueRun;
+    }
   /** Changes nothing. It gives a request that acted only on a host, like a reload, its entry in the audit trail. */
   | { readonly kind: "note-request" }
   | { readonly kind: "abort-switchover"; readonly operationId: string; readonly reason: string }

@@ -62,6 +62,7 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "appoint", field: ["continues"], level: 6 },
   { kind: "begin-host-operation", level: 6 },
   { kind: "cancel-host-operation", level: 6 },
+  { kind: "begin-job", level: 6 },
   { kind: "note-request", level: 6 },
   { kind: "note-warnings", level: 6 },
   { kind: "note-delivery", level: 6 },

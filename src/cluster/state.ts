@@ -1,5 +1,6 @@
 import type { ClusterId, Epoch, Generation, MemberId, TimelineId } from "../base/ids.ts";
 import type { Position } from "../base/lsn.ts";
+import type { JobRecords } from "./backup/job-records.ts";
 import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
 import type { OperationKind } from "./history/operation-kind.ts";
 import type { OperationLine } from "./history/operation-lines.ts";
@@ -109,6 +110,8 @@ export interface ClusterState {
   readonly openWarnings?: readonly OpenWarning[];
   /** How far each receiver of notifications has got, up to a limit. Absent: no host has named one. */
   readonly deliveries?: readonly Delivery[];
+  /** The last backups and rehearsals, and their schedules' progress. Absent: there was none since feature level 6. */
+  readonly jobs?: JobRecords;
   /** The planned restart. Absent or null: there is none. */
   readonly restart?: PlannedRestart | null;
 }

@@ -4,6 +4,7 @@
 
 import { readlinkSync } from "node:fs";
 import { join } from "node:path";
+import type { PlanJob } from "../agent/backup/job-loop.ts";
 import { LEASE_METHOD, type LeaseGrant, parseLeaseGrant } from "../agent/failover/lease-grants.ts";
 import { LeaderLoop } from "../agent/leader-loop.ts";
 import { MemberLoop, type MemberLoopOptions } from "../agent/member-loop.ts";
@@ -71,6 +72,7 @@ export interface Dependencies {
   readonly listener: ApiListener;
   /** Reads this member's own API, as `Api.view` does. */
   readonly view: (path: string) => Promise<Response>;
+  readonly planJob: PlanJob;
   /** Where client certificates are taken. Null: the host's file names no port. */
   readonly certificateListener: ClientCertificateListener | null;
   /** The owner's certificate for the API; null: there is none. */
@@ -187,6 +189,7 @@ async function startLoops(
     selfId: memberId,
     consensus,
     memberLoop,
+    planJob: dependencies.planJob,
     local,
   });
   const called: CalledMember = {

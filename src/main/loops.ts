@@ -2,6 +2,7 @@
 
 import { ArchiveLoop } from "../agent/backup/archive-loop.ts";
 import { HostOperationsLoop } from "../agent/backup/host-operations-loop.ts";
+import { JobLoop, type PlanJob } from "../agent/backup/job-loop.ts";
 import { FormerMembers } from "../agent/former-members.ts";
 import type { MemberLoop, Reports } from "../agent/member-loop.ts";
 import { LogicalSlotLoop } from "../agent/replication/logical-slot-loop.ts";
@@ -35,6 +36,7 @@ export interface LoopParts {
   readonly selfId: MemberId;
   readonly consensus: Consensus;
   readonly memberLoop: MemberLoop;
+  readonly planJob: PlanJob;
   /** Null: a witness. */
   readonly local: OwnPostgres | null;
 }
@@ -42,7 +44,7 @@ export interface LoopParts {
 /** The loops stop in this order. They start in it too, except that `memberLoop` starts first. */
 export function declareLoops(
   { config, clock, log }: MemberProcessOptions,
-  { selfId, consensus, memberLoop, local }: LoopParts,
+  { selfId, consensus, memberLoop, planJob, local }: LoopParts,
 ): {
   readonly loops: readonly Loop[];
   readonly catalogLoop: CatalogLoop | null;
@@ -50,13 +52,14 @@ export function declareLoops(
 } {
   const common = { selfId, consensus, status: () => memberLoop.status, clock, log };
   const notifier = config.notify === null ? null : new Notifier(common, config.notify, config);
-  const monitoring = [
+  const ofEveryMember = [
+    new JobLoop({ ...common, planJob, newId }),
     new WarningWatch(common),
     ...(notifier === null ? [] : [reporting("receivers", notifier)]),
   ];
   if (local === null) {
     const obstacles = reporting("obstacles", new ObstacleWatch({ ...common, whyUnresolved, local: null }));
-    return { loops: [...monitoring, obstacles, memberLoop], catalogLoop: null, notifier };
+    return { loops: [...ofEveryMember, obstacles, memberLoop], catalogLoop: null, notifier };
   }
   const { supervisor, probe, backupTool, newCatalog } = local;
   const propose = (change: Change) => proposeFound(consensus, selfId, clock.wallMs(), change, log);
@@ -72,7 +75,7 @@ export function declareLoops(
     watch: () => subscriptionWatch,
   });
   const loops = [
-    ...monitoring,
+    ...ofEveryMember,
     reporting("breakGlass", new BreakGlassLoop({ ...common, supervisor, roles: local.breakGlassRoles })),
     reporting(
       "archive",

@@ -8,6 +8,7 @@
  */
 import { closeSync } from "node:fs";
 import { join } from "node:path";
+import type { PlanJob } from "../agent/backup/job-loop.ts";
 import type { Formed, FormRequest, Joined, JoinRequest, Refusal } from "../api/http/ports.ts";
 import { type Api, createApi } from "../api/server/create-api.ts";
 import { type ApiListener, listenApi } from "../api/server/listen-api.ts";
@@ -25,6 +26,7 @@ import { NextRelease } from "../supervisor/process/next-release.ts";
 import { ConnectionLimit } from "../supervisor/status/connection-limit.ts";
 import { openingFor } from "../supervisor/status/shared-port.ts";
 import { apiPorts } from "./api-ports.ts";
+import { jobPlanner } from "./backup/plan-job.ts";
 import { apiSocketPath } from "./config/config.ts";
 import { formatHostPort } from "./config/host-port.ts";
 import { type ControlPlane, startControlPlane, stopLoops } from "./control-plane.ts";
@@ -51,6 +53,7 @@ export class MemberProcess {
   readonly #options: MemberProcessOptions;
   #lock: number | null = null;
   #api: Api | null = null;
+  #planJob: PlanJob | null = null;
   #listener: ApiListener | null = null;
   #connectionLimit: ConnectionLimit | null = null;
   #healthRelay: HealthRelay | null = null;
@@ -174,26 +177,26 @@ export class MemberProcess {
   async #listen(isMember: boolean, ports: readonly number[]): Promise<void> {
     const { config, clock, log } = this.#options;
     const tls = await firstTls(this.#options, isMember, this.#own?.present ?? null);
-    const api = createApi(
-      apiPorts(this.#options, {
-        plane: () => this.#plane,
-        certificateListener: () => this.#certificateListener,
-        syslogForwarder: this.#syslogForwarder,
-        memberId: () => this.#memberId,
-        stalledReason: () => this.stalledReason(),
-        form: (request) => this.#form(request),
-        join: (request) => this.#join(request),
-        founding: () => this.#founder?.waitsFor ?? null,
-        startFailure: () => this.#enrolment.failure,
-        admit: async (request) => {
-          const consensus = this.#plane?.consensus;
-          if (consensus === undefined)
-            return err(refusal(503, "not-formed", "This member belongs to no cluster."));
-          return admitMember(consensus, clock, this.#recoveryEpoch, request);
-        },
-        answerDiscovery: async (question) => this.#founder?.answer(question) ?? null,
-      }),
-    );
+    const apiParts = apiPorts(this.#options, {
+      plane: () => this.#plane,
+      certificateListener: () => this.#certificateListener,
+      syslogForwarder: this.#syslogForwarder,
+      memberId: () => this.#memberId,
+      stalledReason: () => this.stalledReason(),
+      form: (request) => this.#form(request),
+      join: (request) => this.#join(request),
+      founding: () => this.#founder?.waitsFor ?? null,
+      startFailure: () => this.#enrolment.failure,
+      admit: async (request) => {
+        const consensus = this.#plane?.consensus;
+        if (consensus === undefined)
+          return err(refusal(503, "not-formed", "This member belongs to no cluster."));
+        return admitMember(consensus, clock, this.#recoveryEpoch, request);
+      },
+      answerDiscovery: async (question) => this.#founder?.answer(question) ?? null,
+    });
+    this.#planJob = jobPlanner(apiParts);
+    const api = createApi(apiParts);
     this.#founder = founderOf(this.#options, api, () => {
       if (this.#memberId === null) return this.#enrolment.isBegun ? "entering" : null;
       if (this.#plane === null) return "entering";
@@ -262,6 +265,7 @@ export class MemberProcess {
       readyFromIndex,
       listener: defined(this.#listener, "the API listens before the control plane starts"),
       view: (path) => api.view(path),
+      planJob: defined(this.#planJob, "the API listens before the control plane starts"),
       certificateListener: this.#certificateListener,
       own: this.#own,
       syslogForwarder: this.#syslogForwarder,

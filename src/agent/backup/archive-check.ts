@@ -186,7 +186,7 @@ export class ArchiveCheck {
     if (step !== null && nowMs >= this.#fetchAtMs)
       void this.#fetch(step, view, restoreCommand, memberName(state, own.memberId));
     if (step?.why === "first" && this.#looks === NO_LOOKS) return null;
-    return verdictOf(view);
+    return verdictOf(view, archive?.fromWal ?? null);
   }
 
   async #fetch({ file, why }: CheckStep, view: CheckView, restoreCommand: string, member: string) {
@@ -291,7 +291,7 @@ function endOfArchive(archive: ArchiveStatus | undefined, along: Along) {
   };
 }
 
-function verdictOf(view: CheckView): RestoreVerdict {
+function verdictOf(view: CheckView, fromWal: string | null): RestoreVerdict {
   const { commandMark, reached, missing } = view.checked;
   const oldest = oldestRestorable(view);
   const restorable =
@@ -301,5 +301,8 @@ function verdictOf(view: CheckView): RestoreVerdict {
   const told = { commandMark, restorable, ...progressOf(view) };
   if (missing === null || !isSameJson(missing.file, firstLacking(view))) return { ...told, missing: null };
   const { file, member, why } = missing;
-  return { ...told, missing: { wal: nameOf(file, view), member, why } };
+  const [wal, startLsn] = [nameOf(file, view), view.backups.at(-1)?.start.lsn ?? Infinity];
+  // If not even the first file comes back, the command may be broken, unless the primary knows that it was never archived.
+  const isGap = "lsn" in file && (file.lsn > startLsn || (file.lsn === startLsn && wal < (fromWal ?? "")));
+  return { ...told, missing: { wal, member, why, ...(isGap ? { isGap } : {}) } };
 }

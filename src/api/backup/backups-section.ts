@@ -3,6 +3,9 @@ import { type Static, t } from "elysia";
 import { formatDuration, parseDuration } from "../../base/duration.ts";
 import { whyNoSchedule, whyNoTimeZone } from "../../base/schedule.ts";
 import type { BackupsSpec, Retention } from "../../cluster/backup/backups-spec.ts";
+import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
+import type { ClusterSpec } from "../../cluster/spec/spec.ts";
+import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
 import { closed, ONE_LINE, orNull } from "../http/schema.ts";
 import { contradiction, section } from "../spec/section.ts";
 
@@ -72,7 +75,30 @@ export const backups = section("backups", {
   schema: orNull(BackupPolicySchema),
   show: describeBackupPolicy,
   read: backupsFrom,
+  checkOnServers: async (target, { snapshot }) => ({ notices: noticesOf(target, snapshot) }),
 });
+
+/** Nothing is refused for these: a spec may be applied before the hosts are ready. */
+function noticesOf(target: ClusterSpec, snapshot: ClusterSnapshot): readonly string[] {
+  const { schedule } = target.backups ?? {};
+  if (schedule === undefined) return [];
+  const hostsWith = (tool: string) =>
+    snapshot.state.members
+      .flatMap(({ id, name }) => (statusOf(snapshot, id)?.backupTool === tool ? [name] : []))
+      .join(", ");
+  const [none, plain] = [hostsWith("none"), hostsWith("pg_basebackup")];
+  return [
+    none === ""
+      ? []
+      : `No backups can be made on ${none}: guacamole.toml there has neither postgres.backup-dir nor backup.tool.`,
+    plain === "" || Object.keys(schedule).length === 1
+      ? []
+      : `Each backup on ${plain} is a full one: pg_basebackup makes no others.`,
+    restoreCommandOf(target) === ""
+      ? "No backup can be restored or rehearsed before WAL is archived, and restore_command is set."
+      : [],
+  ].flat();
+}
 
 export function describeBackupPolicy({ retention, rehearsal, ...rest }: BackupsSpec): BackupPolicy {
   const { windowMs, ...count } = retention ?? {};

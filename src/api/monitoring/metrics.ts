@@ -3,6 +3,7 @@ import type { Member } from "../../cluster/member.ts";
 import type { HostMeasures } from "../../cluster/monitoring/host-measures.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
+import { tookMs } from "../backup/describe-jobs.ts";
 import {
   type ClusterSnapshot,
   isUnreachable,
@@ -246,9 +247,18 @@ const OF_CLUSTER: readonly Metric[] = [
   }),
   single(
     "backup_last_success_seconds",
-    "When the newest backup in this host's backup-dir ended, in seconds since 1970. 0: none is there, or it cannot be read.",
+    "When the newest backup that this host sees ended, in seconds since 1970. 0: none is there, or it cannot be read.",
     ({ host }) => seconds(host.lastBackupAtMs),
   ),
+  single(
+    "rehearsal_last_success_seconds",
+    "When the last test restore succeeded, in seconds since 1970.",
+    ({ state }) => seconds(state.jobs?.rehearsal?.succeeded?.endedAtMs),
+  ),
+  single("rehearsal_duration_seconds", "How long it took, with its checks.", ({ state }) => {
+    const last = state.jobs?.rehearsal?.succeeded;
+    return last && seconds(tookMs(last));
+  }),
 
   single("raft_term", "Raft term of this member.", ({ raft }) => raft.term),
   single(

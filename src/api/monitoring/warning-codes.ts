@@ -145,6 +145,22 @@ export const STATUS_WARNINGS = {
     "The archive has other WAL under the names that this cluster writes, or refuses a timeline's history as if it had. A restore would go wrong there.",
     "If the archive belongs to this cluster alone, move the files that `guacamole status` names out of it. Otherwise give this cluster an archive of its own.",
   ),
+  "backup-failed": warning(
+    "The last backup has failed. It is tried again, ever more rarely.",
+    "`guacamole backup show` has the reason: often a destination that is full or not mounted. Remove the cause, and run `guacamole backup create`.",
+  ),
+  "backup-overdue": critical(
+    "A time of the schedule has passed by an hour or so, and no backup has succeeded since.",
+    "`guacamole backup show` has the last failure. If there is none, the cluster lacks a primary, or a backup hangs: see `guacamole operation list`.",
+  ),
+  "rehearsal-failed": critical(
+    "The last test restore has failed, so the backups may be useless.",
+    "`guacamole backup show` names the file or the check. If the backup or its WAL is damaged, run `guacamole backup create`. `guacamole backup rehearse` then ends the warning.",
+  ),
+  "rehearsal-overdue": warning(
+    "A time of the schedule has passed by an hour or so, and no test restore has succeeded since.",
+    "`guacamole backup show` has the last failure, and `guacamole backup rehearse` runs one now. It needs a backup and a primary.",
+  ),
   "archive-unreadable": warning(
     "restore_command does not return WAL that a backup needs.",
     "Try `restore_command` with that file, as PostgreSQL's system user. If the file is lost, run `guacamole backup create`.",
@@ -232,8 +248,8 @@ const ALERTS = {
     "Look for long queries on it (`pg_stat_activity`), and at its disk and network. `guacamole status` shows the lag in bytes.",
   ),
   "backup-old": warning(
-    "The newest backup in backup-dir is too old, or there is none.",
-    "`guacamole backup list` shows the last error, and `guacamole backup create` makes one. Check the timer that makes them, and that the directory is mounted.",
+    "The newest backup that a host sees is too old, or there is none.",
+    "`guacamole backup list` shows the last error, and `guacamole backup create` makes one. Check the schedule (`guacamole backup show`), and that the storage is mounted.",
   ),
 } as const satisfies Readonly<Record<string, Trouble>>;
 

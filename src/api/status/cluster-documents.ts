@@ -3,6 +3,7 @@
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
 import { ArchiveSchema } from "../backup/archive-documents.ts";
+import { JobSchema } from "../backup/job-documents.ts";
 import { CohortSchema, DurabilitySchema } from "../failover/policy-documents.ts";
 import { closed, instant, memberName, orNull } from "../http/schema.ts";
 import { MemberSchema } from "../members/member-documents.ts";
@@ -95,6 +96,8 @@ export const ClusterSchema = t.Object(
     scheduledSwitchover: orNull(ScheduledSwitchoverSchema),
     pauses: t.Array(t.String(), { description: "List the reasons why automatic failover is paused" }),
     archive: orNull(ArchiveSchema),
+    backup: orNull(JobSchema),
+    rehearsal: orNull(JobSchema),
     warnings: t.Array(WarningSchema, { description: "What is not as safe as it could be" }),
     advice: t.Array(t.Object({ text: t.String(), hint: t.String() }), {
       description: "What could be safer, and stays as it is until somebody changes it",

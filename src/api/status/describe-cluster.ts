@@ -2,6 +2,7 @@
 
 import { type ClusterState, type Cohort, memberName } from "../../cluster/state.ts";
 import { describeArchive } from "../backup/describe-archive.ts";
+import { describeJob } from "../backup/describe-jobs.ts";
 import { type ClusterSnapshot, leadingOf, writability } from "../http/cluster-snapshot.ts";
 import { firstStep } from "../http/first-step.ts";
 import { toInstant } from "../http/instant.ts";
@@ -68,6 +69,8 @@ export function describeCluster(
     scheduledSwitchover: describeScheduled(state),
     pauses: (state.pauses ?? []).map(({ reason }) => reason),
     archive: describeArchive(snapshot),
+    backup: describeJob(state, "backup", clock.wallMs()),
+    rehearsal: describeJob(state, "rehearsal", clock.wallMs()),
     warnings: describeWarnings(snapshot, toInstant(clock.wallMs())),
     advice: describeAdvice(snapshot),
     upgradeFinishesAt: upgrade === null ? null : toInstant(upgrade.finishesAtMs),

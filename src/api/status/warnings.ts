@@ -7,6 +7,7 @@ import { declaredLogicalSlots } from "../../cluster/roles/declared.ts";
 import { loginName, previousState } from "../../cluster/roles/login-pair.ts";
 import { type ClusterState, memberName, standbyNameOf } from "../../cluster/state.ts";
 import { describeForeignTimeline } from "../backup/describe-archive.ts";
+import { describeJobTroubles } from "../backup/describe-jobs.ts";
 import { describeUnreturnedWal } from "../backup/describe-restorable.ts";
 import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
 import { toInstant } from "../http/instant.ts";
@@ -62,6 +63,7 @@ export function findWarnings(snapshot: ClusterSnapshot, now: string): Warning[] 
     ...describeArchiveConflicts(snapshot),
     ...describeForeignTimeline(snapshot),
     ...describeUnreturnedWal(snapshot),
+    ...describeJobTroubles(snapshot.state, Date.parse(now)),
     ...describeKeptData(snapshot),
     ...describeCertificateProblems(snapshot),
     ...describeDifferentTls(snapshot),

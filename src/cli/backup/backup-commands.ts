@@ -10,6 +10,7 @@ import { renderTable } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { pause } from "../client/wait.ts";
 import { renderRestorable } from "../status/render-status.ts";
+import { setPolicyCommand, showPolicyCommand } from "./policy-commands.ts";
 
 const POLL_MS = 500;
 /** The primary may have to write a checkpoint first. */
@@ -23,7 +24,9 @@ export function backupCommand(ports: CliPorts) {
       "Makes backups with the tool that each host's guacamole.toml names: pg_basebackup ('backup-dir' under [postgres]), or pgBackRest ([backup]).",
     )
     .addCommand(createCommand(ports), { isDefault: true })
-    .addCommand(listCommand(ports));
+    .addCommand(listCommand(ports))
+    .addCommand(setPolicyCommand(ports))
+    .addCommand(showPolicyCommand(ports));
 }
 
 function createCommand(ports: CliPorts) {

@@ -71,7 +71,7 @@ const PANELS: readonly Panel[] = [
   }),
   stat(
     "Last backup",
-    "Age of the newest backup in backup-dir.",
+    "Age of the newest backup that a host sees.",
     `time() - (${measured("guacamole_backup_last_success_seconds")} > 0)`,
     { defaults: { unit: "s", noValue: "none" } },
   ),

@@ -2,6 +2,7 @@ import type { ArchiveDocument } from "../../api/backup/archive-documents.ts";
 import type { MemberDocument } from "../../api/members/member-documents.ts";
 import type { ClusterDocument, ScheduledSwitchoverDocument } from "../../api/status/cluster-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
+import { renderJob } from "../backup/render-jobs.ts";
 import { renderProgress } from "../client/render-operation.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 
@@ -86,6 +87,8 @@ function footnotes(cluster: ClusterDocument): string {
     ...(cluster.advice ?? []).map(({ text, hint }) => `advice: ${text}\n  ${hint}`),
     cluster.scheduledSwitchover == null ? null : renderScheduled(cluster.scheduledSwitchover),
     cluster.archive == null ? null : renderArchive(cluster.archive),
+    cluster.backup == null ? null : renderJob("backup", cluster.backup),
+    cluster.rehearsal == null ? null : renderJob("rehearsal", cluster.rehearsal),
     // Members of release 0.2.0 do not send this field.
     cluster.upgradeFinishesAt == null
       ? null

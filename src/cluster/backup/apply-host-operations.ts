@@ -5,6 +5,8 @@ import { isCancellableWork } from "../history/operation-kind.ts";
 import { line } from "../history/operation-lines.ts";
 import { beginOperation, logOperation } from "../history/operations.ts";
 import { type ClusterState, memberById, memberName } from "../state.ts";
+import type { Cause } from "./job-records.ts";
+import { withJobRecord } from "./record-jobs.ts";
 
 /** Adds the operation, before the member's host is asked to do anything. */
 export function beginHostOperation(
@@ -49,4 +51,35 @@ export function cancelHostOperation(
     { ...told, operations },
     event(command, "host-operation.cancelled", { member, kind: operation.kind, operation: operationId }),
   );
+}
+
+const CAUSES: Readonly<Record<Cause, readonly string[]>> = {
+  schedule: [],
+  first: ["the first"],
+  restore: ["after a restore"],
+  gap: ["after a gap in the archive"],
+  tablespace: ["after a new tablespace"],
+};
+
+/** The same for a run of the schedule. It is refused unless it follows the last one, so each is begun once under any leader. */
+export function beginJob(
+  state: ClusterState,
+  command: Command,
+  { job, operationId, memberId, run }: ChangeOf<"begin-job">,
+): Applied {
+  const record = state.jobs?.[job] ?? {};
+  if (run.number !== (record.turn?.number ?? 0) + 1) return refuse(state, "stale-operation");
+  const { type, cause, attempt } = run;
+  const detail = [type ?? [], CAUSES[cause], attempt === 1 ? [] : `attempt ${attempt}`].flat().join(", ");
+  const change = {
+    kind: "begin-host-operation",
+    operationId,
+    operationKind: job,
+    memberId,
+    detail,
+    attempt: operationId,
+  } as const;
+  const begun = beginHostOperation(state, command, change);
+  if (begun.state === null || !begun.outcome.ok) return begun;
+  return { ...begun, state: withJobRecord(begun.state, job, { ...record, turn: { ...run, operationId } }) };
 }

@@ -1,5 +1,8 @@
 /** When backups are made and rehearsed, and how long they are kept (`roadmap/0022-backups.md`). */
-import type { BackupType } from "./backup-tool.ts";
+
+import { DEFAULT_TIME_ZONE, nextDue, type Schedule } from "../../base/schedule.ts";
+import { BACKUP_TYPES, type BackupType } from "./backup-tool.ts";
+import type { Job } from "./job-records.ts";
 
 export interface BackupsSpec {
   /** Texts of `base/schedule.ts`. Absent: backups are made only on request. */
@@ -30,4 +33,25 @@ export interface RehearsalSpec {
 export interface RehearsalCheck {
   readonly database: string;
   readonly sql: string;
+}
+
+/** One line of a job's schedule. `type` is absent for a rehearsal. */
+export interface JobSchedule extends Schedule {
+  readonly type?: BackupType;
+}
+
+/** For backups the largest type comes first. Empty: the job runs only on request. */
+export function schedulesOf(spec: BackupsSpec | undefined, job: Job): readonly JobSchedule[] {
+  const timeZone = spec?.timeZone ?? DEFAULT_TIME_ZONE;
+  const rehearsal = spec?.rehearsal?.schedule;
+  if (job === "rehearsal") return rehearsal === undefined ? [] : [{ text: rehearsal, timeZone }];
+  return BACKUP_TYPES.flatMap((type) => {
+    const text = spec?.schedule?.[type];
+    return text === undefined ? [] : [{ text, timeZone, type }];
+  });
+}
+
+/** Infinite without a schedule. */
+export function nextOf(schedules: readonly Schedule[], afterMs: number): number {
+  return Math.min(...schedules.map((each) => nextDue(each, afterMs)));
 }

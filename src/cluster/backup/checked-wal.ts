@@ -43,8 +43,8 @@ export interface RestoreVerdict {
   /** How many files the backups need, and how many of these were returned. */
   readonly neededCount: number;
   readonly returnedCount: number;
-  /** The file at which the check stands. */
-  readonly missing: { readonly wal: string; readonly member: string; readonly why: string } | null;
+  /** The file at which the check stands. `isGap`: the newest backup needs it, and a new backup would not. */
+  readonly missing: { readonly wal: string; readonly member: string; readonly why: string; readonly isGap?: true } | null;
 }
 
 /** A member's part in the check. */

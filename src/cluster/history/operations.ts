@@ -1,6 +1,7 @@
 /** Long work in the cluster state: started, reported, ended. */
 
 import type { MemberId } from "../../base/ids.ts";
+import { JOBS } from "../backup/job-records.ts";
 import type { Command } from "../command.ts";
 import type { Member } from "../member.ts";
 import type { ClusterState, Operation } from "../state.ts";
@@ -8,8 +9,8 @@ import { HOST_OPERATIONS, isHostOperation, type OperationKind } from "./operatio
 import { type CodedLine, line, type OperationLine } from "./operation-lines.ts";
 
 const OPERATIONS_MAX = 50;
-/** Backups come from a timer, and must not push all other operations out. */
-const BACKUPS_KEPT = 10;
+/** Backups and rehearsals come by schedule, and must not push all other operations out. */
+const JOBS_KEPT = 10;
 const OPERATION_LOG_MAX = 100;
 
 interface NewOperation {
@@ -35,8 +36,10 @@ export function beginOperation(state: ClusterState, command: Command, begun: New
     phase: begun.phase,
     log: [at(command, begun.line)],
   };
-  const backups = state.operations.filter(({ kind, status }) => kind === "backup" && status !== "running");
-  const kept = state.operations.filter((each) => each !== backups.at(-BACKUPS_KEPT - 1));
+  const surplus = JOBS.map((job) =>
+    state.operations.filter(({ kind, status }) => kind === job && status !== "running").at(-JOBS_KEPT - 1),
+  );
+  const kept = state.operations.filter((each) => !surplus.includes(each));
   return { ...state, operations: [...kept.slice(1 - OPERATIONS_MAX), operation] };
 }
 

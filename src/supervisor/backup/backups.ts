@@ -95,6 +95,8 @@ export class Backups {
   async begin({ member, operationId, ...question }: Question<"make-backup">): Promise<void> {
     const driver = driverOf(toolIn(question));
     const { paths, installation, clock, log } = this.#options;
+    // A new leader repeats the request of its predecessor.
+    if (operationId !== undefined && this.#begun.begun?.operationId === operationId) return;
     if (this.#running !== null)
       throw new RequestRefused("unavailable", `a backup is being made here already: ${this.#running.name}`);
     if (this.#cancelled.has(operationId)) throw new RequestRefused("unavailable", CANCELLED);

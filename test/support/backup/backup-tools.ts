@@ -76,7 +76,7 @@ export const PGBACKREST: BackupTool = {
     await archiveBy(life, `${own} archive-push %p`, `${own} archive-get %f "%p"`);
   },
   async backUp(life) {
-    await life.command("backup", "create", "--member", (await life.primary()).name);
+    await life.command("backup", "create");
   },
 };
 

@@ -116,7 +116,7 @@ export const TEST: Lanes = [
     ...paths("test/tidy", "test/transcripts", "test/scenarios"),
     { path: RAFT_HISTORIES, environment: { SEEDS: "100" } },
     ...paths("test/simulation/raft/disk.test.ts", "test/simulation/raft/config-rules.test.ts"),
-    ...paths("test/simulation/founding"),
+    ...paths("test/simulation/founding", "test/simulation/backup"),
     { path: RAFT_BUGS, environment: { SEEDS: "20" } },
     { path: HISTORIES, environment: { CLUSTER_SEEDS: "16" } },
     ...paths("test/simulation/control-plane/sabotages.test.ts"),
@@ -198,7 +198,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   // The manual: backups, replication and security.
   "manual-recipes": onHosts(
     MANUAL,
-    ...["backup-and-restore", "pgbackrest", "lone-member", "replication", "logical-replication", "security"],
+    ...["backup-and-restore", "backup-schedule", "pgbackrest", "lone-member", "replication", "logical-replication", "security"],
     "notifications",
   ),
 

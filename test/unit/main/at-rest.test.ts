@@ -232,7 +232,10 @@ test.each([
     reports: () => [],
   });
   const options = { config: { dataDir: root, notify: null }, clock, log } as unknown as MemberProcessOptions;
-  const loops = [...declareLoops(options, { ...common, memberLoop, local }).loops, leaderLoop];
+  const loops = [
+    ...declareLoops(options, { ...common, memberLoop, local, planJob: () => expect.unreachable() }).loops,
+    leaderLoop,
+  ];
   for (const loop of loops) loop.start();
   const tooOften = await overspent(clock, budget);
   const { decision } = leaderLoop;

@@ -1,0 +1,178 @@
+/** On the leader: begins backups and rehearsals when they are due. It sleeps while the spec has no schedule. */
+import type { Clock } from "../../base/clock.ts";
+import type { MemberId } from "../../base/ids.ts";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type { Result } from "../../base/result.ts";
+import type { BackupType } from "../../cluster/backup/backup-tool.ts";
+import { schedulesOf } from "../../cluster/backup/backups-spec.ts";
+import { type DueRun, JOBS, type Job, SCHEDULE } from "../../cluster/backup/job-records.ts";
+import type { Change } from "../../cluster/command.ts";
+import type { Consensus } from "../../cluster/consensus.ts";
+import { heardStatus } from "../../cluster/monitoring/hearing.ts";
+import type { MemberStatus } from "../../cluster/observation.ts";
+import { memberName } from "../../cluster/state.ts";
+import { decideJob, gapOf } from "../../decision/backup/decide-job.ts";
+import { type Pause, WakeableLoop } from "../wakeable-loop.ts";
+
+/** Which member is to do it. */
+export interface JobRequest {
+  readonly type?: BackupType;
+  /** This one, and no other. */
+  readonly member?: string;
+  /** Another one, if there is any. */
+  readonly avoid?: string;
+  /** A standby's backup may begin at a checkpoint of some minutes ago. */
+  readonly prefersPrimary?: boolean;
+}
+
+export interface PlannedJob {
+  readonly memberId: MemberId;
+  /** Has the member begin. A second call with the same id begins nothing. @returns the reason if it has not. */
+  pass(operationId: string): Promise<Result<null, string>>;
+}
+
+/** As the API does it for a request. Changes nothing. @returns the reason if no member can do it. */
+export type PlanJob = (job: Job, request: JobRequest) => Promise<Result<PlannedJob, string>>;
+
+export interface JobLoopOptions {
+  readonly selfId: MemberId;
+  readonly consensus: Consensus;
+  readonly planJob: PlanJob;
+  readonly newId: () => string;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+const HELD_MS = 1_000;
+/** The wall clock may be set meanwhile, and gaps show only in the members' reports. */
+const LOOK_MS_MAX = 10_000;
+/** The check asks again after 10 s, so an archive that was away for a moment costs no backup. */
+const GAP_MS = 25_000;
+const DEADLINE_MS = 5_000;
+
+export class JobLoop {
+  readonly #options: JobLoopOptions;
+  readonly #loop: WakeableLoop;
+  #gap: { readonly wal: string; readonly sinceMs: number } | null = null;
+  /** By job: the last operation that this process has passed to its member. */
+  readonly #passed = new Map<Job, string>();
+  /** Jobs whose members are being asked. That may take a minute, and holds up neither the other job nor the member's end. */
+  readonly #busy = new Set<Job>();
+
+  constructor(options: JobLoopOptions) {
+    this.#options = options;
+    this.#loop = new WakeableLoop(options.clock, async () => this.#turn());
+  }
+
+  start(): void {
+    const { consensus } = this.#options;
+    this.#loop.startWith(consensus, () => (this.#isInCharge() ? `${consensus.appliedIndex}` : ""));
+  }
+
+  stop(): Promise<void> {
+    return this.#loop.stop();
+  }
+
+  #isInCharge(): boolean {
+    const { raft, state } = this.#options.consensus;
+    const { backups } = state.spec;
+    const isScheduled = backups !== undefined && JOBS.some((job) => schedulesOf(backups, job).length > 0);
+    return isScheduled && raft.role === "leader" && raft.isReady;
+  }
+
+  #turn(): Pause {
+    if (!this.#isInCharge()) return { until: () => this.#isInCharge() };
+    const { consensus, selfId, clock } = this.#options;
+    const { state, observations } = consensus;
+    const hearing = { selfId, state, observations, nowMs: clock.nowMs() };
+    const statuses = state.members.flatMap(({ id }) => heardStatus(hearing, id) ?? []);
+    const view = { state, statuses, lastingGap: this.#lastingGap(statuses), nowWallMs: clock.wallMs() };
+    const pauses = JOBS.map((job) => {
+      // The backup comes first: a rehearsal of the same time waits for it.
+      if (this.#busy.has(job) || (this.#busy.has("backup") && !this.#runs("backup"))) return HELD_MS;
+      const decision = decideJob(view, job);
+      if (decision.kind === "begin") this.#beside(job, () => this.#begin(job, decision.run));
+      else if (this.#isUnpassed(job, statuses)) this.#beside(job, () => this.#passAgain(job));
+      return decision.kind === "hold" && decision.reason === "not-due"
+        ? decision.untilMs - view.nowWallMs
+        : HELD_MS;
+    });
+    return Math.min(LOOK_MS_MAX, ...pauses);
+  }
+
+  #lastingGap(statuses: readonly MemberStatus[]): string | null {
+    const { consensus, clock } = this.#options;
+    const wal = gapOf({ state: consensus.state, statuses });
+    if (wal !== (this.#gap?.wal ?? null)) this.#gap = wal === null ? null : { wal, sinceMs: clock.nowMs() };
+    return this.#gap !== null && clock.nowMs() - this.#gap.sinceMs >= GAP_MS ? wal : null;
+  }
+
+  #beside(job: Job, work: () => Promise<void>): void {
+    this.#busy.add(job);
+    void work()
+      .catch((error: unknown) =>
+        this.#options.log.warn("schedule.not-begun", { job, problem: messageOf(error) }),
+      )
+      .finally(() => this.#busy.delete(job));
+  }
+
+  /** If no member can do it, that is an operation that has failed: so it has its event and its warning, and is tried again. */
+  async #begin(job: Job, run: DueRun): Promise<void> {
+    const { consensus, selfId, planJob, newId, log } = this.#options;
+    const failedOn = consensus.state.jobs?.[job]?.turn?.failure?.member;
+    const planned = await planJob(job, {
+      ...(run.type === undefined ? {} : { type: run.type }),
+      ...(failedOn === undefined ? {} : { avoid: failedOn }),
+      prefersPrimary: run.cause === "gap",
+    });
+    const operationId = newId();
+    const memberId = planned.ok ? planned.value.memberId : selfId;
+    await this.#propose({ kind: "begin-job", job, operationId, memberId, run });
+    log.info("schedule.begun", { job, cause: run.cause, attempt: run.attempt, operation: operationId });
+    await this.#pass(job, operationId, planned);
+  }
+
+  #runs(job: Job) {
+    const { jobs, operations } = this.#options.consensus.state;
+    return operations.find(({ id, status }) => id === jobs?.[job]?.turn?.operationId && status === "running");
+  }
+
+  /** A former leader may have ended between the record and the request to the member. */
+  #isUnpassed(job: Job, statuses: readonly MemberStatus[]): boolean {
+    const operation = this.#runs(job);
+    if (operation?.phase !== "starting" || this.#passed.get(job) === operation.id) return false;
+    return statuses.some(({ memberId }) => memberId === operation.memberId);
+  }
+
+  async #passAgain(job: Job): Promise<void> {
+    const { consensus, planJob } = this.#options;
+    const [operation, type] = [this.#runs(job), consensus.state.jobs?.[job]?.turn?.type];
+    if (operation === undefined) return;
+    const member = memberName(consensus.state, operation.memberId);
+    await this.#pass(
+      job,
+      operation.id,
+      await planJob(job, { member, ...(type === undefined ? {} : { type }) }),
+    );
+  }
+
+  async #pass(job: Job, operationId: string, planned: Result<PlannedJob, string>): Promise<void> {
+    this.#passed.set(job, operationId);
+    const passed = planned.ok ? await planned.value.pass(operationId) : planned;
+    if (passed.ok) return;
+    // If the end is not committed, the next turn asks again.
+    this.#passed.delete(job);
+    await this.#propose({ kind: "finish-operation", operationId, status: "failed", message: passed.error });
+  }
+
+  async #propose(change: Change): Promise<void> {
+    const { consensus, newId, clock } = this.#options;
+    const result = await consensus.propose(
+      { id: newId(), atMs: clock.wallMs(), by: SCHEDULE, change },
+      DEADLINE_MS,
+    );
+    if (result.kind !== "applied") throw new Error(result.reason);
+    if (!result.outcome.ok) throw new Error(result.outcome.code);
+  }
+}

@@ -1,0 +1,86 @@
+/** What `status` says of backups and rehearsals, by the record of their operations. */
+import { formatDuration } from "../../base/duration.ts";
+import { nextOf, schedulesOf } from "../../cluster/backup/backups-spec.ts";
+import { JOBS, type Job, type JobResult, retryAtMs } from "../../cluster/backup/job-records.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { toInstant } from "../http/instant.ts";
+import { lineText } from "../http/line-sentences.ts";
+import type { Warning } from "../status/warning.ts";
+import type { JobDocument } from "./job-documents.ts";
+
+const GRACE_MS_MIN = 60_000;
+const GRACE_MS_MAX = 3_600_000;
+
+const COMMANDS = { backup: "guacamole backup create", rehearsal: "guacamole backup rehearse" } as const;
+
+/** Null: none has run, and there is no schedule. */
+export function describeJob({ spec, jobs }: ClusterState, job: Job, nowWallMs: number): JobDocument | null {
+  const { succeeded, failed } = jobs?.[job] ?? {};
+  const nextMs = nextOf(schedulesOf(spec.backups, job), nowWallMs);
+  if (succeeded === undefined && failed === undefined && nextMs === Infinity) return null;
+  return {
+    succeeded: describeResult(succeeded),
+    failed: describeResult(failed),
+    nextAt: nextMs === Infinity ? null : toInstant(nextMs),
+  };
+}
+
+function describeResult(result: JobResult | undefined): JobDocument["succeeded"] {
+  if (result === undefined) return null;
+  const { operationId: operation, member, endedAtMs, line } = result;
+  return { operation, member, endedAt: toInstant(endedAtMs), tookMs: tookMs(result), text: lineText(line) };
+}
+
+/** Its beginning and its end may be by the clocks of two hosts. */
+export function tookMs({ startedAtMs, endedAtMs }: JobResult): number {
+  return Math.max(0, endedAtMs - startedAtMs);
+}
+
+export function describeJobTroubles(state: ClusterState, nowWallMs: number): Warning[] {
+  return JOBS.flatMap((job) => [...describeFailure(state, job), ...describeOverdue(state, job, nowWallMs)]);
+}
+
+/** Without a schedule, a failed backup is news only to the person who asked for it. A failed rehearsal is about all backups. */
+function describeFailure({ spec, jobs }: ClusterState, job: Job): Warning[] {
+  const record = jobs?.[job] ?? {};
+  const isScheduled = schedulesOf(spec.backups, job).length > 0;
+  if (record.failed === undefined || (job === "backup" && !isScheduled)) return [];
+  const { endedAtMs, line, operationId } = record.failed;
+  const retryMs = isScheduled ? retryAtMs(job, record) : Infinity;
+  const again = retryMs === Infinity ? "" : ` It is tried again by ${toInstant(retryMs)}.`;
+  return [
+    {
+      code: `${job}-failed`,
+      reporters: [],
+      text: `The last ${job} failed at ${toInstant(endedAtMs)}: ${lineText(line).replace(/\.$/, "")}.${again}`,
+      hint: `'guacamole operation show ${operationId}' has its log. Remove the cause, and run '${COMMANDS[job]}'.`,
+    },
+  ];
+}
+
+/** A time of the schedule has passed without a success, by more than a run takes. */
+function describeOverdue({ spec, jobs, operations, reign }: ClusterState, job: Job, nowWallMs: number): Warning[] {
+  const schedules = schedulesOf(spec.backups, job);
+  if (schedules.length === 0 || reign === null) return [];
+  const { sinceMs = nowWallMs, succeeded, failed } = jobs?.[job] ?? {};
+  // A time in the future is of a wrong clock, and excuses nothing.
+  const known = [sinceMs, succeeded?.startedAtMs ?? 0].filter((ms) => ms <= nowWallMs + GRACE_MS_MAX);
+  const dueMs = nextOf(schedules, Math.max(0, ...known));
+  const graceMs = Math.min(GRACE_MS_MAX, Math.max(GRACE_MS_MIN, nextOf(schedules, dueMs) - dueMs));
+  const runs = operations.some(({ kind, status }) => kind === job && status === "running");
+  // Nobody knows how long the first one takes.
+  if (runs && succeeded === undefined && failed === undefined) return [];
+  if (nowWallMs < dueMs + graceMs + 2 * (succeeded === undefined ? 0 : tookMs(succeeded))) return [];
+  const last =
+    succeeded === undefined
+      ? "None has ever succeeded"
+      : `The last one succeeded at ${toInstant(succeeded.endedAtMs)}, and took ${formatDuration(tookMs(succeeded))}`;
+  return [
+    {
+      code: `${job}-overdue`,
+      reporters: [],
+      text: `A ${job} was due at ${toInstant(dueMs)}, and ${runs ? "one is still running" : "none has succeeded since"}. ${last}.`,
+      hint: `The schedule needs a Raft leader and a primary. 'guacamole operation list' shows the attempts, and '${COMMANDS[job]}' makes one now.`,
+    },
+  ];
+}

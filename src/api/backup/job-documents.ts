@@ -1,0 +1,29 @@
+/** The last and the next backup or rehearsal. */
+import type { Static } from "@sinclair/typebox";
+import { t } from "elysia";
+import { instant, orNull } from "../http/schema.ts";
+
+const JobResultSchema = t.Object(
+  {
+    operation: t.String(),
+    member: t.String({ description: "On whose host it ran" }),
+    endedAt: instant,
+    tookMs: t.Number(),
+    text: t.String({ description: "The last line of the operation's log" }),
+  },
+  { title: "JobResult" },
+);
+
+export const JobSchema = t.Object(
+  {
+    succeeded: orNull(JobResultSchema),
+    failed: orNull(JobResultSchema),
+    nextAt: orNull(t.String({ format: "date-time", description: "The next time of its schedule" })),
+  },
+  {
+    title: "Job",
+    description: "The last run that succeeded, and the last one since that failed. Null: none has run, and there is no schedule",
+  },
+);
+
+export type JobDocument = Static<typeof JobSchema>;

@@ -1,0 +1,98 @@
+/** `guacamole backup set` and `show`: the spec's section `backups`. */
+import type { BackupPolicy } from "../../api/backup/backups-section.ts";
+import { clientCommand, openClient, printResult, REASON } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { withoutControls } from "../client/render-table.ts";
+import type { Client } from "../client/typed-client.ts";
+import { numberFromOne } from "../client/typed-values.ts";
+import { renderJob } from "./render-jobs.ts";
+
+/** Takes a setting out. */
+const OFF = "off";
+
+export function setPolicyCommand(ports: CliPorts) {
+  return clientCommand("set")
+    .summary("set when backups are made and rehearsed, and how long they are kept")
+    .description(
+      `Changes the settings that are named; '${OFF}' takes one out. A schedule is a line as in crontab (minute, hour, day, month, weekday), or an interval such as 'every 6h'. Without any backup, the first one begins at once.`,
+    )
+    .option("--full <schedule>", "when a full backup is made")
+    .option("--differential <schedule>", "when the changes since the last full backup are saved (pgBackRest)")
+    .option("--incremental <schedule>", "when the changes since the last backup are saved (pgBackRest)")
+    .option("--rehearse <schedule>", "when the newest backup is restored for a test")
+    .option("--time-zone <zone>", "of these schedules, such as Europe/Berlin (default: UTC)")
+    .option("--keep <duration>", "every moment of this time stays restorable; older backups and WAL are REMOVED")
+    .option("--keep-full <count>", "so many full backups stay; older backups and WAL are REMOVED", (text) =>
+      text === OFF ? OFF : numberFromOne(text),
+    )
+    .option(...REASON)
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole backup set --full '0 2 * * *' --keep 14d --rehearse '0 4 * * sun'\n  guacamole backup set --full '0 2 * * sun' --incremental 'every 6h' --time-zone Europe/Berlin\n  guacamole backup set --keep off",
+    )
+    .action(async (options) => {
+      const { full, differential, incremental, rehearse, timeZone, keep, keepFull } = options;
+      if ([full, differential, incremental, rehearse, timeZone, keep, keepFull].every((each) => each === undefined))
+        throw new CliError(EXIT.usage, "Name a setting, for instance --full '0 2 * * *'.", "'guacamole backup show' shows them.");
+      const client = await openClient(ports, options);
+      const { generation, spec } = await client.get("/v1/spec");
+      const present = spec.backups ?? {};
+      const backups = {
+        ...changed(present, { timeZone }),
+        schedule: changed(present.schedule, { full, differential, incremental }),
+        retention: changed(present.retention, { window: keep, fullBackups: keepFull }),
+        rehearsal: changed(present.rehearsal, { schedule: rehearse }),
+      };
+      const { notices } = await client.put("/v1/spec", { body: { backups }, ifMatch: generation, reason: options.reason });
+      printResult(ports, options.output, { ...(await readPolicy(client)), notices }, renderPolicy);
+    });
+}
+
+type Changes<Fields> = { readonly [Name in keyof Fields]?: Fields[Name] | typeof OFF | undefined };
+
+function changed<Fields extends object>(present: Fields | undefined, changes: Changes<NoInfer<Fields>>): Fields {
+  const named = Object.entries(changes).filter(([, value]) => value !== undefined);
+  const all = Object.entries({ ...present, ...Object.fromEntries(named) });
+  return Object.fromEntries(all.filter(([, value]) => value !== OFF)) as Fields;
+}
+
+export function showPolicyCommand(ports: CliPorts) {
+  return clientCommand("show")
+    .summary("show schedule and retention, and the last backup and rehearsal")
+    .description("Shows the schedule and the retention, and how the last backup and the last rehearsal went.")
+    .addHelpText("after", "\nExample:\n  guacamole backup show")
+    .action(async (options) => {
+      const policy = await readPolicy(await openClient(ports, options));
+      printResult(ports, options.output, { ...policy, notices: [] }, renderPolicy);
+    });
+}
+
+async function readPolicy(client: Client) {
+  // Members of 0.3.0 send neither job.
+  const [{ spec }, { backup = null, rehearsal = null }] = [await client.get("/v1/spec"), await client.get("/v1/cluster")];
+  const policy: BackupPolicy = spec.backups ?? {};
+  return { policy, backup, rehearsal };
+}
+
+type Shown = Awaited<ReturnType<typeof readPolicy>> & { readonly notices: readonly string[] };
+
+function renderPolicy({ policy, backup, rehearsal, notices }: Shown): string {
+  const { schedule = {}, retention = {}, timeZone = "UTC" } = policy;
+  const kept = [retention.window ?? [], retention.fullBackups === undefined ? [] : `${retention.fullBackups} full`].flat();
+  const rows = {
+    full: schedule.full ?? "on request",
+    differential: schedule.differential,
+    incremental: schedule.incremental,
+    rehearse: policy.rehearsal?.schedule ?? "on request",
+    "time zone": timeZone,
+    keep: kept.join(", and at least ") || "guacamole removes nothing",
+  };
+  const jobs = Object.entries({ backup, rehearsal }).flatMap(([label, job]) => {
+    if (job === null) return [];
+    const failure = job.failed === null ? [] : `  since then one failed at ${job.failed.endedAt}: ${job.failed.text}`;
+    return [renderJob(label, job), failure].flat();
+  });
+  const settings = Object.entries(rows).flatMap(([name, value]) => (value === undefined ? [] : `  ${name.padEnd(14)}${value}`));
+  return `${[...settings, ...jobs, ...notices].map(withoutControls).join("\n")}\n`;
+}

@@ -1,0 +1,73 @@
+/**
+ * What became of backups and rehearsals, and how far their schedules have got (`roadmap/0022-backups.md`). Operations are soon pushed out
+ * of their list, so the last results are kept here.
+ */
+import type { OperationLine } from "../history/operation-lines.ts";
+import type { BackupType } from "./backup-tool.ts";
+
+export const JOBS = ["backup", "rehearsal"] as const;
+
+/** The author of the operations that a schedule begins. No member or token has such a name. */
+export const SCHEDULE = "the schedule";
+
+/** Each is also a kind of operation. */
+export type Job = (typeof JOBS)[number];
+
+export type JobRecords = Readonly<Partial<Record<Job, JobRecord>>>;
+
+export interface JobRecord {
+  /** When its schedule was last changed. Earlier times are not made up. Absent: it has none. */
+  readonly sinceMs?: number;
+  /** The last run that the schedule began. */
+  readonly turn?: Turn;
+  readonly succeeded?: JobResult;
+  /** Absent: none has failed since the last success. */
+  readonly failed?: JobResult;
+  /** A restore or a recovery has come since the last backup began. The list has the operations that began before it, and do not count. */
+  readonly outdatedBut?: readonly string[];
+}
+
+/** Why a run is due. `first`: there is no backup. `gap`, `tablespace`: the newest backup cannot be recovered to the present. */
+export type Cause = "schedule" | "first" | "restore" | "gap" | "tablespace";
+
+/** A run as the leader proposes it. */
+export interface DueRun {
+  /** One more than the last turn's. `apply` accepts each number once, so two leaders cannot begin the same run. */
+  readonly number: number;
+  /** All times of the schedule up to this one are served by it. */
+  readonly servesMs: number;
+  readonly cause: Cause;
+  /** Of a backup. */
+  readonly type?: BackupType;
+  /** From 1. */
+  readonly attempt: number;
+  /** The WAL file that the archive lacks. */
+  readonly gap?: string;
+}
+
+export interface Turn extends DueRun {
+  readonly operationId: string;
+  /** Absent: it runs, has succeeded, or was cancelled. */
+  readonly failure?: { readonly atMs: number; readonly member: string };
+}
+
+export interface JobResult {
+  readonly operationId: string;
+  readonly member: string;
+  readonly startedAtMs: number;
+  readonly endedAtMs: number;
+  /** The last line of the operation's log. */
+  readonly line: OperationLine;
+}
+
+const FIRST_RETRY_MS = 10_000;
+const RETRY_MS_MAX = 24 * 3_600_000;
+/** A rehearsal that fails again and again has found something. */
+const REHEARSAL_ATTEMPTS_MAX = 3;
+
+/** Ever more rarely: an attempt may copy for hours before it fails. Infinite: there is none. */
+export function retryAtMs(job: Job, { turn }: JobRecord): number {
+  if (turn?.failure === undefined || (job === "rehearsal" && turn.attempt >= REHEARSAL_ATTEMPTS_MAX))
+    return Infinity;
+  return turn.failure.atMs + Math.min(RETRY_MS_MAX, FIRST_RETRY_MS * 4 ** (turn.attempt - 1));
+}

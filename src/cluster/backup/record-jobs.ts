@@ -1,0 +1,88 @@
+/** Keeps the records of backups and rehearsals up to date. */
+import { isSameJson } from "../../base/json-hash.ts";
+import type { Applied } from "../applied.ts";
+import type { Command } from "../command.ts";
+import { type ClusterState, memberName, type Operation } from "../state.ts";
+import { schedulesOf } from "./backups-spec.ts";
+import { JOBS, type Job, type JobRecord } from "./job-records.ts";
+
+/** The state with a change to one job's record. */
+export function withJobRecord(state: ClusterState, job: Job, record: JobRecord): ClusterState {
+  return { ...state, jobs: { ...state.jobs, [job]: record } };
+}
+
+/** Keeps the records by comparing the state before and after each command, so that no way to end an operation is forgotten. */
+export function withJobsRecorded(before: ClusterState | null, command: Command, applied: Applied): Applied {
+  const { state } = applied;
+  if (before === null || state === null || state === before || state.featureLevel < 6) return applied;
+  const recorded = JOBS.reduce((at, job) => {
+    const present = at.jobs?.[job] ?? {};
+    const ended = endedBetween(before, state, job).reduce(
+      (record, each) => withResult(state, record, each),
+      present,
+    );
+    const scheduled = withSince(ended, before, state, job, command.atMs);
+    const record = job === "backup" ? withOutdated(scheduled, before, state) : scheduled;
+    return record === present ? at : withJobRecord(at, job, record);
+  }, state);
+  return recorded === state ? applied : { ...applied, state: recorded };
+}
+
+function running({ operations }: ClusterState, job: Job): readonly string[] {
+  return operations.flatMap(({ id, kind, status }) => (kind === job && status === "running" ? [id] : []));
+}
+
+function endedBetween(before: ClusterState, after: ClusterState, job: Job): readonly Operation[] {
+  if (before.operations === after.operations) return [];
+  const ran = running(before, job);
+  return after.operations.filter(({ id, status }) => status !== "running" && ran.includes(id));
+}
+
+function withResult(state: ClusterState, record: JobRecord, operation: Operation): JobRecord {
+  const { id: operationId, memberId, startedAtMs, finishedAtMs, status, log } = operation;
+  const line = log.at(-1);
+  if (line === undefined || finishedAtMs === null || isCalledOff(operation)) return record;
+  const member = memberName(state, memberId);
+  const result = { operationId, member, startedAtMs, endedAtMs: finishedAtMs, line };
+  const { failed, outdatedBut, turn, ...rest } = record;
+  if (status === "succeeded")
+    return {
+      ...rest,
+      ...(turn === undefined ? {} : { turn }),
+      ...(outdatedBut?.includes(operationId) === true ? { outdatedBut } : {}),
+      succeeded: result,
+    };
+  const failure = { atMs: finishedAtMs, member };
+  return {
+    ...record,
+    ...(turn?.operationId === operationId ? { turn: { ...turn, failure } } : {}),
+    failed: result,
+  };
+}
+
+/** Its end says nothing of the backups. */
+function isCalledOff({ status, log, cancelledBy }: Operation): boolean {
+  return status === "failed" && (cancelledBy !== undefined || log.at(-1)?.code === "operation.left-behind");
+}
+
+function withSince(
+  record: JobRecord,
+  before: ClusterState,
+  after: ClusterState,
+  job: Job,
+  atMs: number,
+): JobRecord {
+  if (before.spec.backups === after.spec.backups) return record;
+  const schedules = schedulesOf(after.spec.backups, job);
+  if (isSameJson(schedulesOf(before.spec.backups, job), schedules)) return record;
+  const { sinceMs, ...rest } = record;
+  return schedules.length === 0 ? rest : { ...rest, sinceMs: atMs };
+}
+
+function withOutdated(record: JobRecord, before: ClusterState, after: ClusterState): JobRecord {
+  const isReplaced =
+    before.replacedHistories !== after.replacedHistories || before.epochFloor !== after.epochFloor;
+  if (!isReplaced || after.spec.backups?.schedule === undefined) return record;
+  const last = record.turn === undefined ? [] : [record.turn.operationId];
+  return { ...record, outdatedBut: [...last, ...running(after, "backup")] };
+}

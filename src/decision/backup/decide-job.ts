@@ -1,0 +1,156 @@
+/**
+ * Whether the leader begins a backup or a rehearsal now (`roadmap/0022-backups.md`). Times are those of its wall clock, because people set
+ * schedules by such a clock.
+ */
+import { lastDue } from "../../base/schedule.ts";
+import { BACKUP_TYPES, type BackupType } from "../../cluster/backup/backup-tool.ts";
+import { type JobSchedule, nextOf, schedulesOf } from "../../cluster/backup/backups-spec.ts";
+import type { CheckStatus } from "../../cluster/backup/checked-wal.ts";
+import {
+  type Cause,
+  type DueRun,
+  type Job,
+  type JobRecord,
+  retryAtMs,
+  type Turn,
+} from "../../cluster/backup/job-records.ts";
+import type { MemberStatus } from "../../cluster/observation.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+
+export interface JobView {
+  readonly state: ClusterState;
+  /** Of the members that are heard. */
+  readonly statuses: readonly MemberStatus[];
+  /** A file that the newest backup needs, and that the archive has lacked for a while (`gapOf`). Null: there is none. */
+  readonly lastingGap: string | null;
+  readonly nowWallMs: number;
+}
+
+export type JobDecision =
+  | { readonly kind: "begin"; readonly run: DueRun }
+  /** `not-due` has the time at which that ends, unless something happens before. */
+  | { readonly kind: "hold"; readonly reason: "not-due"; readonly untilMs: number }
+  | { readonly kind: "hold"; readonly reason: "running" | "no-primary" | "restoring" | "backup-first" };
+
+/** A time in the state that is further ahead comes from a wrong clock, and must not keep backups off until then. */
+const AHEAD_MS_MAX = 3_600_000;
+
+type Due = Omit<DueRun, "number">;
+
+export function decideJob(view: JobView, job: Job): JobDecision {
+  const { state, nowWallMs } = view;
+  const schedules = schedulesOf(state.spec.backups, job);
+  const record = state.jobs?.[job] ?? {};
+  const due = schedules.length === 0 ? null : dueOf(view, job, schedules);
+  if (due === null) {
+    const untilMs = Math.min(
+      nextOf(schedules, nowWallMs),
+      schedules.length === 0 ? Infinity : retryAtMs(job, record),
+    );
+    return { kind: "hold", reason: "not-due", untilMs };
+  }
+  const reason = whyNotNow(view, job);
+  if (reason !== null) return { kind: "hold", reason };
+  return { kind: "begin", run: { ...due, number: (record.turn?.number ?? 0) + 1 } };
+}
+
+function dueOf(view: JobView, job: Job, schedules: readonly JobSchedule[]): Due | null {
+  const { state, nowWallMs } = view;
+  const record = state.jobs?.[job] ?? {};
+  const { turn, sinceMs = nowWallMs } = record;
+  const afterMs = Math.max(
+    ...[sinceMs, turn?.servesMs ?? sinceMs].filter((ms) => !isAhead(ms, nowWallMs)),
+    0,
+  );
+  // Times that were missed are made up by one run, of the largest type among them.
+  const missed = schedules.find((each) => lastDue(each, afterMs, nowWallMs) !== null);
+  const servesMs = Math.max(afterMs, nowWallMs);
+  const unfinished = turn?.failure === undefined ? null : turn;
+  const cause = job === "backup" ? causeBesideSchedule(view, record) : null;
+  if (cause !== null && cause.cause !== unfinished?.cause)
+    return { servesMs, type: "full", attempt: 1, ...cause };
+  if (missed !== undefined) {
+    const types = [missed.type, unfinished?.type, cause === null ? undefined : "full"] as const;
+    return { servesMs, cause: cause?.cause ?? "schedule", attempt: 1, ...largestOf(types) };
+  }
+  if (unfinished === null) return null;
+  const retryMs = retryAtMs(job, record);
+  const isWaiting =
+    nowWallMs < retryMs && !(retryMs < Infinity && isAhead(unfinished.failure?.atMs ?? 0, nowWallMs));
+  return isWaiting ? null : again(unfinished, servesMs);
+}
+
+function isAhead(atMs: number, nowWallMs: number): boolean {
+  return atMs > nowWallMs + AHEAD_MS_MAX;
+}
+
+function largestOf(types: readonly (BackupType | undefined)[]): Pick<Due, "type"> {
+  const type = BACKUP_TYPES.find((each) => types.includes(each));
+  return type === undefined ? {} : { type };
+}
+
+function again({ number, operationId, failure, attempt, ...same }: Turn, servesMs: number): Due {
+  return { ...same, servesMs, attempt: attempt + 1 };
+}
+
+/** Each is acted on once: a backup that does not help, or that an operator has cancelled, is not made again and again. */
+function causeBesideSchedule(
+  view: JobView,
+  record: JobRecord,
+): { readonly cause: Cause; readonly gap?: string } | null {
+  const { turn, outdatedBut } = record;
+  if (outdatedBut !== undefined && (turn?.cause !== "restore" || outdatedBut.includes(turn.operationId)))
+    return { cause: "restore" };
+  if (turn === undefined && !hasBackup(view)) return { cause: "first" };
+  const gap = view.lastingGap;
+  if (gap !== null && gap !== turn?.gap) return { cause: "gap", gap };
+  const primary = view.statuses.find(({ memberId }) => memberId === view.state.reign?.primaryId)?.archive
+    ?.check;
+  const lacksTablespace = primary?.lacksTablespace === true && isUpToDate(primary, record);
+  return lacksTablespace && turn?.cause !== "tablespace" ? { cause: "tablespace" } : null;
+}
+
+function hasBackup({ state, statuses }: JobView): boolean {
+  return (
+    state.jobs?.backup?.succeeded !== undefined ||
+    statuses.some(({ archive }) => archive?.check?.newestBackupAtMs != null)
+  );
+}
+
+/** A member lists the backups only now and then. */
+function isUpToDate({ newestBackupAtMs }: CheckStatus, { succeeded }: JobRecord): boolean {
+  return newestBackupAtMs === null || newestBackupAtMs >= (succeeded?.startedAtMs ?? 0);
+}
+
+/** The file at which recovery of the newest backup would end, if a new backup would help. Null: none is known. */
+export function gapOf({ state, statuses }: Pick<JobView, "state" | "statuses">): string | null {
+  const record = state.jobs?.backup ?? {};
+  const checks = statuses.flatMap(({ archive }) => archive?.check ?? []);
+  const missing = checks.find((check) => check.verdict !== null && isUpToDate(check, record))?.verdict
+    ?.missing;
+  return missing?.isGap === true ? missing.wal : null;
+}
+
+function whyNotNow(view: JobView, job: Job): "running" | "no-primary" | "restoring" | "backup-first" | null {
+  const { state, statuses } = view;
+  const { reign, operations } = state;
+  const runs = (kind: string) => operations.filter((each) => each.kind === kind && each.status === "running");
+  if (runs(job).length > 0) return "running";
+  if (runs("restore-adopt").length > 0 || (job === "rehearsal" && runs("restore").length > 0))
+    return "restoring";
+  // A change of the primary would break the run, and after a restore the standbys still have the old data.
+  const primary = statuses.find(({ memberId }) => memberId === reign?.primaryId);
+  const isSettled = reign?.fence === null && reign.lineage !== null && state.switchover === null;
+  if (!isSettled || primary?.postgres.kind !== "primary") return "no-primary";
+  if (job === "backup") return null;
+  // A backup of the same time is the one to rehearse. A later one is not waited for, or busy schedules would leave no turn.
+  const record = state.jobs?.rehearsal ?? {};
+  const dueMs = nextOf(
+    schedulesOf(state.spec.backups, job),
+    Math.max(record.sinceMs ?? 0, record.turn?.servesMs ?? 0),
+  );
+  const { succeeded, failed } = state.jobs?.backup ?? {};
+  const isSameTime = runs("backup").length > 0 && ((failed ?? succeeded)?.endedAtMs ?? 0) < dueMs;
+  const isFirstAwaited = !hasBackup(view) && state.spec.backups?.schedule !== undefined;
+  return isSameTime || isFirstAwaited ? "backup-first" : null;
+}

@@ -1,0 +1,56 @@
+import { afterEach, beforeEach, expect, test } from "bun:test";
+import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { applyCommands } from "../../api/fixture.ts";
+import { type FakeMember, startFakeMember } from "../fake-member.ts";
+
+let member: FakeMember;
+const atLevel = (featureLevel: number) => {
+  member.fake.state = { ...(member.fake.state as ClusterState), featureLevel };
+};
+beforeEach(async () => {
+  member = await startFakeMember();
+  applyCommands(member.fake);
+  atLevel(6);
+});
+afterEach(() => member.close());
+
+const set = (...args: string[]) => member.guacamole(["backup", "set", ...args]);
+const stored = () => member.fake.state?.spec.backups;
+
+test("each setting changes alone, and 'off' takes it out", async () => {
+  const first = await set("--full", "0 2 * * *", "--keep", "14 days", "--time-zone", "Europe/Berlin");
+  expect(first.out).toMatch(
+    /keep +14d\nbackup: none has succeeded yet; the next is due at \S+\nNo backup can be restored/,
+  );
+  await set("--keep-full", "3", "--rehearse", "@weekly", "--time-zone", "off");
+  expect(stored()).toEqual({
+    schedule: { full: "0 2 * * *" },
+    retention: { windowMs: 14 * 86_400_000, fullBackups: 3 },
+    rehearsal: { schedule: "@weekly" },
+  });
+  await set("--full", "off", "--keep", "off", "--keep-full", "off", "--rehearse", "off");
+  expect(stored()).toBeUndefined();
+  expect((await member.guacamole(["backup", "show"])).out).toContain("guacamole removes nothing");
+});
+
+test.each([
+  [[], "Name a setting"],
+  [["--full", "0 2 * *"], "'0 2 * * *' is each day at 02:00"],
+  [["--incremental", "@hourly"], "it needs 'full'"],
+  [["--keep", "14"], "has no unit"],
+  [["--keep-full", "0"], "--keep-full"],
+  [["--full", "@daily", "--time-zone", "Berlin"], "name one like UTC or Europe/Berlin"],
+])("%j is refused", async (args, why) => {
+  const { code, err } = await set(...args);
+  expect({ isRefused: code !== 0, err, stored: stored() }).toEqual({
+    isRefused: true,
+    err: expect.stringContaining(why),
+    stored: undefined,
+  });
+});
+
+test("nothing is set before every member knows schedules", async () => {
+  atLevel(5);
+  expect((await set("--full", "@daily")).err).toContain("Upgrade every member");
+  expect(stored()).toBeUndefined();
+});

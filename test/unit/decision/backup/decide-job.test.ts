@@ -1,0 +1,225 @@
+/** When backups and rehearsals are due beside their schedule, and what is said when they fail (B2, B3). */
+import { expect, test } from "bun:test";
+import { describeJobTroubles } from "../../../../src/api/backup/describe-jobs.ts";
+import { lastDue, whyNoSchedule } from "../../../../src/base/schedule.ts";
+import type { BackupsSpec } from "../../../../src/cluster/backup/backups-spec.ts";
+import type { CheckStatus } from "../../../../src/cluster/backup/checked-wal.ts";
+import type { Job } from "../../../../src/cluster/backup/job-records.ts";
+import { withJobsRecorded } from "../../../../src/cluster/backup/record-jobs.ts";
+import type { Change } from "../../../../src/cluster/command.ts";
+import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { decideJob, gapOf } from "../../../../src/decision/backup/decide-job.ts";
+import { commandOf, refusal, stateAfter } from "../../../support/applied-commands.ts";
+import { clusterState, id, primary, reign, standby, status, timeline } from "../../../support/situation.ts";
+
+const [SECOND, HOUR, DAY] = [1_000, 3_600_000, 86_400_000];
+const NOON = Date.parse("2027-01-04T12:00:00Z");
+const DAILY: BackupsSpec = { schedule: { full: "0 2 * * *" } };
+const CHECK: CheckStatus = {
+  backupCount: 1,
+  newestBackupAtMs: null,
+  isUnable: false,
+  checked: null,
+  verdict: null,
+};
+
+class Story {
+  state: ClusterState = clusterState({ featureLevel: 6 });
+  nowMs = NOON;
+  check = CHECK;
+  lastingGap: string | null = null;
+
+  constructor(backups = DAILY) {
+    this.set(backups);
+  }
+
+  set(backups: BackupsSpec): void {
+    this.commit({
+      kind: "change-spec",
+      generation: this.state.generation,
+      spec: { ...this.state.spec, backups },
+    });
+  }
+
+  commit(change: Change): void {
+    this.state = stateAfter(this.state, commandOf(change, "m1", this.nowMs));
+  }
+
+  get statuses() {
+    return [
+      status("m1", { postgres: primary(1, []), more: { archive: { lastWal: null, check: this.check } } }),
+    ];
+  }
+
+  /** Begins what is due. @returns its cause and type, or why nothing is begun. */
+  turn(afterMs = 0, job: Job = "backup"): string {
+    this.nowMs += afterMs;
+    const { state, statuses, lastingGap, nowMs: nowWallMs } = this;
+    const decision = decideJob({ state, statuses, lastingGap, nowWallMs }, job);
+    if (decision.kind === "hold") return decision.reason;
+    const { run } = decision;
+    const change = {
+      kind: "begin-job",
+      job,
+      operationId: `${job}-${run.number}`,
+      memberId: id("m3"),
+      run,
+    } as const;
+    this.commit(change);
+    expect(refusal(this.state, { ...change, operationId: "of another leader" })).toBe("stale-operation");
+    return [run.cause, run.type ?? [], run.attempt === 1 ? [] : run.attempt].flat().join(" ");
+  }
+
+  end(status: "succeeded" | "failed" = "succeeded", job: Job = "backup"): this {
+    const operationId = this.state.jobs?.[job]?.turn?.operationId ?? "";
+    this.commit({ kind: "finish-operation", operationId, status, message: "/backup is full" });
+    return this;
+  }
+
+  restore(): this {
+    const replacedHistories = [{ timeline: timeline(1), ancestors: [], untilMs: this.nowMs }];
+    const applied = {
+      state: { ...this.state, replacedHistories },
+      outcome: { ok: true },
+      events: [],
+    } as const;
+    this.state = withJobsRecorded(this.state, commandOf({ kind: "note-request" }), applied)
+      .state as ClusterState;
+    return this;
+  }
+
+  get warnings(): readonly string[] {
+    return describeJobTroubles(this.state, this.nowMs).map(({ code }) => code);
+  }
+}
+
+function backedUp(backups = DAILY): Story {
+  const story = new Story(backups);
+  expect(story.turn()).toBe("first full");
+  return story.end();
+}
+
+test("the first backup begins at once, unless a member sees one", () => {
+  expect(backedUp().turn(HOUR)).toBe("not-due");
+  const story = new Story();
+  story.check = { ...CHECK, newestBackupAtMs: NOON - DAY };
+  expect([story.turn(), story.turn(14 * HOUR), story.turn()]).toEqual([
+    "not-due",
+    "schedule full",
+    "not-due",
+  ]);
+});
+
+test("a time that passes during a backup gets its own afterwards", () => {
+  const story = new Story();
+  expect([story.turn(), story.turn(DAY), story.end().turn()]).toEqual([
+    "first full",
+    "running",
+    "schedule full",
+  ]);
+});
+
+test("a new schedule makes up no time from before it", () => {
+  const story = backedUp();
+  story.nowMs += 5 * HOUR;
+  story.set({ schedule: { full: "0 14 * * *" } });
+  expect(story.turn()).toBe("not-due");
+});
+
+test("a failed backup is tried again ever more rarely, and its type is not forgotten", () => {
+  const story = backedUp({ schedule: { full: "0 2 * * *", incremental: "0 3 * * *" } });
+  expect(story.turn(14 * HOUR)).toBe("schedule full");
+  expect([story.end("failed").turn(9 * SECOND), story.turn(SECOND)]).toEqual(["not-due", "schedule full 2"]);
+  expect([story.end("failed").turn(39 * SECOND), story.turn(SECOND)]).toEqual(["not-due", "schedule full 3"]);
+  expect(story.end("failed").warnings).toEqual(["backup-failed"]);
+  story.nowMs += HOUR;
+  expect([story.warnings, story.turn()]).toEqual([["backup-failed", "backup-overdue"], "schedule full"]);
+  expect([story.end().warnings, story.turn(HOUR)]).toEqual([[], "not-due"]);
+});
+
+test("a backup that an operator has cancelled is no failure, and is not begun again", () => {
+  const story = new Story();
+  story.turn();
+  story.commit({ kind: "cancel-host-operation", operationId: "backup-1" });
+  expect([story.end("failed").warnings, story.turn(HOUR)]).toEqual([[], "not-due"]);
+});
+
+test("each restore is followed by one backup that began after it", () => {
+  const story = backedUp();
+  expect([story.restore().turn(), story.restore().end().turn(), story.end().turn()]).toEqual([
+    "restore full",
+    "restore full",
+    "not-due",
+  ]);
+  expect(story.restore().turn()).toBe("restore full");
+});
+
+test("a gap and a new tablespace each cost one backup, also if that does not help", () => {
+  const story = backedUp();
+  story.lastingGap = "000000010000000000000007";
+  expect([story.turn(), story.end().turn()]).toEqual(["gap full", "not-due"]);
+  story.lastingGap = null;
+  story.check = { ...CHECK, lacksTablespace: true };
+  expect([story.turn(), story.end().turn()]).toEqual(["tablespace full", "not-due"]);
+});
+
+test("a gap counts only by a member that has seen the last backup", () => {
+  const story = backedUp();
+  const missing = { wal: "7", member: "m1", why: "", isGap: true } as const;
+  const verdict = { commandMark: "", restorable: null, neededCount: 2, returnedCount: 1, missing };
+  const gapSeenAt = (newestBackupAtMs: number) => {
+    story.check = { ...CHECK, newestBackupAtMs, verdict };
+    return gapOf(story);
+  };
+  expect([gapSeenAt(NOON - DAY), gapSeenAt(NOON)]).toEqual([null, "7"]);
+});
+
+test("a clock that was a year ahead keeps no backup off", () => {
+  const story = backedUp();
+  expect(story.turn(365 * DAY)).toBe("schedule full");
+  story.end().nowMs = NOON + HOUR;
+  expect([story.turn(13 * HOUR), story.end().turn(), story.turn(DAY)]).toEqual([
+    "schedule full",
+    "not-due",
+    "schedule full",
+  ]);
+});
+
+test("nothing begins without a primary, and that is a warning in the end", () => {
+  const { state } = backedUp();
+  const view = {
+    state,
+    statuses: [status("m1", { postgres: standby() })],
+    lastingGap: null,
+    nowWallMs: NOON + DAY,
+  };
+  expect(decideJob(view, "backup")).toEqual({ kind: "hold", reason: "no-primary" });
+  const unpromoted = {
+    ...view,
+    state: { ...state, reign: reign({ lineage: null }) },
+    statuses: new Story().statuses,
+  };
+  expect(decideJob(unpromoted, "backup")).toEqual({ kind: "hold", reason: "no-primary" });
+  expect(describeJobTroubles(state, NOON + DAY)).toMatchObject([{ code: "backup-overdue" }]);
+});
+
+test("a rehearsal waits for the backup of its time, and is given up after three failures", () => {
+  const story = backedUp({ ...DAILY, rehearsal: { schedule: "0 2 * * *" } });
+  const rehearse = (afterMs: number) => story.turn(afterMs, "rehearsal");
+  expect([story.turn(14 * HOUR), rehearse(0)]).toEqual(["schedule full", "backup-first"]);
+  story.end();
+  const attempts = [1, 2, 3].map(() => [rehearse(60 * SECOND), story.end("failed", "rehearsal")][0]);
+  expect([...attempts, rehearse(HOUR)]).toEqual(["schedule", "schedule 2", "schedule 3", "not-due"]);
+  expect(story.warnings).toEqual(["rehearsal-failed", "rehearsal-overdue"]);
+});
+
+test("schedules are read as in crontab", () => {
+  const wrong = ["0 2 30 2 *", "0 0 2 * * *", "daily", "every 5", "every 10ms", ""];
+  expect(wrong.filter((text) => whyNoSchedule(text) === null)).toEqual([]);
+  const last = (text: string) => lastDue({ text, timeZone: "America/New_York" }, 0, NOON + 5 * SECOND);
+  expect(["* * * * *", "0 2 * * sun", "every 5h"].map(last)).toEqual([
+    NOON,
+    NOON - 29 * HOUR,
+    NOON - ((NOON / HOUR) % 5) * HOUR,
+  ]);
+});
