@@ -15,6 +15,8 @@ const parseCron = Bun.cron.parse;
 
 const EVERY = /^every (.+)$/;
 const INTERVAL_MS_MIN = 1_000;
+/** The most that a change to summer time skips anywhere. */
+const SKIPPED_MS_MAX = 2 * 3_600_000;
 const EXAMPLES =
   "'0 2 * * *' is each day at 02:00, '0 2 * * sun' each Sunday, and 'every 6h' four times a day";
 
@@ -49,7 +51,11 @@ export function whyNoTimeZone(timeZone: string): string | null {
 export function nextDue({ text, timeZone }: Schedule, afterMs: number): number {
   const interval = parseDuration(EVERY.exec(text)?.[1] ?? "");
   if (interval.ok) return (Math.floor(afterMs / interval.value) + 1) * interval.value;
-  return parseCron(text, afterMs, { tz: timeZone })?.getTime() ?? Number.POSITIVE_INFINITY;
+  // The parser finds a skipped time only from before the clocks changed, although it is due after that.
+  let dueMs = afterMs - SKIPPED_MS_MAX;
+  while (dueMs <= afterMs)
+    dueMs = parseCron(text, dueMs, { tz: timeZone })?.getTime() ?? Number.POSITIVE_INFINITY;
+  return dueMs;
 }
 
 /** The last time after `afterMs` and up to `untilMs`. Null: there is none. */
