@@ -55,6 +55,7 @@ import { forgetMember, removeMember } from "./members/apply-removal.ts";
 import { beginRestartStep, endRestartStep, planRestart, steerRestart } from "./members/apply-restart.ts";
 import { form, initialize, raiseFeatureLevel, recordSystem } from "./members/apply-setup.ts";
 import { startMember, stopMember } from "./members/apply-stop.ts";
+import { beginWindowRestart, noteWindow } from "./members/apply-window.ts";
 import { recoverGroup } from "./members/recover-group.ts";
 import { noteDelivery, noteWarnings } from "./monitoring/apply-monitoring.ts";
 import { asRelease020 } from "./release-0-2-0/answers.ts";
@@ -187,6 +188,8 @@ const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
   "begin-restart-step": beginRestartStep,
   "end-restart-step": endRestartStep,
   "steer-restart": steerRestart,
+  "begin-window-restart": beginWindowRestart,
+  "note-window": noteWindow,
   "replace-authority": replaceAuthority,
   "advance-authority": advanceAuthority,
   "steer-authority": steerAuthority,

@@ -7,6 +7,7 @@ import type { AuthorityAdvance, CertificateAuthority } from "./identity/authorit
 import type { Scope } from "./identity/identity.ts";
 import type { DataNote, Member, MemberAddresses, MemberTags, VotingChoice } from "./member.ts";
 import type { RestartStep, RestartStrategy } from "./members/restart.ts";
+import type { PendingRestart } from "./members/window.ts";
 import type { BegunWarning, WarningKey } from "./monitoring/open-warnings.ts";
 import type { ConfigDrift, HookResult } from "./observation.ts";
 import type { FreedReplay } from "./replication/freed-replay.ts";
@@ -311,6 +312,17 @@ export type Change =
       readonly timeoutMs: number;
       readonly targets: readonly { readonly memberId: MemberId; readonly instance: string }[];
     }
+  /** Plans the pending restarts, in the maintenance window that opened at `startMs`. */
+  | {
+      readonly kind: "begin-window-restart";
+      readonly startMs: number;
+      readonly operationId: string;
+      readonly strategy: RestartStrategy;
+      readonly timeoutMs: number;
+      readonly targets: readonly { readonly memberId: MemberId; readonly instance: string }[];
+    }
+  /** What the leader knows of a restart that waits for a window. Null: none does. */
+  | { readonly kind: "note-window"; readonly generation: Generation; readonly pending: PendingRestart | null }
   | ({ readonly kind: "begin-restart-step"; readonly operationId: string } & RestartStep)
   | {
       readonly kind: "end-restart-step";

@@ -8,6 +8,7 @@ import type { AuthorityChange, CertificateAuthority } from "./identity/authority
 import type { Scope } from "./identity/identity.ts";
 import type { Member } from "./member.ts";
 import type { PlannedRestart, RestartStep } from "./members/restart.ts";
+import type { WindowRecord } from "./members/window.ts";
 import type { OpenWarning } from "./monitoring/open-warnings.ts";
 import type { Delivery } from "./monitoring/receivers.ts";
 import type { RestorePause } from "./replication/paused-subscriptions.ts";
@@ -114,6 +115,8 @@ export interface ClusterState {
   readonly jobs?: JobRecords;
   /** The planned restart. Absent or null: there is none. */
   readonly restart?: PlannedRestart | null;
+  /** Absent: the spec has no maintenance window. */
+  readonly windows?: WindowRecord;
 }
 
 /**

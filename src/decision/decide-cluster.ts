@@ -52,6 +52,7 @@ import { decideAuthority } from "./identity/decide-authority.ts";
 import { decideOverdue } from "./members/decide-overdue.ts";
 import { awaitInPlace, awaitStreams, decideRestart, giveUpInPlace } from "./members/decide-restart.ts";
 import { decideStop } from "./members/decide-stop.ts";
+import { decideWindow } from "./members/decide-window.ts";
 import { decideAfterRecovery } from "./members/going-on.ts";
 import type { Reason } from "./reasons.ts";
 import { decideSlots } from "./replication/decide-slots.ts";
@@ -71,6 +72,7 @@ export function decideCluster(view: ClusterView): ClusterDecision {
     decideSchedule(view, urgent) ??
     decideBreakGlassEnd(view) ??
     decideStop(view, urgent) ??
+    decideWindow(view, urgent) ??
     decideRestart(view, urgent) ??
     decideAuthority(view, urgent) ??
     decideSlots(view) ??

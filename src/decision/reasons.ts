@@ -58,6 +58,11 @@ export const REASONS = {
   "restart-by-switchover":
     "The rolling restart reaches the primary: a switchover interrupts clients less than its restart.",
   "restart-ended": "The rolling restart has ended.",
+  "window-awaited": "A restart is pending, and waits for the maintenance window.",
+  "window-open": "The maintenance window is open: the pending restart begins.",
+  "window-waiting": "The maintenance window is open, but something is in the way of the pending restart.",
+  "window-missed": "A maintenance window has passed, and the restart is still pending.",
+  "window-needless": "No restart waits for the maintenance window any more.",
   restarting: "PostgreSQL is being restarted, as planned.",
   "stop-by-switchover": "The primary is to be stopped: another member takes over first.",
   "stop-waiting": "The primary is to be stopped, and waits a moment for a standby that can take over.",

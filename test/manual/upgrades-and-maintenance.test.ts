@@ -81,6 +81,27 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     },
   );
 
+  part("a pending restart waits for the maintenance window, and happens in it", async (story) => {
+    const { m1 } = threeOf(story);
+    const started = await startTimes(story);
+    const said = await page.run("window", m1);
+    expect(said).toMatch(/^Sun \S+ 03:00:00 \+0[12]:00/m);
+    expect(said).toMatch(
+      /pending restart for shared_buffers\s+Pending restarts happen in the maintenance window/,
+    );
+    expect(await startTimes(story)).toEqual(started);
+    await succeed(m1, "guacamole maintenance window set --schedule 'every 20s' --duration 19s");
+    await story.seen(
+      "the restart is over",
+      ({ members, runningOperations }) =>
+        members.every(({ pendingRestart }) => pendingRestart.length === 0) && runningOperations.length === 0,
+    );
+    await expectSound(story);
+    for (const host of story.hosts) expect(await story.sql(host, "SHOW shared_buffers")).toBe("192MB");
+    expect(await page.inline("guacamole maintenance window show", m1)).toContain("every 20s");
+    expect(await page.inline("guacamole maintenance window remove", m1)).toContain("no maintenance window");
+  });
+
   part("a host in maintenance stays without PostgreSQL, also after a reboot", async (story) => {
     const { m1, m2, m3 } = threeOf(story);
     await makePrimary(story, m1);

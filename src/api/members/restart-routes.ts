@@ -1,12 +1,11 @@
 import { t } from "elysia";
 import type { Change } from "../../cluster/command.ts";
-import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
 import { isCancellableWork } from "../../cluster/history/operation-kind.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
 import { RELOAD } from "../../cluster/members/calls.ts";
-import type { RestartStrategy } from "../../cluster/members/restart.ts";
+import { RESTART_TIMEOUT_MS, type RestartStrategy } from "../../cluster/members/restart.ts";
+import { whyStall } from "../../cluster/members/restart-stall.ts";
 import { whyInVain } from "../../cluster/parameters/values-in-force.ts";
-import { preferredUpstreams } from "../../cluster/replication/upstreams.ts";
 import type { Reign } from "../../cluster/state.ts";
 import type { Caller } from "../http/access.ts";
 import {
@@ -28,7 +27,7 @@ import { describeMember } from "./describe-member.ts";
 import { MemberSchema } from "./member-documents.ts";
 import { MemberRestartRequestSchema, RestartRequestSchema } from "./restart-documents.ts";
 
-const TIMEOUT_SECONDS = 120;
+const TIMEOUT_SECONDS = RESTART_TIMEOUT_MS / 1000;
 
 /** Planned restarts of PostgreSQL, on one member or rolling (`roadmap/0011-planned-restarts.md`). */
 export const restartRoutes = [
@@ -211,27 +210,18 @@ function requireEffect(snapshot: ClusterSnapshot, { primaryId }: Reign, members:
 }
 
 /** Enough standbys must remain for commits while one restarts. @throws {ApiProblem} 409 `restart-would-stall`. */
-function requireOthers(snapshot: ClusterSnapshot, reign: Reign, { id, name }: Member): void {
-  const { cohort, primaryId } = reign;
+function requireOthers(snapshot: ClusterSnapshot, reign: Reign, member: Member): void {
   const primary = seenPrimary(snapshot);
-  if (id === primaryId || cohort.k === 0 || primary === null) return;
-  const { state } = snapshot;
-  const acknowledging = ableToAcknowledge(snapshot, reign, primary);
-  // Commits wait already, or not for this one.
-  if (!acknowledging.includes(id) || acknowledging.length < cohort.k) return;
-  // Its followers go to the primary first.
-  const followers = state.members.filter((each) => {
-    const [upstreamId, other] = preferredUpstreams(state, primaryId, each);
-    const mayStepIn =
-      shouldRun(each) && !isNeverSynchronous(state, each) && !isUnreachable(snapshot, each.id);
-    return upstreamId === id && other === undefined && mayStepIn && !acknowledging.includes(each.id);
+  if (primary === null) return;
+  const why = whyStall(snapshot.state, reign, member, {
+    acknowledging: ableToAcknowledge(snapshot, reign, primary),
+    isReached: (id) => !isUnreachable(snapshot, id),
   });
-  const left = acknowledging.length - 1 + (state.featureLevel < 6 ? 0 : followers.length);
-  if (left >= cohort.k) return;
+  if (why === null) return;
   throw new ApiProblem({
     status: 409,
     code: "restart-would-stall",
-    detail: `A commit needs ${cohort.k} ${cohort.k === 1 ? "standby" : "standbys"}, and without ${name} ${left === 0 ? "none is" : `only ${left} ${left === 1 ? "is" : "are"}`} left: commits would wait until it is back. Nothing was restarted.`,
+    detail: `${why}. Nothing was restarted.`,
     hint: "Add a standby first, require fewer ('guacamole topology set --synchronous-standbys'), or accept the wait ('guacamole restart --allow-stall').",
   });
 }

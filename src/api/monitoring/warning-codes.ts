@@ -89,6 +89,10 @@ export const STATUS_WARNINGS = {
     "PostgreSQL does not start on a member.",
     "`guacamole status` has its message. Correct the parameter (`guacamole config show`) or free space, then run `guacamole restart --pending-only`.",
   ),
+  "window-missed": warning(
+    "A maintenance window has passed, and a restart is still pending.",
+    "`guacamole status` says why. The next window tries again; `guacamole restart --pending-only` restarts now.",
+  ),
   "superuser-locked-out": warning(
     "guacamole cannot log in as superuser. Failover works; declared roles and break-glass access do not.",
     "Run the statement that `guacamole status` prints, as another superuser on the primary.",

@@ -1,6 +1,7 @@
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
 import { closed, orNull } from "../http/schema.ts";
+import { RestartWindowSchema } from "../members/window-documents.ts";
 
 /** Schemas of PostgreSQL's parameters. */
 
@@ -129,6 +130,7 @@ export const ParametersSchema = t.Object(
       { description: "Configured parameters, and those that differ from PostgreSQL's defaults" },
     ),
     pendingRestart: t.Array(t.Object({ member: t.String(), names: t.Array(t.String()) })),
+    restartWindow: t.Optional(RestartWindowSchema),
     alterSystem: t.Optional(
       t.Array(t.Object({ member: t.String(), name: t.String(), value: t.String() }), {
         description: "Every value that ALTER SYSTEM has set and that is kept, also before a reload",

@@ -8,6 +8,7 @@ import { type Caller, mayDo } from "../http/access.ts";
 import { toSpec } from "../http/change-spec.ts";
 import { readSnapshot } from "../http/cluster-snapshot.ts";
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
+import { describeRestartWindow } from "../members/describe-window.ts";
 import { withSections } from "../spec/section.ts";
 import { describeParameters, describeUnapplied } from "./describe-parameters.ts";
 import { ParametersChangeSchema, type ParametersDocument, ParametersSchema } from "./parameter-documents.ts";
@@ -81,7 +82,10 @@ async function showParameters(
 ): Promise<ParametersDocument> {
   const answers = await askAll(ports, snapshot, asked);
   const unapplied = describeUnapplied(readSnapshot(ports));
-  return describeParameters({ state, answers, names, notices, unapplied, hides: maySee(caller) });
+  return {
+    ...describeParameters({ state, answers, names, notices, unapplied, hides: maySee(caller) }),
+    ...describeRestartWindow(state, ports.clock.wallMs()),
+  };
 }
 
 /** Values that may contain a secret are visible only to callers who can set them. */

@@ -24,6 +24,7 @@ import { restartRoutes } from "../members/restart-routes.ts";
 import { setupRoutes } from "../members/setup-routes.ts";
 import { stopRoutes } from "../members/stop-routes.ts";
 import { upgradeRoutes } from "../members/upgrade-routes.ts";
+import { windowRoutes } from "../members/window-routes.ts";
 import { metricsRoutes } from "../monitoring/metrics-routes.ts";
 import { notificationRoutes } from "../monitoring/notification-routes.ts";
 import { supportRoutes } from "../monitoring/support-routes.ts";
@@ -69,6 +70,7 @@ export function endpointsOf({ tokenUse, watch, gate, observer }: Services) {
     notificationRoutes,
     auditRoutes(watch.remembered),
     restartRoutes,
+    windowRoutes,
     stopRoutes,
     slotRoutes,
     publicationRoutes,

@@ -11,6 +11,7 @@ import { access } from "../hba/access-section.ts";
 import { closed } from "../http/schema.ts";
 import { identity } from "../identity/identity-section.ts";
 import { consensus } from "../members/consensus-section.ts";
+import { maintenance } from "../members/maintenance-section.ts";
 import { hiddenFrom } from "../parameters/hidden-from.ts";
 import { postgres } from "../parameters/postgres-section.ts";
 import { replication } from "../replication/replication-section.ts";
@@ -27,6 +28,7 @@ const BY_KEY = {
   postgres,
   replication,
   backups,
+  maintenance,
   access,
   declared,
   breakGlass,

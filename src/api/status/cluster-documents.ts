@@ -7,6 +7,7 @@ import { JobSchema } from "../backup/job-documents.ts";
 import { CohortSchema, DurabilitySchema } from "../failover/policy-documents.ts";
 import { closed, instant, memberName, orNull } from "../http/schema.ts";
 import { MemberSchema } from "../members/member-documents.ts";
+import { RestartWindowSchema } from "../members/window-documents.ts";
 import { STATUS_WARNING_CODES } from "../monitoring/warning-codes.ts";
 
 export const FreshnessSchema = t.Object(
@@ -94,6 +95,7 @@ export const ClusterSchema = t.Object(
     members: t.Array(MemberSchema),
     switchover: orNull(t.Object({ operationId: t.String(), to: t.String(), phase: t.String() })),
     scheduledSwitchover: orNull(ScheduledSwitchoverSchema),
+    restartWindow: t.Optional(RestartWindowSchema),
     pauses: t.Array(t.String(), { description: "List the reasons why automatic failover is paused" }),
     archive: orNull(ArchiveSchema),
     backup: orNull(JobSchema),

@@ -9,6 +9,7 @@ import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { describeMember } from "../members/describe-member.ts";
 import { upgradeOf } from "../members/describe-releases.ts";
+import { describeRestartWindow } from "../members/describe-window.ts";
 import type { ClusterDocument, ScheduledSwitchoverDocument } from "./cluster-documents.ts";
 import { wayPastObstacles } from "./describe-obstacles.ts";
 import { describeAdvice, describeWarnings } from "./warnings.ts";
@@ -67,6 +68,7 @@ export function describeCluster(
             phase: reign?.fence == null ? "stop" : "appoint",
           },
     scheduledSwitchover: describeScheduled(state),
+    ...describeRestartWindow(state, clock.wallMs()),
     pauses: (state.pauses ?? []).map(({ reason }) => reason),
     archive: describeArchive(snapshot),
     backup: describeJob(state, "backup", clock.wallMs()),

@@ -16,6 +16,7 @@ import { describeDifferentTls } from "../identity/describe-own-tls.ts";
 import { describeKeptData } from "../members/describe-kept-data.ts";
 import { describeStop } from "../members/describe-member.ts";
 import { describeReleases } from "../members/describe-releases.ts";
+import { describeMissedWindow } from "../members/describe-window.ts";
 import { describeFailingReceivers } from "../monitoring/describe-receivers.ts";
 import { describeConsumers, LOST } from "../replication/describe-consumers.ts";
 import { describeLostSlots } from "../replication/describe-lost-slots.ts";
@@ -51,6 +52,7 @@ export function findWarnings(snapshot: ClusterSnapshot, now: string): Warning[] 
     ...describeOverlaps(snapshot.state, now),
     ...describeBreakGlass(snapshot.state),
     ...describeStartProblems(snapshot),
+    ...describeMissedWindow(snapshot, now),
     ...describeEntryProblems(snapshot),
     ...describeRefusals(snapshot),
     ...describeDatabaseTroubles(snapshot),

@@ -5,6 +5,7 @@ import type { CliPorts } from "../client/ports.ts";
 import { type WaitOptions, withWait } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
 import { strandedConsumers } from "../replication/warn-of-consumers.ts";
+import { windowCommand } from "./window-commands.ts";
 
 const reasonOption = () => new Option("--reason <text>", "the reason, shown in 'guacamole status'");
 
@@ -38,10 +39,13 @@ export function memberStartCommand(ports: CliPorts) {
 /** `guacamole maintenance` */
 export function maintenanceCommand(ports: CliPorts) {
   return new Command("maintenance")
-    .summary("take a host out of service for a while, and bring it back")
-    .description("Takes a member's host out of service for a while, and brings it back.")
+    .summary("take a host out of service for a while; set the window for restarts")
+    .description(
+      "Takes a member's host out of service for a while, and brings it back. 'window' sets the time in which pending restarts happen by themselves.",
+    )
     .addCommand(onCommand(ports))
-    .addCommand(offCommand(ports));
+    .addCommand(offCommand(ports))
+    .addCommand(windowCommand(ports));
 }
 
 function onCommand(ports: CliPorts) {

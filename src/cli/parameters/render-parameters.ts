@@ -141,10 +141,12 @@ function notesOf({
   fileErrors,
   unseen,
   pendingRestart,
+  restartWindow,
 }: ParametersDocument): string {
   const notes = [
     ...notices,
     ...pendingRestart.map(({ member, names }) => `${member}: pending restart for ${names.join(", ")}`),
+    ...(restartWindow === undefined || pendingRestart.length === 0 ? [] : [restartWindow.text]),
     ...takenOut.map(
       ({ member, names }) => `${member}: ALTER SYSTEM had set ${names.join(", ")}; this was reverted`,
     ),

@@ -21,6 +21,7 @@ const SECTIONS: Readonly<Record<Section, string>> = {
     " PostgreSQL's parameters; a member's own count more than its role's, and those more than the cluster's.",
   replication: " Who receives WAL from whom, and how late ('guacamole slot', 'guacamole topology').",
   backups: " When backups are made and rehearsed, and how long they are kept ('guacamole backup set').",
+  maintenance: " When pending restarts happen by themselves ('guacamole maintenance window').",
   access: " Who may connect: rules as in pg_hba.conf, in order; guacamole's own come before them.",
   declared:
     " Roles and databases, kept so on the primary. Whatever is not named stays there as it is. No passwords here.",

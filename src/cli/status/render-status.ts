@@ -100,6 +100,9 @@ function footnotes(cluster: ClusterDocument): string {
         ({ name, pendingRestart }) =>
           `${name}: pending restart for ${pendingRestart.join(", ")} ('guacamole restart --pending-only')`,
       ),
+    cluster.members.some(({ pendingRestart }) => pendingRestart.length > 0)
+      ? (cluster.restartWindow?.text ?? null)
+      : null,
     ...cluster.members
       .filter(({ seenAgoMs }) => seenAgoMs !== null && seenAgoMs > 3000)
       .map(

@@ -6,6 +6,7 @@ import { type Applied, accept, type ChangeOf, event, refuse, withMember } from "
 import type { Command } from "../command.ts";
 import type { EventFields } from "../history/event-fields.ts";
 import { withoutNote } from "../member.ts";
+import { withWindowsUnder } from "../members/apply-window.ts";
 import { droppedSlotsAfter } from "../replication/apply-slots.ts";
 import { pauseAfter } from "../replication/paused-subscriptions.ts";
 import { slotsAfterDeclaration } from "../replication/slots-before-loss.ts";
@@ -32,7 +33,7 @@ export function changeSpec(state: ClusterState, command: Command, change: Change
   if (countDeclared(spec.declared ?? null) > DECLARED_MAX) return refuse(state, "too-many-declared");
   return accept(
     {
-      ...state,
+      ...withWindowsUnder(state, spec, command.atMs),
       generation,
       spec,
       reign: reignUnder(state, spec),

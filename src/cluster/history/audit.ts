@@ -32,6 +32,7 @@ const CONSEQUENCES: ReadonlySet<string> = new Set([
   "failovers",
   "failoverCount",
   "switchoverCount",
+  "windows",
 ]);
 /** Adds the entry for a change that came through the API. Refused changes leave none. */
 export function audited(before: ClusterState | null, command: Command, applied: Applied): Applied {

@@ -4,6 +4,9 @@ import type { Epoch, MemberId } from "../../base/ids.ts";
 /** How the primary restarts. `auto`: the way with the shorter interruption. */
 export type RestartStrategy = "auto" | "in-place" | "switchover";
 
+/** How long a member may take to come back, unless the request says it. */
+export const RESTART_TIMEOUT_MS = 120_000;
+
 export interface PlannedRestart {
   readonly operationId: string;
   readonly strategy: RestartStrategy;
@@ -21,6 +24,8 @@ export interface PlannedRestart {
   readonly isPaused?: boolean;
   /** An operator cancelled it. The member in progress comes back first. Absent: nobody did. */
   readonly cancelledBy?: string;
+  /** The maintenance window began it, and it ends with that. Absent: an operator did. */
+  readonly isOfWindow?: true;
 }
 
 export interface RestartTarget {

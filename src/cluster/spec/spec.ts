@@ -2,6 +2,7 @@ import { err, ok, type Result } from "../../base/result.ts";
 import type { BackupsSpec } from "../backup/backups-spec.ts";
 import type { AccessSpec } from "../hba/hba-rule.ts";
 import type { IdentitySpec } from "../identity/identity.ts";
+import type { MaintenanceSpec } from "../members/window.ts";
 import type { ParameterLayers } from "../parameters/parameters.ts";
 import { type BreakGlassPolicy, DEFAULT_BREAK_GLASS } from "../roles/break-glass.ts";
 import type { DeclaredSpec } from "../roles/declared.ts";
@@ -29,6 +30,8 @@ export interface ClusterSpec {
   readonly replication?: ReplicationSpec;
   /** Absent: backups are made on request, and never removed. */
   readonly backups?: BackupsSpec;
+  /** Absent: pending restarts wait for an operator. */
+  readonly maintenance?: MaintenanceSpec;
   /** Absent: `DEFAULT_BREAK_GLASS`. */
   readonly breakGlass?: BreakGlassPolicy;
   /**

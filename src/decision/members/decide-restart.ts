@@ -25,6 +25,7 @@ import { REASONS } from "../reasons.ts";
 import { isReceivingWal } from "../replication/receives-wal.ts";
 import { PRIMARY_CHECKPOINT_MS_MAX } from "./planned-stops.ts";
 import { NO_RESTART_SEEN } from "./restart-seen.ts";
+import { isWindowOpen, whyNotUnattended } from "./unattended.ts";
 import { waitedMs } from "./waits-seen.ts";
 
 /** After this time the primary counts as lost, and the ordinary rules apply. */
@@ -51,13 +52,18 @@ export function decideRestart(view: ClusterView, otherwise: ClusterDecision): Cl
   if (restart.step !== null) return decideStep(view, reign, restart, restart.step, otherwise);
   if (restart.cancelledBy !== undefined)
     return end(restart, "failed", `${restart.cancelledBy} cancelled the restart`);
-  if (restart.isPaused === true || view.state.switchover !== null) return null;
+  if (view.state.switchover !== null) return null;
   const trouble = whyNotNow(view, reign, otherwise);
+  const ofWindow = restart.isOfWindow === true ? decideInWindow(view, reign, restart, trouble) : "go-on";
+  if (ofWindow !== "go-on") return ofWindow;
+  if (restart.isPaused === true) return null;
   if (trouble === null) return decideNext(view, reign, restart);
   if (otherwise.kind !== "hold") return null;
   if (isComplete(view, reign, restart)) return conclude(view, reign, restart);
   const passedMs = waitedMs(view, restart.operationId);
-  const remedy = passedMs < SICK_MS_MIN ? null : decideRemedy(view, reign, restart, otherwise);
+  // Whether a restart helps a sick member is for a person to say.
+  const mayRemedy = passedMs >= SICK_MS_MIN && restart.isOfWindow !== true;
+  const remedy = mayRemedy ? decideRemedy(view, reign, restart, otherwise) : null;
   if (remedy !== null) return remedy;
   if (passedMs < restart.timeoutMs) return tellWaiting(view, restart, trouble, otherwise);
   return end(
@@ -65,6 +71,31 @@ export function decideRestart(view: ClusterView, otherwise: ClusterDecision): Cl
     "failed",
     `the cluster did not become healthy within ${Math.round(passedMs / 1000)} s: ${trouble.replace(/\.$/, "")}. No further member was restarted. Repair it (see 'guacamole status'), then restart again`,
   );
+}
+
+/** Between two members of a restart that the maintenance window began. `go-on`: the ordinary rules decide, and restart nobody after its end. */
+function decideInWindow(
+  view: ClusterView,
+  reign: Reign,
+  restart: PlannedRestart,
+  trouble: string | null,
+): ClusterDecision | null | "go-on" {
+  const { operationId, isPaused, targets } = restart;
+  const due = targets.filter((target) => isDue(view, reign, restart, target));
+  if (due.length === 0 && isPaused !== true) return "go-on";
+  const obstacle = whyNotUnattended(view, operationId);
+  if (isWindowOpen(view))
+    return obstacle === null || trouble !== null || isPaused === true
+      ? "go-on"
+      : tellWaiting(view, restart, obstacle);
+  // After its switchover the old primary is the member in progress.
+  const hasSwitched = view.state.operations.some(({ id }) => id.startsWith(`${operationId}-switchover-`));
+  if (hasSwitched && trouble !== null && isPaused !== true) return "go-on";
+  if (due.length === 0) return conclude(view, reign, restart);
+  const names = due.map(({ memberId }) => memberName(view.state, memberId)).join(", ");
+  const why = isPaused === true ? "an operator had paused the restart" : (obstacle ?? trouble);
+  const held = why === null ? "" : ` (${why.replace(/\.$/, "")})`;
+  return end(restart, "failed", `the maintenance window ended before the turn of ${names}${held}`);
 }
 
 /** Reports the waiting once. The leader's reason says what it waits for, unless it has a more pressing one. */
@@ -223,7 +254,7 @@ export function giveUpInPlace(
 // ---- whether another may be begun -------------------------------------------------------------------------------------
 
 /** Why no further member may be stopped now. Null: the cluster is healthy, but for the standby `exceptId`. */
-function whyNotNow(
+export function whyNotNow(
   view: ClusterView,
   reign: Reign,
   otherwise: ClusterDecision,
@@ -433,7 +464,8 @@ function wouldStall(view: ClusterView, reign: Reign, id: MemberId): boolean {
   return ids.includes(id) && ids.length === reign.cohort.k;
 }
 
-function acknowledging(view: ClusterView, reign: Reign): readonly MemberId[] {
+/** The standbys of the cohort that stream from the primary. */
+export function acknowledging(view: ClusterView, reign: Reign): readonly MemberId[] {
   const primary = view.observations.get(reign.primaryId)?.status.postgres;
   return primary?.kind === "primary" ? streamingOf(view.state, reign.cohort, primary) : [];
 }

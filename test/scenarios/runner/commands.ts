@@ -45,6 +45,20 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
   "want-connections": ({ world }, [count]) => {
     for (const { postgres } of world.hosts) postgres.maxConnections.wanted = Number(count);
   },
+  // Every how many seconds the maintenance window opens, and for how many.
+  window: (story, [every, seconds]) => {
+    const { spec, generation } = story.world.latest;
+    const maintenance = {
+      schedule: `every ${every}s`,
+      durationMs: 1_000 * Number(seconds),
+      restartPending: true,
+    };
+    story.ask({ kind: "change-spec", generation, spec: { ...spec, maintenance } });
+  },
+  // Seconds by which every host's wall clock jumps.
+  "shift-clocks": ({ world }, [seconds]) => {
+    for (const host of world.hosts) host.wallOffsetMs += 1_000 * Number(seconds);
+  },
   // Words that say why.
   pause: (story, words) => story.ask({ kind: "pause", reason: words.join(" ") }),
   resume: (story) => story.ask({ kind: "resume", reason: null }),

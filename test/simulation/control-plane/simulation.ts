@@ -143,6 +143,16 @@ export class Simulation {
     this.#people.restart(1);
   }
 
+  /** A restart becomes pending, and a maintenance window is set. */
+  leaveToWindow(): void {
+    this.#people.leaveToWindow();
+  }
+
+  /** The restarts that maintenance windows have begun, by the ids of their operations. */
+  get windowRestarts(): readonly string[] {
+    return [...new Set(this.#world.states.flatMap(({ windows }) => windows?.operationId ?? []))];
+  }
+
   /** Everything works again. */
   heal(): void {
     this.#faults.end();

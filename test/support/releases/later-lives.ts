@@ -34,7 +34,12 @@ export function livesOfLevel5(): Readonly<Record<string, Life>> {
 }
 
 export function livesOfLevel6(): Readonly<Record<string, Life>> {
-  return { "going-on": goingOnLife(), restore: restoreLife(), schedule: scheduleLife() };
+  return {
+    "going-on": goingOnLife(),
+    restore: restoreLife(),
+    schedule: scheduleLife(),
+    window: windowLife(),
+  };
 }
 
 function scheduleLife(): Life {
@@ -78,6 +83,19 @@ function restoreLife(): Life {
     .leader({ kind: "note-delivery", receiverId: "webhook-1", eventId: 7 })
     .leader({ kind: "note-replay-freed", memberId: id(3), how: "terminate", sessions: ["process 7"] })
     .leader(appointed(2, 1, []));
+}
+
+function windowLife(): Life {
+  const maintenance = { schedule: "0 3 * * sun", durationMs: 7_200_000, restartPending: true };
+  const targets = [{ memberId: id(2), instance: "1-1" }];
+  const plan = { operationId: "op-window", strategy: "auto", timeoutMs: 120_000, targets } as const;
+  return threeMembers()
+    .leader(promoted(1), { kind: "raise-feature-level", level: 6 })
+    .ann({ kind: "change-spec", generation: generation(1), spec: { ...DEFAULT_SPEC, maintenance } })
+    .leader(
+      { kind: "note-window", generation: generation(2), pending: { sinceMs: 1 } },
+      { kind: "begin-window-restart", startMs: FOR_EVER_MS, ...plan },
+    );
 }
 
 function goingOnLife(): Life {

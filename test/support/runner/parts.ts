@@ -117,6 +117,7 @@ export const TEST: Lanes = [
     { path: RAFT_HISTORIES, environment: { SEEDS: "100" } },
     ...paths("test/simulation/raft/disk.test.ts", "test/simulation/raft/config-rules.test.ts"),
     ...paths("test/simulation/founding", "test/simulation/backup"),
+    ...paths("test/simulation/control-plane/windows.test.ts"),
     { path: RAFT_BUGS, environment: { SEEDS: "20" } },
     { path: HISTORIES, environment: { CLUSTER_SEEDS: "16" } },
     ...paths("test/simulation/control-plane/sabotages.test.ts"),
@@ -159,7 +160,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   operations: lives(
     ...["load-balancer", "spec", "said-and-done", "planned-restarts", "parameters", "new-addresses"],
     ...["membership", "automatic-initialization", "side-by-side", "stale-reads", "hooks"],
-    "patroni-scenarios",
+    ...["patroni-scenarios", "maintenance-window"],
   ),
   recovery: lives(
     ...["archive", "restore-ledger", "restores", "tablespace-restore", "restored-by-hand"],
@@ -198,7 +199,15 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   // The manual: backups, replication and security.
   "manual-recipes": onHosts(
     MANUAL,
-    ...["backup-and-restore", "backup-schedule", "pgbackrest", "lone-member", "replication", "logical-replication", "security"],
+    ...[
+      "backup-and-restore",
+      "backup-schedule",
+      "pgbackrest",
+      "lone-member",
+      "replication",
+      "logical-replication",
+      "security",
+    ],
     "notifications",
   ),
 

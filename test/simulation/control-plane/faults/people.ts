@@ -157,6 +157,18 @@ export class People {
     this.#group.agree({ kind: "plan-restart", operationId, targets, ...plan }, ASKED);
   }
 
+  /** Somebody raises a limit that needs a restart, and leaves that to a window that opens every few seconds. */
+  leaveToWindow(): void {
+    const { latest, hosts } = this.#world;
+    for (const { postgres } of hosts) postgres.maxConnections.wanted += 10;
+    const spec = {
+      ...latest.spec,
+      maintenance: { schedule: "every 4s", durationMs: 3_000, restartPending: true },
+    };
+    if (this.#group.isLed)
+      this.#group.agree({ kind: "change-spec", generation: latest.generation, spec }, ASKED);
+  }
+
   /** Somebody ends the reign in favour of a member that stands outside every rule. */
   nameOutsider(): void {
     const { latest } = this.#world;

@@ -1,0 +1,76 @@
+/** The maintenance window as the API shows it: its next times, when a pending restart happens, and why it has not. */
+import { shouldRun } from "../../cluster/member.ts";
+import { nextStart, openStart, usableStart } from "../../cluster/members/window.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import { toInstant } from "../http/instant.ts";
+import type { Warning } from "../status/warning.ts";
+import { describeMaintenance } from "./maintenance-section.ts";
+import type { RestartWindowDocument, WindowDocument } from "./window-documents.ts";
+
+const WINDOWS_SHOWN = 3;
+/** More than the clocks of sound hosts differ. */
+const AHEAD_MS_MAX = 5 * 60_000;
+
+export function describeWindow(state: ClusterState, nowMs: number): WindowDocument {
+  const { maintenance } = state.spec;
+  if (maintenance === undefined) return { window: null, next: [] };
+  const starts = [openStart(maintenance, nowMs) ?? nextStart(maintenance, nowMs)];
+  while (starts.length < WINDOWS_SHOWN) starts.push(nextStart(maintenance, Math.max(...starts)));
+  return {
+    window: describeMaintenance(maintenance),
+    next: starts.map((startMs) => ({ ...span(startMs, maintenance.durationMs), isOpen: startMs <= nowMs })),
+    ...describeRestartWindow(state, nowMs),
+  };
+}
+
+function span(startMs: number, durationMs: number) {
+  return { start: toInstant(startMs), end: toInstant(startMs + durationMs) };
+}
+
+/** The field `restartWindow` of a document. Empty: no restart happens by itself. */
+export function describeRestartWindow(
+  { spec: { maintenance }, windows, restart }: ClusterState,
+  nowMs: number,
+): { readonly restartWindow?: RestartWindowDocument } {
+  if (maintenance?.restartPending !== true || windows === undefined) return {};
+  const runningMs = restart?.isOfWindow === true ? openStart(maintenance, nowMs) : null;
+  const startMs = runningMs ?? usableStart(maintenance, windows, nowMs);
+  const { start, end } = span(startMs, maintenance.durationMs);
+  const say = (text: string) => ({ restartWindow: { start, end, text } });
+  if (startMs > nowMs)
+    return say(`Pending restarts happen in the maintenance window from ${start} to ${end}.`);
+  const open = `The maintenance window is open until ${end}`;
+  if (runningMs !== null) return say(`${open}, and its restart is running.`);
+  const waited = windows.pending?.waited;
+  return say(
+    waited?.startMs === startMs
+      ? `${open}, but the restart waits: ${waited.why}.`
+      : `${open}: pending restarts begin within seconds.`,
+  );
+}
+
+/** A restart is still pending although a window has passed, or no window can be used. */
+export function describeMissedWindow(snapshot: ClusterSnapshot, now: string): Warning[] {
+  const { windows, members } = snapshot.state;
+  if (windows?.pending === undefined) return [];
+  const names = members
+    .filter((member) => shouldRun(member) && (statusOf(snapshot, member.id)?.pendingRestart ?? []).length > 0)
+    .map(({ name }) => name);
+  const pending =
+    names.length === 0 ? "A restart may be pending" : `A restart is pending on ${names.join(", ")}`;
+  const warn = (why: string, hint: string): Warning[] => [
+    { code: "window-missed", reporters: [], text: `${pending}, ${why}.`, hint },
+  ];
+  if (windows.afterMs > Date.parse(now) + AHEAD_MS_MAX)
+    return warn(
+      `and no maintenance window is used until ${toInstant(windows.afterMs)}: a member's clock has shown that time`,
+      "Correct the hosts' clocks. Then run 'guacamole maintenance window remove', and set the window again.",
+    );
+  const { missed } = windows.pending;
+  if (missed === undefined) return [];
+  return warn(
+    `although the maintenance window of ${toInstant(missed.startMs)} has passed: ${missed.why}`,
+    "The next window tries again ('guacamole maintenance window show'). 'guacamole restart --pending-only' restarts now.",
+  );
+}

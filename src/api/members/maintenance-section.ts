@@ -1,0 +1,43 @@
+/** The spec's section `maintenance`: the window for pending restarts. */
+import { formatDuration, parseDuration } from "../../base/duration.ts";
+import type { MaintenanceSpec } from "../../cluster/members/window.ts";
+import { requireSchedule, requireTimeZone } from "../backup/backups-section.ts";
+import { orNull } from "../http/schema.ts";
+import { contradiction, section } from "../spec/section.ts";
+import { type Maintenance, MaintenanceSchema } from "./window-documents.ts";
+
+const DURATION_MS_MIN = 1_000;
+const DURATION_MS_MAX = 7 * 86_400_000;
+
+/** The scope is that of a restart by hand. */
+export const maintenance = section("maintenance", {
+  scope: "operator",
+  schema: orNull(MaintenanceSchema),
+  show: describeMaintenance,
+  read: maintenanceFrom,
+});
+
+export function describeMaintenance({ schedule, durationMs, ...rest }: MaintenanceSpec): Maintenance {
+  return { schedule, duration: formatDuration(durationMs), ...rest };
+}
+
+/** @throws {ApiProblem} 422 */
+export function maintenanceFrom({
+  schedule,
+  duration,
+  timeZone,
+  restartPending,
+}: Maintenance): MaintenanceSpec {
+  requireSchedule("maintenance.schedule", schedule);
+  if (timeZone !== undefined) requireTimeZone("maintenance.timeZone", timeZone);
+  const parsed = parseDuration(duration);
+  if (!parsed.ok) throw contradiction("maintenance.duration", parsed.error);
+  if (parsed.value < DURATION_MS_MIN || parsed.value > DURATION_MS_MAX)
+    throw contradiction("maintenance.duration", "it must be from 1s to 7d");
+  return {
+    schedule,
+    durationMs: parsed.value,
+    ...(timeZone === undefined ? {} : { timeZone }),
+    restartPending,
+  };
+}

@@ -1,0 +1,60 @@
+/** Schemas of the maintenance window. */
+import { type Static, t } from "elysia";
+import { closed, instant, ONE_LINE, orNull } from "../http/schema.ts";
+
+const line = (description: string) => t.String({ pattern: ONE_LINE, maxLength: 200, description });
+
+const fields = {
+  schedule: line("When a window opens: as in crontab, or `every 6h`"),
+  duration: line("How long it stays open, such as `2h`: from 1s to 7d"),
+  timeZone: t.Optional(line("Of the schedule, such as `Europe/Berlin`. Default: UTC")),
+  restartPending: t.Boolean({ description: "Pending restarts happen by themselves in the window" }),
+};
+
+export const MaintenanceSchema = t.Object(fields, {
+  ...closed,
+  title: "Maintenance",
+  description: "The maintenance window",
+});
+export type Maintenance = Static<typeof MaintenanceSchema>;
+
+export const WindowChangeSchema = t.Object(
+  {
+    ...fields,
+    schedule: t.Optional(fields.schedule),
+    duration: t.Optional(fields.duration),
+    restartPending: t.Optional(fields.restartPending),
+  },
+  {
+    ...closed,
+    minProperties: 1,
+    title: "MaintenanceWindowChange",
+    examples: [{ schedule: "0 3 * * sun", duration: "2h", timeZone: "Europe/Berlin", restartPending: true }],
+  },
+);
+export type WindowChange = Static<typeof WindowChangeSchema>;
+
+export const RestartWindowSchema = t.Object(
+  {
+    start: instant,
+    end: instant,
+    text: t.String({ description: "When the restart happens, or what it waits for" }),
+  },
+  {
+    title: "RestartWindow",
+    description: "The maintenance window in which a pending restart happens. Absent: none happens by itself",
+  },
+);
+export type RestartWindowDocument = Static<typeof RestartWindowSchema>;
+
+export const WindowSchema = t.Object(
+  {
+    window: orNull(MaintenanceSchema),
+    next: t.Array(t.Object({ start: instant, end: instant, isOpen: t.Boolean() }), {
+      description: "The window that is open, and the next ones",
+    }),
+    restartWindow: t.Optional(RestartWindowSchema),
+  },
+  { title: "MaintenanceWindow" },
+);
+export type WindowDocument = Static<typeof WindowSchema>;

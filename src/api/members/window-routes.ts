@@ -1,0 +1,53 @@
+import type { MaintenanceSpec } from "../../cluster/members/window.ts";
+import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
+import { contradiction } from "../spec/section.ts";
+import { changeSections } from "../spec/validate-spec.ts";
+import { describeWindow } from "./describe-window.ts";
+import { describeMaintenance, maintenanceFrom } from "./maintenance-section.ts";
+import { type WindowChange, WindowChangeSchema, WindowSchema } from "./window-documents.ts";
+
+/** The maintenance window (`roadmap/0011-planned-restarts.md`). */
+export const windowRoutes = [
+  read("GET /v1/maintenance-window", {
+    scope: "viewer",
+    group: "postgres",
+    summary: "Show the maintenance window, and its next times",
+    answers: { 200: WindowSchema },
+    show,
+  }),
+  specChange("PATCH /v1/maintenance-window", {
+    scope: "operator",
+    group: "postgres",
+    summary: "Set the maintenance window",
+    description:
+      "The fields that are sent change. A new window needs `schedule` and `duration`, and has `restartPending` unless that is sent as false. A window that is open at the time of a change begins no restart.",
+    body: WindowChangeSchema,
+    answers: { 200: WindowSchema },
+    repeatAs: "maintenance-window",
+    change: (call) => changeSections(call, { maintenance: changed(call.state.spec.maintenance, call.body) }),
+    show,
+  }),
+  specChange("DELETE /v1/maintenance-window", {
+    scope: "operator",
+    group: "postgres",
+    summary: "Remove the maintenance window",
+    description: "A restart that the window has begun ends when the member in progress is back.",
+    answers: { 200: WindowSchema },
+    repeatAs: "maintenance-window",
+    change: (call) => changeSections(call, { maintenance: null }),
+    show,
+  }),
+];
+
+function show({ state, ports }: ClusterCall) {
+  return describeWindow(state, ports.clock.wallMs());
+}
+
+/** @throws {ApiProblem} 422 */
+function changed(present: MaintenanceSpec | undefined, change: WindowChange): MaintenanceSpec {
+  const wanted = { restartPending: true, ...(present && describeMaintenance(present)), ...change };
+  const { schedule, duration } = wanted;
+  if (schedule === undefined || duration === undefined)
+    throw contradiction("maintenance", "a new window needs a schedule and a duration");
+  return maintenanceFrom({ ...wanted, schedule, duration });
+}

@@ -1,0 +1,98 @@
+import { Command } from "@commander-js/extra-typings";
+import type { WindowDocument } from "../../api/members/window-documents.ts";
+import { DEFAULT_TIME_ZONE } from "../../base/schedule.ts";
+import { askAndPrint, clientCommand, yesOrNo } from "../client/client-command.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { renderLines, renderTable } from "../client/render-table.ts";
+import { requireChange } from "../client/typed-values.ts";
+
+/** `guacamole maintenance window` */
+export function windowCommand(ports: CliPorts) {
+  return new Command("window")
+    .summary("show and set the time in which pending restarts happen by themselves")
+    .description(
+      "In the maintenance window the cluster does what 'guacamole restart --pending-only' does: once in each window, and only while it is healthy and no other operation runs.",
+    )
+    .addCommand(showCommand(ports), { isDefault: true })
+    .addCommand(setCommand(ports))
+    .addCommand(removeCommand(ports));
+}
+
+function showCommand(ports: CliPorts) {
+  return clientCommand("show")
+    .summary("show the window, and its next times")
+    .description("Shows the maintenance window, its next times, and when a pending restart happens.")
+    .addHelpText("after", "\nExample:\n  guacamole maintenance window show")
+    .action((options) =>
+      askAndPrint(ports, options, (client) => client.get("/v1/maintenance-window"), renderWindow),
+    );
+}
+
+function setCommand(ports: CliPorts) {
+  return clientCommand("set")
+    .summary("set or change the window")
+    .description(
+      "Sets the maintenance window, and prints its next times. The options that are given change, the rest stays. A window that is open at this moment begins no restart: the next one does.",
+    )
+    .option("--schedule <schedule>", "when it opens: as in crontab, or 'every 6h'")
+    .option("--duration <duration>", "how long it stays open: 30m, 2h")
+    .option("--time-zone <zone>", "of the schedule, such as Europe/Berlin (at first: UTC)")
+    .addOption(yesOrNo("--restart-pending <yes|no>", "whether pending restarts happen in it (at first: yes)"))
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole maintenance window set --schedule '0 3 * * sun' --duration 2h --time-zone Europe/Berlin\n  guacamole maintenance window set --restart-pending no",
+    )
+    .action((options) => {
+      const { schedule, duration, timeZone, restartPending } = options;
+      const body = {
+        schedule,
+        duration,
+        timeZone,
+        restartPending: restartPending && restartPending === "yes",
+      };
+      requireChange(body, "See 'guacamole maintenance window set --help'.");
+      return askAndPrint(
+        ports,
+        options,
+        (client) => client.patch("/v1/maintenance-window", { body }),
+        renderWindow,
+      );
+    });
+}
+
+function removeCommand(ports: CliPorts) {
+  return clientCommand("remove")
+    .summary("remove the window: nothing restarts by itself")
+    .description(
+      "Removes the maintenance window. A restart that it has begun ends when the member in progress is back.",
+    )
+    .addHelpText("after", "\nExample:\n  guacamole maintenance window remove")
+    .action((options) =>
+      askAndPrint(ports, options, (client) => client.delete("/v1/maintenance-window"), renderWindow),
+    );
+}
+
+function renderWindow({ window, next, restartWindow }: WindowDocument): string {
+  if (window === null) return "There is no maintenance window: pending restarts wait for an operator.\n";
+  const { schedule, duration, timeZone = DEFAULT_TIME_ZONE } = window;
+  const table = renderTable(
+    ["opens", "closes", "state"],
+    next.map(({ start, end, isOpen }) => [
+      inZone(start, timeZone),
+      inZone(end, timeZone),
+      isOpen ? "open" : "to come",
+    ]),
+  );
+  const restarts =
+    restartWindow?.text ?? "Pending restarts wait for an operator ('--restart-pending yes' changes that).";
+  return `${renderLines([`The maintenance window opens at '${schedule}' (${timeZone}), for ${duration}.`, restarts])}\n${table}`;
+}
+
+/** `Sun 2027-01-31 03:00:00 +01:00` */
+function inZone(instant: string, timeZone: string): string {
+  const format = (locale: string, fields: Intl.DateTimeFormatOptions) =>
+    new Date(instant).toLocaleString(locale, { timeZone, ...fields });
+  // Swedish dates are written as in ISO 8601.
+  const time = format("sv", { timeZoneName: "longOffset" }).replace("−", "-").replace(/GMT$/, "+00:00");
+  return `${format("en", { weekday: "short" })} ${time.replace("GMT", "")}`;
+}

@@ -1,0 +1,43 @@
+/** The record of maintenance windows. No schedule is evaluated here: members may have different tables of time zones. */
+import { type Applied, accept, type ChangeOf, refuse } from "../applied.ts";
+import type { Command } from "../command.ts";
+import type { ClusterSpec } from "../spec/spec.ts";
+import type { ClusterState } from "../state.ts";
+import { planRestart } from "./apply-restart.ts";
+import { BY_WINDOW, recordUnder } from "./window.ts";
+
+/** Each window begins one restart at most, whichever leader asks. */
+export function beginWindowRestart(
+  state: ClusterState,
+  command: Command,
+  { startMs, ...plan }: ChangeOf<"begin-window-restart">,
+): Applied {
+  const { windows } = state;
+  if (windows === undefined || startMs <= windows.afterMs) return refuse(state, "time-passed");
+  const change = { ...plan, kind: "plan-restart", isPendingOnly: true, mayStall: false } as const;
+  const planned = planRestart(state, { ...command, by: BY_WINDOW }, change);
+  if (!planned.outcome.ok || planned.state?.restart == null) return planned;
+  return {
+    ...planned,
+    state: {
+      ...planned.state,
+      restart: { ...planned.state.restart, isOfWindow: true },
+      windows: { ...windows, afterMs: startMs, operationId: plan.operationId },
+    },
+  };
+}
+
+/** Replaces the notes on a pending restart, unless they are about another spec. */
+export function noteWindow(state: ClusterState, _: Command, change: ChangeOf<"note-window">): Applied {
+  if (state.windows === undefined || change.generation !== state.generation)
+    return refuse(state, "stale-generation");
+  const { pending: _pending, ...rest } = state.windows;
+  return accept({ ...state, windows: change.pending === null ? rest : { ...rest, pending: change.pending } });
+}
+
+/** The state with the record that belongs to this new spec. */
+export function withWindowsUnder(state: ClusterState, spec: ClusterSpec, atMs: number): ClusterState {
+  const { windows: before, ...rest } = state;
+  const windows = recordUnder(before, state.spec.maintenance, spec.maintenance, atMs);
+  return windows === undefined ? rest : { ...state, windows };
+}

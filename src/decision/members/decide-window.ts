@@ -1,0 +1,161 @@
+/**
+ * Decides whether a pending restart begins in the maintenance window, and notes why it has not (`roadmap/0011`).
+ *
+ * Windows go by the leader's wall clock, because people set them by such a clock. Only an open window counts, so one that passed without
+ * a leader, or that the clock jumped over, is not made up.
+ */
+import type { Member } from "../../cluster/member.ts";
+import { RESTART_TIMEOUT_MS } from "../../cluster/members/restart.ts";
+import { whyStall } from "../../cluster/members/restart-stall.ts";
+import {
+  lastStart,
+  type MaintenanceSpec,
+  openStart,
+  type PendingRestart,
+  type WindowRecord,
+} from "../../cluster/members/window.ts";
+import { whyInVain } from "../../cluster/parameters/values-in-force.ts";
+import type { Reign } from "../../cluster/state.ts";
+import { type ClusterDecision, propose } from "../cluster-decision.ts";
+import { type ClusterView, isHeard, runningDataMembers } from "../cluster-view.ts";
+import type { Reason } from "../reasons.ts";
+import { acknowledging, SICK_MS_MIN, whyNotNow } from "./decide-restart.ts";
+import { whyNotUnattended, wouldStrandConsumers } from "./unattended.ts";
+
+/** Members report a pending restart at different times, and the order of the restarts depends on all of them. */
+export const SPREAD_MS = 3_000;
+/** An obstacle that comes and goes must not fill the log. */
+export const NOTES_APART_MS = 5_000;
+const WHY_MAX = 1_000;
+
+/**
+ * @param otherwise the leader's decision without the window.
+ * @returns null if there is nothing to begin or to note. It never holds, so the leader rests while a restart waits.
+ */
+export function decideWindow(view: ClusterView, otherwise: ClusterDecision): ClusterDecision | null {
+  const { spec, windows, reign, restart } = view.state;
+  const { maintenance } = spec;
+  if (maintenance?.restartPending !== true || windows === undefined || reign === null) return null;
+  // A failover has the log to itself.
+  const isFailingOver = view.fenceSinceMs !== null && view.nowMs - view.fenceSinceMs < SICK_MS_MIN;
+  if (isFailingOver || otherwise.kind !== "hold" || restart?.isOfWindow === true) return null;
+  const { pending } = windows;
+  const isPending = runningDataMembers(view.state).some((member) => waits(view, member));
+  if (pending === undefined)
+    return isPending ? note(view, { sinceMs: view.nowWallMs }, "window-awaited") : null;
+  if (!isPending && haveAllReported(view)) return note(view, null, "window-needless");
+  return (
+    decideMissed(view, maintenance, windows, pending) ??
+    decideOpen(view, reign, otherwise, openStart(maintenance, view.nowWallMs), pending)
+  );
+}
+
+function waits({ observations }: ClusterView, { id }: Member): boolean {
+  return (observations.get(id)?.status.pendingRestart ?? []).length > 0;
+}
+
+/** A server that has not been looked at yet reports no pending restart either. */
+function haveAllReported(view: ClusterView): boolean {
+  return runningDataMembers(view.state).every(
+    ({ id }) => isHeard(view, id) && view.observations.get(id)?.status.limits !== undefined,
+  );
+}
+
+function note({ state }: ClusterView, pending: PendingRestart | null, reason: Reason): ClusterDecision {
+  return propose({ kind: "note-window", generation: state.generation, pending }, reason);
+}
+
+function decideOpen(
+  view: ClusterView,
+  reign: Reign,
+  otherwise: ClusterDecision,
+  startMs: number | null,
+  pending: PendingRestart,
+): ClusterDecision | null {
+  const { state, nowWallMs } = view;
+  // The clock may have been set back since.
+  const isRecent = (atMs: number, withinMs: number) => Math.abs(nowWallMs - atMs) < withinMs;
+  if (startMs === null || startMs <= (state.windows?.afterMs ?? startMs)) return null;
+  if (isRecent(pending.sinceMs, SPREAD_MS)) return null;
+  // So long a member that is gone, such as the former leader, still counts as heard.
+  if (view.nowMs - view.leadingSinceMs < state.spec.timing.suspectMs) return null;
+  const why = whyWait(view, reign, otherwise)?.replace(/\.$/, "");
+  if (why === undefined) return begin(view, reign, startMs);
+  const { waited } = pending;
+  if (waited?.startMs === startMs && (waited.why === why || isRecent(waited.atMs, NOTES_APART_MS)))
+    return null;
+  return note(view, { ...pending, waited: { startMs, why, atMs: nowWallMs } }, "window-waiting");
+}
+
+/** With the checks of `guacamole restart --pending-only`. Null: the restart may begin. */
+function whyWait(view: ClusterView, reign: Reign, otherwise: ClusterDecision): string | null {
+  const { state, observations } = view;
+  const obstacle = whyNotUnattended(view, null) ?? whyNotNow(view, reign, otherwise);
+  if (obstacle !== null) return obstacle;
+  if (state.restart != null) return "another restart is running";
+  const members = runningDataMembers(state);
+  const down = members.find(({ id }) => observations.get(id)?.status.instance === undefined);
+  if (down !== undefined) return `PostgreSQL on ${down.name} does not run`;
+  const waiting = members.filter((member) => waits(view, member));
+  const standbys = { acknowledging: acknowledging(view, reign), isReached: () => true };
+  const stall = waiting.map((member) => whyStall(state, reign, member, standbys)).find((why) => why !== null);
+  const servers = waiting.map(({ id }) => observations.get(id)?.status);
+  return stall ?? whyInVain(observations.get(reign.primaryId)?.status, servers);
+}
+
+function begin(view: ClusterView, reign: Reign, startMs: number): ClusterDecision {
+  const targets = runningDataMembers(view.state).flatMap(({ id: memberId }) => {
+    const instance = view.observations.get(memberId)?.status.instance;
+    return instance === undefined ? [] : [{ memberId, instance }];
+  });
+  return propose(
+    {
+      kind: "begin-window-restart",
+      startMs,
+      operationId: `window-${startMs}-${view.state.generation}`,
+      strategy: wouldStrandConsumers(view, reign) ? "in-place" : "auto",
+      timeoutMs: RESTART_TIMEOUT_MS,
+      targets,
+    },
+    "window-open",
+  );
+}
+
+/** Notes the last window that has ended while the restart was pending. */
+function decideMissed(
+  view: ClusterView,
+  spec: MaintenanceSpec,
+  windows: WindowRecord,
+  pending: PendingRestart,
+): ClusterDecision | null {
+  const afterMs = Math.max(pending.sinceMs - spec.durationMs, pending.missed?.startMs ?? 0);
+  const startMs = lastStart(spec, afterMs, view.nowWallMs - spec.durationMs);
+  const why = startMs === null ? null : whyMissed(view, windows, pending, startMs);
+  if (startMs === null || why === null) return null;
+  const missed = { startMs, why: why.slice(0, WHY_MAX).toWellFormed() };
+  return note(view, { ...pending, missed }, "window-missed");
+}
+
+/** Null: that window owed no restart, because it became pending too late. */
+function whyMissed(
+  { state }: ClusterView,
+  { afterMs, operationId }: WindowRecord,
+  { sinceMs, waited }: PendingRestart,
+  startMs: number,
+): string | null {
+  if (startMs < afterMs) return null;
+  const operation = state.operations.find(({ id }) => id === operationId);
+  // A member that takes long holds a restart beyond its own window.
+  const hasLasted = (operation?.finishedAtMs ?? 0) > startMs && waited?.startMs !== startMs;
+  if (operationId !== undefined && (startMs === afterMs || hasLasted)) {
+    const isLater = operation?.status === "succeeded" || (operation?.finishedAtMs ?? sinceMs) < sinceMs;
+    if (isLater) return null;
+    const last = operation?.log.at(-1);
+    const how = last?.code === "restart.cancelled" ? "an operator cancelled it" : last?.message;
+    return `its restart, operation ${operationId}, did not finish${how === undefined ? "" : `: ${how}`}`;
+  }
+  if (waited?.startMs === startMs) return waited.why;
+  return sinceMs + SPREAD_MS <= startMs
+    ? "no Raft leader could act in it: the members had no majority, or the leader's clock jumped"
+    : null;
+}
