@@ -32,6 +32,8 @@ export const subject = (): Subject => {
   /** The values that each may have by what was said. */
   const books = new Map<Name, readonly string[]>();
   let mayBePending = false;
+  let mayHaveWindow = false;
+  let awaited: Name | null = null;
   const set = action({
     name: "config-set",
     kind: "operator",
@@ -56,9 +58,32 @@ export const subject = (): Subject => {
         );
     },
   });
+  /** A value that only the window may bring into force. It stays open through the round's troubles, and until the judge has seen that. */
+  const window = action({
+    name: "maintenance-window",
+    kind: "alone",
+    choices: { name: ["shared_buffers", "max_connections"], value: ["0", "1", "2"] },
+    async run(scene, { name, value }) {
+      const times = ["--schedule", "every 15s", "--duration", "12s"];
+      const answer = await scene.operate(["maintenance", "window", "set", ...times]);
+      mayHaveWindow ||= answer.outcome !== "refused";
+      await set.run(scene, { name, value, restart: "no" });
+      // With one standby commits would wait, so the window rightly does nothing.
+      if (answer.outcome === "done" && scene.world.promptServers.length >= 3) awaited = name;
+    },
+  });
   return {
-    actions: [set],
+    actions: [set, window],
     async judge(world) {
+      const name = awaited;
+      if (name !== null)
+        await world.comesTrue("a pending restart happens in the maintenance window", async () => {
+          const { runningOperations, restartWindow } = await world.status();
+          const flaw = runningOperations[0] ?? (await findOther(world, name, books.get(name) ?? []));
+          return flaw === null ? null : `${flaw}. ${restartWindow?.text}`;
+        });
+      if (mayHaveWindow) await insist(world, ["maintenance", "window", "remove"]);
+      [awaited, mayHaveWindow] = [null, false];
       if (mayBePending) {
         const stall = world.promptServers.length < 3 ? ["--allow-stall"] : [];
         await insist(world, ["restart", "--pending-only", ...stall], {
