@@ -10,6 +10,7 @@
 
 import { unreachable } from "../base/assert.ts";
 import { type Applied, accept, type ChangeOf, refuse } from "./applied.ts";
+import { beginExpiry, endExpiry } from "./backup/apply-expiry.ts";
 import { beginHostOperation, beginJob, cancelHostOperation } from "./backup/apply-host-operations.ts";
 import { withJobsRecorded } from "./backup/record-jobs.ts";
 import type { Change, Command } from "./command.ts";
@@ -195,6 +196,8 @@ const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
   "steer-authority": steerAuthority,
   "abort-switchover": abortSwitchover,
   "begin-host-operation": beginHostOperation,
+  "begin-expiry": beginExpiry,
+  "end-expiry": endExpiry,
   "cancel-host-operation": cancelHostOperation,
   "begin-job": beginJob,
   "note-request": (state) => accept(state),

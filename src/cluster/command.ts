@@ -379,6 +379,22 @@ export type Change =
       readonly memberId: MemberId;
       readonly run: DueRun;
     }
+  /** These backups and the WAL before this file are to go, by the settings and the history of this generation and epoch. */
+  | {
+      readonly kind: "begin-expiry";
+      readonly expiryId: string;
+      readonly backups: readonly string[];
+      readonly walBefore: string | null;
+      readonly generation: Generation;
+      readonly epoch: Epoch;
+    }
+  /** What a new list shows to be gone. `walBefore` null: no WAL is. */
+  | {
+      readonly kind: "end-expiry";
+      readonly expiryId: string;
+      readonly removed: readonly string[];
+      readonly walBefore: string | null;
+    }
   /** Changes nothing. It gives a request that acted only on a host, like a reload, its entry in the audit trail. */
   | { readonly kind: "note-request" }
   | { readonly kind: "abort-switchover"; readonly operationId: string; readonly reason: string }

@@ -66,6 +66,8 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "note-request", level: 6 },
   { kind: "note-warnings", level: 6 },
   { kind: "note-delivery", level: 6 },
+  { kind: "begin-expiry", level: 6 },
+  { kind: "end-expiry", level: 6 },
   { kind: "note-replay-freed", level: 6 },
   { kind: "change-spec", field: ["spec", "maintenance"], level: 6 },
   { kind: "begin-window-restart", level: 6 },

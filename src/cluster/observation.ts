@@ -3,6 +3,7 @@ import { type Lsn, mayBeInsideRecord, type Position } from "../base/lsn.ts";
 import { isSameAddress } from "../base/same-address.ts";
 import type { ArchiveStatus } from "./backup/archive.ts";
 import type { BackupTool } from "./backup/backup-tool.ts";
+import type { RetentionTrouble } from "./backup/expiry.ts";
 import type { FoundRestore } from "./backup/restore.ts";
 import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
 import type { AuthorityStep } from "./identity/authority-change.ts";
@@ -106,6 +107,8 @@ export interface MemberStatus {
   readonly archive?: ArchiveStatus;
   /** With what this host makes backups. Absent: a witness, or an older release. */
   readonly backupTool?: BackupTool["kind"] | "none";
+  /** Of the leader: why old backups or WAL are not removed. Absent: nothing is wrong. */
+  readonly retention?: readonly RetentionTrouble[];
   /** The WAL archive refuses files. Absent: it works, or there is none. */
   readonly archiveFailure?: ArchiveFailure;
   /** Identifies the running server; each start has a new id. Absent: none runs, or unknown. */

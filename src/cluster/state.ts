@@ -77,6 +77,8 @@ export interface ClusterState {
   readonly failovers?: readonly FailoverRecord[];
   /** Histories that a restore or an accepted loss has replaced, oldest first, up to a limit. Absent: none since feature level 6. */
   readonly replacedHistories?: readonly ReplacedHistory[];
+  /** The last removal of old backups and WAL. Absent: there was none. */
+  readonly expiry?: Expiry;
   /** Subscriptions that wait for an operator after a restore. Absent: there was no restore since feature level 6. */
   readonly restorePause?: RestorePause;
   /** Logical slots that were declared when commits were last lost: none is made again. Absent: none since feature level 6. */
@@ -135,6 +137,15 @@ export interface ScheduledSwitchover {
   readonly by: string;
   /** The time of the request. */
   readonly atMs: number;
+}
+
+/** A removal of old backups. It begins only while no restore runs, and no restore begins with one of its backups. */
+export interface Expiry {
+  readonly id: string;
+  /** The names of the backups that it removes. Null: it has ended. */
+  readonly backups: readonly string[] | null;
+  /** It removes the WAL before this file. Absent: none, or it has ended. */
+  readonly walBefore?: string;
 }
 
 /** A reason why automatic failover is paused. */

@@ -185,12 +185,13 @@ async function startLoops(
           log,
         });
   await ownTls?.prepare();
-  const { loops, catalogLoop, notifier } = declareLoops(options, {
+  const { loops, catalogLoop, notifier, retention } = declareLoops(options, {
     selfId: memberId,
     consensus,
     memberLoop,
     planJob: dependencies.planJob,
     local,
+    ask: (...call) => ask(...call),
   });
   const called: CalledMember = {
     memberId,
@@ -207,6 +208,7 @@ async function startLoops(
     hooks,
     catalogLoop,
     notifier,
+    retention,
     supportFile: (name) =>
       memberFile(name, options, {
         consensus,
@@ -215,7 +217,7 @@ async function startLoops(
         view: dependencies.view,
       }),
   };
-  const ask = askFrom(consensus, called);
+  const ask: Ask = askFrom(consensus, called);
   const measureHost = hostGauges({ memberId, consensus, roomWatch, probe: called.probe, ask, clock, log });
   consensus.onCall(async (from, method, payload) => {
     if (method === REPORT_METHOD) return reportFor({ consensus, clock, newId }, from, payload);

@@ -3,6 +3,8 @@
 import { ArchiveLoop } from "../agent/backup/archive-loop.ts";
 import { HostOperationsLoop } from "../agent/backup/host-operations-loop.ts";
 import { JobLoop, type PlanJob } from "../agent/backup/job-loop.ts";
+import { RetentionHost } from "../agent/backup/retention-host.ts";
+import { RetentionLoop } from "../agent/backup/retention-loop.ts";
 import { FormerMembers } from "../agent/former-members.ts";
 import type { MemberLoop, Reports } from "../agent/member-loop.ts";
 import { LogicalSlotLoop } from "../agent/replication/logical-slot-loop.ts";
@@ -16,9 +18,11 @@ import { ObstacleWatch } from "../agent/status/obstacle-watch.ts";
 import type { MemberId } from "../base/ids.ts";
 import type { Change } from "../cluster/command.ts";
 import type { Consensus } from "../cluster/consensus.ts";
+import type { Ask } from "../cluster/host-calls.ts";
 import { whyUnresolved } from "../postgres/resolve-name.ts";
 import { checkedWalFile } from "./backup/checked-wal-file.ts";
 import type { OwnPostgres } from "./local-postgres.ts";
+import type { CalledMember } from "./member-calls.ts";
 import type { MemberProcessOptions } from "./member-options.ts";
 import { proposeFound } from "./members/note-for-record.ts";
 import { Notifier } from "./monitoring/notifier.ts";
@@ -39,27 +43,34 @@ export interface LoopParts {
   readonly planJob: PlanJob;
   /** Null: a witness. */
   readonly local: OwnPostgres | null;
+  readonly ask: Ask;
 }
 
 /** The loops stop in this order. They start in it too, except that `memberLoop` starts first. */
 export function declareLoops(
   { config, clock, log }: MemberProcessOptions,
-  { selfId, consensus, memberLoop, planJob, local }: LoopParts,
+  { selfId, consensus, memberLoop, planJob, local, ask }: LoopParts,
 ): {
   readonly loops: readonly Loop[];
   readonly catalogLoop: CatalogLoop | null;
   readonly notifier: Notifier | null;
+  readonly retention: CalledMember["retention"];
 } {
   const common = { selfId, consensus, status: () => memberLoop.status, clock, log };
   const notifier = config.notify === null ? null : new Notifier(common, config.notify, config);
+  const retention = {
+    loop: new RetentionLoop({ ...common, ask, newId }),
+    host: local === null ? null : new RetentionHost({ ...local, consensus, clock }),
+  };
   const ofEveryMember = [
+    reporting("retention", retention.loop),
     new JobLoop({ ...common, planJob, newId }),
     new WarningWatch(common),
     ...(notifier === null ? [] : [reporting("receivers", notifier)]),
   ];
   if (local === null) {
     const obstacles = reporting("obstacles", new ObstacleWatch({ ...common, whyUnresolved, local: null }));
-    return { loops: [...ofEveryMember, obstacles, memberLoop], catalogLoop: null, notifier };
+    return { loops: [...ofEveryMember, obstacles, memberLoop], catalogLoop: null, notifier, retention };
   }
   const { supervisor, probe, backupTool, newCatalog } = local;
   const propose = (change: Change) => proposeFound(consensus, selfId, clock.wallMs(), change, log);
@@ -106,7 +117,7 @@ export function declareLoops(
     }),
     reporting("databases", new DatabaseWatch({ ...common, server: probe })),
   ];
-  return { loops, catalogLoop, notifier };
+  return { loops, catalogLoop, notifier, retention };
 }
 
 /** A loop whose `status` is this field of the member's status. */

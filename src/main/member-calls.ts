@@ -1,5 +1,7 @@
 /** The handlers of the calls to a host (`cluster/host-call.ts`), and how a call reaches them. */
 
+import type { RetentionHost } from "../agent/backup/retention-host.ts";
+import type { RetentionLoop } from "../agent/backup/retention-loop.ts";
 import type { CatalogLoop } from "../agent/roles/catalog-loop.ts";
 import type { MemberId } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
@@ -37,6 +39,7 @@ export interface CalledMember {
   /** Null: this host makes no backups. */
   readonly backupTool: BackupTool | null;
   readonly hasRetention: () => boolean;
+  readonly retention: { readonly loop: RetentionLoop; readonly host: RetentionHost | null } | null;
   readonly supportFile: (name: SupportFileName) => Promise<SupportFile>;
 }
 
@@ -68,6 +71,11 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
         : { kind: "list-backups", ...toolFields(tool) };
     return (await askSupervisor(called, question, deadlineMs)).backups ?? null;
   },
+  storage: ({ retention }, _request, deadlineMs) =>
+    requirePostgres(retention?.host ?? null).describe(deadlineMs - WAY_BACK_MS),
+  "remove-old": ({ retention }, { step, expiryId }, deadlineMs) =>
+    requirePostgres(retention?.host ?? null).take(step, expiryId, deadlineMs - WAY_BACK_MS),
+  expire: ({ retention }, { isDryRun }) => requirePostgres(retention).loop.report(isDryRun),
   prepare: ({ probe }, { what, point }, deadlineMs) =>
     requirePostgres(probe).prepare(what, deadlineMs - WAY_BACK_MS, point),
   rehearsal: () => Promise.reject(new Error(OLDER_SUPERVISOR)),

@@ -11,6 +11,7 @@ import { isStandby, ownDirectory } from "../postgres/data-directory.ts";
 import { touchDataFile } from "../postgres/data-files.ts";
 import { neededLimits } from "../postgres/parameters/standby-limits.ts";
 import { Backups } from "./backup/backups.ts";
+import { Expiring } from "./backup/expiring.ts";
 import { Fetching } from "./backup/fetching.ts";
 import { InheritedWal } from "./backup/inherited-wal.ts";
 import { Restoring } from "./backup/restoring.ts";
@@ -113,6 +114,7 @@ export class Supervisor {
   readonly #inherited: InheritedWal;
   readonly #restoring: Restoring;
   readonly #backups: Backups;
+  readonly #expiring: Expiring;
   readonly #walReach: WalReach;
   readonly #disks: DiskWatch;
   readonly #logs: LogRotation;
@@ -191,7 +193,12 @@ export class Supervisor {
     this.#fetching = new Fetching({ ...parts, endStandby: () => this.#endStandby() });
     this.#inherited = new InheritedWal({ paths, data: this.#data, log });
     const server = () => (this.#postmaster.running === null ? null : this.#configuration.effective);
-    this.#backups = new Backups({ ...parts, server });
+    this.#backups = new Backups({ ...parts, server, expired: () => this.#expiring.settled() });
+    this.#expiring = new Expiring({
+      ...parts,
+      restorePhase: () => this.#restoring.report?.phase,
+      isBackingUp: () => this.#backups.isRunning,
+    });
     this.#restoring = new Restoring({
       ...parts,
       restoreCommand: () => this.#configuration.effective?.parameters?.[USED_BY_GUACAMOLE] ?? null,
@@ -217,6 +224,7 @@ export class Supervisor {
       existing: this.#existing,
       inherited: this.#inherited,
       backups: this.#backups,
+      expiring: this.#expiring,
       restoring: this.#restoring,
     };
     this.#disks = new DiskWatch(paths, clock);
@@ -282,6 +290,7 @@ export class Supervisor {
     this.#breakGlass.stopTicking();
     this.#task.stopAll();
     this.#backups.giveUp("the supervisor was stopped");
+    this.#expiring.stop();
     await this.#task.idle();
     await this.#disks.stop(DISKS_STOP_MS);
     await this.#logs.stop();

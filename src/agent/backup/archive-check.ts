@@ -17,11 +17,10 @@ import {
   type NeededFile,
   type RestoreVerdict,
 } from "../../cluster/backup/checked-wal.ts";
-import { isOnHistory } from "../../cluster/backup/histories.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
-import { type Lineage, memberName } from "../../cluster/state.ts";
+import { memberName } from "../../cluster/state.ts";
 import {
   afterCheck,
   type CheckStep,
@@ -32,7 +31,7 @@ import {
   firstLacking,
   type Looks,
   oldestRestorable,
-  type PlacedBackup,
+  place,
   progressOf,
   timelineOfSegment,
   withMarks,
@@ -94,6 +93,8 @@ export class ArchiveCheck {
   /** The last operation that has made a backup. */
   #madeId: string | undefined;
   #isListOld = false;
+  /** The last removal that had ended when the list was asked for. */
+  #listedAfter: string | undefined;
   #status: CheckStatus | null = null;
 
   constructor(options: ArchiveCheckOptions) {
@@ -139,7 +140,10 @@ export class ArchiveCheck {
     const made = consensus.state.operations.findLast(
       ({ kind, status }) => kind === "backup" && status === "succeeded",
     );
-    if (made?.id !== this.#madeId) this.#isListOld = true;
+    // Backups that a running removal takes are left out below. After its end the list may have some that are gone with their WAL.
+    const { expiry } = consensus.state;
+    const isOutdated = this.#backups !== null && expiry?.backups === null && expiry.id !== this.#listedAfter;
+    if (made?.id !== this.#madeId || isOutdated) this.#isListOld = true;
     this.#madeId = made?.id;
     const isListDue = nowMs >= this.#listAtMs || (this.#isListOld && Number.isFinite(this.#listAtMs));
     if (backupTool !== null && isListDue) void this.#list(backupTool);
@@ -156,6 +160,7 @@ export class ArchiveCheck {
     const isUnable = nowMs < this.#ableAtMs;
     const checkerId = chooseChecker([own, ...present.map(({ status }) => status)]);
     const isChecker = checkerId === own.memberId && !isUnable && backups.length > 0;
+    if (isChecker && isOutdated) return TURN_MS;
     if (!isChecker) this.#looks = NO_LOOKS;
     const verdict = isChecker ? this.#check(own, { history, segmentBytes, backups }, nowMs) : null;
     this.#status = {
@@ -230,12 +235,14 @@ export class ArchiveCheck {
     const { ask, clock, log } = this.#options;
     this.#listAtMs = Number.POSITIVE_INFINITY;
     this.#isListOld = false;
+    const { expiry } = this.#options.consensus.state;
     try {
       this.#backups = (await ask({ kind: "list-backups", ...toolFields(tool) })).backups?.backups ?? null;
     } catch (error) {
       this.#backups = null;
       log.info("archive.backups-unknown", { error: messageOf(error) });
     }
+    if (expiry?.backups === null) this.#listedAfter = expiry.id;
     this.#listAtMs = clock.nowMs() + LIST_MS[tool.kind][this.#backups?.length ? "some" : "none"];
   }
 
@@ -257,17 +264,6 @@ export class ArchiveCheck {
 }
 
 type Along = Pick<CheckView, "history" | "segmentBytes">;
-
-/** None if it is of another history, or cannot be recovered to the present. */
-function place(backup: Backup, history: Lineage, segmentBytes: number): readonly PlacedBackup[] {
-  const segment = parseWalSegment(backup.startWal, segmentBytes);
-  if (segment === null || backup.lacksTablespace === true) return [];
-  const start = { timeline: segment.timeline, lsn: segment.startLsn };
-  const { name, endedAtMs, end = start } = backup;
-  return isOnHistory(end, history)
-    ? [{ name, endedAtMs, start, endLsn: Math.max(end.lsn, start.lsn + 1) }]
-    : [];
-}
 
 function nameOf(file: NeededFile, { history, segmentBytes }: Along): string {
   if ("history" in file) return historyFileName(file.history);

@@ -1,4 +1,5 @@
 /** Test restores. The cluster chooses the backup and the host, and makes the restore point; that host's supervisor does the rest. */
+
 import { type Static, t } from "elysia";
 import { timelineOfWal } from "../../cluster/backup/archive.ts";
 import { type Backup, isBackupOf, restoreSourceOf } from "../../cluster/backup/backup.ts";
@@ -23,6 +24,7 @@ import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
 import { closed, ONE_LINE } from "../http/schema.ts";
 import { archiveNow } from "./archive-now.ts";
+import { requireNotExpiring } from "./expiry-routes.ts";
 
 const name = (description: string) =>
   t.Optional(t.String({ pattern: ONE_LINE, maxLength: 200, description }));
@@ -119,6 +121,7 @@ export async function planRehearsal(
           "'guacamole status' shows why.",
         );
       if ((await ask({ kind: "describe-rehearsal" }))?.operationId !== operationId) {
+        requireNotExpiring(ports, source);
         const rehearsal = {
           ...(await makeRestorePoint(ports)),
           operationId,

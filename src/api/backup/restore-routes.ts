@@ -3,6 +3,7 @@
  * has seen what it reached, the cluster takes it over as with any accepted loss (`roadmap/0002-failover.md`), and the others are cloned from
  * it.
  */
+
 import { t } from "elysia";
 import { formatPosition } from "../../base/lsn.ts";
 import { RESTORE } from "../../cluster/backup/calls.ts";
@@ -22,6 +23,7 @@ import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
 import { adoptRestored, askToRestore } from "./adopt-restored.ts";
+import { requireNotExpiring } from "./expiry-routes.ts";
 import {
   AdoptRestoreSchema,
   type RestoreDocument,
@@ -60,6 +62,7 @@ export const restoreRoutes = [
         member,
         detail: detailOf(restore),
         async run(operation) {
+          requireNotExpiring(ports, restore.source);
           const asked = { ...(await withArchiveEnd(ports, restore)), ...operation };
           return describeRestore(
             member,

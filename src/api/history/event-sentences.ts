@@ -85,6 +85,11 @@ export const EVENT_SENTENCES: Sentences = {
   "role.certificate-revoked": ({ role, unnamed, count, by }) =>
     `${by} revoked ${count === 1 ? "a certificate" : `${count} certificates`} of ${listText(role, unnamed)}`,
   "replay.freed": (fields) => `commits waited for the replay on ${fields.member}, so ${freedText(fields)}`,
+  "backup.expired": ({ backups, count, walBefore }) => {
+    const named = count === 0 ? [] : [`the ${count === 1 ? "backup" : "backups"} ${backups}`];
+    const wal = walBefore === null ? [] : [`the WAL before ${walBefore}`];
+    return `the retention has removed ${[...named, ...wal].join(", and ")}`;
+  },
   "warning.begun": ({ text }) => text,
   "warning.ended": ({ text }) => `no longer so: ${text}`,
   "hook.ran": (fields) => hookText(fields, "ran"),

@@ -64,6 +64,7 @@ export const PROBLEM_MEANINGS = {
   "restart-would-stall": "Commits would wait during the restart.",
   "restore-not-started": "PostgreSQL does not start with the restored data.",
   "restore-refused": "The restored data did not become the cluster's.",
+  "retention-unset": "No retention is set, so no backup is removed.",
   "role-not-in-force": "The role is declared, but not yet so on the server.",
   "role-unknown": "No role of this name is declared.",
   "rule-unknown": "No rule for connections has this name or number.",

@@ -169,6 +169,18 @@ export const STATUS_WARNINGS = {
     "restore_command does not return WAL that a backup needs.",
     "Try `restore_command` with that file, as PostgreSQL's system user. If the file is lost, run `guacamole backup create`.",
   ),
+  "expiry-failed": warning(
+    "Old backups or WAL could not be removed, or wal-dir is not the archive. The storage fills.",
+    "`guacamole status` names the host and the cause. Repair that, and run `guacamole backup expire`.",
+  ),
+  "expiry-held": warning(
+    "Something has kept old backups or WAL beyond the retention for six hours. The storage fills.",
+    "`guacamole backup expire --dry-run` says what keeps them, and the way out.",
+  ),
+  "wal-dir-unset": warning(
+    "A retention is set, but no host says in which directory the archive is, so old WAL is never removed.",
+    "Set `wal-dir` under `[backup]` of `guacamole.toml` on each host, and restart guacamole there.",
+  ),
   "restored-by-hand": warning(
     "Somebody has put other data into a member's data directory. It stays stopped.",
     "`guacamole member reinit NAME` gives that data up. `guacamole restore adopt NAME` makes it the cluster's, and loses all that was written since.",

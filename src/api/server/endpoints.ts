@@ -1,6 +1,7 @@
 /** Every endpoint of the API, in the order of the OpenAPI document. */
 
 import { backupRoutes } from "../backup/backup-routes.ts";
+import { expiryRoutes } from "../backup/expiry-routes.ts";
 import { rehearsalRoutes } from "../backup/rehearsal-routes.ts";
 import { restoreRoutes } from "../backup/restore-routes.ts";
 import { failoverRoutes } from "../failover/failover-routes.ts";
@@ -77,6 +78,7 @@ export function endpointsOf({ tokenUse, watch, gate, observer }: Services) {
     subscriptionRoutes,
     consumerRoutes,
     backupRoutes,
+    expiryRoutes,
     rehearsalRoutes,
     restoreRoutes,
     parameterRoutes,

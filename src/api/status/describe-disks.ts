@@ -122,7 +122,7 @@ function remedyFor({ by, path }: Taken, disk: LowDisk, status: MemberStatus): st
     case "kept":
       return `Most of the kept data is in ${path}: see docs/install.md before you remove any.`;
     case "backups":
-      return `guacamole deletes no backups: remove old ones in ${path}.`;
+      return `A retention removes old backups from ${path}: 'guacamole backup expire --dry-run' shows why they stay.`;
     case "own":
       return `Remove only what others have put into ${path}.`;
     case "other":

@@ -9,6 +9,7 @@ import { type ClusterState, memberName, standbyNameOf } from "../../cluster/stat
 import { describeForeignTimeline } from "../backup/describe-archive.ts";
 import { describeJobTroubles } from "../backup/describe-jobs.ts";
 import { describeUnreturnedWal } from "../backup/describe-restorable.ts";
+import { describeRetentionTroubles } from "../backup/describe-retention.ts";
 import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
 import { toInstant } from "../http/instant.ts";
 import { describeAuthorityChange } from "../identity/describe-authority.ts";
@@ -66,6 +67,7 @@ export function findWarnings(snapshot: ClusterSnapshot, now: string): Warning[] 
     ...describeForeignTimeline(snapshot),
     ...describeUnreturnedWal(snapshot),
     ...describeJobTroubles(snapshot.state, Date.parse(now)),
+    ...describeRetentionTroubles(snapshot),
     ...describeKeptData(snapshot),
     ...describeCertificateProblems(snapshot),
     ...describeDifferentTls(snapshot),

@@ -10,6 +10,7 @@ import { renderTable } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { pause } from "../client/wait.ts";
 import { renderRestorable } from "../status/render-status.ts";
+import { expireCommand } from "./expire-command.ts";
 import { setPolicyCommand, showPolicyCommand } from "./policy-commands.ts";
 
 const POLL_MS = 500;
@@ -26,7 +27,8 @@ export function backupCommand(ports: CliPorts) {
     .addCommand(createCommand(ports), { isDefault: true })
     .addCommand(listCommand(ports))
     .addCommand(setPolicyCommand(ports))
-    .addCommand(showPolicyCommand(ports));
+    .addCommand(showPolicyCommand(ports))
+    .addCommand(expireCommand(ports));
 }
 
 function createCommand(ports: CliPorts) {

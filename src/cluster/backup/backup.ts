@@ -1,6 +1,7 @@
 /** Backups of PostgreSQL's data, made by guacamole. */
 
 import type { Lsn, Position } from "../../base/lsn.ts";
+import type { ClusterState } from "../state.ts";
 import type { BackupType } from "./backup-tool.ts";
 import type { RestoreRequest } from "./restore.ts";
 
@@ -30,12 +31,13 @@ export interface Backup {
   readonly lacksTablespace?: true;
 }
 
-/** Clusters that were built one after the other may share a directory for backups. */
+/** Clusters that were built one after the other may share a directory for backups. One that is being removed is the cluster's no more. */
 export function isBackupOf(
-  { systemIdentifier }: { readonly systemIdentifier: string | null },
+  { systemIdentifier, expiry }: Pick<ClusterState, "systemIdentifier" | "expiry">,
   backup: Backup,
 ): boolean {
-  return (backup.systemIdentifier ?? systemIdentifier) === systemIdentifier;
+  const isExpiring = expiry?.backups?.includes(backup.name) === true;
+  return !isExpiring && (backup.systemIdentifier ?? systemIdentifier) === systemIdentifier;
 }
 
 /** How far a copy is. `pg_basebackup` counts bytes, and pgBackRest gives a percentage. Neither: it has not begun. */

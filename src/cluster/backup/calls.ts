@@ -1,6 +1,7 @@
-import { hostCall, trusted } from "../host-call.ts";
+import { hostCall, nothing, trusted } from "../host-call.ts";
 import type { BackupReport, Preparation, WalEnd } from "./backup.ts";
 import type { BackupType } from "./backup-tool.ts";
+import type { ExpiryReport, HostStorage, RemovalStep, StepResult } from "./expiry.ts";
 import type { RehearsalQuestion, RehearsalReport } from "./rehearsal.ts";
 import type { RestoreQuestion, RestoreReport } from "./restore.ts";
 
@@ -11,6 +12,30 @@ export const BACKUPS = hostCall({
   request: trusted<{ readonly isNew: boolean; readonly type?: BackupType; readonly operationId?: string }>,
   answer: trusted<BackupReport | null>,
   answerField: "backups",
+});
+
+/** The backups that a member sees, and what it does and needs, for the retention. */
+export const STORAGE = hostCall({
+  method: "storage",
+  deadlineMs: 15_000,
+  request: nothing,
+  answer: trusted<HostStorage>,
+});
+
+/** One step of the removal with this id. Null: the step only looks. */
+export const REMOVE_OLD = hostCall({
+  method: "remove-old",
+  deadlineMs: 20_000,
+  request: trusted<{ readonly step: RemovalStep; readonly expiryId: string | null }>,
+  answer: trusted<StepResult>,
+});
+
+/** The leader says what the retention keeps. Unless `isDryRun`, it removes the rest first. */
+export const EXPIRE = hostCall({
+  method: "expire",
+  deadlineMs: 55_000,
+  request: trusted<{ readonly isDryRun: boolean }>,
+  answer: trusted<ExpiryReport>,
 });
 
 /** The primary writes WAL that a backup or a restore needs. `point` names a restore point that `close-wal` makes first. Null: there was nothing to do. */

@@ -111,6 +111,8 @@ export interface EventFields {
   };
   /** `sessions`: the first few of `count`. */
   readonly "replay.freed": OfMember & { how: FreedReplay["how"]; sessions: string; count: number };
+  /** `backups`: their names. `walBefore`: null if no WAL was removed. */
+  readonly "backup.expired": { backups: string; count: number; walBefore: string | null };
   readonly "warning.begun": WarningFields & { hint: string };
   /** `text`: as at its beginning. */
   readonly "warning.ended": WarningFields & { begunAtMs: number };

@@ -2,10 +2,14 @@
  * Which file is fetched from the archive next, to know what can be restored, and what the answers add up to. Segments are positions on the
  * present history here: their names cannot be compared across a restore.
  */
+
 import type { MemberId, TimelineId } from "../../base/ids.ts";
 import { isSameJson } from "../../base/json-hash.ts";
 import type { Position } from "../../base/lsn.ts";
+import { parseWalSegment } from "../../base/wal-names.ts";
+import type { Backup } from "../../cluster/backup/backup.ts";
 import type { CheckedWal, NeededFile, WalMark } from "../../cluster/backup/checked-wal.ts";
+import { isOnHistory } from "../../cluster/backup/histories.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import type { Lineage } from "../../cluster/state.ts";
 
@@ -57,6 +61,17 @@ export function chooseChecker(statuses: readonly MemberStatus[]): MemberId | nul
   });
   able.sort((a, b) => a.load - b.load || b.atMs - a.atMs || (a.memberId < b.memberId ? -1 : 1));
   return able[0]?.memberId ?? null;
+}
+
+/** None if it is of another history, or cannot be recovered to the present. */
+export function place(backup: Backup, history: Lineage, segmentBytes: number): readonly PlacedBackup[] {
+  const segment = parseWalSegment(backup.startWal, segmentBytes);
+  if (segment === null || backup.lacksTablespace === true) return [];
+  const start = { timeline: segment.timeline, lsn: segment.startLsn };
+  const { name, endedAtMs, end = start } = backup;
+  return isOnHistory(end, history)
+    ? [{ name, endedAtMs, start, endLsn: Math.max(end.lsn, start.lsn + 1) }]
+    : [];
 }
 
 /** What still holds of a record with this command and on this history. */

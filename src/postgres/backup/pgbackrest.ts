@@ -85,6 +85,7 @@ interface InfoStanza {
   readonly repo?: readonly { readonly key: number; readonly status: Status }[];
   readonly db: readonly { readonly id: number; readonly "repo-key": number; readonly "system-id": string }[];
   readonly backup: readonly InfoBackup[];
+  readonly archive: readonly { readonly database: InfoBackup["database"]; readonly min: string | null }[];
 }
 
 export interface ListedBackup {
@@ -105,6 +106,33 @@ export class StanzaMissing extends Error {}
  * @throws {Error} if the repository cannot be read, which `info` reports with exit code 0.
  */
 export function backupsInInfo(tool: PgBackRest, output: string): readonly ListedBackup[] {
+  const { stanza, key } = repositoryIn(tool, output);
+  return stanza.backup
+    .filter(({ database }) => database["repo-key"] === key)
+    .flatMap((each) => listed({ ...tool, repository: key }, stanza, each));
+}
+
+/** What `expire` goes by: the number of full backups of any system, and this system's first WAL. @throws {Error} as `backupsInInfo`. */
+export function archiveInInfo(tool: PgBackRest, output: string, systemIdentifier: string) {
+  const { stanza, key } = repositoryIn(tool, output);
+  const isOurs = ({ database }: Pick<InfoBackup, "database">) =>
+    database["repo-key"] === key &&
+    stanza.db.some(
+      (db) => db.id === database.id && db["repo-key"] === key && db["system-id"] === systemIdentifier,
+    );
+  const fulls = stanza.backup.filter(({ type, database }) => type === "full" && database["repo-key"] === key);
+  return {
+    repository: key,
+    fullCount: fulls.length,
+    firstWal: stanza.archive.find(isOurs)?.min ?? null,
+    firstNeededWal: fulls.find(isOurs)?.archive.start ?? null,
+  };
+}
+
+function repositoryIn(
+  tool: PgBackRest,
+  output: string,
+): { readonly stanza: InfoStanza; readonly key: number } {
   const stanza = parseInfo(output).find(({ name }) => name === tool.stanza);
   const repository = stanza?.repo?.find(({ key }) => key === (tool.repository ?? key));
   if (stanza === undefined || repository === undefined)
@@ -116,9 +144,7 @@ export function backupsInInfo(tool: PgBackRest, output: string): readonly Listed
     );
   if (status.code !== FINE && status.code !== NO_BACKUP)
     throw new Error(`pgBackRest cannot read repository ${key}: ${status.message}`);
-  return stanza.backup
-    .filter(({ database }) => database["repo-key"] === key)
-    .flatMap((each) => listed({ ...tool, repository: key }, stanza, each));
+  return { stanza, key };
 }
 
 function parseInfo(output: string): readonly InfoStanza[] {

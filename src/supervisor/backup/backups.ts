@@ -18,6 +18,8 @@ export interface BackupsOptions {
   readonly installation: Programs;
   /** Of the server that runs; null: none does. */
   readonly server: () => BackupJob["server"] | null;
+  /** Resolves when no removal runs here. */
+  readonly expired: () => Promise<void>;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -86,6 +88,10 @@ export class Backups {
     this.#stop.abort(new Error(why));
   }
 
+  get isRunning(): boolean {
+    return this.#running !== null;
+  }
+
   cancel(operationId: string): void {
     this.#cancelled.add(operationId);
     if (this.#begun.begun?.operationId === operationId) this.giveUp(CANCELLED);
@@ -132,6 +138,7 @@ export class Backups {
     const make = async () => {
       try {
         await this.#recovered;
+        if (toolIn(question).kind === "pgbackrest") await this.#options.expired();
         name = await driver.make(job);
         note({ isComplete: true });
         log.info("supervisor.backup.made", { name });

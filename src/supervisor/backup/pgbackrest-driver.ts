@@ -18,7 +18,7 @@ import { noteProgram } from "../process/left-program.ts";
 import type { BackupDriver, BackupJob } from "./backup-driver.ts";
 
 /** Whatever the host's file says: errors go to standard error, and nothing else does. Releases differ in that. */
-const ERRORS = ["--log-level-stderr=error", "--no-log-timestamp"];
+export const ERRORS = ["--log-level-stderr=error", "--no-log-timestamp"];
 /** Longer than pgBackRest waits for a storage that does not answer, so that its own reason is heard. */
 const INFO_MS_MAX = 150_000;
 const SECOND_MS = 1_000;
@@ -38,6 +38,16 @@ async function info(
   options: readonly string[] = [],
   signal?: AbortSignal,
 ): Promise<readonly ListedBackup[]> {
+  return backupsInInfo(tool, await infoOutput(tool, dataDirectory, options, signal));
+}
+
+/** @throws {Error} if pgBackRest fails, or does not end. */
+export async function infoOutput(
+  tool: PgBackRest,
+  dataDirectory: string,
+  options: readonly string[],
+  signal?: AbortSignal,
+): Promise<string> {
   const lines: string[] = [];
   const patience = AbortSignal.timeout(INFO_MS_MAX);
   const ran = await runProgram({
@@ -53,7 +63,7 @@ async function info(
     signal: signal === undefined ? patience : AbortSignal.any([signal, patience]),
     onOutputLine: (line) => lines.push(line),
   });
-  if (ran.ok) return backupsInInfo(tool, lines.join("\n"));
+  if (ran.ok) return lines.join("\n");
   throw new Error(
     patience.aborted
       ? `pgBackRest's repository has not answered for ${INFO_MS_MAX / SECOND_MS} seconds`

@@ -5,6 +5,7 @@ import { listForks } from "../../postgres/failover/forks.ts";
 import { tryOwnTls } from "../../postgres/hba/access-trial.ts";
 import { tryUpstream } from "../../postgres/replication/try-upstream.ts";
 import type { Backups } from "../backup/backups.ts";
+import type { Expiring } from "../backup/expiring.ts";
 import type { InheritedWal } from "../backup/inherited-wal.ts";
 import type { Restoring } from "../backup/restoring.ts";
 import type { Configuration } from "../configuration.ts";
@@ -33,6 +34,7 @@ export interface AnsweringParts {
   readonly existing: ExistingData;
   readonly inherited: InheritedWal;
   readonly backups: Backups;
+  readonly expiring: Expiring;
   readonly restoring: Restoring;
 }
 
@@ -106,6 +108,9 @@ const HANDLERS: Handlers = {
       ? backups.progress(toolIn(question))
       : await backups.report(toolIn(question)),
   }),
+
+  "describe-storage": async ({ expiring }, question) => ({ storage: await expiring.describe(question) }),
+  "remove-old": async ({ expiring }, question) => ({ removal: await expiring.take(question) }),
 
   "begin-restore": async ({ restoring }, { restore }) => ({ restore: await restoring.begin(restore) }),
   "describe-restore": async ({ restoring }, { withOutput }) => ({

@@ -2,6 +2,7 @@
  * Questions to the supervisor: each kind with the readers of its fields, from which its type and its parser follow. `answer-question.ts`
  * has the handlers. The requests that give PostgreSQL its role are in `protocol.ts`.
  */
+
 import type {
   ArchiveAnswer,
   InheritedFile,
@@ -10,6 +11,7 @@ import type {
 } from "../../cluster/backup/archive.ts";
 import type { BackupReport } from "../../cluster/backup/backup.ts";
 import { BACKUP_TYPES, type BackupTool, type BackupType } from "../../cluster/backup/backup-tool.ts";
+import type { RemovalStep, StepResult, StorageReport } from "../../cluster/backup/expiry.ts";
 import type { RestoreReport } from "../../cluster/backup/restore.ts";
 import type { Fork } from "../../cluster/failover/fork.ts";
 import type { AccessTrial } from "../../cluster/hba/access-trial.ts";
@@ -101,6 +103,11 @@ const QUESTIONS = {
   /** With `onlyProgress` the storage is not asked, and no backup is listed. */
   "list-backups": { ...TOOL, onlyProgress: flag },
 
+  /** For the retention: the answer has `storage`. */
+  "describe-storage": { tool: nullable(backupTool), systemIdentifier: text },
+  /** One step of a removal: the answer has `removal`. */
+  "remove-old": { tool: backupTool, systemIdentifier: text, step: removalStep },
+
   // `RestoreQuestion` describes these. The answers have `restore`.
   "begin-restore": {
     // Its values become arguments and a shell command, which the scope `admin` may give.
@@ -150,6 +157,8 @@ export interface Answers {
   /** Null: the command returned that file of this cluster. It has nothing of the command or its output. */
   readonly walProblem?: string | null;
   readonly backups?: BackupReport;
+  readonly storage?: StorageReport;
+  readonly removal?: StepResult;
   readonly restore?: RestoreReport | null;
 }
 
@@ -201,6 +210,14 @@ function backupType(value: unknown, name: string): BackupType {
   const type = BACKUP_TYPES.find((each) => each === value);
   if (type === undefined) throw new Error(`${name} must be one of ${BACKUP_TYPES.join(", ")}`);
   return type;
+}
+
+function removalStep(value: unknown, name: string): RemovalStep {
+  const { kind } = record(value, name);
+  if (kind === "remove-backups") return { kind, ...object({ names: texts })(value, name) };
+  if (kind !== "look-at-wal" && kind !== "remove-wal") throw new Error(`${name} is of no known kind`);
+  const cut = object({ before: walFile, timeline: timelineId, evidence: walFile });
+  return { kind, ...object({ cut })(value, name) };
 }
 
 function walMark(value: unknown, name: string): "offered" | "kept" | "archived" {

@@ -39,6 +39,7 @@ export function livesOfLevel6(): Readonly<Record<string, Life>> {
     restore: restoreLife(),
     schedule: scheduleLife(),
     window: windowLife(),
+    expiry: expiryLife(),
   };
 }
 
@@ -96,6 +97,23 @@ function windowLife(): Life {
       { kind: "note-window", generation: generation(2), pending: { sinceMs: 1 } },
       { kind: "begin-window-restart", startMs: FOR_EVER_MS, ...plan },
     );
+}
+
+function expiryLife(): Life {
+  const [expiryId, walBefore] = ["expiry-1", "000000020000000000000007"];
+  return threeMembers().leader(
+    promoted(1),
+    { kind: "raise-feature-level", level: 6 },
+    {
+      kind: "begin-expiry",
+      expiryId,
+      backups: ["b1", "b2"],
+      walBefore,
+      generation: generation(1),
+      epoch: epoch(1),
+    },
+    { kind: "end-expiry", expiryId, removed: ["b1"], walBefore: null },
+  );
 }
 
 function goingOnLife(): Life {

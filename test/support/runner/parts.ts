@@ -166,6 +166,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     ...["archive", "restore-ledger", "restores", "tablespace-restore", "restored-by-hand"],
     ...["set-back-data", "recover-group", "wal-gone", "other-disks", "accepted-loss", "late-data"],
   ),
+  backups: lives("retention"),
   replication: [
     [
       {
@@ -202,6 +203,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     ...[
       "backup-and-restore",
       "backup-schedule",
+      "backup-retention",
       "pgbackrest",
       "lone-member",
       "replication",

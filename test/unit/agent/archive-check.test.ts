@@ -262,3 +262,21 @@ test.each<[string, Partial<ClusterState>]>([
   world.backups = [backupIn(5)];
   expect((await world.after(20)).restorableNote).toContain("no backup is of the cluster's present history");
 });
+
+test("WAL that has gone with its backup is not missed, although the list is older than the removal", async () => {
+  const world = await checkedWorld();
+  // The look at the first file, which is due each minute, falls between two lists.
+  for (let second = 0; second < 70; second += 1) {
+    world.backups = [backupIn(2), backupIn(5)];
+    for (const number of [2, 3, 4]) world.files.add(wal(1, number));
+    await world.after(16);
+    world.state = { ...world.state, expiry: { id: `e${second}`, backups: second % 2 === 0 ? ["b2"] : null } };
+    world.backups = [backupIn(5)];
+    for (const number of [2, 3, 4]) world.files.delete(wal(1, number));
+    for (let turn = 0; turn < 5; turn += 1) {
+      await world.after(1);
+      expect(describeUnreturnedWal(world.snapshot)).toEqual([]);
+    }
+    world.state = { ...world.state, expiry: { id: `e${second}`, backups: null } };
+  }
+});

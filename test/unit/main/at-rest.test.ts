@@ -233,7 +233,13 @@ test.each([
   });
   const options = { config: { dataDir: root, notify: null }, clock, log } as unknown as MemberProcessOptions;
   const loops = [
-    ...declareLoops(options, { ...common, memberLoop, local, planJob: () => expect.unreachable() }).loops,
+    ...declareLoops(options, {
+      ...common,
+      memberLoop,
+      local,
+      planJob: () => expect.unreachable(),
+      ask: () => expect.unreachable(),
+    }).loops,
     leaderLoop,
   ];
   for (const loop of loops) loop.start();

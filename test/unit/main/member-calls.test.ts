@@ -16,6 +16,7 @@ const witness: CalledMember = {
   notifier: null,
   hooks: null,
   backupTool: null,
+  retention: null,
   hasRetention: () => false,
   supportFile: async (name) => ({ name, state: "none", text: "", note: null }),
 };

@@ -58,6 +58,8 @@ const NEEDS: Readonly<Record<string, Need>> = {
   "get /v1/backup": "admin",
   "get /v1/backups": "viewer",
   "post /v1/backups": "operator",
+  "get /v1/backups/expiry": "viewer",
+  "post /v1/backups/expiry": "operator",
   "post /v1/rehearsals": "operator",
   "get /v1/restore": "viewer",
   "post /v1/restore": "admin",

@@ -1,0 +1,114 @@
+/**
+ * One removal. It is in the log before any file goes, and its end records what is gone by a new list. Backups go first, so that none is
+ * ever listed without its WAL.
+ */
+import { positionInName } from "../../base/wal-names.ts";
+import { REMOVE_OLD } from "../../cluster/backup/calls.ts";
+import type { Hindrance, RemovalStep, StepResult } from "../../cluster/backup/expiry.ts";
+import type { Change } from "../../cluster/command.ts";
+import type { Consensus } from "../../cluster/consensus.ts";
+import { type Store, type Survey, type SurveyOptions, surveyStorage } from "./survey-storage.ts";
+
+export interface RemovalOptions extends SurveyOptions {
+  readonly consensus: Pick<Consensus, "state" | "observations" | "propose">;
+  readonly newId: () => string;
+}
+
+const PROPOSE_MS = 10_000;
+
+export function namesThatGo({ backups }: Survey): readonly string[] {
+  return backups.flatMap(({ name, stays }) => (stays === null ? [name] : []));
+}
+
+export function hasWork(survey: Survey): boolean {
+  const { obstacle, withOldWal, stores } = survey;
+  const hasLeftovers = stores.some((each) => each.hasLeftovers);
+  return obstacle === null && (namesThatGo(survey).length > 0 || withOldWal.length > 0 || hasLeftovers);
+}
+
+export class Removal {
+  readonly failures: Hindrance[] = [];
+  readonly #options: RemovalOptions;
+  #isPutOff = false;
+
+  constructor(options: RemovalOptions) {
+    this.#options = options;
+  }
+
+  /** It may leave the removal open in the log, for `end`. */
+  async run(planned: Survey): Promise<void> {
+    const { generation, reign } = planned.state;
+    const [expiryId, names] = [this.#options.newId(), namesThatGo(planned)];
+    if (reign === null) return;
+    const what = {
+      backups: names,
+      walBefore: planned.withOldWal.length > 0 ? (planned.cut?.before ?? null) : null,
+    };
+    if (!(await this.#commit({ kind: "begin-expiry", expiryId, ...what, generation, epoch: reign.epoch })))
+      return;
+    // No restore or clone takes these backups from now on. One that has begun meanwhile shows in this survey.
+    let survey = await surveyStorage(this.#options);
+    const going = namesThatGo(survey).filter((name) => names.includes(name));
+    const isListed = ({ backups }: Store) => backups.some(({ name }) => going.includes(name));
+    const stores =
+      survey.obstacle === null ? survey.stores.filter((each) => isListed(each) || each.hasLeftovers) : [];
+    for (const store of stores) await this.#take(store, { kind: "remove-backups", names: going }, expiryId);
+    if (stores.length > 0) survey = await surveyStorage(this.#options);
+    const left = survey.stores.find(isListed);
+    if (left !== undefined) this.#failQuietly(left, "a backup is still listed after its removal");
+    const { cut } = survey;
+    let walBefore: string | null = null;
+    if (cut !== null && namesThatGo(survey).length === 0)
+      for (const store of survey.withOldWal) {
+        const result = await this.#take(store, { kind: "remove-wal", cut }, expiryId);
+        if (result?.hasOldWal === false) walBefore = cut.before;
+        else this.#failQuietly(store, `WAL from before ${cut.before} is still there after its removal`);
+      }
+    // A step that goes on has its end recorded by a later turn.
+    if (!this.#isPutOff) await this.end(survey, walBefore);
+  }
+
+  /** Ends the removal that is open in the log, whoever began it, once all hosts can say what is left. */
+  async end(
+    { isStill, backups, cut, withOldWal, doubts }: Survey,
+    seenGone: string | null = null,
+  ): Promise<void> {
+    const { expiry } = this.#options.consensus.state;
+    if (expiry?.backups == null || !isStill) return;
+    const removed = expiry.backups.filter((name) => !backups.some((each) => each.name === name));
+    const isClean = cut !== null && withOldWal.length + doubts.length === 0;
+    const planned = expiry.walBefore ?? null;
+    const isGone = isClean && planned !== null && positionInName(planned) <= positionInName(cut.before);
+    const walBefore = seenGone ?? (isGone ? planned : null);
+    await this.#commit({ kind: "end-expiry", expiryId: expiry.id, removed, walBefore });
+  }
+
+  async #take(store: Store, step: RemovalStep, expiryId: string): Promise<StepResult | null> {
+    const taken = await this.#options.ask(store.id, REMOVE_OLD, { step, expiryId });
+    if (!taken.ok) this.#fail(store, taken.error);
+    this.#isPutOff ||= taken.ok && taken.value.isPutOff === true;
+    return taken.ok ? taken.value : null;
+  }
+
+  /** For a step that has had no effect, although nothing says why. */
+  #failQuietly(store: Store, why: string): void {
+    if (this.failures.length === 0 && !this.#isPutOff) this.#fail(store, why);
+  }
+
+  #fail({ member }: Store, why: string): void {
+    this.failures.push({
+      why: `the removal has failed on ${member} (${why})`,
+      remedy: `On ${member}, PostgreSQL's system user must be able to delete there. Then run 'guacamole backup expire'.`,
+    });
+  }
+
+  /** False: the state has changed meanwhile, or this member leads no more. The next turn looks again. */
+  async #commit(change: Change): Promise<boolean> {
+    const { consensus, newId, clock } = this.#options;
+    const result = await consensus.propose(
+      { id: newId(), atMs: clock.wallMs(), by: "leader", change },
+      PROPOSE_MS,
+    );
+    return result.kind === "applied" && result.outcome.ok;
+  }
+}

@@ -1,0 +1,108 @@
+/** Asks every host for its backups and its work, and decides what goes. It changes nothing. */
+import type { Clock } from "../../base/clock.ts";
+import type { MemberId } from "../../base/ids.ts";
+import { REMOVE_OLD, STORAGE } from "../../cluster/backup/calls.ts";
+import type { BackupStore, Hindrance } from "../../cluster/backup/expiry.ts";
+import type { Consensus } from "../../cluster/consensus.ts";
+import type { Ask } from "../../cluster/host-calls.ts";
+import type { MemberStatus } from "../../cluster/observation.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { decideRetention, type RetentionDecision } from "../../decision/backup/decide-retention.ts";
+
+export interface SurveyOptions {
+  readonly consensus: Pick<Consensus, "state" | "observations">;
+  readonly ask: Ask;
+  readonly status: () => MemberStatus | null;
+  readonly clock: Clock;
+}
+
+export interface Store extends BackupStore {
+  readonly id: MemberId;
+  readonly member: string;
+}
+
+export interface Survey extends RetentionDecision {
+  /** As it was before the hosts were asked. */
+  readonly state: ClusterState;
+  readonly stores: readonly Store[];
+  /** Every host has answered. */
+  readonly isComplete: boolean;
+  /** And none is removing anything. */
+  readonly isStill: boolean;
+  /** Those with WAL from before the cut. */
+  readonly withOldWal: readonly Store[];
+  /** Of hosts whose `wal-dir` or repository may be the wrong one. */
+  readonly doubts: readonly Hindrance[];
+}
+
+/** Stands in for a retention that was taken away while a removal ran. */
+const KEEP_ALL = { fullBackups: Number.POSITIVE_INFINITY };
+
+export async function surveyStorage({ consensus, ask, status, clock }: SurveyOptions): Promise<Survey> {
+  const { state, observations } = consensus;
+  const nowMs = clock.wallMs();
+  const own = status();
+  const statuses = [...(own === null ? [] : [own]), ...[...observations.values()].map((each) => each.status)];
+  const isPrimary = (id: MemberId) => Number(id === state.reign?.primaryId);
+  // pgBackRest makes its backups on the primary's host, and its locks hold only within one host.
+  const members = state.members
+    .filter(({ kind }) => kind === "data")
+    .sort((a, b) => isPrimary(b.id) - isPrimary(a.id));
+  const hosts = await Promise.all(
+    members.map(async ({ id, name }) => ({
+      id,
+      name,
+      storage: await ask(id, STORAGE, null),
+      postgres: statuses.find(({ memberId }) => memberId === id)?.postgres ?? null,
+    })),
+  );
+  const [checked = null] = statuses
+    .flatMap(({ archive }) => archive?.check?.checked ?? [])
+    .sort((a, b) => b.count - a.count);
+  const view = { state, retention: state.spec.backups?.retention ?? KEEP_ALL, hosts, checked, nowMs };
+  const decision = decideRetention(view);
+  const stores = withoutSharedRepositories(
+    hosts.flatMap(({ id, name, storage }) =>
+      storage.ok && storage.value.store !== null ? [{ ...storage.value.store, id, member: name }] : [],
+    ),
+  );
+  const { cut } = decision;
+  const looks = await Promise.all(
+    stores.flatMap((store) =>
+      cut === null || !store.removesWal
+        ? []
+        : [
+            ask(store.id, REMOVE_OLD, { step: { kind: "look-at-wal", cut }, expiryId: null }).then(
+              (look) => ({ store, look }),
+            ),
+          ],
+    ),
+  );
+  const doubts = looks.flatMap(({ store, look }) => (look.ok ? [] : [doubtOf(store, look.error)]));
+  // If no host finds the archive, the WAL that was checked may be gone.
+  const isLost = doubts.length > 0 && doubts.length === looks.length;
+  return {
+    ...(isLost ? decideRetention(view, doubts[0]) : decision),
+    state,
+    stores,
+    isComplete: hosts.every(({ storage }) => storage.ok),
+    isStill: hosts.every(({ storage }) => storage.ok && !storage.value.isRemoving),
+    withOldWal: looks.flatMap(({ store, look }) => (look.ok && look.value.hasOldWal === true ? [store] : [])),
+    doubts,
+  };
+}
+
+/** Of the hosts that list the same backups of pgBackRest, the first. */
+function withoutSharedRepositories(stores: readonly Store[]): readonly Store[] {
+  const isShared = (one: Store, other: Store) =>
+    one.tool === "pgbackrest" && one.backups.some(({ name }) => name === other.backups[0]?.name);
+  return stores.filter((store, at) => !stores.slice(0, at).some((earlier) => isShared(earlier, store)));
+}
+
+function doubtOf({ member, tool }: Store, error: string): Hindrance {
+  const remedy =
+    tool === "pgbackrest"
+      ? `Run 'pgbackrest info' on ${member}, as PostgreSQL's system user.`
+      : `On ${member}, mount the archive, or correct wal-dir under [backup] of guacamole.toml: it must be where archive_command puts WAL.`;
+  return { why: `the archive is not found on ${member} (${error})`, remedy };
+}

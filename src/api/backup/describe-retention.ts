@@ -1,0 +1,20 @@
+/** The warnings of the retention. The leader finds them (`agent/backup/retention-loop.ts`). */
+import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import type { Warning } from "../status/warning.ts";
+
+const TEXTS = {
+  "expiry-failed": "Old backups or WAL are not removed",
+  "expiry-held": "Old backups or WAL have been kept beyond the retention for hours",
+  "wal-dir-unset": "Old WAL is never removed",
+} as const;
+
+export function describeRetentionTroubles(snapshot: ClusterSnapshot): Warning[] {
+  const { leaderId } = snapshot.raft;
+  const troubles = leaderId === null ? [] : (statusOf(snapshot, leaderId)?.retention ?? []);
+  return troubles.map(({ code, why, remedy }) => ({
+    code,
+    reporters: [],
+    text: `${TEXTS[code]}: ${why}.`,
+    hint: remedy,
+  }));
+}

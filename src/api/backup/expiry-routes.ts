@@ -1,0 +1,113 @@
+/** What the retention keeps and removes. The Raft leader answers, since it does the removals. */
+import { type Static, t } from "elysia";
+import { BACKUP_TYPES } from "../../cluster/backup/backup-tool.ts";
+import { EXPIRE } from "../../cluster/backup/calls.ts";
+import { KEEP_REASONS } from "../../cluster/backup/expiry.ts";
+import type { RestoreRequest } from "../../cluster/backup/restore.ts";
+import { memberName } from "../../cluster/state.ts";
+import { readSnapshot } from "../http/cluster-snapshot.ts";
+import { action, read } from "../http/endpoint.ts";
+import { toInstant } from "../http/instant.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { ApiProblem } from "../http/problem.ts";
+import { EmptyRequestSchema, instant, orNull } from "../http/schema.ts";
+
+const hindrances = (description: string) =>
+  t.Array(t.Object({ why: t.String(), remedy: t.String() }), { description });
+
+const ExpirySchema = t.Object(
+  {
+    backups: t.Array(
+      t.Object({
+        name: t.String(),
+        type: t.UnionEnum(BACKUP_TYPES),
+        endedAt: instant,
+        stays: orNull(
+          t.Object({ reason: t.UnionEnum(KEEP_REASONS), why: t.String() }, { description: "Null: it goes" }),
+        ),
+      }),
+      { description: "Those that exist now, oldest first" },
+    ),
+    walFrom: orNull(t.String({ description: "The archive is kept from this file on. Null: all of it is" })),
+    hasOldWal: t.Boolean({ description: "The archive has WAL from before that, which goes" }),
+    holds: hindrances("What keeps more than the retention needs"),
+    failures: hindrances("Of the last removal"),
+    isComplete: t.Boolean({ description: "Every host has listed its backups" }),
+    isRunning: t.Boolean({ description: "A removal runs now" }),
+  },
+  { title: "Expiry" },
+);
+
+export type ExpiryDocument = Static<typeof ExpirySchema>;
+
+export const expiryRoutes = [
+  read("GET /v1/backups/expiry", {
+    scope: "viewer",
+    group: "backups",
+    summary: "Show which backups the retention keeps, and why",
+    answers: { 200: ExpirySchema },
+    show: ({ ports }) => askLeader(ports, true),
+  }),
+  action("POST /v1/backups/expiry", {
+    scope: "operator",
+    group: "backups",
+    summary: "Remove now what the retention lets go",
+    description:
+      "The leader does the same by itself. The answer shows what is left. After 20 seconds it comes with `isRunning`, and the removal goes on.",
+    body: EmptyRequestSchema,
+    answers: { 200: ExpirySchema },
+    takesKey: false,
+    run: ({ ports }) => askLeader(ports, false),
+  }),
+];
+
+async function askLeader(ports: ApiPorts, isDryRun: boolean): Promise<ExpiryDocument> {
+  const { state, raft } = readSnapshot(ports);
+  if (state.spec.backups?.retention === undefined)
+    throw new ApiProblem({
+      status: 409,
+      code: "retention-unset",
+      detail: "No retention is set, so all backups and all WAL stay.",
+      hint: "Set one, for instance: guacamole backup set --keep 14d",
+    });
+  const answer = raft.leaderId === null ? null : await ports.ask(raft.leaderId, EXPIRE, { isDryRun });
+  if (raft.leaderId === null || answer === null || !answer.ok)
+    throw new ApiProblem({
+      status: 503,
+      code: "no-leader",
+      detail:
+        raft.leaderId === null || answer?.ok !== false
+          ? "There is no Raft leader, and nothing is removed without one."
+          : `The Raft leader ${memberName(state, raft.leaderId)} has not answered: ${answer.error}.`,
+      hint: "Try again in a moment. 'guacamole events' shows what was removed.",
+      headers: { "retry-after": "1" },
+    });
+  const { backups, holds, failures, ...others } = answer.value;
+  return {
+    backups: backups.map(({ endedAtMs, ...backup }) => ({ ...backup, endedAt: toInstant(endedAtMs) })),
+    ...others,
+    holds: [...holds],
+    failures: [...failures],
+  };
+}
+
+/**
+ * Call it once the operation that reads the backup is in the log: no removal begins after that, but one may have begun since the backup was
+ * chosen.
+ *
+ * @throws {ApiProblem} 409
+ */
+export function requireNotExpiring(
+  ports: Pick<ApiPorts, "consensus">,
+  { value }: RestoreRequest["source"],
+): void {
+  const words = value.split(/[^\w.-]+/);
+  const name = ports.consensus()?.state.expiry?.backups?.find((each) => words.includes(each));
+  if (name === undefined) return;
+  throw new ApiProblem({
+    status: 409,
+    code: "backup-unknown",
+    detail: `The backup ${name} is being removed: the retention does not keep it. Nothing was changed.`,
+    hint: "'guacamole backup expire --dry-run' shows those that stay.",
+  });
+}

@@ -1,0 +1,79 @@
+import type { ExpiryDocument } from "../../api/backup/expiry-routes.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { renderTable } from "../client/render-table.ts";
+import { pause } from "../client/wait.ts";
+
+/** The leader waits for the removal, and then lists the backups on every host. */
+const DEADLINE_MS = 70_000;
+const POLL_MS = 2_000;
+
+/** `guacamole backup expire` */
+export function expireCommand(ports: CliPorts) {
+  return clientCommand("expire")
+    .summary("remove old backups and WAL now, or show what would go")
+    .description(
+      "Removes the backups and the WAL that the retention does not need, and shows why the others stay. guacamole does the same by itself.",
+    )
+    .option("--dry-run", "remove nothing")
+    .addHelpText("after", "\nExamples:\n  guacamole backup expire --dry-run\n  guacamole backup expire")
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const look = () => client.get("/v1/backups/expiry", { deadlineMs: DEADLINE_MS });
+      const before = await look();
+      if (options.dryRun === true) return printResult(ports, options.output, before, renderExpiry);
+      let after = await client.post("/v1/backups/expiry", { takesKey: false, deadlineMs: DEADLINE_MS });
+      while (isUnderWay(after)) {
+        if (!(await pause(ports, POLL_MS)))
+          throw new CliError(EXIT.unknown, "The removal goes on.", "'guacamole events' shows its end.");
+        after = await look();
+      }
+      // What a host does not list because it does not answer is not known to be gone.
+      const removed = (after.isComplete ? before.backups : [])
+        .filter(({ name }) => !after.backups.some((each) => each.name === name))
+        .map(({ name }) => name);
+      printResult(ports, options.output, { ...after, removed }, renderExpiry);
+      const [failure] = after.failures;
+      if (failure !== undefined)
+        throw new CliError(EXIT.failed, `Not all is removed: ${failure.why}.`, failure.remedy);
+      if (!after.isComplete || after.backups.some(({ stays }) => stays?.reason === "held"))
+        throw new CliError(
+          EXIT.failed,
+          "Not all is removed yet.",
+          "The rest goes by itself once nothing holds it back.",
+        );
+    });
+}
+
+/** The leader goes on by itself until all is gone, unless something fails or holds it. */
+function isUnderWay({ isRunning, isComplete, backups, hasOldWal, failures }: ExpiryDocument): boolean {
+  return (
+    failures.length === 0 &&
+    isComplete &&
+    (isRunning || hasOldWal || backups.some(({ stays }) => stays === null))
+  );
+}
+
+function renderExpiry(expiry: ExpiryDocument & { readonly removed?: readonly string[] }): string {
+  const { backups, walFrom, hasOldWal, holds, failures, isRunning, removed = [] } = expiry;
+  const rows = backups.map(({ name, type, endedAt, stays }) => [
+    name,
+    type,
+    endedAt,
+    stays === null ? "goes" : `stays: ${stays.why}`,
+  ]);
+  const lines = [
+    ...(removed.length === 0 ? [] : [`Removed: ${removed.join(", ")}.`]),
+    rows.length === 0
+      ? "No backup is listed."
+      : renderTable(["backup", "type", "ended", "retention"], rows).trimEnd(),
+    walFrom === null
+      ? "All WAL stays."
+      : `WAL stays from ${walFrom} on${hasOldWal ? "; older WAL goes" : ""}.`,
+    ...(isRunning ? ["A removal is running."] : []),
+    ...holds.map(({ why, remedy }) => `Held back: ${why}. ${remedy}`),
+    ...failures.map(({ why, remedy }) => `Failed: ${why}. ${remedy}`),
+  ];
+  return `${lines.join("\n")}\n`;
+}

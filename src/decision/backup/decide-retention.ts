@@ -1,0 +1,297 @@
+/** Which backups stay, each with its reason, and from where on the archive is kept. It holds for the whole cluster, and for both tools. */
+import type { Lsn } from "../../base/lsn.ts";
+import type { Result } from "../../base/result.ts";
+import { parseWalSegment, segmentName } from "../../base/wal-names.ts";
+import type { Backup } from "../../cluster/backup/backup.ts";
+import type { Retention } from "../../cluster/backup/backups-spec.ts";
+import { type CheckedWal, commandMarkOf } from "../../cluster/backup/checked-wal.ts";
+import {
+  type Hindrance,
+  type HostStorage,
+  type JudgedBackup,
+  type KeepReason,
+  readingOperation,
+  type WalCut,
+} from "../../cluster/backup/expiry.ts";
+import type { PostgresStatus } from "../../cluster/observation.ts";
+import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
+import { delayOf } from "../../cluster/replication/delays.ts";
+import { type ClusterState, type Lineage, memberName } from "../../cluster/state.ts";
+import { carriedOver, oldestRestorable, place, timelineOfSegment } from "./check-archive.ts";
+import { isFull, neededBackups, setsOf } from "./needed-backups.ts";
+
+export interface RetentionView {
+  readonly state: ClusterState;
+  readonly retention: Retention;
+  /** Every member with data. */
+  readonly hosts: readonly HostView[];
+  /** The newest record of the archive's check. Null: there is none. */
+  readonly checked: CheckedWal | null;
+  /** By the deciding member's wall clock. */
+  readonly nowMs: number;
+}
+
+export interface HostView {
+  readonly name: string;
+  /** The error says why its backups and its work are not known. */
+  readonly storage: Result<HostStorage, string>;
+  /** Null: it was not heard. */
+  readonly postgres: PostgresStatus | null;
+}
+
+export interface Hold extends Hindrance {
+  /** The oldest backup or WAL file that it keeps. While this stays the same, nothing moves. */
+  readonly kept: string;
+}
+
+export interface RetentionDecision {
+  /** Oldest first. */
+  readonly backups: readonly JudgedBackup[];
+  /** It holds once the backups that go are gone. Null: all WAL stays. */
+  readonly cut: WalCut | null;
+  /** Nothing may be removed now. Null: it may. */
+  readonly obstacle: Hindrance | null;
+  readonly holds: readonly Hold[];
+  /** When the next backup leaves the window. Null: none will. */
+  readonly dueAtMs: number | null;
+}
+
+/** The names of one removal are an entry of the log. It ends with the set that reaches this number. */
+const NAMES_MAX = 200;
+
+const WHY: Readonly<Record<KeepReason, string>> = {
+  window: "it ended within the window",
+  cover: "the start of the window is restored from it",
+  count: "it is one of the newest full backups",
+  newest: "too few full backups of the present history are newer",
+  "replaced-history": "the window reaches into a history that a restore has replaced",
+  chain: "it belongs to the same full backup as one that stays",
+  foreign: "it is not known to be of this cluster",
+  unproven: "no newer backup is known to take its place",
+  clock: "a clock has jumped ahead, or the hosts' clocks differ",
+  standby: "pgBackRest would remove WAL with it that a standby needs",
+  held: "it goes with a later removal",
+};
+
+/** @param doubt an obstacle that only the storage shows. */
+export function decideRetention(view: RetentionView, doubt: Hindrance | null = null): RetentionDecision {
+  const { state, retention, hosts, nowMs } = view;
+  const answers = hosts.flatMap(({ storage }) => (storage.ok ? [storage.value] : []));
+  const listed = answers.flatMap(({ store }) => store?.backups ?? []);
+  // Hosts that share their storage list the same ones.
+  const all = [...new Map(listed.map((each) => [each.name, each])).values()].sort(
+    (one, other) => one.endedAtMs - other.endedAtMs,
+  );
+  const ours = all.filter(({ systemIdentifier }) => systemIdentifier === state.systemIdentifier);
+  const history = state.reign?.lineage ?? null;
+  const segmentBytes = answers.find(({ data }) => data !== null)?.data?.segmentBytes;
+  const obstacle = obstacleOf(view) ?? doubt;
+  const kept = new Keeping(ours);
+  let cut: WalCut | null = null;
+  if (history === null || segmentBytes === undefined) kept.hold("held", ours, obstacle ?? NO_PRIMARY);
+  else {
+    cut = keepNeeded(view, { ours, answers, history, segmentBytes }, kept);
+    if (obstacle !== null) kept.hold("held", ours, obstacle);
+  }
+  const backups = all.map((each): JudgedBackup => {
+    const { name, type = "full", endedAtMs } = each;
+    const isOurs = each.systemIdentifier === state.systemIdentifier;
+    const stays = isOurs ? kept.stays.get(name) : { reason: "foreign" as const, why: WHY.foreign };
+    return { name, type, endedAtMs, stays: stays ?? null };
+  });
+  const { windowMs = Number.NEGATIVE_INFINITY } = retention;
+  const ends = [
+    ...ours.map(({ endedAtMs }) => endedAtMs),
+    ...(state.replacedHistories ?? []).map(({ untilMs }) => untilMs),
+  ];
+  const later = ends.map((atMs) => atMs + windowMs).filter((atMs) => atMs > nowMs);
+  return {
+    backups,
+    cut: obstacle === null ? cut : null,
+    obstacle,
+    holds: kept.holds,
+    dueAtMs: later.length === 0 ? null : later.reduce((one, other) => Math.min(one, other)),
+  };
+}
+
+/** The reasons so far. The first one for a backup stands. */
+class Keeping {
+  readonly stays = new Map<string, NonNullable<JudgedBackup["stays"]>>();
+  readonly holds: Hold[] = [];
+  readonly #ours: readonly Backup[];
+
+  constructor(ours: readonly Backup[]) {
+    this.#ours = ours;
+  }
+
+  get kept(): readonly Backup[] {
+    return this.#ours.filter(({ name }) => this.stays.has(name));
+  }
+
+  keep(reason: KeepReason, names: Iterable<string>, why = WHY[reason]): void {
+    for (const name of names) if (!this.stays.has(name)) this.stays.set(name, { reason, why });
+  }
+
+  /** For backups that the retention would let go. */
+  hold(reason: KeepReason, backups: readonly Backup[], hindrance: Hindrance): void {
+    const names = backups.map(({ name }) => name).filter((name) => !this.stays.has(name));
+    if (names[0] !== undefined) this.holds.push({ ...hindrance, kept: names[0] });
+    this.keep(reason, names, hindrance.why);
+  }
+}
+
+interface Known {
+  /** Oldest first. */
+  readonly ours: readonly Backup[];
+  readonly answers: readonly HostStorage[];
+  readonly history: Lineage;
+  readonly segmentBytes: number;
+}
+
+/** From what the retention wants to what is safe: each doubt keeps more. */
+function keepNeeded(view: RetentionView, known: Known, keeping: Keeping): WalCut | null {
+  const { state, retention, nowMs } = view;
+  const { ours, answers, history, segmentBytes } = known;
+  const flaws = flawsOf(view, known);
+  const isSound = ({ name }: Backup) => !flaws.has(name);
+  const base = { retention, backups: ours, history, replaced: state.replacedHistories ?? [] };
+  const wanted = neededBackups({ ...base, isSound: () => true, nowMs });
+  for (const [name, reason] of wanted.reasons) keeping.keep(reason, [name]);
+  const proven = neededBackups({ ...base, isSound, nowMs });
+  const flaw = ours.flatMap(({ name }) => (wanted.reasons.has(name) ? (flaws.get(name) ?? []) : []))[0];
+  keeping.hold(
+    "unproven",
+    ours.filter(({ name }) => proven.reasons.has(name)),
+    flaw ?? { why: WHY.unproven, remedy: NEW_BACKUP },
+  );
+  const steadyMs = Math.min(nowMs, ...answers.map((each) => each.steadyMs));
+  const steady = neededBackups({ ...base, isSound, nowMs: steadyMs });
+  keeping.hold(
+    "clock",
+    ours.filter(({ name }) => steady.reasons.has(name)),
+    CLOCK,
+  );
+
+  const startOf = ({ startWal }: Backup) => parseWalSegment(startWal, segmentBytes)?.startLsn ?? 0;
+  const firstKept = () => keeping.kept.reduce((lsn, each) => Math.min(lsn, startOf(each)), Infinity);
+  const nameAt = (lsn: number) =>
+    segmentName(timelineOfSegment(history, lsn, segmentBytes), lsn as Lsn, segmentBytes);
+  const standby = neediestStandby(view, segmentBytes);
+  const isBehind = standby !== null && standby.lsn < firstKept();
+  for (const { store } of answers) {
+    const sets =
+      store?.tool === "pgbackrest"
+        ? setsOf(store.backups.filter((each) => each.systemIdentifier === state.systemIdentifier))
+        : [];
+    const names = (from: number) => sets.slice(from).flatMap((set) => set.map(({ name }) => name));
+    // It refuses to remove the last full backup of a repository, and cuts WAL only where a full backup begins.
+    keeping.keep("newest", names(-1));
+    if (!isBehind) continue;
+    const from = sets.findLastIndex(
+      ([full]) => full !== undefined && isFull(full) && startOf(full) <= standby.lsn,
+    );
+    keeping.keep("standby", names(Math.max(0, from)));
+  }
+  let count = 0;
+  for (const set of setsOf(ours.filter(({ name }) => !keeping.stays.has(name)))) {
+    if (count >= NAMES_MAX)
+      keeping.keep(
+        "held",
+        set.map(({ name }) => name),
+      );
+    count += set.length;
+  }
+
+  const evidence = keeping.kept.find((each) => isSound(each) && steady.reasons.has(each.name))?.startWal;
+  if (!steady.isFulfilled || evidence === undefined || restoreCommandOf(state.spec) === "") return null;
+  if (isBehind) keeping.holds.push({ ...standby.hindrance, kept: nameAt(standby.lsn) });
+  const lsn = Math.min(firstKept(), standby?.lsn ?? Infinity);
+  return lsn === 0 ? null : { before: nameAt(lsn), timeline: history.timeline, evidence };
+}
+
+const NEW_BACKUP = "'guacamole backup create' makes a new one.";
+const NO_PRIMARY: Hindrance = {
+  why: "no primary's history is known",
+  remedy: "'guacamole status' shows why.",
+};
+const CLOCK: Hindrance = {
+  why: WHY.clock,
+  remedy:
+    "Compare 'date' on the hosts. If a clock was corrected and is right now, restart guacamole on that host.",
+};
+
+/** Why backups cannot take the place of older ones, by name. */
+function flawsOf({ state, retention, checked }: RetentionView, known: Known): ReadonlyMap<string, Hindrance> {
+  const { ours, history, segmentBytes } = known;
+  const along = { history, segmentBytes, end: null };
+  const record = carriedOver(checked, commandMarkOf(state), along);
+  const hasCommand = restoreCommandOf(state.spec) !== "";
+  const flaws = new Map<string, Hindrance>();
+  const unverified = new Set<string | undefined>();
+  for (const backup of ours) {
+    const { name, prior, command } = backup;
+    if (!backup.isVerified || unverified.has(prior)) unverified.add(name);
+    // An older backup lacks a later tablespace, too.
+    const { lacksTablespace: _, ...whole } = backup;
+    const backups = place(whole, history, segmentBytes);
+    // A backup of pg_basebackup has the WAL that makes it consistent.
+    const needsArchive = hasCommand || retention.windowMs !== undefined || command !== undefined;
+    if (unverified.has(name))
+      flaws.set(name, {
+        why: `the newer backup ${name} is not verified`,
+        remedy: `Install pg_verifybackup, or repair the pages that pgBackRest has found damaged. ${NEW_BACKUP}`,
+      });
+    else if (
+      backups.length === 0 ||
+      (needsArchive && oldestRestorable({ ...along, checked: record, backups }) === null)
+    )
+      flaws.set(name, {
+        why: `the WAL of the newer backup ${name} is not known to come back from the archive`,
+        remedy: "'guacamole backup list' says how far the archive is checked, and what is missing.",
+      });
+  }
+  return flaws;
+}
+
+/** A delayed standby reads all WAL from the archive, and any other one what the primary has removed. Position 0: it is not known. */
+function neediestStandby({ state, hosts }: RetentionView, segmentBytes: number) {
+  const needs = hosts.flatMap(({ name, storage, postgres }) => {
+    const isDelayed = delayOf(state.spec, name) !== null;
+    const redoLsn = storage.ok ? storage.value.data?.redoLsn : undefined;
+    if (!isDelayed && postgres?.kind !== "standby") return [];
+    const lsn = !isDelayed && postgres?.kind === "standby" ? postgres.receivedLsn : (redoLsn ?? 0);
+    const who = `the ${isDelayed ? "delayed " : ""}standby ${name}`;
+    const hindrance = {
+      why:
+        lsn === 0 ? `it is not known which WAL ${who} needs` : `${who} needs older WAL than the backups do`,
+      remedy: `'guacamole status' shows why ${name} does not move on. 'guacamole member reinit ${name}' gives up its data.`,
+    };
+    return [{ lsn: lsn - (lsn % segmentBytes), hindrance }];
+  });
+  return needs.sort((one, other) => one.lsn - other.lsn)[0] ?? null;
+}
+
+function obstacleOf({ state, hosts }: RetentionView): Hindrance | null {
+  for (const { name, storage } of hosts)
+    if (!storage.ok)
+      return {
+        why: `it is not known what ${name} has and needs (${storage.error})`,
+        remedy: `Start guacamole on ${name}, and mount its storage for backups. If the host is gone for good, run 'guacamole member remove ${name}'.`,
+      };
+  const busy = (name: string, work: string) => ({
+    why: `a ${work} runs on ${name}`,
+    remedy:
+      "The removal follows its end. 'guacamole operation list' and 'guacamole status' show how far it is.",
+  });
+  const operation = readingOperation(state.operations);
+  if (operation !== undefined)
+    return busy(
+      memberName(state, operation.memberId),
+      operation.kind === "rehearsal" ? "rehearsal" : "restore",
+    );
+  for (const { name, storage } of hosts) {
+    const { work = null, isRemoving = false } = storage.ok ? storage.value : {};
+    if (work !== null || isRemoving) return busy(name, work ?? "removal");
+  }
+  return state.reign?.lineage == null || state.reign.fence !== null ? NO_PRIMARY : null;
+}

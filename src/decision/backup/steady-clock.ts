@@ -1,0 +1,28 @@
+/**
+ * A wall clock that jumps ahead would move the window past backups that it still needs. So a jump counts only when it has lasted as long as
+ * the window: by then all that is from before the jump has really left it.
+ */
+
+/** Offsets are the wall clock minus the monotonic one. */
+export interface SteadyClock {
+  readonly offsetMs: number;
+  /** The higher offset that is not trusted yet, and since when it is seen, by the monotonic clock. Null: there is none. */
+  readonly ahead: { readonly offsetMs: number; readonly sinceMs: number } | null;
+}
+
+/** Less than this is no jump: the two clocks are not read at the same moment. */
+const JITTER_MS = 1_000;
+
+/** The clock after a reading. The steady time is `nowMs + offsetMs`. */
+export function afterReading(
+  clock: SteadyClock,
+  nowMs: number,
+  wallMs: number,
+  windowMs: number,
+): SteadyClock {
+  const offsetMs = wallMs - nowMs;
+  if (offsetMs <= clock.offsetMs + JITTER_MS) return { offsetMs, ahead: null };
+  const isFurther = clock.ahead === null || offsetMs > clock.ahead.offsetMs + JITTER_MS;
+  const ahead = isFurther ? { offsetMs, sinceMs: nowMs } : (clock.ahead as NonNullable<SteadyClock["ahead"]>);
+  return nowMs - ahead.sinceMs >= windowMs ? { offsetMs, ahead: null } : { offsetMs: clock.offsetMs, ahead };
+}

@@ -1,0 +1,86 @@
+/** Old WAL in the directory into which `archive_command` copies. As for `pg_archivecleanup`, the position in a file's name counts. */
+
+import { readdir, rm } from "node:fs/promises";
+import { endianness } from "node:os";
+import { extname, join } from "node:path";
+import { positionInName } from "../../base/wal-names.ts";
+import { timelineOfWal } from "../../cluster/backup/archive.ts";
+import type { WalCut } from "../../cluster/backup/expiry.ts";
+import { readHead } from "../../disk/read-part.ts";
+import { runProgram } from "../program.ts";
+
+/** The program that unpacks each ending. */
+const UNPACKERS: Readonly<Record<string, string>> = {
+  ".gz": "gzip",
+  ".zst": "zstd",
+  ".lz4": "lz4",
+  ".xz": "xz",
+  ".bz2": "bzip2",
+};
+/** Segments, whole or partial, and the notes of backups. History files are small, and every recovery reads them. */
+const NAME = /^[0-9A-F]{24}(?:\.partial|\.[0-9A-F]{8}\.backup)?(?:\.(?:gz|zst|lz4|xz|bz2))?$/;
+const SEGMENT_CHARACTERS = 24;
+/** In XLogLongPageHeaderData, with which a segment begins. */
+const SYSTEM_AT = 24;
+const HEAD_BYTES = SYSTEM_AT + 8;
+
+export class WalDirectory {
+  readonly #path: string;
+  readonly #systemIdentifier: string;
+
+  constructor(path: string, systemIdentifier: string) {
+    this.#path = path;
+    this.#systemIdentifier = systemIdentifier;
+  }
+
+  /** @throws {Error} if this may not be the cluster's archive. */
+  async hasOld(cut: WalCut): Promise<boolean> {
+    return (await this.#old(cut).next()).done !== true;
+  }
+
+  /** Oldest first, so that an interruption leaves no gap. @throws {Error} as `hasOld`, or if a file stays. */
+  async removeOld(cut: WalCut, signal: AbortSignal): Promise<void> {
+    for await (const name of this.#old(cut)) {
+      signal.throwIfAborted();
+      await rm(join(this.#path, name), { force: true });
+    }
+  }
+
+  async *#old({ before, timeline, evidence }: WalCut): AsyncGenerator<string> {
+    const names = (await readdir(this.#path)).filter((name) => NAME.test(name)).sort();
+    const isNote = (name: string) => name.includes(".backup");
+    const shown = names.find((name) => name.startsWith(evidence) && !isNote(name));
+    if (shown === undefined)
+      throw new Error(`${this.#path} does not have ${evidence}, which restore_command has returned`);
+    if (!(await this.#isOurs(shown)))
+      throw new Error(`${join(this.#path, shown)} cannot be read as WAL of this cluster`);
+    const old = names.filter(
+      (name) => positionInName(name) < positionInName(before) && timelineOfWal(name) <= timeline,
+    );
+    for (const files of Map.groupBy(old, (name) => name.slice(0, SEGMENT_CHARACTERS)).values()) {
+      const segments = files.filter((name) => !isNote(name));
+      const ours: string[] = [];
+      for (const name of segments) if (await this.#isOurs(name)) ours.push(name);
+      // A note does not name its cluster, so it goes with its segment.
+      if (ours.length > 0 && ours.length === segments.length) yield* files.filter(isNote);
+      yield* ours;
+    }
+  }
+
+  async #isOurs(name: string): Promise<boolean> {
+    const path = join(this.#path, name);
+    const unpacker = UNPACKERS[extname(name)];
+    const head =
+      unpacker === undefined ? await readHead(path, HEAD_BYTES) : await unpackedHead(unpacker, path);
+    if (head?.length !== HEAD_BYTES) return false;
+    const system = endianness() === "LE" ? head.readBigUInt64LE(SYSTEM_AT) : head.readBigUInt64BE(SYSTEM_AT);
+    return String(system) === this.#systemIdentifier;
+  }
+}
+
+/** Shorter, or null, if the file cannot be unpacked. */
+async function unpackedHead(unpacker: string, path: string): Promise<Buffer | null> {
+  const script = `"$1" -dc < "$2" | od -An -v -tx1 -N${HEAD_BYTES}`;
+  const ran = await runProgram({ command: ["/bin/sh", "-c", script, "sh", unpacker, path] });
+  return ran.ok ? Buffer.from(ran.value.stdout.replaceAll(/\s/g, ""), "hex") : null;
+}

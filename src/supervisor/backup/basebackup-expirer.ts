@@ -1,0 +1,56 @@
+/** Removes backups of `pg_basebackup` from their directory, and WAL from `wal-dir`. */
+import { readdir, rename, rm, writeFile } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import type { PgBasebackup } from "../../cluster/backup/backup-tool.ts";
+import { syncPath } from "../../disk/durable-file.ts";
+import { WalDirectory } from "../../postgres/backup/wal-directory.ts";
+import { readJson } from "../json-file.ts";
+import type { Expirer, ExpirerOptions } from "./expirer.ts";
+
+/** Tells a directory whose last backup has expired from a mount point without its disk. */
+const EMPTIED = ".guacamole-emptied";
+
+export function basebackupExpirer(
+  { directory, walDirectory }: PgBasebackup,
+  { paths, systemIdentifier, signal }: ExpirerOptions,
+): Expirer {
+  // With the system's identifier, because other clusters may share the directory.
+  const ending = `.expired-${systemIdentifier}`;
+  const wal = walDirectory === null ? null : new WalDirectory(walDirectory, systemIdentifier);
+  const hasWrittenHere = () => {
+    const begun = readJson(paths.begunBackupFile);
+    return (
+      !begun.ok ||
+      (typeof begun.value === "string" && join(dirname(begun.value), "x") === join(directory, "x"))
+    );
+  };
+  return {
+    async describe(listed) {
+      const names = new Set(await readdir(directory));
+      // One that somebody has renamed is theirs.
+      const backups = listed.filter(({ name }) => names.has(name));
+      const hasOwn = backups.some((each) => each.systemIdentifier === systemIdentifier);
+      if (!hasOwn && !names.has(EMPTIED) && hasWrittenHere())
+        throw new Error(
+          `${directory} has no backup although this host has written there, so it may not be mounted; if it is, make a backup on this host`,
+        );
+      const hasLeftovers = [...names].some((name) => name.endsWith(ending));
+      return { tool: "pg_basebackup", backups, removesWal: wal !== null, hasLeftovers };
+    },
+    async removeBackups(backups) {
+      // One step takes each out of the list, and out of the reach of a restore.
+      for (const { name } of backups)
+        await rename(join(directory, name), join(directory, `${name}${ending}`));
+      await syncPath(directory);
+      const leftovers = (await readdir(directory)).filter((name) => name.endsWith(ending));
+      for (const name of leftovers) {
+        signal.throwIfAborted();
+        await rm(join(directory, `${name.slice(0, -ending.length)}.json`), { force: true });
+        await writeFile(join(directory, EMPTIED), "");
+        await rm(join(directory, name), { recursive: true, force: true });
+      }
+    },
+    hasOldWal: async (cut) => (await wal?.hasOld(cut)) ?? false,
+    removeOldWal: async (cut) => wal?.removeOld(cut, signal),
+  };
+}

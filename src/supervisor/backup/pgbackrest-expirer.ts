@@ -1,0 +1,66 @@
+/** Has pgBackRest's `expire` remove what the cluster has decided, whatever retention its own file names. */
+
+import { positionInName } from "../../base/wal-names.ts";
+import type { PgBackRest } from "../../cluster/backup/backup-tool.ts";
+import type { WalCut } from "../../cluster/backup/expiry.ts";
+import { archiveInInfo, pgbackrestCommand } from "../../postgres/backup/pgbackrest.ts";
+import { runProgram, serverEnvironment } from "../../postgres/program.ts";
+import { noteProgram } from "../process/left-program.ts";
+import type { Expirer, ExpirerOptions } from "./expirer.ts";
+import { ERRORS, infoOutput } from "./pgbackrest-driver.ts";
+
+/** pgBackRest's highest retention, which keeps everything. */
+const ALL = 9_999_999;
+
+export function pgbackrestExpirer(
+  tool: PgBackRest,
+  { paths, systemIdentifier, signal }: ExpirerOptions,
+): Expirer {
+  const look = async () =>
+    archiveInInfo(tool, await infoOutput(tool, paths.dataDirectory, [], signal), systemIdentifier);
+  /** @param walCount the WAL of so many of the newest full backups stays. */
+  const expire = async (repository: number, walCount: number, ...options: readonly string[]) => {
+    const retention = {
+      "full-type": "count",
+      full: ALL,
+      diff: ALL,
+      "archive-type": "full",
+      archive: walCount,
+    };
+    const ran = await runProgram({
+      command: pgbackrestCommand(
+        { ...tool, repository },
+        ...Object.entries(retention).map(([key, value]) => `--repo${repository}-retention-${key}=${value}`),
+        ...options,
+        ...ERRORS,
+        "--log-level-console=off",
+        "expire",
+      ),
+      directory: paths.stateDirectory,
+      environment: serverEnvironment(process.env, paths.dataDirectory),
+      signal,
+      onStarted: (pid) => noteProgram(paths.backupProgramFile, pid),
+    });
+    if (!ran.ok) throw new Error(ran.error.message);
+  };
+  /** It cuts where its oldest backup begins, so that must not be after the cluster's cut. */
+  const hasOld = ({ firstWal, firstNeededWal }: Awaited<ReturnType<typeof look>>, { before }: WalCut) =>
+    firstWal !== null &&
+    firstNeededWal !== null &&
+    firstWal < firstNeededWal &&
+    positionInName(firstNeededWal) <= positionInName(before);
+  return {
+    describe: async (backups) => ({ tool: "pgbackrest", backups, removesWal: true, hasLeftovers: false }),
+    async removeBackups(backups) {
+      const { repository } = await look();
+      // By name: a count would also take the backups of an earlier system in this stanza, and one too many if a backup ends meanwhile.
+      for (const { name, prior } of backups)
+        if (prior === undefined) await expire(repository, ALL, `--set=${name}`);
+    },
+    hasOldWal: async (cut) => hasOld(await look(), cut),
+    async removeOldWal(cut) {
+      const archive = await look();
+      if (hasOld(archive, cut)) await expire(archive.repository, archive.fullCount);
+    },
+  };
+}

@@ -1,0 +1,38 @@
+/** docs/backup-retention.md, from a cluster with its first backup. */
+import { expect } from "bun:test";
+import { newestBackup, setUpBackups } from "./runner/backup-steps.ts";
+import { describeManual } from "./runner/manual-hosts.ts";
+import { Page } from "./runner/page.ts";
+
+const page = new Page("docs/backup-retention.md");
+
+describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
+  part("a backup within the window stays", async (story) => {
+    await story.startCluster({ form: ["--require-tls"] });
+    await setUpBackups(story);
+    for (const host of story.hosts) {
+      page.configure("wal-dir", host);
+      await page.inline("systemctl restart guacamole", host);
+    }
+    await story.untilWhole();
+    await page.run("keep", story.host("m1"));
+    expect(await page.run("dry-run", story.host("m2"))).toContain("stays: it ended within the window");
+  });
+
+  part("with a shorter retention it goes after the next one, and so does its WAL", async (story) => {
+    const m1 = story.host("m1");
+    const first = await newestBackup(story);
+    const { startWal } = JSON.parse(await m1.succeed("cat", `/backup/base/${first}.json`));
+    await m1.succeed("guacamole", "config", "set", "archive_timeout=2s");
+    await m1.succeed("guacamole", "backup", "create", "--member", (await story.primary()).name);
+    await page.run("keep", m1, { fill: { "14d": "1s", "--keep-full 2": "--keep-full 1" } });
+    await story.until("the removal is recorded", async () =>
+      (await m1.succeed("guacamole", "events")).includes(
+        `has removed the backup ${first}, and the WAL before`,
+      ),
+    );
+    expect(await m1.succeed("ls", "/backup/base")).not.toContain(first);
+    expect(await m1.succeed("ls", "/backup/wal")).not.toContain(startWal);
+    expect(await page.inline("guacamole audit", m1)).toContain(first);
+  });
+});

@@ -1,0 +1,88 @@
+/** Backups and hosts for the tests of the retention. A WAL file is written each minute, so a moment is also a position. */
+import { ok } from "../../../src/base/result.ts";
+import { segmentName } from "../../../src/base/wal-names.ts";
+import type { Backup } from "../../../src/cluster/backup/backup.ts";
+import type { Retention } from "../../../src/cluster/backup/backups-spec.ts";
+import { type CheckedWal, commandMarkOf } from "../../../src/cluster/backup/checked-wal.ts";
+import type { BackupStore, HostStorage } from "../../../src/cluster/backup/expiry.ts";
+import type { ClusterState } from "../../../src/cluster/state.ts";
+import type { RetentionView } from "../../../src/decision/backup/decide-retention.ts";
+import { clusterState, lsn, reign, SYSTEM, timeline } from "../situation.ts";
+
+export const MINUTE = 60_000;
+export const HOUR = 60 * MINUTE;
+export const DAY = 24 * HOUR;
+const BYTES = 2 ** 24;
+
+export const lsnAt = (atMs: number) => lsn((1 + Math.floor(atMs / MINUTE)) * BYTES);
+export const walAt = (atMs: number, line = 1) => segmentName(timeline(line), lsnAt(atMs), BYTES);
+
+/** It took a minute. */
+export function backupAt(endedAtMs: number, more: Partial<Backup> = {}, line = 1): Backup {
+  const startedAtMs = endedAtMs - MINUTE;
+  return {
+    ...{ name: `day-${endedAtMs / DAY}`, member: "m2", startedAtMs, endedAtMs, bytes: 1, isVerified: true },
+    startWal: walAt(startedAtMs, line),
+    end: { timeline: timeline(line), lsn: lsnAt(endedAtMs) },
+    systemIdentifier: SYSTEM,
+    ...more,
+  };
+}
+
+export function stateWith(retention: Retention, more: Partial<ClusterState> = {}): ClusterState {
+  const state = clusterState({
+    featureLevel: 6,
+    reign: reign({ lineage: { timeline: timeline(1), ancestors: [] } }),
+    ...more,
+  });
+  const postgres = { parameters: { cluster: { restore_command: "cp" } } };
+  return { ...state, spec: { ...state.spec, postgres, backups: { retention } } };
+}
+
+/** All WAL from that moment until now has come back. */
+export function checkedOf(state: ClusterState, nowMs: number, fromMs = -MINUTE): CheckedWal {
+  const line = state.reign?.lineage?.timeline ?? timeline(1);
+  const end = lsn(lsnAt(nowMs) + BYTES);
+  return {
+    ...{ count: 1, commandMark: commandMarkOf(state), timeline: line, goal: null, missing: null },
+    ranges: [{ from: lsnAt(fromMs), to: end }],
+    histories: Array.from({ length: line }, (_, at) => timeline(at + 1)),
+    reached: { timeline: line, lsn: end, atMs: nowMs },
+  };
+}
+
+export function storageOf(
+  backups: readonly Backup[],
+  nowMs: number,
+  tool: BackupStore["tool"] = "pg_basebackup",
+): HostStorage {
+  const store = { tool, backups, removesWal: true, hasLeftovers: false };
+  return {
+    store,
+    work: null,
+    isRemoving: false,
+    data: { redoLsn: lsnAt(nowMs), segmentBytes: BYTES },
+    steadyMs: nowMs,
+  };
+}
+
+/** Three hosts that share their storage. */
+export function viewOf(
+  state: ClusterState,
+  backups: readonly Backup[],
+  nowMs: number,
+  tool?: BackupStore["tool"],
+): RetentionView {
+  const hosts = state.members.map(({ name }) => ({
+    name,
+    storage: ok(storageOf(backups, nowMs, tool)),
+    postgres: null,
+  }));
+  return {
+    state,
+    retention: state.spec.backups?.retention ?? {},
+    hosts,
+    checked: checkedOf(state, nowMs),
+    nowMs,
+  };
+}
