@@ -197,6 +197,7 @@ async function startLoops(
     memberId,
     memberName: config.name,
     backupTool: local?.backupTool ?? null,
+    rehearsalDir: config.postgres?.rehearsalDir ?? null,
     hasRetention: () => consensus.state.spec.backups?.retention != null,
     supervisor,
     probe: local?.probe ?? null,

@@ -38,6 +38,8 @@ export interface CalledMember {
   readonly memberName: string;
   /** Null: this host makes no backups. */
   readonly backupTool: BackupTool | null;
+  /** Null: rehearsals are made beside the data. */
+  readonly rehearsalDir: string | null;
   readonly hasRetention: () => boolean;
   readonly retention: { readonly loop: RetentionLoop; readonly host: RetentionHost | null } | null;
   readonly supportFile: (name: SupportFileName) => Promise<SupportFile>;
@@ -78,7 +80,11 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
   expire: ({ retention }, { isDryRun }) => requirePostgres(retention).loop.report(isDryRun),
   prepare: ({ probe }, { what, point }, deadlineMs) =>
     requirePostgres(probe).prepare(what, deadlineMs - WAY_BACK_MS, point),
-  rehearsal: () => Promise.reject(new Error(OLDER_SUPERVISOR)),
+  rehearsal: async (called, question, deadlineMs) => {
+    const { rehearsalDir: directory, memberName: member } = called;
+    const place = directory === null ? {} : { place: { directory, member } };
+    return requireField((await askSupervisor(called, { ...question, ...place }, deadlineMs)).rehearsal);
+  },
   restore: async (called, question, deadlineMs) => {
     if (called.supervisor === null) return null;
     const { restore } = await askSupervisor(called, question, deadlineMs);

@@ -19,6 +19,8 @@ export interface ProgramRun {
   readonly signal?: AbortSignal;
   /** Called when the program runs, with the id of its process and process group. */
   readonly onStarted?: (pid: number) => void;
+  /** See `inBackground`. */
+  readonly isBackground?: boolean;
 }
 
 export interface ProgramOutput {
@@ -36,6 +38,8 @@ export interface ProgramFailure {
 /** How much of a program's output is kept. */
 const KEPT_CHARACTERS = 64 * 1024;
 const TOLD_CHARACTERS = 2000;
+/** A tenth of an ordinary process's share: on a busy host it still comes to an end. */
+const BACKGROUND_NICE = 10;
 
 /** `setpriv` only gives up rights: messages name the program that it starts. */
 function nameOf(command: readonly string[]): string {
@@ -49,7 +53,7 @@ export async function runProgram(run: ProgramRun): Promise<Result<ProgramOutput,
   if (run.signal?.aborted) return err({ message: `${file} was cancelled`, stderr: "", wasCancelled: true });
   let child: Bun.Subprocess<"ignore", "pipe", "pipe">;
   try {
-    child = Bun.spawn([...run.command], {
+    child = Bun.spawn([...(run.isBackground === true ? inBackground(run.command) : run.command)], {
       stdin: "ignore",
       stdout: "pipe",
       stderr: "pipe",
@@ -64,8 +68,10 @@ export async function runProgram(run: ProgramRun): Promise<Result<ProgramOutput,
       wasCancelled: false,
     });
   }
-  giveOrdinaryPriority(child.pid);
-  loseProtection(child.pid);
+  if (run.isBackground !== true) {
+    giveOrdinaryPriority(child.pid);
+    loseProtection(child.pid);
+  }
   const started = childOf(child.pid);
   run.onStarted?.(child.pid);
   const cancel = (): void => {
@@ -136,6 +142,15 @@ export function giveOrdinaryPriority(pid: number): void {
   } catch (error) {
     if (!(error instanceof Error && error.message.includes("ESRCH"))) throw error;
   }
+}
+
+/**
+ * A command that yields to the member's PostgreSQL, with all that it starts. The priority for disks follows from that for the processor
+ * (ioprio_set(2)), and when memory runs out the kernel ends it first.
+ */
+export function inBackground(command: readonly string[]): readonly string[] {
+  const script = `echo 1000 > /proc/self/oom_score_adj; exec nice -n ${Math.max(0, BACKGROUND_NICE - getPriority())} "$@"`;
+  return ["/bin/sh", "-c", script, "sh", ...command];
 }
 
 /**

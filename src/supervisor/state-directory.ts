@@ -96,6 +96,12 @@ export interface StatePaths {
   readonly restoreDirectory: string;
   /** The data that a restore replaced. */
   readonly beforeRestoreDirectory: string;
+  /** The last rehearsal. */
+  readonly rehearsalFile: string;
+  /** Its socket and its logs. */
+  readonly rehearsalWorkDirectory: string;
+  /** Its copy, unless the host's file names another disk. */
+  readonly rehearsalDirectory: string;
 }
 
 /**
@@ -162,6 +168,9 @@ export function statePaths(namedDirectory: string): StatePaths {
     tablespacesEmptiedFile: inside("tablespaces-emptied"),
     restoreDirectory: `${dataDirectory}.restored`,
     beforeRestoreDirectory: `${dataDirectory}.before-restore`,
+    rehearsalFile: inside("rehearsal.json"),
+    rehearsalWorkDirectory: inside("rehearsal"),
+    rehearsalDirectory: `${dataDirectory}.guacamole-rehearsal`,
   };
 }
 

@@ -5,7 +5,6 @@ import type { Epoch } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import { receivesWal } from "../cluster/managed-settings.ts";
-import type { WalReceiver } from "../cluster/observation.ts";
 import { USED_BY_GUACAMOLE } from "../cluster/parameters/parameter-rules.ts";
 import { isStandby, ownDirectory } from "../postgres/data-directory.ts";
 import { touchDataFile } from "../postgres/data-files.ts";
@@ -14,6 +13,7 @@ import { Backups } from "./backup/backups.ts";
 import { Expiring } from "./backup/expiring.ts";
 import { Fetching } from "./backup/fetching.ts";
 import { InheritedWal } from "./backup/inherited-wal.ts";
+import { Rehearsing } from "./backup/rehearsing.ts";
 import { Restoring } from "./backup/restoring.ts";
 import { Configuration } from "./configuration.ts";
 import { CurrentTask } from "./current-task.ts";
@@ -55,6 +55,7 @@ import { startCommand } from "./start-command.ts";
 import { Starting } from "./starting.ts";
 import type { StateLock, StatePaths } from "./state-directory.ts";
 import { DiskWatch } from "./status/disk-watch.ts";
+import { reportPostmaster } from "./status/report-postmaster.ts";
 import type { KnownAlone } from "./status/view-alone.ts";
 import { ExistingData } from "./takeover/existing-data.ts";
 
@@ -115,6 +116,7 @@ export class Supervisor {
   readonly #restoring: Restoring;
   readonly #backups: Backups;
   readonly #expiring: Expiring;
+  readonly #rehearsing: Rehearsing;
   readonly #walReach: WalReach;
   readonly #disks: DiskWatch;
   readonly #logs: LogRotation;
@@ -205,6 +207,13 @@ export class Supervisor {
       pledge: (epoch) => this.#pledge(epoch),
       endStandby: () => this.#endStandby(),
     });
+    this.#rehearsing = new Rehearsing({
+      ...parts,
+      otherWork: () => {
+        if (this.#restoring.isAtWork) return "a restore is under way on this host";
+        return this.#task.work?.kind === "clone" ? "this member is being cloned" : null;
+      },
+    });
     this.#watch = new DataWatch({
       ...parts,
       isChanging: () => this.#task.work !== null,
@@ -226,6 +235,7 @@ export class Supervisor {
       backups: this.#backups,
       expiring: this.#expiring,
       restoring: this.#restoring,
+      rehearsing: this.#rehearsing,
     };
     this.#disks = new DiskWatch(paths, clock);
     this.#logs = new LogRotation([paths.postgresLogFile, paths.supervisorLogFile], LOG_BYTES_MAX, log);
@@ -236,6 +246,7 @@ export class Supervisor {
     this.#cloning.recover();
     this.#rewinding.recover();
     this.#restoring.recover();
+    this.#rehearsing.recover();
     this.#postmaster.adopt();
     this.#promotion = new PromotionMark(paths.promotionFile, this.#postmaster.running, log);
     if (this.#configuration.effective !== null) {
@@ -291,7 +302,7 @@ export class Supervisor {
     this.#task.stopAll();
     this.#backups.giveUp("the supervisor was stopped");
     this.#expiring.stop();
-    await this.#task.idle();
+    await Promise.all([this.#task.idle(), this.#rehearsing.close()]);
     await this.#disks.stop(DISKS_STOP_MS);
     await this.#logs.stop();
     this.#postmaster.release();
@@ -368,7 +379,11 @@ export class Supervisor {
       case "take-over":
         return this.#task.enqueue(() => this.#existing.takeOver(request));
       case "clone":
-        return this.#task.enqueue(() => this.#cloning.clone(request));
+        return this.#task.enqueue(async () => {
+          // Without room beside the old data, a clone removes that first.
+          await this.#rehearsing.stop("it has given way: this member is being cloned");
+          await this.#cloning.clone(request);
+        });
       case "rewind":
         return this.#task.enqueue(() => this.#rewinding.rewind(request));
       case "fetch-wal":
@@ -591,7 +606,7 @@ export class Supervisor {
       supervisor: { pid: process.pid, release: this.#options.release },
       postgresVersion: this.#installation.version,
       dataDirectory,
-      postmaster: this.#lookAtPostmaster(asked.isStarting === true),
+      postmaster: reportPostmaster(this.#postmaster, this.#promotion, this.#configuration.effective, asked),
       hasStandbySignal: isStandby(this.#paths.dataDirectory),
       stampMs,
       lease: this.#leases.held,
@@ -620,27 +635,5 @@ export class Supervisor {
     const isPrimary = this.#postmaster.running !== null && !isStandby(this.#paths.dataDirectory);
     if (settings === null || !isPrimary) return null;
     return { directory: settings.socketDirectory, port: settings.port };
-  }
-
-  #lookAtPostmaster(isStarting: boolean): SupervisorReport["postmaster"] {
-    const { running, lostSocket } = this.#postmaster;
-    // If it has just ended, the event follows in a moment.
-    if (running === null) return null;
-    return {
-      ...running,
-      state: processState(running.pid) ?? "running",
-      isPromoted: this.#promotion.isOn(running),
-      ...(lostSocket === null ? {} : { lostSocket }),
-      ...(isStarting ? { walReceiver: this.#walReceiver() } : {}),
-    };
-  }
-
-  #walReceiver(): WalReceiver | null {
-    const settings = this.#configuration.effective;
-    const status = settings === null ? null : this.#postmaster.walReceiverStatus();
-    if (settings === null || status === null) return null;
-    const { upstream } = settings;
-    const host = upstream?.host.includes(":") === true ? `[${upstream.host}]` : upstream?.host;
-    return { upstream: upstream === null ? "" : `${host}:${upstream.port}`, status };
   }
 }

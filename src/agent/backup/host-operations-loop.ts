@@ -117,16 +117,22 @@ export class HostOperationsLoop {
     if (result.kind !== "applied") throw new Error(result.reason);
   }
 
-  async #reportsOf({ kind }: Operation): Promise<Pick<HostOperationView, "backups" | "restore">> {
+  async #reportsOf({
+    kind,
+  }: Operation): Promise<Pick<HostOperationView, "backups" | "restore" | "rehearsal">> {
     const { supervisor, backupTool: tool } = this.#options;
     const isBackup = kind === "backup" && tool !== null;
     const answer = await supervisor.request(
       isBackup
         ? { kind: "list-backups", ...toolFields(tool), onlyProgress: true }
-        : { kind: "describe-restore" },
+        : { kind: kind === "rehearsal" ? "describe-rehearsal" : "describe-restore" },
       DEADLINE_MS,
     );
     if (!answer.ok) throw new Error(answer.message);
-    return { backups: answer.backups ?? null, restore: answer.restore ?? null };
+    return {
+      backups: answer.backups ?? null,
+      restore: answer.restore ?? null,
+      rehearsal: answer.rehearsal ?? null,
+    };
   }
 }

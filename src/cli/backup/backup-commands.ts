@@ -12,6 +12,7 @@ import { pause } from "../client/wait.ts";
 import { renderRestorable } from "../status/render-status.ts";
 import { expireCommand } from "./expire-command.ts";
 import { setPolicyCommand, showPolicyCommand } from "./policy-commands.ts";
+import { rehearseCommand } from "./rehearsal-commands.ts";
 
 const POLL_MS = 500;
 /** The primary may have to write a checkpoint first. */
@@ -28,7 +29,8 @@ export function backupCommand(ports: CliPorts) {
     .addCommand(listCommand(ports))
     .addCommand(setPolicyCommand(ports))
     .addCommand(showPolicyCommand(ports))
-    .addCommand(expireCommand(ports));
+    .addCommand(expireCommand(ports))
+    .addCommand(rehearseCommand(ports));
 }
 
 function createCommand(ports: CliPorts) {

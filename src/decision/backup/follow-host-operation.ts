@@ -1,5 +1,7 @@
 /** Brings the record of a backup or a restore in line with its supervisor's report. The member whose host does the work decides. Pure. */
 import type { BackupReport } from "../../cluster/backup/backup.ts";
+import { historyOf, isOnHistory } from "../../cluster/backup/histories.ts";
+import type { RehearsalReport } from "../../cluster/backup/rehearsal.ts";
 import type { RestoreReport } from "../../cluster/backup/restore.ts";
 import type { Change } from "../../cluster/command.ts";
 import type { ClusterState, Operation } from "../../cluster/state.ts";
@@ -10,6 +12,7 @@ export interface HostOperationView {
   /** Null: the supervisor has none, or it is another kind of operation. */
   readonly backups: BackupReport | null;
   readonly restore: RestoreReport | null;
+  readonly rehearsal?: RehearsalReport | null;
   /** For how long this member has seen the operation, and since its last line. */
   readonly seenForMs: number;
   readonly silentForMs: number;
@@ -39,9 +42,10 @@ export function followHostOperation(view: HostOperationView): Step | null {
   return isDue ? { kind: "progress-operation", operationId, ...news } : null;
 }
 
-function newsOf({ operation, reign, backups, restore }: HostOperationView): News | null {
+function newsOf({ operation, reign, backups, restore, rehearsal }: HostOperationView): News | null {
   if (backups?.begun?.operationId === operation.id) return ofBackup(backups, backups.begun);
   if (restore?.operationId === operation.id) return ofRestore(restore);
+  if (rehearsal?.operationId === operation.id) return ofRehearsal(rehearsal, reign);
   const isPrimary = reign?.primaryId === operation.memberId && reign.lineage !== null;
   return operation.kind === "restore-adopt" && restore?.phase === "adopted" && isPrimary
     ? { status: "succeeded", message: "it is primary with the restored data; the others are cloned from it" }
@@ -77,9 +81,24 @@ function ofRestore({ phase, progress, problem, reached, missing }: RestoreReport
   return { status: "succeeded", message: `the backup is recovered beside the data: ${reached}${lack}` };
 }
 
+/** A copy that has WAL which the cluster has lost since says nothing about a restore of the cluster's data. */
+function ofRehearsal({ phase, message, point }: RehearsalReport, reign: ClusterState["reign"]): News {
+  if (phase === "failed") return { status: phase, message };
+  if (phase !== "succeeded") return { phase, message };
+  const history = reign === null ? null : historyOf(reign);
+  const appointed = reign?.lineage === null ? reign.appointedAt : null;
+  const isLost = appointed?.timeline === point.timeline && appointed.lsn < point.lsn;
+  if (history !== null && isOnHistory(point, history) && !isLost) return { status: phase, message };
+  return {
+    status: "failed",
+    message:
+      "a failover or a restore has left its restore point behind, so it proves nothing. Begin it again",
+  };
+}
+
 /** The supervisor has no report of this operation. */
 function unheardOf({ operation, seenForMs }: HostOperationView): News | null {
-  const isPassedOn = operation.kind === "backup" || operation.kind === "restore";
+  const isPassedOn = ["backup", "restore", "rehearsal"].includes(operation.kind);
   if (operation.cancelledBy !== undefined) return { status: "failed", message: "it was cancelled" };
   if (operation.phase !== "starting")
     return {
@@ -90,6 +109,8 @@ function unheardOf({ operation, seenForMs }: HostOperationView): News | null {
           : "the supervisor was restarted",
     };
   if (seenForMs < (isPassedOn ? PASSED_ON_MS : ADOPTED_MS)) return null;
+  if (operation.kind === "rehearsal")
+    return { status: "failed", message: "its host was never asked to begin it" };
   const where = operation.kind === "backup" ? "backup list" : "restore status";
   return {
     status: "failed",

@@ -36,6 +36,7 @@ export const KEYS: Readonly<Record<string, Kind>> = {
   "backup.program": "string",
   "backup.config-file": "string",
   "backup.repository": "integer",
+  "backup.rehearsal-dir": "string",
   "supervisor.socket": "string",
   "watchdog.mode": "string",
   "watchdog.device": "string",

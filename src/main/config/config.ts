@@ -69,6 +69,8 @@ export interface PostgresConfig extends Endpoint {
   readonly dataDir: string;
   /** Null: this host makes no backups. */
   readonly backupTool: BackupTool | null;
+  /** Null: rehearsals are made beside the data. */
+  readonly rehearsalDir: string | null;
   readonly socketDir: string;
   /** Names and addresses besides its own under which clients reach it: of a load balancer, in DNS. */
   readonly certificateNames: readonly string[];
@@ -577,6 +579,8 @@ function buildPostgres(reader: Reader, facts: HostFacts, memberDataDir: string):
     binDir: reader.text("postgres.bin-dir") === null ? null : reader.path("postgres.bin-dir", ""),
     dataDir,
     backupTool: buildBackupTool(reader),
+    rehearsalDir:
+      reader.text("backup.rehearsal-dir") === null ? null : reader.path("backup.rehearsal-dir", ""),
     socketDir: reader.path("postgres.socket-dir", "/run/postgresql"),
     certificateNames: buildCertificateNames(reader),
     ...buildOwnTls(reader, dataDir),

@@ -8,7 +8,7 @@ import type { Clock } from "../../base/clock.ts";
 import type { RestoreTarget } from "../../cluster/backup/restore.ts";
 import { cleanAutoConf } from "../parameters/auto-conf.ts";
 import { quoteSetting } from "../parameters/render-config.ts";
-import { serverEnvironment } from "../program.ts";
+import { inBackground, serverEnvironment } from "../program.ts";
 import { pauseInCopy } from "../replication/pause-subscriptions.ts";
 import { LOG_LINE_PREFIX, resultIn } from "./recovery-log.ts";
 import { withPath } from "./shell-path.ts";
@@ -36,6 +36,8 @@ export interface BackupRecovery {
   readonly acceptsShorter: boolean;
   /** Null: as `postgresql.auto.conf` says. */
   readonly restoreCommand: string | null;
+  /** The server yields to the member's own. */
+  readonly isBackground?: boolean;
   readonly clock: Clock;
   readonly signal: AbortSignal;
 }
@@ -68,31 +70,20 @@ export async function recoverBackup(
 
 /** @returns whether it was promoted, and has stopped cleanly. */
 async function runServer(recovery: BackupRecovery): Promise<boolean> {
-  const { binDirectory, dataDirectory, workDirectory, clock, signal } = recovery;
+  const { dataDirectory, workDirectory, clock, signal } = recovery;
   for (const name of LEFT_OVER) rmSync(join(dataDirectory, name), { force: true });
   const recoverySignal = join(dataDirectory, "recovery.signal");
   // Somebody may have made it as root.
   rmSync(recoverySignal, { force: true });
   writeFileSync(recoverySignal, "");
-  const configFile = join(workDirectory, "restore.conf");
-  const hbaFile = join(workDirectory, "restore-hba.conf");
-  writeFileSync(hbaFile, "local all all reject\n", { mode: 0o600 });
-  writeFileSync(configFile, renderSettings(recovery), { mode: 0o600 });
   if (recovery.restoreCommand !== null) cleanAutoConf(dataDirectory, new Set(["restore_command"]));
   // WAL names a tablespace by its path, where files may outlive their data directory. Without the link to it, recovery ends before it writes there.
   const links = join(dataDirectory, "pg_tblspc");
   if (!recovery.mayLinkTablespaces) chmodSync(links, 0o500);
-  const output = openSync(recoveryLogOf(workDirectory), "a", 0o600);
-  const [program, settings] = [join(binDirectory, "postgres"), commandLine(recovery, configFile, hbaFile)];
-  const server = Bun.spawn([program, "-D", dataDirectory, ...settings], {
-    stdin: "ignore",
-    stdout: output,
-    stderr: output,
-    cwd: dataDirectory,
-    env: serverEnvironment(process.env, dataDirectory),
-    detached: true,
+  const { server, program, settings, end } = startSealed(recovery, {
+    hba: "local all all reject",
+    logFile: recoveryLogOf(workDirectory),
   });
-  closeSync(output);
   try {
     while (existsSync(recoverySignal) || !isReady(dataDirectory)) {
       if (signal.aborted) throw new Error("it was cancelled");
@@ -105,19 +96,62 @@ async function runServer(recovery: BackupRecovery): Promise<boolean> {
     if (!paused.ok) throw new Error(paused.error);
     return true;
   } finally {
+    await end();
+    if (existsSync(links)) chmodSync(links, 0o700);
+  }
+}
+
+/** What a server on a copy is started with. */
+export type SealedServer = Omit<BackupRecovery, "mayLinkTablespaces" | "acceptsShorter">;
+
+/** @param own its one rule for connections, its log, and what differs from a recovery. @returns `end`, which must be called. */
+export function startSealed(
+  sealed: SealedServer,
+  own: {
+    readonly hba: string;
+    readonly logFile: string;
+    readonly settings?: Readonly<Record<string, string>>;
+  },
+) {
+  const { binDirectory, dataDirectory, workDirectory } = sealed;
+  const configFile = join(workDirectory, "restore.conf");
+  const hbaFile = join(workDirectory, "restore-hba.conf");
+  writeFileSync(hbaFile, `${own.hba}\n`, { mode: 0o600 });
+  writeFileSync(configFile, renderSettings(sealed), { mode: 0o600 });
+  const output = openSync(own.logFile, "a", 0o600);
+  const program = join(binDirectory, "postgres");
+  const settings = Object.entries({
+    ...sealedSettings(sealed, configFile, hbaFile),
+    ...own.settings,
+  }).flatMap(([name, value]) => ["-c", `${name}=${value}`]);
+  const command = [program, "-D", dataDirectory, ...settings];
+  const server = Bun.spawn([...(sealed.isBackground === true ? inBackground(command) : command)], {
+    stdin: "ignore",
+    stdout: output,
+    stderr: output,
+    cwd: dataDirectory,
+    env: serverEnvironment(process.env, dataDirectory),
+    detached: true,
+  });
+  closeSync(output);
+  const end = async (): Promise<void> => {
     if (server.exitCode === null) {
       server.kill("SIGQUIT");
       await server.exited;
     }
     for (const file of [configFile, hbaFile]) rmSync(file, { force: true });
-    if (existsSync(links)) chmodSync(links, 0o700);
-  }
+  };
+  return { server, program, settings, end };
 }
 
 /** All that differs from the cluster's configuration. No file can say otherwise, but every user of the host can read it. */
-function commandLine(recovery: BackupRecovery, configFile: string, hbaFile: string): readonly string[] {
+function sealedSettings(
+  recovery: SealedServer,
+  configFile: string,
+  hbaFile: string,
+): Readonly<Record<string, string>> {
   const { dataDirectory, workDirectory, target, timeline } = recovery;
-  const settings = {
+  return {
     data_directory: dataDirectory,
     config_file: configFile,
     external_pid_file: join(workDirectory, "restore.pid"),
@@ -153,7 +187,6 @@ function commandLine(recovery: BackupRecovery, configFile: string, hbaFile: stri
     recovery_target_action: "promote",
     ...(target === null ? {} : targetSettings(target, timeline)),
   };
-  return Object.entries(settings).flatMap(([name, value]) => ["-c", `${name}=${value}`]);
 }
 
 function targetSettings({ kind, value }: RestoreTarget, timeline: string): Readonly<Record<string, string>> {
@@ -176,7 +209,7 @@ function withOffset(time: string): string {
 }
 
 /** The command may have a key in it, so it is no argument. */
-function renderSettings(recovery: BackupRecovery): string {
+function renderSettings(recovery: SealedServer): string {
   const { memberConfigFile, memberDataDirectory, isBesideData, dataDirectory, restoreCommand } = recovery;
   const members = existsSync(memberConfigFile) ? readFileSync(memberConfigFile, "utf8") : "";
   const [, configured = "0"] = /^max_prepared_transactions = '(\d+)'/m.exec(members) ?? [];
@@ -197,8 +230,8 @@ function absolute(command: string, dataDirectory: string): string {
   return withPath(command, place, (at) => /[\s"'=>]/.test(command[at - 1] ?? ""));
 }
 
-/** The eighth line of the file says so. */
-function isReady(dataDirectory: string): boolean {
+/** Whether its server accepts connections: the eighth line of `postmaster.pid` says so. */
+export function isReady(dataDirectory: string): boolean {
   const file = join(dataDirectory, "postmaster.pid");
   if (!existsSync(file)) return false;
   return readFileSync(file, "utf8").split("\n")[7]?.trim() === "ready";

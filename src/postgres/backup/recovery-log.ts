@@ -26,7 +26,8 @@ export function resultIn(log: string): Logged {
   };
 }
 
-function restoredIn(log: string): readonly string[] {
+/** The WAL files that came from the archive, in their order. */
+export function restoredIn(log: string): readonly string[] {
   return [...log.matchAll(/LOG: {2}restored log file "([0-9A-F]{24})"/g)].map(([, wal = ""]) => wal);
 }
 

@@ -1,5 +1,5 @@
 /** Brings a base backup to the place where it is recovered, beside the member's data. */
-import { readdirSync } from "node:fs";
+import { chmodSync, existsSync, lstatSync, readdirSync } from "node:fs";
 import { rm, stat, statfs } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Log } from "../../base/log.ts";
@@ -25,6 +25,10 @@ export interface CopyOptions {
   readonly installation: Programs;
   readonly data: LocalData;
   readonly log: Log;
+  /** The copy's tablespaces are made in this directory. Absent: each in its own home. */
+  readonly tablespaceHome?: string;
+  /** Its programs yield to the member's PostgreSQL. */
+  readonly isBackground?: boolean;
 }
 
 type Source = RestoreRequest["source"];
@@ -103,7 +107,7 @@ function broughtTablespaces({ restoreDirectory }: StatePaths): string {
 
 /** Replaces the copy of an earlier restore. @throws {Error} with the reason. */
 export async function copyBackup(options: CopyOptions, source: Source, signal: AbortSignal): Promise<void> {
-  const { paths, installation, log } = options;
+  const { paths, installation, log, tablespaceHome, isBackground = false } = options;
   const { restoreDirectory, stateDirectory, dataDirectory, restoreProgramFile } = paths;
   await removeCopy(options);
   signal.throwIfAborted();
@@ -113,6 +117,7 @@ export async function copyBackup(options: CopyOptions, source: Source, signal: A
       directory: stateDirectory,
       environment: serverEnvironment(process.env, dataDirectory),
       signal,
+      isBackground,
       onStarted: (pid) => noteProgram(restoreProgramFile, pid),
     });
   const bring = async (how: readonly string[], from: readonly string[], into: string) => {
@@ -121,7 +126,8 @@ export async function copyBackup(options: CopyOptions, source: Source, signal: A
   };
   const place = async (how: readonly string[], tablespaces: readonly BackupTablespace[]) => {
     signal.throwIfAborted();
-    for (const [{ contents }, into] of makePlaces(paths, tablespaces, log)) await bring(how, contents, into);
+    const housed = tablespaces.map((each) => ({ ...each, home: tablespaceHome ?? each.home }));
+    for (const [{ contents }, into] of makePlaces(paths, housed, log)) await bring(how, contents, into);
   };
   const { kind, value } = source;
   if (kind === "directory") {
@@ -151,6 +157,9 @@ export async function copyBackup(options: CopyOptions, source: Source, signal: A
 /** Removes a copy that was not put in place. Nothing that the member's data has goes with it. */
 export async function removeCopy({ paths, log }: CopyOptions): Promise<void> {
   endLeftProgram(paths.restoreProgramFile, log);
+  // A recovery that was killed has left it read-only.
+  const links = join(paths.restoreDirectory, "pg_tblspc");
+  if (existsSync(links) && lstatSync(links).isDirectory()) chmodSync(links, 0o700);
   await removePlaces(paths, log);
   for (const directory of [broughtTablespaces(paths), paths.restoreDirectory])
     await rm(directory, { recursive: true, force: true });

@@ -32,13 +32,18 @@ export class RestoreProgress {
     this.#source = source;
   }
 
+  /** For how long `describe` has had nothing new to say. */
+  get stillMs(): number {
+    return this.#clock.nowMs() - this.#last.sinceMs;
+  }
+
   /** A clause. Null: nothing runs. */
   async describe(phase: RestoreReport["phase"]): Promise<string | null> {
     if (phase !== "copying" && phase !== "recovering") return null;
     const text = phase === "copying" ? this.#ofCopy() : await this.#ofRecovery();
     const nowMs = this.#clock.nowMs();
     if (text !== this.#last.text) this.#last = { text, sinceMs: nowMs };
-    const stillMs = nowMs - this.#last.sinceMs;
+    const { stillMs } = this;
     if (stillMs < STILL_MS) return text;
     const where = phase === "copying" ? "" : `; ${recoveryLogOf(this.#paths.stateDirectory)} may say why`;
     return `${text}, unchanged for ${Math.round(stillMs / 1_000)} s${where}`;

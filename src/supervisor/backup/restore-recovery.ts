@@ -17,7 +17,11 @@ import type { StatePaths } from "../state-directory.ts";
 import { CommandFailed, type CopyOptions } from "./restore-copy.ts";
 
 /** How a backup is recovered, and what is to come of it. */
-export type HowToRecover = Pick<BackupRecovery, "target" | "restoreCommand"> & RestoreExpectation;
+export type HowToRecover = Pick<BackupRecovery, "target" | "restoreCommand"> &
+  RestoreExpectation & {
+    /** Nothing of the member's data makes up for what the archive lacks. */
+    readonly isArchiveAlone?: true;
+  };
 
 export interface RecoveredCopy {
   /** Where recovery ended, in PostgreSQL's words. */
@@ -28,7 +32,7 @@ export interface RecoveredCopy {
 
 /** @throws {Error} with the reason if it failed, or if the data is not what was asked for. */
 export async function recoverCopy(
-  { paths, installation, data, clock }: CopyOptions & { readonly clock: Clock },
+  { paths, installation, data, clock, isBackground = false }: CopyOptions & { readonly clock: Clock },
   how: HowToRecover,
   signal: AbortSignal,
 ): Promise<RecoveredCopy> {
@@ -70,6 +74,7 @@ export async function recoverCopy(
     timeline,
     acceptsShorter: how.acceptsShorter === true,
     restoreCommand: how.restoreCommand,
+    isBackground,
     clock,
     signal,
   });
@@ -111,13 +116,17 @@ async function beganAtMs(binDirectory: string, backup: string): Promise<number> 
 /** @returns `recovery_target_timeline`. */
 function prepareTimelines(
   { restoreDirectory, dataDirectory }: StatePaths,
-  { history, takenTimeline }: RestoreExpectation,
+  { history, takenTimeline, isArchiveAlone }: HowToRecover,
   backup: ControlData,
 ): string {
   if (history === undefined) return "latest";
   const name = join("pg_wal", historyFileName(history.timeline));
   // The archive may not have it yet, and earlier moments need nothing else of that timeline.
-  if (!existsSync(join(restoreDirectory, name)) && existsSync(join(dataDirectory, name)))
+  if (
+    isArchiveAlone !== true &&
+    !existsSync(join(restoreDirectory, name)) &&
+    existsSync(join(dataDirectory, name))
+  )
     copyFileSync(join(dataDirectory, name), join(restoreDirectory, name));
   holdTimelines(restoreDirectory, history.timeline, takenTimeline ?? history.timeline);
   // A number needs its history file, which no archive has of a timeline that is older than the archive.

@@ -176,6 +176,11 @@ export class Restoring {
     return timelines.some(({ timeline, epoch }) => timeline === position.timeline && epoch === EPOCH_ZERO);
   }
 
+  /** A copy is being made or recovered. */
+  get isAtWork(): boolean {
+    return this.#kept?.phase === "copying" || this.#kept?.phase === "recovering";
+  }
+
   /** The record is of a restore that an operator has begun, and whose data is not in place. */
   get #isAsked(): boolean {
     return (

@@ -7,6 +7,7 @@ import { tryUpstream } from "../../postgres/replication/try-upstream.ts";
 import type { Backups } from "../backup/backups.ts";
 import type { Expiring } from "../backup/expiring.ts";
 import type { InheritedWal } from "../backup/inherited-wal.ts";
+import type { Rehearsing } from "../backup/rehearsing.ts";
 import type { Restoring } from "../backup/restoring.ts";
 import type { Configuration } from "../configuration.ts";
 import type { CurrentTask } from "../current-task.ts";
@@ -36,6 +37,7 @@ export interface AnsweringParts {
   readonly backups: Backups;
   readonly expiring: Expiring;
   readonly restoring: Restoring;
+  readonly rehearsing: Rehearsing;
 }
 
 type Handlers = {
@@ -112,7 +114,10 @@ const HANDLERS: Handlers = {
   "describe-storage": async ({ expiring }, question) => ({ storage: await expiring.describe(question) }),
   "remove-old": async ({ expiring }, question) => ({ removal: await expiring.take(question) }),
 
-  "begin-restore": async ({ restoring }, { restore }) => ({ restore: await restoring.begin(restore) }),
+  "begin-restore": async ({ restoring, rehearsing }, { restore }) => {
+    await rehearsing.stop("it has given way: a restore needs this host");
+    return { restore: await restoring.begin(restore) };
+  },
   "describe-restore": async ({ restoring }, { withOutput }) => ({
     restore: await restoring.describe(withOutput),
   }),
@@ -124,10 +129,16 @@ const HANDLERS: Handlers = {
     }),
   "forget-restore": async ({ restoring }) => ({ restore: await restoring.forget() }),
 
-  "cancel-work": async ({ backups, restoring }, { operationId }) => {
-    for (const work of [backups, restoring]) work.cancel(operationId);
+  "cancel-work": async ({ backups, restoring, rehearsing }, { operationId }) => {
+    for (const work of [backups, restoring, rehearsing]) work.cancel(operationId);
     return {};
   },
+
+  "begin-rehearsal": async ({ rehearsing }, { rehearsal, place }) => {
+    rehearsing.begin(rehearsal, place);
+    return { rehearsal: rehearsing.report };
+  },
+  "describe-rehearsal": async ({ rehearsing }) => ({ rehearsal: rehearsing.report }),
 };
 
 /** @throws {RequestRefused} with the reason. */

@@ -12,6 +12,8 @@ import type {
 import type { BackupReport } from "../../cluster/backup/backup.ts";
 import { BACKUP_TYPES, type BackupTool, type BackupType } from "../../cluster/backup/backup-tool.ts";
 import type { RemovalStep, StepResult, StorageReport } from "../../cluster/backup/expiry.ts";
+import type { RehearsalCheck } from "../../cluster/backup/backups-spec.ts";
+import type { RehearsalReport } from "../../cluster/backup/rehearsal.ts";
 import type { RestoreReport } from "../../cluster/backup/restore.ts";
 import type { Fork } from "../../cluster/failover/fork.ts";
 import type { AccessTrial } from "../../cluster/hba/access-trial.ts";
@@ -140,6 +142,23 @@ const QUESTIONS = {
 
   /** Stops the work of this operation, if it runs here. Its report says when that is over. */
   "cancel-work": { operationId: text },
+
+  // `RehearsalQuestion` describes these. The answers have `rehearsal`.
+  "begin-rehearsal": {
+    rehearsal: object({
+      operationId: text,
+      backup: object({ name: text, bytes: whole, startWal: walFile }),
+      source: kindAndValue(["directory", "command"]),
+      restoreCommand: text,
+      point: object({ name: text, timeline: timelineId, lsn }),
+      checks: rehearsalChecks,
+      history: optional(object({ timeline: timelineId, ancestors })),
+      takenTimeline: optional(timelineId),
+      systemIdentifier: optional(text),
+    }),
+    place: optional(object({ directory: text, member: text })),
+  },
+  "describe-rehearsal": {},
 } satisfies Record<string, Shape>;
 
 /** The fields that questions add to the supervisor's response. */
@@ -160,6 +179,7 @@ export interface Answers {
   readonly storage?: StorageReport;
   readonly removal?: StepResult;
   readonly restore?: RestoreReport | null;
+  readonly rehearsal?: RehearsalReport | null;
 }
 
 export type QuestionKind = keyof typeof QUESTIONS;
@@ -218,6 +238,16 @@ function removalStep(value: unknown, name: string): RemovalStep {
   if (kind !== "look-at-wal" && kind !== "remove-wal") throw new Error(`${name} is of no known kind`);
   const cut = object({ before: walFile, timeline: timelineId, evidence: walFile });
   return { kind, ...object({ cut })(value, name) };
+}
+
+/** A query may have several lines. */
+function rehearsalChecks(value: unknown, name: string): readonly RehearsalCheck[] {
+  if (!Array.isArray(value)) throw new Error(`${name} must be a list`);
+  return value.map((each) => {
+    const { database, sql } = record(each, name);
+    if (typeof sql !== "string") throw new Error(`${name}.sql must be a string`);
+    return { database: text(database, `${name}.database`), sql };
+  });
 }
 
 function walMark(value: unknown, name: string): "offered" | "kept" | "archived" {

@@ -44,7 +44,9 @@ export const OWN_BACKUPS: BackupTool = {
 
 const PROGRAM = Bun.which("pgbackrest");
 /** Debian's pgBackRest knows Debian's PostgreSQL, and not each later major. */
-const DEBIANS = postgresMajors().find(({ binDirectory }) => binDirectory.startsWith("/usr/lib/postgresql/"));
+export const DEBIANS = postgresMajors().find(({ binDirectory }) =>
+  binDirectory.startsWith("/usr/lib/postgresql/"),
+);
 
 export const PGBACKREST: BackupTool = {
   name: "pgBackRest",

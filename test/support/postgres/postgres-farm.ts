@@ -18,6 +18,7 @@ import { defined } from "../../../src/base/assert.ts";
 import type { ClusterId, Epoch, MemberId } from "../../../src/base/ids.ts";
 import type { Result } from "../../../src/base/result.ts";
 import type { BackupReport } from "../../../src/cluster/backup/backup.ts";
+import type { RehearsalReport } from "../../../src/cluster/backup/rehearsal.ts";
 import type { RestoreQuestion, RestoreReport } from "../../../src/cluster/backup/restore.ts";
 import type { Fork } from "../../../src/cluster/failover/fork.ts";
 import type { AccessTrial } from "../../../src/cluster/hba/access-trial.ts";
@@ -275,6 +276,14 @@ export class TestServer {
     const response = await this.#request(question);
     if (!response.ok) throw new Error(`${this.name}: ${response.message}`);
     return response.restore ?? null;
+  }
+
+  async rehearsal(
+    question: Extract<Question, { kind: `${string}-rehearsal` | "cancel-work" }>,
+  ): Promise<RehearsalReport | null> {
+    const response = await this.#request(question);
+    if (!response.ok) throw new Error(`${this.name}: ${response.message}`);
+    return response.rehearsal ?? null;
   }
 
   async tryAccess(lines: AccessLines): Promise<AccessTrial> {

@@ -166,7 +166,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     ...["archive", "restore-ledger", "restores", "tablespace-restore", "restored-by-hand"],
     ...["set-back-data", "recover-group", "wal-gone", "other-disks", "accepted-loss", "late-data"],
   ),
-  backups: lives("retention"),
+  backups: lives("retention", "rehearsals", "rehearsal-safety", "rehearsal-damage"),
   replication: [
     [
       {
@@ -204,6 +204,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
       "backup-and-restore",
       "backup-schedule",
       "backup-retention",
+      "rehearsals",
       "pgbackrest",
       "lone-member",
       "replication",

@@ -17,6 +17,7 @@ const witness: CalledMember = {
   hooks: null,
   backupTool: null,
   retention: null,
+  rehearsalDir: null,
   hasRetention: () => false,
   supportFile: async (name) => ({ name, state: "none", text: "", note: null }),
 };

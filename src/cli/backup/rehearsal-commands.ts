@@ -1,0 +1,35 @@
+import { clientCommand, openClient } from "../client/client-command.ts";
+import { finishOperation } from "../client/follow-operation.ts";
+import type { CliPorts } from "../client/ports.ts";
+
+/** The backups are listed, and the primary archives its WAL first. */
+const BEGIN_DEADLINE_MS = 120_000;
+
+/** `guacamole backup rehearse` */
+export function rehearseCommand(ports: CliPorts) {
+  return clientCommand("rehearse")
+    .summary("restore the newest backup for a test, check it, and remove the copy")
+    .description(
+      "Recovers a copy of the newest backup to a new restore point, on a standby's host. It checks files, pages, tables and indexes, runs the queries of backups.rehearsal.checks in the spec, and removes the copy. The cluster's data does not change.",
+    )
+    .option("--member <member>", "the member on whose host the copy is made (default: a standby)")
+    .option("--backup <name>", "as 'guacamole backup list' names it (default: the newest)")
+    .option("--no-wait", "return once it has begun")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole backup rehearse\n  guacamole backup rehearse --member m3 --no-wait",
+    )
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const { operation: id } = await client.post("/v1/rehearsals", {
+        body: { member: options.member, backup: options.backup },
+        deadlineMs: BEGIN_DEADLINE_MS,
+      });
+      await finishOperation(
+        ports,
+        client,
+        await client.get("/v1/operations/:id", { params: { id } }),
+        options,
+      );
+    });
+}

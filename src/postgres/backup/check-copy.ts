@@ -1,0 +1,306 @@
+/**
+ * Looks for damage in a copy of a backup that is thrown away afterwards. Each check returns what it has found in order, or throws.
+ * The errors name files and relations. What a server says may quote rows, so that goes only to a log on this host.
+ */
+import { appendFileSync, existsSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { parseJson } from "../../base/nesting.ts";
+import type { Result } from "../../base/result.ts";
+import type { RehearsalCheck } from "../../cluster/backup/backups-spec.ts";
+import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
+import { SUPERUSER } from "../../cluster/roles/check-role.ts";
+import { type ProgramFailure, type ProgramOutput, type ProgramRun, runProgram } from "../program.ts";
+import { isReady, type SealedServer, startSealed } from "./recover-backup.ts";
+
+/** A copy, and whom its checks tell how far they are. */
+export interface CheckedCopy extends SealedServer {
+  readonly onProgress: (text: string) => void;
+}
+
+/** A clause about one check. */
+export type Finding = { readonly passed: string } | { readonly skipped: string };
+
+const POLL_MS = 100;
+const PORT = "5432";
+const QUERY_MINUTES_MAX = 10;
+const TOLD_MAX = 3;
+const REPORT_LINES_MAX = 1_000;
+const QUERY_CANCELED = "57014";
+const FROM_THE_CLUSTER =
+  "The cluster's own data may have the same damage: check it on each member, repair it, and make a new backup";
+
+/** No commit waits for a standby, or for the disk. */
+const SERVER = {
+  port: PORT,
+  unix_socket_permissions: "0700",
+  synchronous_standby_names: "",
+  fsync: "off",
+  log_min_error_statement: "panic",
+};
+
+/** These count more than what `ALTER DATABASE` and `ALTER ROLE` have set. A replica fires no event triggers. */
+const SESSION = {
+  role: "none",
+  session_replication_role: "replica",
+  default_transaction_read_only: "off",
+  statement_timeout: "0",
+  lock_timeout: "0",
+  idle_session_timeout: "0",
+  ignore_checksum_failure: "off",
+  zero_damaged_pages: "off",
+  maintenance_work_mem: "64MB",
+};
+
+/** With all that the server and `pg_amcheck` said. */
+export function checksLogOf(workDirectory: string): string {
+  return join(workDirectory, "checks.log");
+}
+
+function run(copy: CheckedCopy, [program = "", ...args]: readonly string[], more: Partial<ProgramRun> = {}) {
+  const command = [join(copy.binDirectory, program), ...args];
+  return runProgram({
+    command,
+    directory: copy.dataDirectory,
+    signal: copy.signal,
+    isBackground: true,
+    ...more,
+  });
+}
+
+const lacks = ({ binDirectory }: CheckedCopy, program: string) => !existsSync(join(binDirectory, program));
+
+/** The first few, each once. */
+function someOf(all: readonly string[]): string {
+  const distinct = [...new Set(all)];
+  return `${distinct.slice(0, TOLD_MAX).join("; ")}${distinct.length > TOLD_MAX ? "; and more" : ""}`;
+}
+
+/** Before the recovery, against the manifest of `pg_basebackup`. */
+export async function checkFiles(copy: CheckedCopy): Promise<Finding> {
+  if (lacks(copy, "pg_verifybackup")) return { skipped: "files (pg_verifybackup is not installed)" };
+  // It hands the path to a shell, so that is none with a name in it.
+  const done = await run(copy, ["pg_verifybackup", "--quiet", "."]);
+  if (done.ok) return { passed: "files by pg_verifybackup" };
+  const errors = [...done.error.stderr.matchAll(/^pg_\w+: error: (.*)$/gm)].map(([, words = ""]) => words);
+  if (errors.length === 0) throw new Error(done.error.message);
+  throw new Error(
+    `the backup is not as it was made: ${someOf(errors)}. Check its storage, and make a new one with 'guacamole backup create'`,
+  );
+}
+
+/** Of a copy that is shut down. */
+export async function checkPages(copy: CheckedCopy): Promise<Finding> {
+  if (lacks(copy, "pg_checksums")) return { skipped: "page checksums (pg_checksums is not installed)" };
+  const bad: string[] = [];
+  const done = await run(copy, ["pg_checksums", "--check", "--progress", "--pgdata=."], {
+    onErrorLine(line) {
+      const [, file, block] = /verification failed in file "(?:\.\/)?(.*)", block (\d+)/.exec(line) ?? [];
+      const [, percent] = /\((\d+)%\) computed/.exec(line) ?? [];
+      if (file !== undefined && bad.length <= TOLD_MAX) bad.push(`block ${block} of ${file}`);
+      if (percent !== undefined) copy.onProgress(`page checksums: ${percent}%`);
+    },
+  });
+  if (done.ok) return { passed: "page checksums" };
+  if (done.error.stderr.includes("data checksums are not enabled"))
+    return { skipped: "page checksums (the cluster has none)" };
+  if (bad.length === 0) throw new Error(done.error.message);
+  throw new Error(`a page does not match its checksum: ${someOf(bad)}. ${FROM_THE_CLUSTER}`);
+}
+
+/** Starts the recovered copy, sealed off as in its recovery. Only this system user reaches its socket. */
+export async function checkContents(
+  copy: CheckedCopy,
+  checks: readonly RehearsalCheck[],
+): Promise<readonly Finding[]> {
+  const logFile = checksLogOf(copy.workDirectory);
+  const { server, end } = startSealed(copy, {
+    hba: `local all ${SUPERUSER} trust`,
+    logFile,
+    settings: SERVER,
+  });
+  try {
+    while (!isReady(copy.dataDirectory)) {
+      copy.signal.throwIfAborted();
+      if (server.exitCode !== null || server.signalCode !== null)
+        throw new Error(`PostgreSQL does not start with the recovered data; ${logFile} says why`);
+      await copy.clock.sleep(POLL_MS);
+    }
+    const databases = await listDatabases(copy);
+    for (const database of databases) await requireSql(copy, database, END_PREPARED);
+    const relations = await checkRelations(copy, databases);
+    return checks.length === 0 ? [relations] : [relations, await checkQueries(copy, databases, checks)];
+  } finally {
+    await end();
+    rmSync(scriptOf(copy), { force: true });
+  }
+}
+
+const scriptOf = ({ workDirectory }: CheckedCopy) => join(workDirectory, "check.sql");
+
+function connection({ workDirectory }: CheckedCopy): Record<string, string> {
+  const options = Object.entries(SESSION).map(([name, value]) => `-c ${name}=${value}`);
+  return {
+    PGHOST: workDirectory,
+    PGPORT: PORT,
+    PGUSER: SUPERUSER,
+    PGCLIENTENCODING: "UTF8",
+    PGOPTIONS: options.join(" "),
+  };
+}
+
+/** Text as SQL that psql finds nothing to interpret in. */
+function literal(text: string): string {
+  return `pg_catalog.convert_from(pg_catalog.decode('${Buffer.from(text).toString("hex")}', 'hex'), 'UTF8')`;
+}
+
+/** The lines that a script prints. Of an error psql tells only the code. */
+async function psql(
+  copy: CheckedCopy,
+  database: string,
+  script: string,
+): Promise<Result<ProgramOutput, ProgramFailure> & { readonly lines: readonly string[] }> {
+  const lines: string[] = [];
+  writeFileSync(scriptOf(copy), script, { mode: 0o600 });
+  const variables = ["ON_ERROR_STOP=on", "VERBOSITY=sqlstate"].map((each) => `--set=${each}`);
+  const done = await run(copy, ["psql", "-XAtqw", ...variables, `--file=${scriptOf(copy)}`], {
+    // Unlike an argument, this is never taken for a connection string.
+    environment: { ...connection(copy), PGDATABASE: database },
+    onOutputLine: (line) => lines.push(line),
+  });
+  copy.signal.throwIfAborted();
+  return { ...done, lines };
+}
+
+const codeOf = ({ stderr }: ProgramFailure) =>
+  /(?:ERROR|FATAL): {2}([0-9A-Z]{5})$/m.exec(stderr)?.[1] ?? null;
+
+function failureOf(copy: CheckedCopy, failure: ProgramFailure): string {
+  // psql did not run.
+  if (failure.stderr === "") return `failed (${failure.message})`;
+  const code = codeOf(failure);
+  return `failed${code === null ? "" : ` with SQLSTATE ${code}`} (${checksLogOf(copy.workDirectory)} has the error)`;
+}
+
+async function requireSql(copy: CheckedCopy, database: string, script: string): Promise<readonly string[]> {
+  const done = await psql(copy, database, `SET search_path = pg_catalog;\n${script}`);
+  if (done.ok) return done.lines;
+  throw new Error(`a query of the catalog in database "${database}" ${failureOf(copy, done.error)}`);
+}
+
+/** -2 marks a database that is half dropped. */
+const DATABASES = "SELECT to_json(datname) FROM pg_database WHERE datallowconn AND datconnlimit <> -2";
+
+/** They hold their locks for ever. */
+const END_PREPARED = `
+  SELECT format('ROLLBACK PREPARED %L', gid) FROM pg_prepared_xacts WHERE database = current_database() \\gexec`;
+
+/** `pg_amcheck` fails with a version from before PostgreSQL 14. */
+const UPDATE_AMCHECK =
+  "SELECT 'ALTER EXTENSION amcheck UPDATE' FROM pg_extension WHERE extname = 'amcheck' \\gexec";
+
+async function listDatabases(copy: CheckedCopy): Promise<readonly string[]> {
+  const [usual, other] = MEMBER_DATABASES;
+  const lines = await requireSql(copy, usual, DATABASES).catch(() => requireSql(copy, other, DATABASES));
+  return lines.map((line) => String(parseJson(line)));
+}
+
+async function checkRelations(copy: CheckedCopy, databases: readonly string[]): Promise<Finding> {
+  const what = "tables and indexes";
+  if (lacks(copy, "pg_amcheck")) return { skipped: `${what} (pg_amcheck is not installed)` };
+  const available = "SELECT name FROM pg_available_extensions WHERE name = 'amcheck'";
+  if ((await requireSql(copy, databases[0] ?? "", available)).length === 0)
+    return { skipped: `${what} (the extension amcheck is not installed)` };
+  for (const database of databases) await requireSql(copy, database, UPDATE_AMCHECK);
+  const bad = new Set<string>();
+  const report: string[] = [];
+  const args = ["--all", "--install-missing", "--heapallindexed", "--progress", "--no-password"];
+  const done = await run(copy, ["pg_amcheck", ...args], {
+    environment: connection(copy),
+    onOutputLine(line) {
+      const [, name] = /^(?:heap table|btree index) "(.*)"(?:, block \d+[\w, ]*)?:$/.exec(line) ?? [];
+      if (name !== undefined && bad.size <= TOLD_MAX) bad.add(name);
+      if (report.length < REPORT_LINES_MAX) report.push(line);
+    },
+    onErrorLine(line) {
+      const [, relations, percent] = /^ *(\d+\/\d+) relations.* pages \((\d+)%\)/.exec(line) ?? [];
+      if (percent !== undefined)
+        copy.onProgress(`pg_amcheck: ${relations} relations, ${percent}% of the pages`);
+    },
+  });
+  copy.signal.throwIfAborted();
+  if (done.ok) return { passed: `${what} of ${databases.length} databases by pg_amcheck` };
+  appendFileSync(checksLogOf(copy.workDirectory), `${[...report, done.error.message].join("\n")}\n`);
+  const where = `${checksLogOf(copy.workDirectory)} has its report`;
+  const found = await filesOf(copy, databases, bad);
+  if (found.length === 0) throw new Error(`pg_amcheck failed; ${where}`);
+  throw new Error(`pg_amcheck reports ${someOf(found)}; ${where}. ${FROM_THE_CLUSTER}`);
+}
+
+/** @param names as `database.schema.relation`. Only those of the catalog are returned: a line of a row may look like one. */
+async function filesOf(
+  copy: CheckedCopy,
+  databases: readonly string[],
+  names: ReadonlySet<string>,
+): Promise<readonly string[]> {
+  const found: string[] = [];
+  for (const name of names)
+    for (const database of databases.filter((each) => name.startsWith(`${each}.`))) {
+      const query = `
+        SELECT pg_catalog.pg_relation_filepath(c.oid)
+        FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace
+        WHERE nspname || '.' || relname = ${literal(name.slice(database.length + 1))}`;
+      const { lines } = await psql(copy, database, query);
+      found.push(...lines.map((file) => `"${name}" in file ${file}`));
+    }
+  return found;
+}
+
+/** The server judges the result, so no row leaves it. A cursor takes only one statement, which returns rows. */
+function judging(sql: string): string {
+  return `
+    SET statement_timeout = '${QUERY_MINUTES_MAX}min';
+    SET default_transaction_read_only = on;
+    DO $$
+    DECLARE item record; verdict text := 'returned no row'; is_seen boolean := false;
+    BEGIN
+      FOR item IN EXECUTE ${literal(sql)} LOOP
+        IF is_seen THEN verdict := 'returned more than one row'; EXIT; END IF;
+        is_seen := true;
+        SELECT CASE
+          WHEN count(*) <> 1 THEN 'did not return exactly one column'
+          WHEN min(value::text) = 'true' THEN 'true'
+          WHEN min(value::text) IN ('false', 'null') THEN 'returned ' || min(value::text)
+          ELSE 'returned no boolean' END
+        INTO verdict FROM pg_catalog.json_each(pg_catalog.row_to_json(item));
+      END LOOP;
+      PERFORM pg_catalog.set_config('guacamole.verdict', verdict, false);
+    END $$;
+    SHOW guacamole.verdict;`;
+}
+
+async function checkQueries(
+  copy: CheckedCopy,
+  databases: readonly string[],
+  checks: readonly RehearsalCheck[],
+): Promise<Finding> {
+  const failed: string[] = [];
+  for (const [at, check] of checks.entries()) {
+    copy.onProgress(`query ${at + 1} of ${checks.length}`);
+    const why = databases.includes(check.database)
+      ? await whyNotTrue(copy, check)
+      : "did not run: the copy has no such database that allows connections";
+    if (why !== null) failed.push(`query ${at + 1} in database "${check.database}" ${why}`);
+  }
+  if (failed.length === 0) return { passed: checks.length === 1 ? "1 query" : `${checks.length} queries` };
+  throw new Error(
+    `${someOf(failed)}. Run it on the primary: if it is not true there either, mend the data or backups.rehearsal.checks in the spec`,
+  );
+}
+
+async function whyNotTrue(copy: CheckedCopy, { database, sql }: RehearsalCheck): Promise<string | null> {
+  const done = await psql(copy, database, judging(sql));
+  if (done.ok) return done.lines.at(-1) === "true" ? null : (done.lines.at(-1) ?? "returned nothing");
+  return codeOf(done.error) === QUERY_CANCELED
+    ? `did not end within its time limit, at most ${QUERY_MINUTES_MAX} minutes`
+    : failureOf(copy, done.error);
+}

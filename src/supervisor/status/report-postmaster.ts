@@ -1,0 +1,34 @@
+/** What the supervisor's report says of the PostgreSQL that runs. */
+import type { WalReceiver } from "../../cluster/observation.ts";
+import type { Configuration } from "../configuration.ts";
+import type { PromotionMark } from "../failover/promotion-mark.ts";
+import type { Postmaster } from "../postmaster.ts";
+import { processState } from "../process/process-table.ts";
+import type { Look } from "../replication/wal-reach.ts";
+import type { SupervisorReport } from "../socket/protocol.ts";
+
+export function reportPostmaster(
+  postmaster: Postmaster,
+  promotion: PromotionMark,
+  settings: Configuration["effective"],
+  { isStarting }: Look,
+): SupervisorReport["postmaster"] {
+  const { running, lostSocket } = postmaster;
+  // If it has just ended, the event follows in a moment.
+  if (running === null) return null;
+  return {
+    ...running,
+    state: processState(running.pid) ?? "running",
+    isPromoted: promotion.isOn(running),
+    ...(lostSocket === null ? {} : { lostSocket }),
+    ...(isStarting === true ? { walReceiver: walReceiverOf(postmaster, settings) } : {}),
+  };
+}
+
+function walReceiverOf(postmaster: Postmaster, settings: Configuration["effective"]): WalReceiver | null {
+  const status = settings === null ? null : postmaster.walReceiverStatus();
+  if (settings === null || status === null) return null;
+  const { upstream } = settings;
+  const host = upstream?.host.includes(":") === true ? `[${upstream.host}]` : upstream?.host;
+  return { upstream: upstream === null ? "" : `${host}:${upstream.port}`, status };
+}

@@ -1,0 +1,89 @@
+/** Whatever is missing or damaged fails a rehearsal, and the reason names the file. With both tools. */
+import { describe, expect, test } from "bun:test";
+import { renameSync } from "node:fs";
+import { basename, join } from "node:path";
+import { DEBIANS, PGBACKREST } from "../../support/backup/backup-tools.ts";
+import { flipBit, RehearsedServer } from "../../support/backup/rehearsed-server.ts";
+import { newestPostgres } from "../../support/cluster-life.ts";
+
+const NEW_BACKUP = "guacamole backup create";
+const RELATIONS = ["account", "account_pkey"];
+/** Among the rows at the end of the second page. */
+const IN_A_ROW = 2 * 8192 - 30;
+
+function findsDamage(m1: RehearsedServer, walOffset: number): void {
+  const storedAs = (name: string) =>
+    m1.stored().findLast((file) => basename(file).replace(/(-\w{40})?\.lz4$/, "") === name) ?? "";
+
+  test("a sound backup passes, with what was written after it, and the archive gets nothing", async () => {
+    m1.sql("INSERT INTO account VALUES (0, 'late')");
+    const checks = [{ database: "postgres", sql: "SELECT count(*) = 1001 FROM account;" }];
+    const { backup } = await m1.begin({ checks });
+    const stored = m1.stored();
+    const result = await m1.result();
+    expect(result).toStartWith(`succeeded: ${backup.name} was recovered to a restore point of 2`);
+    expect(result).toMatch(
+      /Checked: files by \w+, page checksums, tables and indexes of 2 databases by pg_amcheck, 1 query$/,
+    );
+    expect(m1.stored()).toEqual(stored);
+    expect(m1.sql("SELECT count(*) FROM pg_extension WHERE extname = 'amcheck'")).toBe("0");
+  });
+
+  test("a missing WAL file", async () => {
+    const wal = await m1.archive("UPDATE account SET owner = owner");
+    const file = storedAs(wal);
+    renameSync(file, m1.place("aside"));
+    const result = await m1.rehearse();
+    renameSync(m1.place("aside"), file);
+    expect(result).toStartWith(`failed: restore_command does not return ${wal}:`);
+    expect(result).toContain(NEW_BACKUP);
+  });
+
+  test("a flipped bit in a WAL file", async () => {
+    const wal = await m1.archive("UPDATE account SET owner = md5(owner)");
+    flipBit(storedAs(wal), walOffset);
+    const result = await m1.rehearse();
+    flipBit(storedAs(wal), walOffset);
+    expect(result).toMatch(new RegExp(`^failed: [^.]*${wal}[^.]* damaged`));
+    expect(result).toContain(NEW_BACKUP);
+  });
+
+  test.each(RELATIONS)("a flipped bit in the stored file of %s", async (relation) => {
+    const name = basename(m1.sql(`SELECT pg_relation_filepath('${relation}')`));
+    flipBit(storedAs(name), 0.5);
+    const result = await m1.rehearse();
+    flipBit(storedAs(name), 0.5);
+    expect(result).toMatch(new RegExp(`^failed: .*/${name}\\b`, "s"));
+    expect(result).toContain(NEW_BACKUP);
+  });
+}
+
+describe("a rehearsal of pg_basebackup's backup", () => {
+  const m1 = new RehearsedServer(newestPostgres(), "pg_basebackup");
+  findsDamage(m1, 20_000);
+
+  test("an index that does not fit its table, in pages whose checksums are right", async () => {
+    const adding = (n: number) =>
+      `CREATE OR REPLACE FUNCTION next(n int) RETURNS int IMMUTABLE LANGUAGE sql RETURN n + ${n}`;
+    m1.sql(adding(1), "CREATE INDEX wrong ON account (next(n))", adding(2));
+    const result = await m1.rehearse();
+    const file = m1.sql("SELECT pg_relation_filepath('wrong')");
+    expect(result).toStartWith(`failed: pg_amcheck reports "postgres.public.wrong" in file ${file};`);
+  });
+});
+
+describe.skipIf(PGBACKREST.refusal !== null)("a rehearsal of pgBackRest's backup (needs pgbackrest)", () => {
+  const m1 = new RehearsedServer(DEBIANS ?? newestPostgres(), "pgbackrest");
+  findsDamage(m1, 5_000);
+
+  test("a bit that was flipped in a heap page and in an index page before the backup", async () => {
+    const files = RELATIONS.map((relation) =>
+      m1.sql("CHECKPOINT", `SELECT pg_relation_filepath('${relation}')`),
+    );
+    for (const file of files) flipBit(join(m1.server.paths.dataDirectory, file), IN_A_ROW);
+    await m1.backUp();
+    const result = await m1.rehearse();
+    expect(result).toStartWith("failed: a page does not match its checksum");
+    for (const file of files) expect(result).toContain(`block 1 of ${file}`);
+  });
+});

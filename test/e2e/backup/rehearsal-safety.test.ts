@@ -1,0 +1,187 @@
+/** A rehearsal harms nothing that lives, tells no rows, and leaves nothing behind, however it ends. */
+import { describe, expect, test } from "bun:test";
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { join } from "node:path";
+import { allPostgresIn, directoryId, processStat, signalOwn } from "../../../src/postgres/own-processes.ts";
+import { RehearsedServer } from "../../support/backup/rehearsed-server.ts";
+import { mountRefusal, TinyDisk } from "../../support/hosts/small-disk.ts";
+import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
+import { untilTrue } from "../../support/until.ts";
+
+const checksOf = (...queries: readonly string[]) => ({
+  checks: queries.map((sql) => ({ database: "postgres", sql })),
+});
+const FOR_EVER = checksOf("SELECT pg_sleep(590) IS NULL");
+
+describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (installation) => {
+  const m1 = new RehearsedServer(installation, "pg_basebackup");
+  const untilQuerying = () => m1.untilReport("the query runs", ({ message }) => message === "query 1 of 1");
+  const processes = () => {
+    const id = directoryId(join(m1.server.paths.rehearsalDirectory, "data"));
+    return id === null ? [] : allPostgresIn(id);
+  };
+  /** Recovery waits until the file `go` exists. */
+  async function beginWaiting() {
+    for (const name of ["waits", "go"]) rmSync(m1.place(name), { force: true });
+    const wait = `touch ${m1.place("waits")}; until test -e ${m1.place("go")}; do sleep 0.1; done`;
+    const request = await m1.begin({ restoreCommand: `${wait}; ${m1.restoreCommand}` });
+    await untilTrue("recovery waits", () => existsSync(m1.place("waits")));
+    return request;
+  }
+
+  test("a query passes only with one true, and its rows and errors stay on the host", async () => {
+    const result = await m1.rehearse(
+      checksOf("SELECT false", "SELECT owner FROM account WHERE n = 1", "SELECT owner::int > 0 FROM account"),
+    );
+    expect(result).toStartWith('failed: query 1 in database "postgres" returned false; query 2 in');
+    expect(result).toMatch(/returned no boolean; query 3 .* failed with SQLSTATE 22P02/);
+    expect(result).not.toContain("private");
+    expect(readFileSync(join(m1.server.paths.rehearsalWorkDirectory, "checks.log"), "utf8")).toContain(
+      "private-1",
+    );
+    expect(
+      await m1.rehearse(checksOf("SELECT true FROM account", "SELECT true WHERE false", "SELECT true, true")),
+    ).toMatch(/more than one row; .* no row; .* exactly one column/);
+    expect(
+      await m1.rehearse(checksOf("SELECT NULL::bool", "SELECT 't'", "SELECT false; SELECT true")),
+    ).toMatch(/returned null; .* no boolean; .* SQLSTATE 42P11/);
+  });
+
+  test("psql interprets nothing of a query, nor of a database's name", async () => {
+    const odd = "host=x 'ü\"";
+    m1.sql(`CREATE DATABASE "${odd.replace('"', '""')}"`);
+    const checks = [
+      { database: odd, sql: "-- $$ :name\nSELECT length('ü\\') = 2;" },
+      { database: "postgres", sql: `\\! touch ${m1.place("touched")}` },
+      { database: "gone", sql: "SELECT true" },
+    ];
+    expect(await m1.rehearse({ checks })).toMatch(
+      /^failed: query 2 .* SQLSTATE 42601 .*; query 3 .* no such database/,
+    );
+    expect(existsSync(m1.place("touched"))).toBe(false);
+  });
+
+  test("locks of prepared transactions and a database's own settings hold no check up", async () => {
+    m1.sql(
+      "CREATE DATABASE strict",
+      "ALTER DATABASE strict SET default_transaction_read_only = on",
+      "ALTER DATABASE strict SET statement_timeout = 1",
+      "CREATE UNLOGGED TABLE cache AS SELECT 1 AS n",
+      "BEGIN; LOCK account; INSERT INTO account VALUES (0, ''); PREPARE TRANSACTION 'open'",
+    );
+    const result = await m1.rehearse(checksOf("SELECT count(*) = 1000 FROM account"));
+    m1.sql("ROLLBACK PREPARED 'open'");
+    expect(result).toStartWith("succeeded");
+  });
+
+  test("its server has no workers, no listener and a low priority, and is cancelled", async () => {
+    const sealed = {
+      max_worker_processes: "0",
+      listen_addresses: "",
+      archive_mode: "off",
+      unix_socket_permissions: "0700",
+    };
+    const queries = Object.entries(sealed).map(
+      ([name, value]) => `SELECT current_setting('${name}') = '${value}'`,
+    );
+    expect(await m1.rehearse(checksOf(...queries))).toEndWith("4 queries");
+    const rehearsal = await m1.begin(FOR_EVER);
+    await untilQuerying();
+    const running = processes();
+    expect(
+      Math.min(...running.flatMap(({ pid }) => Number(processStat(pid)?.[16] ?? 19))),
+    ).toBeGreaterThanOrEqual(10);
+    expect(running).not.toEqual([]);
+    expect(await m1.server.rehearsal({ kind: "begin-rehearsal", rehearsal })).toMatchObject({
+      phase: "checking",
+    });
+    await expect(m1.begin()).rejects.toThrow("another rehearsal is under way");
+    await m1.server.rehearsal({ kind: "cancel-work", operationId: rehearsal.operationId });
+    expect(await m1.result()).toBe("failed: it was cancelled");
+    await untilTrue("its processes have ended", () =>
+      running.every(({ pid }) => (processStat(pid)?.[0] ?? "Z") === "Z"),
+    );
+  });
+
+  test("a cancellation that comes before the request counts", async () => {
+    await m1.server.rehearsal({ kind: "cancel-work", operationId: "early" });
+    await expect(m1.begin({ operationId: "early" })).rejects.toThrow("it was cancelled");
+  });
+
+  test.each(["SIGTERM", "SIGKILL", "a power cut"] as const)(
+    "the next supervisor removes the copy after %s",
+    async (how) => {
+      await beginWaiting();
+      await m1.server.endSupervisor(how === "SIGTERM" ? how : "SIGKILL");
+      if (how === "a power cut") for (const own of processes()) signalOwn(own, "SIGKILL");
+      await m1.server.supervise();
+      expect(await m1.result()).toStartWith("failed: it was interrupted");
+      writeFileSync(m1.place("go"), "");
+      expect(m1.sql("SELECT count(*) FROM account")).toBe("1000");
+    },
+  );
+
+  test("it is no restore, and gives way to one", async () => {
+    const { source, restoreCommand, point } = await beginWaiting();
+    expect(await m1.server.restore({ kind: "describe-restore" })).toBeNull();
+    const target = { kind: "name", value: point.name } as const;
+    await m1.server.restore({ kind: "begin-restore", restore: { target, source, restoreCommand } });
+    await expect(m1.begin()).rejects.toThrow("a restore is under way");
+    await m1.server.restore({ kind: "forget-restore" });
+    expect(await m1.result()).toBe("failed: it has given way: a restore needs this host");
+  });
+
+  test.skipIf(mountRefusal() !== null)("it never fills a disk (needs mounts)", async () => {
+    const [small, large] = [TinyDisk.mount(m1.place("small"), 100), TinyDisk.mount(m1.place("large"), 800)];
+    const on = (directory: string) => ({ directory, member: "m1" });
+    try {
+      for (const { directory } of [small, large]) chmodSync(directory, 0o777);
+      await expect(m1.begin({}, on(m1.place("unmounted")))).rejects.toThrow("does not exist");
+      await expect(m1.begin({}, on(m1.server.paths.dataDirectory))).rejects.toThrow(
+        "lies in PostgreSQL's data",
+      );
+      expect(await m1.rehearse({}, on(small.directory))).toMatch(
+        /^failed: the copy takes about .* rehearsal-dir/,
+      );
+      await m1.begin(FOR_EVER, on(large.directory));
+      await untilQuerying();
+      large.fill();
+      expect(await m1.result()).toStartWith("failed: it was stopped: the disk of");
+      expect([...readdirSync(small.directory), ...readdirSync(large.directory)]).toEqual(["filler"]);
+    } finally {
+      for (const disk of [small, large]) disk.unmount();
+    }
+  });
+
+  test("it claims no check whose program is missing", async () => {
+    const programs = m1.place("programs");
+    mkdirSync(programs);
+    for (const name of readdirSync(installation.binDirectory))
+      if (name !== "pg_amcheck") symlinkSync(join(installation.binDirectory, name), join(programs, name));
+    await m1.server.endSupervisor("SIGTERM");
+    await m1.server.supervise(undefined, programs);
+    expect(await m1.rehearse()).toEndWith(
+      "page checksums. Not checked: tables and indexes (pg_amcheck is not installed)",
+    );
+  });
+
+  test("it follows a dropped tablespace, and stops before a new one, which it would write into", async () => {
+    m1.server.runAsOwner(["mkdir", m1.place("late")]);
+    m1.sql(`CREATE TABLESPACE late LOCATION '${m1.place("late")}'`);
+    expect(await m1.rehearse()).toMatch(
+      /^failed: .*a tablespace was created after the backup.*guacamole backup create/,
+    );
+    await m1.backUp();
+    m1.sql("DROP TABLESPACE late");
+    expect(await m1.rehearse()).toStartWith("succeeded");
+  });
+});
