@@ -11,6 +11,12 @@ export function mountPointsUnder(directory: string): readonly string[] {
   return [...mountPoints()].filter((point) => point === place || point.startsWith(`${place}/`));
 }
 
+/** Where the file system of a path is mounted. The path has no links in it, and the disk is not asked. */
+export function mountPointOf(path: string): string {
+  const above = [...mountPoints()].filter((point) => `${path}/`.startsWith(`${point}/`));
+  return above.sort().at(-1) ?? "/";
+}
+
 function mountPoints(): ReadonlySet<string> {
   return mountPointsIn(readFileSync("/proc/self/mountinfo", "utf8"));
 }

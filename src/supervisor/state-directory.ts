@@ -84,6 +84,8 @@ export interface StatePaths {
   readonly restoreProgramFile: string;
   /** The last backup that was begun here. */
   readonly begunBackupFile: string;
+  /** The mount on which the last backup was begun. */
+  readonly backupMountFile: string;
   /** Where a restore copies tablespaces to. */
   readonly restorePlacesFile: string;
   /** An operator makes it: the directories of tablespaces that are newer than a backup are empty. */
@@ -161,6 +163,7 @@ export function statePaths(namedDirectory: string): StatePaths {
     backupProgramFile: inside("backup-program.json"),
     restoreProgramFile: inside("restore-program.json"),
     begunBackupFile: inside("begun-backup.json"),
+    backupMountFile: inside("backup-mount.json"),
     restorePlacesFile: inside("restore-places.json"),
     asideDirectory: `${dataDirectory}.aside`,
     cloneWorkDirectory: `${dataDirectory}.clone-tmp`,

@@ -195,7 +195,12 @@ export class Supervisor {
     this.#fetching = new Fetching({ ...parts, endStandby: () => this.#endStandby() });
     this.#inherited = new InheritedWal({ paths, data: this.#data, log });
     const server = () => (this.#postmaster.running === null ? null : this.#configuration.effective);
-    this.#backups = new Backups({ ...parts, server, expired: () => this.#expiring.settled() });
+    this.#backups = new Backups({
+      ...parts,
+      server,
+      serverPid: () => this.#postmaster.running?.pid,
+      expired: () => this.#expiring.settled(),
+    });
     this.#expiring = new Expiring({
       ...parts,
       restorePhase: () => this.#restoring.report?.phase,
@@ -300,7 +305,7 @@ export class Supervisor {
     this.#leases.stopTicking();
     this.#breakGlass.stopTicking();
     this.#task.stopAll();
-    this.#backups.giveUp("the supervisor was stopped");
+    this.#backups.stop();
     this.#expiring.stop();
     await Promise.all([this.#task.idle(), this.#rehearsing.close()]);
     await this.#disks.stop(DISKS_STOP_MS);
@@ -506,6 +511,7 @@ export class Supervisor {
     if (this.#data.noted?.walEpoch === epoch) this.#data.forgetNoted();
     touchDataFile(join(this.#paths.dataDirectory, "promote"));
     this.#postmaster.tellToPromote();
+    this.#backups.notePromotion();
     this.#options.log.info("supervisor.promote.signalled", { epoch });
   }
 

@@ -1,4 +1,4 @@
-/** "With another tool" of docs/backup-and-restore.md, from the README's cluster. */
+/** pgBackRest in docs/backup-and-restore.md, from the README's cluster. */
 import { expect } from "bun:test";
 import { MOMENT, page, restoreByHand } from "./runner/backup-steps.ts";
 import { archiveNow, ExampleTable, makeM1Primary, writersOf } from "./runner/example-data.ts";
@@ -33,6 +33,11 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     const answers = { "[Y/n]": "y" };
     await Promise.all(story.hosts.map((host) => page.inline("apt-get install", host, { answers })));
     await page.write("pgbackrest-conf", story.hosts);
+    for (const host of story.hosts) {
+      page.configure("pgbackrest-tool", host);
+      await page.inline("systemctl restart guacamole", host);
+    }
+    await story.untilWhole();
     await page.run("pgbackrest-archive", await story.primary());
     await page.run("pgbackrest-backup", await story.primary());
     expect(await page.inline("sudo -u postgres pgbackrest info", story.host("m1"))).toMatch(
@@ -63,7 +68,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
   });
 
   part("the cluster goes back with its tablespace", async (story) => {
-    await page.run("pgbackrest-restore", story.host("m1"), { fill: { [MOMENT]: moment } });
+    await page.run("restore", story.host("m1"), { fill: { [MOMENT]: moment } });
     await expectRestored(story, 300);
   });
 

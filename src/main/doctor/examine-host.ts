@@ -10,6 +10,7 @@ import type { Environment, MemberConfig } from "../config/config.ts";
 import { loadMemberConfig, USUAL_CONFIG } from "../config/config-file.ts";
 import { formatHostPort } from "../config/host-port.ts";
 import { systemClock } from "../process/system-clock.ts";
+import { examineBackups } from "./backups.ts";
 import { examineClock } from "./clock.ts";
 import { examineDisk } from "./disk.ts";
 import { examineFiles } from "./files.ts";
@@ -41,6 +42,7 @@ export async function examineHost(
       : [examineData(postgres, installation), await examineDisk("PostgreSQL's disk", postgres.dataDir)]),
     ...(postgres === null ? [] : await examineFormerWays(postgres)),
     await examineDisk("member's disk", dataDir),
+    ...(postgres === null ? [] : examineBackups(postgres)),
     ...examineFiles(config, systemClock.wallMs()),
     ...(await examinePorts(config)),
     ...(await examineAddresses(config)),

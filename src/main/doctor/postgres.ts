@@ -80,7 +80,7 @@ export function examineWatchdog({ mode, device }: WatchdogConfig, user: string):
 }
 
 /** As a sentence; null: the user that PostgreSQL would run as may write there. `path` null: whether there is such a user at all. */
-function whyNotWritable(path: string | null, user: string): string | null {
+export function whyNotWritable(path: string | null, user: string): string | null {
   const command = asSystemUser(user, path === null ? [] : ["test", "-w", path]);
   if (!command.ok) return command.error;
   if (path === null || Bun.spawnSync([...command.value]).success) return null;

@@ -3,8 +3,9 @@
  * so a copy of it shares nothing, neither with the backup nor with a server.
  */
 import { existsSync, readFileSync, readlinkSync, rmSync, symlinkSync } from "node:fs";
+import { chmod, readdir, rm, symlink, writeFile } from "node:fs/promises";
 import { basename, isAbsolute, join } from "node:path";
-import { removeDurably, syncDirectory, writeDurably } from "../../disk/durable-file.ts";
+import { removeDurably, syncDirectory, syncPath } from "../../disk/durable-file.ts";
 import { homeOf, linksOf } from "../tablespaces.ts";
 
 /** In a backup: a directory for each tablespace, named by its OID, and the list of their homes. */
@@ -37,18 +38,22 @@ export function whyNotMappable(locations: Locations): string | null {
  * @param locations of the server, when the backup began.
  * @throws {Error} if the backup has another tablespace.
  */
-export function encloseTablespaces(backup: string, locations: Locations): void {
-  const lines = linksOf(backup).map((link) => {
-    const oid = basename(link);
+export async function encloseTablespaces(backup: string, locations: Locations): Promise<void> {
+  const links = join(backup, "pg_tblspc");
+  const lines: string[] = [];
+  for (const entry of await readdir(links, { withFileTypes: true })) {
+    if (!entry.isSymbolicLink()) continue;
+    const oid = entry.name;
     const location = locations.get(oid);
     if (location === undefined) throw new Error(`tablespace ${oid} was created while the backup began`);
-    rmSync(link);
-    symlinkSync(join("..", TABLESPACES, oid), link);
-    return `${oid} ${homeOf(location).replace(/[\\\r\n]/g, "\\$&")}\n`;
-  });
+    await rm(join(links, oid));
+    await symlink(join("..", TABLESPACES, oid), join(links, oid));
+    lines.push(`${oid} ${homeOf(location).replace(/[\\\r\n]/g, "\\$&")}\n`);
+  }
   if (lines.length === 0) return;
-  syncDirectory(join(backup, "pg_tblspc"));
-  writeDurably(join(backup, HOMES), lines.join(""), 0o640);
+  await writeFile(join(backup, HOMES), lines.join(""));
+  await chmod(join(backup, HOMES), 0o640);
+  for (const path of [links, join(backup, HOMES), join(backup, TABLESPACES)]) await syncPath(path);
 }
 
 /** Where a backup says that its tablespaces belong. One of another tool may say nothing. */

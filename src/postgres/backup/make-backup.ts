@@ -1,4 +1,5 @@
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
+import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
 import { quoteConninfoValue } from "../../cluster/conninfo-value.ts";
@@ -30,6 +31,10 @@ export interface MadeBackup {
   readonly isVerified: boolean;
 }
 
+const SHELL = "/bin/sh";
+/** Only a child of the shell enters the directory, which may hang. The shell stays where a later supervisor finds it. */
+const IN_DIRECTORY = [SHELL, "-c", '(cd "$0" && exec "$@"); exit $?'];
+
 /** A full backup of the server on this host, with the WAL that makes it consistent. It is complete, or an error says why not. */
 export async function makeBackup(run: BackupRun): Promise<Result<MadeBackup, string>> {
   const { binDirectory, socketDirectory, port, target, stateDirectory, signal, onProgress } = run;
@@ -57,17 +62,20 @@ export async function makeBackup(run: BackupRun): Promise<Result<MadeBackup, str
     },
   });
   if (!copied.ok) return err(copied.error.message);
-  encloseTablespaces(target, run.tablespaces);
-  const label = readFileSync(join(target, "backup_label"), "utf8");
+  await encloseTablespaces(target, run.tablespaces);
+  const label = await readFile(join(target, "backup_label"), "utf8");
   const startWal = /^START WAL LOCATION: .*\(file ([0-9A-F]{24})\)$/m.exec(label)?.[1];
   if (startWal === undefined) return err("the backup's label does not say where its recovery begins");
   const verify = join(binDirectory, "pg_verifybackup");
   if (!existsSync(verify)) return ok({ startWal, isVerified: false });
   const verified = await runProgram({
     // It reads tablespaces through their links. It hands the path to a shell, so that is none with a name in it.
-    command: [verify, "--quiet", `--ignore=${TABLESPACES}`, "."],
-    directory: target,
+    command: [...IN_DIRECTORY, target, verify, "--quiet", `--ignore=${TABLESPACES}`, "."],
+    directory: stateDirectory,
     signal,
+    onStarted: run.onStarted,
   });
-  return verified.ok ? ok({ startWal, isVerified: true }) : err(verified.error.message);
+  return verified.ok
+    ? ok({ startWal, isVerified: true })
+    : err(verified.error.message.replace(SHELL, "pg_verifybackup"));
 }

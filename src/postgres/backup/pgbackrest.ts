@@ -35,6 +35,16 @@ export function pgbackrestCommand(tool: PgBackRest, ...args: readonly string[]):
   ];
 }
 
+/** Whatever the host's file says: errors go to standard error, and nothing else does. Releases differ in that. */
+export function logOptions(console: "off" | "detail"): readonly string[] {
+  return [`--log-level-console=${console}`, "--log-level-stderr=error", "--no-log-timestamp"];
+}
+
+/** Its output is for `backupsInInfo`. */
+export function infoCommand(tool: PgBackRest, ...options: readonly string[]): readonly string[] {
+  return pgbackrestCommand(tool, ...options, ...logOptions("off"), "--output=json", "info");
+}
+
 /** The words as a command of the shell, in which no `%p` is left to be replaced. */
 export function shellCommand(words: readonly string[]): string {
   const quoted = (word: string) => (/^[\w./=-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
@@ -129,7 +139,8 @@ export function archiveInInfo(tool: PgBackRest, output: string, systemIdentifier
   };
 }
 
-function repositoryIn(
+/** The stanza, and the number of the repository that is used. @throws {Error} as `backupsInInfo`. */
+export function repositoryIn(
   tool: PgBackRest,
   output: string,
 ): { readonly stanza: InfoStanza; readonly key: number } {
@@ -187,4 +198,25 @@ export function parseBackupLine(line: string): { readonly percent?: number; read
   if (label !== undefined) return { label };
   const percent = /DETAIL: .*[(,] ?[\d.]+[KMGT]?B, ([\d.]+)%\)/.exec(line)?.[1];
   return percent === undefined ? {} : { percent: Number(percent) };
+}
+
+/** The directory of a repository on this host, by the line with which `backup` begins. Null: it is elsewhere, or that is another line. */
+export function localRepositoryIn(line: string, repository: number): string | null {
+  if (!line.includes("INFO: backup command begin")) return null;
+  const option = (name: string) => {
+    const found = new RegExp(
+      ` (?:"--repo${repository}-${name}=([^"]*)"|--repo${repository}-${name}=(?:"([^"]*)"|(\\S+)))`,
+    ).exec(line);
+    return found?.[1] ?? found?.[2] ?? found?.[3];
+  };
+  const isLocal = option("host") === undefined && ["posix", "cifs"].includes(option("type") ?? "posix");
+  return isLocal ? (option("path") ?? "/var/lib/pgbackrest") : null;
+}
+
+/** When a backup began, by its label, which is in this host's time. Null: that is no label. */
+export function beginOfLabel(label: string): number | null {
+  const time = /^(?:\d{8}-\d{6}F_(?=.*[DI]$))?(\d{4})(\d\d)(\d\d)-(\d\d)(\d\d)(\d\d)[FDI]$/.exec(label);
+  if (time === null) return null;
+  const [, year, month, day, ...clock] = time;
+  return new Date(`${year}-${month}-${day}T${clock.join(":")}`).getTime();
 }

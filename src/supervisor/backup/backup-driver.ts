@@ -17,7 +17,12 @@ export interface BackupDriver {
    * @throws {Error} with the reason if the storage is missing or cannot be read.
    */
   list(dataDirectory: string): Promise<readonly Backup[]>;
-  /** @returns the name of the complete backup. @throws {Error} with the reason. */
+  /**
+   * The storage may hang, so nothing synchronous touches it.
+   *
+   * @returns the name of the complete backup.
+   * @throws {Error} with the reason, after it has removed what it wrote.
+   */
   make(job: BackupJob): Promise<string>;
 }
 
@@ -31,12 +36,17 @@ export interface BackupJob {
   /** The tool removes no old backups afterwards. */
   readonly keepsOld: boolean;
   readonly server: Pick<ManagedSettings, "socketDirectory" | "port">;
+  /** Whether the server still runs that ran at the request. */
+  readonly isSameServer: () => boolean;
   readonly paths: StatePaths;
   readonly installation: Programs;
   readonly signal: AbortSignal;
   /** Nothing is known to stand in the way, and the copy begins under this name. */
   readonly onBegun: (name: string) => void;
+  /** Also without a change: it shows that the tool is alive. */
   readonly onProgress: (progress: BackupProgress) => void;
+  /** From now on the backup is given up before it fills the disk of this directory. */
+  readonly keepRoomIn: (directory: string) => void;
   readonly clock: Clock;
   readonly log: Log;
 }

@@ -1,7 +1,6 @@
 /** Makes and lists backups with the host's tool. */
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
-import { messageOf } from "../../base/message-of.ts";
 import type { Backup, BackupReport } from "../../cluster/backup/backup.ts";
 import { type BackupTool, toolIn } from "../../cluster/backup/backup-tool.ts";
 import { endLeftProgram } from "../process/left-program.ts";
@@ -10,6 +9,7 @@ import type { Question } from "../socket/questions.ts";
 import { notRunning, RequestRefused } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import type { BackupDriver, BackupJob } from "./backup-driver.ts";
+import { BackupRun } from "./backup-run.ts";
 import { basebackupDriver, removeLastIfUnfinished } from "./basebackup-driver.ts";
 import { pgbackrestDriver } from "./pgbackrest-driver.ts";
 
@@ -18,6 +18,8 @@ export interface BackupsOptions {
   readonly installation: Programs;
   /** Of the server that runs; null: none does. */
   readonly server: () => BackupJob["server"] | null;
+  /** Its process. */
+  readonly serverPid: () => number | undefined;
   /** Resolves when no removal runs here. */
   readonly expired: () => Promise<void>;
   readonly clock: Clock;
@@ -41,15 +43,11 @@ export function listBackups(tool: BackupTool, dataDirectory: string): Promise<re
 /** Makes backups, one at a time, and beside all other work: nothing waits for one. */
 export class Backups {
   readonly #options: BackupsOptions;
-  #running: BackupReport["running"] = null;
-  #problem: string | null = null;
-  #begun: Pick<BackupReport, "begun"> = {};
+  #last: BackupRun | null = null;
   #listing: Promise<Pick<BackupReport, "backups" | "running">> | null = null;
   #recovered: Promise<void> = Promise.resolve();
   /** Operations: the request for one may come after its cancellation. */
   readonly #cancelled = new Set<string | undefined>();
-  /** Of the last backup. Its reason says why that was given up. */
-  #stop = new AbortController();
 
   constructor(options: BackupsOptions) {
     this.#options = options;
@@ -74,7 +72,20 @@ export class Backups {
   /** A report without backups. The storage is not asked. */
   progress(tool: BackupTool): BackupReport {
     const directory = driverOf(tool).place;
-    return { directory, backups: [], running: this.#running, problem: this.#problem, ...this.#begun };
+    const { name = "", operationId, end } = this.#last ?? {};
+    const complete = end?.problem === null ? ({ isComplete: true } as const) : {};
+    return {
+      directory,
+      backups: [],
+      running: this.#running,
+      problem: end?.problem ?? null,
+      ...(operationId === undefined ? {} : { begun: { name, operationId, ...complete } }),
+    };
+  }
+
+  get #running(): BackupReport["running"] {
+    const last = this.#last;
+    return last?.end === null ? { name: last.name, ...last.progress } : null;
   }
 
   /** A backup that ends meanwhile may be missing in the list, so it still counts as running. */
@@ -83,74 +94,54 @@ export class Backups {
     return { running, backups: await listBackups(tool, this.#options.paths.dataDirectory) };
   }
 
-  /** Ends the running backup, which then has this problem. */
-  giveUp(why: string): void {
-    this.#stop.abort(new Error(why));
+  /** Gives up the running backup. */
+  stop(): void {
+    this.#last?.giveUp("the supervisor was stopped");
   }
 
+  notePromotion(): void {
+    this.#last?.noteServerChange("this member became primary");
+  }
+
+  /** Also while the rest of a broken backup is removed. */
   get isRunning(): boolean {
-    return this.#running !== null;
+    return this.#last?.isBusy === true;
   }
 
   cancel(operationId: string): void {
     this.#cancelled.add(operationId);
-    if (this.#begun.begun?.operationId === operationId) this.giveUp(CANCELLED);
+    if (this.#last?.operationId === operationId) this.#last.giveUp(CANCELLED);
   }
 
   /** @throws {RequestRefused} if the backup cannot begin. */
   async begin({ member, operationId, ...question }: Question<"make-backup">): Promise<void> {
-    const driver = driverOf(toolIn(question));
-    const { paths, installation, clock, log } = this.#options;
     // A new leader repeats the request of its predecessor.
-    if (operationId !== undefined && this.#begun.begun?.operationId === operationId) return;
-    if (this.#running !== null)
-      throw new RequestRefused("unavailable", `a backup is being made here already: ${this.#running.name}`);
-    if (this.#cancelled.has(operationId)) throw new RequestRefused("unavailable", CANCELLED);
-    const server = this.#options.server();
+    if (operationId !== undefined && this.#last?.operationId === operationId) return;
+    const tool = toolIn(question);
+    const driver = driverOf(tool);
+    const { paths, installation, serverPid, expired, clock, log } = this.#options;
+    const refuse = (why: string) => new RequestRefused("unavailable", why);
+    if (this.#running !== null) throw refuse(`a backup is being made here already: ${this.#running.name}`);
+    if (this.isRunning)
+      throw refuse(`its last backup is still being removed from ${driver.place}, which may hang`);
+    if (this.#cancelled.has(operationId)) throw refuse(CANCELLED);
+    const [server, pid] = [this.#options.server(), serverPid()];
     if (server === null) throw notRunning();
-    this.#stop = new AbortController();
-    const { signal } = this.#stop;
     const startedAtMs = clock.wallMs();
-    let name = `${new Date(startedAtMs).toISOString().slice(0, 19).replaceAll(":", "")}Z-${member}`;
-    const note = (more: { readonly isComplete?: true } = {}) => {
-      this.#begun = operationId === undefined ? {} : { begun: { name, operationId, ...more } };
-    };
-    const onProgress: BackupJob["onProgress"] = (progress) => {
-      this.#running = { name, ...progress };
-    };
-    const refusal = Promise.withResolvers<string | null>();
-    const job: BackupJob = {
-      ...{ name, member, startedAtMs, operationId, server, paths, installation, onProgress, clock, log },
+    const order = {
+      name: `${new Date(startedAtMs).toISOString().slice(0, 19).replaceAll(":", "")}Z-${member}`,
+      member,
+      startedAtMs,
       type: question.type ?? "full",
+      operationId,
       keepsOld: question.keepsOld === true,
-      signal,
-      onBegun: (chosen) => {
-        name = chosen;
-        note();
-        onProgress({ doneBytes: null, totalBytes: null });
-        log.info("supervisor.backup.started", { name });
-        refusal.resolve(null);
-      },
+      server,
+      isSameServer: () => serverPid() === pid,
     };
-    this.#problem = null;
-    note();
-    onProgress({ doneBytes: null, totalBytes: null });
-    const make = async () => {
-      try {
-        await this.#recovered;
-        if (toolIn(question).kind === "pgbackrest") await this.#options.expired();
-        name = await driver.make(job);
-        note({ isComplete: true });
-        log.info("supervisor.backup.made", { name });
-      } catch (error) {
-        this.#problem = messageOf(signal.aborted ? signal.reason : error);
-        log.warn("supervisor.backup.failed", { name, problem: this.#problem });
-      }
-      this.#running = null;
-      refusal.resolve(this.#problem);
-    };
-    void make();
-    const why = await Promise.race([refusal.promise, clock.sleep(REFUSAL_MS_MAX)]);
-    if (typeof why === "string") throw new RequestRefused("unavailable", why);
+    const ready = tool.kind === "pgbackrest" ? this.#recovered.then(expired) : this.#recovered;
+    const run = new BackupRun(driver, { ...order, paths, installation, clock, log }, ready);
+    this.#last = run;
+    await Promise.race([run.begun, clock.sleep(REFUSAL_MS_MAX)]);
+    if (run.end?.problem != null) throw refuse(run.end.problem);
   }
 }

@@ -1,38 +1,52 @@
 /** Full backups by `pg_basebackup`, in a directory that the host's owner names: each with a file beside it that says what it is. */
-import { accessSync, constants, existsSync, rmdirSync } from "node:fs";
-import { exists, readdir, readFile, rm } from "node:fs/promises";
+import {
+  chmod,
+  constants,
+  exists,
+  mkdir,
+  readdir,
+  readFile,
+  rename,
+  rm,
+  rmdir,
+  stat,
+  writeFile,
+} from "node:fs/promises";
 import { join } from "node:path";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
+import { ok } from "../../base/result.ts";
 import type { Backup } from "../../cluster/backup/backup.ts";
 import type { PgBasebackup } from "../../cluster/backup/backup-tool.ts";
-import { renameDurably, writeDurably } from "../../disk/durable-file.ts";
+import { syncPath, writeDurably } from "../../disk/durable-file.ts";
 import { readHead } from "../../disk/read-part.ts";
 import { readBackupEnd } from "../../postgres/backup/backup-manifest.ts";
 import { locationsOf, whyNotMappable } from "../../postgres/backup/backup-tablespaces.ts";
 import { makeBackup } from "../../postgres/backup/make-backup.ts";
-import { makeDataDirectory } from "../../postgres/data-files.ts";
 import { readJson } from "../json-file.ts";
 import { noteProgram } from "../process/left-program.ts";
 import { bytesIn } from "../replication/clone-room.ts";
 import type { StatePaths } from "../state-directory.ts";
 import type { BackupDriver, BackupJob } from "./backup-driver.ts";
+import { requireMounted } from "./backup-mount.ts";
+import { bytesToCopy, mayShareDisk, requireWritable, whyNoRoom } from "./backup-room.ts";
 
 const INCOMPLETE = ".incomplete";
 
-export function basebackupDriver({ directory }: PgBasebackup): BackupDriver {
+export function basebackupDriver(tool: PgBasebackup): BackupDriver {
+  const { directory } = tool;
   return {
     place: directory,
     list: (dataDirectory) => listBackups(directory, dataDirectory),
-    make: (job) => make(directory, job),
+    make: (job) => make(tool, job),
   };
 }
 
 /** Only what was recorded here is removed: other hosts write to that directory, too. Never rejects. */
-export async function removeLastIfUnfinished(paths: StatePaths, log: Log): Promise<void> {
+export async function removeLastIfUnfinished(paths: StatePaths, log: Log, path?: string): Promise<void> {
   try {
-    const begun = readJson(paths.begunBackupFile);
+    const begun = path === undefined ? readJson(paths.begunBackupFile) : ok(path);
     if (!begun.ok) throw new Error(begun.error);
     if (typeof begun.value === "string") await removeUnfinished(begun.value);
   } catch (error) {
@@ -40,15 +54,22 @@ export async function removeLastIfUnfinished(paths: StatePaths, log: Log): Promi
   }
 }
 
-async function make(directory: string, job: BackupJob): Promise<string> {
+async function make({ directory, walDirectory }: PgBasebackup, job: BackupJob): Promise<string> {
   const { member, startedAtMs, paths, installation, clock, log } = job;
   const tablespaces = locationsOf(paths.dataDirectory);
   const obstacle = whyNotMappable(tablespaces);
   if (obstacle !== null) throw new Error(obstacle);
-  requireWritable(directory);
+  await requireWritable(directory);
+  await requireMounted(paths.backupMountFile, directory);
   // Once more: the storage may not have been mounted when this supervisor started.
   await removeLastIfUnfinished(paths, log);
-  const name = reserveName(directory, job.name, paths.dataDirectory);
+  // A disk of its own may compress, and is left to say when it is full.
+  if (await mayShareDisk(directory, paths.dataDirectory, walDirectory)) {
+    const lack = await whyNoRoom(directory, await bytesToCopy(paths.dataDirectory));
+    if (lack !== null) throw new Error(lack);
+    job.keepRoomIn(directory);
+  }
+  const name = await reserveName(directory, job.name, paths.dataDirectory);
   const path = join(directory, name);
   const target = `${path}${INCOMPLETE}`;
   try {
@@ -69,28 +90,35 @@ async function make(directory: string, job: BackupJob): Promise<string> {
     const bytes = await bytesIn(target);
     const backup: Backup = { name, member, startedAtMs, ...made.value, bytes, endedAtMs: clock.wallMs() };
     // First: a backup without it would never be listed.
-    writeDurably(`${path}${DESCRIPTION}`, `${JSON.stringify(backup)}\n`);
-    renameDurably(target, path);
+    await writeFile(`${path}${DESCRIPTION}`, `${JSON.stringify(backup)}\n`, { mode: 0o600 });
+    for (const each of [`${path}${DESCRIPTION}`, directory]) await syncPath(each);
+    job.signal.throwIfAborted();
+    await rename(target, path);
+    await syncPath(directory);
     return name;
   } finally {
-    await removeUnfinished(path);
+    // It does not hide why the backup has failed.
+    await removeLastIfUnfinished(paths, log, path);
   }
 }
 
 /** Makes the directory of a new backup. @returns its name, which has a number at its end if another backup has the one that is wanted. */
-function reserveName(directory: string, wanted: string, dataDirectory: string): string {
+async function reserveName(directory: string, wanted: string, dataDirectory: string): Promise<string> {
+  const isForGroup = ((await stat(dataDirectory)).mode & constants.S_IRGRP) !== 0;
   for (let number = 1; ; number += 1) {
     const name = number === 1 ? wanted : `${wanted}-${number}`;
     const path = join(directory, name);
+    const target = `${path}${INCOMPLETE}`;
     try {
-      makeDataDirectory(`${path}${INCOMPLETE}`, dataDirectory);
+      await mkdir(target, { mode: 0o700 });
     } catch (error) {
       if (error instanceof Error && "code" in error && error.code === "EEXIST") continue;
       throw error;
     }
+    if (isForGroup) await chmod(target, ((await stat(target)).mode & 0o7000) | 0o750);
     // Only now: until then another backup could get this name.
-    if (!existsSync(path)) return name;
-    rmdirSync(`${path}${INCOMPLETE}`);
+    if (!(await exists(path))) return name;
+    await rmdir(target);
   }
 }
 
@@ -107,7 +135,9 @@ async function listBackups(directory: string, ownData: string): Promise<readonly
   const described = [...names].filter(
     (name) => name.endsWith(DESCRIPTION) && names.has(name.slice(0, -DESCRIPTION.length)),
   );
-  const read = await Promise.all(described.map((name) => readBackup(join(directory, name), ownData)));
+  const read: (Backup | null)[] = [];
+  // One by one: a storage that hangs keeps a thread for each, and this process has few.
+  for (const name of described) read.push(await readBackup(join(directory, name), ownData));
   return read.filter((backup) => backup !== null).sort((one, other) => one.endedAtMs - other.endedAtMs);
 }
 
@@ -166,12 +196,4 @@ function isBackup(value: unknown): value is Backup {
     "endedAtMs" in value &&
     typeof value.endedAtMs === "number"
   );
-}
-
-function requireWritable(directory: string): void {
-  try {
-    accessSync(directory, constants.W_OK | constants.X_OK);
-  } catch (error) {
-    throw new Error(`PostgreSQL's system user cannot write to ${directory}: ${messageOf(error)}`);
-  }
 }

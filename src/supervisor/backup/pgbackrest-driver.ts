@@ -1,13 +1,18 @@
 /** Backups in a repository of pgBackRest, which copies the primary. */
 import { basename } from "node:path";
+import { messageOf } from "../../base/message-of.ts";
 import type { Backup } from "../../cluster/backup/backup.ts";
 import type { PgBackRest } from "../../cluster/backup/backup-tool.ts";
 import {
   ANNOTATION,
   backupsInInfo,
-  type ListedBackup,
+  beginOfLabel,
+  infoCommand,
+  localRepositoryIn,
+  logOptions,
   parseBackupLine,
   pgbackrestCommand,
+  repositoryIn,
   StanzaMissing,
   shellCommand,
   TYPE_OPTION,
@@ -16,9 +21,8 @@ import { runProgram, serverEnvironment } from "../../postgres/program.ts";
 import { linksOf } from "../../postgres/tablespaces.ts";
 import { noteProgram } from "../process/left-program.ts";
 import type { BackupDriver, BackupJob } from "./backup-driver.ts";
+import { requireWritable } from "./backup-room.ts";
 
-/** Whatever the host's file says: errors go to standard error, and nothing else does. Releases differ in that. */
-export const ERRORS = ["--log-level-stderr=error", "--no-log-timestamp"];
 /** Longer than pgBackRest waits for a storage that does not answer, so that its own reason is heard. */
 const INFO_MS_MAX = 150_000;
 const SECOND_MS = 1_000;
@@ -32,35 +36,15 @@ export function pgbackrestDriver(tool: PgBackRest): BackupDriver {
   };
 }
 
-async function info(
-  tool: PgBackRest,
-  dataDirectory: string,
-  options: readonly string[] = [],
-  signal?: AbortSignal,
-): Promise<readonly ListedBackup[]> {
-  return backupsInInfo(tool, await infoOutput(tool, dataDirectory, options, signal));
-}
-
-/** @throws {Error} if pgBackRest fails, or does not end. */
-export async function infoOutput(
-  tool: PgBackRest,
-  dataDirectory: string,
-  options: readonly string[],
-  signal?: AbortSignal,
-): Promise<string> {
+/** @returns what the command prints. */
+async function ask(command: readonly string[], dataDirectory: string, signal?: AbortSignal): Promise<string> {
   const lines: string[] = [];
   const patience = AbortSignal.timeout(INFO_MS_MAX);
   const ran = await runProgram({
-    command: pgbackrestCommand(
-      tool,
-      ...options,
-      ...ERRORS,
-      "--log-level-console=off",
-      "--output=json",
-      "info",
-    ),
+    command,
     environment: serverEnvironment(process.env, dataDirectory),
     signal: signal === undefined ? patience : AbortSignal.any([signal, patience]),
+    // The result has only the end of a long output.
     onOutputLine: (line) => lines.push(line),
   });
   if (ran.ok) return lines.join("\n");
@@ -71,6 +55,20 @@ export async function infoOutput(
   );
 }
 
+/** @throws {Error} if pgBackRest fails, or does not end. */
+export function infoOutput(
+  tool: PgBackRest,
+  dataDirectory: string,
+  options: readonly string[],
+  signal?: AbortSignal,
+): Promise<string> {
+  return ask(infoCommand(tool, ...options), dataDirectory, signal);
+}
+
+async function info(tool: PgBackRest, dataDirectory: string, ...options: readonly string[]) {
+  return backupsInInfo(tool, await infoOutput(tool, dataDirectory, options));
+}
+
 /** The tablespaces of backups that guacamole did not make, by the commands that restore these. A backup never changes. */
 const tablespacesAsked = new Map<string | undefined, readonly string[]>();
 
@@ -79,7 +77,7 @@ async function list(tool: PgBackRest, dataDirectory: string): Promise<readonly B
   const backups: Backup[] = [];
   for (const { backup, tablespaces } of await info(tool, dataDirectory)) {
     if (tablespaces === null && ours.length > 0 && !tablespacesAsked.has(backup.command)) {
-      const [detailed] = await info(tool, dataDirectory, [`--set=${backup.name}`]);
+      const [detailed] = await info(tool, dataDirectory, `--set=${backup.name}`);
       tablespacesAsked.set(backup.command, detailed?.tablespaces ?? []);
     }
     const theirs = tablespaces ?? tablespacesAsked.get(backup.command) ?? [];
@@ -92,60 +90,112 @@ function tablespacesOf(dataDirectory: string): readonly string[] {
   return linksOf(dataDirectory).map((link) => basename(link));
 }
 
-async function make(tool: PgBackRest, job: BackupJob): Promise<string> {
-  const { paths, server, signal, clock } = job;
-  const connection = [
+function connectionOf({ paths, server }: BackupJob): readonly string[] {
+  return [
     `--pg1-path=${paths.dataDirectory}`,
     `--pg1-socket-path=${server.socketDirectory}`,
     `--pg1-port=${server.port}`,
     "--pg1-user=postgres",
   ];
+}
+
+/** @returns the number of the repository. @throws {Error} unless it has the stanza. */
+async function requireStanza(tool: PgBackRest, job: BackupJob): Promise<number> {
   try {
-    await info(tool, paths.dataDirectory, [], signal);
+    return repositoryIn(tool, await infoOutput(tool, job.paths.dataDirectory, [], job.signal)).key;
   } catch (error) {
     if (!(error instanceof StanzaMissing)) throw error;
     // Not done for the operator: under a mount point that is empty, it would begin a second repository on the wrong disk.
-    const create = pgbackrestCommand({ ...tool, repository: null }, ...connection, "stanza-create");
+    const create = pgbackrestCommand({ ...tool, repository: null }, ...connectionOf(job), "stanza-create");
     throw new Error(
       `${error.message}. For a new repository, run this on ${job.member}'s host as PostgreSQL's system user: ${shellCommand(create)}`,
     );
   }
-  job.onBegun(job.name);
+}
+
+function backupCommand(tool: PgBackRest, job: BackupJob): readonly string[] {
   const annotations = [
     [ANNOTATION.member, job.member],
-    [ANNOTATION.tablespaces, tablespacesOf(paths.dataDirectory).join(",") || "none"],
+    [ANNOTATION.tablespaces, tablespacesOf(job.paths.dataDirectory).join(",") || "none"],
     ...(job.operationId === undefined ? [] : [[ANNOTATION.operation, job.operationId]]),
   ];
-  let label: string | undefined;
+  return pgbackrestCommand(
+    tool,
+    ...connectionOf(job),
+    `--type=${TYPE_OPTION[job.type]}`,
+    ...annotations.map(([key, value]) => `--annotation=${key}=${value}`),
+    ...(job.keepsOld ? ["--no-expire-auto"] : []),
+    "--start-fast",
+    // It would keep files of a broken backup by their sizes and times, also if another member has made that.
+    "--no-resume",
+    ...logOptions("detail"),
+    "backup",
+  );
+}
+
+async function make(named: PgBackRest, job: BackupJob): Promise<string> {
+  const { paths, clock, log } = job;
+  const repository = await requireStanza(named, job);
+  const tool = { ...named, repository };
+  job.onBegun(job.name);
+  const fromMs = clock.wallMs();
+  const said: { label?: string; percent?: number; startMs?: number; directory?: string } = {};
   const ran = await runProgram({
-    command: pgbackrestCommand(
-      tool,
-      ...connection,
-      `--type=${TYPE_OPTION[job.type]}`,
-      ...annotations.map(([key, value]) => `--annotation=${key}=${value}`),
-      ...(job.keepsOld ? ["--no-expire-auto"] : []),
-      "--start-fast",
-      // It would keep files of a broken backup by their sizes and times, also if another member has made that.
-      "--no-resume",
-      ...ERRORS,
-      "--log-level-console=detail",
-      "backup",
-    ),
+    command: backupCommand(tool, job),
     directory: paths.stateDirectory,
     environment: serverEnvironment(process.env, paths.dataDirectory),
-    signal,
+    signal: job.signal,
     onStarted: (pid) => noteProgram(paths.backupProgramFile, pid),
     onOutputLine: (line) => {
-      const said = parseBackupLine(line);
-      label ??= said.label;
-      if (said.percent !== undefined)
-        job.onProgress({ doneBytes: null, totalBytes: null, percent: said.percent });
+      // The archive is in the repository, too.
+      const directory = localRepositoryIn(line, repository);
+      if (directory !== null) {
+        said.directory = directory;
+        job.keepRoomIn(directory);
+      }
+      if (/INFO: execute .*(backup.start|start.backup)/.test(line)) said.startMs = clock.wallMs();
+      const { percent } = Object.assign(said, parseBackupLine(line));
+      job.onProgress({ doneBytes: null, totalBytes: null, ...(percent === undefined ? {} : { percent }) });
     },
   });
-  if (!ran.ok) throw new Error(ran.error.message);
-  const made = (await info(tool, paths.dataDirectory)).find(({ backup }) => backup.name === label)?.backup;
-  if (made === undefined) throw new Error("pgBackRest has ended well, but does not list the backup");
+  if (!ran.ok && said.label === undefined) {
+    if (said.startMs !== undefined)
+      await removeBroken(tool, paths.dataDirectory, fromMs, said.startMs).catch((error: unknown) =>
+        log.warn("supervisor.backup.not-removed", { problem: messageOf(error) }),
+      );
+    // pgBackRest says only that WAL has not arrived there.
+    if (said.directory !== undefined) await requireWritable(said.directory);
+    throw new Error(ran.error.message);
+  }
+  const made = (await info(tool, paths.dataDirectory)).find(
+    ({ backup }) => backup.name === said.label,
+  )?.backup;
+  if (made === undefined)
+    throw new Error(ran.ok ? "pgBackRest has ended well, but does not list the backup" : ran.error.message);
+  if (!ran.ok && !ran.error.wasCancelled)
+    throw new Error(`${made.name} is complete, but after it ${ran.error.message}`);
   // Whoever learns that the backup is complete can restore to that moment.
   await clock.sleep(Math.min(SECOND_MS, Math.max(0, made.endedAtMs - clock.wallMs())));
   return made.name;
+}
+
+/**
+ * pgBackRest leaves the files of a broken backup until the next one, and the archive may need their room. It tells the label only at the end,
+ * but makes it of the time just before it has PostgreSQL start the backup. A later one may be a new primary's, and one with a manifest is whole.
+ */
+async function removeBroken(
+  tool: PgBackRest,
+  dataDirectory: string,
+  fromMs: number,
+  startMs: number,
+): Promise<void> {
+  const run = async (...args: readonly string[]) =>
+    (await ask(pgbackrestCommand(tool, ...logOptions("off"), ...args), dataDirectory)).split("\n");
+  const backups = `backup/${tool.stanza}`;
+  for (const label of await run("repo-ls", backups)) {
+    const atMs = beginOfLabel(label);
+    if (atMs === null || atMs <= fromMs - SECOND_MS || atMs > startMs + SECOND_MS) continue;
+    if (!(await run("repo-ls", `${backups}/${label}`)).includes("backup.manifest"))
+      await run("--recurse", "repo-rm", `${backups}/${label}`);
+  }
 }

@@ -3,11 +3,11 @@
 import { positionInName } from "../../base/wal-names.ts";
 import type { PgBackRest } from "../../cluster/backup/backup-tool.ts";
 import type { WalCut } from "../../cluster/backup/expiry.ts";
-import { archiveInInfo, pgbackrestCommand } from "../../postgres/backup/pgbackrest.ts";
+import { archiveInInfo, logOptions, pgbackrestCommand } from "../../postgres/backup/pgbackrest.ts";
 import { runProgram, serverEnvironment } from "../../postgres/program.ts";
 import { noteProgram } from "../process/left-program.ts";
 import type { Expirer, ExpirerOptions } from "./expirer.ts";
-import { ERRORS, infoOutput } from "./pgbackrest-driver.ts";
+import { infoOutput } from "./pgbackrest-driver.ts";
 
 /** pgBackRest's highest retention, which keeps everything. */
 const ALL = 9_999_999;
@@ -32,8 +32,7 @@ export function pgbackrestExpirer(
         { ...tool, repository },
         ...Object.entries(retention).map(([key, value]) => `--repo${repository}-retention-${key}=${value}`),
         ...options,
-        ...ERRORS,
-        "--log-level-console=off",
+        ...logOptions("off"),
         "expire",
       ),
       directory: paths.stateDirectory,

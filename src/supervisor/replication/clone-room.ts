@@ -74,7 +74,12 @@ export async function bytesIn(directory: string): Promise<number> {
   let bytes = 0;
   for (const entry of await readdir(directory, { withFileTypes: true })) {
     const path = join(directory, entry.name);
-    bytes += entry.isDirectory() ? await bytesIn(path) : (await lstat(path)).blocks * 512;
+    try {
+      bytes += entry.isDirectory() ? await bytesIn(path) : (await lstat(path)).blocks * 512;
+    } catch (error) {
+      // A server that runs removes files meanwhile.
+      if (!(error instanceof Error && "code" in error && error.code === "ENOENT")) throw error;
+    }
   }
   return bytes;
 }

@@ -7,9 +7,10 @@ import { toInstant } from "../../../src/api/http/instant.ts";
 import type { MemberId } from "../../../src/base/ids.ts";
 import type { ArchiveStatus } from "../../../src/cluster/backup/archive.ts";
 import type { Backup } from "../../../src/cluster/backup/backup.ts";
+import type { BackupTool } from "../../../src/cluster/backup/backup-tool.ts";
 import type { CheckedWal } from "../../../src/cluster/backup/checked-wal.ts";
 import type { Observation } from "../../../src/cluster/observation.ts";
-import type { ClusterState, FailoverRecord } from "../../../src/cluster/state.ts";
+import type { ClusterState, FailoverRecord, Operation } from "../../../src/cluster/state.ts";
 import { segmentName } from "../../../src/postgres/wal/wal-segments.ts";
 import {
   clusterState,
@@ -48,7 +49,14 @@ class World {
   readonly #stored = new Map<string, CheckedWal>();
   #nowMs = 0;
 
-  constructor(command = "cp") {
+  lists = 0;
+  readonly #tool: BackupTool;
+
+  constructor(
+    command = "cp",
+    tool: BackupTool = { kind: "pg_basebackup", directory: "/b", walDirectory: null },
+  ) {
+    this.#tool = tool;
     this.setCommand(command);
     for (const name of NAMES) this.start(name);
   }
@@ -76,6 +84,7 @@ class World {
       ask: async (request) => {
         const look = null as never;
         const backups = { directory: "/b", backups: this.backups, running: null, problem: null };
+        if (request.kind === "list-backups") this.lists += 1;
         if (request.kind !== "check-wal") return { ok: true, look, backups };
         if (this.oldSupervisors.has(member)) throw new Error("not a request that this supervisor knows");
         this.fetched.push({ member, wal: request.wal });
@@ -83,7 +92,7 @@ class World {
         return { ok: true, look, walProblem: isThere ? null : "absent" };
       },
       segmentBytes: () => BYTES,
-      backupTool: { kind: "pg_basebackup", directory: "/b", walDirectory: null },
+      backupTool: this.#tool,
       checkedStore: {
         read: () => this.#stored.get(member) ?? null,
         write: (checked) => this.#stored.set(member, checked),
@@ -279,4 +288,20 @@ test("WAL that has gone with its backup is not missed, although the list is olde
     }
     world.state = { ...world.state, expiry: { id: `e${second}`, backups: null } };
   }
+});
+
+test("pgBackRest's list is read seldom, and at once when a backup is made", async () => {
+  const world = new World("cp", {
+    kind: "pgbackrest",
+    program: "p",
+    stanza: "s",
+    configFile: null,
+    repository: null,
+  });
+  await world.after(300);
+  expect(world.lists).toBe(NAMES.length);
+  const made = { id: "op", kind: "backup", status: "succeeded" } as Operation;
+  world.state = { ...world.state, operations: [made] };
+  await world.after(5);
+  expect(world.lists).toBe(2 * NAMES.length);
 });

@@ -1,0 +1,46 @@
+import { messageOf } from "../../base/message-of.ts";
+import type { HostFinding } from "../../cli/members/host-finding.ts";
+import type { BackupTool, PgBackRest } from "../../cluster/backup/backup-tool.ts";
+import { backupsInInfo, infoCommand } from "../../postgres/backup/pgbackrest.ts";
+import { serverEnvironment } from "../../postgres/program.ts";
+import { asSystemUser } from "../../supervisor/process/spawn.ts";
+import type { PostgresConfig } from "../config/config.ts";
+import { whyNotWritable } from "./postgres.ts";
+
+const INFO_MS_MAX = 20_000;
+
+/** Whether PostgreSQL's system user reaches the storage of backups. A member runs without it, so that is only a doubt. */
+export function examineBackups(postgres: PostgresConfig): readonly HostFinding[] {
+  const { backupTool: tool } = postgres;
+  if (tool === null) return [];
+  const flaw =
+    tool.kind === "pg_basebackup" ? whyNotWritable(tool.directory, postgres.user) : whyNoInfo(tool, postgres);
+  const hint = "No backup can be made on this host until that is mended.";
+  const subject = "backups";
+  return [
+    flaw === null
+      ? { subject, state: "good", detail: describe(tool), hint: null }
+      : { subject, state: "doubtful", detail: flaw, hint },
+  ];
+}
+
+function describe(tool: BackupTool): string {
+  return tool.kind === "pg_basebackup"
+    ? `pg_basebackup, into ${tool.directory}`
+    : `pgBackRest reads its stanza ${tool.stanza}`;
+}
+
+function whyNoInfo(tool: PgBackRest, { user, dataDir }: PostgresConfig): string | null {
+  const command = asSystemUser(user, infoCommand(tool));
+  if (!command.ok) return command.error;
+  try {
+    const env = serverEnvironment(process.env, dataDir);
+    const ran = Bun.spawnSync([...command.value], { cwd: "/", env, timeout: INFO_MS_MAX });
+    if (ran.exitedDueToTimeout === true) return "pgBackRest's repository does not answer";
+    if (!ran.success) return ran.stderr.toString().trim();
+    backupsInInfo(tool, ran.stdout.toString());
+    return null;
+  } catch (error) {
+    return messageOf(error);
+  }
+}

@@ -1,0 +1,147 @@
+/** One backup from its request to its end, and the reasons for which it is given up. */
+import { messageOf } from "../../base/message-of.ts";
+import { DeadlineExceeded, within } from "../../base/within.ts";
+import type { BackupProgress } from "../../cluster/backup/backup.ts";
+import type { BackupDriver, BackupJob } from "./backup-driver.ts";
+import { whyNoRoom } from "./backup-room.ts";
+
+export type BackupOrder = Omit<BackupJob, "signal" | "onBegun" | "onProgress" | "keepRoomIn">;
+
+const LOOK_MS = 200;
+/** Longer than a checkpoint or the copy of one file takes, and shorter than the leader waits for news. */
+const STILL_MS_MAX = 20 * 60_000;
+/** Syncing and checking a copy show no progress, and take time in proportion to it. */
+const CHECK_PER_COPY = 4;
+/** For so long after it is given up, the end of a backup waits for its removal. */
+const REMOVAL_MS_MAX = 45_000;
+
+export class BackupRun {
+  readonly #order: BackupOrder;
+  readonly #stop = new AbortController();
+  readonly #begun = Promise.withResolvers<void>();
+  readonly #beganAtMs: number;
+  #heardAtMs: number;
+  #guarded: string | null = null;
+  #name: string;
+  #progress: BackupProgress = { doneBytes: null, totalBytes: null };
+  #end: { readonly problem: string | null } | null = null;
+  #isBusy = true;
+
+  /** @param ready the tool runs after this. */
+  constructor(driver: BackupDriver, order: BackupOrder, ready: Promise<void>) {
+    this.#order = order;
+    this.#name = order.name;
+    this.#beganAtMs = order.clock.nowMs();
+    this.#heardAtMs = this.#beganAtMs;
+    void this.#run(driver, ready);
+    void this.#watch();
+  }
+
+  get name(): string {
+    return this.#name;
+  }
+
+  get operationId(): string | undefined {
+    return this.#order.operationId;
+  }
+
+  get progress(): BackupProgress {
+    return this.#progress;
+  }
+
+  /** Null: it runs. */
+  get end(): { readonly problem: string | null } | null {
+    return this.#end;
+  }
+
+  /** Its tool is at work. After its end: it still waits for a storage that hangs. */
+  get isBusy(): boolean {
+    return this.#isBusy;
+  }
+
+  /** Resolves when the copy begins, or at the end. */
+  get begun(): Promise<void> {
+    return this.#begun.promise;
+  }
+
+  /** The first reason stays. */
+  giveUp(why: string): void {
+    this.#stop.abort(new Error(why));
+  }
+
+  /** PostgreSQL refuses such a backup only at its end, which may be hours away. */
+  noteServerChange(what: string): void {
+    if (!this.#isCopied) this.giveUp(`${what} during the backup`);
+  }
+
+  get #isCopied(): boolean {
+    const { doneBytes, totalBytes, percent } = this.#progress;
+    return percent === 100 || (totalBytes !== null && doneBytes === totalBytes);
+  }
+
+  async #run(driver: BackupDriver, ready: Promise<void>): Promise<void> {
+    const { clock, log } = this.#order;
+    const { signal } = this.#stop;
+    const made = this.#make(driver, ready).finally(() => {
+      this.#isBusy = false;
+    });
+    const givenUp = new Promise((resolve) => signal.addEventListener("abort", resolve));
+    try {
+      await Promise.race([made, givenUp]);
+      this.#name = await within(made, REMOVAL_MS_MAX, { clock, what: driver.place });
+      this.#end = { problem: null };
+      log.info("supervisor.backup.made", { name: this.#name });
+    } catch (error) {
+      const rest = error instanceof DeadlineExceeded ? `; what it has written is not removed yet` : "";
+      this.#end = { problem: `${messageOf(signal.aborted ? signal.reason : error)}${rest}` };
+      log.warn("supervisor.backup.failed", { name: this.#name, ...this.#end });
+    }
+    this.#begun.resolve();
+  }
+
+  async #make(driver: BackupDriver, ready: Promise<void>): Promise<string> {
+    const { clock, log } = this.#order;
+    await ready;
+    return driver.make({
+      ...this.#order,
+      signal: this.#stop.signal,
+      onBegun: (name) => {
+        this.#name = name;
+        log.info("supervisor.backup.started", { name });
+        this.#begun.resolve();
+      },
+      onProgress: (progress) => {
+        this.#progress = progress;
+        this.#heardAtMs = clock.nowMs();
+      },
+      keepRoomIn: (directory) => {
+        this.#guarded = directory;
+      },
+    });
+  }
+
+  async #watch(): Promise<void> {
+    const { clock, log, isSameServer } = this.#order;
+    // That disk may hang: then one look waits for it.
+    let isLooking = false;
+    const checkRoom = async (directory: string) => {
+      isLooking = true;
+      try {
+        const why = await whyNoRoom(directory, 0);
+        if (why !== null) this.giveUp(why);
+        isLooking = false;
+      } catch (error) {
+        log.warn("supervisor.backup.room-unknown", { problem: messageOf(error) });
+      }
+    };
+    while (this.#end === null && !this.#stop.signal.aborted) {
+      if (this.#guarded !== null && !isLooking) void checkRoom(this.#guarded);
+      if (!isSameServer()) this.noteServerChange("PostgreSQL was stopped");
+      const checkMs = this.#isCopied ? CHECK_PER_COPY * (this.#heardAtMs - this.#beganAtMs) : 0;
+      const stillMs = clock.nowMs() - this.#heardAtMs;
+      if (stillMs > Math.max(STILL_MS_MAX, checkMs))
+        this.giveUp(`it has stood still for ${Math.floor(stillMs / 60_000)} minutes: its storage may hang`);
+      await clock.sleep(LOOK_MS);
+    }
+  }
+}
