@@ -35,6 +35,9 @@ export async function perform(action: Action, postgres: LocalPostgres): Promise<
   switch (action.kind) {
     case "provision":
       return postgres.probe.provision(10 * SECOND_MS);
+    // Its answer is what matters, and `BackupCloneWatch` keeps that.
+    case "list-backups":
+      return;
     case "free-replay":
       return freeReplay(postgres);
     case "end-sessions":
@@ -81,7 +84,7 @@ async function freeReplay({ probe, tellReplayFreed }: LocalPostgres): Promise<vo
 
 type SupervisorAction = Exclude<
   Action,
-  { kind: "provision" | "checkpoint" | "free-replay" | "end-sessions" }
+  { kind: "provision" | "checkpoint" | "free-replay" | "end-sessions" | "list-backups" }
 >;
 
 function requestOf(action: SupervisorAction): SupervisorRequest {

@@ -46,6 +46,7 @@ import {
 } from "./local-status.ts";
 import { newsOf } from "./news.ts";
 import type { HooksPort, LocalPostgres } from "./ports.ts";
+import { BackupCloneWatch } from "./replication/backup-clone-watch.ts";
 import { ReplayWatch } from "./replication/replay-watch.ts";
 import { SlotWatch } from "./replication/slot-watch.ts";
 import { StreamingMonitor } from "./replication/streaming-monitor.ts";
@@ -136,6 +137,7 @@ export class MemberLoop {
   readonly #slot = new SlotWatch();
   readonly #replay = new ReplayWatch();
   readonly #failedStarts = new FailedStarts();
+  readonly #backupClone = new BackupCloneWatch(() => this.#options.clock.nowMs());
   #isOutOfSpace = false;
   /** How often WAL was fetched from the archive since this member streamed last. */
   #fetches = 0;
@@ -324,6 +326,7 @@ export class MemberLoop {
       isDiskFull: status.disks.some(({ isFull }) => isFull),
       lacksWalRoom: status.lacksWalRoom === true,
       ...this.#failedStarts.seen,
+      ...this.#backupClone.seen(this.#running !== null),
       ...this.#cutOff.look(consensus.raft.leaderId !== null, status, nowMs),
       settingsHash: status.settingsHash,
       instance: status.instance,
@@ -341,6 +344,7 @@ export class MemberLoop {
     const plan = decideMember(this.#lastView);
     this.#upstream.note(view, consensus.state.reign, nowMs);
     this.#slot.note(view, nowMs);
+    this.#backupClone.notePlan(plan);
     this.#publish(status, plan, cohortKnown);
     const delayMs = Math.min(this.#carryOut(plan, local), this.#attentionMs(status));
     this.#deciding?.resolve(plan);
@@ -567,7 +571,7 @@ export class MemberLoop {
         current = action.kind;
         if (this.#running === null || this.#running.plan === plan) this.#acting = current;
         if (endsServer(action)) this.#down.noteStop(clock.nowMs());
-        await performStep(action, local, log);
+        await this.#backupClone.perform(action, local, () => performStep(action, local, log));
         // Other data: what the old could not do says nothing of it.
         if (action.kind === "clone") {
           this.#failedStarts.forget();

@@ -1,5 +1,6 @@
 /** What the loops ask of the world. `main` hands in the real thing, the simulator its model. */
 import type { Epoch } from "../base/ids.ts";
+import type { BackupTool } from "../cluster/backup/backup-tool.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import type { HooksStatus } from "../cluster/observation.ts";
 import type { CheckQuestion, CheckResult, ProbedStatus } from "../cluster/probed-server.ts";
@@ -88,6 +89,12 @@ export interface LocalPostgres {
   readonly probe: ProbePort;
   /** For the cluster's events. Never waits, never throws. Absent: nobody listens. */
   readonly tellReplayFreed?: (freed: FreedReplay) => void;
+  /** The same for the log and the member's operation: the rest of a sentence that begins with its name. */
+  readonly tellCloning?: (words: string) => void;
+  /** Has the primary end its WAL file, so that it is archived. Never waits, never throws. */
+  readonly closePrimaryWal?: () => void;
+  /** Absent or null: this host's file names none. */
+  readonly backupTool?: BackupTool | null;
   readonly settings: Pick<ManagedSettings, "listenAddresses" | "port" | "socketDirectory">;
   readonly hashSettings: (settings: ManagedSettings) => string;
 }

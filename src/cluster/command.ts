@@ -5,7 +5,7 @@ import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
 import type { HostOperationKind } from "./history/operation-kind.ts";
 import type { AuthorityAdvance, CertificateAuthority } from "./identity/authority-change.ts";
 import type { Scope } from "./identity/identity.ts";
-import type { DataNote, Member, MemberAddresses, MemberTags, VotingChoice } from "./member.ts";
+import type { CloneFrom, DataNote, Member, MemberAddresses, MemberTags, VotingChoice } from "./member.ts";
 import type { RestartStep, RestartStrategy } from "./members/restart.ts";
 import type { PendingRestart } from "./members/window.ts";
 import type { BegunWarning, WarningKey } from "./monitoring/open-warnings.ts";
@@ -224,6 +224,8 @@ export type Change =
       readonly operationId: string;
       /** The data directory that is to go. Absent: it is not known. */
       readonly dataId?: string;
+      /** Absent: as the spec says. */
+      readonly from?: CloneFrom;
     }
   /** Stops a member's PostgreSQL until `start-member`. A primary hands over first. */
   | {

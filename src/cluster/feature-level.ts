@@ -78,6 +78,7 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "set-member-tags", field: ["tags", "isNoLoadBalance"], level: 6 },
   { kind: "set-member-tags", field: ["tags", "custom"], level: 6 },
   { kind: "reinitialize-member", field: ["dataId"], level: 6 },
+  { kind: "reinitialize-member", field: ["from"], level: 6 },
   { kind: "declare", field: ["changes", ...CA_FILE], level: 6 },
   { kind: "change-spec", field: ["declares", ...CA_FILE], level: 6 },
   { kind: "change-spec", field: ["spec", "declared", ...CA_FILE], level: 6 },

@@ -2,6 +2,7 @@ import type { ClusterId, Epoch, TimelineId } from "../base/ids.ts";
 import type { Lsn, Position } from "../base/lsn.ts";
 import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
 import type { ManagedSettings, Upstream } from "./managed-settings.ts";
+import type { BackupToClone } from "./replication/backup-clone.ts";
 import type { InitdbOptions } from "./state.ts";
 import type { StandbyToBe } from "./takeover/existing-data.ts";
 
@@ -50,6 +51,13 @@ export type MachineRequest =
       readonly formerDataId?: string;
       /** In bytes a second. Absent: as fast as it can. */
       readonly rateMax?: number;
+      /**
+       * The copy is this backup with the archive's WAL, and only the rest comes from `source`, the primary. Refused (`program-failed`) if
+       * it is of no use. Absent: all comes from `source`.
+       */
+      readonly backup?: BackupToClone;
+      /** For people: why there is no `backup`, although one is wanted. */
+      readonly whyNoBackup?: string;
     }
   /**
    * Copies the WAL from `forkLsn` on aside, then `pg_rewind`. PostgreSQL must be stopped. On failure the directory is

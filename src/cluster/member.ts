@@ -31,6 +31,8 @@ export interface Member extends MemberAddresses {
   readonly data: "none" | "ready" | "replace";
   /** With `replace`: the data directory that is to go. Absent: it was not known. */
   readonly givenUpDataId?: string;
+  /** With `replace`: the operator's choice for this clone. Absent: as the spec says. */
+  readonly cloneFrom?: CloneFrom;
   /** The operator's setting for its vote. Absent: `auto`. */
   readonly voting?: VotingChoice;
   /**
@@ -49,6 +51,9 @@ export interface Member extends MemberAddresses {
   /** An operator stopped its PostgreSQL, which stays stopped until one starts it. Absent: it runs. */
   readonly stopped?: StoppedMember;
 }
+
+/** What a clone is made from. `primary` includes a standby with the tag `clone-source`. */
+export type CloneFrom = "backup" | "primary";
 
 /** A data directory, and the end of a record that it had on its disk. */
 export interface DataNote {

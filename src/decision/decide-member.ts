@@ -46,6 +46,7 @@ import {
 import { type Action, act, type Plan, wait } from "./plan.ts";
 import { REASONS, type Reason } from "./reasons.ts";
 import { chooseUpstream } from "./replication/choose-upstream.ts";
+import { planClone } from "./replication/clone-from-backup.ts";
 import { CLONE_REASONS } from "./replication/clone-reasons.ts";
 import { cloneSource } from "./replication/clone-source.ts";
 import { decideDelayed } from "./replication/decide-delayed.ts";
@@ -178,7 +179,7 @@ function decideRemedy(view: MemberView): Plan | null {
   if (isToRestart(view, "standby")) return stopSickStandby();
   if (whyReplace(view) !== CLONE_REASONS.requested) return null;
   const clone = decideClone(view, CLONE_REASONS.requested);
-  return clone.actions.length === 0 ? null : clone;
+  return clone.actions.length === 0 && clone.reason !== "leaving-cohort" ? null : clone;
 }
 
 /** After this time a standby that hangs is restarted. */
@@ -255,7 +256,7 @@ function decideClone(view: MemberView, why: string | null): Plan {
     ...(fork === null ? {} : { fork }),
     ...(formerDataId === undefined ? {} : { formerDataId }),
   };
-  return replace === null ? act("cloning", clone) : { ...act("recloning", clone), detail: replace };
+  return planClone(view, reign, clone);
 }
 
 /**

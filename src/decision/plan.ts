@@ -27,6 +27,8 @@ export type Action =
       /** Nothing else has ended what holds up replay. */
       readonly freesReplay?: true;
     }
+  /** Finds out which backups this host sees, for a clone. */
+  | { readonly kind: "list-backups" }
   /** Creates the roles that members need. */
   | { readonly kind: "provision" }
   /** Ends the pause of replay, or the sessions that it waits for, at `replayedLsn`. */

@@ -12,6 +12,7 @@ import type { ApiListener } from "../api/server/listen-api.ts";
 import type { LogIndex, MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import { err, ok } from "../base/result.ts";
+import { PREPARE } from "../cluster/backup/calls.ts";
 import { BEFORE_SWITCHOVER } from "../cluster/failover/calls.ts";
 import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
 import type { Ask } from "../cluster/host-calls.ts";
@@ -38,7 +39,7 @@ import { beginIncarnation } from "./members/incarnation.ts";
 import { readMemberTls } from "./members/member-files.ts";
 import { keepName } from "./members/member-name.ts";
 import { hostsOf, namedAddressesOf } from "./members/membership.ts";
-import { noteForRecord, proposeFound } from "./members/note-for-record.ts";
+import { noteCloning, noteForRecord, proposeFound } from "./members/note-for-record.ts";
 import { REPORT_METHOD, reportAddresses, reportFor } from "./members/report-addresses.ts";
 import { noteUpgrade } from "./members/upgraded-at.ts";
 import { hostGauges } from "./monitoring/host-gauges.ts";
@@ -123,10 +124,23 @@ async function startLoops(
     log.warn("member.replay-freed", { how: freed.how, sessions: freed.sessions.join(", ") });
     void noteForRecord(consensus, { kind: "note-replay-freed", memberId, ...freed }, clock.wallMs(), log);
   };
+  const tellCloning = (words: string) => noteCloning(consensus, memberId, words, clock.wallMs(), log);
+  const closePrimaryWal = (): void => {
+    const primaryId = consensus.state.reign?.primaryId;
+    if (primaryId === undefined) return;
+    void ask(primaryId, PREPARE, { what: "close-wal" }).then((closed) => {
+      if (!closed.ok) log.warn("member.wal-not-closed", { why: closed.error });
+    });
+  };
   const local =
     config.postgres === null || supervisor === null
       ? null
-      : { ...ownPostgres(config.postgres, supervisor, { clock, memberVerifier }), tellReplayFreed };
+      : {
+          ...ownPostgres(config.postgres, supervisor, { clock, memberVerifier }),
+          tellReplayFreed,
+          tellCloning,
+          closePrimaryWal,
+        };
   supervisor?.onEvent((event) => {
     if (event.kind !== "changed-by-hand") return;
     const { place, names, isLeft } = event;

@@ -610,6 +610,7 @@ export class Supervisor {
       ...wal,
       ...(lacksWalRoom ? { lacksWalRoom } : {}),
       supervisor: { pid: process.pid, release: this.#options.release },
+      clonesFromBackups: true,
       postgresVersion: this.#installation.version,
       dataDirectory,
       postmaster: reportPostmaster(this.#postmaster, this.#promotion, this.#configuration.effective, asked),

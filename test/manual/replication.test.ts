@@ -1,7 +1,7 @@
 /** docs/replication.md up to logical replication, on five members that archive their WAL, while an application writes. */
 import { expect } from "bun:test";
 import type { DebianHost } from "../support/hosts/debian-hosts.ts";
-import { page as backupPage } from "./runner/backup-steps.ts";
+import { setUpBackups } from "./runner/backup-steps.ts";
 import { archiveNow, ExampleTable, isUp, NEW_PASSWORD, PASSWORD, writersOf } from "./runner/example-data.ts";
 import { runsPostgres, untilEachSays } from "./runner/looks.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
@@ -21,8 +21,7 @@ describeManual(import.meta.path, { members: 5, shared: ["/backup"] }, (part) => 
     const m1 = story.host("m1");
     await story.startCluster({ form: ["--require-tls"] });
     await ordersOf(story).create();
-    await backupPage.run("directories", m1);
-    await backupPage.run("archive", m1);
+    await setUpBackups(story);
     await m1.succeed("guacamole", "switchover", "m1");
     await story.startLedger();
 
@@ -96,6 +95,22 @@ describeManual(import.meta.path, { members: 5, shared: ["/backup"] }, (part) => 
     const kept =
       "SELECT count(restart_lsn), current_setting('max_slot_wal_keep_size') FROM pg_replication_slots";
     await untilEachSays(story, kept, "4|50GB");
+  });
+
+  part("a standby is cloned from the backup", async (story) => {
+    const [m1, m5] = [story.host("m1"), story.host("m5")];
+    const clones = async () => {
+      const logged = await m5.succeed("guacamole", "operation", "list", "--output", "json");
+      return logged.match(/m5 is (?:not )?cloned from/g);
+    };
+    await page.run("clone-once", m1);
+    await page.write("clone-spec", m1);
+    await m1.succeed("guacamole", "apply", "-f", "/root/cluster.yaml", "--yes");
+    await story.untilWhole();
+    await m1.succeed("guacamole", "member", "reinit", "m5", "--yes");
+    expect(await clones()).toEqual(["m5 is cloned from", "m5 is cloned from"]);
+    await ordersOf(story).untilRows(await ordersOf(story).rowsOn(m1));
+    await story.untilWhole();
   });
 
   part("a backup tool goes on with the next primary, and misses no WAL", async (story) => {

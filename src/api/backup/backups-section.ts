@@ -63,6 +63,11 @@ export const BackupPolicySchema = t.Object(
         { ...closed, description: "Test restores" },
       ),
     ),
+    cloneFrom: t.Optional(
+      t.Union([t.Literal("primary"), t.Literal("backup")], {
+        description: "`backup`: a clone begins with the newest backup, if one fits. Default: `primary`",
+      }),
+    ),
   },
   { ...closed, title: "BackupPolicy", description: "Schedule, retention and rehearsal of backups" },
 );

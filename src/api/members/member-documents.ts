@@ -284,6 +284,18 @@ export const StopRequestSchema = t.Object(
   { ...closed, title: "StopRequest", examples: [{}, { reason: "more memory", isHostAway: true }] },
 );
 
+export const ReinitializeRequestSchema = t.Object(
+  {
+    from: t.Optional(
+      t.Union([t.Literal("backup"), t.Literal("primary")], {
+        description:
+          "`backup`: begin with the newest backup, if one fits. Default: `backups.cloneFrom` of the spec",
+      }),
+    ),
+  },
+  { ...closed, title: "ReinitializeRequest", examples: [{}, { from: "backup" }] },
+);
+
 export const VotingRequestSchema = t.Object(
   {
     voting: t.Union([t.Literal("auto"), t.Literal("voter"), t.Literal("learner")], {

@@ -23,6 +23,7 @@ import {
   MemberChangeSchema,
   type MemberDocument,
   MemberSchema,
+  ReinitializeRequestSchema,
   VotingRequestSchema,
 } from "./member-documents.ts";
 import { JoinTokenRequestSchema, JoinTokenSchema } from "./setup-documents.ts";
@@ -157,9 +158,9 @@ export const memberRoutes = [
     summary: "Rebuild a standby as a new clone",
     description: "The contents of its data directory are replaced. Refused for the primary.",
     params: MEMBER_PARAM,
-    body: EmptyRequestSchema,
+    body: ReinitializeRequestSchema,
     repeatAs: ({ params }) => `reinitialize ${params.name}`,
-    change({ snapshot, state, params }, operationId) {
+    change({ snapshot, state, params, body }, operationId) {
       const member = namedMember(state, params.name);
       if (state.reign?.primaryId === member.id) throw isSource(member);
       return {
@@ -167,6 +168,7 @@ export const memberRoutes = [
         memberId: member.id,
         operationId,
         ...presentData(snapshot, member),
+        ...(body.from === undefined ? {} : { from: body.from }),
       };
     },
   }),

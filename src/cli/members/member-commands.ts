@@ -156,13 +156,24 @@ function reinitCommand(ports: CliPorts) {
     .summary("replace a standby's data with a new copy")
     .description("Rebuilds a standby as a new clone. The contents of its data directory are replaced.")
     .argument("<member>", "name of the member")
+    .addOption(
+      new Option("--from-backup", "begin with the newest backup, if one fits").conflicts("fromPrimary"),
+    )
+    .option("--from-primary", "copy a running server, even if the spec says 'cloneFrom: backup'")
     .option(...YES)
-    .addHelpText("after", "\nExample:\n  guacamole member reinit m3")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole member reinit m3\n  guacamole member reinit m3 --from-backup",
+    )
     .action(async (name, options) => {
       const client = await openClient(ports, options);
       const what = `This stops PostgreSQL on ${name} and replaces its data with a new copy of the primary's.`;
       await warnFirst(ports, options, what);
-      const begun = await client.post("/v1/members/:name/reinitialize", { params: { name } });
+      const from = options.fromBackup ? "backup" : options.fromPrimary ? "primary" : null;
+      const begun = await client.post("/v1/members/:name/reinitialize", {
+        params: { name },
+        ...(from === null ? {} : { body: { from } }),
+      });
       await finishOperation(ports, client, begun, options);
     });
 }

@@ -1,6 +1,7 @@
 /** When backups are made and rehearsed, and how long they are kept (`roadmap/0022-backups.md`). */
 
 import { DEFAULT_TIME_ZONE, nextDue, type Schedule } from "../../base/schedule.ts";
+import type { CloneFrom } from "../member.ts";
 import { BACKUP_TYPES, type BackupType } from "./backup-tool.ts";
 import type { Job } from "./job-records.ts";
 
@@ -12,6 +13,8 @@ export interface BackupsSpec {
   /** Absent: guacamole removes nothing. */
   readonly retention?: Retention;
   readonly rehearsal?: RehearsalSpec;
+  /** Absent: `primary`. */
+  readonly cloneFrom?: CloneFrom;
 }
 
 /** It has at least one field. A backup stays while either needs it. */

@@ -222,7 +222,7 @@ export function markDataReady(
 }
 
 function withData(member: Member, data: Member["data"], givenUpDataId?: string): Member {
-  const { givenUpDataId: _former, ...rest } = member;
+  const { givenUpDataId: _former, cloneFrom: _chosen, ...rest } = member;
   return { ...rest, data, ...(givenUpDataId === undefined ? {} : { givenUpDataId }) };
 }
 
@@ -247,8 +247,9 @@ export function reinitializeMember(
     phase: "cloning",
     line: line("reinitialize.begun", { member: member.name }),
   });
+  const chosen = change.from === undefined ? {} : { cloneFrom: change.from };
   return accept(
-    withMember(begun, withData(member, "replace", change.dataId)),
+    withMember(begun, { ...withData(member, "replace", change.dataId), ...chosen }),
     event(command, "member.reinitialize", { member: member.name, operation: change.operationId }),
   );
 }

@@ -160,6 +160,15 @@ function nextStep(view: ClusterView, reign: Reign, primary: PrimaryStatus): Step
       reason: "cohort-replacing",
     };
 
+  // It is cloned from a backup once no rule names it (`replication/clone-from-backup.ts`).
+  const isToBeCloned = (id: MemberId) => view.observations.get(id)?.status.reason === "leaving-cohort";
+  const cloned = standbyIds.find(isToBeCloned);
+  if (cloned !== undefined && present.filter((id) => id !== cloned).length >= k)
+    return {
+      cohort: { standbyIds: standbyIds.filter((id) => id !== cloned), k },
+      reason: "cohort-releasing",
+    };
+
   const release = releaseStep(view, reign, staying.length);
   if (release !== null && release.cohort !== null) return release;
 

@@ -26,6 +26,31 @@ export async function noteForRecord(
   }
 }
 
+/** Says what a member's clone is made from: in the log, and in that of the operation that waits for it. */
+export function noteCloning(
+  consensus: Consensus,
+  memberId: MemberId,
+  words: string,
+  atMs: number,
+  log: Log,
+): void {
+  const message = `${memberName(consensus.state, memberId)} ${words}`;
+  log.info("member.cloning", { message });
+  for (const { id: operationId, phase, ...operation } of consensus.state.operations)
+    if (
+      operation.status === "running" &&
+      operation.kind === "reinitialize" &&
+      operation.memberId === memberId
+    )
+      void proposeFound(
+        consensus,
+        memberId,
+        atMs,
+        { kind: "progress-operation", operationId, phase, message },
+        log,
+      );
+}
+
 /** For what a look at the primary's catalogs has found. Where it cannot be agreed on now, the next look finds it again. */
 export async function proposeFound(
   consensus: Consensus,

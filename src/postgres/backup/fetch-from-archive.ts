@@ -8,6 +8,8 @@ export interface ArchiveFetch {
   readonly wal: string;
   /** Where the file is put, in the data directory: it stands in the command without quotes. */
   readonly path: string;
+  /** Further variables for the command. */
+  readonly environment?: Readonly<Record<string, string>>;
   /** Ends the command. Absent: only its deadline does. */
   readonly signal?: AbortSignal;
 }
@@ -27,7 +29,7 @@ export async function fetchFromArchive(fetch: ArchiveFetch): Promise<boolean> {
   const run = await runProgram({
     command: ["/bin/sh", "-c", command],
     directory: dataDirectory,
-    environment: serverEnvironment(process.env, dataDirectory),
+    environment: { ...serverEnvironment(process.env, dataDirectory), ...fetch.environment },
     signal: AbortSignal.any([AbortSignal.timeout(DEADLINE_MS), ...(fetch.signal ? [fetch.signal] : [])]),
   });
   return run.ok;

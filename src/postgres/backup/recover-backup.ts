@@ -145,8 +145,8 @@ export function startSealed(
 }
 
 /** All that differs from the cluster's configuration. No file can say otherwise, but every user of the host can read it. */
-function sealedSettings(
-  recovery: SealedServer,
+export function sealedSettings(
+  recovery: Pick<BackupRecovery, "dataDirectory" | "workDirectory" | "target" | "timeline">,
   configFile: string,
   hbaFile: string,
 ): Readonly<Record<string, string>> {
@@ -220,12 +220,12 @@ function renderSettings(recovery: SealedServer): string {
       ? members
       : members.replace(baseFileIn(memberDataDirectory), () => baseFileIn(dataDirectory)),
     `max_prepared_transactions = ${Math.max(recovery.preparedMax, Number(configured))}`,
-    `restore_command = ${quoteSetting(absolute(restoreCommand ?? "", dataDirectory))}\n`,
+    `restore_command = ${quoteSetting(withAbsolutePath(restoreCommand ?? "", dataDirectory))}\n`,
   ].join("\n");
 }
 
 /** With a relative `%p`, pgBackRest refuses to work anywhere but in the directory that its own configuration names. */
-function absolute(command: string, dataDirectory: string): string {
+export function withAbsolutePath(command: string, dataDirectory: string): string {
   const place = `${dataDirectory.replaceAll("%", "%%")}/%p`;
   return withPath(command, place, (at) => /[\s"'=>]/.test(command[at - 1] ?? ""));
 }

@@ -29,6 +29,8 @@ export interface CopyOptions {
   readonly tablespaceHome?: string;
   /** Its programs yield to the member's PostgreSQL. */
   readonly isBackground?: boolean;
+  /** Where a tablespace belongs, instead of what the backup and the member's data say. */
+  readonly homeFor?: (oid: string) => string;
 }
 
 type Source = RestoreRequest["source"];
@@ -47,7 +49,7 @@ export class CommandFailed extends Error {
 
 /** @throws {RequestRefused} where the restore cannot succeed. */
 export async function requireFit(
-  { paths, installation, data }: CopyOptions,
+  { paths, installation, data, homeFor }: CopyOptions,
   { source, systemIdentifier }: Pick<RestoreRequest, "source" | "systemIdentifier">,
 ): Promise<void> {
   if (source.kind === "command") return;
@@ -58,14 +60,14 @@ export async function requireFit(
     throw refuse(`it is PostgreSQL ${major}'s, and the cluster has ${installation.major}`);
   const [theirs, ours] = [
     await readControlData(installation.binDirectory, source.value),
-    await data.readControl(),
+    systemIdentifier === undefined ? await data.readControl() : null,
   ];
   if (!theirs.ok) throw refuse(theirs.error);
   const wanted = systemIdentifier ?? ours?.systemIdentifier;
   if (wanted !== undefined && theirs.value.systemIdentifier !== wanted)
     throw refuse("it is a backup of another cluster: its system identifier differs");
   try {
-    await requireRoom(paths, source.value, tablespacesIn(paths, source.value, major, null));
+    await requireRoom(paths, source.value, tablespacesIn(paths, source.value, major, null, homeFor));
   } catch (error) {
     throw refuse(messageOf(error));
   }
@@ -131,7 +133,7 @@ export async function copyBackup(options: CopyOptions, source: Source, signal: A
   };
   const { kind, value } = source;
   if (kind === "directory") {
-    const tablespaces = tablespacesIn(paths, value, installation.major, null);
+    const tablespaces = tablespacesIn(paths, value, installation.major, null, options.homeFor);
     const rest = readdirSync(value).filter((name) => name !== TABLESPACES);
     makeDataDirectory(restoreDirectory, value);
     await bring(
@@ -148,7 +150,13 @@ export async function copyBackup(options: CopyOptions, source: Source, signal: A
   if (major === null) throw new Error("the command brought no base backup");
   await place(
     ["mv"],
-    tablespacesIn(paths, restoreDirectory, major, [restoreDirectory, broughtTablespaces(paths)]),
+    tablespacesIn(
+      paths,
+      restoreDirectory,
+      major,
+      [restoreDirectory, broughtTablespaces(paths)],
+      options.homeFor,
+    ),
   );
   for (const emptied of [join(restoreDirectory, TABLESPACES), broughtTablespaces(paths)])
     await rm(emptied, { recursive: true, force: true });

@@ -50,6 +50,7 @@ export function tablespacesIn(
   backup: string,
   major: number,
   brought: readonly string[] | null,
+  homeFor?: (oid: string) => string,
 ): readonly BackupTablespace[] {
   const links = join(backup, "pg_tblspc");
   if (lstatSync(links).isSymbolicLink())
@@ -79,7 +80,8 @@ export function tablespacesIn(
     const contents = versionDirectoriesOf(source, major);
     if (contents.length === 0 && !isWithin(source, backup)) throw refuse(`is missing in ${source}`);
     if (contents.some(hasLinks)) throw refuse("has links in it, so recovery would write outside its copy");
-    return { oid, source, contents, home: chooseHome(oid, recorded.get(oid), present.get(oid)) };
+    const named = homeFor === undefined ? recorded.get(oid) : homeFor(oid);
+    return { oid, source, contents, home: chooseHome(oid, named, present.get(oid)) };
   });
 }
 

@@ -4,11 +4,14 @@ import { rm } from "node:fs/promises";
 import type { Clock } from "../../base/clock.ts";
 import type { Epoch } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
 import type { TimelineEpoch } from "../../cluster/failover/timelines.ts";
 import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
+import type { BackupToClone } from "../../cluster/replication/backup-clone.ts";
 import { removeDurably, renameDurably, writeDurably } from "../../disk/durable-file.ts";
 import { ownDirectory } from "../../postgres/data-directory.ts";
 import { initdbWorkDirectory, runInitdb } from "../../postgres/initdb.ts";
+import { askPrimary, type PrimaryFacts } from "../../postgres/replication/ask-primary.ts";
 import { askSource } from "../../postgres/replication/ask-source.ts";
 import { type CloneRun, runBaseBackup, tryBaseBackup } from "../../postgres/replication/clone.ts";
 import { homeOf, placesForCopies, removeCopies, tablespacesOf } from "../../postgres/tablespaces.ts";
@@ -27,6 +30,14 @@ import type { Programs } from "../programs.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused, refuseIf } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
+import {
+  type BackupCopyRun,
+  copyFromBackup,
+  hasBackupCopy,
+  leaveEmptyAside,
+  PrimaryAway,
+  removeBackupCopy,
+} from "./backup-copy.ts";
 import { isReachable, removeData, whyNoRoomBeside } from "./clone-room.ts";
 import { dropCopiedLogs, logsOf, putLogsBack } from "./own-logs.ts";
 import { putWalInPlace, removeWalWork, separateWalOf, walWorkDirectory } from "./separate-wal.ts";
@@ -44,7 +55,11 @@ export interface CloningOptions {
   readonly log: Log;
 }
 
-/** Creates data where there is none: with initdb, or as a clone of a running server. */
+/** A primary that is away for a moment does not cost hours of replay. */
+const ASKS_MAX = 10;
+const ASK_AGAIN_MS = 1_000;
+
+/** Creates data where there is none: with initdb, or as a clone of a running server or of a backup. */
 export class Cloning {
   readonly #options: CloningOptions;
   readonly #paths: StatePaths;
@@ -61,6 +76,11 @@ export class Cloning {
     rmSync(this.#paths.cloneWorkDirectory, { recursive: true, force: true });
     removeWalWork(this.#paths.dataDirectory);
     this.#removeUnfinishedCopies();
+    const { task, log } = this.#options;
+    if (hasBackupCopy(this.#paths))
+      task
+        .enqueue(() => removeBackupCopy(this.#options))
+        .catch((error: unknown) => log.warn("supervisor.clone.not-removed", { problem: messageOf(error) }));
   }
 
   get #inUse(): readonly string[] {
@@ -141,26 +161,33 @@ export class Cloning {
     let places: readonly string[] = [];
     try {
       this.#removeUnfinishedCopies();
-      const run = await this.#howToCopy(request, walDirectory, controller.signal);
-      places = run.tablespaces.map(([, place]) => place);
+      const { backup } = request;
+      const run =
+        backup === undefined
+          ? await this.#howToCopy(request, walDirectory, controller.signal)
+          : await this.#howToCopyBackup(request, backup, walDirectory, controller.signal);
+      places = "backup" in run ? [] : run.tablespaces.map(([, place]) => place);
       if (places.length > 0) writeDurably(this.#paths.clonePlacesFile, `${JSON.stringify(places)}\n`);
       const mustRemoveFirst = await this.#mustRemoveFirst(request);
       if (data.isRunning) {
         // If the present data must be removed first, there may be no space even for the first bytes.
-        if (!mustRemoveFirst) requireSuccess(await tryBaseBackup(run));
+        if (!mustRemoveFirst && !("backup" in run)) requireSuccess(await tryBaseBackup(run));
         requireWanted();
         await endStandby();
       }
       data.requireStopped();
-      task.begin("clone", "waiting for a checkpoint");
+      task.begin("clone", backup === undefined ? "waiting for a checkpoint" : `from backup ${backup.name}`);
       data.markOther();
       if (request.fork !== undefined) await data.keepFork(request.fork);
       if (mustRemoveFirst) await this.#removeFirst(request, requireWanted);
-      requireSuccess(await runBaseBackup(run));
+      if ("backup" in run) await copyFromBackup(this.#options, run);
+      else requireSuccess(await runBaseBackup(run));
       dropCopiedLogs(this.#paths.cloneWorkDirectory, log);
       await this.discardAside();
       // A pledge or a stop may have come while the old copy was removed.
       requireWanted();
+      if (backup !== undefined && data.contents().kind === "absent")
+        leaveEmptyAside(this.#paths, request.clusterId);
       const { epoch, timelines, formerDataId } = request;
       const mark = {
         epoch,
@@ -223,6 +250,44 @@ export class Cloning {
       stateDirectory,
       onStarted: (pid) => task.noteProgram(pid),
       onProgress: (progress) => task.progressed("clone", "copying", progress),
+    };
+  }
+
+  async #howToCopyBackup(
+    { clusterId, source }: CloneRequest,
+    backup: BackupToClone,
+    walDirectory: string | null,
+    signal: AbortSignal,
+  ): Promise<BackupCopyRun> {
+    const { configuration, installation, task, clock } = this.#options;
+    const connection = (database: string | null) =>
+      configuration.connection(source, "guacamole_clone", database);
+    const [first, second] = MEMBER_DATABASES;
+    const ask = (database: string) => askPrimary(installation.binDirectory, connection(database), signal);
+    const askAgain = async (tries = ASKS_MAX): Promise<PrimaryFacts> => {
+      const answer = await ask(first);
+      const asked = answer.ok ? answer : await ask(second);
+      if (asked.ok) return asked.value;
+      if (signal.aborted || (tries === 1 && !(await isReachable(source, clock))))
+        throw new PrimaryAway("unavailable", asked.error);
+      // `pg_basebackup` needs no database, and may get in.
+      if (tries === 1)
+        throw new RequestRefused("program-failed", `the primary cannot be asked: ${asked.error}`);
+      await clock.sleep(ASK_AGAIN_MS);
+      return askAgain(tries - 1);
+    };
+    const programs = installation.ofMajor((await askAgain()).major);
+    if (!programs.ok) throw new RequestRefused("unavailable", programs.error);
+    return {
+      backup,
+      clusterId,
+      programs: programs.value,
+      walDirectory: walDirectory === null ? null : walWorkDirectory(walDirectory),
+      primary: connection(null),
+      askPrimary: () => askAgain(),
+      clock,
+      signal,
+      onProgress: (phase, progress) => task.progressed("clone", phase, progress),
     };
   }
 

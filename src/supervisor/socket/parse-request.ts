@@ -16,16 +16,19 @@ import {
   clusterId,
   epoch,
   type Fields,
+  object,
+  optional,
   ownTls,
   parameters,
   record,
   text,
   texts,
+  timelineId,
   upstream,
   whole,
 } from "./fields.ts";
 import type { MemberNotice, SupervisorRequest } from "./protocol.ts";
-import { isQuestionKind, parseQuestion } from "./questions.ts";
+import { isQuestionKind, kindAndValue, parseQuestion } from "./questions.ts";
 
 /** A checked request from the socket. Nothing unparsed goes further. */
 export interface Envelope {
@@ -133,6 +136,7 @@ function parseRequest(fields: Fields): SupervisorRequest {
           ? {}
           : { formerDataId: text(fields["formerDataId"], "formerDataId") }),
         ...(fields["rateMax"] === undefined ? {} : { rateMax: whole(fields["rateMax"], "rateMax") }),
+        ...(fields["backup"] === undefined ? {} : { backup: backupToClone(fields["backup"], "backup") }),
       };
     case "rewind":
       return {
@@ -202,6 +206,18 @@ function parseRequest(fields: Fields): SupervisorRequest {
       throw new Error(`'${kind}' is not a request that this supervisor knows (is it older than the member?)`);
   }
 }
+
+const backupToClone = object({
+  name: text,
+  bytes: whole,
+  source: kindAndValue(["directory", "command"]),
+  systemIdentifier: text,
+  restoreCommand: text,
+  timeline: timelineId,
+  ancestors,
+  timelineMark: optional(text),
+  parameters,
+});
 
 function standbyToBe(fields: Fields): StandbyToBe {
   return {

@@ -94,6 +94,8 @@ export interface MemberNotice {
 export interface SupervisorReport {
   /** The supervisor's process, and the version and commit of its binary. */
   readonly supervisor?: { readonly pid: number; readonly release: string };
+  /** It reads the `backup` of a clone. Absent in older releases, which ignore that field. */
+  readonly clonesFromBackups?: true;
   readonly postgresVersion: string;
   readonly dataDirectory: DataDirectory;
   readonly postmaster: {

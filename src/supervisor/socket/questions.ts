@@ -11,8 +11,8 @@ import type {
 } from "../../cluster/backup/archive.ts";
 import type { BackupReport } from "../../cluster/backup/backup.ts";
 import { BACKUP_TYPES, type BackupTool, type BackupType } from "../../cluster/backup/backup-tool.ts";
-import type { RemovalStep, StepResult, StorageReport } from "../../cluster/backup/expiry.ts";
 import type { RehearsalCheck } from "../../cluster/backup/backups-spec.ts";
+import type { RemovalStep, StepResult, StorageReport } from "../../cluster/backup/expiry.ts";
 import type { RehearsalReport } from "../../cluster/backup/rehearsal.ts";
 import type { RestoreReport } from "../../cluster/backup/restore.ts";
 import type { Fork } from "../../cluster/failover/fork.ts";
@@ -255,7 +255,8 @@ function walMark(value: unknown, name: string): "offered" | "kept" | "archived" 
   throw new Error(`${name} must be 'offered', 'kept' or 'archived'`);
 }
 
-function kindAndValue<Kind extends string>(kinds: readonly Kind[]) {
+/** Reads a target or a source of a restore. */
+export function kindAndValue<Kind extends string>(kinds: readonly Kind[]) {
   return (value: unknown, name: string): { readonly kind: Kind; readonly value: string } => {
     const fields = record(value, name);
     const kind = kinds.find((each) => each === fields["kind"]);

@@ -59,6 +59,13 @@ test(`F7 and F8 with little WAL kept: ${someSeeds.length} histories`, () => {
   if (someSeeds.length >= ENOUGH_SEEDS) expect(rebuilt).toBeGreaterThan(someSeeds.length);
 });
 
+test(`F1, F7 and F8 with clones from backups: ${someSeeds.length} histories`, () => {
+  const lines = someSeeds.flatMap((seed) => liveWhole(seed, "backups").trace);
+  if (someSeeds.length < ENOUGH_SEEDS) return;
+  expect(lines.filter((line) => / from a backup(?!.*refused)/.test(line)).length).toBeGreaterThan(0);
+  expect(lines.filter((line) => line.includes("cannot use its backup")).length).toBeGreaterThan(0);
+});
+
 test(`F1 with switchovers to members outside the cohort: ${someSeeds.length} histories`, () => {
   let named = 0;
   for (const seed of someSeeds) named += liveWhole(seed, "outsider").outsidersAppointed;

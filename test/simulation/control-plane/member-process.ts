@@ -78,6 +78,7 @@ export class MemberProcess {
         supervisor: this.#supervisor,
         probe: new ModelProbePort(world, invariants, host, this),
         settings: { listenAddresses: "*", port: 5432, socketDirectory: "/tmp" },
+        backupTool: { kind: "pg_basebackup", directory: "/backups", walDirectory: null },
         hashSettings: (settings) => JSON.stringify(settings),
       },
       hooks: null,

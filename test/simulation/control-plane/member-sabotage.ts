@@ -1,4 +1,5 @@
 /** What is broken on purpose between a member and the supervisor beside it. */
+import { isNamedByReign } from "../../../src/cluster/state.ts";
 import type { SupervisorRequest } from "../../../src/supervisor/socket/protocol.ts";
 import type { Host } from "./host.ts";
 import type { Invariants } from "./invariants.ts";
@@ -12,6 +13,13 @@ export class MemberSabotage {
   constructor(world: World, host: Host) {
     this.#world = world;
     this.#host = host;
+  }
+
+  /** A member that a rule names gets the bare backup. */
+  afterAClone(): void {
+    const { sabotage, backups, latest } = this.#world;
+    if (sabotage !== "give-a-named-member-a-backup" || !isNamedByReign(latest, this.#host.id)) return;
+    if (backups.newest !== null) this.#host.postgres.copyFrom(backups.newest);
   }
 
   /** A primary without a leader is stopped, or its clients are sent away. */

@@ -134,21 +134,45 @@ export class ModelSupervisorPort implements SupervisorPort {
       respond({ ok: true, look: this.#look() });
       return;
     }
+    if (asked.kind === "list-backups") {
+      respond({
+        ok: true,
+        backups: this.#world.backups.list(),
+        look: { ...this.#look(), clonesFromBackups: true },
+      });
+      return;
+    }
     const request = insteadOfRequest(this.#world, this.#host, asked);
     if (!isMachineRequest(request)) throw new Error(`the loops never ask for ${request.kind}`);
     if (!supervisor.refusesWork(request)) this.#invariants.checkAction(this.#host, this.#process, request);
+    if (this.#failsByBackup(request)) {
+      supervisor.perform({ kind: "stop", mode: "fast", deadlineMs: 0 }, () => {});
+      this.#world.note(`${this.#host.name} cannot use its backup`);
+      respond({ ok: false, code: "program-failed", message: "the backup is of no use" });
+      return;
+    }
     supervisor.perform(request, (result) => {
       respond(result === "ended-with-it" ? null : this.#performed(request, result));
     });
   }
 
+  /** A backup of use gives the copy that the primary would: the clone ends with its stream (`supervisor/replication/catch-up.ts`). */
+  #failsByBackup(request: ChangeRequest): boolean {
+    if (request.kind !== "clone" || request.backup === undefined) return false;
+    const { backups, hosts } = this.#world;
+    const primary = hosts.find(({ address }) => address === request.source.host)?.postgres;
+    return !this.#host.supervisor.refusesWork(request) && !backups.leadsTo(request.backup.name, primary);
+  }
+
   #performed(request: ChangeRequest, result: Performed): SupervisorResponse {
     const { name } = this.#host;
     const why = request.kind === "clone" && request.replace !== null ? ` (${request.replace})` : "";
-    const told = `${name} ${request.kind}${"epoch" in request ? ` ${request.epoch}` : ""}${why}`;
+    const from = request.kind === "clone" && request.backup !== undefined ? " from a backup" : "";
+    const told = `${name} ${request.kind}${"epoch" in request ? ` ${request.epoch}` : ""}${from}${why}`;
     this.#world.note(result === "refused" ? `${told}: refused` : told);
     if (result === "refused") return { ok: false, code: "unavailable", message: "it cannot be done" };
     if (request.kind === "promote") this.#invariants.toldToPromote(this.#host, request.epoch);
+    if (request.kind === "clone") this.#sabotage.afterAClone();
     if (request.kind === "clone") this.#invariants.checkReplaced(this.#host, request.source.host);
     if (result === "ended-while-starting") this.#process.hearOfAnEnd();
     return { ok: true, look: this.#look() };

@@ -602,7 +602,7 @@ export class ModelSupervisor {
     if (this.#postgres.isRunning || this.#postgres.isDiskStuck) return false;
     const hasData = this.#postgres.kind !== "absent";
     if (hasData && action.replace === null) return false;
-    this.aside = hasData ? this.#postgres.wal : null;
+    this.aside = hasData || action.backup !== undefined ? this.#postgres.wal : null;
     this.#postgres.copyFrom(source);
     this.promises = withNewData(withWal(this.promises, action), this.#world.newDataId(), action.formerDataId);
     this.isRestored = false;

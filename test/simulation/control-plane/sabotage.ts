@@ -22,6 +22,7 @@ export const SABOTAGES = [
   "let-clients-go-without-a-leader",
   "clone-without-a-reason",
   "clone-from-who-is-behind",
+  "give-a-named-member-a-backup",
   "count-a-cancelled-commit",
   "trust-a-named-outsider",
   "take-a-silence-for-wal-that-is-gone",

@@ -26,6 +26,7 @@ const THEMES: Partial<Readonly<Record<Sabotage, Theme>>> = {
   "appoint-before-the-lease-ends": "leased",
   "forget-whom-a-supervisor-promoted": "promotions",
   "take-a-silence-for-wal-that-is-gone": "short-wal",
+  "give-a-named-member-a-backup": "backups",
   "sign-before-all-trust": "authorities",
   "take-the-first-step-for-the-last": "authorities",
   "forget-where-logs-end": "snapshots",

@@ -16,6 +16,7 @@ import { peersOf } from "../../../src/consensus/peer-list.ts";
 import { clusterState, id, member } from "../../support/situation.ts";
 import { Chance } from "./chance.ts";
 import { addressesOf, type Host, hostMsOf, isAlive } from "./host.ts";
+import { ModelBackups } from "./model-backups.ts";
 import { admitted, areStrangers } from "./model-certificates.ts";
 import { ModelPostgres, type ModelWorld } from "./model-postgres.ts";
 import { TOOL } from "./model-slots.ts";
@@ -48,7 +49,7 @@ const REPLAY_PACE = 6;
  * somebody restores a backup on them by hand. `slots`: a backup tool receives WAL through a declared slot, and little else is kept.
  * `consumers`: somebody receives all changes by logical replication. `cascades`: some members follow another one instead of the primary, or replay late. `losses`: some hosts never come back, and somebody does what the
  * leader prints. `recoveries`: the cluster is recovered on one host, and the others join again. `volumes`: data volumes come late, or from a
- * snapshot.
+ * snapshot. `backups`: members are cloned from backups.
  */
 export type Theme =
   | "all"
@@ -71,6 +72,7 @@ export type Theme =
   | "slots"
   | "consumers"
   | "cascades"
+  | "backups"
   | "losses";
 
 /** Whom members follow instead of the primary. */
@@ -99,7 +101,7 @@ export function firstState(seed: number, size: number, theme: Theme): ClusterSta
   // Shorter than usual, so that more of what befalls a host outlasts it.
   const spec = { ...plain, timing: { ...plain.timing, leaseMs: LEASE_MS } };
   const isLeased = theme === "leased" || seed % 3 === 1;
-  const hasArchive = theme === "cascades" || (theme === "short-wal" && seed % 2 === 1);
+  const hasArchive = theme === "cascades" || theme === "backups" || (theme === "short-wal" && seed % 2 === 1);
   const postgres = { postgres: { parameters: { cluster: { restore_command: "archive" } } } };
   return clusterState({
     authority: FIRST_AUTHORITY,
@@ -107,12 +109,13 @@ export function firstState(seed: number, size: number, theme: Theme): ClusterSta
       ...spec,
       ...(isLeased ? { durability: { mode: "async", maxLagBytes: 1_000_000 } } : {}),
       ...(hasArchive ? postgres : {}),
+      ...(theme === "backups" ? { backups: { cloneFrom: "backup" } } : {}),
       ...(theme === "consumers" ? { postgres: { parameters: { cluster: { wal_level: "logical" } } } } : {}),
       ...(theme === "slots" ? { replication: { slots: [TOOL], memberSlots: seed % 2 === 0 } } : {}),
       ...(theme === "cascades" ? { replication: { upstreams: CASCADES[size === 3 ? 0 : 1] ?? {} } } : {}),
     },
     // Some clusters come from an older release, and rise as soon as their members are heard.
-    featureLevel: firstLevel(seed, theme),
+    featureLevel: theme === "backups" ? FEATURE_LEVEL : firstLevel(seed, theme),
     members: Array.from({ length: size }, (_, index) => {
       const name = `m${index + 1}`;
       const isNoFailover = theme === "losses" && index === seed % (size + 2);
@@ -152,6 +155,7 @@ export class World {
   restarts = 0;
   /** Members that operators stopped, and whose PostgreSQL then stood still. */
   stops = 0;
+  readonly backups = new ModelBackups(this);
   readonly chance: Chance;
   readonly network: Network;
   readonly sabotage: Sabotage | "none";

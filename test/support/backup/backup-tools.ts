@@ -2,9 +2,9 @@
 import { expect } from "bun:test";
 import { appendFileSync, chownSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { LocalCluster, LocalMember } from "../../../src/demo/local-cluster.ts";
+import type { LocalCluster, LocalMember, MemberHost } from "../../../src/demo/local-cluster.ts";
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
-import { type ClusterLife, makeCluster } from "../cluster-life.ts";
+import { type ClusterLife, makeCluster, newestPostgres } from "../cluster-life.ts";
 import { postgresMajors } from "../postgres/postgres-majors.ts";
 import { bareEnvironment } from "../tested-binary.ts";
 
@@ -12,7 +12,7 @@ export interface BackupTool {
   readonly name: string;
   /** Why it cannot run here. Null: it can. */
   readonly refusal: string | null;
-  makeCluster(): LocalCluster;
+  makeCluster(hosts?: readonly MemberHost[]): LocalCluster;
   /** Of a cluster that is up. */
   setUp(life: ClusterLife): Promise<void>;
   backUp(life: ClusterLife): Promise<void>;
@@ -23,8 +23,8 @@ export const archiveOf = ({ cluster }: ClusterLife) => join(cluster.root, "archi
 export const OWN_BACKUPS: BackupTool = {
   name: "guacamole's own backups",
   refusal: null,
-  makeCluster() {
-    const cluster = makeCluster(3);
+  makeCluster(hosts) {
+    const cluster = makeCluster(3, newestPostgres(), hosts);
     const key = `backup-dir = "${makeOwned(join(cluster.root, "backups"))}"\n`;
     for (const { configPath } of cluster.members)
       writeFileSync(
@@ -51,8 +51,8 @@ export const DEBIANS = postgresMajors().find(({ binDirectory }) =>
 export const PGBACKREST: BackupTool = {
   name: "pgBackRest",
   refusal: PROGRAM === null || DEBIANS === undefined ? "pgbackrest or Debian's PostgreSQL is missing" : null,
-  makeCluster() {
-    const cluster = makeCluster(3, DEBIANS);
+  makeCluster(hosts) {
+    const cluster = makeCluster(3, DEBIANS, hosts);
     const { root } = cluster;
     const places = ["repo1-path", "log-path", "lock-path", "spool-path"].map(
       (key) => `${key}=${makeOwned(join(root, `pgbackrest-${key}`))}`,

@@ -72,7 +72,13 @@ function restoreLife(): Life {
       { kind: "accept-loss", ...shown, isRestored: true },
     )
     .ann({ kind: "cancel-host-operation", operationId })
-    .ann({ kind: "reinitialize-member", memberId: id(3), operationId: "op-reinit", dataId: "given-up" })
+    .ann({
+      kind: "reinitialize-member",
+      memberId: id(3),
+      operationId: "op-reinit",
+      dataId: "given-up",
+      from: "backup",
+    })
     .ann({ kind: "note-request" })
     .leader({ kind: "ask-password", memberId: id(3), isAsked: true })
     .leader({

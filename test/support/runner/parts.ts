@@ -166,7 +166,15 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     ...["archive", "restore-ledger", "restores", "tablespace-restore", "restored-by-hand"],
     ...["set-back-data", "recover-group", "wal-gone", "other-disks", "accepted-loss", "late-data"],
   ),
-  backups: lives("retention", "backup-types", "rehearsals", "rehearsal-safety", "rehearsal-damage"),
+  backups: lives(
+    "retention",
+    "backup-types",
+    "rehearsals",
+    "rehearsal-safety",
+    "rehearsal-damage",
+    "clone-from-backup",
+    "clone-fallbacks",
+  ),
   replication: [
     [
       {

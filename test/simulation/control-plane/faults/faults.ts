@@ -80,6 +80,7 @@ const MORE: Partial<Readonly<Record<Theme, Shares>>> = {
     setClocks: 15,
   },
   slots: { slots: 5 },
+  backups: { operations: 60 },
   cascades: { cascades: 20 },
   losses: { authorities: 0, operations: 30 },
   cohorts: { replacements: 40, operations: 40, freezes: 60, elections: 40, cuts: 40 },

@@ -37,7 +37,7 @@ export class People {
     const { chance, latest, theme } = this.#world;
     const { reign } = latest;
     if (!this.#group.isLed || reign === null) return;
-    const dice = chance.share();
+    const dice = theme === "backups" && chance.is(0.7) ? 1 : chance.share();
     if (dice < 0.08) this.restart(0.8);
     else if (dice < (theme === "cohorts" ? 0.8 : 0.4) && theme !== "leased") this.#changeDurability();
     else if (dice < 0.5) this.#pauseOrResume();

@@ -1,0 +1,89 @@
+/** What a member remembers for a clone from a backup: which backups it has seen, and that it has had its one try. */
+import { messageOf } from "../../base/message-of.ts";
+import { toolFields } from "../../cluster/backup/backup-tool.ts";
+import type { SeenBackups } from "../../cluster/replication/backup-clone.ts";
+import type { MemberView } from "../../decision/member-view.ts";
+import type { Action, Plan } from "../../decision/plan.ts";
+import { ActionFailed } from "../execute.ts";
+import type { LocalPostgres } from "../ports.ts";
+
+/** A repository in a cloud takes its time. */
+const DEADLINE_MS = 60_000;
+const FRESH_MS = 60_000;
+
+type Seen = Pick<MemberView, "backups" | "backupCloneProblem" | "leavingCohortMs">;
+
+export class BackupCloneWatch {
+  readonly #nowMs: () => number;
+  #listed: { readonly backups: SeenBackups; readonly atMs: number } | null = null;
+  #problem: string | null = null;
+  #leavingSinceMs: number | null = null;
+  #told: string | null = null;
+
+  constructor(nowMs: () => number) {
+    this.#nowMs = nowMs;
+  }
+
+  /** @param isActing a plan is being carried out: it keeps the list that it was made with. */
+  seen(isActing: boolean): Seen {
+    const nowMs = this.#nowMs();
+    if (!isActing && nowMs - (this.#listed?.atMs ?? nowMs) > FRESH_MS) this.#listed = null;
+    return {
+      backups: this.#listed?.backups ?? null,
+      backupCloneProblem: this.#problem,
+      leavingCohortMs: nowMs - (this.#leavingSinceMs ?? nowMs),
+    };
+  }
+
+  /** Only a member that works again gets another try. */
+  notePlan({ reason }: Plan): void {
+    if (reason === "leaving-cohort") this.#leavingSinceMs ??= this.#nowMs();
+    if (reason !== "streaming" && reason !== "serving") return;
+    this.#listed = null;
+    this.#problem = null;
+    this.#leavingSinceMs = null;
+    this.#told = null;
+  }
+
+  /** Carries out an action by `perform`, unless it is the list. */
+  async perform(action: Action, local: LocalPostgres, perform: () => Promise<void>): Promise<void> {
+    if (action.kind === "list-backups") {
+      this.#listed = { backups: await listBackups(local), atMs: this.#nowMs() };
+      return;
+    }
+    if (action.kind !== "clone") return perform();
+    const { backup, whyNoBackup } = action;
+    if (whyNoBackup !== undefined) this.#tell(local, `is not cloned from a backup: ${whyNoBackup}`);
+    if (backup === undefined) return perform();
+    this.#tell(local, `is cloned from backup ${backup.name}`);
+    // If several timelines began in its present file, only the archive can give that.
+    local.closePrimaryWal?.();
+    try {
+      await perform();
+      this.#problem = `the clone from backup ${backup.name} has not streamed`;
+    } catch (error) {
+      // A pledge, a stop, or a primary out of reach says nothing of the backup.
+      if (error instanceof ActionFailed && error.code === "program-failed")
+        this.#problem = error.message.replace(/^clone: /, "").replace(/\s+/g, " ");
+      throw error;
+    }
+  }
+
+  #tell({ tellCloning }: LocalPostgres, words: string): void {
+    if (words !== this.#told) tellCloning?.(words);
+    this.#told = words;
+  }
+}
+
+async function listBackups({ supervisor, backupTool }: LocalPostgres): Promise<SeenBackups> {
+  if (backupTool == null) return { problem: "this host's file names no place for backups" };
+  try {
+    const answer = await supervisor.request({ kind: "list-backups", ...toolFields(backupTool) }, DEADLINE_MS);
+    if (!answer.ok) throw new Error(answer.message);
+    return answer.look.clonesFromBackups === true && answer.backups !== undefined
+      ? { report: answer.backups }
+      : { problem: "this host's supervisor is of an older release" };
+  } catch (error) {
+    return { problem: `the backups cannot be listed: ${messageOf(error).replace(/\s+/g, " ")}` };
+  }
+}

@@ -1,0 +1,105 @@
+/**
+ * Whether a clone begins with a backup, and with which.
+ *
+ * Never while a rule of the epoch names the member: commits may wait for it, and a failover may need its pledge (F1). A standby that others
+ * can stand in for asks the leader to take it out of the cohort first.
+ */
+import { type Backup, isBackupOf, restoreSourceOf } from "../../cluster/backup/backup.ts";
+import { RESTORED_LOSS } from "../../cluster/backup/restore.ts";
+import { chooseBackup } from "../../cluster/backup/restore-plan.ts";
+import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
+import type { BackupToClone } from "../../cluster/replication/backup-clone.ts";
+import {
+  type ClusterState,
+  isNamedByReign,
+  type Lineage,
+  memberById,
+  type Reign,
+} from "../../cluster/state.ts";
+import { standbySettings, upstreamOf } from "../desired-settings.ts";
+import type { MemberView } from "../member-view.ts";
+import { type Action, act, type Plan, wait } from "../plan.ts";
+import { standbyOf } from "./choose-upstream.ts";
+
+type Clone = Extract<Action, { kind: "clone" }>;
+
+/** After this time a member that is still in the cohort is cloned from the primary. */
+export const LEAVING_MS_MAX = 15_000;
+
+const FOR_REPLAY: readonly string[] = [
+  "shared_preload_libraries",
+  "dynamic_library_path",
+  "max_prepared_transactions",
+  "max_wal_size",
+];
+
+/** The plan for a member that needs this clone. */
+export function planClone(view: MemberView, reign: Reign, clone: Clone): Plan {
+  const { state, selfId, backups } = view;
+  const reason = clone.replace === null ? "cloning" : "recloning";
+  const from = memberById(state, selfId)?.cloneFrom ?? state.spec.backups?.cloneFrom;
+  if (from !== "backup") return { ...act(reason, clone), detail: clone.replace };
+  const instead = (whyNoBackup: string): Plan => ({
+    ...act(reason, { ...clone, whyNoBackup }),
+    detail: [clone.replace ?? [], `not from a backup: ${whyNoBackup}`].flat().join("; "),
+  });
+  if (view.backupCloneProblem != null) return instead(view.backupCloneProblem);
+  if (backups == null) return act("listing-backups", { kind: "list-backups" });
+  const backup = backupToClone(view, reign);
+  if (typeof backup === "string") return instead(backup);
+  if (isNamedByReign(state, selfId))
+    return mayLeaveCohort(view, reign)
+      ? wait("leaving-cohort", clone.replace)
+      : instead("commits or a failover may wait for this member");
+  // Only the primary keeps WAL until it is archived.
+  const source = upstreamOf(state, reign.primaryId);
+  return { ...act("cloning-from-backup", { ...clone, source, backup }), detail: clone.replace };
+}
+
+function mayLeaveCohort({ selfId, observations, leavingCohortMs = 0 }: MemberView, reign: Reign): boolean {
+  const others = reign.cohort.standbyIds.filter((id) => {
+    const observation = observations.get(id);
+    return id !== selfId && observation !== undefined && standbyOf(observation, reign) !== null;
+  });
+  return others.length >= reign.cohort.k && leavingCohortMs < LEAVING_MS_MAX;
+}
+
+/** @returns why there is none, as a text. */
+function backupToClone(view: MemberView, { lineage }: Reign): BackupToClone | string {
+  const { state, backups, primary } = view;
+  const { systemIdentifier } = state;
+  if (backups == null || lineage === null || systemIdentifier === null) return "the history is not known";
+  if ("problem" in backups) return backups.problem;
+  const restoreCommand = restoreCommandOf(state.spec);
+  if (restoreCommand === "") return "restore_command is not set";
+  const foreign = primary?.status.archive?.foreignFrom ?? primary?.status.archive?.conflicts?.[0];
+  if (foreign !== undefined) return `the archive has ${foreign} from another server`;
+  const backup = newestFitting(state, lineage, backups.report.backups);
+  if (typeof backup === "string") return backup;
+  const postgres = primary?.status.postgres;
+  const timelineMark = postgres?.kind === "primary" ? postgres.timelineMark : null;
+  const parameters = Object.entries(standbySettings(view, null).parameters ?? {});
+  return {
+    name: backup.name,
+    bytes: backup.bytes,
+    source: restoreSourceOf(backups.report, backup),
+    systemIdentifier,
+    restoreCommand,
+    timeline: lineage.timeline,
+    ancestors: lineage.ancestors,
+    ...(timelineMark == null ? {} : { timelineMark }),
+    parameters: Object.fromEntries(parameters.filter(([name]) => FOR_REPLAY.includes(name))),
+  };
+}
+
+function newestFitting(state: ClusterState, lineage: Lineage, backups: readonly Backup[]): Backup | string {
+  const own = backups.filter((each) => isBackupOf(state, each));
+  if (own.length === 0) return "this host sees no backup of this cluster";
+  // The WAL that a restore writes on its way need not be in the archive.
+  const restores = (state.failovers ?? []).filter(({ loss }) => loss === RESTORED_LOSS);
+  const since = own.filter(({ startedAtMs }) => restores.every(({ atMs }) => atMs < startedAtMs));
+  if (since.length === 0) return "no backup was made since the last restore";
+  const newest = chooseBackup(since, { kind: "latest", value: "" }, lineage, null);
+  if (newest === null) return "no backup is on the primary's history";
+  return newest.lacksTablespace === true ? `a tablespace is newer than backup ${newest.name}` : newest;
+}

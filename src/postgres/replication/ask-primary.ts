@@ -1,0 +1,70 @@
+/** What a copy of a backup has to know of the primary that it catches up with. */
+import { join } from "node:path";
+import type { TimelineId } from "../../base/ids.ts";
+import { type Lsn, parseLsn } from "../../base/lsn.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import { askByPsql } from "../ask-by-psql.ts";
+import type { Locations } from "../backup/backup-tablespaces.ts";
+import { type ReplicationConnection, renderConninfo } from "../conninfo.ts";
+import { runProgram } from "../program.ts";
+
+export interface PrimaryFacts {
+  readonly major: number;
+  /** It has acknowledged no commit after this. */
+  readonly flushedLsn: Lsn;
+  /** The name of its WAL file with the lowest position. */
+  readonly oldestWal: string;
+  readonly tablespaces: Locations;
+}
+
+const STATEMENTS = [
+  "SELECT current_setting('server_version_num')",
+  "SELECT pg_current_wal_flush_lsn()",
+  "SELECT name FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$' ORDER BY substr(name, 9) LIMIT 1",
+  "SELECT oid, pg_tablespace_location(oid) FROM pg_tablespace WHERE pg_tablespace_location(oid) LIKE '/%'",
+];
+
+/** A standby refuses this. */
+export async function askPrimary(
+  binDirectory: string,
+  primary: ReplicationConnection,
+  signal: AbortSignal,
+): Promise<Result<PrimaryFacts, string>> {
+  const asked = await askByPsql(binDirectory, primary, STATEMENTS, signal);
+  if (!asked.ok) return asked;
+  const [version = "", lsn = "", oldestWal = "", ...rows] = asked.value;
+  const flushed = parseLsn(lsn);
+  if (!flushed.ok) return flushed;
+  const tablespaces = new Map(
+    rows.map((row) => [row.slice(0, row.indexOf("|")), row.slice(row.indexOf("|") + 1)]),
+  );
+  return ok({
+    major: Math.floor(Number(version) / 10_000),
+    flushedLsn: flushed.value,
+    oldestWal,
+    tablespaces,
+  });
+}
+
+/** The history file of a timeline, byte for byte: it may be archived from here one day. */
+export async function askHistory(
+  binDirectory: string,
+  primary: ReplicationConnection,
+  timeline: TimelineId,
+  signal: AbortSignal,
+): Promise<Result<string, string>> {
+  const conninfo = `${renderConninfo(primary)} replication=true`;
+  const asked = await runProgram({
+    command: [
+      join(binDirectory, "psql"),
+      "-XAtqw",
+      `--dbname=${conninfo}`,
+      "-c",
+      `TIMELINE_HISTORY ${timeline}`,
+    ],
+    signal,
+  });
+  if (!asked.ok) return err(asked.error.message);
+  const { stdout } = asked.value;
+  return ok(stdout.slice(stdout.indexOf("|") + 1, -1));
+}

@@ -1,0 +1,254 @@
+/**
+ * Brings the copy of a backup up to date: with WAL from the archive, and with the rest from the primary.
+ *
+ * The files are named by the primary's history, checked, and handed to the server a few at a time. So it never reads past a fork, and a
+ * week of WAL needs no more room than an hour. It is done when it has replayed the primary's own stream, which continues only its own WAL.
+ */
+import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import type { Clock } from "../../base/clock.ts";
+import type { TimelineId } from "../../base/ids.ts";
+import { type Lsn, parseLsn } from "../../base/lsn.ts";
+import { historyFileName } from "../../cluster/backup/archive.ts";
+import type { BackupToClone } from "../../cluster/replication/backup-clone.ts";
+import { segmentsBetween, whyNotSegment } from "../../postgres/backup/archived-wal.ts";
+import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
+import { withAbsolutePath } from "../../postgres/backup/recover-backup.ts";
+import type { ReplicationConnection } from "../../postgres/conninfo.ts";
+import { type ControlData, formOf } from "../../postgres/control-data.ts";
+import { writeDataFile } from "../../postgres/data-files.ts";
+import { askHistory, type PrimaryFacts } from "../../postgres/replication/ask-primary.ts";
+import type { CopyProgress } from "../../postgres/replication/clone.ts";
+import {
+  INBOX,
+  SealedStandby,
+  type SealedStandbyOptions,
+} from "../../postgres/replication/sealed-standby.ts";
+import { parseTimelineHistory } from "../../postgres/wal/timeline-history.ts";
+import { readTimelineMark } from "../../postgres/wal/timeline-mark.ts";
+import { backupStart } from "../../postgres/wal/wal-held.ts";
+import { parseWalSegment, type WalSegment } from "../../postgres/wal/wal-segments.ts";
+
+export interface CatchUp {
+  readonly binDirectory: string;
+  /** The copy. Its `pg_wal` is empty: the backup's own WAL may go on past a fork. */
+  readonly dataDirectory: string;
+  readonly workDirectory: string;
+  readonly backup: BackupToClone;
+  readonly control: ControlData;
+  readonly primary: ReplicationConnection;
+  readonly askPrimary: () => Promise<PrimaryFacts>;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+  readonly onProgress: (doing: string, progress: CopyProgress | null) => void;
+}
+
+/** Fetched files are checked here. */
+const UNCHECKED = "pg_wal/guacamole-unchecked";
+const REPLAYING = "replaying the archive";
+const INBOX_FILES_MAX = 8;
+/** Of a server that looks for the same WAL. */
+const MISSES_MAX = 50;
+const STREAM_MISSES_MAX = 10;
+const ROUNDS_MAX = 10;
+const POLL_MS = 20;
+const FETCHES_MAX = 3;
+const FETCH_AGAIN_MS = 1_000;
+
+/** @throws {Error} with the reason. */
+export async function catchUp(run: CatchUp): Promise<void> {
+  const { dataDirectory } = run;
+  const places = [INBOX, UNCHECKED].map((each) => join(dataDirectory, each));
+  for (const place of places) mkdirSync(place, { mode: 0o700 });
+  run.onProgress(REPLAYING, null);
+  await bringHistories(run);
+  // WAL names a new tablespace by its path, where the member's own data may lie. Without a link to it replay ends before it writes there.
+  const links = join(dataDirectory, "pg_tblspc");
+  chmodSync(links, 0o500);
+  try {
+    await replay(run, readLabel(dataDirectory));
+  } finally {
+    chmodSync(links, 0o700);
+  }
+  for (const place of places) rmSync(place, { recursive: true });
+}
+
+/** The primary may remove a file after the archive was asked for it, and cannot send all of its earlier timelines. Then the archive is asked again. */
+async function replay(run: CatchUp, label: Label): Promise<void> {
+  let nextLsn = label.fromLsn;
+  for (let round = 1; ; round += 1) {
+    const endLsn = await replayArchive(run, label, nextLsn);
+    const stuck = await streamRest(run);
+    if (stuck === null) return;
+    if (round === ROUNDS_MAX) throw new Error(`its replay does not go on: ${stuck.problem}`);
+    const wanted = parseWalSegment(stuck.wantedWal ?? "", run.control.walSegmentBytes);
+    // At its first start the server wants the checkpoint, and then the WAL before it.
+    const hasBegun = !existsSync(join(run.dataDirectory, "backup_label"));
+    nextLsn = hasBegun && wanted !== null ? wanted.startLsn : endLsn;
+  }
+}
+
+/** From the primary. If the archive has another history under such a name, its WAL of that timeline is another server's. */
+async function bringHistories(run: CatchUp): Promise<void> {
+  const { binDirectory, dataDirectory, backup, control, primary, signal } = run;
+  const timelines: readonly TimelineId[] = [
+    ...backup.ancestors.map((each) => each.timeline),
+    backup.timeline,
+  ];
+  for (const [index, timeline] of timelines.entries()) {
+    if (index === 0 || timeline < control.checkpointTimeline) continue;
+    const name = historyFileName(timeline);
+    const isExpected = (text: string) =>
+      Bun.deepEquals(parseTimelineHistory(text), backup.ancestors.slice(0, index));
+    const archived = await fetchFile(run, name);
+    if (archived !== null && !isExpected(readFileSync(archived, "utf8")))
+      throw new Error(`the archive has timeline ${timeline} of another server`);
+    const asked = await askHistory(binDirectory, primary, timeline, signal);
+    if (asked.ok && isExpected(asked.value)) writeDataFile(join(dataDirectory, "pg_wal", name), asked.value);
+    // A server need not have the files of its earlier timelines.
+    else if (timeline === backup.timeline)
+      throw new Error(
+        `the primary does not give ${name}: ${asked.ok ? "it has another history" : asked.error}`,
+      );
+  }
+}
+
+/** Where the replay of a backup begins. */
+interface Label {
+  readonly fromLsn: Lsn;
+  readonly checkpointLsn: Lsn;
+}
+
+function readLabel(dataDirectory: string): Label {
+  const fromLsn = backupStart(dataDirectory);
+  const text = fromLsn === null ? "" : readFileSync(join(dataDirectory, "backup_label"), "utf8");
+  const checkpoint = parseLsn(/^CHECKPOINT LOCATION: (\S+)$/m.exec(text)?.[1] ?? "");
+  if (fromLsn === null || !checkpoint.ok) throw new Error("its backup_label is missing or damaged");
+  return { fromLsn, checkpointLsn: checkpoint.value };
+}
+
+/** @returns where the archive ends. */
+async function replayArchive(run: CatchUp, { fromLsn, checkpointLsn }: Label, nextLsn: Lsn): Promise<Lsn> {
+  const { dataDirectory, backup, control, onProgress } = run;
+  const { walSegmentBytes: bytes } = control;
+  let at = nextLsn - (nextLsn % bytes);
+  const inbox = join(dataDirectory, INBOX);
+  let { flushedLsn } = await run.askPrimary();
+  let server: SealedStandby | null = null;
+  let last: string | null = null;
+  try {
+    for (; ; at += bytes) {
+      if (at + bytes > flushedLsn) ({ flushedLsn } = await run.askPrimary());
+      const [segment] = segmentsBetween(backup, at as Lsn, (at + 1) as Lsn, bytes);
+      const doneBytes = Math.max(0, at - fromLsn);
+      onProgress(REPLAYING, {
+        doneBytes,
+        totalBytes: Math.max(doneBytes, flushedLsn - fromLsn),
+      });
+      // The primary still writes that file.
+      if (segment === undefined || at + bytes > flushedLsn || !(await bringSegment(run, segment))) break;
+      last = segment.name;
+      // The server reads the checkpoint first, however far that is from the start.
+      if (at <= checkpointLsn) continue;
+      server ??= new SealedStandby(serverOf(run, null));
+      await until(run, server, () => readdirSync(inbox).length < INBOX_FILES_MAX);
+    }
+    // Without a server the files stay in the inbox, for the next one.
+    if (server === null || last === null) return at as Lsn;
+    const taken = join(dataDirectory, "pg_wal", last);
+    await until(run, server, () => existsSync(taken));
+    if (!(await server.stop("fast"))) throw new Error(`its replay failed: ${server.problem}`);
+    return at as Lsn;
+  } finally {
+    await server?.stop("immediate");
+  }
+}
+
+/** Puts a file into the inbox. @returns false if the archive ends before it, and the primary has it. */
+async function bringSegment(run: CatchUp, segment: WalSegment): Promise<boolean> {
+  const { dataDirectory, backup, control, clock } = run;
+  for (let fetches = 1; ; fetches += 1) {
+    const file = await fetchFile(run, segment.name);
+    const why =
+      file === null
+        ? "the archive does not give it"
+        : whyNotSegment(file, segment, backup.systemIdentifier, null, formOf(control));
+    if (file !== null && why === null) {
+      requireOwnTimeline(run);
+      renameSync(file, join(dataDirectory, INBOX, segment.name));
+      return true;
+    }
+    const oldest = parseWalSegment((await run.askPrimary()).oldestWal, control.walSegmentBytes);
+    if (oldest !== null && oldest.startLsn <= segment.startLsn) return false;
+    if (fetches === FETCHES_MAX) throw new Error(`the archive has a gap at ${segment.name}: ${why}`);
+    await clock.sleep(FETCH_AGAIN_MS);
+  }
+}
+
+/** Two servers may leave a timeline at the same place, and take the same number. */
+function requireOwnTimeline({ dataDirectory, backup, control }: CatchUp): void {
+  const beganAt = backup.ancestors.at(-1)?.endLsn;
+  if (beganAt === undefined || backup.timelineMark === undefined) return;
+  const mark = readTimelineMark(join(dataDirectory, UNCHECKED), backup.timeline, beganAt, formOf(control));
+  if (mark !== null && mark !== backup.timelineMark)
+    throw new Error(`the archive has timeline ${backup.timeline} of another server`);
+}
+
+/** @returns the file. Null: the archive does not give it. */
+async function fetchFile({ dataDirectory, backup, signal }: CatchUp, wal: string): Promise<string | null> {
+  const path = `${UNCHECKED}/${wal}`;
+  const file = join(dataDirectory, path);
+  rmSync(file, { force: true });
+  const restoreCommand = withAbsolutePath(backup.restoreCommand, dataDirectory);
+  // pgBackRest reads the control file of the data directory that its configuration names, and a new member has none.
+  const environment = { PGBACKREST_PG1_PATH: dataDirectory };
+  const isFetched = await fetchFromArchive({ dataDirectory, restoreCommand, wal, path, signal, environment });
+  signal.throwIfAborted();
+  return isFetched && existsSync(file) ? file : null;
+}
+
+/**
+ * The goal is taken after the member's own server has stopped, so the copy gets each commit that it acknowledged (F1).
+ *
+ * @returns what the server does not get from the primary. Null: the goal is reached.
+ */
+async function streamRest(run: CatchUp): Promise<Pick<SealedStandby, "wantedWal" | "problem"> | null> {
+  run.onProgress("streaming the rest from the primary", null);
+  const { flushedLsn } = await run.askPrimary();
+  // Replay ends before the next record, which the primary's write test makes at the latest.
+  const server = new SealedStandby(serverOf(run, { primary: run.primary, lsn: flushedLsn }));
+  try {
+    await until(run, server, () => server.hasReachedGoal || server.misses > STREAM_MISSES_MAX);
+    const { hasReachedGoal, wantedWal, problem } = server;
+    const isClean = await (hasReachedGoal ? server.ended : server.stop("fast"));
+    if (!hasReachedGoal) return { wantedWal, problem };
+    if (!isClean) throw new Error(`its replay failed: ${server.problem}`);
+    return null;
+  } finally {
+    await server.stop("immediate");
+  }
+}
+
+function serverOf(run: CatchUp, goal: SealedStandbyOptions["goal"]): SealedStandbyOptions {
+  const { parameters, timeline } = run.backup;
+  const prepared = Math.max(
+    run.control.limits.max_prepared_transactions,
+    Number(parameters["max_prepared_transactions"]) || 0,
+  );
+  return {
+    ...run,
+    timeline,
+    goal,
+    parameters: { ...parameters, max_prepared_transactions: String(prepared) },
+  };
+}
+
+async function until({ clock, signal }: CatchUp, server: SealedStandby, isSo: () => boolean): Promise<void> {
+  server.expectProgress();
+  while (!isSo()) {
+    signal.throwIfAborted();
+    if (!server.isRunning) throw new Error(`its replay failed: ${server.problem}`);
+    if (server.misses > MISSES_MAX) throw new Error(`its replay does not go on: ${server.problem}`);
+    await clock.sleep(POLL_MS);
+  }
+}

@@ -1,0 +1,95 @@
+/** A backup that is of no use costs one try: then the primary is copied, and the operation says why. */
+import { expect } from "bun:test";
+import { readFileSync, readlinkSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { OWN_BACKUPS, PGBACKREST } from "../../support/backup/backup-tools.ts";
+import {
+  aStandby,
+  baseBackupsSent,
+  clusterWithDisks,
+  diskOf,
+  expectEqual,
+  onPrimary,
+  reinit,
+  setUpForClones,
+  writeWal,
+} from "../../support/backup/clone-story.ts";
+import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
+import { MountNamespace } from "../../support/hosts/mount-namespace.ts";
+
+/** The one file of the backups or the archive that fits. */
+function fileOf({ cluster }: ClusterLife, pattern: string): string {
+  const glob = new Bun.Glob(`{backups,archive,pgbackrest-repo1-path}/**/${pattern}`);
+  const [file = "", ...others] = glob.scanSync({ cwd: cluster.root, absolute: true });
+  expect({ pattern, others, isFound: file !== "" }).toEqual({ pattern, others: [], isFound: true });
+  return file;
+}
+
+/** Twice puts it right. */
+function flipBit(file: string, at: number): void {
+  const bytes = readFileSync(file);
+  bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at);
+  writeFileSync(file, bytes);
+}
+
+async function expectFallback(life: ClusterLife, why: RegExp): Promise<void> {
+  const [standby, sent] = [await aStandby(life), baseBackupsSent(life)];
+  const clones = life.countEvents(standby, "supervisor.clone.started");
+  expect(await reinit(life, standby)).toMatch(new RegExp(`is not cloned from a backup: .*${why.source}`));
+  await expectEqual(life, standby);
+  expect(baseBackupsSent(life)).toBeGreaterThan(sent);
+  expect(life.countEvents(standby, "supervisor.clone.started") - clones).toBeLessThanOrEqual(2);
+}
+
+for (const tool of [OWN_BACKUPS, PGBACKREST])
+  describeLife(
+    `clones that cannot use ${tool.name}`,
+    () => clusterWithDisks(tool),
+    (part) => {
+      part("a bit of the backup has flipped", async (life) => {
+        await setUpForClones(life, tool);
+        await tool.backUp(life);
+        const file = fileOf(life, "global/1262{,.lz4}");
+        flipBit(file, 100);
+        await expectFallback(life, /(checksum mismatch|the command that brings the backup failed)/);
+        flipBit(file, 100);
+      });
+
+      part("a WAL file is damaged, or missing", async (life) => {
+        const [, second = ""] = await writeWal(life, 3);
+        const file = fileOf(life, `${second}*`);
+        flipBit(file, 200);
+        await expectFallback(life, /(its replay does not go on|the archive has a gap)/);
+        rmSync(file);
+        await expectFallback(life, new RegExp(`the archive has a gap at ${second}`));
+      });
+
+      part("a tablespace is newer than the backup", async (life) => {
+        await onPrimary(life, `create tablespace late location '${join(diskOf(life), "late")}'`);
+        await expectFallback(life, /tablespace .*is newer than/);
+      });
+
+      part(
+        "a new backup is used again, by a quiet cluster and a member whose WAL has its own directory",
+        async (life) => {
+          const standby = await aStandby(life);
+          const [link, separate] = [join(standby.dataDirectory, "pg_wal"), `${standby.dataDirectory}-wal`];
+          await life.command("member", "stop", standby.name);
+          renameSync(link, separate);
+          symlinkSync(separate, link);
+          await life.command("member", "start", standby.name);
+          await tool.backUp(life);
+          expect(await reinit(life, standby)).toMatch(/ is cloned from backup \S+\n\S+ streams$/);
+          await expectEqual(life, standby);
+          expect(readlinkSync(link)).toBe(separate);
+        },
+      );
+
+      part("the operator wants the primary", async (life) => {
+        const standby = await aStandby(life);
+        expect(await reinit(life, standby, "--from-primary")).not.toContain("backup");
+        await expectEqual(life, standby);
+      });
+    },
+    tool.refusal ?? MountNamespace.refusal(),
+  );

@@ -1,0 +1,165 @@
+import { expect, test } from "bun:test";
+import { ActionFailed } from "../../../../src/agent/execute.ts";
+import type { LocalPostgres } from "../../../../src/agent/ports.ts";
+import { BackupCloneWatch } from "../../../../src/agent/replication/backup-clone-watch.ts";
+import type { Backup } from "../../../../src/cluster/backup/backup.ts";
+import { RESTORED_LOSS } from "../../../../src/cluster/backup/restore.ts";
+import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import type { ClusterState, FailoverRecord } from "../../../../src/cluster/state.ts";
+import { decideMember } from "../../../../src/decision/decide-member.ts";
+import { decideCohort } from "../../../../src/decision/failover/decide-cohort.ts";
+import type { MemberView } from "../../../../src/decision/member-view.ts";
+import { type Action, wait } from "../../../../src/decision/plan.ts";
+import { LEAVING_MS_MAX } from "../../../../src/decision/replication/clone-from-backup.ts";
+import {
+  clusterState,
+  clusterView,
+  cohort,
+  id,
+  lsn,
+  member,
+  memberView,
+  observation,
+  primary,
+  reign,
+  SYSTEM,
+  standby,
+  timeline,
+} from "../../../support/situation.ts";
+
+const backup = (name: string, on: number, at: number, more: Partial<Backup> = {}): Backup => ({
+  name,
+  member: "m3",
+  startedAtMs: at,
+  endedAtMs: at,
+  startWal: "",
+  end: { timeline: timeline(on), lsn: lsn(at) },
+  bytes: 1,
+  isVerified: true,
+  systemIdentifier: SYSTEM,
+  ...more,
+});
+
+const listed = (...backups: readonly Backup[]) => ({
+  backups: { report: { directory: "/backups", backups, running: null, problem: null } },
+});
+
+const SPEC: ClusterState["spec"] = {
+  ...DEFAULT_SPEC,
+  postgres: { parameters: { cluster: { restore_command: "cp /wal/%f %p" } } },
+  backups: { cloneFrom: "backup" },
+};
+
+/** m2 is to be replaced, and no rule names it. Timeline 1 was left at 50. */
+function viewOf(view: Partial<MemberView> = {}, state: Partial<ClusterState> = {}): MemberView {
+  return memberView({
+    state: clusterState({
+      spec: SPEC,
+      reign: reign({ cohort: cohort(1, "m3") }),
+      members: [member("m1"), member("m2", { data: "replace" }), member("m3")],
+      ...state,
+    }),
+    observations: new Map([[id("m3"), observation("m3", { postgres: standby() })]]),
+    ...listed(backup("old", 1, 40)),
+    ...view,
+  });
+}
+
+function cloneOf(view: MemberView): Extract<Action, { kind: "clone" }> {
+  const [action] = decideMember(view).actions;
+  if (action?.kind !== "clone") throw new Error("no clone is planned");
+  return action;
+}
+
+test("backups are listed only if the spec or the operator asks for one", () => {
+  const chosen = (cloneFrom: "backup" | "primary") => [
+    member("m1"),
+    member("m2", { data: "replace", cloneFrom }),
+  ];
+  const reasonOf = (state: Partial<ClusterState>) => decideMember(viewOf({ backups: null }, state)).reason;
+  expect(reasonOf({})).toBe("listing-backups");
+  expect(reasonOf({ spec: DEFAULT_SPEC })).toBe("recloning");
+  expect(reasonOf({ spec: DEFAULT_SPEC, members: chosen("backup") })).toBe("listing-backups");
+  expect(reasonOf({ members: chosen("primary") })).toBe("recloning");
+});
+
+test("the newest backup of this cluster and this history is taken", () => {
+  const others = [backup("lost fork", 1, 60), backup("other cluster", 2, 70, { systemIdentifier: "7" })];
+  const view = viewOf(listed(backup("older", 1, 30), backup("fits", 1, 40), ...others));
+  expect(cloneOf(view).backup).toMatchObject({ source: { value: "/backups/fits" }, timeline: 2 });
+});
+
+const foreign = observation("m1", {
+  postgres: primary(1, ["m3"]),
+  more: { archive: { lastWal: null, foreignFrom: "00000002.history" } },
+});
+const restored = [{ loss: RESTORED_LOSS, atMs: 45 } as FailoverRecord];
+
+test.each<[string, MemberView]>([
+  ["sees no backup", viewOf(listed())],
+  ["on the primary's history", viewOf(listed(backup("lost fork", 1, 60)))],
+  ["since the last restore", viewOf({}, { failovers: restored })],
+  ["a tablespace is newer", viewOf(listed(backup("b", 2, 60, { lacksTablespace: true })))],
+  ["restore_command is not set", viewOf({}, { spec: { ...DEFAULT_SPEC, backups: { cloneFrom: "backup" } } })],
+  ["from another server", viewOf({ primary: foreign })],
+  ["it was damaged", viewOf({ backupCloneProblem: "it was damaged" })],
+  ["may wait for this member", viewOf({}, { reign: reign({ cohort: cohort(1, "m2") }) })],
+  ["may wait for this member", viewOf({ leavingCohortMs: LEAVING_MS_MAX }, { reign: reign() })],
+])("the primary is copied, with the reason '%s'", (why, view) => {
+  expect(cloneOf(view).backup).toBeUndefined();
+  expect(cloneOf(view).whyNoBackup).toContain(why);
+});
+
+test("F1: a member that any rule names is not cloned from a backup, but waits to be released", () => {
+  const [both, other] = [cohort(1, "m2", "m3"), cohort(1, "m3")];
+  for (const rules of [
+    { cohort: both, pendingCohort: other },
+    { pendingCohort: both },
+    { inheritedRules: [both] },
+  ])
+    expect(decideMember(viewOf({}, { reign: reign({ cohort: other, ...rules }) }))).toMatchObject({
+      reason: "leaving-cohort",
+      actions: [],
+    });
+});
+
+test("the leader releases it only while enough others stream", () => {
+  const decide = (...streaming: readonly string[]) => {
+    const { state } = viewOf({}, { reign: reign() });
+    const postgres = primary(1, streaming);
+    const m2 = { postgres: standby(), more: { reason: "leaving-cohort" } };
+    return decideCohort(
+      clusterView(state, { m1: { postgres }, m2, m3: { postgres: standby() } }),
+      reign(),
+      postgres,
+    );
+  };
+  expect(decide("m2", "m3")).toMatchObject({ change: { cohort: cohort(1, "m3") } });
+  expect(decide("m2")).toBeNull();
+});
+
+test("a backup gets one try until the member streams, and a cancelled one does not count", async () => {
+  const watch = new BackupCloneWatch(() => 0);
+  const local = {} as LocalPostgres;
+  const fail = (code: "unavailable" | "program-failed") =>
+    expect(
+      watch.perform(cloneOf(viewOf()), local, () => Promise.reject(new ActionFailed("clone", code, "no"))),
+    ).rejects.toThrow();
+  await fail("unavailable");
+  expect(watch.seen(false).backupCloneProblem).toBeNull();
+  await fail("program-failed");
+  expect(watch.seen(false).backupCloneProblem).toBe("no");
+  watch.notePlan(wait("streaming"));
+  expect(watch.seen(false).backupCloneProblem).toBeNull();
+  await watch.perform(cloneOf(viewOf()), local, async () => {});
+  expect(watch.seen(false).backupCloneProblem).toContain("has not streamed");
+});
+
+test("an older supervisor, which would ignore the backup, is not given one", async () => {
+  const watch = new BackupCloneWatch(() => 0);
+  const answer = { ok: true, look: {}, backups: listed(backup("b", 1, 40)).backups.report };
+  const backupTool = { kind: "pg_basebackup", directory: "/backups", walDirectory: null };
+  const local = { backupTool, supervisor: { request: async () => answer } } as unknown as LocalPostgres;
+  await watch.perform({ kind: "list-backups" }, local, async () => {});
+  expect(cloneOf(viewOf(watch.seen(false))).whyNoBackup).toContain("older release");
+});
