@@ -104,8 +104,7 @@ describeManual(import.meta.path, { members: 5, shared: ["/backup"] }, (part) => 
       return logged.match(/m5 is (?:not )?cloned from/g);
     };
     await page.run("clone-once", m1);
-    await page.write("clone-spec", m1);
-    await m1.succeed("guacamole", "apply", "-f", "/root/cluster.yaml", "--yes");
+    await page.run("clone-always", m1);
     await story.untilWhole();
     await m1.succeed("guacamole", "member", "reinit", "m5", "--yes");
     expect(await clones()).toEqual(["m5 is cloned from", "m5 is cloned from"]);

@@ -1,4 +1,5 @@
 /** `guacamole backup set` and `show`: the spec's section `backups`. */
+import { Option } from "@commander-js/extra-typings";
 import type { BackupPolicy } from "../../api/backup/backups-section.ts";
 import { clientCommand, openClient, printResult, REASON } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
@@ -22,9 +23,19 @@ export function setPolicyCommand(ports: CliPorts) {
     .option("--incremental <schedule>", "when the changes since the last backup are saved (pgBackRest)")
     .option("--rehearse <schedule>", "when the newest backup is restored for a test")
     .option("--time-zone <zone>", "of these schedules, such as Europe/Berlin (default: UTC)")
-    .option("--keep <duration>", "every moment of this time stays restorable; older backups and WAL are REMOVED")
+    .option(
+      "--keep <duration>",
+      "every moment of this time stays restorable; older backups and WAL are REMOVED",
+    )
     .option("--keep-full <count>", "so many full backups stay; older backups and WAL are REMOVED", (text) =>
       text === OFF ? OFF : numberFromOne(text),
+    )
+    .addOption(
+      new Option("--clone-from <source>", "what a new standby is copied from (default: primary)").choices([
+        "backup",
+        "primary",
+        OFF,
+      ] as const),
     )
     .option(...REASON)
     .addHelpText(
@@ -32,26 +43,41 @@ export function setPolicyCommand(ports: CliPorts) {
       "\nExamples:\n  guacamole backup set --full '0 2 * * *' --keep 14d --rehearse '0 4 * * sun'\n  guacamole backup set --full '0 2 * * sun' --incremental 'every 6h' --time-zone Europe/Berlin\n  guacamole backup set --keep off",
     )
     .action(async (options) => {
-      const { full, differential, incremental, rehearse, timeZone, keep, keepFull } = options;
-      if ([full, differential, incremental, rehearse, timeZone, keep, keepFull].every((each) => each === undefined))
-        throw new CliError(EXIT.usage, "Name a setting, for instance --full '0 2 * * *'.", "'guacamole backup show' shows them.");
+      const { full, differential, incremental, rehearse, timeZone, keep, keepFull, cloneFrom } = options;
+      if (
+        [full, differential, incremental, rehearse, timeZone, keep, keepFull, cloneFrom].every(
+          (each) => each === undefined,
+        )
+      )
+        throw new CliError(
+          EXIT.usage,
+          "Name a setting, for instance --full '0 2 * * *'.",
+          "'guacamole backup show' shows them.",
+        );
       const client = await openClient(ports, options);
       const { generation, spec } = await client.get("/v1/spec");
       const present = spec.backups ?? {};
       const backups = {
-        ...changed(present, { timeZone }),
+        ...changed(present, { timeZone, cloneFrom }),
         schedule: changed(present.schedule, { full, differential, incremental }),
         retention: changed(present.retention, { window: keep, fullBackups: keepFull }),
         rehearsal: changed(present.rehearsal, { schedule: rehearse }),
       };
-      const { notices } = await client.put("/v1/spec", { body: { backups }, ifMatch: generation, reason: options.reason });
+      const { notices } = await client.put("/v1/spec", {
+        body: { backups },
+        ifMatch: generation,
+        reason: options.reason,
+      });
       printResult(ports, options.output, { ...(await readPolicy(client)), notices }, renderPolicy);
     });
 }
 
 type Changes<Fields> = { readonly [Name in keyof Fields]?: Fields[Name] | typeof OFF | undefined };
 
-function changed<Fields extends object>(present: Fields | undefined, changes: Changes<NoInfer<Fields>>): Fields {
+function changed<Fields extends object>(
+  present: Fields | undefined,
+  changes: Changes<NoInfer<Fields>>,
+): Fields {
   const named = Object.entries(changes).filter(([, value]) => value !== undefined);
   const all = Object.entries({ ...present, ...Object.fromEntries(named) });
   return Object.fromEntries(all.filter(([, value]) => value !== OFF)) as Fields;
@@ -70,7 +96,10 @@ export function showPolicyCommand(ports: CliPorts) {
 
 async function readPolicy(client: Client) {
   // Members of 0.3.0 send neither job.
-  const [{ spec }, { backup = null, rehearsal = null }] = [await client.get("/v1/spec"), await client.get("/v1/cluster")];
+  const [{ spec }, { backup = null, rehearsal = null }] = [
+    await client.get("/v1/spec"),
+    await client.get("/v1/cluster"),
+  ];
   const policy: BackupPolicy = spec.backups ?? {};
   return { policy, backup, rehearsal };
 }
@@ -79,7 +108,10 @@ type Shown = Awaited<ReturnType<typeof readPolicy>> & { readonly notices: readon
 
 function renderPolicy({ policy, backup, rehearsal, notices }: Shown): string {
   const { schedule = {}, retention = {}, timeZone = "UTC" } = policy;
-  const kept = [retention.window ?? [], retention.fullBackups === undefined ? [] : `${retention.fullBackups} full`].flat();
+  const kept = [
+    retention.window ?? [],
+    retention.fullBackups === undefined ? [] : `${retention.fullBackups} full`,
+  ].flat();
   const rows = {
     full: schedule.full ?? "on request",
     differential: schedule.differential,
@@ -87,12 +119,16 @@ function renderPolicy({ policy, backup, rehearsal, notices }: Shown): string {
     rehearse: policy.rehearsal?.schedule ?? "on request",
     "time zone": timeZone,
     keep: kept.join(", and at least ") || "guacamole removes nothing",
+    "clone from": policy.cloneFrom,
   };
   const jobs = Object.entries({ backup, rehearsal }).flatMap(([label, job]) => {
     if (job === null) return [];
-    const failure = job.failed === null ? [] : `  since then one failed at ${job.failed.endedAt}: ${job.failed.text}`;
+    const failure =
+      job.failed === null ? [] : `  since then one failed at ${job.failed.endedAt}: ${job.failed.text}`;
     return [renderJob(label, job), failure].flat();
   });
-  const settings = Object.entries(rows).flatMap(([name, value]) => (value === undefined ? [] : `  ${name.padEnd(14)}${value}`));
+  const settings = Object.entries(rows).flatMap(([name, value]) =>
+    value === undefined ? [] : `  ${name.padEnd(14)}${value}`,
+  );
   return `${[...settings, ...jobs, ...notices].map(withoutControls).join("\n")}\n`;
 }

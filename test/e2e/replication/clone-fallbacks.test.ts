@@ -6,10 +6,12 @@ import { OWN_BACKUPS, PGBACKREST } from "../../support/backup/backup-tools.ts";
 import {
   aStandby,
   baseBackupsSent,
+  beginHeldClone,
   clusterWithDisks,
   diskOf,
   expectEqual,
   onPrimary,
+  openGate,
   reinit,
   setUpForClones,
   writeWal,
@@ -84,6 +86,22 @@ for (const tool of [OWN_BACKUPS, PGBACKREST])
           expect(readlinkSync(link)).toBe(separate);
         },
       );
+
+      part("the retention waits for a clone whose backup is no longer the newest", async (life) => {
+        const [standby, sent] = [await aStandby(life), baseBackupsSent(life)];
+        // A backup takes the place of another once later WAL is archived.
+        await life.command("config", "set", "archive_timeout=3s");
+        const [, used = ""] = /clone from backup (\S+):/.exec(await beginHeldClone(life, standby)) ?? [];
+        await tool.backUp(life);
+        await life.command("backup", "set", "--keep-full", "1");
+        const expiry = () => life.command("backup", "expire", "--dry-run");
+        const held = new RegExp(`${used} .*stays: a clone runs on ${standby.name}`);
+        await life.until("only the clone keeps its backup", async () => held.test(await expiry()));
+        openGate(life);
+        await expectEqual(life, standby);
+        expect(baseBackupsSent(life)).toBe(sent);
+        await life.until("that backup is removed", async () => !(await expiry()).includes(used));
+      });
 
       part("the operator wants the primary", async (life) => {
         const standby = await aStandby(life);

@@ -39,9 +39,7 @@ export async function setUpForClones(life: ClusterLife, tool: BackupTool): Promi
   await life.bringUp();
   await tool.setUp(life);
   const spec = JSON.parse(await life.command("spec", "export", "--output", "json"));
-  const file = join(life.cluster.root, "spec.json");
-  writeFileSync(file, JSON.stringify({ backups: { cloneFrom: "backup" } }));
-  await life.command("apply", "-f", file, "--yes");
+  await life.command("backup", "set", "--clone-from", "backup");
   const get = /"restore_command":("(?:[^"\\]|\\.)*")/.exec(JSON.stringify(spec))?.[1] ?? "";
   const gated = `case $PWD in *.from-backup) ls pg_wal | grep -c ^0 >> ${countsOf(life)}; while [ -e ${gateOf(life)} ]; do sleep 0.1; done;; esac; ${JSON.parse(get)}`;
   await life.command(

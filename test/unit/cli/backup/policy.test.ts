@@ -33,11 +33,21 @@ test("each setting changes alone, and 'off' takes it out", async () => {
   expect((await member.guacamole(["backup", "show"])).out).toContain("guacamole removes nothing");
 });
 
+test("clones begin with a backup until that is taken out, whatever else is set", async () => {
+  expect((await set("--clone-from", "backup")).out).toMatch(/clone from +backup\n/);
+  await set("--keep-full", "2");
+  expect(stored()).toEqual({ cloneFrom: "backup", retention: { fullBackups: 2 } });
+  expect((await member.guacamole(["backup", "show"])).out).toMatch(/clone from +backup\n/);
+  expect((await set("--clone-from", "off")).out).not.toContain("clone from");
+  expect(stored()).toEqual({ retention: { fullBackups: 2 } });
+});
+
 test.each([
   [[], "Name a setting"],
   [["--full", "0 2 * *"], "'0 2 * * *' is each day at 02:00"],
   [["--incremental", "@hourly"], "it needs 'full'"],
   [["--keep", "14"], "has no unit"],
+  [["--clone-from", "m2"], "backup, primary, off"],
   [["--keep-full", "0"], "--keep-full"],
   [["--full", "@daily", "--time-zone", "Berlin"], "name one like UTC or Europe/Berlin"],
 ])("%j is refused", async (args, why) => {
