@@ -116,6 +116,8 @@ export type Change =
       readonly makePrimary: boolean;
       /** The first epoch of the new cluster. Absent before feature level 6: a primary keeps its epoch, and the next one is 1,000 further. */
       readonly epoch?: Epoch;
+      /** All members are lost, and `memberId` is this new one. `history`: the lost cluster's last, by its archive. Absent: a member is left. */
+      readonly newcomer?: { readonly member: Member; readonly history: Lineage };
     }
   /** Creates the PostgreSQL cluster: initdb on this member, clones on the others. */
   | {

@@ -59,6 +59,7 @@ const ADDITIONS: readonly Addition[] = [
   },
   { kind: "note-log", field: ["data"], level: 6 },
   { kind: "recover-group", field: ["epoch"], level: 6 },
+  { kind: "recover-group", field: ["newcomer"], level: 6 },
   { kind: "appoint", field: ["continues"], level: 6 },
   { kind: "begin-host-operation", level: 6 },
   { kind: "cancel-host-operation", level: 6 },

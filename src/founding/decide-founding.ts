@@ -79,7 +79,7 @@ function found(view: FoundingView, present: readonly Present[]): FoundingStep {
   if (begun.length > 0) return joinOnly(begun);
   if (view.backup !== null)
     return ask(
-      `all hosts are empty, but the cluster has a backup (${view.backup}): restore it, or run 'guacamole form' on one host to start without it`,
+      `all hosts are empty, but the cluster has a backup (${view.backup}): run 'guacamole recover from-backup --key FILE' on one host, or 'guacamole form' to start without it`,
     );
   // The choice is random and not by name: no host is special, and a host that lost its disk counts as a new one.
   const [first = ""] = members.map(({ instance }) => instance).toSorted();

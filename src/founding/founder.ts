@@ -40,9 +40,9 @@ export interface FounderOptions {
   readonly member: () => null | "entering" | FoundMember;
   /** Sends a request to this member's own API, with all rights. The error is the refusal. */
   readonly asOwner: (
-    method: "POST" | "DELETE",
+    method: "GET" | "POST" | "DELETE",
     path: string,
-    body: object,
+    body?: object,
   ) => Promise<Result<Readonly<Record<string, unknown>>, string>>;
 }
 

@@ -15,7 +15,15 @@ import { newId, newSecret } from "./process/system-random.ts";
 export interface ServedMember
   extends Pick<
     ApiPorts,
-    "memberId" | "startFailure" | "founding" | "stalledReason" | "form" | "join" | "admit" | "answerDiscovery"
+    | "memberId"
+    | "startFailure"
+    | "founding"
+    | "stalledReason"
+    | "form"
+    | "join"
+    | "fromBackup"
+    | "admit"
+    | "answerDiscovery"
   > {
   /** Null: it is starting, or belongs to no cluster. */
   readonly plane: () => ControlPlane | null;

@@ -24,6 +24,7 @@ import { readUnloggedTables } from "../postgres/failover/unlogged-tables.ts";
 import { storePaths } from "../store/marker.ts";
 import { hostTime } from "../supervisor/process/host-time.ts";
 import { statePaths } from "../supervisor/state-directory.ts";
+import { sealForBackup } from "./backup/seal-for-backup.ts";
 import { formatHostPort } from "./config/host-port.ts";
 import { Hooks } from "./failover/hooks.ts";
 import type { SyslogForwarder } from "./history/syslog-forwarder.ts";
@@ -212,6 +213,7 @@ async function startLoops(
     memberName: config.name,
     backupTool: local?.backupTool ?? null,
     rehearsalDir: config.postgres?.rehearsalDir ?? null,
+    sealState: () => sealForBackup(consensus, clock, log),
     hasRetention: () => consensus.state.spec.backups?.retention != null,
     supervisor,
     probe: local?.probe ?? null,

@@ -7,6 +7,7 @@ import type { MemberId } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok } from "../base/result.ts";
 import { type BackupTool, toolFields } from "../cluster/backup/backup-tool.ts";
+import type { SealedState } from "../cluster/backup/state-keys.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 import type { UnloggedTables } from "../cluster/failover/unlogged-tables.ts";
 import { trusted } from "../cluster/host-call.ts";
@@ -42,6 +43,7 @@ export interface CalledMember {
   readonly rehearsalDir: string | null;
   readonly hasRetention: () => boolean;
   readonly retention: { readonly loop: RetentionLoop; readonly host: RetentionHost | null } | null;
+  readonly sealState: () => Promise<{ readonly state?: SealedState }>;
   readonly supportFile: (name: SupportFileName) => Promise<SupportFile>;
 }
 
@@ -69,7 +71,14 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
     const kept = called.hasRetention() ? ({ keepsOld: true } as const) : {};
     const question: SupervisorRequest =
       isNew === true
-        ? { ...operation, ...kept, kind: "make-backup", ...toolFields(tool), member }
+        ? {
+            ...operation,
+            ...kept,
+            ...(await called.sealState()),
+            kind: "make-backup",
+            ...toolFields(tool),
+            member,
+          }
         : { kind: "list-backups", ...toolFields(tool) };
     return (await askSupervisor(called, question, deadlineMs)).backups ?? null;
   },

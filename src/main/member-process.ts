@@ -26,6 +26,7 @@ import { NextRelease } from "../supervisor/process/next-release.ts";
 import { ConnectionLimit } from "../supervisor/status/connection-limit.ts";
 import { openingFor } from "../supervisor/status/shared-port.ts";
 import { apiPorts } from "./api-ports.ts";
+import { FromBackup } from "./backup/from-backup.ts";
 import { jobPlanner } from "./backup/plan-job.ts";
 import { apiSocketPath } from "./config/config.ts";
 import { formatHostPort } from "./config/host-port.ts";
@@ -37,7 +38,7 @@ import type { OwnCertificateFiles } from "./identity/own-certificate.ts";
 import { linkSupervisor, stopForGood, supervisorStart } from "./local-postgres.ts";
 import { CannotStart, type MemberProcessOptions } from "./member-options.ts";
 import { Enrolment } from "./members/enrolment.ts";
-import { founderOf } from "./members/founder-of.ts";
+import { founderOf, ownerOf } from "./members/founder-of.ts";
 import { admitMember, formCluster, joinCluster, refusal } from "./members/membership.ts";
 import { peerPortProblem } from "./members/peer-port.ts";
 import { lockDataDirectory } from "./process/data-lock.ts";
@@ -186,6 +187,12 @@ export class MemberProcess {
       form: (request) => this.#form(request),
       join: (request) => this.#join(request),
       founding: () => this.#founder?.waitsFor ?? null,
+      fromBackup: new FromBackup(this.#options, {
+        enrolment: this.#enrolment,
+        isMember: () => this.#memberId !== null,
+        plane: () => this.#plane,
+        asOwner: (...request) => ownerOf(api, "a new cluster from a backup")(...request),
+      }),
       startFailure: () => this.#enrolment.failure,
       admit: async (request) => {
         const consensus = this.#plane?.consensus;
@@ -196,7 +203,7 @@ export class MemberProcess {
       answerDiscovery: async (question) => this.#founder?.answer(question) ?? null,
     });
     this.#planJob = jobPlanner(apiParts);
-    const api = createApi(apiParts);
+    const api: Api = createApi(apiParts);
     this.#founder = founderOf(this.#options, api, () => {
       if (this.#memberId === null) return this.#enrolment.isBegun ? "entering" : null;
       if (this.#plane === null) return "entering";

@@ -145,6 +145,11 @@ export class SupervisorLink implements SupervisorPort {
     );
   }
 
+  /** For a host that belongs to no cluster: it has no certificates to install, and holds no lease. */
+  async connectAsStranger(): Promise<void> {
+    this.#client = await this.#findOrStart();
+  }
+
   /** Only the connection ends. The supervisor continues. */
   close(): void {
     this.#client?.close();

@@ -289,7 +289,9 @@ export class CatalogLoop {
 
   /** Time or a publisher made it due since the last look that found nothing to do: it was as it should be then. */
   #isNewlyDue({ dueAt, isUpkeep }: CatalogStep): boolean {
-    return isUpkeep === true || (dueAt !== undefined && dueAt > (this.#settled?.now ?? ""));
+    // A recovery's epoch is its time. The data may have had later rotations than the recovered state knows.
+    const recoveredAt = new Date(this.#options.consensus.state.epochFloor ?? 0).toISOString();
+    return isUpkeep === true || (dueAt !== undefined && dueAt > (this.#settled?.now ?? recoveredAt));
   }
 
   /** @returns whether anything was changed. */

@@ -19,6 +19,11 @@ export const BackupSchema = t.Object(
       description:
         "`pg_verifybackup` has checked every file, or pgBackRest has found no page with a wrong checksum",
     }),
+    stateKeys: t.Optional(
+      t.Array(t.String(), {
+        description: "The ids of the keys that open the cluster state in it. Empty: it has none",
+      }),
+    ),
     seenBy: t.Array(t.String(), { description: "The members whose hosts have it" }),
     path: t.String({ description: "Its directory there, or pgBackRest's stanza" }),
   },

@@ -78,6 +78,7 @@ async function describeBackups(ports: ApiPorts): Promise<BackupsDocument> {
       endedAt: toInstant(backup.endedAtMs),
       bytes: backup.bytes,
       isVerified: backup.isVerified,
+      stateKeys: [...(backup.stateKeys ?? [])],
       seenBy,
       path: backup.command === undefined ? `${directory}/${backup.name}` : directory,
     })),

@@ -1,8 +1,10 @@
 /** The spec's section `backups`: schedule, retention and rehearsal. */
+
 import { type Static, t } from "elysia";
 import { formatDuration, parseDuration } from "../../base/duration.ts";
 import { whyNoSchedule, whyNoTimeZone } from "../../base/schedule.ts";
 import type { BackupsSpec, Retention } from "../../cluster/backup/backups-spec.ts";
+import { KEYS_MAX, PUBLIC_KEY } from "../../cluster/backup/state-keys.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
@@ -23,6 +25,11 @@ const CheckSchema = t.Object(
   },
   closed,
 );
+
+export const PublicKeySchema = t.String({
+  pattern: PUBLIC_KEY.source,
+  description: "A public key of `guacamole backup key create`",
+});
 
 export const BackupPolicySchema = t.Object(
   {
@@ -68,6 +75,13 @@ export const BackupPolicySchema = t.Object(
         description: "`backup`: a clone begins with the newest backup, if one fits. Default: `primary`",
       }),
     ),
+    publicKeys: t.Optional(
+      t.Array(PublicKeySchema, {
+        maxItems: KEYS_MAX,
+        uniqueItems: true,
+        description: "Each backup has the cluster state, encrypted for these keys. Default: it has none",
+      }),
+    ),
   },
   { ...closed, title: "BackupPolicy", description: "Schedule, retention and rehearsal of backups" },
 );
@@ -105,13 +119,19 @@ function noticesOf(target: ClusterSpec, snapshot: ClusterSnapshot): readonly str
   ].flat();
 }
 
-export function describeBackupPolicy({ retention, rehearsal, ...rest }: BackupsSpec): BackupPolicy {
+export function describeBackupPolicy({
+  retention,
+  rehearsal,
+  publicKeys = [],
+  ...rest
+}: BackupsSpec): BackupPolicy {
   const { windowMs, ...count } = retention ?? {};
   const { checks, ...when } = rehearsal ?? {};
   return withoutEmpty({
     ...rest,
     retention: { ...(windowMs === undefined ? {} : { window: formatDuration(windowMs) }), ...count },
     rehearsal: { ...when, ...(checks === undefined ? {} : { checks: [...checks] }) },
+    publicKeys: [...publicKeys],
   });
 }
 

@@ -73,7 +73,7 @@ export async function withArchiveEnd(ports: ApiPorts, restore: RestoreRequest): 
   });
 }
 
-function aimOf({ to, toLsn, toName, latest, from, command }: Body, nowMs: number): Aim {
+export function aimOf({ to, toLsn, toName, latest, from, command }: Body, nowMs: number): Aim {
   const invalid = (detail: string) => new ApiProblem({ status: 422, code: "invalid-request", detail });
   if ([to, toLsn, toName, latest].filter((each) => each !== undefined).length !== 1)
     throw invalid("A restore has one target: to, toLsn, toName or latest.");

@@ -160,8 +160,9 @@ function detailOf({ target, source, history }: RestoreRequest): string {
 
 function describeRestore({ name }: Member, report: RestoreReport | null): RestoreDocument {
   if (report === null) throw new Error("a restore that was begun is known");
-  const { target, position, foundBy, operationId, ...others } = report;
-  const isUnchecked = target !== null && report.phase === "ready" && report.timeline === undefined;
+  const { target, position, foundBy, operationId, lone, ...others } = report;
+  const isUnchecked =
+    target !== null && report.phase === "ready" && report.timeline === undefined && lone === undefined;
   return {
     ...(operationId === undefined ? {} : { operation: operationId }),
     ...(isUnchecked ? { missing: NOT_COMPARED } : {}),

@@ -2,6 +2,7 @@ import type { Clock } from "../../base/clock.ts";
 import type { ClusterId, LogIndex, MemberId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
 import type { Result } from "../../base/result.ts";
+import type { Aim } from "../../cluster/backup/restore-plan.ts";
 import type { RequestOrigin } from "../../cluster/command.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import type { ExplainedLoss } from "../../cluster/failover/explained-loss.ts";
@@ -12,6 +13,7 @@ import type { HostMeasures } from "../../cluster/monitoring/host-measures.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { Balancing } from "../../cluster/status/balancing.ts";
+import type { FromBackupBody, FromBackupDocument } from "../backup/from-backup-documents.ts";
 import type { AuditRecordDocument } from "../history/event-documents.ts";
 import type { ProblemCode } from "./problem-codes.ts";
 
@@ -44,6 +46,11 @@ export interface ApiPorts {
   form(request: FormRequest): Promise<Result<Formed, Refusal>>;
   /** Joins an existing cluster. Only over the Unix socket. */
   join(request: JoinRequest): Promise<Result<Joined, Refusal>>;
+  /** Makes a new cluster from a backup. Only over the Unix socket. `show` is null if that was not begun. */
+  readonly fromBackup: {
+    begin(body: FromBackupBody, aim: Aim): Result<FromBackupDocument, Refusal>;
+    show(): FromBackupDocument | null;
+  };
   /**
    * The existing member's side of `join`: adds the new member, and signs its certificate. The secret has been
    * checked.

@@ -6,6 +6,7 @@ export const PROBLEM_MEANINGS = {
   "archive-behind": "The latest WAL is not known to be archived, so a restore could miss it.",
   "archive-unknown": "guacamole does not know how to get WAL from the archive.",
   "backup-failed": "The copy of guacamole's own state could not be written.",
+  "backup-key-unknown": "The spec has no key for backups with this id.",
   "backup-refused": "The member makes no backup now.",
   "backup-unknown": "No backup fits the request.",
   "bad-json": "The body is not valid JSON.",

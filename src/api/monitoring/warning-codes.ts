@@ -37,6 +37,10 @@ export const STATUS_WARNINGS = {
     "A disk is nearly full.",
     "Enlarge it, or free space: `guacamole status` names the disk and its largest contents. If that is WAL, look at `guacamole slot list` and at the archive.",
   ),
+  "backup-key-missing": warning(
+    "Backups are scheduled, but lack the cluster state. After the loss of all hosts, the spec, the tokens and the CA would be gone.",
+    "Run `guacamole backup key create FILE`, and keep that file away from the hosts and the backups. If you have a key, add its public key to `backups.publicKeys` of the spec.",
+  ),
   "commits-unguarded": warning(
     "A role or database lowers synchronous_commit, so a failover may lose its commits.",
     "Run `ALTER ROLE … RESET synchronous_commit`, or the same for the database. Open sessions keep the old value until they reconnect.",

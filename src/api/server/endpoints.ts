@@ -2,8 +2,10 @@
 
 import { backupRoutes } from "../backup/backup-routes.ts";
 import { expiryRoutes } from "../backup/expiry-routes.ts";
+import { fromBackupRoutes } from "../backup/from-backup-routes.ts";
 import { rehearsalRoutes } from "../backup/rehearsal-routes.ts";
 import { restoreRoutes } from "../backup/restore-routes.ts";
+import { stateKeyRoutes } from "../backup/state-key-routes.ts";
 import { failoverRoutes } from "../failover/failover-routes.ts";
 import { policyRoutes } from "../failover/policy-routes.ts";
 import { switchoverRoutes } from "../failover/switchover-routes.ts";
@@ -80,6 +82,7 @@ export function endpointsOf({ tokenUse, watch, gate, observer }: Services) {
     backupRoutes,
     expiryRoutes,
     rehearsalRoutes,
+    stateKeyRoutes,
     restoreRoutes,
     parameterRoutes,
     suggestRoutes,
@@ -101,6 +104,7 @@ export function endpointsOf({ tokenUse, watch, gate, observer }: Services) {
     supportRoutes,
     authorityRoutes,
     setupRoutes,
+    fromBackupRoutes,
     swaggerRoutes,
   ].flat();
 }

@@ -11,6 +11,7 @@ import type { Client } from "../client/typed-client.ts";
 import { pause } from "../client/wait.ts";
 import { renderRestorable } from "../status/render-status.ts";
 import { expireCommand } from "./expire-command.ts";
+import { keyCommand } from "./key-commands.ts";
 import { setPolicyCommand, showPolicyCommand } from "./policy-commands.ts";
 import { rehearseCommand } from "./rehearsal-commands.ts";
 
@@ -27,6 +28,7 @@ export function backupCommand(ports: CliPorts) {
     )
     .addCommand(createCommand(ports), { isDefault: true })
     .addCommand(listCommand(ports))
+    .addCommand(keyCommand(ports))
     .addCommand(setPolicyCommand(ports))
     .addCommand(showPolicyCommand(ports))
     .addCommand(expireCommand(ports))
@@ -100,12 +102,13 @@ function listCommand(ports: CliPorts) {
 }
 
 function renderBackups({ backups, running, problems, ...known }: BackupsDocument): string {
-  const rows = backups.map(({ name, type = "full", endedAt, bytes, isVerified, path }) => [
+  const rows = backups.map(({ name, type = "full", endedAt, bytes, isVerified, stateKeys = [], path }) => [
     name,
     type,
     endedAt,
     renderBytes(bytes),
     isVerified ? "yes" : "no",
+    stateKeys.length === 0 ? "no" : stateKeys.join(", "),
     path,
   ]);
   const notes = [
@@ -114,6 +117,8 @@ function renderBackups({ backups, running, problems, ...known }: BackupsDocument
     ...problems.map(({ member, problem }) => `${member}: ${problem}`),
   ];
   const table =
-    rows.length === 0 ? "" : `${renderTable(["backup", "type", "ended", "size", "checked", "path"], rows)}\n`;
+    rows.length === 0
+      ? ""
+      : `${renderTable(["backup", "type", "ended", "size", "checked", "state", "path"], rows)}\n`;
   return `${table}${notes.join("\n")}\n`;
 }

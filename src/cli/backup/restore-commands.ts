@@ -115,7 +115,7 @@ async function adopt(
   await untilWritable(ports, client, member, reign?.epoch);
 }
 
-function parseTimeline(text: string): number {
+export function parseTimeline(text: string): number {
   if (/^[1-9]\d{0,9}$/.test(text)) return Number(text);
   throw new InvalidArgumentError("A timeline is a decimal number from 1, as 'guacamole status' shows it.");
 }

@@ -92,7 +92,7 @@ function addCommand(ports: CliPorts) {
 }
 
 /** The token is in a variable, because every user of a host can see the arguments of its processes. */
-function joinCommandOf({ command, token }: JoinTokenDocument): string {
+export function joinCommandOf({ command, token }: JoinTokenDocument): string {
   return `GUACAMOLE_JOIN_TOKEN=${token} ${command.replace(` --token ${token}`, "")}`;
 }
 

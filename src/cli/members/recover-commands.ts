@@ -2,6 +2,7 @@ import { Command, Option } from "@commander-js/extra-typings";
 import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
 import type { Result } from "../../base/result.ts";
+import { fromBackupCommand } from "../backup/from-backup-command.ts";
 import { type OutputFormat, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
@@ -20,6 +21,7 @@ When most members are lost for good:
   5. guacamole recover force-new-group                     on that member; then start guacamole there
   6. on the others: move guacamole's data-dir away (not PostgreSQL's), and run 'guacamole join'
 If a majority of the members can come back, wait for them instead: then nothing is lost.
+If all hosts are lost with their data, see 'guacamole recover from-backup --help'.
 If all hosts got new addresses, nothing is lost either: see 'guacamole recover set-address --help'.
 `;
 
@@ -28,13 +30,14 @@ export function recoverCommand(ports: CliPorts) {
   return new Command("recover")
     .summary("recover a cluster that has lost most of its hosts for good")
     .description(
-      "Recovers a cluster that has lost most of its members for good. These commands work on the files of this host; guacamole must be stopped here.",
+      "Recovers a cluster that has lost most of its members for good. Except for from-backup, these commands work on the files of this host; guacamole must be stopped here.",
     )
     .addHelpText("after", STEPS)
     .addCommand(inspectCommand(ports))
     .addCommand(compareCommand(ports))
     .addCommand(forceCommand(ports))
     .addCommand(restoreCommand(ports))
+    .addCommand(fromBackupCommand(ports))
     .addCommand(setAddressCommand(ports));
 }
 

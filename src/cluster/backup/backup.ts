@@ -29,6 +29,8 @@ export interface Backup {
   readonly command?: string;
   /** The member's data has a tablespace that it lacks, and recovery stops where that was created. */
   readonly lacksTablespace?: true;
+  /** The ids of the keys that open the cluster state in it. Absent: it has none. */
+  readonly stateKeys?: readonly string[];
 }
 
 /** Clusters that were built one after the other may share a directory for backups. One that is being removed is the cluster's no more. */

@@ -15,6 +15,8 @@ export interface BackupsSpec {
   readonly rehearsal?: RehearsalSpec;
   /** Absent: `primary`. */
   readonly cloneFrom?: CloneFrom;
+  /** Each backup has the cluster state, encrypted for these (`state-keys.ts`). Absent: it has none. */
+  readonly publicKeys?: readonly string[];
 }
 
 /** It has at least one field. A backup stays while either needs it. */

@@ -1,6 +1,8 @@
 /** A restore of PostgreSQL's data to an earlier time, while the group of members goes on. */
+
 import type { ClusterId, Epoch, TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
+import type { Parameters } from "../parameters/parameters.ts";
 import type { Lineage } from "../state.ts";
 
 /** The loss that the failover history records for a restore. Released members have written these words. */
@@ -42,6 +44,28 @@ export interface RestoreRequest extends RestoreExpectation {
   readonly restoreCommand: string;
   /** Absent: it is no operation, as below feature level 6. */
   readonly operationId?: string;
+  /** The backup's name, on a host that belongs to no cluster. After the copy, the restore waits for a `LonePlan`. */
+  readonly loneBackup?: string;
+}
+
+/** What the cluster state in a backup, and the operator, say of its recovery. */
+export interface LonePlan {
+  readonly restoreCommand: string;
+  readonly parameters: Parameters;
+  readonly systemIdentifier: string;
+  readonly takenTimeline: TimelineId;
+  /** The one to follow. Absent: the newest of the archive. */
+  readonly timeline?: TimelineId;
+  readonly stateAtMs: number;
+}
+
+/** The result of such a recovery. */
+export interface LoneFindings {
+  readonly stateAtMs: number;
+  readonly history: Lineage;
+  readonly endLsn: Lsn;
+  /** One clause for each timeline of which the archive has more than this history. */
+  readonly forks: readonly string[];
 }
 
 /** What a member is asked about a restore. */
@@ -101,6 +125,8 @@ export interface RestoreReport {
   readonly output?: string;
   /** The copy of the backup, while it is not in place: its directory. */
   readonly copyIn?: string;
+  /** Of a request with `loneBackup`. `found`: once it is recovered. */
+  readonly lone?: { readonly backup: string; readonly found?: LoneFindings };
 }
 
 /** Restored data that somebody put in the place of a member's. It stays until an operator decides (F7). */

@@ -108,11 +108,17 @@ function inheritedTags(replaced: Member, { tags, apiAddress }: Member): MemberTa
   };
 }
 
-function take(state: ClusterState, token: JoinToken, member: Member): ClusterState {
-  const named = wasNameUsed(state, member.name)
+/** A new member, under a name that no other PostgreSQL has streamed with. */
+export function withStandbyName(state: ClusterState, member: Member): Member {
+  return wasNameUsed(state, member.name)
     ? { ...member, standbyName: `${member.name}-${shortId(member.id)}` }
     : member;
-  const members = [...state.members, named].sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+function take(state: ClusterState, token: JoinToken, member: Member): ClusterState {
+  const members = [...state.members, withStandbyName(state, member)].sort((a, b) =>
+    a.name < b.name ? -1 : 1,
+  );
   const joinTokens = state.joinTokens.map((each) =>
     each.id === token.id ? { ...each, usedBy: member.name } : each,
   );

@@ -21,6 +21,7 @@ import { beginOperation, closeOperation, logOperation } from "../history/operati
 import { withoutOther } from "../identity/trusted-authorities.ts";
 import { type Member, withoutNote } from "../member.ts";
 import { type ClusterState, memberById, type Reign } from "../state.ts";
+import { withStandbyName } from "./apply-members.ts";
 import { withoutMembers } from "./apply-removal.ts";
 
 /** More epochs than a lost majority can have used since the survivor last heard of one. */
@@ -36,6 +37,7 @@ export interface RecoveryRequest {
   readonly wallMs: number;
   /** The newest epoch that the survivor's supervisor knows. 0: nobody has looked. */
   readonly promisedEpoch: number;
+  readonly newcomer?: NonNullable<ChangeOf<"recover-group">["newcomer"]>;
 }
 
 /**
@@ -72,7 +74,9 @@ export function recoverGroup(
   command: Command,
   change: ChangeOf<"recover-group">,
 ): Applied {
-  const survivor = memberById(state, change.memberId);
+  const { newcomer } = change;
+  const survivor =
+    newcomer === undefined ? memberById(state, change.memberId) : withStandbyName(state, newcomer.member);
   if (survivor === undefined) return refuse(state, "member-unknown");
   const canReign = state.systemIdentifier !== null && survivor.kind === "data";
   if (change.makePrimary && !canReign) return refuse(state, "member-unsuitable");
@@ -115,6 +119,7 @@ function recoverReign(reign: Reign, command: Command, change: ChangeOf<"recover-
   const isPrimary = reign.primaryId === survivorId && reign.fence === null && isAbandoned !== true;
   const ending: Reign = {
     ...known,
+    ...(change.newcomer === undefined ? {} : { lineage: change.newcomer.history }),
     cohort: { standbyIds: [survivorId], k: 1 },
     pendingCohort: null,
     inheritedRules: [],

@@ -23,17 +23,22 @@ export function founderOf(
     clock,
     log,
     member,
-    asOwner: async (method, path, body) => {
-      const request = new Request(`http://localhost${path}`, {
-        method,
-        headers: { "content-type": "application/json", "x-reason": 'init = "auto"' },
-        body: JSON.stringify(body),
-      });
-      const response = await api.handle(request, "local");
-      const answer = parseJson(await response.text());
-      if (response.ok) return ok(answer as Readonly<Record<string, unknown>>);
-      const { detail, hint } = answer as ProblemDocument;
-      return err(hint === undefined ? detail : `${detail} ${hint}`);
-    },
+    asOwner: ownerOf(api, 'init = "auto"'),
   });
+}
+
+/** Sends requests to the member's own API, with all rights. @param reason for the audit trail. */
+export function ownerOf(api: Api, reason: string): FounderOptions["asOwner"] {
+  return async (method, path, body) => {
+    const request = new Request(`http://localhost${path}`, {
+      method,
+      headers: { "content-type": "application/json", "x-reason": reason },
+      body: body === undefined ? null : JSON.stringify(body),
+    });
+    const response = await api.handle(request, "local");
+    const answer = parseJson(await response.text());
+    if (response.ok) return ok(answer as Readonly<Record<string, unknown>>);
+    const { detail, hint } = answer as ProblemDocument;
+    return err(hint === undefined ? detail : `${detail} ${hint}`);
+  };
 }

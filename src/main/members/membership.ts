@@ -130,7 +130,8 @@ export async function joinCluster(
   return ok({ memberId, readyFromIndex: promotableFrom, recoveryEpoch, told, store });
 }
 
-function storeOnce(
+/** Does nothing if it has succeeded before. */
+export function storeOnce(
   { dataDir }: MemberConfig,
   memberId: MemberId,
   tls: Omit<MemberTls, "revocationsPem">,
@@ -221,7 +222,8 @@ export function namedAddressesOf(config: MemberConfig): Partial<MemberAddresses>
   };
 }
 
-function asMember(config: MemberConfig, id: MemberId): Member {
+/** This host, as its file describes it. */
+export function asMember(config: MemberConfig, id: MemberId): Member {
   return {
     id,
     name: config.name,

@@ -207,7 +207,7 @@ function recoveryOf(
 }
 
 /** What a backup holds, read through a store of its own that is gone afterwards. */
-function readBackup(file: string): ClusterState | null {
+export function readBackup(file: string): ClusterState | null {
   const directory = mkdtempSync(join(tmpdir(), "guacamole-restore-"));
   try {
     const { state } = restoreGroup({

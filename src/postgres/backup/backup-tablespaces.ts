@@ -17,6 +17,9 @@ export const TABLESPACE_MAP = "tablespace_map";
 /** It has the form of `tablespace_map`, which PostgreSQL must not find. */
 const HOMES = join(TABLESPACES, "homes");
 
+/** In the same form, beside the cluster state: pgBackRest restores no `tablespace_map`, and a new host has no data that says it. */
+export const NOTED_HOMES = "guacamole-state.homes";
+
 /** Directories of tablespaces, by their OIDs. */
 export type Locations = ReadonlyMap<string, string>;
 
@@ -48,12 +51,22 @@ export async function encloseTablespaces(backup: string, locations: Locations): 
     if (location === undefined) throw new Error(`tablespace ${oid} was created while the backup began`);
     await rm(join(links, oid));
     await symlink(join("..", TABLESPACES, oid), join(links, oid));
-    lines.push(`${oid} ${homeOf(location).replace(/[\\\r\n]/g, "\\$&")}\n`);
+    lines.push(homeLine(oid, location));
   }
   if (lines.length === 0) return;
   await writeFile(join(backup, HOMES), lines.join(""));
   await chmod(join(backup, HOMES), 0o640);
   for (const path of [links, join(backup, HOMES), join(backup, TABLESPACES)]) await syncPath(path);
+}
+
+/** One line of such a file. */
+export function homeLine(oid: string, location: string): string {
+  return `${oid} ${homeOf(location).replace(/[\\\r\n]/g, "\\$&")}\n`;
+}
+
+/** As they were just before the backup began, so it may lack one of them. */
+export function notedHomes(backup: string): Locations {
+  return new Map(readMap(join(backup, NOTED_HOMES)));
 }
 
 /** Where a backup says that its tablespaces belong. One of another tool may say nothing. */

@@ -16,6 +16,8 @@ export const ANNOTATION = {
   operation: "guacamole-operation",
   /** OIDs with commas between them, or `none`. `info` has them only for one backup at a time. */
   tablespaces: "guacamole-tablespaces",
+  /** As in `Backup`, with commas between them. It stays only if pgBackRest has said that it copied the file. */
+  stateKeys: "guacamole-state-keys",
 } as const;
 
 export const TYPE_OPTION: Readonly<Record<BackupType, string>> = {
@@ -172,6 +174,7 @@ function listed(tool: PgBackRest, { db }: InfoStanza, told: InfoBackup): readonl
   const lsn = parseLsn(told.lsn?.stop ?? "");
   const timeline: TimelineId = timelineOfWal(archive.stop);
   const system = db.find((each) => each.id === database.id && each["repo-key"] === tool.repository);
+  const stateKeys = annotation[ANNOTATION.stateKeys]?.split(",");
   const backup: Backup = {
     name: label,
     member: annotation[ANNOTATION.member] ?? "",
@@ -186,6 +189,7 @@ function listed(tool: PgBackRest, { db }: InfoStanza, told: InfoBackup): readonl
     type: told.type === "full" ? "full" : told.type === "diff" ? "differential" : "incremental",
     ...(prior === null ? {} : { prior }),
     command: restoreCommand(tool, label),
+    ...(stateKeys === undefined ? {} : { stateKeys }),
   };
   const noted = annotation[ANNOTATION.tablespaces]?.split(",").filter((oid) => oid !== "none");
   const detailed = told.tablespace === undefined ? null : (told.tablespace ?? []).map(({ oid }) => `${oid}`);

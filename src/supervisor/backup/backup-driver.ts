@@ -1,8 +1,10 @@
 /** What the supervisor needs of a tool for backups. */
+
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import type { Backup, BackupProgress } from "../../cluster/backup/backup.ts";
 import type { BackupType } from "../../cluster/backup/backup-tool.ts";
+import type { SealedState } from "../../cluster/backup/state-keys.ts";
 import type { ManagedSettings } from "../../cluster/managed-settings.ts";
 import type { Programs } from "../programs.ts";
 import type { StatePaths } from "../state-directory.ts";
@@ -35,6 +37,8 @@ export interface BackupJob {
   readonly operationId: string | undefined;
   /** The tool removes no old backups afterwards. */
   readonly keepsOld: boolean;
+  /** It lies in the data directory while the tool runs. */
+  readonly state?: SealedState | undefined;
   readonly server: Pick<ManagedSettings, "socketDirectory" | "port">;
   /** Whether the server still runs that ran at the request. */
   readonly isSameServer: () => boolean;

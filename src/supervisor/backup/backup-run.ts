@@ -4,6 +4,7 @@ import { DeadlineExceeded, within } from "../../base/within.ts";
 import type { BackupProgress } from "../../cluster/backup/backup.ts";
 import type { BackupDriver, BackupJob } from "./backup-driver.ts";
 import { whyNoRoom } from "./backup-room.ts";
+import { withStateFile } from "./state-file.ts";
 
 export type BackupOrder = Omit<BackupJob, "signal" | "onBegun" | "onProgress" | "keepRoomIn">;
 
@@ -100,9 +101,9 @@ export class BackupRun {
   }
 
   async #make(driver: BackupDriver, ready: Promise<void>): Promise<string> {
-    const { clock, log } = this.#order;
+    const { paths, state, clock, log } = this.#order;
     await ready;
-    return driver.make({
+    const job: BackupJob = {
       ...this.#order,
       signal: this.#stop.signal,
       onBegun: (name) => {
@@ -117,7 +118,8 @@ export class BackupRun {
       keepRoomIn: (directory) => {
         this.#guarded = directory;
       },
-    });
+    };
+    return withStateFile(paths.dataDirectory, state, () => driver.make(job));
   }
 
   async #watch(): Promise<void> {

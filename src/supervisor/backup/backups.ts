@@ -1,6 +1,7 @@
 /** Makes and lists backups with the host's tool. */
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
 import type { Backup, BackupReport } from "../../cluster/backup/backup.ts";
 import { type BackupTool, toolIn } from "../../cluster/backup/backup-tool.ts";
 import { endLeftProgram } from "../process/left-program.ts";
@@ -12,6 +13,7 @@ import type { BackupDriver, BackupJob } from "./backup-driver.ts";
 import { BackupRun } from "./backup-run.ts";
 import { basebackupDriver, removeLastIfUnfinished } from "./basebackup-driver.ts";
 import { pgbackrestDriver } from "./pgbackrest-driver.ts";
+import { removeStateFiles } from "./state-file.ts";
 
 export interface BackupsOptions {
   readonly paths: StatePaths;
@@ -58,6 +60,11 @@ export class Backups {
     const { paths, log } = this.#options;
     endLeftProgram(paths.backupProgramFile, log);
     this.#recovered = removeLastIfUnfinished(paths, log);
+    try {
+      removeStateFiles(paths.dataDirectory);
+    } catch (error) {
+      log.warn("supervisor.backup.not-removed", { problem: messageOf(error) });
+    }
   }
 
   async report(tool: BackupTool): Promise<BackupReport> {
@@ -135,6 +142,7 @@ export class Backups {
       type: question.type ?? "full",
       operationId,
       keepsOld: question.keepsOld === true,
+      state: question.state,
       server,
       isSameServer: () => serverPid() === pid,
     };

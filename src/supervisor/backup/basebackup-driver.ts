@@ -19,6 +19,7 @@ import { parseJson } from "../../base/nesting.ts";
 import { ok } from "../../base/result.ts";
 import type { Backup } from "../../cluster/backup/backup.ts";
 import type { PgBasebackup } from "../../cluster/backup/backup-tool.ts";
+import { stateKeysAmong } from "../../cluster/backup/state-keys.ts";
 import { syncPath, writeDurably } from "../../disk/durable-file.ts";
 import { readHead } from "../../disk/read-part.ts";
 import { readBackupEnd } from "../../postgres/backup/backup-manifest.ts";
@@ -170,6 +171,7 @@ async function readBackup(file: string, ownData: string): Promise<Backup | null>
     ];
     return {
       ...value,
+      ...stateKeysAmong(await namesIn(directory)),
       ...(end === null ? {} : { end }),
       ...(systemIdentifier === null ? {} : { systemIdentifier }),
       ...(ours.every((oid) => theirs.includes(oid)) ? {} : { lacksTablespace: true }),

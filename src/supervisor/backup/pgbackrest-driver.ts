@@ -3,6 +3,7 @@ import { basename } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import type { Backup } from "../../cluster/backup/backup.ts";
 import type { PgBackRest } from "../../cluster/backup/backup-tool.ts";
+import { stateFileName } from "../../cluster/backup/state-keys.ts";
 import {
   ANNOTATION,
   backupsInInfo,
@@ -118,6 +119,7 @@ function backupCommand(tool: PgBackRest, job: BackupJob): readonly string[] {
     [ANNOTATION.member, job.member],
     [ANNOTATION.tablespaces, tablespacesOf(job.paths.dataDirectory).join(",") || "none"],
     ...(job.operationId === undefined ? [] : [[ANNOTATION.operation, job.operationId]]),
+    ...(job.state === undefined ? [] : [[ANNOTATION.stateKeys, job.state.keyIds.join(",")]]),
   ];
   return pgbackrestCommand(
     tool,
@@ -140,6 +142,7 @@ async function make(named: PgBackRest, job: BackupJob): Promise<string> {
   job.onBegun(job.name);
   const fromMs = clock.wallMs();
   const said: { label?: string; percent?: number; startMs?: number; directory?: string } = {};
+  let uncopied = job.state === undefined ? null : stateFileName(job.state.keyIds);
   const ran = await runProgram({
     command: backupCommand(tool, job),
     directory: paths.stateDirectory,
@@ -154,6 +157,8 @@ async function make(named: PgBackRest, job: BackupJob): Promise<string> {
         job.keepRoomIn(directory);
       }
       if (/INFO: execute .*(backup.start|start.backup)/.test(line)) said.startMs = clock.wallMs();
+      if (uncopied !== null && line.includes("DETAIL: backup file") && line.includes(uncopied))
+        uncopied = null;
       const { percent } = Object.assign(said, parseBackupLine(line));
       job.onProgress({ doneBytes: null, totalBytes: null, ...(percent === undefined ? {} : { percent }) });
     },
@@ -167,6 +172,7 @@ async function make(named: PgBackRest, job: BackupJob): Promise<string> {
     if (said.directory !== undefined) await requireWritable(said.directory);
     throw new Error(ran.error.message);
   }
+  if (uncopied !== null && said.label !== undefined) await disownState(tool, job, said.label);
   const made = (await info(tool, paths.dataDirectory)).find(
     ({ backup }) => backup.name === said.label,
   )?.backup;
@@ -198,4 +204,13 @@ async function removeBroken(
     if (!(await run("repo-ls", `${backups}/${label}`)).includes("backup.manifest"))
       await run("--recurse", "repo-rm", `${backups}/${label}`);
   }
+}
+
+/** pgBackRest's own file may exclude the cluster state. The backup must not be listed with it then. */
+async function disownState(tool: PgBackRest, { paths, log }: BackupJob, label: string): Promise<void> {
+  log.error("backup.state-left-out", { why: `pgBackRest has not copied it into ${label}` });
+  const options = [`--set=${label}`, `--annotation=${ANNOTATION.stateKeys}=`, ...logOptions("off")];
+  await ask(pgbackrestCommand(tool, ...options, "annotate"), paths.dataDirectory).catch((error: unknown) => {
+    throw new Error(`${label} lacks the cluster state, but is listed with it: ${messageOf(error)}`);
+  });
 }

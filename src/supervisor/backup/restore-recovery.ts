@@ -1,4 +1,5 @@
 /** Recovers the copy of a backup, and compares the result with the request. */
+
 import { copyFileSync, existsSync, lstatSync, readlinkSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
@@ -15,6 +16,7 @@ import { newestHistory, readAncestors } from "../../postgres/wal/timeline-histor
 import { segmentName } from "../../postgres/wal/wal-segments.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { CommandFailed, type CopyOptions } from "./restore-copy.ts";
+import { removeStateFiles } from "./state-file.ts";
 
 /** How a backup is recovered, and what is to come of it. */
 export type HowToRecover = Pick<BackupRecovery, "target" | "restoreCommand"> &
@@ -51,6 +53,7 @@ export async function recoverCopy(
     throw new Error(
       `pg_wal leads to ${readlinkSync(wal)}, which is no WAL directory: it has no archive_status. Is its disk mounted?`,
     );
+  removeStateFiles(restoreDirectory);
   linkMapped(restoreDirectory);
   await cutLinks(restoreDirectory, dataDirectory);
   const read = await readControlData(binDirectory, restoreDirectory);

@@ -9,7 +9,12 @@ import { rm } from "node:fs/promises";
 import { isAbsolute, join } from "node:path";
 import type { Log } from "../../base/log.ts";
 import { syncDirectory, writeDurably } from "../../disk/durable-file.ts";
-import { locationsOf, recordedHomes, TABLESPACE_MAP } from "../../postgres/backup/backup-tablespaces.ts";
+import {
+  locationsOf,
+  notedHomes,
+  recordedHomes,
+  TABLESPACE_MAP,
+} from "../../postgres/backup/backup-tablespaces.ts";
 import { makeDataDirectory } from "../../postgres/data-files.ts";
 import {
   homeOf,
@@ -81,7 +86,8 @@ export function tablespacesIn(
     if (contents.length === 0 && !isWithin(source, backup)) throw refuse(`is missing in ${source}`);
     if (contents.some(hasLinks)) throw refuse("has links in it, so recovery would write outside its copy");
     const named = homeFor === undefined ? recorded.get(oid) : homeFor(oid);
-    return { oid, source, contents, home: chooseHome(oid, named, present.get(oid)) };
+    const known = present.get(oid) ?? notedHomes(backup).get(oid);
+    return { oid, source, contents, home: chooseHome(oid, named, known) };
   });
 }
 

@@ -35,6 +35,7 @@ import type { Programs } from "../programs.ts";
 import { removeData } from "../replication/clone-room.ts";
 import { RequestRefused } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
+import { LoneRestore } from "./lone-restore.ts";
 import { CommandFailed, copyBackup, removeCopy, requireFit } from "./restore-copy.ts";
 import { RestoreProgress } from "./restore-progress.ts";
 import { type HowToRecover, recoverCopy } from "./restore-recovery.ts";
@@ -85,6 +86,7 @@ export class Restoring {
   /** The present copy or recovery. It never rejects. */
   #work: Promise<void> = Promise.resolve();
   #progress: RestoreProgress | null = null;
+  #lone: LoneRestore | null = null;
   /** `begin` and `forget` take their time, and each has the copy to itself. */
   #isChanging = false;
 
@@ -217,6 +219,12 @@ export class Restoring {
     return { ...report, ...(isPassedOver ? over : {}), keptIn };
   }
 
+  /** @throws {RequestRefused} unless the last restore is one without a cluster. */
+  get lone(): LoneRestore {
+    if (this.#lone === null) throw new RequestRefused("unavailable", "the restore was interrupted");
+    return this.#lone;
+  }
+
   async begin(request: RestoreRequest): Promise<RestoreReport | null> {
     await this.#alone(() => this.#begin(request));
     return this.describe();
@@ -281,8 +289,11 @@ export class Restoring {
         `the data from before the last restore is still in ${this.#paths.beforeRestoreDirectory}: 'guacamole restore forget' removes it`,
       );
     this.#options.data.requireRenamable();
+    // A host without data has chosen the newest of its major versions.
+    if (request.loneBackup !== undefined && request.source.kind === "directory")
+      this.#options.installation.follow(request.source.value);
     await requireFit(this.#options, request);
-    const { target, source, history, operationId } = request;
+    const { target, source, history, operationId, loneBackup: backup } = request;
     if (this.#cancelled.has(operationId)) throw new RequestRefused("unavailable", CANCELLED.message);
     const kept: Kept = {
       phase: "copying",
@@ -293,12 +304,24 @@ export class Restoring {
       ...(source.kind === "directory" ? { backup: source.value } : {}),
       ...(history === undefined ? {} : { timeline: history.timeline }),
       ...(operationId === undefined ? {} : { operationId }),
+      ...(backup === undefined ? {} : { lone: { backup } }),
     };
     this.#keep(kept);
+    const lone = backup === undefined ? null : new LoneRestore(this.#options, request);
+    this.#lone = lone;
     this.#begun(kept, async (signal) => {
       this.#options.log.info("supervisor.restore.started", { target: `${target.kind} ${target.value}` });
       await copyBackup(this.#options, request.source, signal);
-      return this.#recover(kept, request, signal);
+      if (lone === null || backup === undefined) return this.#recover(kept, request, signal);
+      const { reached, missing, ...found } = await lone.recover(signal, () =>
+        this.#keep({ ...kept, phase: "recovering" }),
+      );
+      return this.#recovered({
+        ...kept,
+        reached,
+        ...(missing === null ? {} : { missing }),
+        lone: { backup, found },
+      });
     });
   }
 

@@ -118,6 +118,11 @@ const HANDLERS: Handlers = {
     await rehearsing.stop("it has given way: a restore needs this host");
     return { restore: await restoring.begin(restore) };
   },
+  "read-sealed-state": async ({ restoring }) => ({ sealedState: await restoring.lone.sealedState() }),
+  "recover-lone": async ({ restoring }, { plan }) => {
+    restoring.lone.goOn(plan);
+    return {};
+  },
   "describe-restore": async ({ restoring }, { withOutput }) => ({
     restore: await restoring.describe(withOutput),
   }),

@@ -5,7 +5,8 @@ export class LineFraming {
 
   /** Returns the lines that `chunk` completes. @throws {Error} for a line that is too long to be valid. */
   push(chunk: Uint8Array): readonly string[] {
-    const lines = (this.#pending + this.#decoder.decode(chunk, { stream: true })).split("\n");
+    const lines = this.#decoder.decode(chunk, { stream: true }).split("\n");
+    lines[0] = `${this.#pending}${lines[0]}`;
     this.#pending = lines.pop() ?? "";
     if (this.#pending.length > MAX_LINE_CHARACTERS)
       throw new Error(`a line is longer than ${MAX_LINE_CHARACTERS} characters`);
@@ -13,4 +14,6 @@ export class LineFraming {
   }
 }
 
-const MAX_LINE_CHARACTERS = 1024 * 1024;
+/** The encrypted cluster state of a backup travels in one line. */
+export const SEALED_CHARACTERS_MAX = 32 * 2 ** 20;
+const MAX_LINE_CHARACTERS = SEALED_CHARACTERS_MAX + 2 ** 20;

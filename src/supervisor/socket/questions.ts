@@ -15,6 +15,7 @@ import type { RehearsalCheck } from "../../cluster/backup/backups-spec.ts";
 import type { RemovalStep, StepResult, StorageReport } from "../../cluster/backup/expiry.ts";
 import type { RehearsalReport } from "../../cluster/backup/rehearsal.ts";
 import type { RestoreReport } from "../../cluster/backup/restore.ts";
+import { keyIdsOfFile, type SealedState, stateFileName } from "../../cluster/backup/state-keys.ts";
 import type { Fork } from "../../cluster/failover/fork.ts";
 import type { AccessTrial } from "../../cluster/hba/access-trial.ts";
 import type { MachineFacts } from "../../cluster/parameters/machine-facts.ts";
@@ -96,6 +97,7 @@ const QUESTIONS = {
   // The answers have `backups`.
   "make-backup": {
     ...TOOL,
+    state: optional(sealedState),
     member: text,
     type: optional(backupType),
     operationId: optional(text),
@@ -127,6 +129,20 @@ const QUESTIONS = {
       replacedAtMs: optional(whole),
       operationId: optional(text),
       acceptsShorter: flag,
+      loneBackup: optional(text),
+    }),
+  },
+  /** Of a restore with `loneBackup`: the answer has `sealedState`. */
+  "read-sealed-state": {},
+  /** Lets such a restore recover its copy. */
+  "recover-lone": {
+    plan: object({
+      restoreCommand: text,
+      parameters,
+      systemIdentifier: text,
+      takenTimeline: timelineId,
+      timeline: optional(timelineId),
+      stateAtMs: whole,
     }),
   },
   "describe-restore": { withOutput: flag },
@@ -180,6 +196,8 @@ export interface Answers {
   readonly removal?: StepResult;
   readonly restore?: RestoreReport | null;
   readonly rehearsal?: RehearsalReport | null;
+  /** Null: the backup is still being copied. */
+  readonly sealedState?: string | null;
 }
 
 export type QuestionKind = keyof typeof QUESTIONS;
@@ -224,6 +242,12 @@ function backupTool(value: unknown, name: string): BackupTool {
   if (kind !== "pgbackrest") throw new Error(`${name} is of no known kind`);
   const fields = { program: text, stanza: text, configFile: orNull(text), repository: orNull(whole) };
   return { kind, ...object(fields)(value, name) };
+}
+
+function sealedState(value: unknown, name: string): SealedState {
+  const state = object({ keyIds: texts, text })(value, name);
+  if (keyIdsOfFile(stateFileName(state.keyIds)) === null) throw new Error(`${name} has no ids of keys`);
+  return state;
 }
 
 function backupType(value: unknown, name: string): BackupType {

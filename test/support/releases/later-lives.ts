@@ -36,6 +36,7 @@ export function livesOfLevel5(): Readonly<Record<string, Life>> {
 export function livesOfLevel6(): Readonly<Record<string, Life>> {
   return {
     "going-on": goingOnLife(),
+    "from-backup": fromBackupLife(),
     restore: restoreLife(),
     schedule: scheduleLife(),
     window: windowLife(),
@@ -130,6 +131,19 @@ function goingOnLife(): Life {
     { kind: "raise-feature-level", level: 6 },
     { kind: "recover-group", clusterId, memberId: id(1), makePrimary: false, epoch: epoch(5_000) },
     { ...appointed(1, 4_999, []), continues } as Change,
+  );
+}
+
+function fromBackupLife(): Life {
+  const clusterId = "33333333-3333-4333-8333-333333333333" as ClusterId;
+  const newcomer = {
+    member: { ...member(4), name: "m1" },
+    history: { timeline: timeline(3), ancestors: [] },
+  };
+  return threeMembers().leader(
+    promoted(1),
+    { kind: "raise-feature-level", level: 6 },
+    { kind: "recover-group", clusterId, memberId: id(4), makePrimary: true, epoch: epoch(5_000), newcomer },
   );
 }
 

@@ -167,7 +167,9 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     ...["set-back-data", "recover-group", "wal-gone", "other-disks", "accepted-loss", "late-data"],
   ),
   backups: lives(
+    "lost-cluster",
     "retention",
+    "lost-archive",
     "backup-types",
     "rehearsals",
     "rehearsal-safety",
@@ -213,6 +215,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
       "backup-schedule",
       "backup-retention",
       "rehearsals",
+      "lost-cluster",
       "pgbackrest",
       "lone-member",
       "replication",

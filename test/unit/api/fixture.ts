@@ -326,6 +326,10 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
           promotableFrom: 7 as LogIndex,
           recoveryEpoch: 0,
         }),
+      fromBackup: {
+        begin: () => ok({ progress: "looking for the backup", failure: null, result: null }),
+        show: () => ({ progress: "looking for the backup", failure: null, result: null }),
+      },
       answerDiscovery: async (question) => (question === "sealed" ? "answered" : null),
       succeedAuthority: async () => NEXT_AUTHORITY,
       measureHost: async () => ({ disks: [], slots: [], lastBackupAtMs: null, ageBeyondMs: () => 0 }),

@@ -19,6 +19,7 @@ const witness: CalledMember = {
   retention: null,
   rehearsalDir: null,
   hasRetention: () => false,
+  sealState: async () => ({}),
   supportFile: async (name) => ({ name, state: "none", text: "", note: null }),
 };
 const ask = askFrom({ call: (_to, method, request) => answerMember(witness, method, request) }, witness);

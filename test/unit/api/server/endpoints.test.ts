@@ -31,6 +31,7 @@ test("only these writes are actions, which see to a repeated request themselves"
     "POST /v1/form",
     "POST /v1/join",
     "POST /v1/members/join",
+    "POST /v1/recover",
   ]);
 });
 

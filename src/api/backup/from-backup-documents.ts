@@ -1,0 +1,66 @@
+/** A new cluster from a backup. */
+import type { Static } from "@sinclair/typebox";
+import { t } from "elysia";
+import { KEYS_MAX } from "../../cluster/backup/state-keys.ts";
+import { closed, instant, ONE_LINE, orNull } from "../http/schema.ts";
+import { RestoreRequestSchema } from "./restore-documents.ts";
+
+const line = (description: string) => t.String({ maxLength: 2_000, pattern: ONE_LINE, description });
+
+export const FromBackupRequestSchema = t.Object(
+  {
+    keys: t.Array(t.String({ maxLength: 200 }), {
+      minItems: 1,
+      maxItems: KEYS_MAX,
+      description: "Secret keys of `guacamole backup key create`. They are not stored",
+    }),
+    backup: t.Optional(line("Its name. Default: the newest that ended before the target")),
+    to: RestoreRequestSchema.properties.to,
+    timeline: t.Optional(
+      t.Integer({ minimum: 1, maximum: 2 ** 32 - 1, description: "Default: the newest of the archive" }),
+    ),
+    restoreCommand: t.Optional(line("For this recovery, in place of the spec's `restore_command`")),
+    acceptShorter: t.Optional(t.Literal(true, { description: "Also if WAL is seen to be missing" })),
+    ignoredAddresses: t.Optional(
+      t.Array(line("host:port"), {
+        maxItems: 64,
+        description: "Of former members, where something else answers now",
+      }),
+    ),
+  },
+  { ...closed, title: "FromBackupRequest", examples: [{ keys: ["gcm_backup_secret.…"] }] },
+);
+
+const NewClusterSchema = t.Object({
+  cluster: t.String(),
+  member: t.String({ description: "It was seen to accept writes" }),
+  backup: t.String(),
+  stateAt: instant,
+  caFingerprint: t.String(),
+  timeline: t.Number({ description: "The timeline of the archive that recovery followed" }),
+  reached: t.String({ description: "Where recovery ended, in PostgreSQL's words" }),
+  endLsn: t.String(),
+  missing: orNull(t.String({ description: "What was seen to be missing, and accepted" })),
+  notes: t.Array(t.String(), { description: "What cannot be known, and what is left to do" }),
+  formerMembers: t.Array(t.String()),
+  joinsByItself: t.Boolean({ description: 'This host has `init = "auto"`' }),
+});
+
+export const FromBackupSchema = t.Object(
+  {
+    progress: t.String(),
+    failure: orNull(
+      t.Object({
+        message: t.String(),
+        hint: orNull(t.String()),
+        output: t.String({ description: "What the failed command printed" }),
+      }),
+    ),
+    result: orNull(NewClusterSchema),
+  },
+  { title: "FromBackup", description: "It runs while `failure` and `result` are null" },
+);
+
+export type FromBackupBody = Static<typeof FromBackupRequestSchema>;
+export type FromBackupDocument = Static<typeof FromBackupSchema>;
+export type NewClusterDocument = Static<typeof NewClusterSchema>;

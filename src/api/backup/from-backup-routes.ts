@@ -1,0 +1,40 @@
+/** A new cluster from a backup, on a host that belongs to none. Like `form`, only over the Unix socket. */
+import { action, plain } from "../http/endpoint.ts";
+import { ApiProblem, refusalProblem } from "../http/problem.ts";
+import { FromBackupRequestSchema, FromBackupSchema } from "./from-backup-documents.ts";
+import { aimOf } from "./restore-request.ts";
+
+export const fromBackupRoutes = [
+  action("POST /v1/recover", {
+    scope: "local",
+    group: "setup",
+    summary: "Make a new cluster from a backup, after the loss of all hosts",
+    description:
+      "The member must belong to no cluster, and have no data. The same request joins the work that runs, or continues it.",
+    body: FromBackupRequestSchema,
+    answers: { 202: FromBackupSchema },
+    takesKey: false,
+    async run({ ports, body }) {
+      const aim = aimOf(body.to === undefined ? { latest: true } : { to: body.to }, ports.clock.wallMs());
+      const begun = ports.fromBackup.begin(body, aim);
+      if (!begun.ok) throw refusalProblem(begun.error);
+      return begun.value;
+    },
+  }),
+  plain("GET /v1/recover", {
+    scope: "local",
+    group: "setup",
+    summary: "Show how far the new cluster from a backup is",
+    answers: { 200: FromBackupSchema },
+    handle({ ports }) {
+      const shown = ports.fromBackup.show();
+      if (shown !== null) return shown;
+      throw new ApiProblem({
+        status: 404,
+        code: "operation-unknown",
+        detail: "No recovery from a backup was begun since guacamole started on this host.",
+        hint: "Run 'guacamole recover from-backup' again.",
+      });
+    },
+  }),
+];

@@ -1,0 +1,77 @@
+/** Encrypts the cluster state for the owner's public keys: a JWE (RFC 7516) with X25519 and AES-256-GCM. No host has a key that opens it. */
+import { gunzipSync, gzipSync } from "node:zlib";
+import { exportJWK, GeneralEncrypt, type GeneralJWE, generalDecrypt, generateKeyPair, importJWK } from "jose";
+import { messageOf } from "../../base/message-of.ts";
+import { parseJson } from "../../base/nesting.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import { keyIdOf, PUBLIC_KEY_PREFIX, type SealedState } from "../../cluster/backup/state-keys.ts";
+
+const ALGORITHM = "ECDH-ES+A256KW";
+const ENCRYPTION = "A256GCM";
+const CURVE = { kty: "OKP", crv: "X25519" } as const;
+const SECRET_PREFIX = "gcm_backup_secret.";
+/** It has the public half first. */
+export const SECRET_KEY = /^gcm_backup_secret\.([0-9a-f]{64})\.([0-9a-f]{64})$/;
+/** A forged file must not fill the memory. */
+const STATE_BYTES_MAX = 256 * 2 ** 20;
+
+export interface OpenedState {
+  /** As `guacamole backup-state` saves it. */
+  readonly snapshot: Uint8Array;
+  readonly sealedAtMs: number;
+}
+
+/** @returns the secret key, as text. */
+export async function createSecretKey(): Promise<string> {
+  const { privateKey } = await generateKeyPair(ALGORITHM, { crv: CURVE.crv, extractable: true });
+  const { x = "", d = "" } = await exportJWK(privateKey);
+  return `${SECRET_PREFIX}${[x, d].map((part) => Buffer.from(part, "base64url").toString("hex")).join(".")}`;
+}
+
+/** As it stands in the spec. */
+export function publicKeyOf(secretKey: string): string {
+  return `${PUBLIC_KEY_PREFIX}${SECRET_KEY.exec(secretKey)?.[1]}`;
+}
+
+/** Each of the keys opens it alone. @throws {Error} for a key that is no point of the curve. */
+export async function sealState(
+  { snapshot, sealedAtMs }: OpenedState,
+  publicKeys: readonly string[],
+): Promise<SealedState> {
+  const sealing = new GeneralEncrypt(gzipSync(snapshot)).setProtectedHeader({ enc: ENCRYPTION, sealedAtMs });
+  for (const publicKey of publicKeys) {
+    const x = base64Of(publicKey.slice(PUBLIC_KEY_PREFIX.length));
+    sealing
+      .addRecipient(await importJWK({ ...CURVE, x }, ALGORITHM))
+      .setUnprotectedHeader({ alg: ALGORITHM, kid: keyIdOf(publicKey) });
+  }
+  return { keyIds: publicKeys.map(keyIdOf), text: JSON.stringify(await sealing.encrypt()) };
+}
+
+/** The error is the library's: the key is another, or the file is damaged. */
+export async function openState(text: string, secretKey: string): Promise<Result<OpenedState, string>> {
+  const [, x = "", d = ""] = SECRET_KEY.exec(secretKey) ?? [];
+  try {
+    const key = await importJWK({ ...CURVE, x: base64Of(x), d: base64Of(d) }, ALGORITHM);
+    const { plaintext, protectedHeader } = await generalDecrypt(parseJson(text) as GeneralJWE, key, {
+      keyManagementAlgorithms: [ALGORITHM],
+      contentEncryptionAlgorithms: [ENCRYPTION],
+    });
+    const snapshot = gunzipSync(plaintext, { maxOutputLength: STATE_BYTES_MAX });
+    return ok({ snapshot, sealedAtMs: Math.floor(Number(protectedHeader?.["sealedAtMs"] ?? 0)) });
+  } catch (error) {
+    return err(messageOf(error));
+  }
+}
+
+/** Whether its two halves belong together. A key that was typed from paper may have a wrong digit. */
+export async function isWholeKey(secretKey: string): Promise<boolean> {
+  const sealed = await sealState({ snapshot: new Uint8Array(), sealedAtMs: 0 }, [
+    publicKeyOf(secretKey),
+  ]).catch(() => null);
+  return sealed !== null && (await openState(sealed.text, secretKey)).ok;
+}
+
+function base64Of(hex: string): string {
+  return Buffer.from(hex, "hex").toString("base64url");
+}

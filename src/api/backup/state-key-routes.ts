@@ -1,0 +1,92 @@
+/** The public keys for which each backup has the cluster state. */
+import { t } from "elysia";
+import { KEYS_MAX, keyIdOf } from "../../cluster/backup/state-keys.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
+import { ApiProblem } from "../http/problem.ts";
+import { closed, EmptyRequestSchema } from "../http/schema.ts";
+import { contradiction } from "../spec/section.ts";
+import { changeSections } from "../spec/validate-spec.ts";
+import type { Warning } from "../status/warning.ts";
+import { PublicKeySchema } from "./backups-section.ts";
+
+const KeysSchema = t.Array(t.Object({ id: t.String(), publicKey: t.String() }, { title: "BackupKey" }));
+
+export const stateKeyRoutes = [
+  read("GET /v1/backups/keys", {
+    scope: "viewer",
+    group: "backups",
+    summary: "List the public keys for which new backups have the cluster state",
+    answers: { 200: KeysSchema },
+    show: describeKeys,
+  }),
+  specChange("POST /v1/backups/keys", {
+    scope: "admin",
+    group: "backups",
+    summary: "Add a public key for the cluster state in backups",
+    description: "Whoever has its secret key can read the key of the cluster's CA from every later backup.",
+    body: t.Object(
+      { publicKey: PublicKeySchema },
+      { ...closed, title: "AddBackupKey", examples: [{ publicKey: `gcm_backup_public.${"09".repeat(32)}` }] },
+    ),
+    answers: { 200: KeysSchema },
+    change(call) {
+      const [keys, { publicKey }] = [keysOf(call.state), call.body];
+      if (keys.includes(publicKey)) return { change: null };
+      if (keys.length >= KEYS_MAX)
+        throw contradiction(
+          "publicKey",
+          `the cluster has ${KEYS_MAX} keys, which is the limit: remove one first`,
+        );
+      return changeKeys(call, [...keys, publicKey]);
+    },
+    show: describeKeys,
+  }),
+  specChange("DELETE /v1/backups/keys/:id", {
+    scope: "admin",
+    group: "backups",
+    summary: "Encrypt no further backup for a key",
+    description: "The backups that exist do not change: this key still opens them.",
+    params: { id: t.String({ maxLength: 64, description: "The key's id" }) },
+    body: EmptyRequestSchema,
+    answers: { 200: KeysSchema },
+    change(call) {
+      const keys = keysOf(call.state);
+      const left = keys.filter((each) => keyIdOf(each) !== call.params.id);
+      if (left.length < keys.length) return changeKeys(call, left);
+      throw new ApiProblem({
+        status: 404,
+        code: "backup-key-unknown",
+        detail: "The spec has no key with this id.",
+        hint: "'guacamole backup key list' shows the keys.",
+      });
+    },
+    show: describeKeys,
+  }),
+];
+
+/** Whoever schedules backups expects them to bring the cluster back. */
+export function describeMissingKey({ state }: { readonly state: ClusterState }): Warning[] {
+  if (state.spec.backups?.schedule === undefined || keysOf(state).length > 0) return [];
+  return [
+    {
+      code: "backup-key-missing",
+      text: "Scheduled backups lack the cluster state, because there is no key to encrypt it. After the loss of all hosts, the spec, the tokens and the CA would be gone.",
+      hint: "Run 'guacamole backup key create FILE', and keep that file away from the hosts and the backups.",
+    },
+  ];
+}
+
+function keysOf({ spec }: ClusterState): readonly string[] {
+  return spec.backups?.publicKeys ?? [];
+}
+
+function describeKeys({ state }: { readonly state: ClusterState }) {
+  return keysOf(state).map((publicKey) => ({ id: keyIdOf(publicKey), publicKey }));
+}
+
+function changeKeys(call: ClusterCall, publicKeys: readonly string[]) {
+  const { publicKeys: _before, ...others } = call.state.spec.backups ?? {};
+  const backups = publicKeys.length === 0 ? others : { ...others, publicKeys };
+  return changeSections(call, { backups: Object.keys(backups).length === 0 ? null : backups });
+}

@@ -1,0 +1,126 @@
+import type { FromBackupDocument, NewClusterDocument } from "../../api/backup/from-backup-documents.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { resolveConnection } from "../client/connection.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { renderLines } from "../client/render-table.ts";
+import type { Client } from "../client/typed-client.ts";
+import { pause } from "../client/wait.ts";
+import { joinCommandOf } from "../members/member-commands.ts";
+import { readKeyFile } from "./key-file.ts";
+import { parseTimeline } from "./restore-commands.ts";
+
+const POLL_MS = 250;
+const PROGRESS_MS = 5_000;
+const ANSWER_MS = 30_000;
+const AGAIN = "Run the same command again.";
+
+/** `guacamole recover from-backup` */
+export function fromBackupCommand(ports: CliPorts) {
+  return clientCommand("from-backup")
+    .summary("make a new cluster from a backup, after the loss of all hosts")
+    .description(
+      "Makes this host the primary of a new cluster, with the data, the spec, the tokens and the CA of a backup. guacamole must run here, without a cluster and without PostgreSQL's data, and its guacamole.toml must say where the backups are. Prints the commands with which other hosts join. After Ctrl-C or a crash, run it again.",
+    )
+    .requiredOption("--key <file>", "the file of 'guacamole backup key create'; - for standard input")
+    .option("--backup <name>", "the backup (default: the newest that ended before the target)")
+    .option(
+      "--to <time>",
+      "recover to this time, UTC unless it names a zone (default: the end of the archive)",
+    )
+    .option("--timeline <number>", "follow this timeline (default: the newest of the archive)", parseTimeline)
+    .option("--restore-command <command>", "fetch WAL with this command (default: the spec's in the backup)")
+    .option("--accept-shorter", "go on if the archive has a gap, or ends before the target")
+    .option(
+      "--ignore-address <host:port...>",
+      "a former member's address at which something else answers now",
+    )
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole recover from-backup --key orders.key\n  guacamole recover from-backup --key orders.key --to '2027-01-31 14:03'",
+    )
+    .action(async (options) => {
+      const keys = [...(await readKeyFile(options.key))];
+      const { targets } = await resolveConnection(ports, options);
+      if (targets.some(({ kind }) => kind !== "unix"))
+        throw new CliError(
+          EXIT.usage,
+          "the key is not sent over the network",
+          "Run this on the new host itself, without an endpoint.",
+        );
+      const client = await openClient(ports, options);
+      const {
+        backup,
+        to,
+        timeline,
+        restoreCommand,
+        acceptShorter,
+        ignoreAddress: ignoredAddresses,
+      } = options;
+      await client.post("/v1/recover", {
+        body: { keys, backup, to, timeline, restoreCommand, acceptShorter, ignoredAddresses },
+        takesKey: false,
+      });
+      const made = await untilMade(ports, client);
+      const joinCommands: string[] = [];
+      try {
+        for (const _other of made.joinsByItself ? [] : made.formerMembers.slice(1))
+          joinCommands.push(joinCommandOf(await client.post("/v1/members", { takesKey: false })));
+      } finally {
+        // Where recovery ended is told only once.
+        printResult(ports, options.output, { ...made, joinCommands }, renderNewCluster);
+      }
+    });
+}
+
+async function untilMade(ports: CliPorts, client: Client): Promise<NewClusterDocument> {
+  let shown = { progress: "", atMs: 0 };
+  const stepOf = (progress: string) => progress.split(":")[0];
+  while (true) {
+    const { progress, failure, result } = await client.transport
+      .get<FromBackupDocument>("/v1/recover", ANSWER_MS)
+      .catch((error: unknown) => {
+        if (!(error instanceof CliError)) throw error;
+        throw new CliError(
+          EXIT.unknown,
+          `The recovery can no longer be followed: ${error.message}`,
+          `When guacamole runs here: ${AGAIN}`,
+        );
+      });
+    if (result !== null) return result;
+    if (failure !== null) {
+      const said = failure.output.split("\n").filter((line) => line.trim() !== "");
+      const lines = said.map((line) => `the command said: ${line}`);
+      throw new CliError(EXIT.failed, failure.message, failure.hint, null, lines);
+    }
+    const nowMs = ports.clock.nowMs();
+    const isDue = stepOf(progress) !== stepOf(shown.progress) || nowMs - shown.atMs >= PROGRESS_MS;
+    if (progress !== shown.progress && isDue) {
+      ports.terminal.err(renderLines([progress]));
+      shown = { progress, atMs: nowMs };
+    }
+    if (!(await pause(ports, POLL_MS)))
+      throw new CliError(EXIT.unknown, "The recovery goes on, but this command no longer follows it.", AGAIN);
+  }
+}
+
+function renderNewCluster(made: NewClusterDocument & { readonly joinCommands: readonly string[] }): string {
+  const joining = made.joinsByItself
+    ? ['The other hosts join by themselves (init = "auto").']
+    : [
+        `Its members were ${made.formerMembers.join(", ")}. On each further host, start guacamole and run a command of 'guacamole member add'${made.joinCommands.length === 0 ? "." : ", such as one of these:"}`,
+        ...made.joinCommands.map((command) => `  ${command}`),
+      ];
+  return renderLines([
+    `The cluster '${made.cluster}' is back: ${made.member} is primary, and accepts writes.`,
+    "",
+    `  backup   ${made.backup}`,
+    `  data     up to ${made.endLsn}, along timeline ${made.timeline}: ${made.reached}`,
+    `  CA       ${made.caFingerprint}`,
+    "",
+    ...(made.missing === null ? [] : [`Data is missing: ${made.missing}.`]),
+    ...made.notes,
+    "",
+    ...joining,
+  ]);
+}

@@ -1,0 +1,157 @@
+import { Command } from "@commander-js/extra-typings";
+import { createSecretKey, publicKeyOf } from "../../api/backup/sealed-state.ts";
+import { keyIdOf } from "../../cluster/backup/state-keys.ts";
+import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { renderLines, renderTable } from "../client/render-table.ts";
+import type { Client } from "../client/typed-client.ts";
+import { readKeyFile, writeKeyFile } from "./key-file.ts";
+
+/** The keys of the spec, and those that only existing backups have. */
+interface KeyUse {
+  readonly keys: readonly {
+    readonly id: string;
+    readonly isInSpec: boolean;
+    /** The backups that it opens, oldest first. */
+    readonly backups: readonly string[];
+    /** Those that no key of the spec opens. */
+    readonly stranded: readonly string[];
+  }[];
+  /** Why the backups may not all be known. */
+  readonly problems: readonly string[];
+}
+
+/** `guacamole backup key` */
+export function keyCommand(ports: CliPorts) {
+  return new Command("key")
+    .summary("keys for the cluster state in backups")
+    .description(
+      "With a key, each backup has the cluster state, encrypted: spec, tokens and CA. 'guacamole recover from-backup' needs it after the loss of all hosts.",
+    )
+    .addCommand(createCommand(ports))
+    .addCommand(listCommand(ports))
+    .addCommand(checkCommand(ports))
+    .addCommand(removeCommand(ports));
+}
+
+function createCommand(ports: CliPorts) {
+  return clientCommand("create")
+    .summary("create a key, and encrypt later backups' state for it")
+    .description(
+      "Writes a new secret key to a file, and adds its public key to the spec. The cluster never gets the secret key. Keys that the spec has stay.",
+    )
+    .argument("<file>", "the file to write; it must not exist, and only its owner can read it")
+    .addHelpText("after", "\nExample:\n  guacamole backup key create orders.key")
+    .action(async (file, options) => {
+      if (file === "-") throw new CliError(EXIT.usage, "the key is written only to a file: name one");
+      const client = await openClient(ports, options);
+      const { name } = await client.get("/v1/cluster");
+      const secretKey = await createSecretKey();
+      const publicKey = publicKeyOf(secretKey);
+      const id = keyIdOf(publicKey);
+      await writeKeyFile(file, secretKey, name);
+      await client.post("/v1/backups/keys", { body: { publicKey } }).catch((error: unknown) => {
+        // The change may have been committed all the same.
+        ports.terminal.err(
+          `${file} is kept. Remove it unless 'guacamole backup key list' shows the key ${id}.\n`,
+        );
+        throw error;
+      });
+      printResult(ports, options.output, { id, publicKey, file }, () =>
+        renderLines([
+          `${file} has the secret key ${id}. Move it away from the hosts and the backups: it cannot be made again.`,
+          "Only backups from now on have the cluster state for this key: 'guacamole backup create' makes one.",
+          "If you keep the spec in a file, add this to backups.publicKeys there:",
+          `  ${publicKey}`,
+        ]),
+      );
+    });
+}
+
+function listCommand(ports: CliPorts) {
+  return clientCommand("list")
+    .summary("list keys, and the backups that each opens")
+    .description("Lists the keys of the spec, and former keys that existing backups still need.")
+    .addHelpText("after", "\nExample:\n  guacamole backup key list")
+    .action((options) => askAndPrint(ports, options, readUse, renderUse));
+}
+
+function checkCommand(ports: CliPorts) {
+  return clientCommand("check")
+    .summary("check that a key file fits the newest backup")
+    .description(
+      "Checks that a key file is intact, and that the newest backup has the cluster state for its key. The file is not sent anywhere. Exit code 5 means that it does not fit.",
+    )
+    .argument("<file>", "the key file; - for standard input")
+    .addHelpText("after", "\nExample:\n  guacamole backup key check orders.key")
+    .action(async (file, options) => {
+      const ids = (await readKeyFile(file)).map((key) => keyIdOf(publicKeyOf(key)));
+      const newest = (await (await openClient(ports, options)).get("/v1/backups")).backups.at(-1);
+      const id = ids.find((each) => newest?.stateKeys?.includes(each));
+      if (newest === undefined || id === undefined)
+        throw new CliError(
+          EXIT.failed,
+          `${newest === undefined ? "No backup" : `The newest backup, ${newest.name},`} has ${newest === undefined ? "the" : "no"} cluster state for the key ${ids.join(" or ")}.`,
+          "'guacamole backup key list' shows the keys. If the spec has this one, run 'guacamole backup create'.",
+        );
+      const fit = { id, backup: newest.name };
+      printResult(ports, options.output, fit, () => `The key ${id} is intact, and fits ${newest.name}.\n`);
+    });
+}
+
+function removeCommand(ports: CliPorts) {
+  return clientCommand("remove")
+    .summary("encrypt no further backup's state for a key")
+    .description(
+      "Removes a public key from the spec. The backups that exist do not change: the key still opens them.",
+    )
+    .argument("<id>", "the key's id, as 'guacamole backup key list' shows it")
+    .addHelpText("after", "\nExample:\n  guacamole backup key remove 3f9c2a71be04")
+    .action(async (id, options) => {
+      const client = await openClient(ports, options);
+      await client.delete("/v1/backups/keys/:id", { params: { id } });
+      printResult(ports, options.output, await readUse(client), renderUse);
+    });
+}
+
+async function readUse(client: Client): Promise<KeyUse> {
+  const inSpec = (await client.get("/v1/backups/keys")).map(({ id }) => id);
+  const { backups, problems } = await client.get("/v1/backups");
+  const ids = new Set([...inSpec, ...backups.flatMap(({ stateKeys = [] }) => stateKeys)]);
+  const keys = [...ids].map((id) => {
+    const opened = backups.filter(({ stateKeys }) => stateKeys?.includes(id));
+    const stranded = opened.filter(({ stateKeys }) => !stateKeys?.some((each) => inSpec.includes(each)));
+    return {
+      id,
+      isInSpec: inSpec.includes(id),
+      backups: opened.map(({ name }) => name),
+      stranded: stranded.map(({ name }) => name),
+    };
+  });
+  return { keys, problems: problems.map(({ member, problem }) => `${member}: ${problem}`) };
+}
+
+function renderUse({ keys, problems }: KeyUse): string {
+  const rows = keys.map(({ id, isInSpec, backups }) => [
+    id,
+    isInSpec ? "yes" : "no",
+    String(backups.length),
+    backups.at(-1) ?? "",
+  ]);
+  const notes = [
+    ...keys.flatMap(({ id, stranded }) =>
+      stranded.length === 0
+        ? []
+        : [
+            `Keep the file of ${id}: no key of the spec opens ${stranded.length} of its backups, the newest of them ${stranded.at(-1)}.`,
+          ],
+    ),
+    ...(keys.some(({ isInSpec }) => isInSpec)
+      ? []
+      : ["The spec has no key, so new backups lack the cluster state: 'guacamole backup key create FILE'."]),
+    ...problems,
+  ];
+  const table = rows.length === 0 ? "" : renderTable(["key", "in spec", "backups", "newest"], rows);
+  return `${table}${renderLines(notes)}`;
+}

@@ -1,0 +1,61 @@
+/** The file with the secret key for the cluster state in backups. */
+import { open, rm } from "node:fs/promises";
+import { dirname } from "node:path";
+import { isWholeKey, publicKeyOf, SECRET_KEY } from "../../api/backup/sealed-state.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { KEYS_MAX, keyIdOf, PUBLIC_KEY_PREFIX } from "../../cluster/backup/state-keys.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import { nameOfFile, readText } from "../client/read-text.ts";
+
+/** Never replaces a file. The key is on the disk when this returns. @throws {CliError} */
+export async function writeKeyFile(file: string, secretKey: string, cluster: string): Promise<void> {
+  const publicKey = publicKeyOf(secretKey);
+  const text = [
+    `# Secret key ${keyIdOf(publicKey)} for the backups of the guacamole cluster '${cluster}'.`,
+    "# Keep it away from the hosts and the backups. After the loss of all hosts: guacamole recover from-backup --key FILE",
+    `# ${publicKey}`,
+    secretKey,
+    "",
+  ].join("\n");
+  const handle = await open(file, "wx", 0o600).catch((error: unknown) => {
+    const exists = error instanceof Error && "code" in error && error.code === "EEXIST";
+    throw exists
+      ? new CliError(EXIT.usage, `${file} already exists`, "Choose another file: backups may need this one.")
+      : notWritten(file, error);
+  });
+  try {
+    await handle.writeFile(text);
+    await handle.sync();
+    const directory = await open(dirname(file), "r");
+    await directory.sync().finally(() => directory.close());
+  } catch (error) {
+    await rm(file, { force: true });
+    throw notWritten(file, error);
+  } finally {
+    await handle.close();
+  }
+}
+
+function notWritten(file: string, error: unknown): CliError {
+  return new CliError(EXIT.usage, `${file} cannot be written: ${messageOf(error)}`, "Nothing was changed.");
+}
+
+/** The secret keys in a file, or in several that were joined. No error shows any of its text. @throws {CliError} */
+export async function readKeyFile(file: string): Promise<readonly string[]> {
+  // It may come back from a mail, a password manager or paper: wrapped, indented, quoted, or in capitals.
+  const text = (await readText(file)).toLowerCase().replace(/\s+/g, "");
+  const found = [...new Set(text.match(/gcm_backup_secret\.(?:[0-9a-f]{64}\.[0-9a-f]{64})?/g) ?? [])];
+  const refuse = (why: string) =>
+    new CliError(
+      EXIT.usage,
+      `${nameOfFile(file)} ${why}`,
+      "Use the file that 'guacamole backup key create' wrote.",
+    );
+  if (found.length === 0)
+    throw refuse(text.includes(PUBLIC_KEY_PREFIX) ? "has only a public key" : "has no key for backups");
+  if (found.length > KEYS_MAX) throw refuse(`has more than ${KEYS_MAX} keys`);
+  for (const key of found)
+    if (!SECRET_KEY.test(key) || !(await isWholeKey(key)))
+      throw refuse("has a damaged key: a character is wrong or missing");
+  return found;
+}

@@ -1,0 +1,46 @@
+/** Chooses the backup and the key for a new cluster. Pure. */
+import { publicKeyOf } from "../../api/backup/sealed-state.ts";
+import { toInstant } from "../../api/http/instant.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import type { Backup, BackupReport } from "../../cluster/backup/backup.ts";
+import { type Aim, chooseBackup } from "../../cluster/backup/restore-plan.ts";
+import { keyIdOf } from "../../cluster/backup/state-keys.ts";
+
+/** An older backup has an older state, so only the operator chooses one. The error is one or more sentences. */
+export function chooseLostBackup(
+  { directory, backups }: Pick<BackupReport, "directory" | "backups">,
+  { keys, backup: name }: { readonly keys: readonly string[]; readonly backup?: string },
+  aim: Aim,
+): Result<{ readonly backup: Backup; readonly key: string }, string> {
+  const [oldest] = backups;
+  if (oldest === undefined)
+    return err(`There is no backup in ${directory}. Is that storage mounted, and the right one?`);
+  const named = backups.filter((each) => name === undefined || each.name === name);
+  if (named.length === 0)
+    return err(
+      `${directory} has no backup of that name. The newest are ${backups
+        .slice(-5)
+        .map((each) => each.name)
+        .join(", ")}.`,
+    );
+  const backup = chooseBackup(named, aim, undefined, null);
+  if (backup === null)
+    return err(
+      `No backup that fits ended before the target: ${named[0]?.name} ended at ${toInstant(named[0]?.endedAtMs ?? 0)}.`,
+    );
+  const idOf = (key: string) => keyIdOf(publicKeyOf(key));
+  const keyOf = ({ stateKeys = [] }: Backup) => keys.find((key) => stateKeys.includes(idOf(key)));
+  const key = keyOf(backup);
+  if (key !== undefined) return ok({ backup, key });
+  const needed = backup.stateKeys ?? [];
+  const why =
+    needed.length === 0
+      ? `The backup ${backup.name} has no cluster state.`
+      : `The backup ${backup.name} needs the key ${needed.join(" or ")}, and the file has ${keys.map(idOf).join(", ")}.`;
+  const other = chooseBackup(backups.filter(keyOf), aim, undefined, null);
+  return err(
+    other === null
+      ? `${why} This key opens no other backup either.`
+      : `${why} This key opens another one, with the state of its time: --backup ${other.name}`,
+  );
+}

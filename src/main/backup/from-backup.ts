@@ -1,0 +1,162 @@
+/**
+ * `guacamole recover from-backup`, as work of the member: it goes on without the command line.
+ *
+ * ```
+ *   copy ──> open the state ──> recover ──> store the state ──> adopt the data ──> writable
+ *   └──── a crash: from the beginning ────┘ └────────── a crash: from here ──────────┘
+ * ```
+ */
+import type {
+  FromBackupBody,
+  FromBackupDocument,
+  NewClusterDocument,
+} from "../../api/backup/from-backup-documents.ts";
+import type { Refusal } from "../../api/http/ports.ts";
+import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import type { Aim } from "../../cluster/backup/restore-plan.ts";
+import { endsFor } from "../../cluster/members/recover-group.ts";
+import type { Operation } from "../../cluster/state.ts";
+import type { FounderOptions } from "../../founding/founder.ts";
+import type { ControlPlane } from "../control-plane.ts";
+import type { MemberProcessOptions } from "../member-options.ts";
+import type { Enrolment } from "../members/enrolment.ts";
+import { refusal } from "../members/membership.ts";
+import { describeNewCluster } from "./describe-new-cluster.ts";
+import { askSupervisor, NotRecovered, recoverLost } from "./recover-lost.ts";
+
+const COMMAND = "guacamole recover from-backup";
+const POLL_MS = 200;
+const AGAIN = "Run the same command again: it continues.";
+
+export interface FromBackupHost {
+  readonly enrolment: Enrolment;
+  readonly isMember: () => boolean;
+  /** Null: it is starting, or belongs to no cluster. */
+  readonly plane: () => ControlPlane | null;
+  readonly asOwner: FounderOptions["asOwner"];
+}
+
+export class FromBackup {
+  readonly #options: MemberProcessOptions;
+  readonly #host: FromBackupHost;
+  #shown: FromBackupDocument | null = null;
+  /** Of the request whose work runs, or whose result nobody has seen. */
+  #key: string | null = null;
+
+  constructor(options: MemberProcessOptions, host: FromBackupHost) {
+    this.#options = options;
+    this.#host = host;
+  }
+
+  show(): FromBackupDocument | null {
+    if (this.#shown?.result != null) this.#key = null;
+    return this.#shown;
+  }
+
+  begin(body: FromBackupBody, aim: Aim): Result<FromBackupDocument, Refusal> {
+    // A hash, so that the secret keys are not kept.
+    const key = Bun.CryptoHasher.hash("sha256", JSON.stringify(body), "hex");
+    if (this.#shown !== null && this.#key === key) return ok(this.#shown);
+    if (this.#key !== null && this.#shown?.result === null) {
+      const hint =
+        "Run the command with the same options to follow it, or restart guacamole here to give it up.";
+      return err(
+        refusal(409, "operation-running", "A backup is being recovered here, with other options.", hint),
+      );
+    }
+    const begun = { progress: "looking for the backup", failure: null, result: null };
+    [this.#key, this.#shown] = [key, begun];
+    const { log } = this.#options;
+    this.#run(body, aim, key).then(
+      (result) => {
+        log.info("recover.done", { backup: result.backup, reached: result.reached, missing: result.missing });
+        this.#shown = { progress: "done", failure: null, result };
+      },
+      (error: unknown) => {
+        const { message, hint, output } =
+          error instanceof NotRecovered ? error : new NotRecovered(messageOf(error));
+        log.warn("recover.failed", { message });
+        [this.#key, this.#shown] = [
+          null,
+          { progress: "failed", failure: { message, hint, output }, result: null },
+        ];
+      },
+    );
+    return ok(begun);
+  }
+
+  #tell(progress: string): void {
+    this.#shown = { progress, failure: null, result: null };
+  }
+
+  async #run(body: FromBackupBody, aim: Aim, key: string): Promise<NewClusterDocument> {
+    const { enrolment, isMember, plane } = this.#host;
+    if (!isMember() || enrolment.isBegun) {
+      const onProgress = (clause: string) => this.#tell(clause);
+      const enrolled = await enrolment.enrol({
+        command: COMMAND,
+        key,
+        afterRestart: "the cluster exists then, the command continues all the same",
+        makeMembership: async () => ok(await recoverLost(this.#options, { body, aim, onProgress })),
+      });
+      if (!enrolled.ok) throw new NotRecovered(enrolled.error.message, enrolled.error.hint);
+    }
+    const started = plane();
+    if (started === null)
+      throw new NotRecovered("This member belongs to a cluster, and is starting.", "Try again in a moment.");
+    return this.#adopt(started, body);
+  }
+
+  async #adopt(
+    { supervisor, consensus, memberId }: ControlPlane,
+    body: FromBackupBody,
+  ): Promise<NewClusterDocument> {
+    const { config } = this.#options;
+    const seen = supervisor === null ? null : await askSupervisor(supervisor, { kind: "describe-restore" });
+    const { restore = null, look } = seen ?? {};
+    const { reign } = consensus.state;
+    // A copy that an interrupted run has left must never replace the data of a cluster that this host has joined since.
+    const isInPlace = restore?.phase === "in-place" || restore?.phase === "adopted";
+    const isAwaited =
+      reign !== null && endsFor(reign, memberId) && (isInPlace || look?.dataDirectory.kind === "absent");
+    if (supervisor === null || restore?.lone?.found === undefined || !(isAwaited || isInPlace))
+      throw new NotRecovered(
+        "This member belongs to a cluster already.",
+        "'guacamole status' shows it. 'guacamole restore' brings a living cluster's data back.",
+      );
+    if (isAwaited) {
+      this.#tell("starting PostgreSQL with the recovered data");
+      const adopted = await this.#host.asOwner("POST", "/v1/restore/adopt", { member: config.name });
+      if (!adopted.ok) throw new NotRecovered(adopted.error, AGAIN);
+    }
+    await this.#untilWritable();
+    const described = describeNewCluster(
+      config,
+      consensus.state,
+      restore,
+      { backup: restore.lone.backup, ...restore.lone.found },
+      body.restoreCommand,
+    );
+    // The operation is ended from the supervisor's record. Only that record goes: the host had no data before.
+    const isAdopting = ({ kind, status }: Operation) => kind === "restore-adopt" && status === "running";
+    while (consensus.state.operations.some(isAdopting)) await this.#options.clock.sleep(POLL_MS);
+    if (restore.keptIn === null) await askSupervisor(supervisor, { kind: "forget-restore" });
+    return described;
+  }
+
+  async #untilWritable(): Promise<void> {
+    while (true) {
+      const answer = await this.#host.asOwner("GET", "/v1/cluster");
+      const cluster = answer.ok ? (answer.value as ClusterDocument) : null;
+      if (cluster?.isWritable === true) return;
+      const own = cluster?.members.find(({ name }) => name === this.#options.config.name);
+      const why = answer.ok
+        ? [cluster?.writableReason, own?.detail].filter((each) => each != null)
+        : [answer.error];
+      this.#tell(`not writable yet: ${why.join("; ")}`);
+      await this.#options.clock.sleep(POLL_MS);
+    }
+  }
+}

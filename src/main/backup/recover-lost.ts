@@ -1,0 +1,202 @@
+/** The first half of a new cluster from a backup: everything before this host belongs to it. A failure leaves the host empty. */
+import type { FromBackupBody } from "../../api/backup/from-backup-documents.ts";
+import { openState } from "../../api/backup/sealed-state.ts";
+import { defined } from "../../base/assert.ts";
+import type { TimelineId } from "../../base/ids.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { restoreSourceOf } from "../../cluster/backup/backup.ts";
+import { toolFields } from "../../cluster/backup/backup-tool.ts";
+import { highestTimeline } from "../../cluster/backup/histories.ts";
+import type { RestoreReport } from "../../cluster/backup/restore.ts";
+import type { Aim } from "../../cluster/backup/restore-plan.ts";
+import { FEATURE_LEVEL } from "../../cluster/feature-level.ts";
+import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import type { SupervisorRequest } from "../../supervisor/socket/protocol.ts";
+import { linkSupervisor, supervisorStart } from "../local-postgres.ts";
+import type { MemberProcessOptions } from "../member-options.ts";
+import type { Membership } from "../members/membership.ts";
+import type { SupervisorLink } from "../supervisor-link.ts";
+import { chooseLostBackup } from "./choose-lost-backup.ts";
+import { membershipFrom, stateIn } from "./lost-state.ts";
+import { signsOfLife } from "./old-members.ts";
+
+/** Remote storage is slow to list, and a large copy slow to remove. */
+const ANSWER_MS = 600_000;
+const POLL_MS = 200;
+const OTHER_MAJOR =
+  "Install that version beside this one. If it lies elsewhere, name it as [postgres] bin-dir, end 'guacamole supervise' here, and restart guacamole.";
+
+/** The recovery cannot go on. */
+export class NotRecovered extends Error {
+  readonly hint: string | null;
+  /** What a command has printed. It may contain a key, so it is not logged. */
+  readonly output: string;
+
+  constructor(message: string, hint: string | null = null, output = "") {
+    super(message);
+    this.hint = hint;
+    this.output = output;
+  }
+}
+
+export interface LostRequest {
+  readonly body: FromBackupBody;
+  readonly aim: Aim;
+  readonly onProgress: (clause: string) => void;
+}
+
+/** @throws {NotRecovered} if the supervisor refuses. */
+export async function askSupervisor(supervisor: SupervisorLink, request: SupervisorRequest) {
+  const answer = await supervisor.request(request, ANSWER_MS);
+  if (!answer.ok) throw unfit(answer.message);
+  return answer;
+}
+
+function unfit(problem: string, output = ""): NotRecovered {
+  const isOtherMajor = /is PostgreSQL \d+'s/.test(problem);
+  return isOtherMajor
+    ? new NotRecovered(`${problem.replace("the cluster has", "this host has")}.`, OTHER_MAJOR)
+    : new NotRecovered(`${problem}.`, null, output);
+}
+
+/** Recovers the backup beside the place of the data. @throws {Error} */
+export async function recoverLost(
+  options: MemberProcessOptions,
+  request: LostRequest,
+): Promise<Membership<null>> {
+  const { postgres } = options.config;
+  if (postgres?.backupTool == null)
+    throw new NotRecovered(
+      "This host's guacamole.toml does not say where the backups are.",
+      "It needs [postgres] with backup-dir, or [backup] with tool and stanza, as the lost hosts had. Then restart guacamole.",
+    );
+  const supervisor = linkSupervisor(options, postgres, supervisorStart(options, postgres));
+  const ask = (question: SupervisorRequest) => askSupervisor(supervisor, question);
+  try {
+    await supervisor.connectAsStranger();
+    const { look, restore: earlier = null } = await ask({ kind: "describe-restore" });
+    const found = look.dataDirectory.kind === "absent" ? keptBy(earlier) : postgres.dataDir;
+    if (found !== null)
+      throw new NotRecovered(
+        `${found} is not empty.`,
+        "Use a host without PostgreSQL's data, or move that directory away.",
+      );
+    const { backups } = await ask({ kind: "list-backups", ...toolFields(postgres.backupTool) });
+    const report = defined(backups, "a supervisor lists backups");
+    const chosen = chooseLostBackup(report, request.body, request.aim);
+    if (!chosen.ok) throw new NotRecovered(chosen.error);
+    const { backup, key } = chosen.value;
+    const { kind, value, atMs } = request.aim;
+    // What an interrupted run has left.
+    await ask({ kind: "forget-restore" });
+    await ask({
+      kind: "begin-restore",
+      restore: {
+        target: { kind, value },
+        source: restoreSourceOf(report, backup),
+        restoreCommand: "",
+        loneBackup: backup.name,
+        ...(atMs === undefined ? {} : { atMs }),
+        ...(request.body.acceptShorter === true ? { acceptsShorter: true } : {}),
+      },
+    });
+    const recovered = await recoverBegun(options, supervisor, request, key).catch(async (error: unknown) => {
+      await ask({ kind: "forget-restore" }).catch((why: unknown) =>
+        options.log.warn("recover.copy-not-removed", { why: messageOf(why) }),
+      );
+      throw error;
+    });
+    return await membershipFrom(options, { ...recovered, promisedEpoch: look.promises.newestEpoch });
+  } finally {
+    supervisor.close();
+  }
+}
+
+/** Data that another kind of restore has on this host, and that may be the only copy of something. */
+function keptBy(report: RestoreReport | null): string | null {
+  return report?.keptIn ?? (report?.lone === undefined ? report?.copyIn : undefined) ?? null;
+}
+
+async function recoverBegun(
+  options: MemberProcessOptions,
+  supervisor: SupervisorLink,
+  { body, onProgress }: LostRequest,
+  key: string,
+) {
+  const { config, clock } = options;
+  const follow = async <T>(look: (report: RestoreReport) => Promise<T | null>): Promise<T> => {
+    while (true) {
+      const { restore } = await askSupervisor(supervisor, { kind: "describe-restore", withOutput: true });
+      if (restore == null || restore.phase === "failed")
+        throw unfit(
+          `The backup could not be recovered: ${restore?.problem ?? "it was removed"}`,
+          restore?.output,
+        );
+      const seen = await look(restore);
+      if (seen !== null) return seen;
+      onProgress(`${restore.phase} ${restore.lone?.backup}: ${restore.progress}`);
+      await clock.sleep(POLL_MS);
+    }
+  };
+  const sealed = await follow(
+    async () => (await askSupervisor(supervisor, { kind: "read-sealed-state" })).sealedState ?? null,
+  );
+  const opened = await openState(sealed, key);
+  if (!opened.ok)
+    throw new NotRecovered(
+      `The cluster state in the backup is damaged: ${opened.error}.`,
+      "Name another backup with --backup.",
+    );
+  const { snapshot, sealedAtMs: stateAtMs } = opened.value;
+  const state = requireUsable(options, stateIn(config.dataDir, snapshot));
+  const restoreCommand = body.restoreCommand ?? restoreCommandOf(state.spec);
+  if (restoreCommand === "")
+    throw new NotRecovered(
+      "The spec in the backup has no restore_command, so the WAL after the backup cannot be fetched.",
+      "Name one with --restore-command. Without an archive, --restore-command false --accept-shorter gives the data of the backup.",
+    );
+  onProgress("asking the addresses of the former members");
+  await requireLost(state, body);
+  const plan = {
+    restoreCommand,
+    stateAtMs,
+    parameters: state.spec.postgres?.parameters?.cluster ?? {},
+    systemIdentifier: state.systemIdentifier ?? "",
+    takenTimeline: highestTimeline(state),
+    ...(body.timeline === undefined ? {} : { timeline: body.timeline as TimelineId }),
+  };
+  await askSupervisor(supervisor, { kind: "recover-lone", plan });
+  const { history } = await follow(async ({ lone }) => lone?.found ?? null);
+  // Hours may have passed.
+  await requireLost(state, body);
+  return { snapshot, state, history };
+}
+
+function requireUsable({ config, version }: MemberProcessOptions, state: ClusterState | null): ClusterState {
+  if (state?.reign == null)
+    throw new NotRecovered(
+      "The state in the backup is of a cluster without data.",
+      "Name another backup with --backup.",
+    );
+  if (state.featureLevel > FEATURE_LEVEL)
+    throw new NotRecovered(
+      `The backup is of a later release of guacamole than ${version}.`,
+      "Install the release that the lost hosts ran.",
+    );
+  const wanted = config.founding?.clusterName ?? state.name;
+  if (wanted === state.name) return state;
+  throw new NotRecovered(
+    `The backup is of the cluster '${state.name}', but this host looks for '${wanted}'.`,
+    "Correct [cluster] name in guacamole.toml on all hosts, or name another backup with --backup.",
+  );
+}
+
+async function requireLost(state: ClusterState, { ignoredAddresses = [] }: FromBackupBody): Promise<void> {
+  const signs = await signsOfLife(state, ignoredAddresses);
+  if (signs.length === 0) return;
+  throw new NotRecovered(
+    `The cluster may not be lost: ${signs.join("; ")}. Two clusters would write to one archive.`,
+    "A member that is left has newer data: see 'guacamole recover --help'. Otherwise stop guacamole and PostgreSQL there. If something else has that address now, add --ignore-address HOST:PORT.",
+  );
+}

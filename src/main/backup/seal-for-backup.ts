@@ -1,0 +1,30 @@
+/** The cluster state for a backup that begins on this host. */
+import { readFile, rm } from "node:fs/promises";
+import { sealState } from "../../api/backup/sealed-state.ts";
+import type { Clock } from "../../base/clock.ts";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type { SealedState } from "../../cluster/backup/state-keys.ts";
+import type { Consensus } from "../../cluster/consensus.ts";
+import { SEALED_CHARACTERS_MAX } from "../../supervisor/socket/line-framing.ts";
+
+/** Empty: the spec has no key, or it has failed. The data is backed up all the same, and the list of backups shows what it lacks. */
+export async function sealForBackup(
+  consensus: Pick<Consensus, "state" | "backup">,
+  clock: Clock,
+  log: Log,
+): Promise<{ readonly state?: SealedState }> {
+  const publicKeys = consensus.state.spec.backups?.publicKeys;
+  if (publicKeys === undefined) return {};
+  try {
+    const sealedAtMs = clock.wallMs();
+    const { path } = await consensus.backup();
+    const snapshot = await readFile(path).finally(() => rm(path, { force: true }));
+    const state = await sealState({ snapshot, sealedAtMs }, publicKeys);
+    if (state.text.length > SEALED_CHARACTERS_MAX) throw new Error("it is too large");
+    return { state };
+  } catch (error) {
+    log.error("backup.state-left-out", { why: messageOf(error) });
+    return {};
+  }
+}

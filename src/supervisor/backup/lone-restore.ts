@@ -1,0 +1,160 @@
+/**
+ * A restore on a host that belongs to no cluster. The copy of the backup comes first, since it has the cluster state. The member opens that,
+ * and then says how to recover. What members know in other restores is read from the archive.
+ */
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { TimelineId } from "../../base/ids.ts";
+import { formatLsn, LSN_ZERO } from "../../base/lsn.ts";
+import { isOnHistory } from "../../cluster/backup/histories.ts";
+import type { LoneFindings, LonePlan, RestoreRequest } from "../../cluster/backup/restore.ts";
+import type { Lineage } from "../../cluster/state.ts";
+import { readHead } from "../../disk/read-part.ts";
+import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
+import { recoveryLogOf, withAbsolutePath } from "../../postgres/backup/recover-backup.ts";
+import { commandOutputIn, resultIn } from "../../postgres/backup/recovery-log.ts";
+import { type ControlData, readControlData } from "../../postgres/control-data.ts";
+import { majorOfData } from "../../postgres/data-directory.ts";
+import { quoteSetting } from "../../postgres/parameters/render-config.ts";
+import { newestHistory, readAncestors } from "../../postgres/wal/timeline-history.ts";
+import { RequestRefused } from "../socket/refused.ts";
+import { type Archive, timelinesIn, timelinesThatWentOn, whyNotTheEnd } from "./archive-end.ts";
+import { CommandFailed } from "./restore-copy.ts";
+import { type RecoveredCopy, recoverCopy } from "./restore-recovery.ts";
+import { readStateFile } from "./state-file.ts";
+
+type Options = Parameters<typeof recoverCopy>[0];
+
+const HISTORY_BYTES_MAX = 2 ** 20;
+const FETCHED = "guacamole-fetched";
+
+export class LoneRestore {
+  readonly #options: Options;
+  readonly #request: RestoreRequest;
+  readonly #plan = Promise.withResolvers<LonePlan>();
+  #isCopied = false;
+
+  constructor(options: Options, request: RestoreRequest) {
+    this.#options = options;
+    this.#request = request;
+  }
+
+  /** Null: the copy is not complete yet. A directory is read in its place. */
+  async sealedState(): Promise<string | null> {
+    const { kind, value } = this.#request.source;
+    if (kind === "command" && !this.#isCopied) return null;
+    return readStateFile(kind === "directory" ? value : this.#options.paths.restoreDirectory).catch(
+      (error: Error) => Promise.reject(new RequestRefused("unavailable", error.message)),
+    );
+  }
+
+  goOn(plan: LonePlan): void {
+    this.#plan.resolve(plan);
+  }
+
+  /** After the copy. @throws {Error} with the reason. */
+  async recover(signal: AbortSignal, onBegun: () => void): Promise<RecoveredCopy & LoneFindings> {
+    const { paths, installation } = this.#options;
+    installation.follow(paths.restoreDirectory);
+    const major = majorOfData(paths.restoreDirectory);
+    if (major !== installation.major)
+      throw new Error(`it is PostgreSQL ${major}'s, and the cluster has ${installation.major}`);
+    signal.throwIfAborted();
+    signal.addEventListener("abort", () => this.#plan.reject(new Error("it was cancelled")));
+    this.#isCopied = true;
+    const plan = await this.#plan.promise;
+    onBegun();
+    const control = await readControlData(installation.binDirectory, paths.restoreDirectory);
+    if (!control.ok) throw new Error(control.error);
+    // The cluster's parameters: without `track_commit_timestamp`, for example, replay would drop data.
+    const configFile = join(paths.stateDirectory, "restore-member.conf");
+    const lines = Object.entries(plan.parameters).map(
+      ([name, value]) => `${name} = ${quoteSetting(value)}\n`,
+    );
+    const baseFile = quoteSetting(`${paths.restoreDirectory}/postgresql.conf`);
+    writeFileSync(configFile, `include_if_exists = ${baseFile}\n${lines.join("")}`, { mode: 0o600 });
+    try {
+      const options = { ...this.#options, paths: { ...paths, configFile } };
+      return await recoverToEnd(options, this.#request, plan, control.value, signal);
+    } finally {
+      rmSync(configFile, { force: true });
+    }
+  }
+}
+
+async function recoverToEnd(
+  options: Options,
+  request: RestoreRequest,
+  plan: LonePlan,
+  backup: ControlData,
+  signal: AbortSignal,
+): Promise<RecoveredCopy & LoneFindings> {
+  const { restoreDirectory, stateDirectory } = options.paths;
+  // pgBackRest reads the control file of `pg1-path`, and this host has none there yet.
+  const restoreCommand = `export PGBACKREST_PG1_PATH="$PWD"; ${plan.restoreCommand}`;
+  const archive = archiveBy(restoreCommand, restoreDirectory, backup.walSegmentBytes, signal);
+  const timelines = await timelinesIn(archive, backup.timeline, plan.takenTimeline);
+  const highest = timelines.at(-1)?.timeline ?? backup.timeline;
+  const history = chooseHistory(timelines, plan.timeline ?? highest, backup);
+  const forks = (await timelinesThatWentOn(archive, history, backup.timeline)).map(
+    ({ timeline, endLsn }) =>
+      `timeline ${timeline} goes on in the archive after ${formatLsn(endLsn)}, where the history of timeline ${history.timeline} leaves it, as after a restore`,
+  );
+  if (forks.length > 0 && request.target.kind === "time" && plan.timeline === undefined)
+    throw new Error(
+      `${forks.join("; ")}. Either may have the target: name the one that you mean with --timeline`,
+    );
+  const takenTimeline = Math.max(highest, plan.takenTimeline) as TimelineId;
+  const { systemIdentifier } = plan;
+  const how = { ...request, restoreCommand, systemIdentifier, history, takenTimeline };
+  const recovered = await recoverCopy(options, how, signal);
+  const end = readAncestors(restoreDirectory, newestHistory(restoreDirectory) ?? backup.timeline).at(-1);
+  const endLsn = end?.endLsn ?? LSN_ZERO;
+  const found = { ...recovered, stateAtMs: plan.stateAtMs, history, endLsn, forks };
+  if (request.target.kind !== "latest" && recovered.missing === null) return found;
+  const log = readFileSync(recoveryLogOf(stateDirectory), "utf8");
+  const replayed = { highestWal: resultIn(log).highestWal, endLsn };
+  const short = await whyNotTheEnd(archive, history, highest, replayed);
+  if (short === null) return found;
+  if (request.acceptsShorter === true)
+    return { ...found, missing: recovered.missing === null ? short : `${recovered.missing}; ${short}` };
+  throw new CommandFailed(
+    `${short} (${recovered.reached}). Check the archive and restore_command on this host, or add --accept-shorter to go without the rest`,
+    commandOutputIn(log) ?? "",
+  );
+}
+
+/** @throws {Error} unless the backup is on that timeline's history. */
+function chooseHistory(timelines: readonly Lineage[], wanted: TimelineId, backup: ControlData): Lineage {
+  const position = { timeline: backup.checkpointTimeline, lsn: backup.checkpointLsn };
+  const fitting = timelines.filter((each) => isOnHistory(position, each));
+  const history = fitting.find(({ timeline }) => timeline === wanted);
+  if (history !== undefined) return history;
+  const numbers = fitting.map(({ timeline }) => timeline).join(", ");
+  throw new Error(
+    timelines.some(({ timeline }) => timeline === wanted)
+      ? `timeline ${wanted} of the archive does not continue this backup: a restore went back to an earlier time. Name an earlier backup with --backup, or one of the timelines that continue this one (${numbers}) with --timeline`
+      : `the archive has no timeline ${wanted} that continues this backup. It has ${numbers}`,
+  );
+}
+
+function archiveBy(
+  command: string,
+  dataDirectory: string,
+  segmentBytes: number,
+  signal: AbortSignal,
+): Archive {
+  const [restoreCommand, file] = [withAbsolutePath(command, dataDirectory), join(dataDirectory, FETCHED)];
+  return {
+    segmentBytes,
+    async fetch(wal) {
+      try {
+        const isThere = await fetchFromArchive({ dataDirectory, restoreCommand, wal, path: FETCHED, signal });
+        signal.throwIfAborted();
+        return isThere ? ((await readHead(file, HISTORY_BYTES_MAX))?.toString() ?? null) : null;
+      } finally {
+        rmSync(file, { force: true });
+      }
+    },
+  };
+}

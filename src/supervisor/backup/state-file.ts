@@ -1,0 +1,50 @@
+/** The encrypted cluster state lies in the data directory while a backup runs. So every tool copies, checks and removes it with the backup. */
+
+import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
+import { readdir, readFile, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { keyIdsOfFile, type SealedState, stateFileName } from "../../cluster/backup/state-keys.ts";
+import { homeLine, locationsOf, NOTED_HOMES } from "../../postgres/backup/backup-tablespaces.ts";
+import { touchDataFile } from "../../postgres/data-files.ts";
+import { SEALED_CHARACTERS_MAX } from "../socket/line-framing.ts";
+
+/** Runs a backup. A file from before, which a crash, a clone or a rewind has left, never gets into it. */
+export async function withStateFile<T>(
+  dataDirectory: string,
+  state: SealedState | undefined,
+  backUp: () => Promise<T>,
+): Promise<T> {
+  removeStateFiles(dataDirectory);
+  try {
+    if (state !== undefined) {
+      const homes = [...locationsOf(dataDirectory)].map(([oid, location]) => homeLine(oid, location));
+      if (homes.length > 0) await place(join(dataDirectory, NOTED_HOMES), homes.join(""));
+      await place(join(dataDirectory, stateFileName(state.keyIds)), state.text);
+    }
+    return await backUp();
+  } finally {
+    removeStateFiles(dataDirectory);
+  }
+}
+
+function place(file: string, text: string): Promise<void> {
+  touchDataFile(file);
+  return writeFile(file, text);
+}
+
+/** Of data that no backup reads now. */
+export function removeStateFiles(dataDirectory: string): void {
+  for (const name of existsSync(dataDirectory) ? readdirSync(dataDirectory) : [])
+    if (name === NOTED_HOMES || keyIdsOfFile(name) !== null)
+      rmSync(join(dataDirectory, name), { force: true });
+}
+
+/** @throws {Error} if the backup has none. */
+export async function readStateFile(backup: string): Promise<string> {
+  const name = (await readdir(backup)).find((each) => keyIdsOfFile(each) !== null);
+  if (name === undefined) throw new Error("the backup has no cluster state");
+  const file = join(backup, name);
+  if (statSync(file).size > SEALED_CHARACTERS_MAX)
+    throw new Error(`${file} is too large for a cluster state`);
+  return readFile(file, "utf8");
+}

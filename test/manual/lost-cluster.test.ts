@@ -1,0 +1,57 @@
+/** docs/lost-cluster.md with pgBackRest, from the README's cluster. The table lies in a tablespace. */
+import { expect } from "bun:test";
+import { appendFileSync } from "node:fs";
+import { CONFIGURATION } from "../support/hosts/debian-cluster.ts";
+import { archiveNow, ExampleTable, TABLESPACE, writersOf } from "./runner/example-data.ts";
+import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
+import { Page, succeed } from "./runner/page.ts";
+
+const page = new Page("docs/lost-cluster.md");
+const PGBACKREST_CONF =
+  "[global]\nrepo1-path=/backup/pgbackrest\n[orders]\npg1-path=/var/lib/postgresql/15/orders\n";
+const customersOf = (story: ManualHosts) => new ExampleTable(story, "orders", "customers");
+
+describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
+  let id = "";
+
+  part("a key fits the next backup", async (story) => {
+    await story.startCluster({ form: ["--require-tls"] });
+    await customersOf(story).create();
+    await customersOf(story).moveToTablespace();
+    await customersOf(story).fillTo(100);
+    await Promise.all(story.hosts.map((host) => succeed(host, "apt-get install -y pgbackrest")));
+    for (const host of story.hosts) {
+      await Bun.write(`${host.root}/etc/pgbackrest.conf`, PGBACKREST_CONF);
+      appendFileSync(`${host.root}${CONFIGURATION}`, '\n[backup]\ntool = "pgbackrest"\nstanza = "orders"\n');
+      await succeed(host, "systemctl restart guacamole");
+    }
+    await story.untilWhole();
+    await succeed(
+      await story.primary(),
+      `sudo -u postgres pgbackrest --stanza=orders stanza-create && guacamole config set archive_mode=on archive_command='pgbackrest --stanza=orders archive-push %p' restore_command='pgbackrest --stanza=orders archive-get %f "%p"' --restart`,
+    );
+    id = /The key (\w+) is intact/.exec(await page.run("key", story.host("m1")))?.[1] ?? "";
+    expect(await page.inline("guacamole backup list", story.host("m1"))).toContain(` ${id} `);
+  });
+
+  part("all hosts are lost, and the table comes back with the rows after the backup", async (story) => {
+    await customersOf(story).fillTo(200);
+    await archiveNow(story);
+    await Promise.all(story.hosts.map((host) => host.cutPower()));
+    for (const { root } of story.hosts)
+      await Bun.$`rm -r ${root}/var/lib/guacamole ${root}/var/lib/postgresql/15 ${root}${TABLESPACE}/*`;
+    await Promise.all(story.hosts.map((host) => host.boot()));
+    const said = await page.run("recover", story.host("m1"));
+    const joins = said.match(/GUACAMOLE_JOIN_TOKEN=\S+ guacamole join \S+/g) ?? [];
+    for (const [at, name] of ["m2", "m3"].entries()) await succeed(story.host(name), joins[at] ?? "false");
+    await story.seen("all have joined", ({ members }) => members.length === 3);
+    await story.untilWhole();
+    await customersOf(story).untilRows(200);
+    expect(await writersOf(story)).toEqual(["m1"]);
+  });
+
+  part("a key that is replaced is still asked for", async (story) => {
+    const said = await page.run("replace", story.host("m1"), { fill: { "3f9c2a71be04": id } });
+    expect(said).toContain(`Keep the file of ${id}`);
+  });
+});

@@ -1,0 +1,61 @@
+import { afterAll, expect, test } from "bun:test";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import {
+  createSecretKey,
+  openState,
+  publicKeyOf,
+  sealState,
+} from "../../../../src/api/backup/sealed-state.ts";
+import { readKeyFile, writeKeyFile } from "../../../../src/cli/backup/key-file.ts";
+import { keyIdsOfFile, stateFileName } from "../../../../src/cluster/backup/state-keys.ts";
+
+const directory = mkdtempSync(join(tmpdir(), "guacamole-key-"));
+afterAll(() => rmSync(directory, { recursive: true }));
+const [one, other, third] = [await createSecretKey(), await createSecretKey(), await createSecretKey()];
+
+function read(text: string | Uint8Array): Promise<readonly string[]> {
+  writeFileSync(join(directory, "read.key"), text);
+  return readKeyFile(join(directory, "read.key"));
+}
+
+test("each key of the spec opens the state alone, and no other does", async () => {
+  const state = { snapshot: Buffer.from("the CA's key"), sealedAtMs: 7 };
+  const { keyIds, text } = await sealState(state, [one, other].map(publicKeyOf));
+  for (const key of [one, other]) expect(await openState(text, key)).toEqual({ ok: true, value: state });
+  expect((await openState(text, third)).ok).toBe(false);
+  expect((await openState(text.replace('"ciphertext":"', '"ciphertext":"AAAA'), one)).ok).toBe(false);
+  expect((await openState(text.slice(0, -9), one)).ok).toBe(false);
+  expect(keyIdsOfFile(stateFileName(keyIds))).toEqual(keyIds);
+});
+
+test("a key file is never replaced", async () => {
+  const file = join(directory, "orders.key");
+  await writeKeyFile(file, one, "orders");
+  await expect(writeKeyFile(file, other, "orders")).rejects.toThrow("already exists");
+  expect(await readKeyFile(file)).toEqual([one]);
+  expect(readFileSync(file, "utf8")).toContain(publicKeyOf(one));
+});
+
+test("a key is read as mail, Windows and people hand it back", async () => {
+  const wrapped = one.replace(/.{60}/g, "$&\r\n  ");
+  for (const text of [
+    wrapped,
+    one.toUpperCase(),
+    `key: "${one}"`,
+    Buffer.from(`\ufeff${one}\r\n`, "utf16le"),
+  ])
+    expect(await read(text)).toEqual([one]);
+  expect(await read(`${one}\n# next\n${other}\n${one}`)).toEqual([one, other]);
+});
+
+test("a wrong or missing digit, and a public key, are named", async () => {
+  for (const at of [30, 120]) {
+    const mistyped = `${one.slice(0, at)}${one[at] === "0" ? "1" : "0"}${one.slice(at + 1)}`;
+    await expect(read(mistyped)).rejects.toThrow("has a damaged key");
+  }
+  await expect(read(one.slice(0, -1))).rejects.toThrow("has a damaged key");
+  await expect(read(publicKeyOf(one))).rejects.toThrow("has only a public key");
+  await expect(read("")).rejects.toThrow("has no key");
+});
