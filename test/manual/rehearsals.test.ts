@@ -20,4 +20,19 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     await page.write("checks", m1);
     expect(await page.run("apply", m1)).toContain("1 query");
   });
+
+  part("the host's rehearsal-dir is used, once it exists", async (story) => {
+    const m2 = story.host("m2");
+    page.configure("rehearsal-dir", m2);
+    await page.inline("systemctl restart guacamole", m2);
+    await story.untilWhole();
+    const rehearse = () => m2.succeed("guacamole", "backup", "rehearse", "--member", "m2");
+    await expect(rehearse()).rejects.toThrow("/srv/rehearsals does not exist");
+    await page.inline("install -d -o postgres -m 700 /srv/rehearsals", m2);
+    const changedAt = () => m2.succeed("stat", "--format=%y", "/srv/rehearsals");
+    const before = await changedAt();
+    expect(await rehearse()).toContain("The rehearsal succeeded");
+    expect(await changedAt()).not.toBe(before);
+    expect(await m2.succeed("ls", "-A", "/srv/rehearsals")).toBe("");
+  });
 });
