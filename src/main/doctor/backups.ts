@@ -5,9 +5,7 @@ import { backupsInInfo, infoCommand } from "../../postgres/backup/pgbackrest.ts"
 import { serverEnvironment } from "../../postgres/program.ts";
 import { asSystemUser } from "../../supervisor/process/spawn.ts";
 import type { PostgresConfig } from "../config/config.ts";
-import { whyNotWritable } from "./postgres.ts";
-
-const INFO_MS_MAX = 20_000;
+import { STORAGE_MS_MAX, whyNotWritable } from "./postgres.ts";
 
 /** Whether PostgreSQL's system user reaches the storage of backups. A member runs without it, so that is only a doubt. */
 export function examineBackups(postgres: PostgresConfig): readonly HostFinding[] {
@@ -35,7 +33,7 @@ function whyNoInfo(tool: PgBackRest, { user, dataDir }: PostgresConfig): string 
   if (!command.ok) return command.error;
   try {
     const env = serverEnvironment(process.env, dataDir);
-    const ran = Bun.spawnSync([...command.value], { cwd: "/", env, timeout: INFO_MS_MAX });
+    const ran = Bun.spawnSync([...command.value], { cwd: "/", env, timeout: STORAGE_MS_MAX });
     if (ran.exitedDueToTimeout === true) return "pgBackRest's repository does not answer";
     if (!ran.success) return ran.stderr.toString().trim();
     backupsInInfo(tool, ran.stdout.toString());

@@ -13,6 +13,9 @@ import { asSystemUser } from "../../supervisor/process/spawn.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
 import type { PostgresConfig, WatchdogConfig } from "../config/config.ts";
 
+/** A storage on the network may hang. */
+export const STORAGE_MS_MAX = 20_000;
+
 export function examinePrograms(installation: Result<Installation, string>): HostFinding {
   const subject = "PostgreSQL";
   if (!installation.ok) return { subject, state: "wrong", detail: installation.error, hint: null };
@@ -83,7 +86,10 @@ export function examineWatchdog({ mode, device }: WatchdogConfig, user: string):
 export function whyNotWritable(path: string | null, user: string): string | null {
   const command = asSystemUser(user, path === null ? [] : ["test", "-w", path]);
   if (!command.ok) return command.error;
-  if (path === null || Bun.spawnSync([...command.value]).success) return null;
+  if (path === null) return null;
+  const ran = Bun.spawnSync([...command.value], { timeout: STORAGE_MS_MAX, killSignal: "SIGKILL" });
+  if (ran.success) return null;
+  if (ran.exitedDueToTimeout === true) return `${path} does not answer`;
   const who = process.getuid?.() === 0 ? `the system user ${user}` : "this user";
   return `${path} is not writable by ${who}`;
 }
