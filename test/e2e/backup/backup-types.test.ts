@@ -60,10 +60,15 @@ describeLife(
 
     part("an incremental one after a failover has the new primary's files", async (life) => {
       const former = await life.primary();
+      // It writes what no standby gets, so it has to be rewound.
+      const senders = await life.sql(former, "select string_agg(pid::text, ' ') from pg_stat_replication");
+      for (const pid of senders.split(" ")) process.kill(Number(pid), "SIGSTOP");
+      await life.sql(former, "select pg_create_restore_point('lost'), pg_switch_wal()");
       await life.cluster.killEverything(former);
       await life.successorOf(former);
       await life.cluster.start(former);
       await life.untilWhole();
+      expect(life.countEvents(former, "supervisor.rewind.started")).toBe(1);
       const [full, last] = await backUpWith(life, "incremental", 2);
       expect(last).toMatchObject({ type: "incremental", prior: full?.name });
       await expectRestored(life, 2);
@@ -71,7 +76,7 @@ describeLife(
       await life.untilWhole();
     });
 
-    part("so has one of the former primary, which has come back", async (life) => {
+    part("so has one of the former primary, which was rewound", async (life) => {
       await backUpWith(life, "incremental", 3);
       await expectRestored(life, 3);
     });

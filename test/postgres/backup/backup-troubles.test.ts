@@ -12,6 +12,7 @@ import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
 import { until } from "../../support/until.ts";
 
 const CHECKPOINTER = "SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'";
+const SENDERS = "SELECT count(*) FROM pg_stat_progress_basebackup";
 const [canMount, canFreeze] = [mountRefusal() === null, freezeRefusal() === null];
 
 for (const kind of ["pg_basebackup", "pgbackrest"] as const) {
@@ -81,8 +82,7 @@ for (const kind of ["pg_basebackup", "pgbackrest"] as const) {
         const operationId = await begin();
         await until("the backup waits", async () => {
           const isCopied = (await progress()).running?.percent === 100;
-          const senders = "SELECT count(*) FROM pg_stat_progress_basebackup";
-          return (isOwn ? m1.sql(senders) === "1" : isCopied) ? true : null;
+          return (isOwn ? m1.sql(SENDERS) === "1" : isCopied) ? true : null;
         });
         expect(written()).toHaveLength(before + 1);
         await use(operationId);
@@ -136,6 +136,12 @@ for (const kind of ["pg_basebackup", "pgbackrest"] as const) {
       });
       expect(restored).toMatchObject({ phase: "ready" });
       await m1.restore({ kind: "forget-restore" });
+    });
+
+    test("answers a repeated request without making a second backup", async () => {
+      const before = await list();
+      await m1.backups({ kind: "make-backup", tool, member: "m1", operationId: `op-${count}` });
+      expect(await list()).toEqual(before);
     });
 
     test("is cancelled without a trace, and only by its own operation", async () => {
@@ -231,6 +237,41 @@ for (const kind of ["pg_basebackup", "pgbackrest"] as const) {
         expect((await ended()).problem).toBe("it was cancelled");
         expect(written(hanging.directory)).toEqual([]);
         expect(await problemOfBackup()).toBeNull();
+      } finally {
+        hanging.unmount();
+      }
+    });
+
+    test.skipIf(!isOwn || !canFreeze)("keeps a bounded amount of WAL while its disk hangs", async () => {
+      const hanging = FreezableDisk.mount(place("hangs-later"), 400);
+      const slots = (condition: string) =>
+        m1.sql(`SELECT count(*) FROM pg_replication_slots WHERE ${condition}`);
+      try {
+        own(hanging.directory);
+        tool = toolFor(hanging.directory);
+        const checkpointer = Number(m1.sql(CHECKPOINTER));
+        process.kill(checkpointer, "SIGSTOP");
+        try {
+          const operationId = await begin();
+          await until("the backup waits", async () => (m1.sql(SENDERS) === "1" ? true : null));
+          hanging.freeze();
+          try {
+            process.kill(checkpointer, "SIGCONT");
+            await until("its slot has a limit", async () =>
+              slots("safe_wal_size > 0") === "1" ? true : null,
+            );
+            expect(m1.sql("INSERT INTO account VALUES (0)")).toBe("");
+            await m1.ask({ kind: "cancel-work", operationId });
+          } finally {
+            hanging.thaw();
+          }
+        } finally {
+          process.kill(checkpointer, "SIGCONT");
+        }
+        expect((await ended()).problem).toBe("it was cancelled");
+        await untilGone(programPid());
+        await until("its slot is gone", async () => (slots("true") === "0" ? true : null));
+        expect(written(hanging.directory)).toEqual([]);
       } finally {
         hanging.unmount();
       }
