@@ -1,4 +1,4 @@
-/** The real loop and the real `apply` through a week of a schedule, under leaders that overlap, die between two steps, and lose proposals (B1, B2). */
+/** The real loop and the real `apply` through a week of a schedule, under leaders that overlap, die between two steps, and lose proposals (M1, M2). */
 import { expect, test } from "bun:test";
 import { JobLoop } from "../../../src/agent/backup/job-loop.ts";
 import type { MemberId } from "../../../src/base/ids.ts";

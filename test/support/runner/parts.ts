@@ -167,15 +167,9 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     ...["set-back-data", "recover-group", "wal-gone", "other-disks", "accepted-loss", "late-data"],
   ),
   backups: lives(
-    "lost-cluster",
-    "retention",
-    "lost-archive",
-    "backup-types",
-    "rehearsals",
-    "rehearsal-safety",
-    "rehearsal-damage",
-    "clone-from-backup",
-    "clone-fallbacks",
+    ...["week-of-backups", "unscheduled-backups", "retention", "backup-types"],
+    ...["rehearsals", "rehearsal-safety", "rehearsal-damage"],
+    ...["lost-cluster", "lost-archive", "clone-from-backup", "clone-fallbacks"],
   ),
   replication: [
     [

@@ -1,4 +1,4 @@
-/** When backups and rehearsals are due beside their schedule, and what is said when they fail (B2, B3). */
+/** When backups and rehearsals are due beside their schedule, and what is said when they fail (M2, M3). */
 import { expect, test } from "bun:test";
 import { describeJobTroubles } from "../../../../src/api/backup/describe-jobs.ts";
 import { lastDue, whyNoSchedule } from "../../../../src/base/schedule.ts";

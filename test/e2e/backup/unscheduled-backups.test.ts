@@ -1,0 +1,60 @@
+/** With a schedule, a backup follows whatever leaves the present data without one that restores (M2). With both tools. */
+import { expect } from "bun:test";
+import type { BackupsDocument } from "../../../src/api/backup/backup-documents.ts";
+import { OWN_BACKUPS, PGBACKREST } from "../../support/backup/backup-tools.ts";
+import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
+
+async function untilBackups(life: ClusterLife, count: number): Promise<void> {
+  let names: readonly string[] = [];
+  await life.until(`there are ${count} backups`, async () => {
+    await Bun.sleep(500);
+    const { backups } = JSON.parse(await life.command("backup", "list", "-o", "json")) as BackupsDocument;
+    names = backups.map(({ name }) => name);
+    return names.length >= count;
+  });
+  await life.seen("the backup has ended", ({ runningOperations }) => runningOperations.length === 0);
+  expect(await life.command("backup", "rehearse")).toContain(`${names.at(-1)} was recovered`);
+  expect(names).toHaveLength(count);
+}
+
+for (const tool of [OWN_BACKUPS, PGBACKREST])
+  describeLife(
+    `backups beside the schedule, with ${tool.name}`,
+    tool.makeCluster,
+    (part) => {
+      part("the first one comes at once", async (life) => {
+        await life.bringUp();
+        await tool.setUp(life);
+        await life.command("config", "set", "archive_timeout=2s");
+        await life.command("backup", "set", "--full", "0 0 29 2 *");
+        await untilBackups(life, 1);
+      });
+
+      part("one follows a restore", async (life) => {
+        await life.command("restore", "begin", "--latest", "--yes");
+        await life.untilWhole();
+        await untilBackups(life, 2);
+      });
+
+      part("one follows a gap in the archive", async (life) => {
+        const primary = await life.primary();
+        const working = await life.sql(primary, "show archive_command");
+        for (const command of ["true", working]) {
+          await life.command("config", "set", `archive_command=${command}`);
+          await life.sql(primary, "select pg_logical_emit_message(true, 'test', '')");
+          const file = await life.sql(primary, "select pg_walfile_name(pg_switch_wal())");
+          const isArchived = `select last_archived_wal >= '${file}' from pg_stat_archiver`;
+          await life.until(
+            `${file} counts as archived`,
+            async () => (await life.sql(primary, isArchived)) === "t",
+          );
+        }
+        await untilBackups(life, 3);
+        await life.seen(
+          "no warning is left",
+          ({ warnings }) => !warnings.some(({ code }) => /archive|backup-failed/.test(code)),
+        );
+      });
+    },
+    tool.refusal,
+  );
