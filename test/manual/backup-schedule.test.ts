@@ -25,8 +25,9 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     );
     expect(failing.isWritable).toBe(true);
     await m1.succeed("mv", "-T", "/backup/away", "/backup/base");
-    await story.seen("a backup and a rehearsal succeed", ({ backup, rehearsal }) =>
-      backup?.failed === null && rehearsal?.succeeded != null,
+    await story.seen(
+      "a backup and a rehearsal succeed",
+      ({ backup, rehearsal }) => backup?.failed === null && rehearsal?.succeeded != null,
     );
   });
 });

@@ -59,7 +59,11 @@ function describeFailure({ spec, jobs }: ClusterState, job: Job): Warning[] {
 }
 
 /** A time of the schedule has passed without a success, by more than a run takes. */
-function describeOverdue({ spec, jobs, operations, reign }: ClusterState, job: Job, nowWallMs: number): Warning[] {
+function describeOverdue(
+  { spec, jobs, operations, reign }: ClusterState,
+  job: Job,
+  nowWallMs: number,
+): Warning[] {
   const schedules = schedulesOf(spec.backups, job);
   if (schedules.length === 0 || reign === null) return [];
   const { sinceMs = nowWallMs, succeeded, failed } = jobs?.[job] ?? {};

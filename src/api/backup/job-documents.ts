@@ -22,7 +22,8 @@ export const JobSchema = t.Object(
   },
   {
     title: "Job",
-    description: "The last run that succeeded, and the last one since that failed. Null: none has run, and there is no schedule",
+    description:
+      "The last run that succeeded, and the last one since that failed. Null: none has run, and there is no schedule",
   },
 );
 

@@ -5,6 +5,8 @@ import { formatDuration } from "../../base/duration.ts";
 export function renderJob(label: string, { succeeded, nextAt }: JobDocument): string {
   const took = formatDuration(Math.max(1, Math.round((succeeded?.tookMs ?? 0) / 1_000)) * 1_000);
   const last =
-    succeeded === null ? "none has succeeded yet" : `the last succeeded at ${succeeded.endedAt} on ${succeeded.member}, in ${took}`;
+    succeeded === null
+      ? "none has succeeded yet"
+      : `the last succeeded at ${succeeded.endedAt} on ${succeeded.member}, in ${took}`;
   return `${label}: ${last}${nextAt === null ? "" : `; the next is due at ${nextAt}`}`;
 }

@@ -44,7 +44,12 @@ export interface RestoreVerdict {
   readonly neededCount: number;
   readonly returnedCount: number;
   /** The file at which the check stands. `isGap`: the newest backup needs it, and a new backup would not. */
-  readonly missing: { readonly wal: string; readonly member: string; readonly why: string; readonly isGap?: true } | null;
+  readonly missing: {
+    readonly wal: string;
+    readonly member: string;
+    readonly why: string;
+    readonly isGap?: true;
+  } | null;
 }
 
 /** A member's part in the check. */
