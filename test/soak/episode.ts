@@ -1,5 +1,5 @@
 /** Plays one script on a new cluster: each round, then healing, then the judges. */
-import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { FailoverDocument } from "../../src/api/failover/failover-documents.ts";
 import { found } from "./founding.ts";
@@ -10,6 +10,7 @@ import { judgeLedger, judgeOneWriter } from "./judges/ledger.ts";
 import { watchWritable } from "./judges/writable.ts";
 import { Scene } from "./scene.ts";
 import { type Round, type Script, writeScript, writeStep } from "./script.ts";
+import { archivedFiles } from "./storage.ts";
 import { Finding, type Subject } from "./subject.ts";
 import { World } from "./world.ts";
 
@@ -166,7 +167,7 @@ async function keepLogs(
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true });
   for (const [name, text] of Object.entries(texts)) writeFileSync(join(directory, name), text);
-  writeFileSync(join(directory, "archive.txt"), readdirSync(join(world.shared, "wal")).toSorted().join("\n"));
+  writeFileSync(join(directory, "archive.txt"), archivedFiles(world).join("\n"));
   for (const host of world.hosts) {
     const beside = host.path(`${DATA_DIRECTORY}.guacamole`);
     const files = [

@@ -1,8 +1,9 @@
 /** From empty hosts to a cluster of the drawn shape that is written to. */
-import { DATA_DIRECTORY, DISKS, type Host, SHARED } from "./host.ts";
+import { DATA_DIRECTORY, DISKS, type Host } from "./host.ts";
 import { addMember, prepareHost, TABLESPACES } from "./joining.ts";
 import { insist } from "./operator.ts";
-import type { Shape } from "./shape.ts";
+import { hasArchive, type Shape } from "./shape.ts";
+import { archiveCommands, PGBACKREST } from "./storage.ts";
 import type { World } from "./world.ts";
 import { LOGIN, tables } from "./writers.ts";
 
@@ -50,6 +51,7 @@ export async function found(world: World): Promise<void> {
       first,
       settings.map(([name, value]) => `${name}='${value}'`),
     );
+    await createStanza(world);
     await startApplication(world);
   }
   first.startGuacamole();
@@ -59,6 +61,7 @@ export async function found(world: World): Promise<void> {
   if (shape.origin === "adopted") await insist(world, ["adopt", first.name, "--yes"]);
   else {
     await insist(world, ["init"]);
+    await createStanza(world);
     if (settings.length > 0) {
       await insist(world, ["config", "set", ...settings.map((each) => each.join("="))]);
       await insist(world, ["restart", "--allow-stall"]);
@@ -67,22 +70,24 @@ export async function found(world: World): Promise<void> {
   }
   await insist(world, ["topology", "set", ...DURABILITIES[shape.durability]]);
   // Release 0.3.0 refuses it for a cluster with tablespaces.
-  if (shape.archive === "yes") await insist(world, ["backup", "create"], { isNeedless: /has tablespaces/ });
+  if (hasArchive(shape)) await insist(world, ["backup", "create"], { isNeedless: /has tablespaces/ });
 }
 
 function settingsOf(shape: Shape): readonly (readonly [string, string])[] {
-  const file = `${SHARED}/wal/%f`;
   return Object.entries({
     ...(shape.logical === "yes" && { wal_level: "logical" }),
     ...(shape["two-phase"] === "yes" && { max_prepared_transactions: "10" }),
-    ...(shape.archive === "yes" && {
+    ...(hasArchive(shape) && {
       archive_mode: "on",
       archive_timeout: "10s",
-      // Whole or not at all, also in a power cut.
-      archive_command: `test ! -f ${file} && cp --sparse=always %p ${file}.part && mv ${file}.part ${file}`,
-      restore_command: `cp ${file} %p`,
+      ...archiveCommands(shape),
     }),
   });
+}
+
+async function createStanza(world: World): Promise<void> {
+  if (world.shape.archive === "pgbackrest")
+    await (await world.primary()).succeed(...PGBACKREST, "stanza-create");
 }
 
 async function startApplication(world: World): Promise<void> {

@@ -7,6 +7,7 @@ import {
   closeSync,
   mkdirSync,
   openSync,
+  readdirSync,
   readFileSync,
   readlinkSync,
   writeFileSync,
@@ -43,7 +44,7 @@ mount -n --bind "$0/var-lib" /var/lib
 mount -n --bind "$1" ${SHARED}
 mount -n -t tmpfs -o mode=1777 shm /dev/shm
 mount -n -t tmpfs -o mode=755 run /run
-install -d -o postgres -g postgres /run/postgresql
+install -d -o postgres -g postgres /run/postgresql /run/pgbackrest
 echo up
 while :; do sleep 3600 & wait $! || true; done
 `;
@@ -64,6 +65,7 @@ export class Host {
   readonly #mounted = new Set<Disk>();
   #init: number | null = null;
   #service: object | null = null;
+  #hasStorage = false;
 
   constructor(name: string, link: NamespaceHost, site: Site) {
     this.name = name;
@@ -88,8 +90,9 @@ export class Host {
     return `/proc/${this.#init}/root${path}`;
   }
 
-  configure(text: string): void {
-    writeFileSync(join(this.directory, "etc/guacamole/guacamole.toml"), text);
+  /** While the host is off. @param file in `/etc`. */
+  configure(text: string, file = "guacamole/guacamole.toml"): void {
+    writeFileSync(join(this.directory, "etc", file), text);
   }
 
   /** As a package manager does it: processes that run keep the file that they were started from. */
@@ -115,6 +118,7 @@ export class Host {
     if ((await stdout.getReader().read()).done)
       throw new Error(`${this.name} does not boot: ${await stderr.text()}`);
     this.#init = Number(readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8"));
+    this.#hasStorage = true;
     for (const disk of ["data", "own"] as const) if (!late.includes(disk)) this.mount(disk);
   }
 
@@ -126,6 +130,20 @@ export class Host {
     if (this.#mounted.has(disk)) return;
     runHere(...this.#enter, "mount", "-n", "-o", "loop,discard", this.#image(disk), DISKS[disk]);
     this.#mounted.add(disk);
+  }
+
+  /** Of a host that is on. A boot mounts it, too. */
+  setStorage(isMounted: boolean): void {
+    if (isMounted === this.#hasStorage) return;
+    const command = isMounted ? ["mount", "-n", "--bind", this.#site.shared] : ["umount", "-n", "--lazy"];
+    runHere(...this.#enter, ...command, SHARED);
+    this.#hasStorage = isMounted;
+  }
+
+  /** What was written while the storage was not mounted. */
+  belowStorage(): readonly string[] {
+    const directory = join(this.directory, SHARED.replace("/var/lib", "var-lib"));
+    return readdirSync(directory).map((name) => `${this.name}:${SHARED}/${name}`);
   }
 
   /** Until a power cut it is started again whenever it ends, as systemd does it. */

@@ -1,6 +1,7 @@
-/** An empty host becomes a member. */
-import { DATA_DIRECTORY, DISKS, type Host, SHARED } from "./host.ts";
+/** An empty host becomes a member, and a member an empty host. */
+import { DATA_DIRECTORY, DISKS, type Host } from "./host.ts";
 import { guacamole, insist } from "./operator.ts";
+import { configureTool } from "./storage.ts";
 import type { World } from "./world.ts";
 
 /** Every host has these directories, for tablespaces of the same names. */
@@ -17,8 +18,8 @@ advertise = "${address}:8009"
 [postgres]
 bin-dir = ${JSON.stringify(world.binDirectory)}
 data-dir = "${DATA_DIRECTORY}"
-backup-dir = "${SHARED}/base"
 advertise = "${address}:5432"
+${configureTool(world, host)}
 [tags]
 witness = ${world.witnesses.has(host)}
 `);
@@ -63,4 +64,12 @@ export async function letIn(
 export async function addMember(world: World, troubles?: Promise<unknown>): Promise<void> {
   const spare = world.hosts.find((host) => host.name !== "outside" && !world.members.has(host));
   if (spare !== undefined) await letIn(world, spare, ["member", "add"], troubles);
+}
+
+/** The host is off afterwards, with empty disks, and no member. */
+export async function scrap(world: World, host: Host): Promise<void> {
+  world.members.delete(host);
+  await host.cutPower();
+  host.newDisk("data");
+  host.newDisk("own");
 }

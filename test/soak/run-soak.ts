@@ -35,8 +35,11 @@ function numberOf(option: string, text: string | undefined, otherwise: number): 
 
 function whatIsPossible(isRelease: boolean): Possible {
   const canUpgrade = !isRelease && whyNoHistory(LATEST_RELEASE) === null;
+  const majors = SHAPES.major.filter((each) => postgresMajors().some(({ major }) => String(major) === each));
+  const hasPgBackRest = !isRelease && majors.includes("15") && Bun.which("pgbackrest") !== null;
   return {
-    major: SHAPES.major.filter((each) => postgresMajors().some(({ major }) => String(major) === each)),
+    major: majors,
+    archive: SHAPES.archive.filter((each) => each !== "pgbackrest" || hasPgBackRest),
     origin: SHAPES.origin.filter((each) => each !== "upgraded" || canUpgrade),
   };
 }

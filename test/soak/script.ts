@@ -10,7 +10,7 @@
  */
 import { defined } from "../../src/base/assert.ts";
 import { SeededRandom } from "../support/seeded-random.ts";
-import { SHAPES, type Shape } from "./shape.ts";
+import { madePossible, SHAPES, type Shape } from "./shape.ts";
 import type { Action, Choices, Chosen } from "./subject.ts";
 
 export interface Step {
@@ -58,9 +58,9 @@ export function drawScript(
   focus: readonly Action[] = [],
 ): Script {
   const random = new SeededRandom(seed);
-  let shape = choose(random, { ...SHAPES, ...possible });
+  let shape = madePossible(choose(random, { ...SHAPES, ...possible }));
   while (focus.some((each) => each.fits?.(shape) === false))
-    shape = choose(random, { ...SHAPES, ...possible });
+    shape = madePossible(choose(random, { ...SHAPES, ...possible }));
   // Each cluster does without some actions, so that the others meet each other more often.
   const fitting = actions.filter((each) => each.fits?.(shape) !== false);
   const used = fitting.filter(() => random.chance(65));
@@ -135,6 +135,8 @@ export function readScript(text: string, actions: readonly Action[]): Script {
       throw new Error(`'${line.trim()}': ${error instanceof Error ? error.message : String(error)}`);
     }
   }
+  if (!Bun.deepEquals(shape, madePossible(shape)))
+    throw new Error("archive=pgbackrest needs major=15, and another origin than 'upgraded'");
   return { shape, rounds };
 }
 

@@ -8,10 +8,20 @@ export const SHAPES = {
   members: ["three", "three", "four", "two-and-witness"],
   /** `upgraded`: formed by the latest release; the first round replaces it. */
   origin: ["init", "init", "adopted", "upgraded"],
-  archive: ["yes", "yes", "yes", "no"],
+  /** `yes`: by `cp`, with backups of `pg_basebackup`. */
+  archive: ["yes", "yes", "yes", "pgbackrest", "pgbackrest", "no"],
   logical: ["yes", "yes", "no"],
   tablespace: ["yes", "no"],
   "two-phase": ["yes", "no"],
 } as const;
 
 export type Shape = Chosen<typeof SHAPES>;
+
+/** Debian's pgBackRest knows no later major, and the latest release knows no pgBackRest. */
+export function madePossible(shape: Shape): Shape {
+  if (shape.archive !== "pgbackrest") return shape;
+  return { ...shape, major: "15", origin: shape.origin === "upgraded" ? "init" : shape.origin };
+}
+
+/** For an action's `fits`. */
+export const hasArchive = ({ archive }: Shape): boolean => archive !== "no";

@@ -3,6 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { readdirSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { PGBACKREST } from "../support/backup/backup-tools.ts";
 import { play } from "./episode.ts";
 import { readScript } from "./script.ts";
 import { action, loadSubjects, type Subject } from "./subject.ts";
@@ -29,9 +30,13 @@ async function failureOf(text: string, ...more: readonly Subject[]): Promise<str
 }
 
 describe.skipIf(refusal !== null)(`the soak${refusal === null ? "" : ` (${refusal})`}`, () => {
-  test.each(readdirSync(SCRIPTS).toSorted())("finds nothing in %s", async (name) => {
-    expect(await failureOf(readFileSync(join(SCRIPTS, name), "utf8"))).toBeNull();
-  });
+  for (const name of readdirSync(SCRIPTS).toSorted()) {
+    const script = readFileSync(join(SCRIPTS, name), "utf8");
+    const lack = script.includes("archive=pgbackrest") ? PGBACKREST.refusal : null;
+    test.skipIf(lack !== null)(`finds nothing in ${name}${lack === null ? "" : ` (${lack})`}`, async () => {
+      expect(await failureOf(script)).toBeNull();
+    });
+  }
 
   const setIndex = (isReady: boolean): string =>
     `update pg_index set indisready = ${isReady} where indrelid = 'ledger'::regclass`;

@@ -2,9 +2,11 @@
 import { chmodSync, copyFileSync, existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
+import type { ConsensusDocument } from "../../src/api/members/consensus-documents.ts";
 import type { ClusterDocument } from "../../src/api/status/cluster-documents.ts";
 import { defined } from "../../src/base/assert.ts";
 import { ApiClient } from "../../src/cli/client/client.ts";
+import { FEATURE_LEVEL } from "../../src/cluster/feature-level.ts";
 import { postgresUser } from "../../src/demo/postgres-user.ts";
 import { reachableBinDirectory } from "../../src/demo/reachable.ts";
 import { NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
@@ -22,11 +24,13 @@ import { Writers } from "./writers.ts";
 
 /** How long anything may take once nothing is in its way. Only what is stuck reaches it. */
 export const PATIENCE_MS = 180_000;
+/** Of the storage for backups and WAL. It takes only the memory that is used. */
+export const STORAGE_BYTES = 8 * 2 ** 30;
 const LOOK_MS = 700;
 const TELL_MS = 20_000;
 const NAMES = ["m1", "m2", "m3", "m4", "m5", "outside"];
 
-/** A restore that may have replaced the data. */
+/** A restore, or a new cluster from a backup, that may have replaced the data. */
 export interface SetBack {
   readonly toMs: number;
   readonly beganMs: number;
@@ -69,7 +73,9 @@ export class World {
     this.directory = mkdtempSync(join(tmpdir(), "guacamole-soak-"));
     chmodSync(this.directory, 0o755);
     this.shared = join(this.directory, "shared");
-    for (const each of ["base", "wal"]) mkdirSync(join(this.shared, each), { recursive: true });
+    mkdirSync(this.shared);
+    runHere("mount", "-n", "-t", "tmpfs", "-o", `mode=755,size=${STORAGE_BYTES}`, "storage", this.shared);
+    for (const each of ["base", "wal", "repository"]) mkdirSync(join(this.shared, each));
     runHere("chown", "-R", "postgres:", this.shared);
     this.binDirectory = reachableBinDirectory(postgresUser(), installed.binDirectory, this.directory);
     this.hosts = this.network.hosts.map((link, at) => new Host(NAMES[at] ?? "", link, this));
@@ -149,6 +155,14 @@ export class World {
     });
   }
 
+  /** Whether the log takes what is new in this build: no upgrade is unfinished. */
+  isUpToDate(): Promise<boolean> {
+    return this.until("a member answers", async () => {
+      const said = await this.said<ConsensusDocument>(await this.primary(), "/v1/consensus");
+      return said === null ? "the primary's does not" : { found: said.featureLevel >= FEATURE_LEVEL };
+    });
+  }
+
   /**
    * @param look gives what was waited for, or says what is there instead.
    * @throws {Finding} if it never comes.
@@ -177,6 +191,7 @@ export class World {
     this.isOver = true;
     await Promise.all([this.writers.stop(), ...this.hosts.map((host) => host.cutPower())]);
     this.network.remove();
+    runHere("umount", "-n", "--lazy", this.shared);
     rmSync(this.directory, { recursive: true });
   }
 }

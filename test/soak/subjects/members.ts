@@ -1,9 +1,10 @@
 /** Members that stop, are rebuilt, come, go, and are replaced by a new machine. */
 
 import { DATA_DIRECTORY, type Host } from "../host.ts";
-import { addMember, letIn } from "../joining.ts";
+import { addMember, letIn, scrap } from "../joining.ts";
 import { insist } from "../operator.ts";
-import type { Scene } from "../scene.ts";
+import { untilOffered } from "../restorable.ts";
+import { hasArchive } from "../shape.ts";
 import { action, type Subject } from "../subject.ts";
 
 const stop = action({
@@ -34,7 +35,8 @@ const rebuild = action({
   choices: { host: ["standby", "other"] },
   async run(scene, { host: role }) {
     const host = scene.cast[role];
-    const mark = `${DATA_DIRECTORY}/former`;
+    // A backup by schedule may take the mark along, so each has a name of its own.
+    const mark = `${DATA_DIRECTORY}/former-${Date.now()}`;
     if (scene.isCalm) await host.run(["touch", mark]);
     const answer = await scene.operate(["member", "reinit", host.name]);
     await scene.ifDone(answer, "a member that is rebuilt has new files, and answers", async () => {
@@ -45,12 +47,27 @@ const rebuild = action({
   },
 });
 
-async function scrap({ world }: Scene, host: Host): Promise<void> {
-  world.members.delete(host);
-  await host.cutPower();
-  host.newDisk("data");
-  host.newDisk("own");
-}
+const clone = action({
+  name: "clone-from-backup",
+  kind: "operator",
+  fits: hasArchive,
+  choices: { host: ["standby", "other"] },
+  prepare: untilOffered,
+  async run(scene, { host: role }) {
+    const { world, cast } = scene;
+    const host = cast[role];
+    const mark = `${DATA_DIRECTORY}/in-no-backup-${Date.now()}`;
+    const onServers = (...command: string[]) => Promise.all(world.servers.map((each) => each.run(command)));
+    if (scene.isCalm) await onServers("touch", mark);
+    const answer = await scene.operate(["member", "reinit", host.name, "--from-backup"]);
+    // A member for which commits may wait is copied from the primary.
+    if (world.promptServers.filter((each) => each !== host).length >= 2)
+      await scene.ifDone(answer, "a clone from a backup has the files of no server", async () =>
+        (await host.run(["test", "-e", mark])).exitCode === 0 ? "it has" : null,
+      );
+    if (scene.isCalm) await onServers("rm", "-f", mark);
+  },
+});
 
 const add = action({
   name: "add-member",
@@ -87,7 +104,7 @@ const remove = action({
     await world.comesTrue("a removed member runs no PostgreSQL", async () =>
       !scene.isCalm || host.signal("postgres", "SIGCONT") === 0 ? null : `${host.name} does`,
     );
-    await scrap(scene, host);
+    await scrap(world, host);
   },
 });
 
@@ -105,10 +122,10 @@ const replace = action({
       world.writers.hasWrittenSince(sinceMs) ? null : "none is acknowledged",
     );
     if (host === (await world.primary()) || world.delayed.has(host)) return;
-    await scrap(scene, host);
+    await scrap(world, host);
     await letIn(world, host, ["member", "replace", host.name]);
   },
 });
 
 /** With empty books. */
-export const subject = (): Subject => ({ actions: [stop, rebuild, add, remove, replace] });
+export const subject = (): Subject => ({ actions: [stop, rebuild, clone, add, remove, replace] });

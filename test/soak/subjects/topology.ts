@@ -1,6 +1,7 @@
 /** Who follows whom, and how late. */
 import { addMember } from "../joining.ts";
 import { insist } from "../operator.ts";
+import { hasArchive } from "../shape.ts";
 import { action, Finding, type Subject } from "../subject.ts";
 
 /** Longer than any cluster here lives. */
@@ -39,7 +40,7 @@ export const subject = (): Subject => {
     name: "delay",
     kind: "alone",
     weight: 2,
-    fits: ({ archive }) => archive === "yes",
+    fits: hasArchive,
     choices: {},
     async prepare(world) {
       if (world.delayed.size === 0 && world.servers.length < 3) await addMember(world);
