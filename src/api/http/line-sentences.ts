@@ -13,7 +13,7 @@ const HOST_WORK = {
 export const LINE_SENTENCES: { readonly [Code in LineCode]: (fields: LineFields[Code]) => string } = {
   "initialize.begun": ({ member }) => `building a new PostgreSQL cluster, first on ${member}`,
   "take-over.begun": ({ member }) => `taking over the PostgreSQL on ${member}`,
-  "reinitialize.begun": ({ member }) => `rebuilding ${member} from the primary`,
+  "reinitialize.begun": ({ member }) => `rebuilding ${member}`,
   "switchover.begun": ({ from, to }) => `handing over from ${from} to ${to}`,
   "switchover.due": ({ from, to }) => `the scheduled switchover from ${from} to ${targetText(to)} is due`,
   "switchover.not-done": ({ reason }) => `the switchover was not done: ${reason}`,
