@@ -54,6 +54,8 @@ export interface ArchiveCheckOptions {
   readonly ask: (request: SupervisorRequest) => Promise<Extract<SupervisorResponse, { ok: true }>>;
   /** The size of a WAL file. Null: nothing is archived. */
   readonly segmentBytes: () => number | null;
+  /** As in `ArchiverReport`. */
+  readonly tablespaceMark: () => string;
   /** Null: this host makes no backups. */
   readonly backupTool: BackupTool | null;
   readonly checkedStore: CheckedWalStore;
@@ -68,7 +70,7 @@ const PAUSE_MS_MIN = 100;
 const PAUSE_MS_MAX = 10_000;
 /**
  * How often backups are listed; until there is one, somebody waits for it. pgBackRest's list costs a process, and requests to a storage that
- * may charge for each. The end of a backup's operation, and WAL that is newly missing, have them listed at once.
+ * may charge for each. The end of a backup's operation, a new tablespace, and WAL that is newly missing, have them listed at once.
  */
 const LIST_MS = {
   pg_basebackup: { some: 15_000, none: 5_000 },
@@ -95,6 +97,8 @@ export class ArchiveCheck {
   #isListOld = false;
   /** The last removal that had ended when the list was asked for. */
   #listedAfter: string | undefined;
+  /** The tablespaces with which the list has compared the backups. */
+  #listedMark = "";
   #status: CheckStatus | null = null;
 
   constructor(options: ArchiveCheckOptions) {
@@ -145,7 +149,8 @@ export class ArchiveCheck {
     const isOutdated = this.#backups !== null && expiry?.backups === null && expiry.id !== this.#listedAfter;
     if (made?.id !== this.#madeId || isOutdated) this.#isListOld = true;
     this.#madeId = made?.id;
-    const isListDue = nowMs >= this.#listAtMs || (this.#isListOld && Number.isFinite(this.#listAtMs));
+    const isOld = this.#isListOld || this.#options.tablespaceMark() !== this.#listedMark;
+    const isListDue = nowMs >= this.#listAtMs || (isOld && Number.isFinite(this.#listAtMs));
     if (backupTool !== null && isListDue) void this.#list(backupTool);
     const others = [...consensus.observations.values()].filter(
       ({ status }) => status.memberId !== own.memberId,
@@ -166,7 +171,9 @@ export class ArchiveCheck {
     this.#status = {
       backupCount: this.#backups?.length ?? null,
       newestBackupAtMs: backups.at(-1)?.endedAtMs ?? null,
-      ...(ours.at(-1)?.lacksTablespace === true ? { lacksTablespace: true } : {}),
+      ...(ours.at(-1)?.lacksTablespace === true
+        ? { lacksTablespace: true, tablespaceMark: this.#listedMark }
+        : {}),
       isUnable,
       checked: this.#checked,
       verdict,
@@ -236,12 +243,14 @@ export class ArchiveCheck {
     this.#listAtMs = Number.POSITIVE_INFINITY;
     this.#isListOld = false;
     const { expiry } = this.#options.consensus.state;
+    const mark = this.#options.tablespaceMark();
     try {
       this.#backups = (await ask({ kind: "list-backups", ...toolFields(tool) })).backups?.backups ?? null;
     } catch (error) {
       this.#backups = null;
       log.info("archive.backups-unknown", { error: messageOf(error) });
     }
+    this.#listedMark = mark;
     if (expiry?.backups === null) this.#listedAfter = expiry.id;
     this.#listAtMs = clock.nowMs() + LIST_MS[tool.kind][this.#backups?.length ? "some" : "none"];
   }

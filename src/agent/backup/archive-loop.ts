@@ -65,6 +65,7 @@ export class ArchiveLoop {
   readonly #check: ArchiveCheck;
   /** Null: nothing is archived. */
   #segmentBytes: number | null = null;
+  #tablespaceMark = "";
   /** Undefined: nothing is known yet. */
   #lastWal: string | null | undefined;
   /** As in `ArchiveStatus`. */
@@ -100,6 +101,7 @@ export class ArchiveLoop {
       ...options,
       ask: (request) => this.#ask(request),
       segmentBytes: () => this.#segmentBytes,
+      tablespaceMark: () => this.#tablespaceMark,
     });
   }
 
@@ -131,6 +133,7 @@ export class ArchiveLoop {
       const archiver = await this.#options.archiver(DEADLINE_MS);
       const before = this.#segmentBytes;
       this.#segmentBytes = archiver?.segmentBytes ?? null;
+      this.#tablespaceMark = archiver?.tablespaceMark ?? "";
       if (this.#segmentBytes !== before) this.#check.wake();
       if (archiver === null) await this.#forget();
       else if (postgres.kind === "primary") await this.#lookAsPrimary(archiver, postgres.timeline);

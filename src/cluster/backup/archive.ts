@@ -21,6 +21,8 @@ export interface ArchiverReport {
   readonly command: string | null;
   /** The size of a WAL file. */
   readonly segmentBytes: number;
+  /** Changes when a tablespace is created or dropped. */
+  readonly tablespaceMark: string;
 }
 
 /** Of a member: how far the archive has all WAL. */

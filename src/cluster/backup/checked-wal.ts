@@ -60,6 +60,8 @@ export interface CheckStatus {
   readonly newestBackupAtMs: number | null;
   /** A tablespace was created after the newest backup. */
   readonly lacksTablespace?: true;
+  /** With `lacksTablespace`: it changes with each further one. */
+  readonly tablespaceMark?: string;
   /** Its supervisor did not do the last check, so it leaves the work to others for a while. */
   readonly isUnable: boolean;
   /** The newest record that it knows. */

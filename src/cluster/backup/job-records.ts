@@ -43,6 +43,8 @@ export interface DueRun {
   readonly attempt: number;
   /** The WAL file that the archive lacks. */
   readonly gap?: string;
+  /** Of the tablespaces for which it is due, as in `CheckStatus`. */
+  readonly tablespaceMark?: string;
 }
 
 export interface Turn extends DueRun {

@@ -7,7 +7,6 @@ import { BACKUP_TYPES, type BackupType } from "../../cluster/backup/backup-tool.
 import { type JobSchedule, nextOf, schedulesOf } from "../../cluster/backup/backups-spec.ts";
 import type { CheckStatus } from "../../cluster/backup/checked-wal.ts";
 import {
-  type Cause,
   type DueRun,
   type Job,
   type JobRecord,
@@ -97,7 +96,7 @@ function again({ number, operationId, failure, attempt, ...same }: Turn, servesM
 function causeBesideSchedule(
   view: JobView,
   record: JobRecord,
-): { readonly cause: Cause; readonly gap?: string } | null {
+): Pick<Due, "cause" | "gap" | "tablespaceMark"> | null {
   const { turn, outdatedBut } = record;
   if (outdatedBut !== undefined && (turn?.cause !== "restore" || outdatedBut.includes(turn.operationId)))
     return { cause: "restore" };
@@ -106,8 +105,9 @@ function causeBesideSchedule(
   if (gap !== null && gap !== turn?.gap) return { cause: "gap", gap };
   const primary = view.statuses.find(({ memberId }) => memberId === view.state.reign?.primaryId)?.archive
     ?.check;
-  const lacksTablespace = primary?.lacksTablespace === true && isUpToDate(primary, record);
-  return lacksTablespace && turn?.cause !== "tablespace" ? { cause: "tablespace" } : null;
+  if (primary?.lacksTablespace !== true || !isUpToDate(primary, record)) return null;
+  const { tablespaceMark = "" } = primary;
+  return tablespaceMark === turn?.tablespaceMark ? null : { cause: "tablespace", tablespaceMark };
 }
 
 function hasBackup({ state, statuses }: JobView): boolean {

@@ -165,6 +165,7 @@ export const ARCHIVER_QUERY = `
     CASE WHEN last_failed_time > coalesce(last_archived_time, '-infinity') THEN last_failed_wal END AS "failedWal",
     (SELECT count(*)::float8 FROM marks WHERE name LIKE '%.ready') AS waiting,
     pg_size_bytes(current_setting('wal_segment_size'))::float8 AS "segmentBytes",
+    (SELECT sum(oid::int8)::text FROM pg_tablespace) AS "tablespaceMark",
     CASE WHEN current_setting('archive_library') = '' THEN current_setting('archive_command') END AS command
   FROM pg_stat_archiver, taken WHERE current_setting('archive_mode') = 'on'`;
 

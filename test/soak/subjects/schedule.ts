@@ -11,9 +11,13 @@ const SCHEDULES = {
 } as const;
 type Pace = keyof typeof SCHEDULES;
 
+const TABLESPACES = "select count(*) from pg_tablespace";
+
 /** With empty books. */
 export const subject = (): Subject => {
   let pace: Pace = "off";
+  /** When the last round was judged. */
+  let looked: { readonly atMs: number; readonly tablespaces: string; readonly pace: Pace } | null = null;
   const schedule = action({
     name: "schedule",
     kind: "operator",
@@ -34,13 +38,18 @@ export const subject = (): Subject => {
   return {
     actions: [schedule],
     async judge(world) {
-      if (pace === "off") return;
-      const sinceMs = pace === "short" ? Date.now() : world.setBack?.beganMs;
-      if (sinceMs === undefined) return;
-      const promise = pace === "short" ? "a schedule yields backups" : "a backup follows a restore";
-      await world.comesTrue(promise, async () =>
-        storedBackups(world).some(({ endedMs }) => endedMs > sinceMs) ? null : "the storage has no new one",
-      );
+      const follows = (promise: string, sinceMs: number) =>
+        world.comesTrue(promise, async () =>
+          storedBackups(world).some(({ endedMs }) => endedMs > sinceMs) ? null : "the storage has no new one",
+        );
+      const tablespaces = await world.onPrimary([TABLESPACES]);
+      if (pace === "short") await follows("a schedule yields backups", Date.now());
+      if (pace === "on" && looked?.pace === "on") {
+        if (world.setBack !== null) await follows("a backup follows a restore", world.setBack.beganMs);
+        else if (tablespaces !== looked.tablespaces)
+          await follows("a backup follows a new tablespace", looked.atMs);
+      }
+      looked = { atMs: Date.now(), tablespaces, pace };
     },
   };
 };

@@ -50,6 +50,7 @@ class World {
   #nowMs = 0;
 
   lists = 0;
+  tablespaceMark = "none";
   readonly #tool: BackupTool;
 
   constructor(
@@ -92,6 +93,7 @@ class World {
         return { ok: true, look, walProblem: isThere ? null : "absent" };
       },
       segmentBytes: () => BYTES,
+      tablespaceMark: () => this.tablespaceMark,
       backupTool: this.#tool,
       checkedStore: {
         read: () => this.#stored.get(member) ?? null,
@@ -290,7 +292,7 @@ test("WAL that has gone with its backup is not missed, although the list is olde
   }
 });
 
-test("pgBackRest's list is read seldom, and at once when a backup is made", async () => {
+test("pgBackRest's list is read seldom, and at once when a backup or a tablespace is made", async () => {
   const world = new World("cp", {
     kind: "pgbackrest",
     program: "p",
@@ -304,4 +306,8 @@ test("pgBackRest's list is read seldom, and at once when a backup is made", asyn
   world.state = { ...world.state, operations: [made] };
   await world.after(5);
   expect(world.lists).toBe(2 * NAMES.length);
+  world.backups = [{ ...backupIn(2), lacksTablespace: true }];
+  world.tablespaceMark = "one";
+  expect((await world.after(5)).restorableNote).toContain("a tablespace was created");
+  expect(world.lists).toBe(3 * NAMES.length);
 });

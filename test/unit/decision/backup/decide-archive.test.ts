@@ -82,6 +82,7 @@ class Played {
       segmentBytes: 16 * 2 ** 20,
       lastTakenAt: null,
       takenCount: this.#takenCount,
+      tablespaceMark: "",
       failedCount: this.#failedCount,
       failedWal: this.#failedWal,
       waiting: 0,

@@ -161,6 +161,8 @@ test("a gap and a new tablespace each cost one backup, also if that does not hel
   story.lastingGap = null;
   story.check = { ...CHECK, lacksTablespace: true };
   expect([story.turn(), story.end().turn()]).toEqual(["tablespace full", "not-due"]);
+  story.check = { ...CHECK, lacksTablespace: true, tablespaceMark: "with a second one" };
+  expect([story.turn(), story.end().turn()]).toEqual(["tablespace full", "not-due"]);
 });
 
 test("a gap counts only by a member that has seen the last backup", () => {
