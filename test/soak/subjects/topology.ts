@@ -66,7 +66,9 @@ export const subject = (): Subject => {
     async judge(world) {
       const [late] = world.delayed;
       // A rebuilt standby begins with all that the primary has.
-      const isRebuilt = world.answers.some(({ told }) => told.includes(`member reinit ${late?.name}`));
+      const isRebuilt = world.answers.some(
+        ({ told }) => told.includes(`member reinit ${late?.name}`) || told.includes("recover from-backup"),
+      );
       if (late === undefined || isRebuilt) firstUnseen = null;
       if (late === undefined) return;
       await world.comesTrue("a delayed standby is late", async () =>
