@@ -21,8 +21,7 @@ for (const tool of [OWN_BACKUPS, PGBACKREST]) {
   const succeeded = () => [...operations.values()].filter(({ status }) => status === "succeeded");
 
   async function look(life: ClusterLife): Promise<readonly string[]> {
-    for (const each of (await json<{ operations: OperationDocument[] }>(life, "operation", "list"))
-      .operations)
+    for (const each of await json<OperationDocument[]>(life, "operation", "list"))
       if (each.kind === "backup") operations.set(each.id, each);
     const { backups } = await json<BackupsDocument>(life, "backup", "list");
     for (const each of backups) made.set(each.name, each);
