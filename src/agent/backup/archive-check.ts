@@ -168,9 +168,11 @@ export class ArchiveCheck {
     if (isChecker && isOutdated) return TURN_MS;
     if (!isChecker) this.#looks = NO_LOOKS;
     const verdict = isChecker ? this.#check(own, { history, segmentBytes, backups }, nowMs) : null;
+    const { stateKeys } = ours.find(({ endedAtMs }) => endedAtMs === backups.at(-1)?.endedAtMs) ?? {};
     this.#status = {
       backupCount: this.#backups?.length ?? null,
       newestBackupAtMs: backups.at(-1)?.endedAtMs ?? null,
+      ...(stateKeys === undefined ? {} : { stateKeys }),
       ...(ours.at(-1)?.lacksTablespace === true
         ? { lacksTablespace: true, tablespaceMark: this.#listedMark }
         : {}),

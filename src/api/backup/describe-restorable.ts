@@ -62,7 +62,8 @@ const NOT_ARCHIVING =
   "No WAL is archived now, so a restore to a time reaches only moments before the last commit in the archive.";
 const WHEN_ARCHIVED = "PostgreSQL archives a WAL file when it is full, or after 'archive_timeout'";
 
-function checksOf(snapshot: ClusterSnapshot) {
+/** Of the members that are heard. */
+export function checksOf(snapshot: ClusterSnapshot) {
   return snapshot.state.members.flatMap(({ id, name }) => {
     const check = isUnreachable(snapshot, id) ? undefined : statusOf(snapshot, id)?.archive?.check;
     return check === undefined ? [] : [{ name, ...check }];

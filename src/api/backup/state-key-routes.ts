@@ -7,7 +7,6 @@ import { ApiProblem } from "../http/problem.ts";
 import { closed, EmptyRequestSchema } from "../http/schema.ts";
 import { contradiction } from "../spec/section.ts";
 import { changeSections } from "../spec/validate-spec.ts";
-import type { Warning } from "../status/warning.ts";
 import { PublicKeySchema } from "./backups-section.ts";
 
 const KeysSchema = t.Array(t.Object({ id: t.String(), publicKey: t.String() }, { title: "BackupKey" }));
@@ -64,18 +63,6 @@ export const stateKeyRoutes = [
     show: describeKeys,
   }),
 ];
-
-/** Whoever schedules backups expects them to bring the cluster back. */
-export function describeMissingKey({ state }: { readonly state: ClusterState }): Warning[] {
-  if (state.spec.backups?.schedule === undefined || keysOf(state).length > 0) return [];
-  return [
-    {
-      code: "backup-key-missing",
-      text: "Scheduled backups lack the cluster state, because there is no key to encrypt it. After the loss of all hosts, the spec, the tokens and the CA would be gone.",
-      hint: "Run 'guacamole backup key create FILE', and keep that file away from the hosts and the backups.",
-    },
-  ];
-}
 
 function keysOf({ spec }: ClusterState): readonly string[] {
   return spec.backups?.publicKeys ?? [];

@@ -39,7 +39,7 @@ export const STATUS_WARNINGS = {
   ),
   "backup-key-missing": warning(
     "Backups are scheduled, but lack the cluster state. After the loss of all hosts, the spec, the tokens and the CA would be gone.",
-    "Run `guacamole backup key create FILE`, and keep that file away from the hosts and the backups. If you have a key, add its public key to `backups.publicKeys` of the spec.",
+    "Run `guacamole backup key create FILE`, and keep that file away from the hosts and the backups. If you have a key, add its public key to `backups.publicKeys` of the spec. Then run `guacamole backup create`.",
   ),
   "commits-unguarded": warning(
     "A role or database lowers synchronous_commit, so a failover may lose its commits.",

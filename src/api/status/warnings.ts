@@ -10,7 +10,7 @@ import { describeForeignTimeline } from "../backup/describe-archive.ts";
 import { describeJobTroubles } from "../backup/describe-jobs.ts";
 import { describeUnreturnedWal } from "../backup/describe-restorable.ts";
 import { describeRetentionTroubles } from "../backup/describe-retention.ts";
-import { describeMissingKey } from "../backup/state-key-routes.ts";
+import { describeMissingKey } from "../backup/describe-state-keys.ts";
 import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
 import { toInstant } from "../http/instant.ts";
 import { describeAuthorityChange } from "../identity/describe-authority.ts";

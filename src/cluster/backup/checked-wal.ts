@@ -58,6 +58,8 @@ export interface CheckStatus {
   readonly backupCount: number | null;
   /** When the newest one on the present history ended. Null: there is none. */
   readonly newestBackupAtMs: number | null;
+  /** The keys that open its cluster state. Absent: it has none. */
+  readonly stateKeys?: readonly string[];
   /** A tablespace was created after the newest backup. */
   readonly lacksTablespace?: true;
   /** With `lacksTablespace`: it changes with each further one. */

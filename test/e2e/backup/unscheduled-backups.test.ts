@@ -1,5 +1,6 @@
 /** With a schedule, a backup follows whatever leaves the present data without one that restores (M2). With both tools. */
 import { expect } from "bun:test";
+import { join } from "node:path";
 import type { BackupsDocument } from "../../../src/api/backup/backup-documents.ts";
 import { OWN_BACKUPS, PGBACKREST } from "../../support/backup/backup-tools.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
@@ -30,10 +31,24 @@ for (const tool of [OWN_BACKUPS, PGBACKREST])
         await untilBackups(life, 1);
       });
 
+      part("status warns until the newest one has the cluster state", async (life) => {
+        const untilWarned = (text?: string) =>
+          life.seen(`the warning is: ${text}`, ({ warnings }) => {
+            const warning = warnings.find(({ code }) => code === "backup-key-missing");
+            return text === undefined ? warning === undefined : warning?.text.includes(text) === true;
+          });
+        await untilWarned("there is no key");
+        await life.command("backup", "key", "create", join(life.cluster.root, "orders.key"));
+        await untilWarned("The newest backup has no cluster state");
+        await life.command("backup", "create");
+        await untilBackups(life, 2);
+        await untilWarned();
+      });
+
       part("one follows a restore", async (life) => {
         await life.command("restore", "begin", "--latest", "--yes");
         await life.untilWhole();
-        await untilBackups(life, 2);
+        await untilBackups(life, 3);
       });
 
       part("one follows a gap in the archive", async (life) => {
@@ -49,7 +64,7 @@ for (const tool of [OWN_BACKUPS, PGBACKREST])
             async () => (await life.sql(primary, isArchived)) === "t",
           );
         }
-        await untilBackups(life, 3);
+        await untilBackups(life, 4);
         await life.seen(
           "no warning is left",
           ({ warnings }) => !warnings.some(({ code }) => /archive|backup-failed/.test(code)),

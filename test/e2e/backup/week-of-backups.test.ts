@@ -28,12 +28,15 @@ for (const tool of [OWN_BACKUPS, PGBACKREST]) {
     return backups.map(({ name }) => name);
   }
 
-  const untilBackups = (life: ClusterLife, count: number) =>
-    life.until(`${count} backups have succeeded`, async () => {
+  async function untilBackups(life: ClusterLife, count: number): Promise<void> {
+    // A standby's backup begins at the primary's last checkpoint, of which a real day has many.
+    await life.sql(await life.primary(), "checkpoint");
+    await life.until(`${count} backups have succeeded`, async () => {
       await look(life);
       await Bun.sleep(500);
       return succeeded().length >= count;
     });
+  }
 
   /** By the storage itself. */
   function stored({ cluster: { root } }: ClusterLife): readonly string[] {
