@@ -1,5 +1,6 @@
 import type { ClusterId, Epoch, Generation, LogIndex, MemberId } from "../base/ids.ts";
 import type { Position } from "../base/lsn.ts";
+import type { Rehearsed } from "./backup/faults.ts";
 import type { DueRun, Job } from "./backup/job-records.ts";
 import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
 import type { HostOperationKind } from "./history/operation-kind.ts";
@@ -413,6 +414,7 @@ export type Change =
       readonly operationId: string;
       readonly status: "succeeded" | "failed";
       readonly message: string;
+      readonly rehearsed?: Rehearsed;
     };
 
 /** The result of a command. A refused command has changed nothing. */

@@ -64,6 +64,7 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "begin-host-operation", level: 6 },
   { kind: "cancel-host-operation", level: 6 },
   { kind: "begin-job", level: 6 },
+  { kind: "finish-operation", field: ["rehearsed"], level: 6 },
   { kind: "note-request", level: 6 },
   { kind: "note-warnings", level: 6 },
   { kind: "note-delivery", level: 6 },

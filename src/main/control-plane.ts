@@ -214,7 +214,6 @@ async function startLoops(
     backupTool: local?.backupTool ?? null,
     rehearsalDir: config.postgres?.rehearsalDir ?? null,
     sealState: () => sealForBackup(consensus, clock, log),
-    hasRetention: () => consensus.state.spec.backups?.retention != null,
     supervisor,
     probe: local?.probe ?? null,
     unloggedTables:

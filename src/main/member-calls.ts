@@ -41,7 +41,6 @@ export interface CalledMember {
   readonly backupTool: BackupTool | null;
   /** Null: rehearsals are made beside the data. */
   readonly rehearsalDir: string | null;
-  readonly hasRetention: () => boolean;
   readonly retention: { readonly loop: RetentionLoop; readonly host: RetentionHost | null } | null;
   readonly sealState: () => Promise<{ readonly state?: SealedState }>;
   readonly supportFile: (name: SupportFileName) => Promise<SupportFile>;
@@ -68,12 +67,10 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
         );
       return null;
     }
-    const kept = called.hasRetention() ? ({ keepsOld: true } as const) : {};
     const question: SupervisorRequest =
       isNew === true
         ? {
             ...operation,
-            ...kept,
             ...(await called.sealState()),
             kind: "make-backup",
             ...toolFields(tool),
@@ -86,7 +83,8 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
     requirePostgres(retention?.host ?? null).describe(deadlineMs - WAY_BACK_MS),
   "remove-old": ({ retention }, { step, expiryId }, deadlineMs) =>
     requirePostgres(retention?.host ?? null).take(step, expiryId, deadlineMs - WAY_BACK_MS),
-  expire: ({ retention }, { isDryRun }) => requirePostgres(retention).loop.report(isDryRun),
+  expire: ({ retention }, { isDryRun, retention: tried }) =>
+    requirePostgres(retention).loop.report(isDryRun, tried),
   prepare: ({ probe }, { what, point }, deadlineMs) =>
     requirePostgres(probe).prepare(what, deadlineMs - WAY_BACK_MS, point),
   rehearsal: async (called, question, deadlineMs) => {

@@ -15,8 +15,8 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
       await page.inline("systemctl restart guacamole", host);
     }
     await story.untilWhole();
-    await page.run("keep", story.host("m1"));
     expect(await page.run("dry-run", story.host("m2"))).toContain("stays: it ended within the window");
+    await page.run("keep", story.host("m1"));
   });
 
   part("with a shorter retention it goes after the next one, and so does its WAL", async (story) => {

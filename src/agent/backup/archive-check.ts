@@ -17,6 +17,7 @@ import {
   type NeededFile,
   type RestoreVerdict,
 } from "../../cluster/backup/checked-wal.ts";
+import { unaffectedBy } from "../../cluster/backup/faults.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
@@ -160,7 +161,9 @@ export class ArchiveCheck {
       if (checked !== null && checked.count > (this.#checked?.count ?? 0)) this.#checked = checked;
     }
     const ours = (this.#backups ?? []).filter((each) => isBackupOf(consensus.state, each));
-    const backups = ours.flatMap((each) => place(each, history, segmentBytes));
+    const backups = unaffectedBy(consensus.state, ours, ["files", "wal"]).flatMap((each) =>
+      place(each, history, segmentBytes),
+    );
     const present = others.filter(({ isConnected, isPast }) => isConnected && isPast !== true);
     const isUnable = nowMs < this.#ableAtMs;
     const checkerId = chooseChecker([own, ...present.map(({ status }) => status)]);
@@ -309,7 +312,8 @@ function verdictOf(view: CheckView, fromWal: string | null): RestoreVerdict {
   if (missing === null || !isSameJson(missing.file, firstLacking(view))) return { ...told, missing: null };
   const { file, member, why } = missing;
   const [wal, startLsn] = [nameOf(file, view), view.backups.at(-1)?.start.lsn ?? Infinity];
-  // If not even the first file comes back, the command may be broken, unless the primary knows that it was never archived.
-  const isGap = "lsn" in file && (file.lsn > startLsn || (file.lsn === startLsn && wal < (fromWal ?? "")));
+  // If not even the first file comes back, the command may be broken: unless it has returned that file before, or that was never archived.
+  const isFirstLost = (reached?.lsn ?? 0) > startLsn || wal < (fromWal ?? "");
+  const isGap = "lsn" in file && (file.lsn > startLsn || (file.lsn === startLsn && isFirstLost));
   return { ...told, missing: { wal, member, why, ...(isGap ? { isGap } : {}) } };
 }

@@ -1,6 +1,7 @@
 /** The leader removes what the retention lets go, for all hosts. Without a retention, and on the other members, it takes no turn. */
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
+import type { Retention } from "../../cluster/backup/backups-spec.ts";
 import type { ExpiryReport, Hindrance, RetentionTrouble } from "../../cluster/backup/expiry.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
@@ -55,10 +56,10 @@ export class RetentionLoop {
     await this.#loop.stop();
   }
 
-  /** What stays and what goes, after a removal unless `isDryRun`. @throws {Error} if this member does not lead. */
-  async report(isDryRun: boolean): Promise<ExpiryReport> {
+  /** What stays and what goes, after a removal unless `isDryRun`. `tried` stands in for the spec's retention in the report. @throws {Error} if this member does not lead. */
+  async report(isDryRun: boolean, tried?: Retention): Promise<ExpiryReport> {
     const { consensus, clock } = this.#options;
-    if (!this.#isActive()) throw new Error("it does not lead, or knows no retention");
+    if (!this.#isActive(tried)) throw new Error("it does not lead, or knows no retention");
     if (!isDryRun) {
       const answered = new AbortController();
       // A round that runs already may have looked before what the caller has done.
@@ -68,7 +69,7 @@ export class RetentionLoop {
       this.#loop.wake();
     }
     const wasRunning = consensus.state.expiry?.backups != null;
-    const survey = await surveyStorage(this.#options);
+    const survey = await surveyStorage(this.#options, tried);
     const { backups, cut, holds, obstacle, withOldWal, doubts, isComplete } = survey;
     const isRunning = wasRunning || consensus.state.expiry?.backups != null;
     const all = [...holds, ...(obstacle === null ? [] : [obstacle]), ...unsetWalDirectory(survey)];
@@ -85,9 +86,9 @@ export class RetentionLoop {
     };
   }
 
-  #isActive(): boolean {
+  #isActive(tried?: Retention): boolean {
     const { raft, state } = this.#options.consensus;
-    const hasTask = state.spec.backups?.retention !== undefined || state.expiry?.backups != null;
+    const hasTask = (tried ?? state.spec.backups?.retention) !== undefined || state.expiry?.backups != null;
     return hasTask && raft.role === "leader" && raft.isReady && !this.#isStopped;
   }
 

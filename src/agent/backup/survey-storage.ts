@@ -1,6 +1,7 @@
 /** Asks every host for its backups and its work, and decides what goes. It changes nothing. */
 import type { Clock } from "../../base/clock.ts";
 import type { MemberId } from "../../base/ids.ts";
+import type { Retention } from "../../cluster/backup/backups-spec.ts";
 import { REMOVE_OLD, STORAGE } from "../../cluster/backup/calls.ts";
 import type { BackupStore, Hindrance } from "../../cluster/backup/expiry.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
@@ -38,7 +39,10 @@ export interface Survey extends RetentionDecision {
 /** Stands in for a retention that was taken away while a removal ran. */
 const KEEP_ALL = { fullBackups: Number.POSITIVE_INFINITY };
 
-export async function surveyStorage({ consensus, ask, status, clock }: SurveyOptions): Promise<Survey> {
+export async function surveyStorage(
+  { consensus, ask, status, clock }: SurveyOptions,
+  tried?: Retention,
+): Promise<Survey> {
   const { state, observations } = consensus;
   const nowMs = clock.wallMs();
   const own = status();
@@ -59,7 +63,13 @@ export async function surveyStorage({ consensus, ask, status, clock }: SurveyOpt
   const [checked = null] = statuses
     .flatMap(({ archive }) => archive?.check?.checked ?? [])
     .sort((a, b) => b.count - a.count);
-  const view = { state, retention: state.spec.backups?.retention ?? KEEP_ALL, hosts, checked, nowMs };
+  const view = {
+    state,
+    retention: tried ?? state.spec.backups?.retention ?? KEEP_ALL,
+    hosts,
+    checked,
+    nowMs,
+  };
   const decision = decideRetention(view);
   const stores = withoutSharedRepositories(
     hosts.flatMap(({ id, name, storage }) =>

@@ -19,6 +19,13 @@ export const BackupSchema = t.Object(
       description:
         "`pg_verifybackup` has checked every file, or pgBackRest has found no page with a wrong checksum",
     }),
+    failedRehearsal: t.Optional(
+      orNull(
+        t.String({
+          description: "The operation that failed with it, with its set, or with WAL that it needs",
+        }),
+      ),
+    ),
     stateKeys: t.Optional(
       t.Array(t.String(), {
         description: "The ids of the keys that open the cluster state in it. Empty: it has none",

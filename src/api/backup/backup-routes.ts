@@ -1,4 +1,5 @@
 import { BACKUPS } from "../../cluster/backup/calls.ts";
+import { affectedBy, FAULT_KINDS } from "../../cluster/backup/faults.ts";
 import { readSnapshot } from "../http/cluster-snapshot.ts";
 import { onHost, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
@@ -68,6 +69,11 @@ async function describeBackups(ports: ApiPorts): Promise<BackupsDocument> {
       same[0] === undefined ? [] : [{ ...same[0], seenBy: same.map(({ seenBy }) => seenBy) }],
     )
     .sort((one, other) => one.backup.endedAtMs - other.backup.endedAtMs);
+  const faults = affectedBy(
+    snapshot.state,
+    backups.map(({ backup }) => backup),
+    FAULT_KINDS,
+  );
   return {
     backups: backups.map(({ backup, seenBy, directory }) => ({
       name: backup.name,
@@ -78,6 +84,7 @@ async function describeBackups(ports: ApiPorts): Promise<BackupsDocument> {
       endedAt: toInstant(backup.endedAtMs),
       bytes: backup.bytes,
       isVerified: backup.isVerified,
+      failedRehearsal: faults.get(backup.name)?.operationId ?? null,
       stateKeys: [...(backup.stateKeys ?? [])],
       seenBy,
       path: backup.command === undefined ? `${directory}/${backup.name}` : directory,

@@ -31,6 +31,20 @@ export const PublicKeySchema = t.String({
   description: "A public key of `guacamole backup key create`",
 });
 
+export const RetentionSchema = t.Object(
+  {
+    window: t.Optional(line("Every moment of this time before now stays restorable, such as `14d`")),
+    fullBackups: t.Optional(
+      t.Integer({
+        minimum: 1,
+        maximum: 10_000,
+        description: "So many of the newest full backups stay",
+      }),
+    ),
+  },
+  { ...closed, description: "Backups and WAL that neither field needs are removed. Default: none are" },
+);
+
 export const BackupPolicySchema = t.Object(
   {
     schedule: t.Optional(
@@ -44,21 +58,7 @@ export const BackupPolicySchema = t.Object(
       ),
     ),
     timeZone: t.Optional(line("Of these schedules, such as `Europe/Berlin`. Default: UTC")),
-    retention: t.Optional(
-      t.Object(
-        {
-          window: t.Optional(line("Every moment of this time before now stays restorable, such as `14d`")),
-          fullBackups: t.Optional(
-            t.Integer({
-              minimum: 1,
-              maximum: 10_000,
-              description: "So many of the newest full backups stay",
-            }),
-          ),
-        },
-        { ...closed, description: "Backups and WAL that neither field needs are removed. Default: none are" },
-      ),
-    ),
+    retention: t.Optional(RetentionSchema),
     rehearsal: t.Optional(
       t.Object(
         {
@@ -151,7 +151,9 @@ export function backupsFrom({ retention = {}, rehearsal = {}, ...rest }: BackupP
   return Object.keys(spec).length === 0 ? null : spec;
 }
 
-function retentionFrom({ window, ...count }: NonNullable<BackupPolicy["retention"]>): Retention {
+/** @throws {ApiProblem} 422 */
+export function retentionFrom({ window, fullBackups }: Static<typeof RetentionSchema>): Retention {
+  const count = fullBackups === undefined ? {} : { fullBackups };
   if (window === undefined) return count;
   const parsed = parseDuration(window);
   if (!parsed.ok) throw contradiction("backups.retention.window", parsed.error);

@@ -1,6 +1,7 @@
 /** What the retention keeps and removes. The Raft leader answers, since it does the removals. */
 import { type Static, t } from "elysia";
 import { BACKUP_TYPES } from "../../cluster/backup/backup-tool.ts";
+import type { Retention } from "../../cluster/backup/backups-spec.ts";
 import { EXPIRE } from "../../cluster/backup/calls.ts";
 import { KEEP_REASONS } from "../../cluster/backup/expiry.ts";
 import type { RestoreRequest } from "../../cluster/backup/restore.ts";
@@ -11,6 +12,7 @@ import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
 import { EmptyRequestSchema, instant, orNull } from "../http/schema.ts";
+import { RetentionSchema, retentionFrom } from "./backups-section.ts";
 
 const hindrances = (description: string) =>
   t.Array(t.Object({ why: t.String(), remedy: t.String() }), { description });
@@ -45,8 +47,10 @@ export const expiryRoutes = [
     scope: "viewer",
     group: "backups",
     summary: "Show which backups the retention keeps, and why",
+    description: "With `window` or `fullBackups`, that retention is tried in place of the spec's.",
+    query: RetentionSchema.properties,
     answers: { 200: ExpirySchema },
-    show: ({ ports }) => askLeader(ports, true),
+    show: ({ ports, query }) => askLeader(ports, true, retentionFrom(query)),
   }),
   action("POST /v1/backups/expiry", {
     scope: "operator",
@@ -61,16 +65,24 @@ export const expiryRoutes = [
   }),
 ];
 
-async function askLeader(ports: ApiPorts, isDryRun: boolean): Promise<ExpiryDocument> {
+async function askLeader(
+  ports: ApiPorts,
+  isDryRun: boolean,
+  retention: Retention = {},
+): Promise<ExpiryDocument> {
+  const isTried = Object.keys(retention).length > 0;
   const { state, raft } = readSnapshot(ports);
-  if (state.spec.backups?.retention === undefined)
+  if (!isTried && state.spec.backups?.retention === undefined)
     throw new ApiProblem({
       status: 409,
       code: "retention-unset",
       detail: "No retention is set, so all backups and all WAL stay.",
-      hint: "Set one, for instance: guacamole backup set --keep 14d",
+      hint: "Try one, for instance: guacamole backup set --keep 14d --dry-run",
     });
-  const answer = raft.leaderId === null ? null : await ports.ask(raft.leaderId, EXPIRE, { isDryRun });
+  const answer =
+    raft.leaderId === null
+      ? null
+      : await ports.ask(raft.leaderId, EXPIRE, { isDryRun, ...(isTried ? { retention } : {}) });
   if (raft.leaderId === null || answer === null || !answer.ok)
     throw new ApiProblem({
       status: 503,

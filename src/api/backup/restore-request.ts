@@ -2,8 +2,9 @@
 import type { Static } from "@sinclair/typebox";
 import type { TimelineId } from "../../base/ids.ts";
 import { parseLsn } from "../../base/lsn.ts";
-import { isBackupOf, restoreSourceOf } from "../../cluster/backup/backup.ts";
+import { type Backup, isBackupOf, restoreSourceOf } from "../../cluster/backup/backup.ts";
 import { BACKUPS, RESTORE } from "../../cluster/backup/calls.ts";
+import { unaffectedBy } from "../../cluster/backup/faults.ts";
 import { historyOf } from "../../cluster/backup/histories.ts";
 import type { RestoreExpectation, RestoreRequest } from "../../cluster/backup/restore.ts";
 import { type Aim, chooseBackup, expectationOf } from "../../cluster/backup/restore-plan.ts";
@@ -163,7 +164,8 @@ async function sourceOf(
     .filter((each) => isBackupOf(snapshot.state, each))
     .sort((one, other) => one.endedAtMs - other.endedAtMs);
   const fromWal = statusOf(snapshot, standbys[0].id)?.archive?.fromWal ?? null;
-  const name = chooseBackup(all, aim, expected.history, fromWal)?.name;
+  const among = (backups: readonly Backup[]) => chooseBackup(backups, aim, expected.history, fromWal);
+  const name = (among(unaffectedBy(snapshot.state, all, ["files"])) ?? among(all))?.name;
   const seen = told.find(({ report }) => report?.backups.some((each) => each.name === name));
   const backup = seen?.report?.backups.find((each) => each.name === name);
   if (seen?.report != null && backup !== undefined)

@@ -102,15 +102,17 @@ function listCommand(ports: CliPorts) {
 }
 
 function renderBackups({ backups, running, problems, ...known }: BackupsDocument): string {
-  const rows = backups.map(({ name, type = "full", endedAt, bytes, isVerified, stateKeys = [], path }) => [
-    name,
-    type,
-    endedAt,
-    renderBytes(bytes),
-    isVerified ? "yes" : "no",
-    stateKeys.length === 0 ? "no" : stateKeys.join(", "),
-    path,
-  ]);
+  const rows = backups.map(
+    ({ name, type = "full", endedAt, bytes, isVerified, failedRehearsal, stateKeys = [], path }) => [
+      name,
+      type,
+      endedAt,
+      renderBytes(bytes),
+      failedRehearsal == null ? (isVerified ? "yes" : "no") : "rehearsal failed",
+      stateKeys.length === 0 ? "no" : stateKeys.join(", "),
+      path,
+    ],
+  );
   const notes = [
     renderRestorable(known),
     ...running.map(({ member, name }) => `${member} is making ${name}.`),

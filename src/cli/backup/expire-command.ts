@@ -1,13 +1,28 @@
+import type { BackupPolicy } from "../../api/backup/backups-section.ts";
 import type { ExpiryDocument } from "../../api/backup/expiry-routes.ts";
+import type { KeepReason } from "../../cluster/backup/expiry.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable } from "../client/render-table.ts";
+import type { Client } from "../client/typed-client.ts";
 import { pause } from "../client/wait.ts";
 
 /** The leader waits for the removal, and then lists the backups on every host. */
 const DEADLINE_MS = 70_000;
 const POLL_MS = 2_000;
+/** The retention lets these backups go, and their removal has to wait. */
+const AWAITED: readonly (KeepReason | undefined)[] = ["unproven", "clock", "held"];
+
+/** What this retention would keep. */
+export function tryRetention(client: Client, query: NonNullable<BackupPolicy["retention"]>) {
+  return client.get("/v1/backups/expiry", { query, deadlineMs: DEADLINE_MS });
+}
+
+/** Those that go now, or as soon as nothing holds them back. */
+export function goingBackups({ backups }: ExpiryDocument): ExpiryDocument["backups"] {
+  return backups.filter(({ stays }) => stays === null || [...AWAITED, "standby"].includes(stays.reason));
+}
 
 /** `guacamole backup expire` */
 export function expireCommand(ports: CliPorts) {
@@ -37,7 +52,7 @@ export function expireCommand(ports: CliPorts) {
       const [failure] = after.failures;
       if (failure !== undefined)
         throw new CliError(EXIT.failed, `Not all is removed: ${failure.why}.`, failure.remedy);
-      if (!after.isComplete || after.backups.some(({ stays }) => stays?.reason === "held"))
+      if (!after.isComplete || after.backups.some(({ stays }) => AWAITED.includes(stays?.reason)))
         throw new CliError(
           EXIT.failed,
           "Not all is removed yet.",
@@ -55,7 +70,7 @@ function isUnderWay({ isRunning, isComplete, backups, hasOldWal, failures }: Exp
   );
 }
 
-function renderExpiry(expiry: ExpiryDocument & { readonly removed?: readonly string[] }): string {
+export function renderExpiry(expiry: ExpiryDocument & { readonly removed?: readonly string[] }): string {
   const { backups, walFrom, hasOldWal, holds, failures, isRunning, removed = [] } = expiry;
   const rows = backups.map(({ name, type, endedAt, stays }) => [
     name,

@@ -1,12 +1,15 @@
 /** `guacamole backup set` and `show`: the spec's section `backups`. */
 import { Option } from "@commander-js/extra-typings";
 import type { BackupPolicy } from "../../api/backup/backups-section.ts";
+import type { ExpiryDocument } from "../../api/backup/expiry-routes.ts";
 import { clientCommand, openClient, printResult, REASON } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { numberFromOne } from "../client/typed-values.ts";
+import { warnFirst, YES } from "../client/warn-first.ts";
+import { goingBackups, renderExpiry, tryRetention } from "./expire-command.ts";
 import { renderJob } from "./render-jobs.ts";
 
 /** Takes a setting out. */
@@ -37,10 +40,12 @@ export function setPolicyCommand(ports: CliPorts) {
         OFF,
       ] as const),
     )
+    .option("--dry-run", "change nothing, and show what the retention would remove")
+    .option(...YES)
     .option(...REASON)
     .addHelpText(
       "after",
-      "\nExamples:\n  guacamole backup set --full '0 2 * * *' --keep 14d --rehearse '0 4 * * sun'\n  guacamole backup set --full '0 2 * * sun' --incremental 'every 6h' --time-zone Europe/Berlin\n  guacamole backup set --keep off",
+      "\nExamples:\n  guacamole backup set --full '0 2 * * *' --keep 14d --rehearse '0 4 * * sun'\n  guacamole backup set --full '0 2 * * sun' --incremental 'every 6h' --time-zone Europe/Berlin\n  guacamole backup set --keep 7d --dry-run",
     )
     .action(async (options) => {
       const { full, differential, incremental, rehearse, timeZone, keep, keepFull, cloneFrom } = options;
@@ -63,13 +68,44 @@ export function setPolicyCommand(ports: CliPorts) {
         retention: changed(present.retention, { window: keep, fullBackups: keepFull }),
         rehearsal: changed(present.rehearsal, { schedule: rehearse }),
       };
-      const { notices } = await client.put("/v1/spec", {
-        body: { backups },
-        ifMatch: generation,
-        reason: options.reason,
-      });
+      const put = (dryRun: true | undefined) =>
+        client.put("/v1/spec", {
+          query: { dryRun },
+          body: { backups },
+          ifMatch: generation,
+          reason: options.reason,
+        });
+      const tried = await put(true);
+      const isNew = (keep ?? keepFull) !== undefined && Object.keys(backups.retention).length > 0;
+      const expiry = isNew ? await tryRetention(client, backups.retention) : null;
+      if (options.dryRun === true)
+        return printResult(ports, options.output, { notices: tried.notices, expiry }, renderTrial);
+      const loss = expiry === null ? "" : describeLoss(expiry);
+      if (loss !== "") await warnFirst(ports, options, "The retention changes.", loss);
+      const { notices } = await put(undefined);
       printResult(ports, options.output, { ...(await readPolicy(client)), notices }, renderPolicy);
     });
+}
+
+/** A sentence after a space. Empty: no backup goes. */
+function describeLoss(expiry: ExpiryDocument): string {
+  if (!expiry.isComplete) return " Not every host lists its backups, so it is not known which are removed.";
+  const going = goingBackups(expiry);
+  const [count, last] = [`${going.length} of ${expiry.backups.length}`, going.at(-1)];
+  return last === undefined
+    ? ""
+    : ` This REMOVES ${count} backups with their WAL, up to that of ${last.endedAt}.`;
+}
+
+function renderTrial({
+  notices,
+  expiry,
+}: {
+  notices: readonly string[];
+  expiry: ExpiryDocument | null;
+}): string {
+  const lines = [...notices.map(withoutControls), "Nothing was changed."];
+  return `${expiry === null ? "" : renderExpiry(expiry)}${lines.join("\n")}\n`;
 }
 
 type Changes<Fields> = { readonly [Name in keyof Fields]?: Fields[Name] | typeof OFF | undefined };

@@ -56,6 +56,7 @@ export function cancelHostOperation(
 const CAUSES: Readonly<Record<Cause, readonly string[]>> = {
   schedule: [],
   first: ["the first"],
+  rehearsal: ["after a failed rehearsal"],
   restore: ["after a restore"],
   gap: ["after a gap in the archive"],
   tablespace: ["after a new tablespace"],

@@ -42,6 +42,14 @@ export function isBackupOf(
   return !isExpiring && (backup.systemIdentifier ?? systemIdentifier) === systemIdentifier;
 }
 
+/** Each full backup with those that build on it, oldest first. A set stays or goes as a whole. */
+export function setsOf(backups: readonly Backup[]): readonly (readonly Backup[])[] {
+  const roots = new Map<string, string>();
+  for (const { name, prior } of backups)
+    roots.set(name, prior === undefined ? name : (roots.get(prior) ?? prior));
+  return [...Map.groupBy(backups, ({ name }) => roots.get(name)).values()];
+}
+
 /** How far a copy is. `pg_basebackup` counts bytes, and pgBackRest gives a percentage. Neither: it has not begun. */
 export interface BackupProgress {
   readonly doneBytes: number | null;

@@ -1,6 +1,7 @@
 import { hostCall, nothing, trusted } from "../host-call.ts";
 import type { BackupReport, Preparation, WalEnd } from "./backup.ts";
 import type { BackupType } from "./backup-tool.ts";
+import type { Retention } from "./backups-spec.ts";
 import type { ExpiryReport, HostStorage, RemovalStep, StepResult } from "./expiry.ts";
 import type { RehearsalQuestion, RehearsalReport } from "./rehearsal.ts";
 import type { RestoreQuestion, RestoreReport } from "./restore.ts";
@@ -30,11 +31,11 @@ export const REMOVE_OLD = hostCall({
   answer: trusted<StepResult>,
 });
 
-/** The leader says what the retention keeps. Unless `isDryRun`, it removes the rest first. */
+/** The leader says what the retention keeps. Unless `isDryRun`, it removes the rest first. `retention` is tried in place of the spec's. */
 export const EXPIRE = hostCall({
   method: "expire",
   deadlineMs: 55_000,
-  request: trusted<{ readonly isDryRun: boolean }>,
+  request: trusted<{ readonly isDryRun: boolean; readonly retention?: Retention }>,
   answer: trusted<ExpiryReport>,
 });
 

@@ -28,10 +28,18 @@ export interface BackupStore {
   readonly tool: BackupTool["kind"];
   /** Oldest first. */
   readonly backups: readonly Backup[];
+  /** Absent: it is a repository, whose tool notices when it is not there. */
+  readonly place?: BackupPlace;
   /** False: `wal-dir` is not set. */
   readonly removesWal: boolean;
   /** A removal was interrupted, and files of its backups are left. */
   readonly hasLeftovers: boolean;
+}
+
+/** `backup-dir` without links, and where its file system is mounted. */
+export interface BackupPlace {
+  readonly directory: string;
+  readonly mountPoint: string;
 }
 
 /** What a member adds to that. */

@@ -4,6 +4,7 @@
  */
 import type { OperationLine } from "../history/operation-lines.ts";
 import type { BackupType } from "./backup-tool.ts";
+import type { Fault } from "./faults.ts";
 
 export const JOBS = ["backup", "rehearsal"] as const;
 
@@ -25,10 +26,12 @@ export interface JobRecord {
   readonly failed?: JobResult;
   /** A restore or a recovery has come since the last backup began. The list has the operations that began before it, and do not count. */
   readonly outdatedBut?: readonly string[];
+  /** Of rehearsals, oldest first. */
+  readonly faults?: readonly Fault[];
 }
 
-/** Why a run is due. `first`: there is no backup. `gap`, `tablespace`: the newest backup cannot be recovered to the present. */
-export type Cause = "schedule" | "first" | "restore" | "gap" | "tablespace";
+/** Why a run is due. `first`: there is no backup. `gap`, `tablespace`, `rehearsal`: the newest backup cannot be recovered to the present. */
+export type Cause = "schedule" | "first" | "restore" | "gap" | "tablespace" | "rehearsal";
 
 /** A run as the leader proposes it. */
 export interface DueRun {
@@ -45,6 +48,8 @@ export interface DueRun {
   readonly gap?: string;
   /** Of the tablespaces for which it is due, as in `CheckStatus`. */
   readonly tablespaceMark?: string;
+  /** The rehearsal that has failed. */
+  readonly rehearsalId?: string;
 }
 
 export interface Turn extends DueRun {

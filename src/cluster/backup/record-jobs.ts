@@ -6,6 +6,9 @@ import { type ClusterState, memberName, type Operation } from "../state.ts";
 import { schedulesOf } from "./backups-spec.ts";
 import { JOBS, type Job, type JobRecord } from "./job-records.ts";
 
+/** Their backups expire, and nobody takes them off the list then. */
+const FAULTS_MAX = 100;
+
 /** The state with a change to one job's record. */
 export function withJobRecord(state: ClusterState, job: Job, record: JobRecord): ClusterState {
   return { ...state, jobs: { ...state.jobs, [job]: record } };
@@ -18,7 +21,7 @@ export function withJobsRecorded(before: ClusterState | null, command: Command, 
   const recorded = JOBS.reduce((at, job) => {
     const present = at.jobs?.[job] ?? {};
     const ended = endedBetween(before, state, job).reduce(
-      (record, each) => withResult(state, record, each),
+      (record, each) => withFault(withResult(state, record, each), each, command),
       present,
     );
     const scheduled = withSince(ended, before, state, job, command.atMs);
@@ -58,6 +61,18 @@ function withResult(state: ClusterState, record: JobRecord, operation: Operation
     ...(turn?.operationId === operationId ? { turn: { ...turn, failure } } : {}),
     failed: result,
   };
+}
+
+function withFault(record: JobRecord, { id, finishedAtMs }: Operation, { change }: Command): JobRecord {
+  const isOwn = change.kind === "finish-operation" && change.operationId === id;
+  if (!isOwn || change.rehearsed === undefined || finishedAtMs === null) return record;
+  const { backup, fault: kind } = change.rehearsed;
+  const { faults: before = [], ...rest } = record;
+  const faults = [
+    ...before.filter((each) => each.backup !== backup),
+    ...(kind === undefined ? [] : [{ backup, kind, operationId: id, atMs: finishedAtMs }]),
+  ];
+  return faults.length === 0 ? rest : { ...rest, faults: faults.slice(-FAULTS_MAX) };
 }
 
 /** Its end says nothing of the backups. */

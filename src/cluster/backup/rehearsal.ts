@@ -1,6 +1,7 @@
 /** A test restore: a backup is recovered to a fresh restore point, checked, and removed (`roadmap/0022-backups.md`). */
 import type { Position } from "../../base/lsn.ts";
 import type { RehearsalCheck } from "./backups-spec.ts";
+import type { FaultKind } from "./faults.ts";
 import type { RestoreExpectation, RestoreRequest } from "./restore.ts";
 
 export interface RehearsalRequest
@@ -28,4 +29,6 @@ export interface RehearsalReport {
   readonly phase: "copying" | "verifying" | "recovering" | "checking" | "removing" | "succeeded" | "failed";
   /** The progress, or the result. */
   readonly message: string;
+  /** Absent: it has not failed, or for a reason that says nothing of the backup. */
+  readonly fault?: FaultKind;
 }

@@ -6,6 +6,7 @@ import { lastDue } from "../../base/schedule.ts";
 import { BACKUP_TYPES, type BackupType } from "../../cluster/backup/backup-tool.ts";
 import { type JobSchedule, nextOf, schedulesOf } from "../../cluster/backup/backups-spec.ts";
 import type { CheckStatus } from "../../cluster/backup/checked-wal.ts";
+import { openFault } from "../../cluster/backup/faults.ts";
 import {
   type DueRun,
   type Job,
@@ -96,13 +97,17 @@ function again({ number, operationId, failure, attempt, ...same }: Turn, servesM
 function causeBesideSchedule(
   view: JobView,
   record: JobRecord,
-): Pick<Due, "cause" | "gap" | "tablespaceMark"> | null {
+): Pick<Due, "cause" | "gap" | "tablespaceMark" | "rehearsalId"> | null {
   const { turn, outdatedBut } = record;
   if (outdatedBut !== undefined && (turn?.cause !== "restore" || outdatedBut.includes(turn.operationId)))
     return { cause: "restore" };
   if (turn === undefined && !hasBackup(view)) return { cause: "first" };
   const gap = view.lastingGap;
   if (gap !== null && gap !== turn?.gap) return { cause: "gap", gap };
+  const fault = openFault(view.state);
+  const isNewest = fault !== undefined && fault.atMs > (record.succeeded?.startedAtMs ?? 0);
+  if (isNewest && fault.kind !== "contents" && fault.operationId !== turn?.rehearsalId)
+    return { cause: "rehearsal", rehearsalId: fault.operationId };
   const primary = view.statuses.find(({ memberId }) => memberId === view.state.reign?.primaryId)?.archive
     ?.check;
   if (primary?.lacksTablespace !== true || !isUpToDate(primary, record)) return null;

@@ -2,7 +2,7 @@
 import type { Lsn } from "../../base/lsn.ts";
 import type { Result } from "../../base/result.ts";
 import { parseWalSegment, segmentName } from "../../base/wal-names.ts";
-import type { Backup } from "../../cluster/backup/backup.ts";
+import { type Backup, setsOf } from "../../cluster/backup/backup.ts";
 import type { Retention } from "../../cluster/backup/backups-spec.ts";
 import { type CheckedWal, commandMarkOf } from "../../cluster/backup/checked-wal.ts";
 import {
@@ -13,12 +13,13 @@ import {
   readingOperation,
   type WalCut,
 } from "../../cluster/backup/expiry.ts";
+import { affectedBy, FAULT_KINDS, openFault } from "../../cluster/backup/faults.ts";
 import type { PostgresStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
 import { type ClusterState, type Lineage, memberName } from "../../cluster/state.ts";
 import { carriedOver, oldestRestorable, place, timelineOfSegment } from "./check-archive.ts";
-import { isFull, neededBackups, setsOf } from "./needed-backups.ts";
+import { isFull, neededBackups } from "./needed-backups.ts";
 
 export interface RetentionView {
   readonly state: ClusterState;
@@ -227,6 +228,13 @@ function flawsOf({ state, retention, checked }: RetentionView, known: Known): Re
   const record = carriedOver(checked, commandMarkOf(state), along);
   const hasCommand = restoreCommandOf(state.spec) !== "";
   const flaws = new Map<string, Hindrance>();
+  const faults = affectedBy(state, ours, FAULT_KINDS);
+  // Later backups copy what is wrong in the cluster's own data.
+  const open = openFault(state);
+  const spoiledFromMs =
+    open?.kind === "contents"
+      ? (ours.find(({ name }) => name === open.backup)?.endedAtMs ?? open.atMs)
+      : Infinity;
   const unverified = new Set<string | undefined>();
   for (const backup of ours) {
     const { name, prior, command } = backup;
@@ -236,7 +244,13 @@ function flawsOf({ state, retention, checked }: RetentionView, known: Known): Re
     const backups = place(whole, history, segmentBytes);
     // A backup of pg_basebackup has the WAL that makes it consistent.
     const needsArchive = hasCommand || retention.windowMs !== undefined || command !== undefined;
-    if (unverified.has(name))
+    const fault = faults.get(name) ?? (backup.endedAtMs >= spoiledFromMs ? open : undefined);
+    if (fault !== undefined)
+      flaws.set(name, {
+        why: `the rehearsal of ${fault.backup} has failed`,
+        remedy: "Remove the cause, make a new full backup, and run 'guacamole backup rehearse'.",
+      });
+    else if (unverified.has(name))
       flaws.set(name, {
         why: `the newer backup ${name} is not verified`,
         remedy: `Install pg_verifybackup, or repair the pages that pgBackRest has found damaged. ${NEW_BACKUP}`,
@@ -253,18 +267,19 @@ function flawsOf({ state, retention, checked }: RetentionView, known: Known): Re
   return flaws;
 }
 
-/** A delayed standby reads all WAL from the archive, and any other one what the primary has removed. Position 0: it is not known. */
+/** A delayed standby reads all WAL from the archive, and any other one, also a stopped one, what the primary has removed. Position 0: it is not known. */
 function neediestStandby({ state, hosts }: RetentionView, segmentBytes: number) {
   const needs = hosts.flatMap(({ name, storage, postgres }) => {
     const isDelayed = delayOf(state.spec, name) !== null;
     const redoLsn = storage.ok ? storage.value.data?.redoLsn : undefined;
-    if (!isDelayed && postgres?.kind !== "standby") return [];
+    const isPrimary = state.reign !== null && name === memberName(state, state.reign.primaryId);
     const lsn = !isDelayed && postgres?.kind === "standby" ? postgres.receivedLsn : (redoLsn ?? 0);
+    if (isPrimary || (!isDelayed && postgres?.kind !== "standby" && redoLsn === undefined)) return [];
     const who = `the ${isDelayed ? "delayed " : ""}standby ${name}`;
     const hindrance = {
       why:
         lsn === 0 ? `it is not known which WAL ${who} needs` : `${who} needs older WAL than the backups do`,
-      remedy: `'guacamole status' shows why ${name} does not move on. 'guacamole member reinit ${name}' gives up its data.`,
+      remedy: `It goes when ${name} has replayed it. 'guacamole status' shows how far ${name} is, and whether it runs.`,
     };
     return [{ lsn: lsn - (lsn % segmentBytes), hindrance }];
   });
@@ -278,6 +293,20 @@ function obstacleOf({ state, hosts }: RetentionView): Hindrance | null {
         why: `it is not known what ${name} has and needs (${storage.error})`,
         remedy: `Start guacamole on ${name}, and mount its storage for backups. If the host is gone for good, run 'guacamole member remove ${name}'.`,
       };
+  const places = hosts.flatMap(({ name, storage }) =>
+    storage.ok && storage.value.store?.place !== undefined ? [{ name, ...storage.value.store.place }] : [],
+  );
+  // A host that has never had its share mounted cannot know that it lacks it.
+  for (const { name, directory, mountPoint } of places) {
+    const other = places.find(
+      (each) => each.directory === directory && each.mountPoint.length > mountPoint.length,
+    );
+    if (other !== undefined)
+      return {
+        why: `${other.mountPoint} is mounted on ${other.name} and not on ${name}`,
+        remedy: `Mount it on ${name}. If that host has storage of its own, give its backup-dir another path.`,
+      };
+  }
   const busy = (name: string, work: string) => ({
     why: `a ${work} runs on ${name}`,
     remedy:

@@ -20,7 +20,7 @@ export interface HostOperationView {
 
 type Step = Extract<Change, { kind: "progress-operation" | "finish-operation" }>;
 type News =
-  | { readonly status: "succeeded" | "failed"; readonly message: string }
+  | Pick<Extract<Step, { kind: "finish-operation" }>, "status" | "message" | "rehearsed">
   | { readonly phase: string; readonly message: string };
 
 /** Longer than the member that got the request takes to pass it on, or to end an adoption. */
@@ -82,13 +82,16 @@ function ofRestore({ phase, progress, problem, reached, missing }: RestoreReport
 }
 
 /** A copy that has WAL which the cluster has lost since says nothing about a restore of the cluster's data. */
-function ofRehearsal({ phase, message, point }: RehearsalReport, reign: ClusterState["reign"]): News {
-  if (phase === "failed") return { status: phase, message };
+function ofRehearsal(report: RehearsalReport, reign: ClusterState["reign"]): News {
+  const { phase, message, point, backup, fault } = report;
+  if (phase === "failed")
+    return { status: phase, message, ...(fault === undefined ? {} : { rehearsed: { backup, fault } }) };
   if (phase !== "succeeded") return { phase, message };
   const history = reign === null ? null : historyOf(reign);
   const appointed = reign?.lineage === null ? reign.appointedAt : null;
   const isLost = appointed?.timeline === point.timeline && appointed.lsn < point.lsn;
-  if (history !== null && isOnHistory(point, history) && !isLost) return { status: phase, message };
+  if (history !== null && isOnHistory(point, history) && !isLost)
+    return { status: phase, message, rehearsed: { backup } };
   return {
     status: "failed",
     message:

@@ -2,7 +2,7 @@
 
 import type { Lsn } from "../../base/lsn.ts";
 import { timelineOfWal } from "../../cluster/backup/archive.ts";
-import type { Backup } from "../../cluster/backup/backup.ts";
+import { type Backup, setsOf } from "../../cluster/backup/backup.ts";
 import type { Retention } from "../../cluster/backup/backups-spec.ts";
 import type { KeepReason } from "../../cluster/backup/expiry.ts";
 import { isOnHistory } from "../../cluster/backup/histories.ts";
@@ -57,14 +57,6 @@ export function neededBackups(view: NeedView): Needs {
   keep("newest", backups.slice(oldest === undefined ? 0 : backups.indexOf(oldest)).filter(isFull));
   for (const set of setsOf(backups)) if (set.some(({ name }) => reasons.has(name))) keep("chain", set);
   return { reasons, isFulfilled: isCovered && oldest !== undefined };
-}
-
-/** Each full backup with those that build on it, oldest first. A set stays or goes as a whole. */
-export function setsOf(backups: readonly Backup[]): readonly (readonly Backup[])[] {
-  const roots = new Map<string, string>();
-  for (const { name, prior } of backups)
-    roots.set(name, prior === undefined ? name : (roots.get(prior) ?? prior));
-  return [...Map.groupBy(backups, ({ name }) => roots.get(name)).values()];
 }
 
 /** Whether it builds on no other backup. */

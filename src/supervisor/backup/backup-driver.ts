@@ -18,7 +18,7 @@ export interface BackupDriver {
    * @param dataDirectory the member's, whose tablespaces a backup may lack.
    * @throws {Error} with the reason if the storage is missing or cannot be read.
    */
-  list(dataDirectory: string): Promise<readonly Backup[]>;
+  list(paths: StatePaths): Promise<readonly Backup[]>;
   /**
    * The storage may hang, so nothing synchronous touches it.
    *
@@ -35,8 +35,6 @@ export interface BackupJob {
   readonly startedAtMs: number;
   readonly type: BackupType;
   readonly operationId: string | undefined;
-  /** The tool removes no old backups afterwards. */
-  readonly keepsOld: boolean;
   /** It lies in the data directory while the tool runs. */
   readonly state?: SealedState | undefined;
   readonly server: Pick<ManagedSettings, "socketDirectory" | "port">;

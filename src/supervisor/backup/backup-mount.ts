@@ -1,24 +1,25 @@
-/** A mount point without its disk looks like any directory. So each host notes the mount on which it has made its last backup. */
+/** A mount point without its disk looks like any directory. So each host notes the mount on which it has seen its backups. */
 import { realpath } from "node:fs/promises";
+import { isSameJson } from "../../base/json-hash.ts";
+import type { BackupPlace } from "../../cluster/backup/expiry.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
 import { mountPointOf } from "../../disk/mount-point.ts";
 import { readJson } from "../json-file.ts";
 
-interface Noted {
-  readonly directory: string;
-  readonly mountPoint: string;
+export async function placeOf(path: string): Promise<BackupPlace> {
+  const directory = await realpath(path);
+  return { directory, mountPoint: mountPointOf(directory) };
 }
 
 /** @throws {Error} if the directory was on a disk that is not mounted now. */
 export async function requireMounted(file: string, directory: string): Promise<void> {
-  const place = await realpath(directory);
-  const now: Noted = { directory: place, mountPoint: mountPointOf(place) };
+  const now = await placeOf(directory);
   const read = readJson(file);
   if (!read.ok) throw new Error(`${read.error}. Remove it if ${directory} is on the right disk`);
-  const before = read.value as Noted | null;
-  if (before?.directory === place && now.mountPoint.length < before.mountPoint.length)
+  const before = read.value as BackupPlace | null;
+  if (before?.directory === now.directory && now.mountPoint.length < before.mountPoint.length)
     throw new Error(
-      `${before.mountPoint} is not mounted, and the last backup went there. Mount it, or remove ${file} if backups are to go to the disk below`,
+      `${before.mountPoint} is not mounted, and the backups were there. Mount it, or remove ${file} if backups are to go to the disk below`,
     );
-  writeDurably(file, `${JSON.stringify(now)}\n`);
+  if (!isSameJson(before, now)) writeDurably(file, `${JSON.stringify(now)}\n`);
 }

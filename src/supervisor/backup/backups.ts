@@ -38,8 +38,8 @@ function driverOf(tool: BackupTool): BackupDriver {
 }
 
 /** As `BackupDriver.list`. It reads the storage anew. */
-export function listBackups(tool: BackupTool, dataDirectory: string): Promise<readonly Backup[]> {
-  return driverOf(tool).list(dataDirectory);
+export function listBackups(tool: BackupTool, paths: StatePaths): Promise<readonly Backup[]> {
+  return driverOf(tool).list(paths);
 }
 
 /** Makes backups, one at a time, and beside all other work: nothing waits for one. */
@@ -98,7 +98,7 @@ export class Backups {
   /** A backup that ends meanwhile may be missing in the list, so it still counts as running. */
   async #list(tool: BackupTool): Promise<Pick<BackupReport, "backups" | "running">> {
     const running = this.#running;
-    return { running, backups: await listBackups(tool, this.#options.paths.dataDirectory) };
+    return { running, backups: await listBackups(tool, this.#options.paths) };
   }
 
   /** Gives up the running backup. */
@@ -141,7 +141,6 @@ export class Backups {
       startedAtMs,
       type: question.type ?? "full",
       operationId,
-      keepsOld: question.keepsOld === true,
       state: question.state,
       server,
       isSameServer: () => serverPid() === pid,

@@ -39,7 +39,7 @@ export function basebackupDriver(tool: PgBasebackup): BackupDriver {
   const { directory } = tool;
   return {
     place: directory,
-    list: (dataDirectory) => listBackups(directory, dataDirectory),
+    list: (paths) => listBackups(directory, paths),
     make: (job) => make(tool, job),
   };
 }
@@ -131,14 +131,15 @@ async function removeUnfinished(path: string): Promise<void> {
 }
 
 /** The complete backups in a directory, oldest first. A file without its backup says nothing. */
-async function listBackups(directory: string, ownData: string): Promise<readonly Backup[]> {
+async function listBackups(directory: string, paths: StatePaths): Promise<readonly Backup[]> {
   const names = new Set(await readdir(directory).catch((error: unknown) => unreadable(directory, error)));
+  await requireMounted(paths.backupMountFile, directory);
   const described = [...names].filter(
     (name) => name.endsWith(DESCRIPTION) && names.has(name.slice(0, -DESCRIPTION.length)),
   );
   const read: (Backup | null)[] = [];
   // One by one: a storage that hangs keeps a thread for each, and this process has few.
-  for (const name of described) read.push(await readBackup(join(directory, name), ownData));
+  for (const name of described) read.push(await readBackup(join(directory, name), paths.dataDirectory));
   return read.filter((backup) => backup !== null).sort((one, other) => one.endedAtMs - other.endedAtMs);
 }
 

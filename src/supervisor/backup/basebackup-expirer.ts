@@ -5,6 +5,7 @@ import type { PgBasebackup } from "../../cluster/backup/backup-tool.ts";
 import { syncPath } from "../../disk/durable-file.ts";
 import { WalDirectory } from "../../postgres/backup/wal-directory.ts";
 import { readJson } from "../json-file.ts";
+import { placeOf } from "./backup-mount.ts";
 import type { Expirer, ExpirerOptions } from "./expirer.ts";
 
 /** Tells a directory whose last backup has expired from a mount point without its disk. */
@@ -35,7 +36,13 @@ export function basebackupExpirer(
           `${directory} has no backup although this host has written there, so it may not be mounted; if it is, make a backup on this host`,
         );
       const hasLeftovers = [...names].some((name) => name.endsWith(ending));
-      return { tool: "pg_basebackup", backups, removesWal: wal !== null, hasLeftovers };
+      return {
+        tool: "pg_basebackup",
+        backups,
+        place: await placeOf(directory),
+        removesWal: wal !== null,
+        hasLeftovers,
+      };
     },
     async removeBackups(backups) {
       // One step takes each out of the list, and out of the reach of a restore.

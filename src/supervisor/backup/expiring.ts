@@ -124,7 +124,7 @@ export class Expiring {
   }
 
   async #list(tool: BackupTool, systemIdentifier: string): Promise<BackupStore> {
-    const listed = await listBackups(tool, this.#options.paths.dataDirectory);
+    const listed = await listBackups(tool, this.#options.paths);
     return this.#expirer(tool, systemIdentifier).describe(listed);
   }
 

@@ -32,7 +32,7 @@ export function pgbackrestDriver(tool: PgBackRest): BackupDriver {
   const repository = tool.repository === null ? "" : ` in repository ${tool.repository}`;
   return {
     place: `pgBackRest's stanza ${tool.stanza}${repository}`,
-    list: (dataDirectory) => list(tool, dataDirectory),
+    list: ({ dataDirectory }) => list(tool, dataDirectory),
     make: (job) => make(tool, job),
   };
 }
@@ -126,7 +126,8 @@ function backupCommand(tool: PgBackRest, job: BackupJob): readonly string[] {
     ...connectionOf(job),
     `--type=${TYPE_OPTION[job.type]}`,
     ...annotations.map(([key, value]) => `--annotation=${key}=${value}`),
-    ...(job.keepsOld ? ["--no-expire-auto"] : []),
+    // Its own retention knows no delayed standby, and no restore that runs.
+    "--no-expire-auto",
     "--start-fast",
     // It would keep files of a broken backup by their sizes and times, also if another member has made that.
     "--no-resume",

@@ -4,6 +4,7 @@ import { lstat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
+import type { FaultKind } from "../../cluster/backup/faults.ts";
 import type { RehearsalReport, RehearsalRequest } from "../../cluster/backup/rehearsal.ts";
 import { checkContents, checkFiles, checkPages, type Finding } from "../../postgres/backup/check-copy.ts";
 import { recoveryLogOf } from "../../postgres/backup/recover-backup.ts";
@@ -28,15 +29,32 @@ const TABLESPACE_HOME = "tablespaces";
 const FILES_TOLD_MAX = 3;
 const NEW_BACKUP = "make a new backup with 'guacamole backup create'";
 
+/** A step of the rehearsal has failed. */
+export class FaultFound extends Error {
+  readonly kind: FaultKind;
+
+  constructor(kind: FaultKind, cause: unknown) {
+    super(messageOf(cause), { cause });
+    this.kind = kind;
+  }
+}
+
+function judging<Value>(kind: FaultKind, step: Promise<Value>): Promise<Value> {
+  return step.catch((error: unknown) => {
+    throw new FaultFound(kind, error);
+  });
+}
+
 /** @returns what was reached and checked. @throws {Error} with the reason, and the way out. */
 export async function rehearse(run: RehearsalRun, request: RehearsalRequest): Promise<string> {
   const { paths, installation, clock, signal, onProgress } = run;
   const tablespaceHome = join(dirname(paths.restoreDirectory), TABLESPACE_HOME);
   mkdirSync(tablespaceHome, { recursive: true, mode: 0o700 });
   const options = { ...run, tablespaceHome, isBackground: true } as const;
-  await bring(options, request);
+  await judging("files", bring(options, request));
   const control = await readControlData(installation.binDirectory, paths.restoreDirectory);
-  if (!control.ok) throw new Error(`${control.error}. Check the backup's storage, and ${NEW_BACKUP}`);
+  if (!control.ok)
+    throw new FaultFound("files", `${control.error}. Check the backup's storage, and ${NEW_BACKUP}`);
   const copy = {
     binDirectory: installation.binDirectory,
     dataDirectory: paths.restoreDirectory,
@@ -55,12 +73,16 @@ export async function rehearse(run: RehearsalRun, request: RehearsalRequest): Pr
   } as const;
   const isDirectory = request.source.kind === "directory";
   if (isDirectory) onProgress("verifying", "comparing each file with the backup's manifest");
-  const files = isDirectory ? await checkFiles(copy) : { passed: "files by pgBackRest" };
+  const files = isDirectory ? await judging("files", checkFiles(copy)) : { passed: "files by pgBackRest" };
   onProgress("recovering");
-  const reachedAt = await recover(options, request, control.value);
+  const reachedAt = await judging("wal", recover(options, request, control.value));
   removeDroppedTablespaces(options);
   onProgress("checking", "checking the recovered data");
-  const findings = [files, await checkPages(copy), ...(await checkContents(copy, request.checks))];
+  const findings = [
+    files,
+    await judging("contents", checkPages(copy)),
+    ...(await judging("contents", checkContents(copy, request.checks))),
+  ];
   return `${request.backup.name} was recovered to a restore point of ${reachedAt}, on timeline ${request.point.timeline}. ${summaryOf(findings)}`;
 }
 

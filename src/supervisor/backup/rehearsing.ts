@@ -18,7 +18,7 @@ import { isWithin } from "../../postgres/tablespaces.ts";
 import { readJson } from "../json-file.ts";
 import { RequestRefused } from "../socket/refused.ts";
 import { pathsForCopy } from "../state-directory.ts";
-import { rehearse } from "./rehearse.ts";
+import { FaultFound, rehearse } from "./rehearse.ts";
 import { type CopyOptions, removeCopy } from "./restore-copy.ts";
 import { RestoreProgress } from "./restore-progress.ts";
 
@@ -34,7 +34,7 @@ export interface RehearsalPlace {
   readonly member: string;
 }
 
-type Ending = Pick<RehearsalReport, "phase" | "message">;
+type Ending = Pick<RehearsalReport, "phase" | "message" | "fault">;
 
 /** `directory` is absent once it is removed. */
 type Kept = RehearsalReport & { readonly directory?: string };
@@ -151,6 +151,7 @@ export class Rehearsing {
         (error: unknown): Ending => ({
           phase: "failed",
           message: messageOf(signal.aborted ? signal.reason : error),
+          ...(error instanceof FaultFound && !signal.aborted ? { fault: error.kind } : {}),
         }),
       )
       .then((ending) => this.#finish(kept, directory, ending))
@@ -171,7 +172,7 @@ export class Rehearsing {
       this.#kept = { ...about, ...ending };
     } catch (error) {
       const message = `${ending.message}. Its copy cannot be removed (${messageOf(error)}): remove ${directory}`;
-      this.#kept = { ...about, phase: "failed", message, directory };
+      this.#kept = { ...about, ...ending, phase: "failed", message, directory };
     }
     const { phase, message } = this.#kept;
     if (phase === "failed") log.warn("supervisor.rehearsal.failed", { problem: message });

@@ -101,8 +101,6 @@ const QUESTIONS = {
     member: text,
     type: optional(backupType),
     operationId: optional(text),
-    /** The spec has a retention, so pgBackRest does not apply its own. */
-    keepsOld: flag,
   },
   /** With `onlyProgress` the storage is not asked, and no backup is listed. */
   "list-backups": { ...TOOL, onlyProgress: flag },

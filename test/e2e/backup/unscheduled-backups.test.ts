@@ -14,7 +14,8 @@ async function untilBackups(life: ClusterLife, count: number): Promise<void> {
     return names.length >= count;
   });
   await life.seen("the backup has ended", ({ runningOperations }) => runningOperations.length === 0);
-  expect(await life.command("backup", "rehearse")).toContain(`${names.at(-1)} was recovered`);
+  await life.command("backup", "rehearse");
+  expect((await life.now()).rehearsal?.succeeded?.text).toContain(`${names.at(-1)} was recovered`);
   expect(names).toHaveLength(count);
 }
 

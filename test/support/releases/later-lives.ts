@@ -45,13 +45,25 @@ export function livesOfLevel6(): Readonly<Record<string, Life>> {
 }
 
 function scheduleLife(): Life {
-  const backups = { schedule: { full: "0 2 * * *" }, retention: { fullBackups: 2 } };
+  const backups = {
+    schedule: { full: "0 2 * * *" },
+    rehearsal: { schedule: "@weekly" },
+    retention: { fullBackups: 2 },
+  };
   const run = { number: 1, servesMs: 1_000, cause: "first", type: "full", attempt: 1 } as const;
   return threeMembers()
     .leader(promoted(1), { kind: "raise-feature-level", level: 6 })
     .ann({ kind: "change-spec", generation: generation(1), spec: { ...DEFAULT_SPEC, backups } })
     .leader({ kind: "begin-job", job: "backup", operationId: "op-backup", memberId: id(3), run })
-    .leader({ kind: "finish-operation", operationId: "op-backup", status: "succeeded", message: "complete" });
+    .leader({ kind: "finish-operation", operationId: "op-backup", status: "succeeded", message: "complete" })
+    .leader({ kind: "begin-job", job: "rehearsal", operationId: "op-rehearsal", memberId: id(3), run })
+    .leader({
+      kind: "finish-operation",
+      operationId: "op-rehearsal",
+      status: "failed",
+      message: "damaged",
+      rehearsed: { backup: "first", fault: "files" },
+    });
 }
 
 const LOW_DISK = { code: "disk-low", member: "m3", about: "/data" };

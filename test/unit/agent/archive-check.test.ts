@@ -1,7 +1,11 @@
 /** Three members and an archive in memory, up to what the API says of them. */
 import { expect, test } from "bun:test";
 import { ArchiveCheck } from "../../../src/agent/backup/archive-check.ts";
-import { describeRestorable, describeUnreturnedWal } from "../../../src/api/backup/describe-restorable.ts";
+import {
+  checksOf,
+  describeRestorable,
+  describeUnreturnedWal,
+} from "../../../src/api/backup/describe-restorable.ts";
 import type { ClusterSnapshot } from "../../../src/api/http/cluster-snapshot.ts";
 import { toInstant } from "../../../src/api/http/instant.ts";
 import type { MemberId } from "../../../src/base/ids.ts";
@@ -202,6 +206,13 @@ test("nothing is claimed of an archive that is away, or that does not return its
   const world = await checkedWorld();
   world.archive = { ...world.archive, lastWal: wal(1, 7), completeAt: 8 };
   expect((await world.after(5)).restorable).toBeNull();
+});
+
+test("an archive that has lost all it had returned has a gap", async () => {
+  const world = await checkedWorld();
+  world.files.clear();
+  await world.after(200);
+  expect(checksOf(world.snapshot).flatMap(({ verdict }) => verdict?.missing?.isGap ?? [])).toEqual([true]);
 });
 
 test("a backup that is gone counts no more", async () => {

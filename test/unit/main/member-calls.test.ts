@@ -18,7 +18,6 @@ const witness: CalledMember = {
   backupTool: null,
   retention: null,
   rehearsalDir: null,
-  hasRetention: () => false,
   sealState: async () => ({}),
   supportFile: async (name) => ({ name, state: "none", text: "", note: null }),
 };

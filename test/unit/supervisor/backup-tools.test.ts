@@ -86,7 +86,13 @@ test("progress, the repository's directory and a label's time are read", () => {
 test("a backup that stands still is given up, also if its tool never returns", async () => {
   using clock = new CountingClock(0);
   const log = { info() {}, warn() {} };
-  const order = { name: "b", clock, log, isSameServer: () => true } as unknown as BackupOrder;
+  const order = {
+    name: "b",
+    paths: { dataDirectory: "/nowhere" },
+    clock,
+    log,
+    isSameServer: () => true,
+  } as unknown as BackupOrder;
   const begun = Promise.withResolvers<BackupJob>();
   const make = (job: BackupJob) => new Promise<string>(() => begun.resolve(job));
   const run = new BackupRun({ place: "/b", list: async () => [], make }, order, Promise.resolve());

@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
+import { ok } from "../../../../src/base/result.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { applyCommands } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
@@ -11,6 +12,25 @@ beforeEach(async () => {
   member = await startFakeMember();
   applyCommands(member.fake);
   atLevel(6);
+  member.fake.hosts.expire = (_leader, { retention }) => {
+    const stays = (day: number) =>
+      day > 3 - (retention?.fullBackups ?? 3) ? ({ reason: "count", why: "it is new" } as const) : null;
+    const backups = [1, 2, 3].map((day) => ({
+      name: `b${day}`,
+      type: "full" as const,
+      endedAtMs: day * 86_400_000,
+      stays: stays(day),
+    }));
+    return ok({
+      backups,
+      walFrom: null,
+      hasOldWal: false,
+      holds: [],
+      failures: [],
+      isComplete: true,
+      isRunning: false,
+    });
+  };
 });
 afterEach(() => member.close());
 
@@ -31,6 +51,18 @@ test("each setting changes alone, and 'off' takes it out", async () => {
   await set("--full", "off", "--keep", "off", "--keep-full", "off", "--rehearse", "off");
   expect(stored()).toBeUndefined();
   expect((await member.guacamole(["backup", "show"])).out).toContain("guacamole removes nothing");
+});
+
+test("a retention can be tried, and says what it removes before it is set", async () => {
+  expect((await set("--keep-full", "1", "--dry-run")).out).toMatch(
+    /b2 .* goes\nb3 .* stays.*Nothing was changed/s,
+  );
+  expect(stored()).toBeUndefined();
+  expect((await set("--keep-full", "3")).err).toBe("");
+  expect((await set("--keep-full", "1")).err).toContain(
+    "This REMOVES 2 of 3 backups with their WAL, up to that of 1970-01-03",
+  );
+  expect(stored()).toEqual({ retention: { fullBackups: 1 } });
 });
 
 test("clones begin with a backup until that is taken out, whatever else is set", async () => {

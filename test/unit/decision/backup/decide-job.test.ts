@@ -4,6 +4,7 @@ import { describeJobTroubles } from "../../../../src/api/backup/describe-jobs.ts
 import { lastDue, whyNoSchedule } from "../../../../src/base/schedule.ts";
 import type { BackupsSpec } from "../../../../src/cluster/backup/backups-spec.ts";
 import type { CheckStatus } from "../../../../src/cluster/backup/checked-wal.ts";
+import type { Rehearsed } from "../../../../src/cluster/backup/faults.ts";
 import type { Job } from "../../../../src/cluster/backup/job-records.ts";
 import { withJobsRecorded } from "../../../../src/cluster/backup/record-jobs.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
@@ -73,6 +74,18 @@ class Story {
   end(status: "succeeded" | "failed" = "succeeded", job: Job = "backup"): this {
     const operationId = this.state.jobs?.[job]?.turn?.operationId ?? "";
     this.commit({ kind: "finish-operation", operationId, status, message: "/backup is full" });
+    return this;
+  }
+
+  /** One that the schedule begins. */
+  rehearse(rehearsed: Rehearsed): this {
+    this.nowMs += SECOND;
+    const operationId = `rehearsal-${this.nowMs}`;
+    const number = (this.state.jobs?.rehearsal?.turn?.number ?? 0) + 1;
+    const run = { number, servesMs: this.nowMs, cause: "schedule", attempt: 1 } as const;
+    this.commit({ kind: "begin-job", job: "rehearsal", operationId, memberId: id("m3"), run });
+    const status = rehearsed.fault === undefined ? "succeeded" : "failed";
+    this.commit({ kind: "finish-operation", operationId, status, message: "", rehearsed });
     return this;
   }
 
@@ -224,4 +237,16 @@ test("schedules are read as in crontab", () => {
     NOON - 29 * HOUR,
     NOON - ((NOON / HOUR) % 5) * HOUR,
   ]);
+});
+
+test("a backup that a rehearsal could not recover is marked until it passes one, and one new backup follows", () => {
+  const story = backedUp({ ...DAILY, rehearsal: { schedule: "@weekly" } });
+  const marked = () => story.state.jobs?.rehearsal?.faults?.map(({ backup }) => backup);
+  expect(story.rehearse({ backup: "a", fault: "contents" }).turn(SECOND)).toBe("not-due");
+  expect(story.rehearse({ backup: "b", fault: "files" }).turn(SECOND)).toBe("rehearsal full");
+  expect(story.end().turn(SECOND)).toBe("not-due");
+  story.rehearse({ backup: "c" });
+  expect(marked()).toEqual(["a", "b"]);
+  story.rehearse({ backup: "a" });
+  expect(marked()).toEqual(["b"]);
 });

@@ -6,6 +6,8 @@ import { positionInName } from "../../../../src/base/wal-names.ts";
 import type { Backup } from "../../../../src/cluster/backup/backup.ts";
 import type { Retention } from "../../../../src/cluster/backup/backups-spec.ts";
 import type { HostStorage } from "../../../../src/cluster/backup/expiry.ts";
+import type { FaultKind } from "../../../../src/cluster/backup/faults.ts";
+import type { JobRecord } from "../../../../src/cluster/backup/job-records.ts";
 import { chooseBackup, expectationOf } from "../../../../src/cluster/backup/restore-plan.ts";
 import type { Lineage, Operation, ReplacedHistory } from "../../../../src/cluster/state.ts";
 import { decideRetention, type RetentionView } from "../../../../src/decision/backup/decide-retention.ts";
@@ -97,6 +99,48 @@ describe("what stays", () => {
       expect(reasons({ ...daily(), checked })).toBe("unproven unproven cover window window");
       expect(cutOf({ ...daily(), checked })).toBeNull();
     }
+  });
+
+  test("the backups before one whose rehearsal has failed", () => {
+    const failed = (
+      kind: FaultKind,
+      view = daily({ fullBackups: 1 }),
+      backup = "day-5",
+      succeededAtMs = 0,
+    ) => {
+      const result = { operationId: "op", member: "m3", startedAtMs: 0, line: { code: "text" } };
+      const rehearsal = {
+        faults: [{ backup, kind, operationId: "op", atMs: NOW }],
+        succeeded: { ...result, endedAtMs: succeededAtMs },
+        ...(succeededAtMs > NOW ? {} : { failed: { ...result, endedAtMs: NOW } }),
+      } as JobRecord;
+      return reasons({ ...view, state: { ...view.state, jobs: { rehearsal } } });
+    };
+    expect(failed("files")).toBe("goes goes goes unproven count");
+    expect(failed("wal")).toBe("unproven unproven unproven unproven count");
+    expect(failed("files", daily(), "day-3", NOW + 1)).toBe("goes unproven cover window window");
+    // Later backups have the same damage, until a rehearsal shows otherwise.
+    expect(failed("contents", undefined, "day-3")).toBe("goes unproven unproven unproven count");
+    expect(failed("contents", undefined, "day-3", NOW + 1)).toBe("goes goes goes goes count");
+  });
+
+  test("everything, while one host lacks the mount that another has", () => {
+    const on = (mountPoint: string) => ({ directory: "/backup/base", mountPoint });
+    const mounted = (third: ReturnType<typeof on>) => ({
+      ...daily(),
+      hosts: daily().hosts.map((host) => {
+        const storage = storageOf(DAILY, NOW);
+        const place = host.name === "m3" ? third : on("/backup");
+        return { ...host, storage: ok({ ...storage, store: storage.store && { ...storage.store, place } }) };
+      }),
+    });
+    expect(decideRetention(mounted(on("/"))).obstacle?.why).toBe("/backup is mounted on m1 and not on m3");
+    expect(reasons(mounted(on("/")))).toBe("held held cover window window");
+    expect(reasons(mounted(on("/backup")))).toBe("goes goes cover window window");
+  });
+
+  test("the WAL of a standby that is stopped", () => {
+    expect(cutOf(withM3(daily(), { data: storageOf([], DAY).data }))).toBe(walAt(DAY));
   });
 
   test("without an archive, the count alone", () => {
