@@ -1,7 +1,6 @@
 import type { ClusterId, Epoch, Generation, LogIndex, MemberId } from "../base/ids.ts";
 import type { Position } from "../base/lsn.ts";
-import type { Rehearsed } from "./backup/faults.ts";
-import type { DueRun, Job } from "./backup/job-records.ts";
+import type { DueRun, Job, Rehearsed } from "./backup/job-records.ts";
 import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
 import type { HostOperationKind } from "./history/operation-kind.ts";
 import type { AuthorityAdvance, CertificateAuthority } from "./identity/authority-change.ts";

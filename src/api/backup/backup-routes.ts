@@ -1,5 +1,6 @@
 import { BACKUPS } from "../../cluster/backup/calls.ts";
-import { affectedBy, FAULT_KINDS } from "../../cluster/backup/faults.ts";
+import { affectedBy } from "../../cluster/backup/faults.ts";
+import { FAULT_KINDS } from "../../cluster/backup/job-records.ts";
 import { readSnapshot } from "../http/cluster-snapshot.ts";
 import { onHost, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";

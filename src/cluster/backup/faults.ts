@@ -1,25 +1,7 @@
 /** What rehearsals have found wrong, and which backups that affects (`roadmap/0022-backups.md`). Pure. */
 import type { ClusterState } from "../state.ts";
 import { type Backup, setsOf } from "./backup.ts";
-
-/** Where a rehearsal failed: in the backup's `files`, in the `wal` after it, or in the `contents` of the recovered data. */
-export const FAULT_KINDS = ["files", "wal", "contents"] as const;
-
-export type FaultKind = (typeof FAULT_KINDS)[number];
-
-/** What a rehearsal says of its backup. Without a fault it has succeeded. */
-export interface Rehearsed {
-  readonly backup: string;
-  readonly fault?: FaultKind;
-}
-
-/** It stands until a rehearsal of that backup succeeds. */
-export interface Fault {
-  readonly backup: string;
-  readonly kind: FaultKind;
-  readonly operationId: string;
-  readonly atMs: number;
-}
+import type { Fault, FaultKind } from "./job-records.ts";
 
 type Records = Pick<ClusterState, "jobs">;
 

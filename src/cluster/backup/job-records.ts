@@ -4,7 +4,6 @@
  */
 import type { OperationLine } from "../history/operation-lines.ts";
 import type { BackupType } from "./backup-tool.ts";
-import type { Fault } from "./faults.ts";
 
 export const JOBS = ["backup", "rehearsal"] as const;
 
@@ -65,6 +64,25 @@ export interface JobResult {
   readonly endedAtMs: number;
   /** The last line of the operation's log. */
   readonly line: OperationLine;
+}
+
+/** Where a rehearsal failed: in the backup's `files`, in the `wal` after it, or in the `contents` of the recovered data. */
+export const FAULT_KINDS = ["files", "wal", "contents"] as const;
+
+export type FaultKind = (typeof FAULT_KINDS)[number];
+
+/** What a rehearsal says of its backup. Without a fault it has succeeded. */
+export interface Rehearsed {
+  readonly backup: string;
+  readonly fault?: FaultKind;
+}
+
+/** It stands until a rehearsal of that backup succeeds. */
+export interface Fault {
+  readonly backup: string;
+  readonly kind: FaultKind;
+  readonly operationId: string;
+  readonly atMs: number;
 }
 
 const FIRST_RETRY_MS = 10_000;

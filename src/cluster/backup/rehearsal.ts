@@ -1,7 +1,7 @@
 /** A test restore: a backup is recovered to a fresh restore point, checked, and removed (`roadmap/0022-backups.md`). */
 import type { Position } from "../../base/lsn.ts";
 import type { RehearsalCheck } from "./backups-spec.ts";
-import type { FaultKind } from "./faults.ts";
+import type { FaultKind } from "./job-records.ts";
 import type { RestoreExpectation, RestoreRequest } from "./restore.ts";
 
 export interface RehearsalRequest

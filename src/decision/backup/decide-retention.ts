@@ -13,7 +13,8 @@ import {
   readingOperation,
   type WalCut,
 } from "../../cluster/backup/expiry.ts";
-import { affectedBy, FAULT_KINDS, openFault } from "../../cluster/backup/faults.ts";
+import { affectedBy, openFault } from "../../cluster/backup/faults.ts";
+import { FAULT_KINDS } from "../../cluster/backup/job-records.ts";
 import type { PostgresStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";

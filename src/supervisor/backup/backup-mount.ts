@@ -6,6 +6,7 @@ import { writeDurably } from "../../disk/durable-file.ts";
 import { mountPointOf } from "../../disk/mount-point.ts";
 import { readJson } from "../json-file.ts";
 
+/** @throws {Error} if the directory is missing. */
 export async function placeOf(path: string): Promise<BackupPlace> {
   const directory = await realpath(path);
   return { directory, mountPoint: mountPointOf(directory) };

@@ -4,7 +4,7 @@ import { lstat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
-import type { FaultKind } from "../../cluster/backup/faults.ts";
+import type { FaultKind } from "../../cluster/backup/job-records.ts";
 import type { RehearsalReport, RehearsalRequest } from "../../cluster/backup/rehearsal.ts";
 import { checkContents, checkFiles, checkPages, type Finding } from "../../postgres/backup/check-copy.ts";
 import { recoveryLogOf } from "../../postgres/backup/recover-backup.ts";

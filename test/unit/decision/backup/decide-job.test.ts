@@ -4,8 +4,7 @@ import { describeJobTroubles } from "../../../../src/api/backup/describe-jobs.ts
 import { lastDue, whyNoSchedule } from "../../../../src/base/schedule.ts";
 import type { BackupsSpec } from "../../../../src/cluster/backup/backups-spec.ts";
 import type { CheckStatus } from "../../../../src/cluster/backup/checked-wal.ts";
-import type { Rehearsed } from "../../../../src/cluster/backup/faults.ts";
-import type { Job } from "../../../../src/cluster/backup/job-records.ts";
+import type { Job, Rehearsed } from "../../../../src/cluster/backup/job-records.ts";
 import { withJobsRecorded } from "../../../../src/cluster/backup/record-jobs.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
