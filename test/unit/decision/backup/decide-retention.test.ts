@@ -112,7 +112,7 @@ describe("what stays", () => {
         faults: [{ backup, kind, operationId: "op", atMs: NOW }],
         succeeded: { ...result, endedAtMs: succeededAtMs },
         ...(succeededAtMs > NOW ? {} : { failed: { ...result, endedAtMs: NOW } }),
-      } as JobRecord;
+      } as unknown as JobRecord;
       return reasons({ ...view, state: { ...view.state, jobs: { rehearsal } } });
     };
     expect(failed("files")).toBe("goes goes goes unproven count");
