@@ -302,6 +302,7 @@ export class MemberLoop {
     this.#unansweredSinceMs = isMute ? (this.#unansweredSinceMs ?? nowMs) : null;
     const isStarting = status.postgres.kind === "starting";
     this.#startingSinceMs = isStarting ? (this.#startingSinceMs ?? nowMs) : null;
+    if (status.postgres.kind !== "unknown") this.#backupClone.noteWork(status.work);
     const view: MemberView = {
       ...this.#seeCluster(nowMs),
       selfId,

@@ -19,8 +19,8 @@ export function endsServer({ kind }: Action): boolean {
 }
 
 /**
- * A promise never waits behind long work (the supervisor ends that work), and nothing waits behind a checkpoint that only
- * prepares what comes after it.
+ * A promise, or the end of a clone, never waits behind long work (the supervisor ends that work), and nothing waits behind a checkpoint
+ * that only prepares what comes after it.
  */
 export function mayOvertake(
   plan: Plan,
@@ -32,7 +32,7 @@ export function mayOvertake(
   if (isPreparing) return plan.reason !== running.reason;
   if (running.reason === "handing-over" && waitedMs < LAST_PROCESSES_MS) return false;
   const isPromise = plan.reason === "pledging" || plan.reason === "superseded";
-  return isPromise && running.reason !== plan.reason;
+  return (isPromise || plan.reason === "giving-up-backup") && running.reason !== plan.reason;
 }
 
 /** Names the step of a failover that the cluster is at. */

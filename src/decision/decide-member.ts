@@ -46,7 +46,7 @@ import {
 import { type Action, act, type Plan, wait } from "./plan.ts";
 import { REASONS, type Reason } from "./reasons.ts";
 import { chooseUpstream } from "./replication/choose-upstream.ts";
-import { planClone } from "./replication/clone-from-backup.ts";
+import { decideGivingUp, planClone } from "./replication/clone-from-backup.ts";
 import { CLONE_REASONS } from "./replication/clone-reasons.ts";
 import { cloneSource } from "./replication/clone-source.ts";
 import { decideDelayed } from "./replication/decide-delayed.ts";
@@ -72,7 +72,7 @@ export function decideMember(view: MemberView): Plan {
     return wait("data-directory-foreign", "its system identifier is not this cluster's");
   if (ownDoubt(view)?.kind === "without-promises" && memberById(state, view.selfId)?.data === "ready")
     return wait("promises-missing", PROMISES_LEFT_BEHIND);
-  const promise = decideGoingOn(view) ?? decidePromise(view);
+  const promise = decideGoingOn(view) ?? decidePromise(view) ?? decideGivingUp(view);
   if (promise !== null) return promise;
   if (isReleased(view)) return decideLeaving(view);
   const stopped = decideStoppedMember(view) ?? decideSickStandby(view);

@@ -3,7 +3,7 @@ import type { Lsn } from "../base/lsn.ts";
 import type { HeldData } from "../cluster/failover/known-data.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import type { MemberStatus, Observation } from "../cluster/observation.ts";
-import type { SeenBackups } from "../cluster/replication/backup-clone.ts";
+import type { BackupAttempt, SeenBackups } from "../cluster/replication/backup-clone.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { LastingRefusal } from "../cluster/status/refusal.ts";
 
@@ -61,6 +61,8 @@ export interface MemberView extends Omit<HeldData, "memberId"> {
   readonly backups?: SeenBackups | null;
   /** Why the clone from a backup has not helped that was tried since this member streamed last. Absent or null: none was. */
   readonly backupCloneProblem?: string | null;
+  /** Absent or null: no clone from a backup runs. */
+  readonly backupAttempt?: BackupAttempt | null;
   /** For how long this member has waited to leave the cohort, for a clone from a backup. Absent: it has not. */
   readonly leavingCohortMs?: number;
   /** Identifies PostgreSQL's timeline, even if another one has the same number. Absent or null: unknown. */

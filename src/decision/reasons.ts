@@ -148,6 +148,7 @@ export const REASONS = {
   cloning: "The data is being cloned from the primary.",
   "listing-backups": "The member needs a clone, and looks for a backup to begin with.",
   "leaving-cohort": "The member leaves the synchronous standbys before it is cloned from a backup.",
+  "giving-up-backup": "The clone from a backup is being ended. A running server is copied instead.",
   "cloning-from-backup": "The data is being cloned from a backup and the archive.",
   "fetching-wal": "WAL that the primary no longer has is fetched from the archive.",
   recloning: "The data cannot follow the primary, and is being cloned again.",

@@ -1,7 +1,8 @@
-/** What a member remembers for a clone from a backup: which backups it has seen, and that it has had its one try. */
+/** What a member remembers for a clone from a backup: which backups it has seen, when it made progress, and that it has had its one try. */
 import { messageOf } from "../../base/message-of.ts";
 import { toolFields } from "../../cluster/backup/backup-tool.ts";
-import type { SeenBackups } from "../../cluster/replication/backup-clone.ts";
+import type { WorkProgress } from "../../cluster/observation.ts";
+import { FROM_BACKUP, type SeenBackups } from "../../cluster/replication/backup-clone.ts";
 import type { MemberView } from "../../decision/member-view.ts";
 import type { Action, Plan } from "../../decision/plan.ts";
 import { ActionFailed } from "../execute.ts";
@@ -11,11 +12,13 @@ import type { LocalPostgres } from "../ports.ts";
 const DEADLINE_MS = 60_000;
 const FRESH_MS = 60_000;
 
-type Seen = Pick<MemberView, "backups" | "backupCloneProblem" | "leavingCohortMs">;
+type Seen = Pick<MemberView, "backups" | "backupAttempt" | "backupCloneProblem" | "leavingCohortMs">;
 
 export class BackupCloneWatch {
   readonly #nowMs: () => number;
   #listed: { readonly backups: SeenBackups; readonly atMs: number } | null = null;
+  #attempt: { readonly work: WorkProgress; readonly sinceMs: number; readonly movedAtMs: number } | null =
+    null;
   #problem: string | null = null;
   #leavingSinceMs: number | null = null;
   #told: string | null = null;
@@ -24,11 +27,25 @@ export class BackupCloneWatch {
     this.#nowMs = nowMs;
   }
 
+  /** The supervisor's work, so that a clone is also watched that began before guacamole was restarted. */
+  noteWork(work: WorkProgress | null): void {
+    const [last, nowMs] = [this.#attempt, this.#nowMs()];
+    if (work?.kind !== "clone" || !work.phase.startsWith(FROM_BACKUP)) this.#attempt = null;
+    else if (work.phase !== last?.work.phase || work.doneBytes !== last.work.doneBytes)
+      this.#attempt = { work, sinceMs: last?.sinceMs ?? nowMs, movedAtMs: nowMs };
+  }
+
   /** @param isActing a plan is being carried out: it keeps the list that it was made with. */
   seen(isActing: boolean): Seen {
     const nowMs = this.#nowMs();
     if (!isActing && nowMs - (this.#listed?.atMs ?? nowMs) > FRESH_MS) this.#listed = null;
+    const attempt = this.#attempt;
     return {
+      backupAttempt: attempt && {
+        step: attempt.work.phase.slice(FROM_BACKUP.length),
+        workedMs: attempt.movedAtMs - attempt.sinceMs,
+        stillMs: nowMs - attempt.movedAtMs,
+      },
       backups: this.#listed?.backups ?? null,
       backupCloneProblem: this.#problem,
       leavingCohortMs: nowMs - (this.#leavingSinceMs ?? nowMs),
@@ -36,7 +53,8 @@ export class BackupCloneWatch {
   }
 
   /** Only a member that works again gets another try. */
-  notePlan({ reason }: Plan): void {
+  notePlan({ reason, detail }: Plan): void {
+    if (reason === "giving-up-backup") this.#problem = detail;
     if (reason === "leaving-cohort") this.#leavingSinceMs ??= this.#nowMs();
     if (reason !== "streaming" && reason !== "serving") return;
     this.#listed = null;

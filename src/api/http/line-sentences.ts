@@ -14,6 +14,8 @@ export const LINE_SENTENCES: { readonly [Code in LineCode]: (fields: LineFields[
   "initialize.begun": ({ member }) => `building a new PostgreSQL cluster, first on ${member}`,
   "take-over.begun": ({ member }) => `taking over the PostgreSQL on ${member}`,
   "reinitialize.begun": ({ member }) => `rebuilding ${member}`,
+  "reinitialize.superseded": ({ by }) =>
+    `${by} has asked for a copy of the primary instead, in a new operation`,
   "switchover.begun": ({ from, to }) => `handing over from ${from} to ${to}`,
   "switchover.due": ({ from, to }) => `the scheduled switchover from ${from} to ${targetText(to)} is due`,
   "switchover.not-done": ({ reason }) => `the switchover was not done: ${reason}`,

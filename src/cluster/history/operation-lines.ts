@@ -14,6 +14,7 @@ export interface LineFields {
   readonly "initialize.begun": { member: string };
   readonly "take-over.begun": { member: string };
   readonly "reinitialize.begun": { member: string };
+  readonly "reinitialize.superseded": { by: string };
   readonly "switchover.begun": { from: string; to: string };
   /** `to`: null where it goes to whoever is best then. */
   readonly "switchover.due": { from: string; to: string | null };

@@ -4,8 +4,9 @@ import type { LogIndex, MemberId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse, withMember } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { line } from "../history/operation-lines.ts";
-import { beginOperation, isBusy } from "../history/operations.ts";
+import { beginOperation, closeOperation, isBusy } from "../history/operations.ts";
 import { DEFAULT_TAGS, type Member, type MemberTags } from "../member.ts";
+import { wantsBackup } from "../replication/backup-clone.ts";
 import { votersMaxOf } from "../spec/spec.ts";
 import { type ClusterState, type JoinToken, memberById } from "../state.ts";
 import { startRemoval, whyNotRemovable } from "./apply-removal.ts";
@@ -232,6 +233,21 @@ function withData(member: Member, data: Member["data"], givenUpDataId?: string):
   return { ...rest, data, ...(givenUpDataId === undefined ? {} : { givenUpDataId }) };
 }
 
+/** Ends the operation that rebuilds this member from a backup, if one runs. */
+function withoutBackupClone(state: ClusterState, command: Command, id: MemberId): ClusterState {
+  const running = state.operations.find(
+    ({ kind, status, memberId }) => kind === "reinitialize" && status === "running" && memberId === id,
+  );
+  if (running === undefined || !wantsBackup(state, id)) return state;
+  return closeOperation(
+    state,
+    command,
+    running.id,
+    "failed",
+    line("reinitialize.superseded", { by: command.by }),
+  );
+}
+
 /** Replaces a standby's data with a new copy of the primary's. */
 export function reinitializeMember(
   state: ClusterState,
@@ -245,8 +261,9 @@ export function reinitializeMember(
   const isPrimary = state.reign.primaryId === member.id;
   if (member.kind !== "data" || isPrimary) return refuse(state, "member-unsuitable");
   if (member.stopped !== undefined) return refuse(state, "member-stopped");
-  if (isBusy(state, member.id)) return refuse(state, "operation-running");
-  const begun = beginOperation(state, command, {
+  const freed = change.from === "primary" ? withoutBackupClone(state, command, member.id) : state;
+  if (isBusy(freed, member.id)) return refuse(state, "operation-running");
+  const begun = beginOperation(freed, command, {
     id: change.operationId,
     kind: "reinitialize",
     memberId: member.id,

@@ -1,8 +1,27 @@
 /** A clone that begins with a backup, and so spares the primary. */
+import type { MemberId } from "../../base/ids.ts";
 import type { BackupReport } from "../backup/backup.ts";
 import type { RestoreRequest } from "../backup/restore.ts";
 import type { Parameters } from "../parameters/parameters.ts";
-import type { Lineage } from "../state.ts";
+import { type ClusterState, type Lineage, memberById } from "../state.ts";
+
+/** Each phase of such a clone begins so, followed by the backup's name. */
+export const FROM_BACKUP = "from backup ";
+
+/** What `member reinit` has chosen comes before the spec. */
+export function wantsBackup(state: ClusterState, id: MemberId): boolean {
+  return (memberById(state, id)?.cloneFrom ?? state.spec.backups?.cloneFrom) === "backup";
+}
+
+/** A clone from a backup that runs. */
+export interface BackupAttempt {
+  /** The backup's name, and the step. */
+  readonly step: string;
+  /** From its beginning to its last progress. */
+  readonly workedMs: number;
+  /** Since its last progress. */
+  readonly stillMs: number;
+}
 
 /** The backup of a clone, and the primary's history, which leads from there to the present. */
 export interface BackupToClone extends Pick<Lineage, "timeline" | "ancestors"> {

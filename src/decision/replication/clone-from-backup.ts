@@ -8,14 +8,13 @@ import { type Backup, isBackupOf, restoreSourceOf } from "../../cluster/backup/b
 import { RESTORED_LOSS } from "../../cluster/backup/restore.ts";
 import { chooseBackup } from "../../cluster/backup/restore-plan.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
-import type { BackupToClone } from "../../cluster/replication/backup-clone.ts";
 import {
-  type ClusterState,
-  isNamedByReign,
-  type Lineage,
-  memberById,
-  type Reign,
-} from "../../cluster/state.ts";
+  type BackupAttempt,
+  type BackupToClone,
+  wantsBackup,
+} from "../../cluster/replication/backup-clone.ts";
+import { type ClusterState, isNamedByReign, type Lineage, type Reign } from "../../cluster/state.ts";
+import { isWritable } from "../../cluster/status/writable.ts";
 import { standbySettings, upstreamOf } from "../desired-settings.ts";
 import type { MemberView } from "../member-view.ts";
 import { type Action, act, type Plan, wait } from "../plan.ts";
@@ -25,6 +24,13 @@ type Clone = Extract<Action, { kind: "clone" }>;
 
 /** After this time a member that is still in the cohort is cloned from the primary. */
 export const LEAVING_MS_MAX = 15_000;
+
+/** After this time without progress a clone from a backup is given up. */
+export const ATTEMPT_STILL_MS_MAX = 20 * 60_000;
+/** The same while commits need the member. */
+export const NEEDED_STILL_MS_MAX = 15_000;
+/** But hours of work are not thrown away for a pause of seconds: the copy of the primary would take hours, too. */
+const PAUSE_SHARE = 0.1;
 
 const FOR_REPLAY: readonly string[] = [
   "shared_preload_libraries",
@@ -37,8 +43,7 @@ const FOR_REPLAY: readonly string[] = [
 export function planClone(view: MemberView, reign: Reign, clone: Clone): Plan {
   const { state, selfId, backups } = view;
   const reason = clone.replace === null ? "cloning" : "recloning";
-  const from = memberById(state, selfId)?.cloneFrom ?? state.spec.backups?.cloneFrom;
-  if (from !== "backup") return { ...act(reason, clone), detail: clone.replace };
+  if (!wantsBackup(state, selfId)) return { ...act(reason, clone), detail: clone.replace };
   const instead = (whyNoBackup: string): Plan => ({
     ...act(reason, { ...clone, whyNoBackup }),
     detail: [clone.replace ?? [], `not from a backup: ${whyNoBackup}`].flat().join("; "),
@@ -56,12 +61,41 @@ export function planClone(view: MemberView, reign: Reign, clone: Clone): Plan {
   return { ...act("cloning-from-backup", { ...clone, source, backup }), detail: clone.replace };
 }
 
-function mayLeaveCohort({ selfId, observations, leavingCohortMs = 0 }: MemberView, reign: Reign): boolean {
+function mayLeaveCohort(view: MemberView, reign: Reign): boolean {
+  return doOthersSuffice(view, reign) && (view.leavingCohortMs ?? 0) < LEAVING_MS_MAX;
+}
+
+function doOthersSuffice({ selfId, observations }: MemberView, reign: Reign): boolean {
   const others = reign.cohort.standbyIds.filter((id) => {
     const observation = observations.get(id);
     return id !== selfId && observation !== undefined && standbyOf(observation, reign) !== null;
   });
-  return others.length >= reign.cohort.k && leavingCohortMs < LEAVING_MS_MAX;
+  return others.length >= reign.cohort.k;
+}
+
+/** Ends a clone from a backup that stands still, or is no longer wanted. Null: none runs, or it may go on. */
+export function decideGivingUp(view: MemberView): Plan | null {
+  const why = view.backupAttempt == null ? null : whyGiveUp(view, view.backupAttempt);
+  // No PostgreSQL of the member runs: a stop ends only the clone.
+  return why === null ? null : { ...act("giving-up-backup", { kind: "stop", mode: "fast" }), detail: why };
+}
+
+function whyGiveUp(view: MemberView, { step, workedMs, stillMs }: BackupAttempt): string | null {
+  if (view.backupCloneProblem != null) return view.backupCloneProblem;
+  if (!wantsBackup(view.state, view.selfId)) return "an operator has chosen the primary";
+  const still = `backup ${step}: no progress for ${Math.round(stillMs / 1_000)} s`;
+  if (stillMs >= ATTEMPT_STILL_MS_MAX) return still;
+  const isLong = stillMs >= Math.max(NEEDED_STILL_MS_MAX, workedMs * PAUSE_SHARE);
+  return isLong && isNeededForCommits(view) ? `${still}, and commits need this member` : null;
+}
+
+/** Without a primary nothing else could be copied. */
+function isNeededForCommits(view: MemberView): boolean {
+  const { state, primary } = view;
+  const { reign } = state;
+  if (reign === null || primary?.isConnected !== true || primary.status.postgres.kind !== "primary")
+    return false;
+  return !doOthersSuffice(view, reign) || !isWritable(state, reign.primaryId, primary.status.postgres);
 }
 
 /** @returns why there is none, as a text. */

@@ -2,13 +2,14 @@
  * Makes the copy for a clone from a backup: brings the backup, verifies it, and lets it catch up. Only then does it get the name of a
  * clone's copy, so whatever is cut short before is removed as a whole.
  */
+import { once } from "node:events";
 import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
-import { rm } from "node:fs/promises";
+import { readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import type { ClusterId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
-import type { BackupToClone } from "../../cluster/replication/backup-clone.ts";
+import { type BackupToClone, FROM_BACKUP } from "../../cluster/replication/backup-clone.ts";
 import { renameDurably, writeDurably } from "../../disk/durable-file.ts";
 import { locationsOf } from "../../postgres/backup/backup-tablespaces.ts";
 import { cutLinks } from "../../postgres/backup/cut-links.ts";
@@ -56,13 +57,15 @@ export interface BackupCopyRun {
 export class PrimaryAway extends RequestRefused {}
 
 const MEASURE_EVERY_MS = 1_000;
+const ENDING_MS_MAX = 3_000;
+const REMOVING_MS_MAX = 10_000;
 
 function ownPaths(paths: StatePaths): StatePaths {
   return pathsForCopy(paths, `${paths.dataDirectory}.from-backup`, join(paths.stateDirectory, "clone"));
 }
 
 /** Ends and removes what an attempt has left. */
-export async function removeBackupCopy(options: CopyOptions): Promise<void> {
+async function removeBackupCopy(options: CopyOptions): Promise<void> {
   const paths = ownPaths(options.paths);
   endLeftProgram(paths.restoreProgramFile, options.log);
   const directory = directoryId(paths.restoreDirectory);
@@ -71,38 +74,88 @@ export async function removeBackupCopy(options: CopyOptions): Promise<void> {
   await rm(paths.stateDirectory, { recursive: true, force: true });
 }
 
-/** Whether an attempt has left something. */
-export function hasBackupCopy(paths: StatePaths): boolean {
-  const { stateDirectory, restoreDirectory } = ownPaths(paths);
-  return existsSync(stateDirectory) || existsSync(restoreDirectory);
-}
-
 /**
- * Fills `cloneWorkDirectory` as `runBaseBackup` does, and records its tablespaces in `clonePlacesFile`.
- *
- * @throws {RequestRefused} `program-failed` if this backup is of no use.
+ * One attempt at a time. A program that waits for a storage may not even end when it is killed, so nothing but the next attempt waits long
+ * for one that is over.
  */
-export async function copyFromBackup(member: CopyOptions, run: BackupCopyRun): Promise<void> {
-  const { backup, walDirectory, signal } = run;
-  const paths = ownPaths(member.paths);
-  const copy = paths.restoreDirectory;
-  try {
-    await removeBackupCopy(member);
-    mkdirSync(paths.stateDirectory, { mode: 0o700 });
-    const onProgress: BackupCopyRun["onProgress"] = (doing, progress) =>
-      run.onProgress(`from backup ${backup.name}: ${doing}`, progress);
-    await build({ ...member, paths, installation: new Programs(run.programs) }, { ...run, onProgress });
-    const places = [...locationsOf(copy).values()];
-    if (places.length > 0) writeDurably(paths.clonePlacesFile, `${JSON.stringify(places)}\n`);
-    await rm(paths.cloneWorkDirectory, { recursive: true, force: true });
-    renameDurably(copy, paths.cloneWorkDirectory);
-  } catch (error) {
-    if (walDirectory !== null) await rm(walDirectory, { recursive: true, force: true });
-    if (signal.aborted) throw new RequestRefused("unavailable", "the clone was cancelled");
-    if (error instanceof PrimaryAway) throw error;
-    throw new RequestRefused("program-failed", `backup ${backup.name}: ${explain(error, member.paths)}`);
-  } finally {
-    await removeBackupCopy(member);
+export class BackupCopies {
+  readonly #options: CopyOptions & { readonly clock: Clock };
+  /** Resolves when nothing of the last attempt runs any more. */
+  #cleared: Promise<void> = Promise.resolve();
+  #isRemoving = false;
+
+  constructor(options: CopyOptions & { readonly clock: Clock }) {
+    this.#options = options;
+  }
+
+  /** The space of the last attempt is not free yet. */
+  get isRemoving(): boolean {
+    return this.#isRemoving;
+  }
+
+  /** Removes what an earlier supervisor has left. */
+  async recover(): Promise<void> {
+    const { stateDirectory, restoreDirectory } = ownPaths(this.#options.paths);
+    if (existsSync(stateDirectory) || existsSync(restoreDirectory)) await this.#clear(Promise.resolve());
+  }
+
+  /**
+   * Fills `cloneWorkDirectory` as `runBaseBackup` does, and records its tablespaces in `clonePlacesFile`.
+   *
+   * @throws {RequestRefused} `program-failed` if this backup is of no use.
+   */
+  async copy(run: BackupCopyRun): Promise<void> {
+    const { backup, walDirectory, signal } = run;
+    const paths = ownPaths(this.#options.paths);
+    const copy = paths.restoreDirectory;
+    const cancelled = new RequestRefused("unavailable", "the clone was cancelled");
+    const aborted = signal.aborted ? Promise.resolve() : once(signal, "abort");
+    await Promise.race([this.#cleared, aborted]);
+    if (signal.aborted) throw cancelled;
+    const onProgress: BackupCopyRun["onProgress"] = (doing, progress) => {
+      if (!signal.aborted) run.onProgress(`${FROM_BACKUP}${backup.name}: ${doing}`, progress);
+    };
+    const options = { ...this.#options, paths, installation: new Programs(run.programs) };
+    const building = removeBackupCopy(this.#options).then(() => build(options, { ...run, onProgress }));
+    try {
+      await Promise.race([building, aborted]);
+      signal.throwIfAborted();
+      const places = [...locationsOf(copy).values()];
+      if (places.length > 0) writeDurably(paths.clonePlacesFile, `${JSON.stringify(places)}\n`);
+      await rm(paths.cloneWorkDirectory, { recursive: true, force: true });
+      renameDurably(copy, paths.cloneWorkDirectory);
+    } catch (error) {
+      const isCancelled = signal.aborted;
+      await this.#clear(building);
+      // Never in the background: the next clone uses this directory.
+      if (walDirectory !== null) await rm(walDirectory, { recursive: true, force: true });
+      if (isCancelled) throw cancelled;
+      if (error instanceof PrimaryAway) throw error;
+      throw new RequestRefused(
+        "program-failed",
+        `backup ${backup.name}: ${explain(error, this.#options.paths)}`,
+      );
+    }
+    await this.#clear(building);
+  }
+
+  /** Waits for a short time. The rest goes on in the background. */
+  async #clear(building: Promise<void>): Promise<void> {
+    const { clock, log } = this.#options;
+    // Its failure is the clone's, and is reported there.
+    const ended = Promise.allSettled([building]);
+    const isLate = (await Promise.race([ended, clock.sleep(ENDING_MS_MAX)])) === undefined;
+    if (isLate) log.warn("supervisor.clone.not-removed", { problem: "a program of the clone does not end" });
+    this.#isRemoving = true;
+    const removed = removeBackupCopy(this.#options).finally(() => {
+      this.#isRemoving = false;
+    });
+    // A program that ends late may have written more.
+    const cleared = isLate ? removed.then(() => ended).then(() => removeBackupCopy(this.#options)) : removed;
+    this.#cleared = cleared.catch((error: unknown) =>
+      log.warn("supervisor.clone.not-removed", { problem: messageOf(error) }),
+    );
+    await Promise.race([Promise.allSettled([removed]), clock.sleep(REMOVING_MS_MAX)]);
   }
 }
 
@@ -129,6 +182,8 @@ async function build(options: CopyOptions, run: BackupCopyRun): Promise<void> {
   const { backup, programs, signal, onProgress } = run;
   const { restoreDirectory: copy, stateDirectory: workDirectory, dataDirectory } = options.paths;
   const { binDirectory } = programs;
+  signal.throwIfAborted();
+  mkdirSync(workDirectory, { mode: 0o700 });
   onProgress("copying", null);
   const { tablespaces: homes } = await run.askPrimary();
   const requireTablespaces = (directory: string): void => {
@@ -140,7 +195,8 @@ async function build(options: CopyOptions, run: BackupCopyRun): Promise<void> {
   const copying = { ...options, homeFor: (oid: string) => homes.get(oid) ?? workDirectory };
   await requireFit(copying, backup);
   if (backup.source.kind === "directory") requireTablespaces(backup.source.value);
-  await measuring(copy, run, copyBackup(copying, backup.source, signal));
+  const sizes = () => [copy, ...tablespacesOf(copy)].map(bytesIn);
+  await measuring(run, "copying", sizes, copyBackup(copying, backup.source, signal));
   requireTablespaces(copy);
   // pgBackRest compares checksums while it restores.
   if (backup.source.kind === "directory") await verify(copy, run);
@@ -150,8 +206,9 @@ async function build(options: CopyOptions, run: BackupCopyRun): Promise<void> {
     throw new Error("it is a backup of another cluster: its system identifier differs");
   await rm(join(copy, "pg_wal"), { recursive: true, force: true });
   await cutLinks(copy, dataDirectory);
-  await makeWalDirectory(copy, run.walDirectory);
+  await makeWalDirectory(copy, run);
   await catchUp({ ...run, binDirectory, dataDirectory: copy, workDirectory, control: control.value });
+  signal.throwIfAborted();
   removeDroppedTablespaces(options);
   markDataDirectory(copy, run.clusterId);
   onProgress("syncing", null);
@@ -162,35 +219,46 @@ async function build(options: CopyOptions, run: BackupCopyRun): Promise<void> {
   if (!synced.ok) throw new Error(synced.error.message);
 }
 
-/** The programs that copy tell no progress, so the copy is measured. */
-async function measuring(copy: string, run: BackupCopyRun, copying: Promise<void>): Promise<void> {
-  const ended = copying.then(() => true);
-  while ((await Promise.race([ended, run.clock.sleep(MEASURE_EVERY_MS)])) !== true) {
-    // A directory that is missing, or is being moved, is measured next time.
-    const sizes = await Promise.allSettled([copy, ...tablespacesOf(copy)].map(bytesIn));
+/** For a program that tells no progress. */
+async function measuring<T>(
+  run: BackupCopyRun,
+  doing: string,
+  measure: () => readonly Promise<number>[],
+  work: Promise<T>,
+): Promise<T> {
+  const ended = work.then(() => true);
+  while ((await Promise.race([ended, run.clock.sleep(MEASURE_EVERY_MS)])) !== true && !run.signal.aborted) {
+    // What is missing, or is being moved, is measured next time.
+    const sizes = await Promise.allSettled(measure());
     const doneBytes = sizes.reduce((sum, size) => sum + (size.status === "fulfilled" ? size.value : 0), 0);
-    run.onProgress("copying", { doneBytes, totalBytes: Math.max(doneBytes, run.backup.bytes) });
+    run.onProgress(doing, { doneBytes, totalBytes: Math.max(doneBytes, run.backup.bytes) });
   }
+  return work;
+}
+
+/** See proc_pid_io(5). */
+async function bytesReadBy(pid: number): Promise<number> {
+  return Number(/^rchar: (\d+)/.exec(await readFile(`/proc/${pid}/io`, "utf8"))?.[1] ?? 0);
 }
 
 /** The copy is verified, not the backup: so is what went wrong on the way. Its WAL comes from the archive. */
-async function verify(copy: string, { programs, signal, onProgress }: BackupCopyRun): Promise<void> {
+async function verify(copy: string, run: BackupCopyRun): Promise<void> {
+  const { programs, signal, onProgress } = run;
+  const tellsProgress = programs.major >= 16;
+  const pids: number[] = [];
   onProgress("verifying", null);
   const program = join(programs.binDirectory, "pg_verifybackup");
-  const verified = await runProgram({
-    command: [
-      program,
-      "--no-parse-wal",
-      "--exit-on-error",
-      programs.major >= 16 ? "--progress" : "--quiet",
-      copy,
-    ],
+  const verifying = runProgram({
+    command: [program, "--no-parse-wal", "--exit-on-error", tellsProgress ? "--progress" : "--quiet", copy],
     signal,
+    onStarted: (pid) => pids.push(pid),
     onErrorLine: (line) => {
       const progress = parseCopyProgress(line);
       if (progress !== null) onProgress("verifying", progress);
     },
   });
+  const read = () => pids.map(bytesReadBy);
+  const verified = await (tellsProgress ? verifying : measuring(run, "verifying", read, verifying));
   if (!verified.ok) {
     const { stderr, message } = verified.error;
     throw new Error(`its verification failed: ${/error: (.*)/.exec(stderr)?.[1] ?? message}`);
@@ -198,9 +266,15 @@ async function verify(copy: string, { programs, signal, onProgress }: BackupCopy
   rmSync(join(copy, "backup_manifest"));
 }
 
-async function makeWalDirectory(copy: string, separate: string | null): Promise<void> {
+async function makeWalDirectory(
+  copy: string,
+  { walDirectory: separate, signal }: BackupCopyRun,
+): Promise<void> {
+  // After a cancellation the separate directory may be the next clone's.
+  signal.throwIfAborted();
   const wal = join(copy, "pg_wal");
   if (separate !== null) await rm(separate, { recursive: true, force: true });
+  signal.throwIfAborted();
   makeDataDirectory(separate ?? wal, copy);
   if (separate !== null) symlinkSync(separate, wal);
   makeDataDirectory(join(wal, "archive_status"), copy);

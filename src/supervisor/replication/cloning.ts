@@ -7,7 +7,7 @@ import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { TimelineEpoch } from "../../cluster/failover/timelines.ts";
 import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
-import type { BackupToClone } from "../../cluster/replication/backup-clone.ts";
+import { type BackupToClone, FROM_BACKUP } from "../../cluster/replication/backup-clone.ts";
 import { removeDurably, renameDurably, writeDurably } from "../../disk/durable-file.ts";
 import { ownDirectory } from "../../postgres/data-directory.ts";
 import { initdbWorkDirectory, runInitdb } from "../../postgres/initdb.ts";
@@ -30,14 +30,7 @@ import type { Programs } from "../programs.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused, refuseIf } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
-import {
-  type BackupCopyRun,
-  copyFromBackup,
-  hasBackupCopy,
-  leaveEmptyAside,
-  PrimaryAway,
-  removeBackupCopy,
-} from "./backup-copy.ts";
+import { BackupCopies, type BackupCopyRun, leaveEmptyAside, PrimaryAway } from "./backup-copy.ts";
 import { isReachable, removeData, whyNoRoomBeside } from "./clone-room.ts";
 import { dropCopiedLogs, logsOf, putLogsBack } from "./own-logs.ts";
 import { putWalInPlace, removeWalWork, separateWalOf, walWorkDirectory } from "./separate-wal.ts";
@@ -63,10 +56,12 @@ const ASK_AGAIN_MS = 1_000;
 export class Cloning {
   readonly #options: CloningOptions;
   readonly #paths: StatePaths;
+  readonly #backupCopies: BackupCopies;
 
   constructor(options: CloningOptions) {
     this.#options = options;
     this.#paths = options.paths;
+    this.#backupCopies = new BackupCopies(options);
   }
 
   /** Completes or undoes interrupted work of an earlier supervisor. */
@@ -77,10 +72,9 @@ export class Cloning {
     removeWalWork(this.#paths.dataDirectory);
     this.#removeUnfinishedCopies();
     const { task, log } = this.#options;
-    if (hasBackupCopy(this.#paths))
-      task
-        .enqueue(() => removeBackupCopy(this.#options))
-        .catch((error: unknown) => log.warn("supervisor.clone.not-removed", { problem: messageOf(error) }));
+    task
+      .enqueue(() => this.#backupCopies.recover())
+      .catch((error: unknown) => log.warn("supervisor.clone.not-removed", { problem: messageOf(error) }));
   }
 
   get #inUse(): readonly string[] {
@@ -176,11 +170,11 @@ export class Cloning {
         await endStandby();
       }
       data.requireStopped();
-      task.begin("clone", backup === undefined ? "waiting for a checkpoint" : `from backup ${backup.name}`);
+      task.begin("clone", backup === undefined ? "waiting for a checkpoint" : `${FROM_BACKUP}${backup.name}`);
       data.markOther();
       if (request.fork !== undefined) await data.keepFork(request.fork);
       if (mustRemoveFirst) await this.#removeFirst(request, requireWanted);
-      if ("backup" in run) await copyFromBackup(this.#options, run);
+      if ("backup" in run) await this.#backupCopies.copy(run);
       else requireSuccess(await runBaseBackup(run));
       dropCopiedLogs(this.#paths.cloneWorkDirectory, log);
       await this.discardAside();
@@ -300,6 +294,8 @@ export class Cloning {
     const isKept = `${lack}; what stands there is kept, since`;
     if (mayRemoveFirst !== true)
       throw new RequestRefused("unavailable", `${isKept} acknowledged commits may rest on it`);
+    if (this.#backupCopies.isRemoving)
+      throw new RequestRefused("unavailable", `${isKept} the copy of a backup is still being removed`);
     if (!(await isReachable(source, clock)))
       throw new RequestRefused("unavailable", `${isKept} ${source.host}:${source.port} cannot be reached`);
     return true;

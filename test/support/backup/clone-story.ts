@@ -12,6 +12,9 @@ export const diskOf = ({ cluster }: ClusterLife) => join(cluster.root, "disk");
 /** While this file exists, the archive hangs for a clone. */
 export const gateOf = ({ cluster }: ClusterLife) => join(cluster.root, "gate");
 
+/** The same, but the command does not end when it is killed, as on a network file system that is gone. */
+export const hardGateOf = (life: ClusterLife) => `${gateOf(life)}-hard`;
+
 /** At each fetch of a clone: how many WAL files its copy has. */
 export const countsOf = ({ cluster }: ClusterLife) => join(cluster.root, "counts", "wal");
 
@@ -41,7 +44,7 @@ export async function setUpForClones(life: ClusterLife, tool: BackupTool): Promi
   const spec = JSON.parse(await life.command("spec", "export", "--output", "json"));
   await life.command("backup", "set", "--clone-from", "backup");
   const get = /"restore_command":("(?:[^"\\]|\\.)*")/.exec(JSON.stringify(spec))?.[1] ?? "";
-  const gated = `case $PWD in *.from-backup) ls pg_wal | grep -c ^0 >> ${countsOf(life)}; while [ -e ${gateOf(life)} ]; do sleep 0.1; done;; esac; ${JSON.parse(get)}`;
+  const gated = `case $PWD in *.from-backup) ls pg_wal | grep -c ^0 >> ${countsOf(life)}; while [ -e ${gateOf(life)} ]; do sleep 0.1; done; setsid sh -c 'while [ -e ${hardGateOf(life)} ]; do sleep 0.1; done';; esac; ${JSON.parse(get)}`;
   await life.command(
     "config",
     "set",
@@ -115,8 +118,12 @@ export async function expectEqual(life: ClusterLife, member: LocalMember): Promi
 }
 
 /** Begins a clone that hangs at the archive. @returns what `status` shows of it. */
-export async function beginHeldClone(life: ClusterLife, { name }: LocalMember): Promise<string> {
-  writeFileSync(gateOf(life), "");
+export async function beginHeldClone(
+  life: ClusterLife,
+  { name }: LocalMember,
+  gate = gateOf(life),
+): Promise<string> {
+  writeFileSync(gate, "");
   await life.command("member", "reinit", name, "--yes", "--no-wait");
   await life.seen(`${name} waits for the archive`, ({ members }) =>
     members.some((each) => each.name === name && each.work?.phase.includes("archive") === true),

@@ -169,7 +169,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   backups: lives(
     ...["week-of-backups", "unscheduled-backups", "retention", "backup-types"],
     ...["rehearsals", "rehearsal-safety", "rehearsal-damage"],
-    ...["lost-cluster", "lost-archive", "clone-from-backup", "clone-fallbacks"],
+    ...["lost-cluster", "lost-archive", "clone-from-backup", "clone-fallbacks", "clone-hangs"],
   ),
   replication: [
     [

@@ -10,7 +10,11 @@ import { decideMember } from "../../../../src/decision/decide-member.ts";
 import { decideCohort } from "../../../../src/decision/failover/decide-cohort.ts";
 import type { MemberView } from "../../../../src/decision/member-view.ts";
 import { type Action, wait } from "../../../../src/decision/plan.ts";
-import { LEAVING_MS_MAX } from "../../../../src/decision/replication/clone-from-backup.ts";
+import {
+  ATTEMPT_STILL_MS_MAX,
+  LEAVING_MS_MAX,
+  NEEDED_STILL_MS_MAX,
+} from "../../../../src/decision/replication/clone-from-backup.ts";
 import {
   clusterState,
   clusterView,
@@ -162,4 +166,67 @@ test("an older supervisor, which would ignore the backup, is not given one", asy
   const local = { backupTool, supervisor: { request: async () => answer } } as unknown as LocalPostgres;
   await watch.perform({ kind: "list-backups" }, local, async () => {});
   expect(cloneOf(viewOf(watch.seen(false))).whyNoBackup).toContain("older release");
+});
+
+const serving = (...streaming: readonly string[]) => ({
+  primary: observation("m1", { postgres: primary(1, streaming) }),
+});
+const copying = (stillMs: number, workedMs = 0) => ({
+  postgres: { kind: "starting", detail: "clone" } as const,
+  backupAttempt: { step: "b: copying", workedMs, stillMs },
+});
+
+test.each<[string, string | null, MemberView]>([
+  ["pauses", null, viewOf({ ...serving("m3"), ...copying(ATTEMPT_STILL_MS_MAX - 1) })],
+  [
+    "stands still",
+    "backup b: copying: no progress for 1200 s",
+    viewOf({ ...serving("m3"), ...copying(ATTEMPT_STILL_MS_MAX) }),
+  ],
+  ["goes on while commits wait", null, viewOf({ ...serving(), ...copying(NEEDED_STILL_MS_MAX - 1) })],
+  ["pauses while commits wait", "commits need", viewOf({ ...serving(), ...copying(NEEDED_STILL_MS_MAX) })],
+  [
+    "pauses while the other standby is silent",
+    "commits need",
+    viewOf({ ...serving("m3"), ...copying(NEEDED_STILL_MS_MAX), observations: new Map() }),
+  ],
+  [
+    "pauses after an hour of work",
+    null,
+    viewOf({ ...serving(), ...copying(NEEDED_STILL_MS_MAX, 3_600_000) }),
+  ],
+  [
+    "pauses without a primary",
+    null,
+    viewOf({ primary: null, ...copying(NEEDED_STILL_MS_MAX), observations: new Map() }),
+  ],
+  ["the spec no longer wants", "an operator", viewOf(copying(0), { spec: DEFAULT_SPEC })],
+])("a clone from a backup that %s is given up with the reason: %p", (_what, why, view) => {
+  const { reason, detail, actions } = decideMember(view);
+  if (why === null) return expect(actions).toEqual([]);
+  expect({ reason, actions }).toMatchObject({ reason: "giving-up-backup", actions: [{ kind: "stop" }] });
+  expect(detail).toContain(why);
+});
+
+test("only another step or more bytes are progress, and the next clone says why the backup was given up", () => {
+  let nowMs = 0;
+  const watch = new BackupCloneWatch(() => nowMs);
+  const look = (step: string, doneBytes: number) => {
+    nowMs += ATTEMPT_STILL_MS_MAX;
+    watch.noteWork({
+      kind: "clone",
+      phase: `from backup b: ${step}`,
+      doneBytes,
+      totalBytes: nowMs,
+      copyingMs: nowMs,
+    });
+    const plan = decideMember(viewOf({ ...copying(0), ...watch.seen(true) }));
+    watch.notePlan(plan);
+    return plan.actions.length;
+  };
+  expect([look("copying", 1), look("copying", 2), look("verifying", 2), look("verifying", 2)]).toEqual([
+    0, 0, 0, 1,
+  ]);
+  watch.noteWork(null);
+  expect(cloneOf(viewOf(watch.seen(false))).whyNoBackup).toContain("b: verifying: no progress");
 });
