@@ -33,6 +33,8 @@ export interface ProgramFailure {
   readonly message: string;
   readonly stderr: string;
   readonly wasCancelled: boolean;
+  /** Absent: it did not end by itself. */
+  readonly exitCode?: number;
 }
 
 /** How much of a program's output is kept. */
@@ -88,7 +90,8 @@ export async function runProgram(run: ProgramRun): Promise<Result<ProgramOutput,
     if (exitCode === 0) return ok({ stdout, stderr });
     const ended = child.signalCode === null ? `exit code ${exitCode}` : `signal ${child.signalCode}`;
     const said = (stderr.trim() || stdout.trim()).slice(-TOLD_CHARACTERS);
-    return err({ message: `${file} ended with ${ended}: ${said}`, stderr, wasCancelled: false });
+    const code = child.signalCode === null ? { exitCode } : {};
+    return err({ message: `${file} ended with ${ended}: ${said}`, stderr, wasCancelled: false, ...code });
   } finally {
     run.signal?.removeEventListener("abort", cancel);
   }

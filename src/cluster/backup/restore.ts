@@ -4,6 +4,7 @@ import type { ClusterId, Epoch, TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import type { Parameters } from "../parameters/parameters.ts";
 import type { Lineage } from "../state.ts";
+import type { BackupTool } from "./backup-tool.ts";
 
 /** The loss that the failover history records for a restore. Released members have written these words. */
 export const RESTORED_LOSS = "the data was restored to an earlier time";
@@ -50,6 +51,8 @@ export interface RestoreRequest extends RestoreExpectation {
 
 /** What the cluster state in a backup, and the operator, say of its recovery. */
 export interface LonePlan {
+  /** The host's. It may be able to list the archive. */
+  readonly tool: BackupTool;
   readonly restoreCommand: string;
   readonly parameters: Parameters;
   readonly systemIdentifier: string;

@@ -159,6 +159,7 @@ async function recoverBegun(
   onProgress("asking the addresses of the former members");
   await requireLost(state, body);
   const plan = {
+    tool: defined(config.postgres?.backupTool ?? undefined, "the backup was listed with it"),
     restoreCommand,
     stateAtMs,
     parameters: state.spec.postgres?.parameters?.cluster ?? {},

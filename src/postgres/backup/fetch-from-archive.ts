@@ -17,12 +17,21 @@ export interface ArchiveFetch {
 /** An archive that hangs is asked again later. */
 const DEADLINE_MS = 60_000;
 
-/**
- * Runs `restore_command` as PostgreSQL does: in the data directory, with its environment.
- *
- * @returns false if the command failed: the file is not there, or the archive cannot be reached. No command tells which.
- */
+/** How `restore_command` ended without a file. */
+export interface Miss {
+  /** Null: a signal or the deadline has ended it. */
+  readonly exitCode: number | null;
+  /** It may contain a key. */
+  readonly said: string;
+}
+
+/** @returns false if the command failed. That does not show that the archive lacks the file: it may be out of reach. */
 export async function fetchFromArchive(fetch: ArchiveFetch): Promise<boolean> {
+  return (await runRestoreCommand(fetch)) === null;
+}
+
+/** Runs it as PostgreSQL does: in the data directory, with its environment. @returns null if it succeeded. */
+export async function runRestoreCommand(fetch: ArchiveFetch): Promise<Miss | null> {
   const { dataDirectory, wal, path } = fetch;
   const values: Readonly<Record<string, string>> = { p: path, f: wal, r: wal, "%": "%" };
   const command = fetch.restoreCommand.replaceAll(/%([pfr%])/g, (_all, name: string) => values[name] ?? "");
@@ -32,5 +41,7 @@ export async function fetchFromArchive(fetch: ArchiveFetch): Promise<boolean> {
     environment: { ...serverEnvironment(process.env, dataDirectory), ...fetch.environment },
     signal: AbortSignal.any([AbortSignal.timeout(DEADLINE_MS), ...(fetch.signal ? [fetch.signal] : [])]),
   });
-  return run.ok;
+  if (run.ok) return null;
+  const { exitCode = null, message, stderr } = run.error;
+  return { exitCode, said: exitCode === null ? stderr : message.slice(message.indexOf(": ") + 2) };
 }

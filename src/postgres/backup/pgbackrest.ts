@@ -97,7 +97,11 @@ interface InfoStanza {
   readonly repo?: readonly { readonly key: number; readonly status: Status }[];
   readonly db: readonly { readonly id: number; readonly "repo-key": number; readonly "system-id": string }[];
   readonly backup: readonly InfoBackup[];
-  readonly archive: readonly { readonly database: InfoBackup["database"]; readonly min: string | null }[];
+  readonly archive: readonly {
+    readonly database: InfoBackup["database"];
+    readonly min: string | null;
+    readonly max: string | null;
+  }[];
 }
 
 export interface ListedBackup {
@@ -124,7 +128,7 @@ export function backupsInInfo(tool: PgBackRest, output: string): readonly Listed
     .flatMap((each) => listed({ ...tool, repository: key }, stanza, each));
 }
 
-/** What `expire` goes by: the number of full backups of any system, and this system's first WAL. @throws {Error} as `backupsInInfo`. */
+/** What `expire` goes by: the number of full backups of any system, and this system's first and last WAL. @throws {Error} as `backupsInInfo`. */
 export function archiveInInfo(tool: PgBackRest, output: string, systemIdentifier: string) {
   const { stanza, key } = repositoryIn(tool, output);
   const isOurs = ({ database }: Pick<InfoBackup, "database">) =>
@@ -137,6 +141,7 @@ export function archiveInInfo(tool: PgBackRest, output: string, systemIdentifier
     repository: key,
     fullCount: fulls.length,
     firstWal: stanza.archive.find(isOurs)?.min ?? null,
+    lastWal: stanza.archive.find(isOurs)?.max ?? null,
     firstNeededWal: fulls.find(isOurs)?.archive.start ?? null,
   };
 }

@@ -6,11 +6,12 @@ import { chmodSync, closeSync, existsSync, openSync, readFileSync, rmSync, write
 import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import type { RestoreTarget } from "../../cluster/backup/restore.ts";
+import { readControlData } from "../control-data.ts";
 import { cleanAutoConf } from "../parameters/auto-conf.ts";
 import { quoteSetting } from "../parameters/render-config.ts";
 import { inBackground, serverEnvironment } from "../program.ts";
 import { pauseInCopy } from "../replication/pause-subscriptions.ts";
-import { LOG_LINE_PREFIX, resultIn } from "./recovery-log.ts";
+import { LOG_LINE_PREFIX, resultIn, wrongSizeIn } from "./recovery-log.ts";
 import { withPath } from "./shell-path.ts";
 
 export interface BackupRecovery {
@@ -22,7 +23,7 @@ export interface BackupRecovery {
   /** The configuration of the member's own server. It may be missing. */
   readonly memberConfigFile: string;
   readonly memberDataDirectory: string;
-  /** The most prepared transactions that the WAL may have at a time, by the control files. */
+  /** The most prepared transactions at a time, by the control files. A recovery raises it if the WAL has more. */
   readonly preparedMax: number;
   /** The member has data of its own. */
   readonly isBesideData: boolean;
@@ -58,14 +59,36 @@ export async function recoverBackup(
 ): Promise<{ readonly isRecovered: boolean; readonly log: string }> {
   const logFile = recoveryLogOf(recovery.workDirectory);
   rmSync(logFile, { force: true });
-  const isWhole = await runServer(recovery);
-  const goesOn =
-    !isWhole && recovery.acceptsShorter && !resultIn(readFileSync(logFile, "utf8")).hasReachedTarget;
-  // It continues from its last restartpoint.
-  const isRecovered = goesOn
-    ? await runServer({ ...recovery, target: { kind: "latest", value: "" } })
-    : isWhole;
-  return { isRecovered, log: readFileSync(logFile, "utf8") };
+  let log = "";
+  // Each further server continues from the last restartpoint.
+  for (let attempt: BackupRecovery | null = recovery; attempt !== null; ) {
+    const isRecovered = await runServer(attempt);
+    const before = log.length;
+    log = readFileSync(logFile, "utf8");
+    if (isRecovered) return { isRecovered, log };
+    attempt = await nextAttempt(attempt, log.slice(before));
+  }
+  return { isRecovered: false, log };
+}
+
+/** What gets past the failure in this log. Null: nothing does. */
+async function nextAttempt(failed: BackupRecovery, log: string): Promise<BackupRecovery | null> {
+  const { binDirectory, dataDirectory, restoreCommand, target } = failed;
+  if (log.includes("FATAL:  maximum number of prepared transactions reached")) {
+    // Replay has noted the primary's value of that time. The other limits are compared only with `hot_standby`.
+    const control = await readControlData(binDirectory, dataDirectory);
+    if (!control.ok) throw new Error(control.error);
+    const preparedMax = control.value.limits.max_prepared_transactions;
+    return preparedMax > failed.preparedMax ? { ...failed, preparedMax } : null;
+  }
+  if (!failed.acceptsShorter) return null;
+  if (!resultIn(log).hasReachedTarget)
+    return target?.kind === "latest" ? null : { ...failed, target: { kind: "latest", value: "" } };
+  const wrong = wrongSizeIn(log);
+  if (wrong === null || restoreCommand === null) return null;
+  // Filled with zeros, the file is replayed up to its last whole record.
+  const fill = ` && case %f in *.history) ;; *) truncate -c -s ${wrong.segmentBytes} %p;; esac`;
+  return restoreCommand.endsWith(fill) ? null : { ...failed, restoreCommand: `(${restoreCommand}\n)${fill}` };
 }
 
 /** @returns whether it was promoted, and has stopped cleanly. */
@@ -220,7 +243,7 @@ function renderSettings(recovery: SealedServer): string {
       ? members
       : members.replace(baseFileIn(memberDataDirectory), () => baseFileIn(dataDirectory)),
     `max_prepared_transactions = ${Math.max(recovery.preparedMax, Number(configured))}`,
-    `restore_command = ${quoteSetting(withAbsolutePath(restoreCommand ?? "", dataDirectory))}\n`,
+    `restore_command = ${quoteSetting(withAbsolutePath(restoreCommand ?? "", dataDirectory)).replaceAll("\n", "\\n")}\n`,
   ].join("\n");
 }
 

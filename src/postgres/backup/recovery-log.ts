@@ -42,6 +42,17 @@ export function reachedIn(log: string): string {
   return [...new Set(said.map(([, words = ""]) => words))].join("; ") || "the end of the archived WAL";
 }
 
+/** The first file from the archive that had not the size of a segment. Null: there was none. */
+export function wrongSizeIn(log: string): { readonly why: string; readonly segmentBytes: number } | null {
+  const [, wal, bytes, wanted] =
+    /FATAL: {2}archive file "(\w+)" has wrong size: (\d+) instead of (\d+)/.exec(log) ?? [];
+  if (wal === undefined) return null;
+  return {
+    why: `the archive's file ${wal} has ${bytes} bytes instead of ${wanted}, as after a copy that was interrupted`,
+    segmentBytes: Number(wanted),
+  };
+}
+
 /** Why the server ended. It has no words of `restore_command`. */
 export function failureIn(log: string, tablespaceAdvice: string): string {
   const fatal = [...log.matchAll(/ (?:FATAL|PANIC): {2}(.*)/g)].filter(({ index }) =>

@@ -24,6 +24,13 @@ const SEGMENT_CHARACTERS = 24;
 const SYSTEM_AT = 24;
 const HEAD_BYTES = SYSTEM_AT + 8;
 
+/** The names by which `restore_command` is asked for the whole segments and the histories there. @throws {Error} if it cannot be read. */
+export async function archivedIn(path: string): Promise<readonly string[]> {
+  return (await readdir(path))
+    .map((name) => (extname(name) in UNPACKERS ? name.slice(0, -extname(name).length) : name))
+    .filter((name) => /^[0-9A-F]{8}(?:[0-9A-F]{16}|\.history)$/.test(name));
+}
+
 export class WalDirectory {
   readonly #path: string;
   readonly #systemIdentifier: string;

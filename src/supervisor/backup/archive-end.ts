@@ -1,16 +1,20 @@
 /** Finds out where an archive ends when no member is left who knows it. `restore_command` cannot list, so it is asked for names. */
 import type { TimelineId } from "../../base/ids.ts";
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
-import { historyFileName } from "../../cluster/backup/archive.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { historyFileName, timelineOfWal } from "../../cluster/backup/archive.ts";
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
 import type { Lineage } from "../../cluster/state.ts";
+import type { Miss } from "../../postgres/backup/fetch-from-archive.ts";
 import { parseTimelineHistory } from "../../postgres/wal/timeline-history.ts";
 import { parseWalSegment, segmentName } from "../../postgres/wal/wal-segments.ts";
 
 export interface Archive {
   readonly segmentBytes: number;
-  /** The beginning of a file. Null: the command did not return it. */
-  fetch(name: string): Promise<string | null>;
+  /** The beginning of a file, or how the command ended without it. */
+  fetch(name: string): Promise<string | Miss>;
+  /** Names of segments and histories, as far as the tool for backups shows them. @throws {Error} if the storage cannot be read. */
+  list(): Promise<readonly string[]>;
 }
 
 /** A restore may leave numbers out, and PostgreSQL's own search ends at the first of them. */
@@ -22,6 +26,10 @@ const STEPS_AHEAD = [
 ];
 /** The last record of a full file usually ends in the next one. */
 const CUT_RECORD_BYTES_MAX = 2 ** 20;
+/** No archive has it, so its names show how the command says "not found". */
+const NO_TIMELINE = 0x7fff_fff0 as TimelineId;
+/** Higher ones are the shell's, or those of `ssh` without a connection. */
+const EXIT_CODE_MAX = 125;
 
 /** The timelines from `first` on, oldest first. @param known a number that the cluster has used. */
 export async function timelinesIn(
@@ -33,8 +41,8 @@ export async function timelinesIn(
   for (let timeline = first; ; timeline = (timeline + 1) as TimelineId) {
     if (timeline > Math.max(known, found.at(-1)?.timeline ?? 0) + NUMBERS_SKIPPED_MAX) return found;
     const text = timeline === 1 ? null : await archive.fetch(historyFileName(timeline));
-    if (text !== null || timeline === first)
-      found.push({ timeline, ancestors: parseTimelineHistory(text ?? "") });
+    if (typeof text === "string") found.push({ timeline, ancestors: parseTimelineHistory(text) });
+    else if (timeline === first) found.push({ timeline, ancestors: [] });
   }
 }
 
@@ -47,7 +55,7 @@ export async function timelinesThatWentOn(
   const found: Ancestor[] = [];
   for (const ancestor of ancestors.filter(({ timeline }) => timeline >= from)) {
     const wal = segmentName(ancestor.timeline, ancestor.endLsn, archive.segmentBytes);
-    if ((await archive.fetch(wal)) !== null) found.push(ancestor);
+    if (typeof (await archive.fetch(wal)) === "string") found.push(ancestor);
   }
   return found;
 }
@@ -58,20 +66,32 @@ export interface Replayed {
   readonly endLsn: Lsn;
 }
 
+/** Why an end is not known to be the archive's. */
+export interface Doubt {
+  readonly why: string;
+  /** What `restore_command` printed. It may contain a key. */
+  readonly said?: string;
+}
+
+/** A file that must not exist, and what it shows if it does. */
+type Probe = readonly [name: string, why: string];
+
 /**
- * What shows that more WAL was written than was replayed. To PostgreSQL a missing or damaged file is the end. Null: nothing does.
+ * To PostgreSQL a file that is missing, damaged or out of reach is the end. Here it is the end only if the archive answers before and after
+ * the search, says "not found" of each later name, and lists none.
  *
- * @param highest the highest timeline that has a history file.
+ * @param timelines the highest that has a history file, and the highest that the cluster is known to have used.
+ * @returns null if it is the end.
  */
 export async function whyNotTheEnd(
   archive: Archive,
   history: Lineage,
-  highest: TimelineId,
+  { highest, taken }: { readonly highest: TimelineId; readonly taken: TimelineId },
   { highestWal, endLsn }: Replayed,
-): Promise<string | null> {
+): Promise<Doubt | null> {
   const { segmentBytes } = archive;
   const last = parseWalSegment(highestWal ?? "", segmentBytes);
-  if (last === null) return "restore_command returned no WAL";
+  if (last === null) return { why: "restore_command returned no WAL" };
   const ended = `replay ended at ${formatLsn(endLsn)}`;
   const stepped = (steps: number) => (last.startLsn + steps * segmentBytes) as Lsn;
   // The file in which a timeline begins has that timeline's name.
@@ -80,22 +100,94 @@ export async function whyNotTheEnd(
     return segmentName(timeline, lsn, segmentBytes);
   };
   if (stepped(1) - endLsn > Math.min(CUT_RECORD_BYTES_MAX, segmentBytes / 2))
-    return `${ended}, before the end of ${highestWal}: that file may be damaged`;
-  for (const steps of STEPS_AHEAD) {
-    const later = nameAt(stepped(steps));
-    if ((await archive.fetch(later)) === null) continue;
-    return steps === 1
-      ? `${ended}, but restore_command now returns ${later}: it has failed before, or a server still archives`
-      : `the archive has a gap: it lacks ${nameAt(stepped(1))}, but has ${later}`;
-  }
-  const beginLsn = history.ancestors.at(-1)?.endLsn ?? 0;
-  if (endLsn < beginLsn)
-    return `${ended}, but timeline ${history.timeline} began at ${formatLsn(beginLsn as Lsn)}: the archive lacks ${nameAt(stepped(1))}`;
-  for (const steps of [0, 1, 2]) {
-    const next = (highest + 1) as TimelineId;
-    const later = segmentName(next, stepped(steps), segmentBytes);
-    if ((await archive.fetch(later)) !== null)
-      return `the archive has a gap: it lacks ${historyFileName(next)}, but has ${later}`;
+    return { why: `${ended}, before the end of ${highestWal}: that file may be damaged` };
+  const [next, nextTimeline] = [nameAt(stepped(1)), (highest + 1) as TimelineId];
+  const late = (name: string): Probe => [
+    name,
+    `${ended}, but restore_command now returns ${name}: it has failed before, or a server still archives`,
+  ];
+  const gap = (lacking: string, name: string): Probe => [
+    name,
+    `the archive has a gap: it lacks ${lacking}, but has ${name}`,
+  ];
+  const probes = [
+    ...STEPS_AHEAD.map((steps) => (steps === 1 ? late(next) : gap(next, nameAt(stepped(steps))))),
+    // The search for timelines before the replay may have met an archive that was away.
+    ...Array.from({ length: taken - highest + NUMBERS_SKIPPED_MAX }, (_, index) =>
+      late(historyFileName((nextTimeline + index) as TimelineId)),
+    ),
+    ...[0, 1, 2].map((steps) =>
+      gap(historyFileName(nextTimeline), segmentName(nextTimeline, stepped(steps), segmentBytes)),
+    ),
+  ];
+  const isUnread = (name: string) => {
+    const lsn = parseWalSegment(name, segmentBytes)?.startLsn;
+    return (
+      timelineOfWal(name) > highest || (lsn !== undefined && lsn > last.startLsn && name === nameAt(lsn))
+    );
+  };
+  const doubt =
+    (await whyAway(archive, last.name)) ??
+    (await whyNotAbsent(archive, probes)) ??
+    (await whyListed(archive, isUnread, ended)) ??
+    (await whyAway(archive, last.name));
+  const beginLsn = (history.ancestors.at(-1)?.endLsn ?? 0) as Lsn;
+  if (doubt !== null || endLsn >= beginLsn) return doubt;
+  return {
+    why: `${ended}, but timeline ${history.timeline} began at ${formatLsn(beginLsn)}: the archive lacks ${next}`,
+  };
+}
+
+/** Storage that is not mounted says "not found" of every name. */
+async function whyAway(archive: Archive, known: string): Promise<Doubt | null> {
+  const answer = await archive.fetch(known);
+  if (typeof answer === "string") return null;
+  const why = `the archive cannot be read any more: restore_command has returned ${known}, and now ${endOf(answer)} for it`;
+  return { why, said: answer.said };
+}
+
+async function whyNotAbsent(archive: Archive, probes: readonly Probe[]): Promise<Doubt | null> {
+  const noSegment = await archive.fetch(segmentName(NO_TIMELINE, 0 as Lsn, archive.segmentBytes));
+  const noHistory = await archive.fetch(historyFileName(NO_TIMELINE));
+  for (const [name, why] of probes) {
+    const answer = await archive.fetch(name);
+    if (typeof answer === "string") return { why };
+    if (!isNotFound(answer, name.endsWith(".history") ? noHistory : noSegment))
+      return {
+        why: `the archive may have ${name}, damaged or unreadable: restore_command ${endOf(answer)} for it, and does not answer as for a file that does not exist`,
+        said: answer.said,
+      };
   }
   return null;
+}
+
+/** `cp` has one exit code for all failures, and only its words differ. pgBackRest has 1 for "not found" alone. */
+function isNotFound({ exitCode, said }: Miss, absent: string | Miss): boolean {
+  if (typeof absent === "string" || exitCode === null || exitCode > EXIT_CODE_MAX) return false;
+  return exitCode === absent.exitCode && shapeOf(said) === shapeOf(absent.said);
+}
+
+/** Without names, times and ids, which have digits. A status of HTTP stays. */
+function shapeOf(said: string): string {
+  return said
+    .split(/\s+/)
+    .filter((word) => !/\d/.test(word) || /^\W*[45]\d\d\W*$/.test(word))
+    .join(" ");
+}
+
+function endOf({ exitCode }: Miss): string {
+  return exitCode === null ? "hangs or is killed" : `ends with exit code ${exitCode}`;
+}
+
+async function whyListed(
+  archive: Archive,
+  isUnread: (name: string) => boolean,
+  ended: string,
+): Promise<Doubt | null> {
+  try {
+    const unread = (await archive.list()).filter(isUnread).sort().at(-1);
+    return unread === undefined ? null : { why: `${ended}, but the archive's listing has ${unread}` };
+  } catch (error) {
+    return { why: `the archive cannot be listed, so its end is not known: ${messageOf(error)}` };
+  }
 }

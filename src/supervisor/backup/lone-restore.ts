@@ -10,15 +10,18 @@ import { isOnHistory } from "../../cluster/backup/histories.ts";
 import type { LoneFindings, LonePlan, RestoreRequest } from "../../cluster/backup/restore.ts";
 import type { Lineage } from "../../cluster/state.ts";
 import { readHead } from "../../disk/read-part.ts";
-import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
+import { runRestoreCommand } from "../../postgres/backup/fetch-from-archive.ts";
+import { archiveInInfo } from "../../postgres/backup/pgbackrest.ts";
 import { recoveryLogOf, withAbsolutePath } from "../../postgres/backup/recover-backup.ts";
 import { commandOutputIn, resultIn } from "../../postgres/backup/recovery-log.ts";
+import { archivedIn } from "../../postgres/backup/wal-directory.ts";
 import { type ControlData, readControlData } from "../../postgres/control-data.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
 import { quoteSetting } from "../../postgres/parameters/render-config.ts";
 import { newestHistory, readAncestors } from "../../postgres/wal/timeline-history.ts";
 import { RequestRefused } from "../socket/refused.ts";
 import { type Archive, timelinesIn, timelinesThatWentOn, whyNotTheEnd } from "./archive-end.ts";
+import { infoOutput } from "./pgbackrest-driver.ts";
 import { CommandFailed } from "./restore-copy.ts";
 import { type RecoveredCopy, recoverCopy } from "./restore-recovery.ts";
 import { readStateFile } from "./state-file.ts";
@@ -92,13 +95,13 @@ async function recoverToEnd(
   const { restoreDirectory, stateDirectory } = options.paths;
   // pgBackRest reads the control file of `pg1-path`, and this host has none there yet.
   const restoreCommand = `export PGBACKREST_PG1_PATH="$PWD"; ${plan.restoreCommand}`;
-  const archive = archiveBy(restoreCommand, restoreDirectory, backup.walSegmentBytes, signal);
+  const archive = archiveBy({ ...plan, restoreCommand }, restoreDirectory, backup.walSegmentBytes, signal);
   const timelines = await timelinesIn(archive, backup.timeline, plan.takenTimeline);
   const highest = timelines.at(-1)?.timeline ?? backup.timeline;
   const history = chooseHistory(timelines, plan.timeline ?? highest, backup);
   const forks = (await timelinesThatWentOn(archive, history, backup.timeline)).map(
     ({ timeline, endLsn }) =>
-      `timeline ${timeline} goes on in the archive after ${formatLsn(endLsn)}, where the history of timeline ${history.timeline} leaves it, as after a restore`,
+      `timeline ${timeline} goes on in the archive after ${formatLsn(endLsn)}, where the history of timeline ${history.timeline} leaves it, as after a restore (--timeline ${timeline} follows it)`,
   );
   if (forks.length > 0 && request.target.kind === "time" && plan.timeline === undefined)
     throw new Error(
@@ -107,20 +110,27 @@ async function recoverToEnd(
   const takenTimeline = Math.max(highest, plan.takenTimeline) as TimelineId;
   const { systemIdentifier } = plan;
   const how = { ...request, restoreCommand, systemIdentifier, history, takenTimeline };
-  const recovered = await recoverCopy(options, how, signal);
+  const otherWays = forks.map((fork) => `. Also, ${fork}`).join("");
+  const recovered = await recoverCopy(options, how, signal).catch((error: unknown) => {
+    throw error instanceof CommandFailed
+      ? new CommandFailed(`${error.message}${otherWays}`, error.output)
+      : error;
+  });
   const end = readAncestors(restoreDirectory, newestHistory(restoreDirectory) ?? backup.timeline).at(-1);
   const endLsn = end?.endLsn ?? LSN_ZERO;
   const found = { ...recovered, stateAtMs: plan.stateAtMs, history, endLsn, forks };
   if (request.target.kind !== "latest" && recovered.missing === null) return found;
   const log = readFileSync(recoveryLogOf(stateDirectory), "utf8");
   const replayed = { highestWal: resultIn(log).highestWal, endLsn };
-  const short = await whyNotTheEnd(archive, history, highest, replayed);
-  if (short === null) return found;
+  const doubt = await whyNotTheEnd(archive, history, { highest, taken: takenTimeline }, replayed);
+  signal.throwIfAborted();
+  if (doubt === null) return found;
+  const { why: short, said = commandOutputIn(log) ?? "" } = doubt;
   if (request.acceptsShorter === true)
     return { ...found, missing: recovered.missing === null ? short : `${recovered.missing}; ${short}` };
   throw new CommandFailed(
-    `${short} (${recovered.reached}). Check the archive and restore_command on this host, or add --accept-shorter to go without the rest`,
-    commandOutputIn(log) ?? "",
+    `${short} (${recovered.reached}). Check the archive and restore_command on this host, or add --accept-shorter to go without the rest${otherWays}`,
+    said,
   );
 }
 
@@ -139,19 +149,32 @@ function chooseHistory(timelines: readonly Lineage[], wanted: TimelineId, backup
 }
 
 function archiveBy(
-  command: string,
+  { restoreCommand: command, tool, systemIdentifier }: LonePlan,
   dataDirectory: string,
   segmentBytes: number,
   signal: AbortSignal,
 ): Archive {
   const [restoreCommand, file] = [withAbsolutePath(command, dataDirectory), join(dataDirectory, FETCHED)];
+  // A file in pgBackRest's spool does not show that its repository answers.
+  const environment = { PGBACKREST_ARCHIVE_ASYNC: "n" };
+  const asked = { dataDirectory, restoreCommand, path: FETCHED, environment, signal };
   return {
     segmentBytes,
+    async list() {
+      if (tool.kind === "pg_basebackup")
+        return tool.walDirectory === null ? [] : archivedIn(tool.walDirectory);
+      const { lastWal } = archiveInInfo(
+        tool,
+        await infoOutput(tool, dataDirectory, [], signal),
+        systemIdentifier,
+      );
+      return lastWal === null ? [] : [lastWal];
+    },
     async fetch(wal) {
       try {
-        const isThere = await fetchFromArchive({ dataDirectory, restoreCommand, wal, path: FETCHED, signal });
+        const miss = await runRestoreCommand({ ...asked, wal });
         signal.throwIfAborted();
-        return isThere ? ((await readHead(file, HISTORY_BYTES_MAX))?.toString() ?? null) : null;
+        return miss ?? (await readHead(file, HISTORY_BYTES_MAX))?.toString() ?? { exitCode: 0, said: "" };
       } finally {
         rmSync(file, { force: true });
       }

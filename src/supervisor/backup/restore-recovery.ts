@@ -9,7 +9,13 @@ import { whyShort, whyWrong } from "../../cluster/backup/restore-result.ts";
 import { linkMapped } from "../../postgres/backup/backup-tablespaces.ts";
 import { cutLinks } from "../../postgres/backup/cut-links.ts";
 import { type BackupRecovery, recoverBackup, recoveryLogOf } from "../../postgres/backup/recover-backup.ts";
-import { commandOutputIn, failureIn, reachedIn, resultIn } from "../../postgres/backup/recovery-log.ts";
+import {
+  commandOutputIn,
+  failureIn,
+  reachedIn,
+  resultIn,
+  wrongSizeIn,
+} from "../../postgres/backup/recovery-log.ts";
 import { holdTimelines, releaseTimelines } from "../../postgres/backup/taken-timelines.ts";
 import { type ControlData, readCheckpointTime, readControlData } from "../../postgres/control-data.ts";
 import { newestHistory, readAncestors } from "../../postgres/wal/timeline-history.ts";
@@ -86,7 +92,11 @@ export async function recoverCopy(
   const advice = isBesideData
     ? "Choose an earlier target, or a later backup"
     : `To go on, move everything out of the directory of each such tablespace on this host, create the file ${consent}, and run the command again. The member's former data is then unusable, should it come back`;
-  const logged = resultIn(log);
+  const [logged, cut] = [resultIn(log), wrongSizeIn(log)?.why];
+  if (cut !== undefined && how.acceptsShorter !== true)
+    throw fail(
+      `${cut}. Put a whole copy of it there${how.target === null ? "" : ", or add --accept-shorter to replay what it has"}`,
+    );
   if (!isRecovered && (logged.hasReachedTarget || how.acceptsShorter === true))
     throw fail(failureIn(log, advice));
   releaseTimelines(restoreDirectory, backup.timeline);
@@ -99,7 +109,9 @@ export async function recoverCopy(
       ? readAncestors(restoreDirectory, newestHistory(restoreDirectory) ?? backup.timeline)
       : [],
   };
-  const [reached, wrong, missing] = [reachedIn(log), whyWrong(how, result), whyShort(how, result)];
+  const [reached, wrong] = [reachedIn(log), whyWrong(how, result)];
+  const isAtTarget = logged.hasReachedTarget && how.target?.kind !== "latest";
+  const missing = [isAtTarget ? null : cut, whyShort(how, result)].filter(Boolean).join("; ") || null;
   if (wrong !== null) throw fail(wrong);
   if (missing === null || how.acceptsShorter === true) return { reached, missing };
   const wayOut =

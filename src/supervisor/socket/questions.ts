@@ -135,6 +135,7 @@ const QUESTIONS = {
   /** Lets such a restore recover its copy. */
   "recover-lone": {
     plan: object({
+      tool: backupTool,
       restoreCommand: text,
       parameters,
       systemIdentifier: text,

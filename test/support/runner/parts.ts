@@ -169,7 +169,15 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   backups: lives(
     ...["week-of-backups", "unscheduled-backups", "retention", "backup-types"],
     ...["rehearsals", "rehearsal-safety", "rehearsal-damage"],
-    ...["lost-cluster", "lost-archive", "clone-from-backup", "clone-fallbacks", "clone-hangs"],
+    ...[
+      "lost-cluster",
+      "lost-archive",
+      "lost-wal",
+      "lost-wal-pgbackrest",
+      "clone-from-backup",
+      "clone-fallbacks",
+      "clone-hangs",
+    ],
   ),
   replication: [
     [

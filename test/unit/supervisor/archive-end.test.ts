@@ -2,8 +2,10 @@ import { expect, test } from "bun:test";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
 import type { Lineage } from "../../../src/cluster/state.ts";
+import type { Miss } from "../../../src/postgres/backup/fetch-from-archive.ts";
 import { segmentName } from "../../../src/postgres/wal/wal-segments.ts";
 import {
+  type Archive,
   timelinesIn,
   timelinesThatWentOn,
   whyNotTheEnd,
@@ -13,9 +15,17 @@ const segmentBytes = 2 ** 24;
 const timeline = (number: number) => number as TimelineId;
 const at = (segments: number) => (segments * segmentBytes) as Lsn;
 const wal = (number: number, segment: number) => segmentName(timeline(number), at(segment), segmentBytes);
-const archiveOf = (files: readonly string[], texts: Readonly<Record<string, string>> = {}) => ({
+const failure = (name: string, words = "404 Not Found", exitCode: number | null = 1): Miss => ({
+  exitCode,
+  said: `${performance.now()} GET /wal/${name}: ${words}`,
+});
+const archiveOf = (
+  files: readonly string[],
+  texts: Readonly<Record<string, string | Miss>> = {},
+): Archive => ({
   segmentBytes,
-  fetch: async (name: string) => texts[name] ?? (files.includes(name) ? "" : null),
+  fetch: async (name: string) => texts[name] ?? (files.includes(name) ? "" : failure(name)),
+  list: async () => [],
 });
 const FIRST: Lineage = { timeline: timeline(1), ancestors: [] };
 const SECOND: Lineage = { timeline: timeline(2), ancestors: [{ timeline: timeline(1), endLsn: at(7.5) }] };
@@ -47,6 +57,42 @@ test.each<[string, Lineage, readonly string[], string | null, number, string | n
   ["a missing history", FIRST, [wal(2, 6)], wal(1, 5), 6, "lacks 00000002.history"],
 ])("replay that ends at %s", async (_what, history, files, highestWal, end, why) => {
   const replayed = { highestWal, endLsn: Math.floor(at(end)) as Lsn };
-  const found = await whyNotTheEnd(archiveOf(files), history, history.timeline, replayed);
-  expect(found).toEqual(why === null ? null : expect.stringContaining(why));
+  const timelines = { highest: history.timeline, taken: history.timeline };
+  const found = await whyNotTheEnd(archiveOf([...files, highestWal ?? ""]), history, timelines, replayed);
+  expect(found?.why ?? null).toEqual(why === null ? null : expect.stringContaining(why));
+});
+
+const [LAST, NEXT] = [wal(1, 5), wal(1, 6)];
+const failing = (name: string, words?: string, exitCode?: number | null) =>
+  archiveOf([LAST], { [name]: failure(name, words, exitCode) });
+const listing = (...names: string[]) => ({ ...archiveOf([LAST]), list: async () => names });
+const answering = (fetch: Archive["fetch"]) => ({ ...archiveOf([]), fetch });
+const returnedOnce = [LAST];
+
+test.each<[string, Archive, string | null]>([
+  ["is away", archiveOf([]), "cannot be read any more"],
+  [
+    "goes away during the search",
+    answering(async (name) => (returnedOnce.pop() === name ? "" : failure(name))),
+    "cannot be read any more",
+  ],
+  ["has other words for the next file", failing(NEXT, "404 No Access"), `may have ${NEXT}`],
+  ["has another status for it", failing(NEXT, "403 Not Found"), `may have ${NEXT}`],
+  ["has another exit code for it", failing(NEXT, undefined, 42), "exit code 42"],
+  ["fails for a later file", failing(wal(1, 9), "denied"), `may have ${wal(1, 9)}`],
+  ["fails for a history", failing("00000003.history", "denied"), "may have 00000003.history"],
+  [
+    "hangs for every other name",
+    answering(async (name) => (name === LAST ? "" : failure(name, "", null))),
+    "hangs",
+  ],
+  ["has a history that it did not return before", archiveOf([LAST, "00000004.history"]), "now returns"],
+  ["lists what was replayed", listing(wal(1, 4), LAST), null],
+  ["lists a later file", listing(LAST, wal(1, 50)), `listing has ${wal(1, 50)}`],
+  ["lists a later timeline", listing(wal(30, 2)), `listing has ${wal(30, 2)}`],
+  ["cannot be listed", { ...listing(), list: () => Promise.reject(new Error("EIO")) }, "not known: EIO"],
+])("the end of an archive that %s", async (_what, archive, why) => {
+  const timelines = { highest: timeline(1), taken: timeline(1) };
+  const found = await whyNotTheEnd(archive, FIRST, timelines, { highestWal: LAST, endLsn: at(6) });
+  expect(found?.why ?? null).toEqual(why === null ? null : expect.stringContaining(why));
 });
