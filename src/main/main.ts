@@ -11,7 +11,7 @@ import { readerGone } from "./process/reader-gone.ts";
 import { applyRuntimeSettings } from "./process/runtime-settings.ts";
 import { systemClock } from "./process/system-clock.ts";
 import { newId } from "./process/system-random.ts";
-import { selfCommand, shutdownSignal, terminal } from "./this-process.ts";
+import { REHEARSAL_JOB, selfCommand, shutdownSignal, terminal } from "./this-process.ts";
 import { RELEASE } from "./version.ts";
 
 const ports: CliPorts = {
@@ -64,6 +64,11 @@ const ports: CliPorts = {
 };
 
 async function main(argv: readonly string[]): Promise<number> {
+  if (argv[0] === REHEARSAL_JOB) {
+    const { runRehearsalJob } = await import("../supervisor/backup/rehearsal-job.ts");
+    await runRehearsalJob(systemClock, shutdownSignal);
+    return 0;
+  }
   if (runsProcess(argv)) {
     applyRuntimeSettings();
     return runProcessProgram(ports, argv);

@@ -6,7 +6,15 @@ import { installationOf } from "../postgres/versions.ts";
 import { parseWatchdogMode, WATCHDOG_MODES } from "../supervisor/failover/watchdog.ts";
 import { runSupervisor } from "../supervisor/supervise.ts";
 import { systemClock } from "./process/system-clock.ts";
-import { EXIT_FAILED, EXIT_OK, EXIT_USAGE, fail, openLog, shutdownSignal } from "./this-process.ts";
+import {
+  EXIT_FAILED,
+  EXIT_OK,
+  EXIT_USAGE,
+  fail,
+  openLog,
+  rehearsalCommand,
+  shutdownSignal,
+} from "./this-process.ts";
 import { RELEASE } from "./version.ts";
 
 /** @returns the exit code. */
@@ -33,6 +41,7 @@ export async function supervise({
       isContainer: isContainer || process.pid === 1,
       watchdog: { mode, device: watchdog.device },
       release: RELEASE,
+      rehearsalCommand: rehearsalCommand(),
       isReplacement,
     });
     return EXIT_OK;

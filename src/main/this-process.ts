@@ -36,6 +36,14 @@ export function selfCommand(): readonly string[] {
     : [process.execPath, join(import.meta.dir, "main.ts")];
 }
 
+/** The first argument of a process that a supervisor starts for a rehearsal. It is no command for users. */
+export const REHEARSAL_JOB = "rehearsal-job";
+
+/** Starts this very build, even after an upgrade has replaced its file. */
+export function rehearsalCommand(): readonly string[] {
+  return [...(Bun.isStandaloneExecutable ? ["/proc/self/exe"] : selfCommand()), REHEARSAL_JOB];
+}
+
 /** This process's log, as GUACAMOLE_LOG_LEVEL and GUACAMOLE_LOG_FORMAT want it. @param bound fields of every line. */
 export function openLog(bound: Readonly<Record<string, unknown>>): Log {
   return processLog(logLevel(), logFormat(), bound);

@@ -5,7 +5,7 @@
  * Nothing else identifies a process. Another container can have the same path, with a PostgreSQL of the same name and command line. And
  * an id in a file can belong to another process in another PID namespace, or by now in this one.
  */
-import { readdirSync, readFileSync, statSync } from "node:fs";
+import { readdirSync, readFileSync, readlinkSync, statSync } from "node:fs";
 import { assert } from "../base/assert.ts";
 import type { Brand } from "../base/brand.ts";
 
@@ -51,14 +51,40 @@ export function processIn(directory: DirectoryId, pid: number): OwnProcess | nul
 /** The process, if it is a `postgres` that works in the directory, as all of PostgreSQL's processes do. */
 export function postgresIn(directory: DirectoryId, pid: number): OwnProcess | null {
   // The name first: another process's working directory may be on a disk that hangs.
-  return processName(pid) === "postgres" ? processIn(directory, pid) : null;
+  return processName(pid) === "postgres" && !isInRehearsalDir(pid) ? processIn(directory, pid) : null;
+}
+
+/** Of a member's directory in a `rehearsal-dir`. Its copy is `data` in there. */
+export function rehearsalDirectoryName(systemIdentifier: string, member: string): string {
+  return `guacamole-rehearsal-${systemIdentifier}-${encodeURIComponent(member)}`;
+}
+
+/** That disk may hang. Reading the link does not ask it, but following the link does. */
+function isInRehearsalDir(pid: number): boolean {
+  try {
+    return /\/guacamole-rehearsal-\d*-[^/]+\/data(?: \(deleted\))?$/.test(readlinkSync(`/proc/${pid}/cwd`));
+  } catch (error) {
+    if (isGoneOrHidden(error)) return false;
+    throw error;
+  }
+}
+
+/** `allPostgresIn` for a rehearsal's copy. It waits for that disk, so no supervisor calls it. */
+export function rehearsedPostgresIn(directory: DirectoryId): readonly OwnProcess[] {
+  return allProcesses().flatMap((pid) =>
+    processName(pid) === "postgres" ? (processIn(directory, pid) ?? []) : [],
+  );
+}
+
+function allProcesses(): readonly number[] {
+  return readdirSync("/proc")
+    .filter((name) => /^\d+$/.test(name))
+    .map(Number);
 }
 
 /** Every live `postgres` of the directory, including the postmaster. It takes some milliseconds. */
 export function allPostgresIn(directory: DirectoryId): readonly OwnProcess[] {
-  return readdirSync("/proc")
-    .filter((name) => /^\d+$/.test(name))
-    .flatMap((name) => postgresIn(directory, Number(name)) ?? []);
+  return allProcesses().flatMap((pid) => postgresIn(directory, pid) ?? []);
 }
 
 /** The children of a postmaster. Much quicker than `allPostgresIn` on a host with many processes, but it may miss one while others end. */
@@ -71,10 +97,9 @@ export function postgresChildrenOf({ pid, directory }: OwnProcess): readonly Own
 
 /** Whether a process of this group works in the directory. The group's leader may have ended. */
 export function hasGroupIn(directory: DirectoryId, group: number): boolean {
-  return readdirSync("/proc")
-    .filter((name) => /^\d+$/.test(name))
-    .map(Number)
-    .some((pid) => Number(processStat(pid)?.[2]) === group && workingDirectoryOf(pid) === directory);
+  return allProcesses().some(
+    (pid) => Number(processStat(pid)?.[2]) === group && workingDirectoryOf(pid) === directory,
+  );
 }
 
 /** A program that this process has just started. Null: it has ended already. */

@@ -11,6 +11,8 @@ export interface ProgramRun {
   readonly environment?: Readonly<Record<string, string>>;
   /** The working directory. It identifies a program that survives its supervisor, because nothing else works there. */
   readonly directory?: string;
+  /** All of its standard input. */
+  readonly input?: string;
   /** Called for each line of standard error (progress). */
   readonly onErrorLine?: (line: string) => void;
   /** Called for each line of standard output. Of a long line only the end is kept. */
@@ -53,10 +55,10 @@ function nameOf(command: readonly string[]): string {
 export async function runProgram(run: ProgramRun): Promise<Result<ProgramOutput, ProgramFailure>> {
   const file = nameOf(run.command);
   if (run.signal?.aborted) return err({ message: `${file} was cancelled`, stderr: "", wasCancelled: true });
-  let child: Bun.Subprocess<"ignore", "pipe", "pipe">;
+  let child: Bun.Subprocess<"ignore" | Buffer, "pipe", "pipe">;
   try {
     child = Bun.spawn([...(run.isBackground === true ? inBackground(run.command) : run.command)], {
-      stdin: "ignore",
+      stdin: run.input === undefined ? "ignore" : Buffer.from(run.input),
       stdout: "pipe",
       stderr: "pipe",
       env: { ...programEnvironment(process.env), ...run.environment },

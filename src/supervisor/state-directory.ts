@@ -100,6 +100,8 @@ export interface StatePaths {
   readonly beforeRestoreDirectory: string;
   /** The last rehearsal. */
   readonly rehearsalFile: string;
+  /** Names the process that works on its copy. */
+  readonly rehearsalProgramFile: string;
   /** Its socket and its logs. */
   readonly rehearsalWorkDirectory: string;
   /** Its copy, unless the host's file names another disk. */
@@ -172,6 +174,7 @@ export function statePaths(namedDirectory: string): StatePaths {
     restoreDirectory: `${dataDirectory}.restored`,
     beforeRestoreDirectory: `${dataDirectory}.before-restore`,
     rehearsalFile: inside("rehearsal.json"),
+    rehearsalProgramFile: inside("rehearsal-program.json"),
     rehearsalWorkDirectory: inside("rehearsal"),
     rehearsalDirectory: `${dataDirectory}.guacamole-rehearsal`,
   };

@@ -39,6 +39,8 @@ export interface RunSupervisorOptions {
   readonly watchdog: { readonly mode: WatchdogMode; readonly device: string };
   /** Version and commit of this binary. */
   readonly release: string;
+  /** Starts the process in which a rehearsal runs. */
+  readonly rehearsalCommand: readonly string[];
   /** Replaces a running supervisor of another release. Otherwise a running one is an error. */
   readonly isReplacement: boolean;
 }
@@ -107,6 +109,7 @@ export async function runSupervisor(options: RunSupervisorOptions): Promise<void
     paths,
     installation: new Programs(installation.value),
     release,
+    rehearsalCommand: options.rehearsalCommand,
     superuserSystemUsers: ["root", user.username],
     clock,
     log,

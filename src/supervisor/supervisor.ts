@@ -64,6 +64,8 @@ export interface SupervisorOptions {
   readonly installation: Programs;
   /** Version and commit of this binary. */
   readonly release: string;
+  /** Starts the process in which a rehearsal runs. */
+  readonly rehearsalCommand: readonly string[];
   readonly superuserSystemUsers: readonly string[];
   readonly clock: Clock;
   readonly log: Log;
@@ -214,6 +216,7 @@ export class Supervisor {
     });
     this.#rehearsing = new Rehearsing({
       ...parts,
+      rehearsalCommand: options.rehearsalCommand,
       otherWork: () => {
         if (this.#restoring.isAtWork) return "a restore is under way on this host";
         return this.#task.work?.kind === "clone" ? "this member is being cloned" : null;

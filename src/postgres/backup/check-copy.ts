@@ -1,5 +1,5 @@
 /**
- * Looks for damage in a copy of a backup that is thrown away afterwards. Each check returns what it has found in order, or throws.
+ * Looks for damage in a copy of a backup that is thrown away afterwards. Each check returns what it has found in order, or throws: a `FaultFound` for damage.
  * The errors name files and relations. What a server says may quote rows, so that goes only to a log on this host.
  */
 import { appendFileSync, existsSync, rmSync, writeFileSync } from "node:fs";
@@ -9,11 +9,14 @@ import type { Result } from "../../base/result.ts";
 import type { RehearsalCheck } from "../../cluster/backup/backups-spec.ts";
 import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
 import { SUPERUSER } from "../../cluster/roles/check-role.ts";
+import { readTail } from "../../disk/read-part.ts";
 import { type ProgramFailure, type ProgramOutput, type ProgramRun, runProgram } from "../program.ts";
+import { FaultFound, hostTroubleIn, isDamage } from "./fault-found.ts";
 import { isReady, type SealedServer, startSealed } from "./recover-backup.ts";
 
 /** A copy, and whom its checks tell how far they are. */
 export interface CheckedCopy extends SealedServer {
+  readonly major: number;
   readonly onProgress: (text: string) => void;
 }
 
@@ -25,7 +28,9 @@ const PORT = "5432";
 const QUERY_MINUTES_MAX = 10;
 const TOLD_MAX = 3;
 const REPORT_LINES_MAX = 1_000;
+const LOG_BYTES_MAX = 4 * 2 ** 20;
 const QUERY_CANCELED = "57014";
+const UNDEFINED_TABLE = "42P01";
 const FROM_THE_CLUSTER =
   "The cluster's own data may have the same damage: check it on each member, repair it, and make a new backup";
 
@@ -36,6 +41,8 @@ const SERVER = {
   synchronous_standby_names: "",
   fsync: "off",
   log_min_error_statement: "panic",
+  // `pg_amcheck` does not print the SQLSTATE of an error.
+  log_line_prefix: "%m %e ",
 };
 
 /** These count more than what `ALTER DATABASE` and `ALTER ROLE` have set. A replica fires no event triggers. */
@@ -46,10 +53,16 @@ const SESSION = {
   statement_timeout: "0",
   lock_timeout: "0",
   idle_session_timeout: "0",
+  idle_in_transaction_session_timeout: "0",
+  lc_messages: "C",
+  log_min_messages: "warning",
+  log_error_verbosity: "default",
   ignore_checksum_failure: "off",
   zero_damaged_pages: "off",
   maintenance_work_mem: "64MB",
 };
+
+const SESSION_FROM_17 = { ...SESSION, transaction_timeout: "0" };
 
 /** With all that the server and `pg_amcheck` said. */
 export function checksLogOf(workDirectory: string): string {
@@ -82,8 +95,9 @@ export async function checkFiles(copy: CheckedCopy): Promise<Finding> {
   const done = await run(copy, ["pg_verifybackup", "--quiet", "."]);
   if (done.ok) return { passed: "files by pg_verifybackup" };
   const errors = [...done.error.stderr.matchAll(/^pg_\w+: error: (.*)$/gm)].map(([, words = ""]) => words);
-  if (errors.length === 0) throw new Error(done.error.message);
-  throw new Error(
+  if (errors.length === 0 || hostTroubleIn(done.error.message) !== null) throw new Error(done.error.message);
+  throw new FaultFound(
+    "files",
     `the backup is not as it was made: ${someOf(errors)}. Check its storage, and make a new one with 'guacamole backup create'`,
   );
 }
@@ -103,8 +117,11 @@ export async function checkPages(copy: CheckedCopy): Promise<Finding> {
   if (done.ok) return { passed: "page checksums" };
   if (done.error.stderr.includes("data checksums are not enabled"))
     return { skipped: "page checksums (the cluster has none)" };
+  // A file that ends within a page.
+  const [, torn] = /could not read (block \d+ in file ".*"): read \d+ of/.exec(done.error.stderr) ?? [];
+  if (torn !== undefined) bad.push(torn);
   if (bad.length === 0) throw new Error(done.error.message);
-  throw new Error(`a page does not match its checksum: ${someOf(bad)}. ${FROM_THE_CLUSTER}`);
+  throw new FaultFound("contents", `a page does not match its checksum: ${someOf(bad)}. ${FROM_THE_CLUSTER}`);
 }
 
 /** Starts the recovered copy, sealed off as in its recovery. Only this system user reaches its socket. */
@@ -122,7 +139,10 @@ export async function checkContents(
     while (!isReady(copy.dataDirectory)) {
       copy.signal.throwIfAborted();
       if (server.exitCode !== null || server.signalCode !== null)
-        throw new Error(`PostgreSQL does not start with the recovered data; ${logFile} says why`);
+        throw failure(
+          (await damageLogged(copy)).size > 0,
+          `PostgreSQL does not start with the recovered data; ${logFile} says why`,
+        );
       await copy.clock.sleep(POLL_MS);
     }
     const databases = await listDatabases(copy);
@@ -135,10 +155,23 @@ export async function checkContents(
   }
 }
 
+function failure(isFault: boolean, message: string): Error {
+  return isFault ? new FaultFound("contents", message) : new Error(message);
+}
+
+/** The first lines of the errors that the server has raised for damaged data. */
+async function damageLogged({ workDirectory }: CheckedCopy): Promise<ReadonlySet<string>> {
+  const log = (await readTail(checksLogOf(workDirectory), LOG_BYTES_MAX))?.toString() ?? "";
+  const errors = [...log.matchAll(/^\S+ \S+ UTC (\w{5}) ((?:ERROR|FATAL|PANIC): .*)$/gm)];
+  return new Set(errors.flatMap(([, code = "", words = ""]) => (isDamage(code) ? [words] : [])));
+}
+
 const scriptOf = ({ workDirectory }: CheckedCopy) => join(workDirectory, "check.sql");
 
-function connection({ workDirectory }: CheckedCopy): Record<string, string> {
-  const options = Object.entries(SESSION).map(([name, value]) => `-c ${name}=${value}`);
+function connection({ workDirectory, major }: CheckedCopy): Record<string, string> {
+  const options = Object.entries(major < 17 ? SESSION : SESSION_FROM_17).map(
+    ([name, value]) => `-c ${name}=${value}`,
+  );
   return {
     PGHOST: workDirectory,
     PGPORT: PORT,
@@ -184,7 +217,10 @@ function failureOf(copy: CheckedCopy, failure: ProgramFailure): string {
 async function requireSql(copy: CheckedCopy, database: string, script: string): Promise<readonly string[]> {
   const done = await psql(copy, database, `SET search_path = pg_catalog;\n${script}`);
   if (done.ok) return done.lines;
-  throw new Error(`a query of the catalog in database "${database}" ${failureOf(copy, done.error)}`);
+  throw failure(
+    (await damageLogged(copy)).size > 0,
+    `a query of the catalog in database "${database}" ${failureOf(copy, done.error)}`,
+  );
 }
 
 /** -2 marks a database that is half dropped. */
@@ -211,14 +247,11 @@ async function checkRelations(copy: CheckedCopy, databases: readonly string[]): 
   if ((await requireSql(copy, databases[0] ?? "", available)).length === 0)
     return { skipped: `${what} (the extension amcheck is not installed)` };
   for (const database of databases) await requireSql(copy, database, UPDATE_AMCHECK);
-  const bad = new Set<string>();
   const report: string[] = [];
   const args = ["--all", "--install-missing", "--heapallindexed", "--progress", "--no-password"];
   const done = await run(copy, ["pg_amcheck", ...args], {
     environment: connection(copy),
     onOutputLine(line) {
-      const [, name] = /^(?:heap table|btree index) "(.*)"(?:, block \d+[\w, ]*)?:$/.exec(line) ?? [];
-      if (name !== undefined && bad.size <= TOLD_MAX) bad.add(name);
       if (report.length < REPORT_LINES_MAX) report.push(line);
     },
     onErrorLine(line) {
@@ -228,19 +261,75 @@ async function checkRelations(copy: CheckedCopy, databases: readonly string[]): 
     },
   });
   copy.signal.throwIfAborted();
-  if (done.ok) return { passed: `${what} of ${databases.length} databases by pg_amcheck` };
+  if (done.ok) {
+    for (const database of databases) await compareCounts(copy, database);
+    return { passed: `${what} of ${databases.length} databases by pg_amcheck` };
+  }
+  const damage = await damageLogged(copy);
   appendFileSync(checksLogOf(copy.workDirectory), `${[...report, done.error.message].join("\n")}\n`);
   const where = `${checksLogOf(copy.workDirectory)} has its report`;
-  const found = await filesOf(copy, databases, bad);
-  if (found.length === 0) throw new Error(`pg_amcheck failed; ${where}`);
-  throw new Error(`pg_amcheck reports ${someOf(found)}; ${where}. ${FROM_THE_CLUSTER}`);
+  // A finding in a table has its block. All else is an error of the server, which follows on the next line.
+  const bad = report.flatMap((line, at) => {
+    const [, name, block] = /^(?:heap table|btree index) "(.*)"(, block \d+[\w, ]*)?:$/.exec(line) ?? [];
+    return name !== undefined && (block !== undefined || damage.has(report[at + 1]?.trim() ?? ""))
+      ? [name]
+      : [];
+  });
+  if (bad.length === 0 && damage.size === 0)
+    throw new Error(`pg_amcheck could not check everything, and has found no damage; ${where}`);
+  const found = await filesOf(copy, databases, [...new Set(bad)].slice(0, TOLD_MAX + 1));
+  throw new FaultFound(
+    "contents",
+    `pg_amcheck reports ${someOf(found) || "damage"}; ${where}. ${FROM_THE_CLUSTER}`,
+  );
+}
+
+/** For each table with a B-tree of all its rows: a line with its OID and its rows, and a line with the rows that an index finds. */
+const COUNT_TWICE = `
+  SET search_path = pg_catalog;
+  SET client_encoding = SQL_ASCII;
+  SET jit = off;
+  SET enable_bitmapscan = off;
+  SET enable_indexonlyscan = on;
+  SELECT
+    format('SET enable_seqscan = on; SET enable_indexscan = off; SELECT %s, count(*) FROM ONLY %s', t.oid, t.oid::regclass),
+    format('SET enable_seqscan = off; SET enable_indexscan = on; SELECT count(*) FROM ONLY %s', t.oid::regclass)
+  FROM pg_class t JOIN pg_am a ON a.oid = t.relam
+  WHERE amname = 'heap' AND relkind IN ('r', 'm', 't') AND relispopulated AND relpersistence <> 't' AND t.oid IN (
+    SELECT indrelid FROM pg_index JOIN pg_class i ON i.oid = indexrelid JOIN pg_am b ON b.oid = i.relam
+    WHERE b.amname = 'btree' AND indisvalid AND indpred IS NULL) \\gexec`;
+
+/**
+ * `pg_amcheck` looks from a table to its indexes only, so it passes a table that has lost its last pages. An index still has their rows:
+ * a scan counts them if the visibility map vouches for the page, and otherwise fails to read it.
+ */
+async function compareCounts(copy: CheckedCopy, database: string): Promise<void> {
+  copy.onProgress(`counting the rows of tables and indexes in database "${database}"`);
+  const done = await psql(copy, database, COUNT_TWICE);
+  const isDamaged = !done.ok && isDamage(codeOf(done.error));
+  const short = done.lines.flatMap((line, at) => {
+    const [, oid, rows] = /^(\d+)\|(\d+)$/.exec(line) ?? [];
+    const indexed = done.lines[at + 1];
+    return oid !== undefined && (indexed === undefined ? isDamaged : indexed !== rows) ? [oid] : [];
+  });
+  if (short.length > 0) {
+    const query = `
+      SELECT format('%s in file %s', oid::regclass, pg_relation_filepath(oid)) FROM pg_class WHERE oid IN (${short.join()})`;
+    const tables = someOf(await requireSql(copy, database, query));
+    throw new FaultFound(
+      "contents",
+      `a table lacks rows that its index has, in database "${database}": ${tables}. ${FROM_THE_CLUSTER}`,
+    );
+  }
+  if (!done.ok)
+    throw failure(isDamaged, `counting the rows in database "${database}" ${failureOf(copy, done.error)}`);
 }
 
 /** @param names as `database.schema.relation`. Only those of the catalog are returned: a line of a row may look like one. */
 async function filesOf(
   copy: CheckedCopy,
   databases: readonly string[],
-  names: ReadonlySet<string>,
+  names: readonly string[],
 ): Promise<readonly string[]> {
   const found: string[] = [];
   for (const name of names)
@@ -284,23 +373,37 @@ async function checkQueries(
   checks: readonly RehearsalCheck[],
 ): Promise<Finding> {
   const failed: string[] = [];
+  let isFault = false;
   for (const [at, check] of checks.entries()) {
     copy.onProgress(`query ${at + 1} of ${checks.length}`);
-    const why = databases.includes(check.database)
+    const miss = databases.includes(check.database)
       ? await whyNotTrue(copy, check)
-      : "did not run: the copy has no such database that allows connections";
-    if (why !== null) failed.push(`query ${at + 1} in database "${check.database}" ${why}`);
+      : { why: "did not run: the copy has no such database that allows connections", isOfData: true };
+    if (miss === null) continue;
+    failed.push(`query ${at + 1} in database "${check.database}" ${miss.why}`);
+    isFault ||= miss.isOfData;
   }
   if (failed.length === 0) return { passed: checks.length === 1 ? "1 query" : `${checks.length} queries` };
-  throw new Error(
+  throw failure(
+    isFault,
     `${someOf(failed)}. Run it on the primary: if it is not true there either, mend the data or backups.rehearsal.checks in the spec`,
   );
 }
 
-async function whyNotTrue(copy: CheckedCopy, { database, sql }: RehearsalCheck): Promise<string | null> {
+/** `isOfData` is false for a query that is wrong in itself, or was cut short. */
+async function whyNotTrue(
+  copy: CheckedCopy,
+  { database, sql }: RehearsalCheck,
+): Promise<{ readonly why: string; readonly isOfData: boolean } | null> {
   const done = await psql(copy, database, judging(sql));
-  if (done.ok) return done.lines.at(-1) === "true" ? null : (done.lines.at(-1) ?? "returned nothing");
-  return codeOf(done.error) === QUERY_CANCELED
-    ? `did not end within its time limit, at most ${QUERY_MINUTES_MAX} minutes`
-    : failureOf(copy, done.error);
+  if (done.ok) {
+    const why = done.lines.at(-1) ?? "returned nothing";
+    return why === "true" ? null : { why, isOfData: /^returned (?:false|null|no row)$/.test(why) };
+  }
+  const code = codeOf(done.error);
+  const why =
+    code === QUERY_CANCELED
+      ? `did not end within its time limit, at most ${QUERY_MINUTES_MAX} minutes`
+      : failureOf(copy, done.error);
+  return { why, isOfData: isDamage(code) || code === UNDEFINED_TABLE };
 }

@@ -4,9 +4,9 @@ import { lstat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
-import type { FaultKind } from "../../cluster/backup/job-records.ts";
 import type { RehearsalReport, RehearsalRequest } from "../../cluster/backup/rehearsal.ts";
 import { checkContents, checkFiles, checkPages, type Finding } from "../../postgres/backup/check-copy.ts";
+import { FaultFound, hostTroubleIn } from "../../postgres/backup/fault-found.ts";
 import { recoveryLogOf } from "../../postgres/backup/recover-backup.ts";
 import { walFaultIn } from "../../postgres/backup/wal-fault.ts";
 import { type ControlData, readControlData } from "../../postgres/control-data.ts";
@@ -27,22 +27,16 @@ const NO_SPOOL = "export PGBACKREST_ARCHIVE_ASYNC=n; ";
 /** Beside the copy. */
 const TABLESPACE_HOME = "tablespaces";
 const FILES_TOLD_MAX = 3;
+/** Of the log. What a server has outlived earlier is not why it ended. */
+const LAST_WORDS_MAX = 4_000;
+const NOT_THE_BACKUP = "That says nothing of the backup: remove the cause, and begin it again";
 const NEW_BACKUP = "make a new backup with 'guacamole backup create'";
 
-/** A step of the rehearsal has failed. */
-export class FaultFound extends Error {
-  readonly kind: FaultKind;
-
-  constructor(kind: FaultKind, cause: unknown) {
-    super(messageOf(cause), { cause });
-    this.kind = kind;
-  }
-}
-
-function judging<Value>(kind: FaultKind, step: Promise<Value>): Promise<Value> {
-  return step.catch((error: unknown) => {
-    throw new FaultFound(kind, error);
-  });
+/** A backup that cannot be copied or read is at fault, unless the host is. */
+function unreadable(what: string, remedy: string): Error {
+  return hostTroubleIn(what) === null
+    ? new FaultFound("files", `${what}. ${remedy}`)
+    : new Error(`${what}. ${NOT_THE_BACKUP}`);
 }
 
 /** @returns what was reached and checked. @throws {Error} with the reason, and the way out. */
@@ -51,12 +45,12 @@ export async function rehearse(run: RehearsalRun, request: RehearsalRequest): Pr
   const tablespaceHome = join(dirname(paths.restoreDirectory), TABLESPACE_HOME);
   mkdirSync(tablespaceHome, { recursive: true, mode: 0o700 });
   const options = { ...run, tablespaceHome, isBackground: true } as const;
-  await judging("files", bring(options, request));
+  await bring(options, request);
   const control = await readControlData(installation.binDirectory, paths.restoreDirectory);
-  if (!control.ok)
-    throw new FaultFound("files", `${control.error}. Check the backup's storage, and ${NEW_BACKUP}`);
+  if (!control.ok) throw unreadable(control.error, `Check the backup's storage, and ${NEW_BACKUP}`);
   const copy = {
     binDirectory: installation.binDirectory,
+    major: installation.major,
     dataDirectory: paths.restoreDirectory,
     workDirectory: paths.stateDirectory,
     memberConfigFile: paths.configFile,
@@ -73,16 +67,12 @@ export async function rehearse(run: RehearsalRun, request: RehearsalRequest): Pr
   } as const;
   const isDirectory = request.source.kind === "directory";
   if (isDirectory) onProgress("verifying", "comparing each file with the backup's manifest");
-  const files = isDirectory ? await judging("files", checkFiles(copy)) : { passed: "files by pgBackRest" };
+  const files = isDirectory ? await checkFiles(copy) : { passed: "files by pgBackRest" };
   onProgress("recovering");
-  const reachedAt = await judging("wal", recover(options, request, control.value));
+  const reachedAt = await recover(options, request, control.value);
   removeDroppedTablespaces(options);
   onProgress("checking", "checking the recovered data");
-  const findings = [
-    files,
-    await judging("contents", checkPages(copy)),
-    ...(await judging("contents", checkContents(copy, request.checks))),
-  ];
+  const findings = [files, await checkPages(copy), ...(await checkContents(copy, request.checks))];
   return `${request.backup.name} was recovered to a restore point of ${reachedAt}, on timeline ${request.point.timeline}. ${summaryOf(findings)}`;
 }
 
@@ -99,16 +89,18 @@ async function bring(run: RehearsalRun, { source }: RehearsalRequest): Promise<v
     await copyBackup(run, { ...source, value }, run.signal);
   } catch (error) {
     if (!(error instanceof CommandFailed))
-      throw new Error(
-        `the backup cannot be copied: ${messageOf(error)}. Check its storage, or ${NEW_BACKUP}`,
+      throw unreadable(
+        `the backup cannot be copied: ${messageOf(error)}`,
+        `Check its storage, or ${NEW_BACKUP}`,
       );
     run.signal.throwIfAborted();
     // The command is guacamole's own, and has no key in it.
     const said = error.output.replace(/^\/bin\/sh /, "").replace(/\s+/g, " ");
     const files = await incompleteFiles(run.paths.restoreDirectory);
     const where = files.length === 0 ? "" : ` at ${files.join(", ")}`;
-    throw new Error(
-      `pgBackRest's restore failed${where}: it ${said}. Check its repository with 'pgbackrest verify', and make a new backup with 'guacamole backup create --type full'`,
+    throw unreadable(
+      `pgBackRest's restore failed${where}: it ${said}`,
+      "Check its repository with 'pgbackrest verify', and make a new backup with 'guacamole backup create --type full'",
     );
   }
 }
@@ -138,19 +130,28 @@ async function recover(run: RehearsalRun, request: RehearsalRequest, control: Co
   const { reached } = await recoverCopy(run, how, run.signal).catch((error: unknown) => {
     const log = existsSync(logFile) ? readFileSync(logFile, "utf8") : "";
     const fault = walFaultIn(log, backup.startWal, expected.history, control.walSegmentBytes);
-    if (fault === null)
+    const trouble = hostTroubleIn(`${messageOf(error)}\n${log.slice(-LAST_WORDS_MAX)}`);
+    // A server that refuses WAL says so. One that was killed does not.
+    if (trouble !== null || (fault === null && !/\b(?:FATAL|PANIC): /.test(log)))
       throw new Error(
+        `recovery was cut short (${trouble ?? messageOf(error)}); see ${logFile}. ${NOT_THE_BACKUP}`,
+      );
+    if (fault === null)
+      throw new FaultFound(
+        "wal",
         `recovery failed: ${messageOf(error)}. A restore from this backup would fail too, so ${NEW_BACKUP}`,
       );
     const what = fault.isReturned
       ? `the archive's file ${fault.file} is damaged (${fault.words})`
       : `restore_command does not return ${fault.file}: it is missing in the archive or damaged, or the command fails on this host`;
-    throw new Error(
+    throw new FaultFound(
+      "wal",
       `${what}. ${logFile} has what the command printed. Put a good copy of that file into the archive, or ${NEW_BACKUP}`,
     );
   });
   const [, name, day, time] =
     /stopping at restore point "(.*)", time (\S+) (\d+:\d+:\d+)/.exec(reached) ?? [];
-  if (name !== point.name) throw new Error(`recovery did not end at the restore point: ${reached}`);
+  if (name !== point.name)
+    throw new FaultFound("wal", `recovery did not end at the restore point: ${reached}`);
   return `${day}T${time}Z`;
 }

@@ -1,29 +1,20 @@
 /**
  * One rehearsal at a time, in a directory that holds nothing else. It gives way to everything that the member needs, and its copy is removed
- * however it ends: the record names that directory before it is made.
+ * however it ends: the record names that directory before it is made. Only a process of its own touches that directory's disk.
  */
-import { existsSync, mkdirSync, readdirSync, realpathSync, rmSync } from "node:fs";
-import { rm, statfs } from "node:fs/promises";
-import { dirname, join } from "node:path";
-import { renderBytes } from "../../base/byte-size.ts";
-import type { Clock } from "../../base/clock.ts";
-import { formatDuration } from "../../base/duration.ts";
+import { join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import { within } from "../../base/within.ts";
 import type { RehearsalReport, RehearsalRequest } from "../../cluster/backup/rehearsal.ts";
-import { lackOf } from "../../cluster/status/disk-room.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
-import { allPostgresIn, directoryId, signalOwn } from "../../postgres/own-processes.ts";
-import { isWithin } from "../../postgres/tablespaces.ts";
+import { rehearsalDirectoryName } from "../../postgres/own-processes.ts";
 import { readJson } from "../json-file.ts";
+import { endLeftProgram } from "../process/left-program.ts";
 import { RequestRefused } from "../socket/refused.ts";
-import { pathsForCopy } from "../state-directory.ts";
-import { FaultFound, rehearse } from "./rehearse.ts";
-import { type CopyOptions, removeCopy } from "./restore-copy.ts";
-import { RestoreProgress } from "./restore-progress.ts";
+import type { Ending } from "./rehearsal-job.ts";
+import { type ProcessOptions, rehearseApart, removeApart } from "./rehearsal-process.ts";
 
-export interface RehearsingOptions extends CopyOptions {
-  readonly clock: Clock;
+export interface RehearsingOptions extends ProcessOptions {
   /** Work that has the first claim to this host's disks, as a clause. Null: none is under way. */
   readonly otherWork: () => string | null;
 }
@@ -34,22 +25,14 @@ export interface RehearsalPlace {
   readonly member: string;
 }
 
-type Ending = Pick<RehearsalReport, "phase" | "message" | "fault">;
-
 /** `directory` is absent once it is removed. */
 type Kept = RehearsalReport & { readonly directory?: string };
 
-const WATCH_MS = 250;
-/** Replay writes WAL files, and tables grow. */
-const MARGIN_BYTES = 128 * 2 ** 20;
 /** Within the deadline of a request for a restore. */
 const REMOVED_MS_MAX = 40_000;
 const CLOSED_MS_MAX = 2_000;
-const STILL_MS_MAX = 3_600_000;
 const CANCELLED = "it was cancelled";
 const INTERRUPTED = "it was interrupted: the supervisor or its host was stopped. Begin it again";
-const OTHER_DISK =
-  "Make room, or name a directory on another disk as rehearsal-dir under [backup] in guacamole.toml";
 
 export class Rehearsing {
   readonly #options: RehearsingOptions;
@@ -74,7 +57,10 @@ export class Rehearsing {
     const kept = this.#kept;
     if (kept?.directory === undefined) return;
     const message = kept.phase === "failed" ? kept.message : INTERRUPTED;
-    this.#run(kept, kept.directory, async () => ({ phase: "failed", message }));
+    this.#run(kept, kept.directory, async () => {
+      this.#endLeftProcess();
+      return { phase: "failed", message };
+    });
   }
 
   get report(): RehearsalReport | null {
@@ -90,7 +76,10 @@ export class Rehearsing {
     if (this.#cancelledId === operationId) throw new RequestRefused("unavailable", CANCELLED);
     const other = this.#work === null ? this.#options.otherWork() : "another rehearsal is under way here";
     if (other !== null) throw new RequestRefused("unavailable", other);
-    const directory = this.#directoryFor(request, place);
+    const directory =
+      place === undefined
+        ? this.#options.paths.rehearsalDirectory
+        : join(place.directory, rehearsalDirectoryName(request.systemIdentifier ?? "", place.member));
     const kept: Kept = {
       operationId,
       backup: backup.name,
@@ -103,8 +92,9 @@ export class Rehearsing {
     writeDurably(this.#options.paths.rehearsalFile, `${JSON.stringify(kept)}\n`);
     this.#run(kept, directory, async (signal) => {
       // A disk that was mounted late has hidden a copy from `recover`.
-      for (const each of new Set([left ?? directory, directory])) await this.#remove(each);
-      return { phase: "succeeded", message: await this.#rehearse(request, directory, signal) };
+      if (left !== undefined && left !== directory) await this.#removeFormer(left);
+      this.#endLeftProcess();
+      return this.#rehearse(request, directory, signal);
     });
   }
 
@@ -130,30 +120,12 @@ export class Rehearsing {
     return this.stop(INTERRUPTED, CLOSED_MS_MAX);
   }
 
-  #directoryFor({ systemIdentifier = "" }: RehearsalRequest, place: RehearsalPlace | undefined): string {
-    const { dataDirectory, rehearsalDirectory } = this.#options.paths;
-    if (place === undefined) return rehearsalDirectory;
-    const refuse = (why: string) =>
-      new RequestRefused("unavailable", `its rehearsal-dir ${place.directory} ${why}`);
-    if (!existsSync(place.directory)) throw refuse("does not exist. Is its disk mounted?");
-    const parent = realpathSync(place.directory);
-    if (isWithin(parent, dataDirectory))
-      throw refuse("lies in PostgreSQL's data, which clones and backups copy");
-    return join(parent, `guacamole-rehearsal-${systemIdentifier}-${encodeURIComponent(place.member)}`);
-  }
-
   #run(kept: Kept, directory: string, work: (signal: AbortSignal) => Promise<Ending>): void {
     this.#cancel = new AbortController();
     const { signal } = this.#cancel;
     this.#kept = kept;
     this.#work = work(signal)
-      .catch(
-        (error: unknown): Ending => ({
-          phase: "failed",
-          message: messageOf(signal.aborted ? signal.reason : error),
-          ...(error instanceof FaultFound && !signal.aborted ? { fault: error.kind } : {}),
-        }),
-      )
+      .catch((error: unknown): Ending => ({ phase: "failed", message: messageOf(error) }))
       .then((ending) => this.#finish(kept, directory, ending))
       .catch((error: unknown) =>
         this.#options.log.warn("supervisor.rehearsal.not-noted", { problem: messageOf(error) }),
@@ -167,11 +139,10 @@ export class Rehearsing {
     const { paths, log } = this.#options;
     const about = { operationId, backup, point };
     this.#kept = { ...about, phase: "removing", message: "removing the copy" };
-    try {
-      await this.#remove(directory);
-      this.#kept = { ...about, ...ending };
-    } catch (error) {
-      const message = `${ending.message}. Its copy cannot be removed (${messageOf(error)}): remove ${directory}`;
+    const problem = await removeApart(this.#options, directory);
+    if (problem === null) this.#kept = { ...about, ...ending };
+    else {
+      const message = `${ending.message}. Its copy cannot be removed (${problem}): remove ${directory}`;
       this.#kept = { ...about, ...ending, phase: "failed", message, directory };
     }
     const { phase, message } = this.#kept;
@@ -180,79 +151,35 @@ export class Rehearsing {
     if (!this.#isClosed) writeDurably(paths.rehearsalFile, `${JSON.stringify(this.#kept)}\n`);
   }
 
-  #copyIn(directory: string): RehearsingOptions {
-    const { paths } = this.#options;
-    return {
-      ...this.#options,
-      paths: pathsForCopy(paths, join(directory, "data"), paths.rehearsalWorkDirectory),
-    };
+  /** It may still wait for a disk, and would go on in the midst of the next one's work. */
+  #endLeftProcess(): void {
+    endLeftProgram(this.#options.paths.rehearsalProgramFile, this.#options.log);
   }
 
-  /** Its logs stay. No link is followed. */
-  async #remove(directory: string): Promise<void> {
-    const copy = this.#copyIn(directory);
-    const id = directoryId(copy.paths.restoreDirectory);
-    for (const own of id === null ? [] : allPostgresIn(id)) signalOwn(own, "SIGKILL");
-    await removeCopy(copy);
-    await rm(directory, { recursive: true, force: true });
+  /** A former `rehearsal-dir` that is out of order is no reason to fail. */
+  async #removeFormer(directory: string): Promise<void> {
+    this.#endLeftProcess();
+    const problem = await removeApart(this.#options, directory);
+    if (problem !== null) this.#options.log.warn("supervisor.rehearsal.not-removed", { directory, problem });
   }
 
-  async #rehearse(request: RehearsalRequest, directory: string, signal: AbortSignal): Promise<string> {
-    const copy = this.#copyIn(directory);
-    const { paths, clock } = copy;
-    const { backup, source } = request;
-    await requireRoom(dirname(directory), backup.bytes + MARGIN_BYTES);
-    mkdirSync(paths.stateDirectory, { recursive: true, mode: 0o700 });
-    for (const name of readdirSync(paths.stateDirectory))
-      rmSync(join(paths.stateDirectory, name), { force: true });
-    mkdirSync(directory, { mode: 0o700 });
-    const progress = new RestoreProgress(paths, clock, source.kind === "directory" ? source.value : null);
-    const over = new AbortController();
-    this.#watch(directory, progress, over.signal).catch((error: unknown) => {
-      if (!over.signal.aborted) this.#cancel.abort(error);
+  #rehearse(request: RehearsalRequest, directory: string, signal: AbortSignal): Promise<Ending> {
+    let isOver = false;
+    return rehearseApart(
+      this.#options,
+      { directory, request },
+      {
+        whyEnd: () => {
+          if (signal.aborted) return messageOf(signal.reason);
+          const other = this.#options.otherWork();
+          return other === null ? null : `it has given way: ${other}`;
+        },
+        onProgress: (progress) => {
+          if (!isOver && this.#kept !== null) this.#kept = { ...this.#kept, ...progress };
+        },
+      },
+    ).finally(() => {
+      isOver = true;
     });
-    try {
-      const onProgress = (phase: Kept["phase"], message = "starting PostgreSQL") =>
-        this.#tell(phase, message);
-      return await rehearse({ ...copy, signal, onProgress }, request);
-    } finally {
-      over.abort();
-    }
   }
-
-  #tell(phase: Kept["phase"], message: string): void {
-    if (this.#kept !== null) this.#kept = { ...this.#kept, phase, message };
-  }
-
-  /** @throws {Error} with the reason why the rehearsal must end. */
-  async #watch(directory: string, progress: RestoreProgress, over: AbortSignal): Promise<void> {
-    const { clock, otherWork } = this.#options;
-    while (!over.aborted) {
-      const other = otherWork();
-      if (other !== null) throw new Error(`it has given way: ${other}`);
-      await requireRoom(directory, 0);
-      const phase = this.#kept?.phase;
-      if (phase === "copying" || phase === "recovering") {
-        const text = await progress.describe(phase);
-        if (progress.stillMs > STILL_MS_MAX)
-          throw new Error(
-            `it stood still for ${formatDuration(STILL_MS_MAX)} (${text}). Check the storage of backups and WAL`,
-          );
-        if (text !== null && !over.aborted && this.#kept?.phase === phase) this.#tell(phase, text);
-      }
-      await clock.sleep(WATCH_MS, over);
-    }
-  }
-}
-
-/** @throws {Error} unless the disk takes so much more, and is still not low in the sense of `status`. */
-async function requireRoom(place: string, bytes: number): Promise<void> {
-  const { bavail, bfree, blocks, bsize, ffree, files } = await statfs(place);
-  const freeBytes = bavail * bsize;
-  const room = { freeBytes: freeBytes - bytes, usedBytes: (blocks - bfree) * bsize + bytes };
-  const lack = lackOf({ ...room, freeInodes: ffree, totalInodes: files }, false);
-  if (lack === null) return;
-  const left = lack === "bytes" ? renderBytes(freeBytes) : `${ffree} inodes`;
-  const what = bytes === 0 ? "it was stopped" : `the copy takes about ${renderBytes(bytes)}`;
-  throw new Error(`${what}: the disk of ${place} has ${left} free, and must not run low. ${OTHER_DISK}`);
 }

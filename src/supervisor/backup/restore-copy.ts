@@ -23,7 +23,7 @@ import { type BackupTablespace, makePlaces, removePlaces, tablespacesIn } from "
 export interface CopyOptions {
   readonly paths: StatePaths;
   readonly installation: Programs;
-  readonly data: LocalData;
+  readonly data: Pick<LocalData, "contents" | "readControl" | "noteOverwritten">;
   readonly log: Log;
   /** The copy's tablespaces are made in this directory. Absent: each in its own home. */
   readonly tablespaceHome?: string;

@@ -1,6 +1,6 @@
 /** Whatever is missing or damaged fails a rehearsal, and the reason names the file. With both tools. */
 import { describe, expect, test } from "bun:test";
-import { renameSync } from "node:fs";
+import { renameSync, truncateSync } from "node:fs";
 import { basename, join } from "node:path";
 import { DEBIANS, PGBACKREST } from "../../support/backup/backup-tools.ts";
 import { flipBit, RehearsedServer } from "../../support/backup/rehearsed-server.ts";
@@ -36,6 +36,7 @@ function findsDamage(m1: RehearsedServer, walOffset: number): void {
     const result = await m1.rehearse();
     renameSync(m1.place("aside"), file);
     expect(result).toStartWith(`failed: restore_command does not return ${wal}:`);
+    expect(await m1.fault()).toBe("wal");
     expect(result).toContain(NEW_BACKUP);
   });
 
@@ -45,6 +46,7 @@ function findsDamage(m1: RehearsedServer, walOffset: number): void {
     const result = await m1.rehearse();
     flipBit(storedAs(wal), walOffset);
     expect(result).toMatch(new RegExp(`^failed: [^.]*${wal}[^.]* damaged`));
+    expect(await m1.fault()).toBe("wal");
     expect(result).toContain(NEW_BACKUP);
   });
 
@@ -54,6 +56,7 @@ function findsDamage(m1: RehearsedServer, walOffset: number): void {
     const result = await m1.rehearse();
     flipBit(storedAs(name), 0.5);
     expect(result).toMatch(new RegExp(`^failed: .*/${name}\\b`, "s"));
+    expect(await m1.fault()).toBe("files");
     expect(result).toContain(NEW_BACKUP);
   });
 }
@@ -62,6 +65,39 @@ describe("a rehearsal of pg_basebackup's backup", () => {
   const m1 = new RehearsedServer(newestPostgres(), "pg_basebackup");
   findsDamage(m1, 20_000);
 
+  test("an error of pg_amcheck is no finding", async () => {
+    const dividing = (n: number) =>
+      `CREATE OR REPLACE FUNCTION part(n int) RETURNS int IMMUTABLE LANGUAGE sql RETURN n / ${n}`;
+    m1.sql(dividing(1), "CREATE INDEX failing ON account (part(n))", dividing(0));
+    const result = await m1.rehearse();
+    m1.sql("DROP INDEX failing");
+    expect(result).toStartWith("failed: pg_amcheck could not check everything, and has found no damage");
+    expect(await m1.fault()).toBeUndefined();
+  });
+
+  test("a recovery that is killed is no finding", async () => {
+    const restoreCommand = `case %f in *.history) exit 1;; esac; kill -KILL $PPID`;
+    expect(await m1.rehearse({ restoreCommand })).toStartWith("failed: recovery was cut short (signal 9)");
+    expect(await m1.fault()).toBeUndefined();
+  });
+
+  // An index scan counts the lost rows of the one, and fails to read those of the other.
+  test.each(["VACUUM FREEZE", "ANALYZE"])(
+    "a table that has lost its last pages after %s",
+    async (command) => {
+      m1.sql("CREATE TABLE cut (n int PRIMARY KEY)", "INSERT INTO cut SELECT generate_series(1, 2000)");
+      const file = m1.sql(`${command} cut`, "CHECKPOINT", "SELECT pg_relation_filepath('cut')");
+      truncateSync(join(m1.server.paths.dataDirectory, file), 2 * 8192);
+      await m1.backUp();
+      const result = await m1.rehearse();
+      m1.sql("DROP TABLE cut");
+      expect(result).toStartWith(
+        `failed: a table lacks rows that its index has, in database "postgres": public.cut in file ${file}.`,
+      );
+      expect(await m1.fault()).toBe("contents");
+    },
+  );
+
   test("an index that does not fit its table, in pages whose checksums are right", async () => {
     const adding = (n: number) =>
       `CREATE OR REPLACE FUNCTION next(n int) RETURNS int IMMUTABLE LANGUAGE sql RETURN n + ${n}`;
@@ -69,6 +105,7 @@ describe("a rehearsal of pg_basebackup's backup", () => {
     const result = await m1.rehearse();
     const file = m1.sql("SELECT pg_relation_filepath('wrong')");
     expect(result).toStartWith(`failed: pg_amcheck reports "postgres.public.wrong" in file ${file};`);
+    expect(await m1.fault()).toBe("contents");
   });
 });
 

@@ -11,8 +11,16 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
-import { allPostgresIn, directoryId, processStat, signalOwn } from "../../../src/postgres/own-processes.ts";
+import {
+  allPostgresIn,
+  directoryId,
+  processStat,
+  rehearsedPostgresIn,
+  signalOwn,
+  signalProcess,
+} from "../../../src/postgres/own-processes.ts";
 import { RehearsedServer } from "../../support/backup/rehearsed-server.ts";
+import { hangDisk, hangRefusal } from "../../support/hosts/hanging-disk.ts";
 import { mountRefusal, TinyDisk } from "../../support/hosts/small-disk.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
 import { untilTrue } from "../../support/until.ts";
@@ -27,7 +35,7 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
   const untilQuerying = () => m1.untilReport("the query runs", ({ message }) => message === "query 1 of 1");
   const processes = () => {
     const id = directoryId(join(m1.server.paths.rehearsalDirectory, "data"));
-    return id === null ? [] : allPostgresIn(id);
+    return id === null ? [] : rehearsedPostgresIn(id);
   };
   /** Recovery waits until the file `go` exists. */
   async function beginWaiting() {
@@ -44,6 +52,7 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
     );
     expect(result).toStartWith('failed: query 1 in database "postgres" returned false; query 2 in');
     expect(result).toMatch(/returned no boolean; query 3 .* failed with SQLSTATE 22P02/);
+    expect(await m1.fault()).toBe("contents");
     expect(result).not.toContain("private");
     expect(readFileSync(join(m1.server.paths.rehearsalWorkDirectory, "checks.log"), "utf8")).toContain(
       "private-1",
@@ -54,6 +63,11 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
     expect(
       await m1.rehearse(checksOf("SELECT NULL::bool", "SELECT 't'", "SELECT false; SELECT true")),
     ).toMatch(/returned null; .* no boolean; .* SQLSTATE 42P11/);
+  });
+
+  test("a query that is wrong in itself is no finding", async () => {
+    expect(await m1.rehearse(checksOf("SELEKT true", "SELECT 1"))).toStartWith("failed: query 1");
+    expect(await m1.fault()).toBeUndefined();
   });
 
   test("psql interprets nothing of a query, nor of a database's name", async () => {
@@ -75,6 +89,7 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
       "CREATE DATABASE strict",
       "ALTER DATABASE strict SET default_transaction_read_only = on",
       "ALTER DATABASE strict SET statement_timeout = 1",
+      ...(installation.major < 17 ? [] : ["ALTER DATABASE strict SET transaction_timeout = 1"]),
       "CREATE UNLOGGED TABLE cache AS SELECT 1 AS n",
       "BEGIN; LOCK account; INSERT INTO account VALUES (0, ''); PREPARE TRANSACTION 'open'",
     );
@@ -130,6 +145,47 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
     },
   );
 
+  test("a server that has outlived the supervisor and the rehearsal's process leaves no shared memory", async () => {
+    await m1.begin(FOR_EVER);
+    await untilQuerying();
+    const { rehearsalDirectory, rehearsalProgramFile } = m1.server.paths;
+    const lines = readFileSync(join(rehearsalDirectory, "data", "postmaster.pid"), "utf8").split("\n");
+    const segment = new RegExp(`^ *${lines[6]?.trim().replace(/ +/, " +")} `, "m");
+    expect(readFileSync("/proc/sysvipc/shm", "utf8")).toMatch(segment);
+    // It would end the server by itself.
+    signalProcess(JSON.parse(readFileSync(rehearsalProgramFile, "utf8")), "SIGSTOP");
+    await m1.server.endSupervisor("SIGKILL");
+    await m1.server.supervise();
+    expect(await m1.result()).toStartWith("failed: it was interrupted");
+    expect(readFileSync("/proc/sysvipc/shm", "utf8")).not.toMatch(segment);
+  });
+
+  test.skipIf(hangRefusal() !== null)("a disk that hangs holds up no supervisor (needs FUSE)", async () => {
+    const place = { directory: m1.place("remote"), member: "m1" };
+    m1.server.runAsOwner(["mkdir", place.directory]);
+    const { operationId } = await m1.begin(FOR_EVER, place);
+    await untilQuerying();
+    // A supervisor that looks for its own PostgreSQL does not follow these processes to their disk.
+    const copy = join(place.directory, readdirSync(place.directory)[0] ?? "", "data");
+    const id = directoryId(copy) ?? expect.unreachable();
+    expect([allPostgresIn(id).length, rehearsedPostgresIn(id).length > 0]).toEqual([0, true]);
+    const revive = hangDisk(place.directory);
+    try {
+      await m1.server.rehearsal({ kind: "cancel-work", operationId });
+      expect(await m1.result()).toStartWith(
+        "failed: it was cancelled. Its copy cannot be removed (its disk does not answer)",
+      );
+      await m1.server.endSupervisor("SIGKILL");
+      await m1.server.supervise();
+      await m1.untilReport("the next supervisor answers", ({ phase }) => phase === "removing");
+    } finally {
+      revive();
+    }
+    await m1.result();
+    expect(await m1.rehearse({}, place)).toStartWith("succeeded");
+    expect(readdirSync(place.directory)).toEqual([]);
+  });
+
   test("it is no restore, and gives way to one", async () => {
     const { source, restoreCommand, point } = await beginWaiting();
     expect(await m1.server.restore({ kind: "describe-restore" })).toBeNull();
@@ -145,10 +201,8 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
     const on = (directory: string) => ({ directory, member: "m1" });
     try {
       for (const { directory } of [small, large]) chmodSync(directory, 0o777);
-      await expect(m1.begin({}, on(m1.place("unmounted")))).rejects.toThrow("does not exist");
-      await expect(m1.begin({}, on(m1.server.paths.dataDirectory))).rejects.toThrow(
-        "lies in PostgreSQL's data",
-      );
+      expect(await m1.rehearse({}, on(m1.place("unmounted")))).toContain("does not exist");
+      expect(await m1.rehearse({}, on(m1.server.paths.dataDirectory))).toContain("lies in PostgreSQL's data");
       expect(await m1.rehearse({}, on(small.directory))).toMatch(
         /^failed: the copy takes about .* rehearsal-dir/,
       );

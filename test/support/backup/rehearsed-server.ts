@@ -150,6 +150,11 @@ export class RehearsedServer {
     return `${phase}: ${message}`;
   }
 
+  /** What the last rehearsal has found at fault. */
+  async fault(): Promise<RehearsalReport["fault"]> {
+    return (await this.server.rehearsal({ kind: "describe-rehearsal" }))?.fault;
+  }
+
   async rehearse(changes: Partial<RehearsalRequest> = {}, place?: RehearsalPlace): Promise<string> {
     await this.begin(changes, place);
     return this.result();

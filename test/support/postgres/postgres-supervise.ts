@@ -3,6 +3,7 @@
  * what `SUPERVISOR_RELEASE` says.
  */
 
+import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { parseWatchdogMode } from "../../../src/supervisor/failover/watchdog.ts";
 import { runSupervisor } from "../../../src/supervisor/supervise.ts";
@@ -35,6 +36,11 @@ try {
       device: values["watchdog-device"] ?? "/dev/null",
     },
     release: process.env["SUPERVISOR_RELEASE"] ?? "of the tests",
+    rehearsalCommand: [
+      process.execPath,
+      resolve(import.meta.dir, "../../../src/main/main.ts"),
+      "rehearsal-job",
+    ],
     isReplacement: values.replace === true,
   });
   process.exit(0);

@@ -280,6 +280,7 @@ test("the timers of a supervisor that hears its member stay within their budget"
   createStateDirectory(paths, "us");
   const supervisor = new Supervisor({
     paths,
+    rehearsalCommand: [],
     installation: new Programs({ binDirectory: join(root, "bin"), version: "18.0", major: 18 }),
     release: "of the tests",
     superuserSystemUsers: [],

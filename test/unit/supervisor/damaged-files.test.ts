@@ -36,6 +36,7 @@ afterEach(() => rmSync(root, { recursive: true, force: true }));
 function begin(): Supervisor {
   return new Supervisor({
     paths,
+    rehearsalCommand: [],
     installation: new Programs({ binDirectory: join(root, "bin"), version: "15.1", major: 15 }),
     release: "of the tests",
     superuserSystemUsers: ["postgres"],

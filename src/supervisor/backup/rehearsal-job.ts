@@ -1,0 +1,202 @@
+/**
+ * All of a rehearsal that touches its disk, in a process of its own. That disk may hang, and with it whichever thread calls it.
+ * The job comes on standard input, and each line of standard output is a piece of news (`rehearsal-process.ts`).
+ */
+import { existsSync, mkdirSync, readdirSync, realpathSync, rmSync, statfsSync, writeSync } from "node:fs";
+import { rm } from "node:fs/promises";
+import { basename, dirname, join } from "node:path";
+import { assert } from "../../base/assert.ts";
+import { renderBytes } from "../../base/byte-size.ts";
+import type { Clock } from "../../base/clock.ts";
+import { formatDuration } from "../../base/duration.ts";
+import type { Log, LogFields } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { parseJson } from "../../base/nesting.ts";
+import type { RehearsalReport, RehearsalRequest } from "../../cluster/backup/rehearsal.ts";
+import { lackOf } from "../../cluster/status/disk-room.ts";
+import { FaultFound } from "../../postgres/backup/fault-found.ts";
+import { readControlData } from "../../postgres/control-data.ts";
+import { inspectDataDirectory } from "../../postgres/data-directory.ts";
+import { directoryId, rehearsedPostgresIn, signalOwn } from "../../postgres/own-processes.ts";
+import { isWithin } from "../../postgres/tablespaces.ts";
+import type { Installation } from "../../postgres/versions.ts";
+import { Programs } from "../programs.ts";
+import { pathsForCopy, type StatePaths } from "../state-directory.ts";
+import { rehearse } from "./rehearse.ts";
+import { type CopyOptions, removeCopy } from "./restore-copy.ts";
+import { RestoreProgress } from "./restore-progress.ts";
+
+export interface RehearsalJob {
+  readonly paths: StatePaths;
+  readonly installation: Installation;
+  /** It holds the copy, and nothing else. */
+  readonly directory: string;
+  /** Null: the directory is removed. */
+  readonly request: RehearsalRequest | null;
+}
+
+export type Progress = Pick<RehearsalReport, "phase" | "message">;
+export type Ending = Pick<RehearsalReport, "phase" | "message" | "fault">;
+
+/** Any of it shows that the disk answers. */
+export interface News {
+  readonly progress?: Progress;
+  readonly ending?: Ending;
+  readonly logged?: { readonly level: keyof Log; readonly event: string; readonly fields: LogFields };
+}
+
+interface Work extends CopyOptions {
+  readonly directory: string;
+  readonly clock: Clock;
+  readonly cancel: AbortController;
+  readonly tell: (news: News) => void;
+}
+
+const WATCH_MS = 250;
+/** Replay writes WAL files, and tables grow. */
+const MARGIN_BYTES = 128 * 2 ** 20;
+const STILL_MS_MAX = 3_600_000;
+/** A postmaster kills its children five seconds after an immediate stop. */
+const QUIT_MS_MAX = 7_000;
+const OTHER_DISK =
+  "Make room, or name a directory on another disk as rehearsal-dir under [backup] in guacamole.toml";
+
+/** @param shutdown ends a rehearsal, as the end of the supervisor does. A removal goes on. */
+export async function runRehearsalJob(clock: Clock, shutdown: AbortSignal): Promise<void> {
+  const cancel = new AbortController();
+  const interrupt = () => cancel.abort(new Error("its process was asked to end. Begin it again"));
+  if (shutdown.aborted) interrupt();
+  shutdown.addEventListener("abort", interrupt);
+  const tell = (news: News): void => {
+    try {
+      writeSync(1, `${JSON.stringify(news)}\n`);
+    } catch (error) {
+      // The supervisor is gone.
+      cancel.abort(error);
+    }
+  };
+  const job = parseJson(await Bun.stdin.text()) as RehearsalJob;
+  try {
+    const work = { ...placeOf(job), clock, cancel, tell, log: logBy(tell) };
+    await remove(work);
+    const message = job.request === null ? "" : await rehearseIn(work, job.request);
+    tell({ ending: { phase: "succeeded", message } });
+  } catch (error) {
+    const { aborted, reason } = cancel.signal;
+    const fault = error instanceof FaultFound && !aborted ? { fault: error.kind } : {};
+    tell({ ending: { phase: "failed", message: messageOf(aborted ? reason : error), ...fault } });
+  }
+}
+
+function logBy(tell: Work["tell"]): Log {
+  const at =
+    (level: keyof Log) =>
+    (event: string, fields: LogFields = {}) =>
+      tell({ logged: { level, event, fields } });
+  return { error: at("error"), warn: at("warn"), info: at("info"), debug: at("debug") };
+}
+
+function placeOf({ paths, installation, directory: named }: RehearsalJob) {
+  const parent = dirname(named);
+  const directory = existsSync(parent) ? join(realpathSync(parent), basename(named)) : named;
+  const data: CopyOptions["data"] = {
+    contents: () => inspectDataDirectory(paths.dataDirectory, installation.major),
+    readControl: async () => {
+      const read = await readControlData(installation.binDirectory, paths.dataDirectory);
+      return read.ok ? read.value : null;
+    },
+    noteOverwritten: () => assert(false, "a rehearsal overwrites no tablespace"),
+  };
+  return {
+    directory,
+    data,
+    installation: new Programs(installation),
+    paths: pathsForCopy(paths, join(directory, "data"), paths.rehearsalWorkDirectory),
+  };
+}
+
+/** Its logs stay. No link is followed. */
+async function remove(work: Work): Promise<void> {
+  const { directory, paths, clock, tell } = work;
+  const look = async (): Promise<void> => {
+    if (existsSync(directory)) statfsSync(dirname(directory));
+    tell({});
+  };
+  await watching(work, look, async () => {
+    const id = directoryId(paths.restoreDirectory);
+    const left = () => (id === null ? [] : rehearsedPostgresIn(id));
+    // A server that is killed leaves its shared memory behind.
+    for (const own of left()) signalOwn(own, "SIGQUIT");
+    const untilMs = clock.nowMs() + QUIT_MS_MAX;
+    while (left().length > 0 && clock.nowMs() < untilMs) await clock.sleep(WATCH_MS);
+    for (const own of left()) signalOwn(own, "SIGKILL");
+    await removeCopy(work);
+    await rm(directory, { recursive: true, force: true });
+  });
+}
+
+async function rehearseIn(work: Work, request: RehearsalRequest): Promise<string> {
+  const { directory, paths, clock, cancel, tell } = work;
+  const { backup, source } = request;
+  const parent = dirname(directory);
+  if (!existsSync(parent))
+    throw new Error(`the rehearsal-dir ${parent} does not exist. Is its disk mounted?`);
+  if (isWithin(parent, paths.dataDirectory))
+    throw new Error(`the rehearsal-dir ${parent} lies in PostgreSQL's data, which clones and backups copy`);
+  requireRoom(parent, backup.bytes + MARGIN_BYTES);
+  mkdirSync(paths.stateDirectory, { recursive: true, mode: 0o700 });
+  for (const name of readdirSync(paths.stateDirectory))
+    rmSync(join(paths.stateDirectory, name), { force: true });
+  mkdirSync(directory, { mode: 0o700 });
+  const measured = new RestoreProgress(paths, clock, source.kind === "directory" ? source.value : null);
+  let present: Progress["phase"] = "copying";
+  const onProgress = (phase: Progress["phase"], message = "starting PostgreSQL"): void => {
+    present = phase;
+    tell({ progress: { phase, message } });
+  };
+  const look = async (): Promise<void> => {
+    requireRoom(directory, 0);
+    const phase = present;
+    if (phase !== "copying" && phase !== "recovering") return tell({});
+    const text = await measured.describe(phase);
+    if (measured.stillMs > STILL_MS_MAX)
+      throw new Error(
+        `it stood still for ${formatDuration(STILL_MS_MAX)} (${text}). Check the storage of backups and WAL`,
+      );
+    if (text !== null && present === phase) onProgress(phase, text);
+  };
+  return watching(work, look, () => rehearse({ ...work, signal: cancel.signal, onProgress }, request));
+}
+
+/** Repeats `look` during the step. Its error cancels the rehearsal. */
+async function watching<Value>(
+  { clock, cancel }: Work,
+  look: () => Promise<void>,
+  step: () => Promise<Value>,
+): Promise<Value> {
+  const over = new AbortController();
+  const watch = async (): Promise<void> => {
+    while (!over.signal.aborted) {
+      await look();
+      await clock.sleep(WATCH_MS, over.signal);
+    }
+  };
+  watch().catch((error: unknown) => over.signal.aborted || cancel.abort(error));
+  try {
+    return await step();
+  } finally {
+    over.abort();
+  }
+}
+
+/** @throws {Error} unless the disk takes so much more, and is still not low in the sense of `status`. */
+function requireRoom(place: string, bytes: number): void {
+  const { bavail, bfree, blocks, bsize, ffree, files } = statfsSync(place);
+  const freeBytes = bavail * bsize;
+  const room = { freeBytes: freeBytes - bytes, usedBytes: (blocks - bfree) * bsize + bytes };
+  const lack = lackOf({ ...room, freeInodes: ffree, totalInodes: files }, false);
+  if (lack === null) return;
+  const left = lack === "bytes" ? renderBytes(freeBytes) : `${ffree} inodes`;
+  const what = bytes === 0 ? "it was stopped" : `the copy takes about ${renderBytes(bytes)}`;
+  throw new Error(`${what}: the disk of ${place} has ${left} free, and must not run low. ${OTHER_DISK}`);
+}

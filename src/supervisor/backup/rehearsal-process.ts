@@ -1,0 +1,121 @@
+/** Starts the process of `rehearsal-job.ts`, and watches it. Nothing here touches the rehearsal's disk, or waits for a process that hangs on it. */
+import { dirname } from "node:path";
+import type { Clock } from "../../base/clock.ts";
+import { formatDuration } from "../../base/duration.ts";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { parseJson } from "../../base/nesting.ts";
+import { childOf, type StartedProcess, signalProcess } from "../../postgres/own-processes.ts";
+import { runProgram } from "../../postgres/program.ts";
+import type { Installation } from "../../postgres/versions.ts";
+import { noteProgram } from "../process/left-program.ts";
+import type { StatePaths } from "../state-directory.ts";
+import type { Ending, News, Progress, RehearsalJob } from "./rehearsal-job.ts";
+
+export interface ProcessOptions {
+  readonly paths: StatePaths;
+  readonly installation: Installation;
+  readonly clock: Clock;
+  readonly log: Log;
+  /** It calls `runRehearsalJob` of this very build. */
+  readonly rehearsalCommand: readonly string[];
+}
+
+interface Watcher {
+  /** Why it must end. Null: it may go on. */
+  readonly whyEnd: () => string | null;
+  readonly onProgress: (progress: Progress) => void;
+}
+
+const WATCH_MS = 250;
+/** A disk that is merely busy holds one call up for less. */
+const SILENT_MS_MAX = 300_000;
+/** For the process to end its programs. With the next one, it is less than a restore waits. */
+const ENDED_MS_MAX = 3_000;
+const REMOVAL_SILENT_MS_MAX = 20_000;
+
+/** Its copy stays, and so may its programs if it had to be killed. */
+export async function rehearseApart(
+  options: ProcessOptions,
+  job: Pick<RehearsalJob, "directory" | "request">,
+  { whyEnd, onProgress }: Watcher,
+): Promise<Ending> {
+  const child = start(options, job, onProgress);
+  const silence = `the disk of ${dirname(job.directory)} or the backup's storage has not answered for ${formatDuration(SILENT_MS_MAX)}`;
+  for (;;) {
+    const ending = await child.endingWithin(WATCH_MS);
+    const why = whyEnd() ?? (child.silentMs() > SILENT_MS_MAX ? silence : null);
+    if (why !== null) {
+      child.signal("SIGTERM");
+      if ((await child.endingWithin(ENDED_MS_MAX)) === null) child.signal("SIGKILL");
+      return { phase: "failed", message: why };
+    }
+    if (ending !== null) return ending;
+  }
+}
+
+/** @returns why the directory is still there, or null. If its disk hangs, the process stays, and removes it when the disk is back. */
+export async function removeApart(options: ProcessOptions, directory: string): Promise<string | null> {
+  const child = start(options, { directory, request: null }, () => undefined);
+  while (child.silentMs() <= REMOVAL_SILENT_MS_MAX) {
+    const ending = await child.endingWithin(WATCH_MS);
+    if (ending !== null) return ending.phase === "failed" ? ending.message : null;
+  }
+  return "its disk does not answer";
+}
+
+function start(
+  { paths, installation, clock, log, rehearsalCommand }: ProcessOptions,
+  what: Pick<RehearsalJob, "directory" | "request">,
+  onProgress: Watcher["onProgress"],
+) {
+  const { binDirectory, version, major } = installation;
+  const job: RehearsalJob = { ...what, paths, installation: { binDirectory, version, major } };
+  let started: StartedProcess | null = null;
+  let told: Ending | null = null;
+  let ending: Ending | null = null;
+  let heardAtMs = clock.nowMs();
+  let wake = (): void => undefined;
+  void runProgram({
+    command: rehearsalCommand,
+    // `restore_command` needs all of it.
+    environment: process.env as Record<string, string>,
+    directory: dirname(paths.rehearsalProgramFile),
+    input: JSON.stringify(job),
+    onStarted(pid) {
+      started = childOf(pid);
+      try {
+        noteProgram(paths.rehearsalProgramFile, pid);
+      } catch (error) {
+        // A removal is needed most when the disk is full.
+        log.warn("supervisor.rehearsal.not-noted", { problem: messageOf(error) });
+      }
+    },
+    onOutputLine(line) {
+      const news = parseJson(line) as News;
+      heardAtMs = clock.nowMs();
+      told ??= news.ending ?? null;
+      if (news.progress !== undefined) onProgress(news.progress);
+      if (news.logged !== undefined) log[news.logged.level](news.logged.event, news.logged.fields);
+    },
+  })
+    .then((done) => (done.ok ? "it said nothing" : done.error.message), messageOf)
+    .then((why) => {
+      ending = told ?? { phase: "failed", message: `its process has ended without a result: ${why}` };
+      wake();
+    });
+  return {
+    silentMs: () => clock.nowMs() - heardAtMs,
+    signal(name: NodeJS.Signals): void {
+      if (started !== null) signalProcess(started, name);
+    },
+    async endingWithin(waitMs: number): Promise<Ending | null> {
+      if (ending === null)
+        await new Promise<void>((resolve) => {
+          wake = resolve;
+          void clock.sleep(waitMs).then(resolve);
+        });
+      return ending;
+    },
+  };
+}
