@@ -172,13 +172,15 @@ export class ArchiveCheck {
     if (!isChecker) this.#looks = NO_LOOKS;
     const verdict = isChecker ? this.#check(own, { history, segmentBytes, backups }, nowMs) : null;
     const { stateKeys } = ours.find(({ endedAtMs }) => endedAtMs === backups.at(-1)?.endedAtMs) ?? {};
+    const newest = ours.at(-1);
     this.#status = {
       backupCount: this.#backups?.length ?? null,
       newestBackupAtMs: backups.at(-1)?.endedAtMs ?? null,
       ...(stateKeys === undefined ? {} : { stateKeys }),
-      ...(ours.at(-1)?.lacksTablespace === true
+      ...(newest?.lacksTablespace === true
         ? { lacksTablespace: true, tablespaceMark: this.#listedMark }
         : {}),
+      ...(newest?.hasDamagedPages === true ? { withDamagedPages: newest.name } : {}),
       isUnable,
       checked: this.#checked,
       verdict,

@@ -50,7 +50,7 @@ export const BackupsSchema = t.Object(
       }),
     ),
     problems: t.Array(t.Object({ member: t.String(), problem: t.String() }), {
-      description: "Members whose last backup failed, or that cannot be asked",
+      description: "Members whose last backup failed, that see a damaged one, or that cannot be asked",
     }),
     restorable: orNull(RestorableSchema),
     restorableNote: RestorableNoteSchema,

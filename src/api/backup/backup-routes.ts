@@ -95,7 +95,13 @@ async function describeBackups(ports: ApiPorts): Promise<BackupsDocument> {
     ),
     problems: answers.flatMap(({ name, report, error }) => {
       const problem = error ?? report?.problem ?? null;
-      return problem === null ? [] : [{ member: name, problem }];
+      const damaged = (report?.damaged ?? []).map(
+        (each) => `the backup ${each.name} is damaged: ${each.why}`,
+      );
+      return [...(problem === null ? [] : [problem]), ...damaged].map((each) => ({
+        member: name,
+        problem: each,
+      }));
     }),
     ...describeRestorable(
       snapshot,

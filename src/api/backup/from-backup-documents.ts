@@ -21,6 +21,7 @@ export const FromBackupRequestSchema = t.Object(
     ),
     restoreCommand: t.Optional(line("For this recovery, in place of the spec's `restore_command`")),
     acceptShorter: t.Optional(t.Literal(true, { description: "Also if WAL is seen to be missing" })),
+    skipVerify: RestoreRequestSchema.properties.skipVerify,
     ignoredAddresses: t.Optional(
       t.Array(line("host:port"), {
         maxItems: 64,

@@ -36,9 +36,12 @@ export function planBackup(ports: ApiPorts, request: BackupChoice): HostWork<str
     member,
     async run(operation) {
       await checkpointTablespaces(ports, member);
+      const faults = readSnapshot(ports).state.jobs?.rehearsal?.faults ?? [];
+      const unsound = faults.flatMap(({ kind, backup }) => (kind === "files" ? [backup] : []));
       const begun = await ports.ask(member.id, BACKUPS, {
         isNew: true,
         type: request.type ?? "full",
+        ...(unsound.length === 0 ? {} : { unsound }),
         ...operation,
       });
       if (!begun.ok) throw refused(member, begun.error);

@@ -2,7 +2,7 @@
 
 import { type Static, t } from "elysia";
 import { timelineOfWal } from "../../cluster/backup/archive.ts";
-import { type Backup, isBackupOf, restoreSourceOf } from "../../cluster/backup/backup.ts";
+import { type Backup, isBackupOf, isLastMade, restoreSourceOf } from "../../cluster/backup/backup.ts";
 import { BACKUPS, REHEARSAL } from "../../cluster/backup/calls.ts";
 import type { RehearsalQuestion, RehearsalRequest } from "../../cluster/backup/rehearsal.ts";
 import { chooseBackup, expectationOf } from "../../cluster/backup/restore-plan.ts";
@@ -161,6 +161,14 @@ async function backupFor(ports: ApiPorts, hosts: readonly Member[], wanted: stri
   const answers = await Promise.all(
     hosts.map(async (member) => ({ member, answer: await ports.ask(member.id, BACKUPS, { isNew: false }) })),
   );
+  const damaged = answers
+    .flatMap(({ answer }) => (answer.ok ? (answer.value?.damaged ?? []) : []))
+    .find(({ name }) => (wanted === undefined ? isLastMade(state, name) : name === wanted));
+  if (damaged !== undefined)
+    throw refused(
+      `The backup ${damaged.name} is damaged: ${damaged.why}.`,
+      "Check its storage, and make a new one with 'guacamole backup create'. --backup names another.",
+    );
   const seen = answers.flatMap(({ member, answer }) => {
     const report = answer.ok ? answer.value : null;
     return report === null

@@ -28,6 +28,9 @@ export const RestoreRequestSchema = t.Object(
           "Also if the WAL ends before the target, or nobody knows where the archive ends. `missing` then says so",
       }),
     ),
+    skipVerify: t.Optional(
+      t.Literal(true, { description: "Also if files differ from the manifest of `pg_basebackup`" }),
+    ),
     from: t.Optional(line("A base backup that `pg_basebackup` made: its directory on the member's host")),
     command: t.Optional(line("A command that brings a base backup to the directory %p")),
   },

@@ -49,7 +49,8 @@ export async function planRestore(
   const { member, source } = await sourceOf(ports, body, standbys, { aim, expected });
   const target = { kind: aim.kind, value: aim.value };
   const accepted = body.acceptShorter === true ? ({ acceptsShorter: true } as const) : {};
-  return { member, restore: { target, source, restoreCommand, ...expected, ...accepted } };
+  const skipped = body.skipVerify === true ? ({ skipsVerify: true } as const) : {};
+  return { member, restore: { target, source, restoreCommand, ...expected, ...accepted, ...skipped } };
 }
 
 /** The request, once the primary has archived its WAL. @throws {ApiProblem} 409 if the target needs WAL that is not archived. */

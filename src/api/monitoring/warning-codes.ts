@@ -157,6 +157,10 @@ export const STATUS_WARNINGS = {
     "The last backup has failed. It is tried again, ever more rarely.",
     "`guacamole backup show` has the reason: often a destination that is full or not mounted. Remove the cause, and run `guacamole backup create`.",
   ),
+  "backup-pages-damaged": warning(
+    "pgBackRest has found pages with wrong checksums in the primary's data, and the newest backup has them too.",
+    "The backup's operation names the files. Repair them, or switch over to a sound standby and run `guacamole member reinit` for the damaged member. Then run `guacamole backup create`.",
+  ),
   "backup-overdue": critical(
     "A time of the schedule has passed by an hour or so, and no backup has succeeded since.",
     "`guacamole backup show` has the last failure. If there is none, the cluster lacks a primary, or a backup hangs: see `guacamole operation list`.",

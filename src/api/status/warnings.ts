@@ -7,6 +7,7 @@ import { declaredLogicalSlots } from "../../cluster/roles/declared.ts";
 import { loginName, previousState } from "../../cluster/roles/login-pair.ts";
 import { type ClusterState, memberName, standbyNameOf } from "../../cluster/state.ts";
 import { describeForeignTimeline } from "../backup/describe-archive.ts";
+import { describeDamagedPages } from "../backup/describe-damaged-pages.ts";
 import { describeJobTroubles } from "../backup/describe-jobs.ts";
 import { describeUnreturnedWal } from "../backup/describe-restorable.ts";
 import { describeRetentionTroubles } from "../backup/describe-retention.ts";
@@ -70,6 +71,7 @@ export function findWarnings(snapshot: ClusterSnapshot, now: string): Warning[] 
     ...describeJobTroubles(snapshot.state, Date.parse(now)),
     ...describeRetentionTroubles(snapshot),
     ...describeMissingKey(snapshot),
+    ...describeDamagedPages(snapshot),
     ...describeKeptData(snapshot),
     ...describeCertificateProblems(snapshot),
     ...describeDifferentTls(snapshot),

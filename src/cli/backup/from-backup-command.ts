@@ -30,6 +30,7 @@ export function fromBackupCommand(ports: CliPorts) {
     )
     .option("--timeline <number>", "follow this timeline (default: the newest of the archive)", parseTimeline)
     .option("--restore-command <command>", "fetch WAL with this command (default: the spec's in the backup)")
+    .option("--skip-verify", "take a backup of pg_basebackup even if its files are damaged")
     .option("--accept-shorter", "go on if the archive has a gap, or ends before the target")
     .option(
       "--ignore-address <host:port...>",
@@ -55,10 +56,11 @@ export function fromBackupCommand(ports: CliPorts) {
         timeline,
         restoreCommand,
         acceptShorter,
+        skipVerify,
         ignoreAddress: ignoredAddresses,
       } = options;
       await client.post("/v1/recover", {
-        body: { keys, backup, to, timeline, restoreCommand, acceptShorter, ignoredAddresses },
+        body: { keys, backup, to, timeline, restoreCommand, acceptShorter, skipVerify, ignoredAddresses },
         takesKey: false,
       });
       const made = await untilMade(ports, client);

@@ -44,6 +44,7 @@ function beginCommand(ports: CliPorts) {
       "follow this timeline (default: the cluster's at the target time, or else the present one)",
       parseTimeline,
     )
+    .option("--skip-verify", "take a backup of pg_basebackup even if its files are damaged")
     .option("--accept-shorter", "go on if the WAL ends before the target, or its end is not known")
     .option(
       "--from <directory>",
@@ -59,9 +60,10 @@ function beginCommand(ports: CliPorts) {
     )
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const { to, toLsn, toName, latest, timeline, acceptShorter, from, command, member } = options;
+      const { to, toLsn, toName, latest, timeline, acceptShorter, skipVerify, from, command, member } =
+        options;
       const begun = await client.post("/v1/restore", {
-        body: { to, toLsn, toName, latest, timeline, acceptShorter, from, command, member },
+        body: { to, toLsn, toName, latest, timeline, acceptShorter, skipVerify, from, command, member },
         deadlineMs: WRITE_DEADLINE_MS,
       });
       if (from === undefined && begun.backup !== undefined)

@@ -19,6 +19,8 @@ export interface Backup {
   readonly end?: Position;
   readonly bytes: number;
   readonly isVerified: boolean;
+  /** pgBackRest has copied pages whose checksums are wrong. */
+  readonly hasDamagedPages?: true;
   /** Absent: its control file is missing, or a supervisor of 0.3.0 lists it. */
   readonly systemIdentifier?: string;
   /** Absent: it is full. */
@@ -57,18 +59,32 @@ export interface BackupProgress {
   readonly percent?: number;
 }
 
+/** It lies among the backups, and is not listed as one. */
+export interface DamagedEntry {
+  readonly name: string;
+  readonly why: string;
+}
+
 /** What a member's supervisor says of backups. */
 export interface BackupReport {
   /** For backups that have a `command`: words that say where they are. */
   readonly directory: string;
   /** The complete ones in the directory, oldest first. */
   readonly backups: readonly Backup[];
+  /** Absent: there is none. */
+  readonly damaged?: readonly DamagedEntry[];
   /** One is being made now. pgBackRest gives it another name at its end. */
   readonly running: ({ readonly name: string } & BackupProgress) | null;
   /** Why the last one failed that was begun here. */
   readonly problem: string | null;
   /** The last one that was begun here, and its operation. Absent: none since the supervisor started, or it had no operation. */
-  readonly begun?: { readonly name: string; readonly operationId: string; readonly isComplete?: true };
+  readonly begun?: {
+    readonly name: string;
+    readonly operationId: string;
+    readonly isComplete?: true;
+    /** Sentences about a complete one. */
+    readonly remarks?: readonly string[];
+  };
 }
 
 /**
@@ -81,6 +97,16 @@ export type Preparation = "close-wal" | "checkpoint-tablespaces";
 export interface WalEnd {
   readonly lsn: Lsn;
   readonly wal: string;
+}
+
+/** The result of a backup's operation. Its record has the name nowhere else. */
+export function completeMessage(name: string, directory = "", remarks: readonly string[] = []): string {
+  return [`${name} is complete in ${directory}`, ...remarks].join(". ");
+}
+
+/** Whether it is the last one that the cluster has recorded as made. */
+export function isLastMade({ jobs }: Pick<ClusterState, "jobs">, name: string): boolean {
+  return jobs?.backup?.succeeded?.line.message?.startsWith(completeMessage(name)) === true;
 }
 
 /** How a restore gets a backup of this report. */

@@ -10,7 +10,13 @@ import type { RestoreQuestion, RestoreReport } from "./restore.ts";
 export const BACKUPS = hostCall({
   method: "backups",
   deadlineMs: 10_000,
-  request: trusted<{ readonly isNew: boolean; readonly type?: BackupType; readonly operationId?: string }>,
+  request: trusted<{
+    readonly isNew: boolean;
+    readonly type?: BackupType;
+    /** Backups that the new one must not build on. */
+    readonly unsound?: readonly string[];
+    readonly operationId?: string;
+  }>,
   answer: trusted<BackupReport | null>,
   answerField: "backups",
 });

@@ -60,6 +60,8 @@ export interface CheckStatus {
   readonly newestBackupAtMs: number | null;
   /** The keys that open its cluster state. Absent: it has none. */
   readonly stateKeys?: readonly string[];
+  /** The name of the newest backup, if it has pages with wrong checksums. */
+  readonly withDamagedPages?: string;
   /** A tablespace was created after the newest backup. */
   readonly lacksTablespace?: true;
   /** With `lacksTablespace`: it changes with each further one. */

@@ -43,6 +43,8 @@ export interface RestoreRequest extends RestoreExpectation {
   /** A base backup that `pg_basebackup` made, or a command that brings one to `%p`. */
   readonly source: { readonly kind: "directory" | "command"; readonly value: string };
   readonly restoreCommand: string;
+  /** The copy is not compared with the backup's manifest. */
+  readonly skipsVerify?: true;
   /** Absent: it is no operation, as below feature level 6. */
   readonly operationId?: string;
   /** The backup's name, on a host that belongs to no cluster. After the copy, the restore waits for a `LonePlan`. */

@@ -1,5 +1,5 @@
 /** Brings the record of a backup or a restore in line with its supervisor's report. The member whose host does the work decides. Pure. */
-import type { BackupReport } from "../../cluster/backup/backup.ts";
+import { type BackupReport, completeMessage } from "../../cluster/backup/backup.ts";
 import { historyOf, isOnHistory } from "../../cluster/backup/histories.ts";
 import type { RehearsalReport } from "../../cluster/backup/rehearsal.ts";
 import type { RestoreReport } from "../../cluster/backup/restore.ts";
@@ -54,7 +54,7 @@ function newsOf({ operation, reign, backups, restore, rehearsal }: HostOperation
 
 function ofBackup(
   { running, problem, directory }: BackupReport,
-  { name, isComplete }: NonNullable<BackupReport["begun"]>,
+  { name, isComplete, remarks }: NonNullable<BackupReport["begun"]>,
 ): News {
   if (running?.percent !== undefined)
     return running.percent < 100
@@ -70,7 +70,7 @@ function ofBackup(
       : { phase: "copying", message: `${done} of ${total} MB copied` };
   }
   return isComplete === true
-    ? { status: "succeeded", message: `${name} is complete in ${directory}` }
+    ? { status: "succeeded", message: completeMessage(name, directory, remarks) }
     : { status: "failed", message: problem ?? `${name} is not in ${directory}` };
 }
 

@@ -97,6 +97,7 @@ export async function recoverLost(
         source: restoreSourceOf(report, backup),
         restoreCommand: "",
         loneBackup: backup.name,
+        ...(request.body.skipVerify === true ? { skipsVerify: true } : {}),
         ...(atMs === undefined ? {} : { atMs }),
         ...(request.body.acceptShorter === true ? { acceptsShorter: true } : {}),
       },

@@ -17,7 +17,7 @@ export const TABLESPACE_MAP = "tablespace_map";
 /** It has the form of `tablespace_map`, which PostgreSQL must not find. */
 const HOMES = join(TABLESPACES, "homes");
 
-/** In the same form, beside the cluster state: pgBackRest restores no `tablespace_map`, and a new host has no data that says it. */
+/** In the same form: pgBackRest restores no `tablespace_map`, and no data says it on a new host, or after `DROP TABLESPACE`. */
 export const NOTED_HOMES = "guacamole-state.homes";
 
 /** Directories of tablespaces, by their OIDs. */

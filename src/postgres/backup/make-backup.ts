@@ -31,6 +31,8 @@ export interface MadeBackup {
   readonly isVerified: boolean;
 }
 
+/** PostgreSQL only warns. The path in a tablespace is absolute. Links to logs, certificates and configuration do no harm. */
+const SKIPPED_DATA = /skipping special file "(\/.*|\.\/(?:base|global|pg_(?!log\b)[a-z_]+)(?:\/.*)?)"/;
 const SHELL = "/bin/sh";
 /** Only a child of the shell enters the directory, which may hang. The shell stays where a later supervisor finds it. */
 const IN_DIRECTORY = [SHELL, "-c", '(cd "$0" && exec "$@"); exit $?'];
@@ -38,7 +40,8 @@ const IN_DIRECTORY = [SHELL, "-c", '(cd "$0" && exec "$@"); exit $?'];
 /** A full backup of the server on this host, with the WAL that makes it consistent. It is complete, or an error says why not. */
 export async function makeBackup(run: BackupRun): Promise<Result<MadeBackup, string>> {
   const { binDirectory, socketDirectory, port, target, stateDirectory, signal, onProgress } = run;
-  const connection = `host=${quoteConninfoValue(socketDirectory)} port=${port} user=postgres application_name=guacamole_backup`;
+  const connection = `host=${quoteConninfoValue(socketDirectory)} port=${port} user=postgres application_name=guacamole_backup options='-c lc_messages=C'`;
+  const leftOut = new AbortController();
   const copied = await runProgram({
     command: [
       join(binDirectory, "pg_basebackup"),
@@ -54,13 +57,19 @@ export async function makeBackup(run: BackupRun): Promise<Result<MadeBackup, str
       "--progress",
     ],
     directory: stateDirectory,
-    signal,
+    signal: AbortSignal.any([signal, leftOut.signal]),
     onStarted: run.onStarted,
     onErrorLine: (line) => {
+      const skipped = SKIPPED_DATA.exec(line)?.[1];
+      if (skipped !== undefined) leftOut.abort(skipped);
       const progress = parseCopyProgress(line);
       if (progress !== null) onProgress(progress);
     },
   });
+  if (leftOut.signal.aborted)
+    return err(
+      `pg_basebackup leaves out ${leftOut.signal.reason}, which is a link or a special file. Put the data itself there, or move it with a tablespace`,
+    );
   if (!copied.ok) return err(copied.error.message);
   await encloseTablespaces(target, run.tablespaces);
   const label = await readFile(join(target, "backup_label"), "utf8");

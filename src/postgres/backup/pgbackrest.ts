@@ -9,6 +9,7 @@ import { parseJson } from "../../base/nesting.ts";
 import { timelineOfWal } from "../../cluster/backup/archive.ts";
 import type { Backup } from "../../cluster/backup/backup.ts";
 import type { BackupType, PgBackRest } from "../../cluster/backup/backup-tool.ts";
+import { NOTED_HOMES } from "./backup-tablespaces.ts";
 
 /** The keys of the annotations that guacamole gives a backup. */
 export const ANNOTATION = {
@@ -65,7 +66,11 @@ const WHOLE_AND_APART = [
 
 function restoreCommand(tool: PgBackRest, label: string): string {
   const words = pgbackrestCommand(tool, `--set=${label}`, "--type=none", ...WHOLE_AND_APART);
-  return `${shellCommand(words)} --pg1-path=%p --tablespace-map-all=%p.tablespaces restore`;
+  const restore = `${shellCommand(words)} --pg1-path=%p --tablespace-map-all=%p.tablespaces restore`;
+  // A backup that was made by hand has no such file, but `info` prints `NAME (OID) => DIRECTORY`.
+  const info = shellCommand(pgbackrestCommand(tool, `--set=${label}`, ...logOptions("off"), "info"));
+  const homes = String.raw`sed -n 's/\\/&&/g; s/^ .* (\([0-9]*\)) => /\1 /p' > %p/${NOTED_HOMES}`;
+  return `${restore} && { test -e %p/${NOTED_HOMES} || test ! -d %p.tablespaces || ${info} | ${homes}; }`;
 }
 
 interface Status {
@@ -86,6 +91,8 @@ interface InfoBackup {
   readonly database: { readonly id: number; readonly "repo-key": number };
   /** Pages with wrong checksums were found. */
   readonly error?: boolean;
+  /** The files with those pages. Only with `--set`. */
+  readonly "error-list"?: readonly string[];
   readonly annotation?: Readonly<Record<string, string>>;
   /** Only with `--set`. */
   readonly tablespace?: readonly { readonly oid: number }[] | null;
@@ -108,6 +115,8 @@ export interface ListedBackup {
   readonly backup: Backup;
   /** The OIDs. Null: this answer does not say. */
   readonly tablespaces: readonly string[] | null;
+  /** Those with damaged pages, if this answer says. */
+  readonly damagedFiles: readonly string[];
 }
 
 /** The codes of a repository's status. */
@@ -190,6 +199,7 @@ function listed(tool: PgBackRest, { db }: InfoStanza, told: InfoBackup): readonl
     ...(lsn.ok ? { end: { timeline, lsn: lsn.value } } : {}),
     bytes: told.info.size,
     isVerified: told.error === false,
+    ...(told.error === true ? { hasDamagedPages: true } : {}),
     ...(system === undefined ? {} : { systemIdentifier: system["system-id"] }),
     type: told.type === "full" ? "full" : told.type === "diff" ? "differential" : "incremental",
     ...(prior === null ? {} : { prior }),
@@ -198,7 +208,7 @@ function listed(tool: PgBackRest, { db }: InfoStanza, told: InfoBackup): readonl
   };
   const noted = annotation[ANNOTATION.tablespaces]?.split(",").filter((oid) => oid !== "none");
   const detailed = told.tablespace === undefined ? null : (told.tablespace ?? []).map(({ oid }) => `${oid}`);
-  return [{ backup, tablespaces: detailed ?? noted ?? null }];
+  return [{ backup, tablespaces: detailed ?? noted ?? null, damagedFiles: told["error-list"] ?? [] }];
 }
 
 /** What a line of `backup --log-level-console=detail` says: the percentage that is copied, or the label. */

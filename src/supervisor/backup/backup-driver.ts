@@ -2,7 +2,7 @@
 
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
-import type { Backup, BackupProgress } from "../../cluster/backup/backup.ts";
+import type { Backup, BackupProgress, DamagedEntry } from "../../cluster/backup/backup.ts";
 import type { BackupType } from "../../cluster/backup/backup-tool.ts";
 import type { SealedState } from "../../cluster/backup/state-keys.ts";
 import type { ManagedSettings } from "../../cluster/managed-settings.ts";
@@ -15,10 +15,11 @@ export interface BackupDriver {
   /**
    * The complete backups, oldest first.
    *
-   * @param dataDirectory the member's, whose tablespaces a backup may lack.
+   * @param paths the member's, whose tablespaces a backup may lack.
+   * @param onDamaged hears of each that is left out because it cannot be told what it is.
    * @throws {Error} with the reason if the storage is missing or cannot be read.
    */
-  list(paths: StatePaths): Promise<readonly Backup[]>;
+  list(paths: StatePaths, onDamaged?: (entry: DamagedEntry) => void): Promise<readonly Backup[]>;
   /**
    * The storage may hang, so nothing synchronous touches it.
    *
@@ -34,6 +35,8 @@ export interface BackupJob {
   readonly member: string;
   readonly startedAtMs: number;
   readonly type: BackupType;
+  /** Backups on whose files a rehearsal has failed. */
+  readonly unsound?: readonly string[] | undefined;
   readonly operationId: string | undefined;
   /** It lies in the data directory while the tool runs. */
   readonly state?: SealedState | undefined;
@@ -47,6 +50,8 @@ export interface BackupJob {
   readonly onBegun: (name: string) => void;
   /** Also without a change: it shows that the tool is alive. */
   readonly onProgress: (progress: BackupProgress) => void;
+  /** A sentence for the result. */
+  readonly onRemark: (remark: string) => void;
   /** From now on the backup is given up before it fills the disk of this directory. */
   readonly keepRoomIn: (directory: string) => void;
   readonly clock: Clock;

@@ -6,7 +6,7 @@ import type { BackupDriver, BackupJob } from "./backup-driver.ts";
 import { whyNoRoom } from "./backup-room.ts";
 import { withStateFile } from "./state-file.ts";
 
-export type BackupOrder = Omit<BackupJob, "signal" | "onBegun" | "onProgress" | "keepRoomIn">;
+export type BackupOrder = Omit<BackupJob, "signal" | "onBegun" | "onProgress" | "onRemark" | "keepRoomIn">;
 
 const LOOK_MS = 200;
 /** Longer than a checkpoint or the copy of one file takes, and shorter than the leader waits for news. */
@@ -27,6 +27,7 @@ export class BackupRun {
   #progress: BackupProgress = { doneBytes: null, totalBytes: null };
   #end: { readonly problem: string | null } | null = null;
   #isBusy = true;
+  readonly remarks: string[] = [];
 
   /** @param ready the tool runs after this. */
   constructor(driver: BackupDriver, order: BackupOrder, ready: Promise<void>) {
@@ -114,6 +115,10 @@ export class BackupRun {
       onProgress: (progress) => {
         this.#progress = progress;
         this.#heardAtMs = clock.nowMs();
+      },
+      onRemark: (remark) => {
+        this.remarks.push(remark);
+        log.warn("supervisor.backup.remark", { remark });
       },
       keepRoomIn: (directory) => {
         this.#guarded = directory;

@@ -2,7 +2,7 @@
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
-import type { Backup, BackupReport } from "../../cluster/backup/backup.ts";
+import type { Backup, BackupReport, DamagedEntry } from "../../cluster/backup/backup.ts";
 import { type BackupTool, toolIn } from "../../cluster/backup/backup-tool.ts";
 import { endLeftProgram } from "../process/left-program.ts";
 import type { Programs } from "../programs.ts";
@@ -46,7 +46,7 @@ export function listBackups(tool: BackupTool, paths: StatePaths): Promise<readon
 export class Backups {
   readonly #options: BackupsOptions;
   #last: BackupRun | null = null;
-  #listing: Promise<Pick<BackupReport, "backups" | "running">> | null = null;
+  #listing: Promise<Pick<BackupReport, "backups" | "running" | "damaged">> | null = null;
   #recovered: Promise<void> = Promise.resolve();
   /** Operations: the request for one may come after its cancellation. */
   readonly #cancelled = new Set<string | undefined>();
@@ -72,15 +72,15 @@ export class Backups {
     this.#listing ??= this.#list(tool).finally(() => {
       this.#listing = null;
     });
-    const { backups, running } = await this.#listing;
-    return { ...this.progress(tool), backups, running: this.#running ?? running };
+    const { running, ...listed } = await this.#listing;
+    return { ...this.progress(tool), ...listed, running: this.#running ?? running };
   }
 
   /** A report without backups. The storage is not asked. */
   progress(tool: BackupTool): BackupReport {
     const directory = driverOf(tool).place;
-    const { name = "", operationId, end } = this.#last ?? {};
-    const complete = end?.problem === null ? ({ isComplete: true } as const) : {};
+    const { name = "", operationId, end, remarks = [] } = this.#last ?? {};
+    const complete = end?.problem === null ? ({ isComplete: true, remarks } as const) : {};
     return {
       directory,
       backups: [],
@@ -96,9 +96,11 @@ export class Backups {
   }
 
   /** A backup that ends meanwhile may be missing in the list, so it still counts as running. */
-  async #list(tool: BackupTool): Promise<Pick<BackupReport, "backups" | "running">> {
+  async #list(tool: BackupTool): Promise<Pick<BackupReport, "backups" | "running" | "damaged">> {
     const running = this.#running;
-    return { running, backups: await listBackups(tool, this.#options.paths) };
+    const damaged: DamagedEntry[] = [];
+    const backups = await driverOf(tool).list(this.#options.paths, (entry) => damaged.push(entry));
+    return { running, backups, ...(damaged.length === 0 ? {} : { damaged }) };
   }
 
   /** Gives up the running backup. */
@@ -141,6 +143,7 @@ export class Backups {
       startedAtMs,
       type: question.type ?? "full",
       operationId,
+      unsound: question.unsound,
       state: question.state,
       server,
       isSameServer: () => serverPid() === pid,

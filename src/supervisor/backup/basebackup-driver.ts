@@ -16,8 +16,8 @@ import { join } from "node:path";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
-import { ok } from "../../base/result.ts";
-import type { Backup } from "../../cluster/backup/backup.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import type { Backup, DamagedEntry } from "../../cluster/backup/backup.ts";
 import type { PgBasebackup } from "../../cluster/backup/backup-tool.ts";
 import { stateKeysAmong } from "../../cluster/backup/state-keys.ts";
 import { syncPath, writeDurably } from "../../disk/durable-file.ts";
@@ -39,7 +39,7 @@ export function basebackupDriver(tool: PgBasebackup): BackupDriver {
   const { directory } = tool;
   return {
     place: directory,
-    list: (paths) => listBackups(directory, paths),
+    list: (paths, onDamaged) => listBackups(directory, paths, onDamaged),
     make: (job) => make(tool, job),
   };
 }
@@ -89,7 +89,17 @@ async function make({ directory, walDirectory }: PgBasebackup, job: BackupJob): 
     });
     if (!made.ok) throw new Error(made.error);
     const bytes = await bytesIn(target);
-    const backup: Backup = { name, member, startedAtMs, ...made.value, bytes, endedAtMs: clock.wallMs() };
+    const systemIdentifier = await systemOf(target);
+    const system = systemIdentifier === null ? {} : { systemIdentifier };
+    const backup: Backup = {
+      name,
+      member,
+      startedAtMs,
+      ...made.value,
+      ...system,
+      bytes,
+      endedAtMs: clock.wallMs(),
+    };
     // First: a backup without it would never be listed.
     await writeFile(`${path}${DESCRIPTION}`, `${JSON.stringify(backup)}\n`, { mode: 0o600 });
     for (const each of [`${path}${DESCRIPTION}`, directory]) await syncPath(each);
@@ -131,19 +141,29 @@ async function removeUnfinished(path: string): Promise<void> {
 }
 
 /** The complete backups in a directory, oldest first. A file without its backup says nothing. */
-async function listBackups(directory: string, paths: StatePaths): Promise<readonly Backup[]> {
+async function listBackups(
+  directory: string,
+  paths: StatePaths,
+  onDamaged?: (entry: DamagedEntry) => void,
+): Promise<readonly Backup[]> {
   const names = new Set(await readdir(directory).catch((error: unknown) => unreadable(directory, error)));
   await requireMounted(paths.backupMountFile, directory);
   const described = [...names].filter(
     (name) => name.endsWith(DESCRIPTION) && names.has(name.slice(0, -DESCRIPTION.length)),
   );
-  const read: (Backup | null)[] = [];
+  const backups: Backup[] = [];
   // One by one: a storage that hangs keeps a thread for each, and this process has few.
-  for (const name of described) read.push(await readBackup(join(directory, name), paths.dataDirectory));
-  return read.filter((backup) => backup !== null).sort((one, other) => one.endedAtMs - other.endedAtMs);
+  for (const name of described.map((each) => each.slice(0, -DESCRIPTION.length))) {
+    const read = await readBackup(join(directory, name), paths.dataDirectory);
+    if (read.ok) backups.push(read.value);
+    // Other files may lie there, too.
+    else if (OWN_NAME.test(name)) onDamaged?.({ name, why: read.error });
+  }
+  return backups.sort((one, other) => one.endedAtMs - other.endedAtMs);
 }
 
-const DESCRIPTION = ".json";
+export const DESCRIPTION = ".json";
+const OWN_NAME = /^\d{4}-\d\d-\d\dT\d{6}Z-/;
 
 function unreadable(directory: string, error: unknown): never {
   throw new Error(`${directory} cannot be read, and may not be mounted: ${messageOf(error)}`);
@@ -159,26 +179,30 @@ async function namesIn(directory: string): Promise<readonly string[]> {
   }
 }
 
-/** Null: it is something else. */
-async function readBackup(file: string, ownData: string): Promise<Backup | null> {
+/** The error says why it is none. */
+async function readBackup(directory: string, ownData: string): Promise<Result<Backup, string>> {
+  const file = `${directory}${DESCRIPTION}`;
+  const unreadable = err(`${file} does not describe a backup`);
   try {
     const value = parseJson(await readFile(file, "utf8"));
-    if (!isBackup(value)) return null;
-    const directory = file.slice(0, -DESCRIPTION.length);
+    if (!isBackup(value)) return unreadable;
     const [end, systemIdentifier] = [await readBackupEnd(directory), await systemOf(directory)];
+    // Otherwise it would pass for another cluster's.
+    if (systemIdentifier !== null && (value.systemIdentifier ?? systemIdentifier) !== systemIdentifier)
+      return err(`its global/pg_control and ${file} name different system identifiers`);
     const [theirs, ours] = [
       await namesIn(join(directory, "pg_tblspc")),
       await namesIn(join(ownData, "pg_tblspc")),
     ];
-    return {
+    return ok({
       ...value,
       ...stateKeysAmong(await namesIn(directory)),
       ...(end === null ? {} : { end }),
       ...(systemIdentifier === null ? {} : { systemIdentifier }),
       ...(ours.every((oid) => theirs.includes(oid)) ? {} : { lacksTablespace: true }),
-    };
+    });
   } catch (error) {
-    if (error instanceof SyntaxError) return null;
+    if (error instanceof SyntaxError) return unreadable;
     throw error;
   }
 }
@@ -189,7 +213,6 @@ async function systemOf(dataDirectory: string): Promise<string | null> {
   return first?.length === 8 ? String(first.readBigUInt64LE()) : null;
 }
 
-/** Other files may lie there, too. */
 function isBackup(value: unknown): value is Backup {
   return (
     typeof value === "object" &&

@@ -1,8 +1,8 @@
 /** Backups in a repository of pgBackRest, which copies the primary. */
 import { basename } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
-import type { Backup } from "../../cluster/backup/backup.ts";
-import type { PgBackRest } from "../../cluster/backup/backup-tool.ts";
+import { type Backup, setsOf } from "../../cluster/backup/backup.ts";
+import type { BackupType, PgBackRest } from "../../cluster/backup/backup-tool.ts";
 import { stateFileName } from "../../cluster/backup/state-keys.ts";
 import {
   ANNOTATION,
@@ -27,6 +27,7 @@ import { requireWritable } from "./backup-room.ts";
 /** Longer than pgBackRest waits for a storage that does not answer, so that its own reason is heard. */
 const INFO_MS_MAX = 150_000;
 const SECOND_MS = 1_000;
+const FILES_TOLD_MAX = 3;
 
 export function pgbackrestDriver(tool: PgBackRest): BackupDriver {
   const repository = tool.repository === null ? "" : ` in repository ${tool.repository}`;
@@ -100,10 +101,12 @@ function connectionOf({ paths, server }: BackupJob): readonly string[] {
   ];
 }
 
-/** @returns the number of the repository. @throws {Error} unless it has the stanza. */
-async function requireStanza(tool: PgBackRest, job: BackupJob): Promise<number> {
+/** @returns the number of the repository, and its backups. @throws {Error} unless it has the stanza. */
+async function requireStanza(tool: PgBackRest, job: BackupJob) {
   try {
-    return repositoryIn(tool, await infoOutput(tool, job.paths.dataDirectory, [], job.signal)).key;
+    const output = await infoOutput(tool, job.paths.dataDirectory, [], job.signal);
+    const backups = backupsInInfo(tool, output).map(({ backup }) => backup);
+    return { repository: repositoryIn(tool, output).key, backups };
   } catch (error) {
     if (!(error instanceof StanzaMissing)) throw error;
     // Not done for the operator: under a mount point that is empty, it would begin a second repository on the wrong disk.
@@ -129,6 +132,10 @@ function backupCommand(tool: PgBackRest, job: BackupJob): readonly string[] {
     // Its own retention knows no delayed standby, and no restore that runs.
     "--no-expire-auto",
     "--start-fast",
+    // Whatever the host's file says: a backup is complete only with its WAL, and pages are checked if they have checksums.
+    "--online",
+    "--archive-check",
+    "--reset-checksum-page",
     // It would keep files of a broken backup by their sizes and times, also if another member has made that.
     "--no-resume",
     ...logOptions("detail"),
@@ -138,14 +145,15 @@ function backupCommand(tool: PgBackRest, job: BackupJob): readonly string[] {
 
 async function make(named: PgBackRest, job: BackupJob): Promise<string> {
   const { paths, clock, log } = job;
-  const repository = await requireStanza(named, job);
+  const { repository, backups } = await requireStanza(named, job);
+  const type = soundType(job, backups);
   const tool = { ...named, repository };
   job.onBegun(job.name);
   const fromMs = clock.wallMs();
   const said: { label?: string; percent?: number; startMs?: number; directory?: string } = {};
   let uncopied = job.state === undefined ? null : stateFileName(job.state.keyIds);
   const ran = await runProgram({
-    command: backupCommand(tool, job),
+    command: backupCommand(tool, { ...job, type }),
     directory: paths.stateDirectory,
     environment: serverEnvironment(process.env, paths.dataDirectory),
     signal: job.signal,
@@ -181,9 +189,29 @@ async function make(named: PgBackRest, job: BackupJob): Promise<string> {
     throw new Error(ran.ok ? "pgBackRest has ended well, but does not list the backup" : ran.error.message);
   if (!ran.ok && !ran.error.wasCancelled)
     throw new Error(`${made.name} is complete, but after it ${ran.error.message}`);
+  if (made.hasDamagedPages === true) job.onRemark(await describeDamage(tool, job, made.name));
   // Whoever learns that the backup is complete can restore to that moment.
   await clock.sleep(Math.min(SECOND_MS, Math.max(0, made.endedAtMs - clock.wallMs())));
   return made.name;
+}
+
+/** pgBackRest builds on its newest set, and would take over a damaged file of it. */
+function soundType({ type, unsound = [], onRemark }: BackupJob, backups: readonly Backup[]): BackupType {
+  const failed = setsOf(backups)
+    .at(-1)
+    ?.find(({ name }) => unsound.includes(name));
+  if (type === "full" || failed === undefined) return type;
+  onRemark(`It is a full one, because a rehearsal has failed on the files of ${failed.name}`);
+  return "full";
+}
+
+async function describeDamage(tool: PgBackRest, { paths }: BackupJob, label: string): Promise<string> {
+  const files = await info(tool, paths.dataDirectory, `--set=${label}`).then(
+    ([detailed]) => detailed?.damagedFiles ?? [],
+    (error: unknown) => [`files that it does not name (${messageOf(error)})`],
+  );
+  const more = files.length > FILES_TOLD_MAX ? ` and ${files.length - FILES_TOLD_MAX} more` : "";
+  return `But pgBackRest has found pages with wrong checksums in ${files.slice(0, FILES_TOLD_MAX).join(", ")}${more}: the primary's data is damaged, and so is this backup`;
 }
 
 /**

@@ -1,12 +1,14 @@
 /** Brings a base backup to the place where it is recovered, beside the member's data. */
 import { chmodSync, existsSync, lstatSync, readdirSync } from "node:fs";
-import { rm, stat, statfs } from "node:fs/promises";
-import { dirname, join } from "node:path";
+import { exists, rm, stat, statfs } from "node:fs/promises";
+import { dirname, join, resolve } from "node:path";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { RestoreRequest } from "../../cluster/backup/restore.ts";
+import { hasOwnManifest } from "../../postgres/backup/backup-manifest.ts";
 import { TABLESPACES } from "../../postgres/backup/backup-tablespaces.ts";
 import { withPath } from "../../postgres/backup/shell-path.ts";
+import { verifyFiles } from "../../postgres/backup/verify-files.ts";
 import { readControlData } from "../../postgres/control-data.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
 import { makeDataDirectory } from "../../postgres/data-files.ts";
@@ -18,6 +20,7 @@ import type { Programs } from "../programs.ts";
 import { bytesIn } from "../replication/clone-room.ts";
 import { RequestRefused } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
+import { DESCRIPTION } from "./basebackup-driver.ts";
 import { type BackupTablespace, makePlaces, removePlaces, tablespacesIn } from "./restore-tablespaces.ts";
 
 export interface CopyOptions {
@@ -160,6 +163,28 @@ export async function copyBackup(options: CopyOptions, source: Source, signal: A
   );
   for (const emptied of [join(restoreDirectory, TABLESPACES), broughtTablespaces(paths)])
     await rm(emptied, { recursive: true, force: true });
+}
+
+/** Before the recovery. A copy without a manifest passes, as pgBackRest's does, which is verified on its way. @throws {Error} if data is damaged. */
+export async function verifyCopy(
+  { paths, installation: { binDirectory }, log }: CopyOptions,
+  { kind, value }: Source,
+  signal: AbortSignal,
+): Promise<void> {
+  const copy = paths.restoreDirectory;
+  if (!existsSync(join(copy, "backup_manifest"))) return;
+  // The manifest of guacamole's own backup counts also if it, or the label, is damaged.
+  const isOwn = kind === "directory" && (await exists(`${resolve(value)}${DESCRIPTION}`));
+  if (!isOwn && !(await hasOwnManifest(copy))) return;
+  if (!existsSync(join(binDirectory, "pg_verifybackup")))
+    return log.warn("supervisor.restore.not-verified", { why: "pg_verifybackup is not installed" });
+  // Recovery checks the WAL, which may also come from the archive.
+  const options = ["--quiet", "--no-parse-wal"];
+  const damage = await verifyFiles({ binDirectory, copy, options, isDataOnly: true, signal });
+  if (damage !== null)
+    throw new Error(
+      `the backup is not as it was made: ${damage}. Name another backup, or add --skip-verify to take this one with its damage`,
+    );
 }
 
 /** Removes a copy that was not put in place. Nothing that the member's data has goes with it. */

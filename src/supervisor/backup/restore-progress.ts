@@ -22,6 +22,7 @@ export class RestoreProgress {
   /** The backup's directory. Null: a command brings it. */
   readonly #source: string | null;
   #totalBytes: number | null = null;
+  #isCopied = false;
   #copied = "starting the copy";
   #measuredAtMs = Number.NEGATIVE_INFINITY;
   #last = { text: "", sinceMs: 0 };
@@ -37,9 +38,15 @@ export class RestoreProgress {
     return this.#clock.nowMs() - this.#last.sinceMs;
   }
 
+  /** What follows the copy shows no progress. */
+  noteCopied(): void {
+    this.#isCopied = true;
+  }
+
   /** A clause. Null: nothing runs. */
   async describe(phase: RestoreReport["phase"]): Promise<string | null> {
     if (phase !== "copying" && phase !== "recovering") return null;
+    if (phase === "copying" && this.#isCopied) return "all is copied; checking the copy";
     const text = phase === "copying" ? this.#ofCopy() : await this.#ofRecovery();
     const nowMs = this.#clock.nowMs();
     if (text !== this.#last.text) this.#last = { text, sinceMs: nowMs };

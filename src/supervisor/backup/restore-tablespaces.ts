@@ -109,7 +109,7 @@ function chooseHome(oid: string, recorded: string | undefined, present: string |
   throw new Error(
     homes.length > 0
       ? `tablespace ${oid} of the backup belongs in ${homes[0]}. Make that directory on each host, for PostgreSQL's system user`
-      : `neither the backup nor the present data says where tablespace ${oid} belongs. Add the line '${oid} /its/directory' to the file ${TABLESPACE_MAP} of the backup`,
+      : `neither the backup nor the present data says where tablespace ${oid} belongs. Add the line '${oid} /its/directory' to the file ${TABLESPACE_MAP} of the backup, or have --command add it to %p/${TABLESPACE_MAP}`,
   );
 }
 

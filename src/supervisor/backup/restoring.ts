@@ -36,7 +36,7 @@ import { removeData } from "../replication/clone-room.ts";
 import { RequestRefused } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { LoneRestore } from "./lone-restore.ts";
-import { CommandFailed, copyBackup, removeCopy, requireFit } from "./restore-copy.ts";
+import { CommandFailed, copyBackup, removeCopy, requireFit, verifyCopy } from "./restore-copy.ts";
 import { RestoreProgress } from "./restore-progress.ts";
 import { type HowToRecover, recoverCopy } from "./restore-recovery.ts";
 import { removeDroppedTablespaces } from "./restore-tablespaces.ts";
@@ -312,6 +312,8 @@ export class Restoring {
     this.#begun(kept, async (signal) => {
       this.#options.log.info("supervisor.restore.started", { target: `${target.kind} ${target.value}` });
       await copyBackup(this.#options, request.source, signal);
+      this.#progress?.noteCopied();
+      if (request.skipsVerify !== true) await verifyCopy(this.#options, request.source, signal);
       if (lone === null || backup === undefined) return this.#recover(kept, request, signal);
       const { reached, missing, ...found } = await lone.recover(signal, () =>
         this.#keep({ ...kept, phase: "recovering" }),

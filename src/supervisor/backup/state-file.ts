@@ -1,4 +1,7 @@
-/** The encrypted cluster state lies in the data directory while a backup runs. So every tool copies, checks and removes it with the backup. */
+/**
+ * The encrypted cluster state and the homes of the tablespaces lie in the data directory while a backup runs. So every tool copies, checks and
+ * removes them with the backup.
+ */
 
 import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
 import { readdir, readFile, writeFile } from "node:fs/promises";
@@ -16,11 +19,9 @@ export async function withStateFile<T>(
 ): Promise<T> {
   removeStateFiles(dataDirectory);
   try {
-    if (state !== undefined) {
-      const homes = [...locationsOf(dataDirectory)].map(([oid, location]) => homeLine(oid, location));
-      if (homes.length > 0) await place(join(dataDirectory, NOTED_HOMES), homes.join(""));
-      await place(join(dataDirectory, stateFileName(state.keyIds)), state.text);
-    }
+    const homes = [...locationsOf(dataDirectory)].map(([oid, location]) => homeLine(oid, location));
+    if (homes.length > 0) await place(join(dataDirectory, NOTED_HOMES), homes.join(""));
+    if (state !== undefined) await place(join(dataDirectory, stateFileName(state.keyIds)), state.text);
     return await backUp();
   } finally {
     removeStateFiles(dataDirectory);

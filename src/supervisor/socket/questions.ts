@@ -100,6 +100,7 @@ const QUESTIONS = {
     state: optional(sealedState),
     member: text,
     type: optional(backupType),
+    unsound: optional(texts),
     operationId: optional(text),
   },
   /** With `onlyProgress` the storage is not asked, and no backup is listed. */
@@ -127,6 +128,7 @@ const QUESTIONS = {
       replacedAtMs: optional(whole),
       operationId: optional(text),
       acceptsShorter: flag,
+      skipsVerify: flag,
       loneBackup: optional(text),
     }),
   },

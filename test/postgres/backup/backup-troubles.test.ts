@@ -30,7 +30,14 @@ for (const kind of ["pg_basebackup", "pgbackrest"] as const) {
       if (isOwn) return { kind, directory, walDirectory: null };
       const global = [`repo2-path=${directory}`, `lock-path=${place("locks")}`, "log-level-file=off"];
       // Options that must not get in the way.
-      const hostile = ["log-level-console=info", "log-level-stderr=off", "link-all=y", "delta=y"];
+      const hostile = [
+        "log-level-console=info",
+        "log-level-stderr=off",
+        "link-all=y",
+        "delta=y",
+        "archive-check=n",
+        "checksum-page=n",
+      ];
       const lines = ["[global]", ...global, ...hostile, "compress-type=none", "archive-timeout=8", ""];
       for (const file of [configFile(), place("plain.conf")]) writeFileSync(file, lines.join("\n"));
       return { kind, program: "pgbackrest", stanza: "s", configFile: configFile(), repository: null };

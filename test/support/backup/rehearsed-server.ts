@@ -4,8 +4,8 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
-import { restoreSourceOf } from "../../../src/cluster/backup/backup.ts";
-import type { BackupTool } from "../../../src/cluster/backup/backup-tool.ts";
+import { type BackupReport, restoreSourceOf } from "../../../src/cluster/backup/backup.ts";
+import type { BackupTool, BackupType } from "../../../src/cluster/backup/backup-tool.ts";
 import type { RehearsalReport, RehearsalRequest } from "../../../src/cluster/backup/rehearsal.ts";
 import type { Installation } from "../../../src/postgres/versions.ts";
 import type { RehearsalPlace } from "../../../src/supervisor/backup/rehearsing.ts";
@@ -81,14 +81,21 @@ export class RehearsedServer {
     return said.at(-1) ?? "";
   }
 
-  async backUp(): Promise<void> {
-    const tool = this.#tool;
-    await this.server.backups({ kind: "make-backup", tool, member: "m1" });
-    const { problem } = await until("the backup has ended", async () => {
-      const report = await this.server.backups({ kind: "list-backups", tool });
+  list(): Promise<BackupReport> {
+    return this.server.backups({ kind: "list-backups", tool: this.#tool });
+  }
+
+  async tryBackup(how: { type?: BackupType; unsound?: readonly string[] } = {}): Promise<BackupReport> {
+    const operationId = crypto.randomUUID();
+    await this.server.backups({ kind: "make-backup", tool: this.#tool, member: "m1", operationId, ...how });
+    return until("the backup has ended", async () => {
+      const report = await this.list();
       return report.running === null ? report : null;
     });
-    expect(problem).toBeNull();
+  }
+
+  async backUp(): Promise<void> {
+    expect((await this.tryBackup()).problem).toBeNull();
   }
 
   /** @returns the name of the WAL file that has the statement. */

@@ -1,0 +1,18 @@
+/** Warns while the newest backup has pages that were damaged on the primary already. */
+import type { ClusterSnapshot } from "../http/cluster-snapshot.ts";
+import type { Warning } from "../status/warning.ts";
+import { checksOf } from "./describe-restorable.ts";
+
+export function describeDamagedPages(snapshot: ClusterSnapshot): Warning[] {
+  const [newest] = checksOf(snapshot).sort((a, b) => (b.newestBackupAtMs ?? 0) - (a.newestBackupAtMs ?? 0));
+  const name = newest?.withDamagedPages;
+  if (name === undefined) return [];
+  return [
+    {
+      code: "backup-pages-damaged",
+      reporters: [],
+      text: `pgBackRest has found pages with wrong checksums in the primary's data. The newest backup, ${name}, has them too.`,
+      hint: `'pgbackrest info --stanza=STANZA --set=${name}' names the files. Repair them, or switch over to a sound standby and run 'guacamole member reinit' for the damaged member. Then run 'guacamole backup create'.`,
+    },
+  ];
+}

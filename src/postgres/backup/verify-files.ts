@@ -1,0 +1,48 @@
+/** Compares the files of a copy with the manifest of `pg_basebackup`, before recovery changes them. */
+import { join } from "node:path";
+import { type ProgramRun, runProgram } from "../program.ts";
+
+export interface Verification extends Pick<ProgramRun, "signal" | "isBackground" | "onErrorLine"> {
+  readonly binDirectory: string;
+  readonly copy: string;
+  /** For `pg_verifybackup`. */
+  readonly options: readonly string[];
+  /** Added files do not count, nor do configuration, logs and whatever else an operator may edit. */
+  readonly isDataOnly?: true;
+}
+
+const TOLD_MAX = 3;
+const DATA =
+  /^(?:base|global|pg_(?:tblspc|xact|multixact|commit_ts|twophase)|backup_label|backup_manifest)(?:\/|$)/;
+
+/** @returns the first differences, as a clause. Null: there is none. @throws {Error} if the program has not got to a verdict. */
+export async function verifyFiles(verification: Verification): Promise<string | null> {
+  const { binDirectory, copy, options, isDataOnly, onErrorLine, ...run } = verification;
+  const found = new Set<string>();
+  let hasPassedOver = false;
+  const done = await runProgram({
+    ...run,
+    // It hands the path to a shell, so that is none with a name in it.
+    command: [join(binDirectory, "pg_verifybackup"), ...options, "."],
+    directory: copy,
+    onErrorLine(line) {
+      onErrorLine?.(line);
+      const words = /pg_\w+: (?:error|fatal): (.*)$/.exec(line)?.[1];
+      if (words === undefined) return;
+      if (isDataOnly === true && !isAboutData(words)) hasPassedOver = true;
+      else if (found.size <= TOLD_MAX) found.add(words);
+    },
+  });
+  if (done.ok) return null;
+  if (done.error.wasCancelled) throw new Error(done.error.message);
+  if (found.size > 0)
+    return `${[...found].slice(0, TOLD_MAX).join("; ")}${found.size > TOLD_MAX ? "; and more" : ""}`;
+  if (hasPassedOver && done.error.message.includes("ended with exit code 1:")) return null;
+  throw new Error(done.error.message);
+}
+
+/** An error that names no file is about the manifest. */
+function isAboutData(words: string): boolean {
+  const file = /"(?:\.\/)?([^"]*)"/.exec(words)?.[1];
+  return file === undefined || (DATA.test(file) && !words.endsWith("but not in the manifest"));
+}
