@@ -2,7 +2,8 @@
 import { join } from "node:path";
 import { type ProgramRun, runProgram } from "../program.ts";
 
-export interface Verification extends Pick<ProgramRun, "signal" | "isBackground" | "onErrorLine"> {
+export interface Verification
+  extends Pick<ProgramRun, "signal" | "isBackground" | "onStarted" | "onErrorLine"> {
   readonly binDirectory: string;
   readonly copy: string;
   /** For `pg_verifybackup`. */

@@ -13,6 +13,7 @@ import { type BackupToClone, FROM_BACKUP } from "../../cluster/replication/backu
 import { renameDurably, writeDurably } from "../../disk/durable-file.ts";
 import { locationsOf } from "../../postgres/backup/backup-tablespaces.ts";
 import { cutLinks } from "../../postgres/backup/cut-links.ts";
+import { verifyFiles } from "../../postgres/backup/verify-files.ts";
 import type { ReplicationConnection } from "../../postgres/conninfo.ts";
 import { readControlData } from "../../postgres/control-data.ts";
 import { markDataDirectory } from "../../postgres/data-directory.ts";
@@ -247,9 +248,10 @@ async function verify(copy: string, run: BackupCopyRun): Promise<void> {
   const tellsProgress = programs.major >= 16;
   const pids: number[] = [];
   onProgress("verifying", null);
-  const program = join(programs.binDirectory, "pg_verifybackup");
-  const verifying = runProgram({
-    command: [program, "--no-parse-wal", "--exit-on-error", tellsProgress ? "--progress" : "--quiet", copy],
+  const verifying = verifyFiles({
+    binDirectory: programs.binDirectory,
+    copy,
+    options: ["--no-parse-wal", "--exit-on-error", tellsProgress ? "--progress" : "--quiet"],
     signal,
     onStarted: (pid) => pids.push(pid),
     onErrorLine: (line) => {
@@ -258,11 +260,8 @@ async function verify(copy: string, run: BackupCopyRun): Promise<void> {
     },
   });
   const read = () => pids.map(bytesReadBy);
-  const verified = await (tellsProgress ? verifying : measuring(run, "verifying", read, verifying));
-  if (!verified.ok) {
-    const { stderr, message } = verified.error;
-    throw new Error(`its verification failed: ${/error: (.*)/.exec(stderr)?.[1] ?? message}`);
-  }
+  const damage = await (tellsProgress ? verifying : measuring(run, "verifying", read, verifying));
+  if (damage !== null) throw new Error(`its verification failed: ${damage}`);
   rmSync(join(copy, "backup_manifest"));
 }
 
