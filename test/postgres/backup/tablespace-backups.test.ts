@@ -168,7 +168,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
     });
 
     test("tablespace_map names a home that nobody knows, and PostgreSQL does not see it", async () => {
-      const unrecorded = "rm %p/guacamole-tablespaces/homes";
+      const unrecorded = "rm %p/guacamole-tablespaces/homes %p/guacamole-state.homes";
       expect((await recover(byCommand(unrecorded))).problem).toContain(
         `where tablespace ${oids.gone} belongs`,
       );
