@@ -13,6 +13,7 @@ import { readTail } from "../../disk/read-part.ts";
 import { type ProgramFailure, type ProgramOutput, type ProgramRun, runProgram } from "../program.ts";
 import { FaultFound, hostTroubleIn, isDamage } from "./fault-found.ts";
 import { isReady, type SealedServer, startSealed } from "./recover-backup.ts";
+import { verifyFiles } from "./verify-files.ts";
 
 /** A copy, and whom its checks tell how far they are. */
 export interface CheckedCopy extends SealedServer {
@@ -91,14 +92,19 @@ function someOf(all: readonly string[]): string {
 /** Before the recovery, against the manifest of `pg_basebackup`. */
 export async function checkFiles(copy: CheckedCopy): Promise<Finding> {
   if (lacks(copy, "pg_verifybackup")) return { skipped: "files (pg_verifybackup is not installed)" };
-  // It hands the path to a shell, so that is none with a name in it.
-  const done = await run(copy, ["pg_verifybackup", "--quiet", "."]);
-  if (done.ok) return { passed: "files by pg_verifybackup" };
-  const errors = [...done.error.stderr.matchAll(/^pg_\w+: error: (.*)$/gm)].map(([, words = ""]) => words);
-  if (errors.length === 0 || hostTroubleIn(done.error.message) !== null) throw new Error(done.error.message);
+  const { binDirectory, dataDirectory, signal } = copy;
+  const damage = await verifyFiles({
+    binDirectory,
+    copy: dataDirectory,
+    options: ["--quiet"],
+    signal,
+    isBackground: true,
+  });
+  if (damage === null) return { passed: "files by pg_verifybackup" };
+  if (hostTroubleIn(damage) !== null) throw new Error(`pg_verifybackup failed: ${damage}`);
   throw new FaultFound(
     "files",
-    `the backup is not as it was made: ${someOf(errors)}. Check its storage, and make a new one with 'guacamole backup create'`,
+    `the backup is not as it was made: ${damage}. Check its storage, and make a new one with 'guacamole backup create'`,
   );
 }
 
