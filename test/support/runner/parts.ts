@@ -168,7 +168,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   ),
   backups: lives(
     ...["week-of-backups", "unscheduled-backups", "retention", "backup-types"],
-    ...["unsound-backups", "damaged-backups"],
+    ...["unsound-backups", "damage-reports"],
     ...["rehearsals", "rehearsal-safety", "rehearsal-damage", "damaged-backup"],
     ...[
       "lost-cluster",
