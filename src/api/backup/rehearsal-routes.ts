@@ -125,7 +125,12 @@ export async function planRehearsal(
         const rehearsal = {
           ...(await makeRestorePoint(ports)),
           operationId,
-          backup: { name: backup.name, bytes: backup.bytes, startWal: backup.startWal },
+          backup: {
+            name: backup.name,
+            bytes: backup.bytes,
+            startWal: backup.startWal,
+            endedAtMs: backup.endedAtMs,
+          },
           source,
           restoreCommand,
           checks: state.spec.backups?.rehearsal?.checks ?? [],

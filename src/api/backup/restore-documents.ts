@@ -29,7 +29,9 @@ export const RestoreRequestSchema = t.Object(
       }),
     ),
     skipVerify: t.Optional(
-      t.Literal(true, { description: "Also if files differ from the manifest of `pg_basebackup`" }),
+      t.Literal(true, {
+        description: "Also if files differ from the manifest of `pg_basebackup`, or a rehearsal has failed",
+      }),
     ),
     from: t.Optional(line("A base backup that `pg_basebackup` made: its directory on the member's host")),
     command: t.Optional(line("A command that brings a base backup to the directory %p")),

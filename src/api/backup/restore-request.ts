@@ -147,7 +147,7 @@ export function requireNoPrimary({ state }: ClusterSnapshot, member: Member): Me
 /** Hosts may each have storage of their own, so the backup also decides the member. */
 async function sourceOf(
   ports: ApiPorts,
-  { from, command }: Body,
+  { from, command, skipVerify }: Body,
   standbys: readonly [Member, ...Member[]],
   { aim, expected }: { readonly aim: Aim; readonly expected: RestoreExpectation },
 ): Promise<{ readonly member: Member; readonly source: RestoreRequest["source"] }> {
@@ -166,7 +166,15 @@ async function sourceOf(
     .sort((one, other) => one.endedAtMs - other.endedAtMs);
   const fromWal = statusOf(snapshot, standbys[0].id)?.archive?.fromWal ?? null;
   const among = (backups: readonly Backup[]) => chooseBackup(backups, aim, expected.history, fromWal);
-  const name = (among(unaffectedBy(snapshot.state, all, ["files"])) ?? among(all))?.name;
+  const sound = among(unaffectedBy(snapshot.state, all, ["files", "contents"]));
+  const name = (sound ?? among(all))?.name;
+  if (sound === null && name !== undefined && skipVerify !== true)
+    throw new ApiProblem({
+      status: 409,
+      code: "backup-unknown",
+      detail: `A failed rehearsal affects each backup that fits the target; the newest is ${name}. Nothing was changed.`,
+      hint: "'guacamole status' and 'guacamole backup list' say more. --skip-verify takes it all the same: check the data afterwards.",
+    });
   const seen = told.find(({ report }) => report?.backups.some((each) => each.name === name));
   const backup = seen?.report?.backups.find((each) => each.name === name);
   if (seen?.report != null && backup !== undefined)

@@ -19,9 +19,9 @@ export function tryRetention(client: Client, query: NonNullable<BackupPolicy["re
   return client.get("/v1/backups/expiry", { query, deadlineMs: DEADLINE_MS });
 }
 
-/** Those that go now, or as soon as nothing holds them back. */
-export function goingBackups({ backups }: ExpiryDocument): ExpiryDocument["backups"] {
-  return backups.filter(({ stays }) => stays === null || [...AWAITED, "standby"].includes(stays.reason));
+/** Those that go as soon as nothing holds them back. */
+export function heldBackups({ backups }: ExpiryDocument): ExpiryDocument["backups"] {
+  return backups.filter(({ stays }) => [...AWAITED, "standby"].includes(stays?.reason));
 }
 
 /** `guacamole backup expire` */

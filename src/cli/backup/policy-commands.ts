@@ -9,7 +9,7 @@ import { withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { numberFromOne } from "../client/typed-values.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
-import { goingBackups, renderExpiry, tryRetention } from "./expire-command.ts";
+import { heldBackups, renderExpiry, tryRetention } from "./expire-command.ts";
 import { renderJob } from "./render-jobs.ts";
 
 /** Takes a setting out. */
@@ -90,11 +90,13 @@ export function setPolicyCommand(ports: CliPorts) {
 /** A sentence after a space. Empty: no backup goes. */
 function describeLoss(expiry: ExpiryDocument): string {
   if (!expiry.isComplete) return " Not every host lists its backups, so it is not known which are removed.";
-  const going = goingBackups(expiry);
-  const [count, last] = [`${going.length} of ${expiry.backups.length}`, going.at(-1)];
-  return last === undefined
-    ? ""
-    : ` This REMOVES ${count} backups with their WAL, up to that of ${last.endedAt}.`;
+  const [going, held] = [expiry.backups.filter(({ stays }) => stays === null), heldBackups(expiry)];
+  const some = (list: typeof going) =>
+    `${list.length} of ${expiry.backups.length} backups with their WAL, up to that of ${list.at(-1)?.endedAt}`;
+  const now = going.length === 0 ? "" : ` This REMOVES ${some(going)}.`;
+  return held.length === 0
+    ? now
+    : `${now} Later it removes ${some(held)}. They stay while ${held[0]?.stays?.why}.`;
 }
 
 function renderTrial({

@@ -44,7 +44,7 @@ function beginCommand(ports: CliPorts) {
       "follow this timeline (default: the cluster's at the target time, or else the present one)",
       parseTimeline,
     )
-    .option("--skip-verify", "take a backup of pg_basebackup even if its files are damaged")
+    .option("--skip-verify", "take a backup even if it is damaged, or a rehearsal has failed")
     .option("--accept-shorter", "go on if the WAL ends before the target, or its end is not known")
     .option(
       "--from <directory>",

@@ -1,12 +1,41 @@
 /** What rehearsals have found wrong, and which backups that affects (`roadmap/0022-backups.md`). Pure. */
 import type { ClusterState } from "../state.ts";
 import { type Backup, setsOf } from "./backup.ts";
-import type { Fault, FaultKind } from "./job-records.ts";
+import type { Fault, FaultKind, JobRecord, Rehearsed } from "./job-records.ts";
 
 type Records = Pick<ClusterState, "jobs">;
 
+/** Their backups expire, and nobody takes them off the list then. */
+const FAULTS_MAX = 100;
+
+/** No rehearsal of a newer backup has succeeded. */
+export function isOpen({ passedAtMs }: Fault): boolean {
+  return passedAtMs === undefined;
+}
+
+/** The record of rehearsals after one more. */
+export function withRehearsed(
+  { faults: before = [], ...record }: JobRecord,
+  { fault: kind, ...about }: Rehearsed,
+  run: Pick<Fault, "operationId" | "atMs">,
+): JobRecord {
+  const passedAtMs = Math.max(record.passedAtMs ?? 0, kind === undefined ? about.backupAtMs : 0);
+  const faults = [
+    ...before.filter((each) => each.backup !== about.backup || (kind !== undefined && kind !== each.kind)),
+    ...(kind === undefined ? [] : [{ ...about, kind, ...run }]),
+  ].map((each: Fault) => (isOpen(each) && each.backupAtMs < passedAtMs ? { ...each, passedAtMs } : each));
+  // It says since when the cluster's own data may be damaged.
+  const first = faults.find((each) => isOpen(each) && each.kind === "contents");
+  return {
+    ...record,
+    ...(passedAtMs === 0 ? {} : { passedAtMs }),
+    faults: faults.filter((each, at) => each === first || at >= faults.length - FAULTS_MAX),
+  };
+}
+
 /**
- * The backups that a fault of these kinds affects. A damaged file may be in any backup of its set, and older backups need the same WAL.
+ * The backups that a fault of these kinds affects. A damaged file may be in any backup of its set, older backups need the same WAL, and
+ * later ones copy what is wrong in the cluster's own data.
  *
  * @param backups oldest first.
  */
@@ -16,13 +45,12 @@ export function affectedBy(
   kinds: readonly FaultKind[],
 ): ReadonlyMap<string, Fault> {
   const affected = new Map<string, Fault>();
-  for (const fault of jobs?.rehearsal?.faults ?? []) {
-    const at = backups.findIndex(({ name }) => name === fault.backup);
-    if (at < 0 || !kinds.includes(fault.kind)) continue;
+  for (const fault of jobs?.rehearsal?.faults?.filter(({ kind }) => kinds.includes(kind)) ?? []) {
+    const { backup, backupAtMs, passedAtMs = Infinity } = fault;
     const same = {
-      files: setsOf(backups).find((set) => set.some(({ name }) => name === fault.backup)) ?? [],
-      wal: backups.slice(0, at + 1),
-      contents: backups.slice(at, at + 1),
+      files: setsOf(backups).find((set) => set.some(({ name }) => name === backup)) ?? [],
+      wal: backups.filter(({ endedAtMs }) => endedAtMs <= backupAtMs),
+      contents: backups.filter(({ endedAtMs }) => backupAtMs <= endedAtMs && endedAtMs < passedAtMs),
     }[fault.kind];
     for (const { name } of same) affected.set(name, fault);
   }
@@ -39,9 +67,7 @@ export function unaffectedBy(
   return backups.filter(({ name }) => !affected.has(name));
 }
 
-/** The newest fault, if no rehearsal has succeeded since. */
-export function openFault({ jobs }: Records): Fault | undefined {
-  const { faults, failed, succeeded } = jobs?.rehearsal ?? {};
-  const fault = faults?.at(-1);
-  return failed !== undefined && (fault?.atMs ?? -1) >= (succeeded?.endedAtMs ?? 0) ? fault : undefined;
+/** Oldest first. */
+export function openFaults({ jobs }: Records): readonly Fault[] {
+  return jobs?.rehearsal?.faults?.filter(isOpen) ?? [];
 }

@@ -27,6 +27,8 @@ export interface JobRecord {
   readonly outdatedBut?: readonly string[];
   /** Of rehearsals, oldest first. */
   readonly faults?: readonly Fault[];
+  /** The end of the newest backup that has passed a rehearsal. */
+  readonly passedAtMs?: number;
 }
 
 /** Why a run is due. `first`: there is no backup. `gap`, `tablespace`, `rehearsal`: the newest backup cannot be recovered to the present. */
@@ -43,7 +45,7 @@ export interface DueRun {
   readonly type?: BackupType;
   /** From 1. */
   readonly attempt: number;
-  /** The WAL file that the archive lacks. */
+  /** The WAL file that the archive lacks. It and the next two go on from turn to turn, so that each is acted on once. */
   readonly gap?: string;
   /** Of the tablespaces for which it is due, as in `CheckStatus`. */
   readonly tablespaceMark?: string;
@@ -74,15 +76,18 @@ export type FaultKind = (typeof FAULT_KINDS)[number];
 /** What a rehearsal says of its backup. Without a fault it has succeeded. */
 export interface Rehearsed {
   readonly backup: string;
+  /** When that ended. */
+  readonly backupAtMs: number;
   readonly fault?: FaultKind;
 }
 
 /** It stands until a rehearsal of that backup succeeds. */
-export interface Fault {
-  readonly backup: string;
+export interface Fault extends Omit<Rehearsed, "fault"> {
   readonly kind: FaultKind;
   readonly operationId: string;
   readonly atMs: number;
+  /** The end of the first newer backup that has passed. Absent: none has, and the fault is open. */
+  readonly passedAtMs?: number;
 }
 
 const FIRST_RETRY_MS = 10_000;

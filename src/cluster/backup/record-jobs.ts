@@ -4,10 +4,8 @@ import type { Applied } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { type ClusterState, memberName, type Operation } from "../state.ts";
 import { schedulesOf } from "./backups-spec.ts";
+import { isOpen, withRehearsed } from "./faults.ts";
 import { JOBS, type Job, type JobRecord } from "./job-records.ts";
-
-/** Their backups expire, and nobody takes them off the list then. */
-const FAULTS_MAX = 100;
 
 /** The state with a change to one job's record. */
 export function withJobRecord(state: ClusterState, job: Job, record: JobRecord): ClusterState {
@@ -21,7 +19,7 @@ export function withJobsRecorded(before: ClusterState | null, command: Command, 
   const recorded = JOBS.reduce((at, job) => {
     const present = at.jobs?.[job] ?? {};
     const ended = endedBetween(before, state, job).reduce(
-      (record, each) => withFault(withResult(state, record, each), each, command),
+      (record, each) => withResult(state, withFinding(record, each, command), each),
       present,
     );
     const scheduled = withSince(ended, before, state, job, command.atMs);
@@ -52,6 +50,8 @@ function withResult(state: ClusterState, record: JobRecord, operation: Operation
     return {
       ...rest,
       ...(turn === undefined ? {} : { turn }),
+      // That an older backup has passed says nothing of the one that has failed.
+      ...(failed !== undefined && record.faults?.some(isOpen) === true ? { failed } : {}),
       ...(outdatedBut?.includes(operationId) === true ? { outdatedBut } : {}),
       succeeded: result,
     };
@@ -63,16 +63,10 @@ function withResult(state: ClusterState, record: JobRecord, operation: Operation
   };
 }
 
-function withFault(record: JobRecord, { id, finishedAtMs }: Operation, { change }: Command): JobRecord {
+function withFinding(record: JobRecord, { id, finishedAtMs }: Operation, { change }: Command): JobRecord {
   const isOwn = change.kind === "finish-operation" && change.operationId === id;
   if (!isOwn || change.rehearsed === undefined || finishedAtMs === null) return record;
-  const { backup, fault: kind } = change.rehearsed;
-  const { faults: before = [], ...rest } = record;
-  const faults = [
-    ...before.filter((each) => each.backup !== backup),
-    ...(kind === undefined ? [] : [{ backup, kind, operationId: id, atMs: finishedAtMs }]),
-  ];
-  return faults.length === 0 ? rest : { ...rest, faults: faults.slice(-FAULTS_MAX) };
+  return withRehearsed(record, change.rehearsed, { operationId: id, atMs: finishedAtMs });
 }
 
 /** Its end says nothing of the backups. */

@@ -7,7 +7,12 @@ import type { RestoreExpectation, RestoreRequest } from "./restore.ts";
 export interface RehearsalRequest
   extends Pick<RestoreExpectation, "history" | "takenTimeline" | "systemIdentifier"> {
   readonly operationId: string;
-  readonly backup: { readonly name: string; readonly bytes: number; readonly startWal: string };
+  readonly backup: {
+    readonly name: string;
+    readonly bytes: number;
+    readonly startWal: string;
+    readonly endedAtMs: number;
+  };
   readonly source: RestoreRequest["source"];
   readonly restoreCommand: string;
   /** No other restore point has its name. It lies before that position, up to which the archive has all WAL. */
@@ -24,6 +29,8 @@ export type RehearsalQuestion =
 export interface RehearsalReport {
   readonly operationId: string;
   readonly backup: string;
+  /** When that ended. */
+  readonly backupAtMs: number;
   readonly point: Position;
   /** The last two come when the copy is gone. */
   readonly phase: "copying" | "verifying" | "recovering" | "checking" | "removing" | "succeeded" | "failed";

@@ -6,7 +6,7 @@ import { lastDue } from "../../base/schedule.ts";
 import { BACKUP_TYPES, type BackupType } from "../../cluster/backup/backup-tool.ts";
 import { type JobSchedule, nextOf, schedulesOf } from "../../cluster/backup/backups-spec.ts";
 import type { CheckStatus } from "../../cluster/backup/checked-wal.ts";
-import { openFault } from "../../cluster/backup/faults.ts";
+import { openFaults } from "../../cluster/backup/faults.ts";
 import {
   type DueRun,
   type Job,
@@ -67,17 +67,28 @@ function dueOf(view: JobView, job: Job, schedules: readonly JobSchedule[]): Due 
   const servesMs = Math.max(afterMs, nowWallMs);
   const unfinished = turn?.failure === undefined ? null : turn;
   const cause = job === "backup" ? causeBesideSchedule(view, record) : null;
-  if (cause !== null && cause.cause !== unfinished?.cause)
-    return { servesMs, type: "full", attempt: 1, ...cause };
+  const first = { ...marksOf(turn), servesMs, attempt: 1 };
+  if (cause !== null && cause.cause !== unfinished?.cause) return { ...first, type: "full", ...cause };
   if (missed !== undefined) {
-    const types = [missed.type, unfinished?.type, cause === null ? undefined : "full"] as const;
-    return { servesMs, cause: cause?.cause ?? "schedule", attempt: 1, ...largestOf(types) };
+    const types = [
+      missed.type,
+      unfinished?.type,
+      (cause ?? record.outdatedBut) === undefined ? undefined : "full",
+    ] as const;
+    return { ...first, cause: "schedule", ...cause, ...largestOf(types) };
   }
   if (unfinished === null) return null;
   const retryMs = retryAtMs(job, record);
   const isWaiting =
     nowWallMs < retryMs && !(retryMs < Infinity && isAhead(unfinished.failure?.atMs ?? 0, nowWallMs));
   return isWaiting ? null : again(unfinished, servesMs);
+}
+
+function marksOf(turn: Turn | undefined): Pick<Due, "gap" | "tablespaceMark" | "rehearsalId"> {
+  const { gap, tablespaceMark, rehearsalId } = turn ?? {};
+  return Object.fromEntries(
+    Object.entries({ gap, tablespaceMark, rehearsalId }).filter(([, mark]) => mark !== undefined),
+  );
 }
 
 function isAhead(atMs: number, nowWallMs: number): boolean {
@@ -99,12 +110,12 @@ function causeBesideSchedule(
   record: JobRecord,
 ): Pick<Due, "cause" | "gap" | "tablespaceMark" | "rehearsalId"> | null {
   const { turn, outdatedBut } = record;
-  if (outdatedBut !== undefined && (turn?.cause !== "restore" || outdatedBut.includes(turn.operationId)))
+  if (outdatedBut !== undefined && (turn === undefined || outdatedBut.includes(turn.operationId)))
     return { cause: "restore" };
   if (turn === undefined && !hasBackup(view)) return { cause: "first" };
   const gap = view.lastingGap;
   if (gap !== null && gap !== turn?.gap) return { cause: "gap", gap };
-  const fault = openFault(view.state);
+  const fault = openFaults(view.state).at(-1);
   const isNewest = fault !== undefined && fault.atMs > (record.succeeded?.startedAtMs ?? 0);
   if (isNewest && fault.kind !== "contents" && fault.operationId !== turn?.rehearsalId)
     return { cause: "rehearsal", rehearsalId: fault.operationId };

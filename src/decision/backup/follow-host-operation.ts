@@ -83,15 +83,19 @@ function ofRestore({ phase, progress, problem, reached, missing }: RestoreReport
 
 /** A copy that has WAL which the cluster has lost since says nothing about a restore of the cluster's data. */
 function ofRehearsal(report: RehearsalReport, reign: ClusterState["reign"]): News {
-  const { phase, message, point, backup, fault } = report;
+  const { phase, message, point, backup, backupAtMs, fault } = report;
   if (phase === "failed")
-    return { status: phase, message, ...(fault === undefined ? {} : { rehearsed: { backup, fault } }) };
+    return {
+      status: phase,
+      message,
+      ...(fault === undefined ? {} : { rehearsed: { backup, backupAtMs, fault } }),
+    };
   if (phase !== "succeeded") return { phase, message };
   const history = reign === null ? null : historyOf(reign);
   const appointed = reign?.lineage === null ? reign.appointedAt : null;
   const isLost = appointed?.timeline === point.timeline && appointed.lsn < point.lsn;
   if (history !== null && isOnHistory(point, history) && !isLost)
-    return { status: phase, message, rehearsed: { backup } };
+    return { status: phase, message, rehearsed: { backup, backupAtMs } };
   return {
     status: "failed",
     message:

@@ -5,6 +5,8 @@
  * can stand in for asks the leader to take it out of the cohort first.
  */
 import { type Backup, isBackupOf, restoreSourceOf } from "../../cluster/backup/backup.ts";
+import { affectedBy } from "../../cluster/backup/faults.ts";
+import { FAULT_KINDS } from "../../cluster/backup/job-records.ts";
 import { RESTORED_LOSS } from "../../cluster/backup/restore.ts";
 import { chooseBackup } from "../../cluster/backup/restore-plan.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
@@ -135,5 +137,7 @@ function newestFitting(state: ClusterState, lineage: Lineage, backups: readonly 
   if (since.length === 0) return "no backup was made since the last restore";
   const newest = chooseBackup(since, { kind: "latest", value: "" }, lineage, null);
   if (newest === null) return "no backup is on the primary's history";
+  const fault = affectedBy(state, own, FAULT_KINDS).get(newest.name);
+  if (fault !== undefined) return `the rehearsal of ${fault.backup} has failed`;
   return newest.lacksTablespace === true ? `a tablespace is newer than backup ${newest.name}` : newest;
 }

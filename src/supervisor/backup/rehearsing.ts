@@ -83,6 +83,7 @@ export class Rehearsing {
     const kept: Kept = {
       operationId,
       backup: backup.name,
+      backupAtMs: backup.endedAtMs,
       point: { timeline: point.timeline, lsn: point.lsn },
       phase: "copying",
       message: "starting the copy",
@@ -135,9 +136,13 @@ export class Rehearsing {
       });
   }
 
-  async #finish({ operationId, backup, point }: Kept, directory: string, ending: Ending): Promise<void> {
+  async #finish(
+    { operationId, backup, backupAtMs, point }: Kept,
+    directory: string,
+    ending: Ending,
+  ): Promise<void> {
     const { paths, log } = this.#options;
-    const about = { operationId, backup, point };
+    const about = { operationId, backup, backupAtMs, point };
     this.#kept = { ...about, phase: "removing", message: "removing the copy" };
     const problem = await removeApart(this.#options, directory);
     if (problem === null) this.#kept = { ...about, ...ending };

@@ -164,7 +164,7 @@ const QUESTIONS = {
   "begin-rehearsal": {
     rehearsal: object({
       operationId: text,
-      backup: object({ name: text, bytes: whole, startWal: walFile }),
+      backup: object({ name: text, bytes: whole, startWal: walFile, endedAtMs: whole }),
       source: kindAndValue(["directory", "command"]),
       restoreCommand: text,
       point: object({ name: text, timeline: timelineId, lsn }),

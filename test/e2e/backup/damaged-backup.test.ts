@@ -78,6 +78,14 @@ for (const tool of [OWN_BACKUPS, PGBACKREST]) {
         await life.command("restore", "forget", name);
       });
 
+      part("is not cloned from", async (life) => {
+        const [standby] = await life.standbys();
+        const args = ["member", "reinit", standby?.name ?? "", "--from-backup", "--yes"];
+        const { stdout, stderr } = await life.ask(await life.primary(), ...args);
+        expect(stdout + stderr).toContain(`the rehearsal of ${damaged} has failed`);
+        await life.untilWhole();
+      });
+
       part("goes with the older one when a new backup has taken their place", async (life) => {
         const fresh = await backUp(life);
         await life.command("backup", "rehearse");

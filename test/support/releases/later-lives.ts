@@ -62,7 +62,7 @@ function scheduleLife(): Life {
       operationId: "op-rehearsal",
       status: "failed",
       message: "damaged",
-      rehearsed: { backup: "first", fault: "files" },
+      rehearsed: { backup: "first", backupAtMs: 1_000, fault: "files" },
     });
 }
 

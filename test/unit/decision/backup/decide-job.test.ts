@@ -241,11 +241,32 @@ test("schedules are read as in crontab", () => {
 test("a backup that a rehearsal could not recover is marked until it passes one, and one new backup follows", () => {
   const story = backedUp({ ...DAILY, rehearsal: { schedule: "@weekly" } });
   const marked = () => story.state.jobs?.rehearsal?.faults?.map(({ backup }) => backup);
-  expect(story.rehearse({ backup: "a", fault: "contents" }).turn(SECOND)).toBe("not-due");
-  expect(story.rehearse({ backup: "b", fault: "files" }).turn(SECOND)).toBe("rehearsal full");
+  expect(story.rehearse({ backup: "a", backupAtMs: 1, fault: "contents" }).turn(SECOND)).toBe("not-due");
+  expect(story.rehearse({ backup: "b", backupAtMs: 2, fault: "files" }).turn(SECOND)).toBe("rehearsal full");
   expect(story.end().turn(SECOND)).toBe("not-due");
-  story.rehearse({ backup: "c" });
+  story.rehearse({ backup: "c", backupAtMs: 3 });
   expect(marked()).toEqual(["a", "b"]);
-  story.rehearse({ backup: "a" });
+  story.rehearse({ backup: "a", backupAtMs: 1 });
   expect(marked()).toEqual(["b"]);
+});
+
+test("a failed rehearsal is a warning also after an older backup has passed", () => {
+  const story = backedUp({ ...DAILY, rehearsal: { schedule: "@weekly" } });
+  story.rehearse({ backup: "b", backupAtMs: 2, fault: "contents" });
+  expect(story.rehearse({ backup: "a", backupAtMs: 1 }).warnings).toEqual(["rehearsal-failed"]);
+  expect(story.rehearse({ backup: "c", backupAtMs: 3 }).warnings).toEqual([]);
+});
+
+test("several causes at once begin one backup each, and then failures are waited out", () => {
+  const story = backedUp({ ...DAILY, rehearsal: { schedule: "@weekly" } });
+  story.check = { ...CHECK, lacksTablespace: true, tablespaceMark: "one" };
+  story.lastingGap = "000000010000000000000007";
+  story.rehearse({ backup: "a", backupAtMs: 1, fault: "wal" }).restore();
+  for (const cause of ["restore", "gap", "rehearsal", "tablespace"]) {
+    expect(story.turn(1)).toBe(`${cause} full`);
+    story.end("failed");
+  }
+  expect(story.turn(1)).toBe("not-due");
+  expect(story.turn(10 * SECOND)).toBe("tablespace full 2");
+  expect(story.end("failed").turn(1)).toBe("not-due");
 });

@@ -6,6 +6,7 @@ import { positionInName } from "../../../../src/base/wal-names.ts";
 import type { Backup } from "../../../../src/cluster/backup/backup.ts";
 import type { Retention } from "../../../../src/cluster/backup/backups-spec.ts";
 import type { HostStorage } from "../../../../src/cluster/backup/expiry.ts";
+import { withRehearsed } from "../../../../src/cluster/backup/faults.ts";
 import type { FaultKind, JobRecord } from "../../../../src/cluster/backup/job-records.ts";
 import { chooseBackup, expectationOf } from "../../../../src/cluster/backup/restore-plan.ts";
 import type { Lineage, Operation, ReplacedHistory } from "../../../../src/cluster/state.ts";
@@ -100,27 +101,25 @@ describe("what stays", () => {
     }
   });
 
-  test("the backups before one whose rehearsal has failed", () => {
-    const failed = (
-      kind: FaultKind,
-      view = daily({ fullBackups: 1 }),
-      backup = "day-5",
-      succeededAtMs = 0,
-    ) => {
-      const result = { operationId: "op", member: "m3", startedAtMs: 0, line: { code: "text" } };
-      const rehearsal = {
-        faults: [{ backup, kind, operationId: "op", atMs: NOW }],
-        succeeded: { ...result, endedAtMs: succeededAtMs },
-        ...(succeededAtMs > NOW ? {} : { failed: { ...result, endedAtMs: NOW } }),
-      } as unknown as JobRecord;
-      return reasons({ ...view, state: { ...view.state, jobs: { rehearsal } } });
-    };
-    expect(failed("files")).toBe("goes goes goes unproven count");
-    expect(failed("wal")).toBe("unproven unproven unproven unproven count");
-    expect(failed("files", daily(), "day-3", NOW + 1)).toBe("goes unproven cover window window");
-    // Later backups have the same damage, until a rehearsal shows otherwise.
-    expect(failed("contents", undefined, "day-3")).toBe("goes unproven unproven unproven count");
-    expect(failed("contents", undefined, "day-3", NOW + 1)).toBe("goes goes goes goes count");
+  // Rehearsals in their order: the day of the backup, and the fault.
+  test.each([
+    ["5 files", "goes goes goes unproven count"],
+    ["5 wal", "unproven unproven unproven unproven count"],
+    ["5 files, 5", "goes goes goes goes count"],
+    ["3 contents", "unproven unproven unproven unproven count"],
+    ["2, 4 contents", "goes unproven unproven unproven count"],
+    ["2, 3 contents, 5 contents", "goes unproven unproven unproven count"],
+    ["2, 3 contents, 3 files", "goes unproven unproven unproven count"],
+    ["3 contents, 2", "goes unproven unproven unproven count"],
+    ["3 contents, 5", "goes goes goes goes count"],
+  ])("after the rehearsals %s: %s", (story, expected) => {
+    const rehearsal = story.split(", ").reduce<JobRecord>((record, words) => {
+      const [day, fault] = words.split(" ") as [string, FaultKind?];
+      const rehearsed = { backup: `day-${day}`, backupAtMs: Number(day) * DAY, ...(fault && { fault }) };
+      return withRehearsed(record, rehearsed, { operationId: words, atMs: NOW });
+    }, {});
+    const view = daily({ fullBackups: 1 });
+    expect(reasons({ ...view, state: { ...view.state, jobs: { rehearsal } } })).toBe(expected);
   });
 
   test("everything, while one host lacks the mount that another has", () => {

@@ -21,7 +21,14 @@ test.each([
     reign: present,
     backups: null,
     restore: null,
-    rehearsal: { operationId: "op", backup: "b", point, phase: "succeeded", message: "checked" },
+    rehearsal: {
+      operationId: "op",
+      backup: "b",
+      backupAtMs: 1,
+      point,
+      phase: "succeeded",
+      message: "checked",
+    },
     seenForMs: 0,
     silentForMs: 0,
   });
