@@ -4,7 +4,7 @@ import type { TimelineId } from "../../base/ids.ts";
 import { parseLsn } from "../../base/lsn.ts";
 import { type Backup, isBackupOf, restoreSourceOf } from "../../cluster/backup/backup.ts";
 import { BACKUPS, RESTORE } from "../../cluster/backup/calls.ts";
-import { unaffectedBy } from "../../cluster/backup/faults.ts";
+import { soundBackups } from "../../cluster/backup/faults.ts";
 import { historyOf } from "../../cluster/backup/histories.ts";
 import type { RestoreExpectation, RestoreRequest } from "../../cluster/backup/restore.ts";
 import { type Aim, chooseBackup, expectationOf } from "../../cluster/backup/restore-plan.ts";
@@ -166,13 +166,16 @@ async function sourceOf(
     .sort((one, other) => one.endedAtMs - other.endedAtMs);
   const fromWal = statusOf(snapshot, standbys[0].id)?.archive?.fromWal ?? null;
   const among = (backups: readonly Backup[]) => chooseBackup(backups, aim, expected.history, fromWal);
-  const sound = among(unaffectedBy(snapshot.state, all, ["files", "contents"]));
+  const sound =
+    soundBackups(snapshot.state, all)
+      .map(among)
+      .find((each) => each !== null) ?? null;
   const name = (sound ?? among(all))?.name;
   if (sound === null && name !== undefined && skipVerify !== true)
     throw new ApiProblem({
       status: 409,
       code: "backup-unknown",
-      detail: `A failed rehearsal affects each backup that fits the target; the newest is ${name}. Nothing was changed.`,
+      detail: `Each backup that fits the target has damaged pages, or a failed rehearsal affects it; the newest is ${name}. Nothing was changed.`,
       hint: "'guacamole status' and 'guacamole backup list' say more. --skip-verify takes it all the same: check the data afterwards.",
     });
   const seen = told.find(({ report }) => report?.backups.some((each) => each.name === name));

@@ -20,9 +20,10 @@ export function withRehearsed(
   run: Pick<Fault, "operationId" | "atMs">,
 ): JobRecord {
   const passedAtMs = Math.max(record.passedAtMs ?? 0, kind === undefined ? about.backupAtMs : 0);
+  const had = about.backupAtMs === record.passedAtMs ? ({ hadPassed: true } as const) : {};
   const faults = [
     ...before.filter((each) => each.backup !== about.backup || (kind !== undefined && kind !== each.kind)),
-    ...(kind === undefined ? [] : [{ ...about, kind, ...run }]),
+    ...(kind === undefined ? [] : [{ ...about, kind, ...run, ...had }]),
   ].map((each: Fault) => (isOpen(each) && each.backupAtMs < passedAtMs ? { ...each, passedAtMs } : each));
   // It says since when the cluster's own data may be damaged.
   const first = faults.find((each) => isOpen(each) && each.kind === "contents");
@@ -47,10 +48,11 @@ export function affectedBy(
   const affected = new Map<string, Fault>();
   for (const fault of jobs?.rehearsal?.faults?.filter(({ kind }) => kinds.includes(kind)) ?? []) {
     const { backup, backupAtMs, passedAtMs = Infinity } = fault;
+    const fromMs = fault.hadPassed === true ? backupAtMs + 1 : backupAtMs;
     const same = {
       files: setsOf(backups).find((set) => set.some(({ name }) => name === backup)) ?? [],
       wal: backups.filter(({ endedAtMs }) => endedAtMs <= backupAtMs),
-      contents: backups.filter(({ endedAtMs }) => backupAtMs <= endedAtMs && endedAtMs < passedAtMs),
+      contents: backups.filter(({ endedAtMs }) => fromMs <= endedAtMs && endedAtMs < passedAtMs),
     }[fault.kind];
     for (const { name } of same) affected.set(name, fault);
   }
@@ -70,4 +72,18 @@ export function unaffectedBy(
 /** Oldest first. */
 export function openFaults({ jobs }: Records): readonly Fault[] {
   return jobs?.rehearsal?.faults?.filter(isOpen) ?? [];
+}
+
+/** Damage in the cluster's own data may have begun at any time since the last backup that passed. */
+export function doubtAbout(state: Records, { endedAtMs }: Backup): Fault | undefined {
+  const isLater = endedAtMs > (state.jobs?.rehearsal?.passedAtMs ?? 0);
+  return isLater ? openFaults(state).find(({ kind }) => kind === "contents") : undefined;
+}
+
+/** What a restore chooses from: those that are beyond doubt, and else those of which no damage is known. */
+export function soundBackups(state: Records, backups: readonly Backup[]): readonly (readonly Backup[])[] {
+  const unmarked = unaffectedBy(state, backups, ["files", "contents"]).filter(
+    (each) => each.hasDamagedPages !== true,
+  );
+  return [unmarked.filter((each) => doubtAbout(state, each) === undefined), unmarked];
 }

@@ -86,6 +86,8 @@ export interface Fault extends Omit<Rehearsed, "fault"> {
   readonly kind: FaultKind;
   readonly operationId: string;
   readonly atMs: number;
+  /** The backup had passed before, so damaged contents come from later WAL. */
+  readonly hadPassed?: true;
   /** The end of the first newer backup that has passed. Absent: none has, and the fault is open. */
   readonly passedAtMs?: number;
 }

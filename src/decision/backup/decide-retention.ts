@@ -13,7 +13,7 @@ import {
   readingOperation,
   type WalCut,
 } from "../../cluster/backup/expiry.ts";
-import { affectedBy, openFaults } from "../../cluster/backup/faults.ts";
+import { affectedBy, doubtAbout } from "../../cluster/backup/faults.ts";
 import { FAULT_KINDS } from "../../cluster/backup/job-records.ts";
 import type { PostgresStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
@@ -230,9 +230,6 @@ function flawsOf({ state, retention, checked }: RetentionView, known: Known): Re
   const hasCommand = restoreCommandOf(state.spec) !== "";
   const flaws = new Map<string, Hindrance>();
   const faults = affectedBy(state, ours, FAULT_KINDS);
-  // Damage in the cluster's own data may have begun at any time since the last backup that passed.
-  const open = openFaults(state).find(({ kind }) => kind === "contents");
-  const passedAtMs = state.jobs?.rehearsal?.passedAtMs ?? 0;
   const unverified = new Set<string | undefined>();
   for (const backup of ours) {
     const { name, prior, command } = backup;
@@ -242,7 +239,7 @@ function flawsOf({ state, retention, checked }: RetentionView, known: Known): Re
     const backups = place(whole, history, segmentBytes);
     // A backup of pg_basebackup has the WAL that makes it consistent.
     const needsArchive = hasCommand || retention.windowMs !== undefined || command !== undefined;
-    const fault = faults.get(name) ?? (backup.endedAtMs > passedAtMs ? open : undefined);
+    const fault = faults.get(name) ?? doubtAbout(state, backup);
     if (fault !== undefined)
       flaws.set(name, {
         why: `the rehearsal of ${fault.backup} has failed`,

@@ -139,5 +139,6 @@ function newestFitting(state: ClusterState, lineage: Lineage, backups: readonly 
   if (newest === null) return "no backup is on the primary's history";
   const fault = affectedBy(state, own, FAULT_KINDS).get(newest.name);
   if (fault !== undefined) return `the rehearsal of ${fault.backup} has failed`;
+  if (newest.hasDamagedPages === true) return `backup ${newest.name} has damaged pages`;
   return newest.lacksTablespace === true ? `a tablespace is newer than backup ${newest.name}` : newest;
 }

@@ -8,11 +8,19 @@ import { keyIdOf } from "../../cluster/backup/state-keys.ts";
 
 /** An older backup has an older state, so only the operator chooses one. The error is one or more sentences. */
 export function chooseLostBackup(
-  { directory, backups }: Pick<BackupReport, "directory" | "backups">,
+  { directory, backups, damaged = [] }: Pick<BackupReport, "directory" | "backups" | "damaged">,
   { keys, backup: name }: { readonly keys: readonly string[]; readonly backup?: string },
   aim: Aim,
 ): Result<{ readonly backup: Backup; readonly key: string }, string> {
   const [oldest] = backups;
+  const [broken] = damaged;
+  if (broken !== undefined && (name === undefined || oldest === undefined)) {
+    const way =
+      oldest === undefined
+        ? "Repair it: no other is there"
+        : `Name the one to use with --backup: the newest of the others is ${backups.at(-1)?.name}`;
+    return err(`The backup ${broken.name} in ${directory} is damaged: ${broken.why}. ${way}.`);
+  }
   if (oldest === undefined)
     return err(`There is no backup in ${directory}. Is that storage mounted, and the right one?`);
   const named = backups.filter((each) => name === undefined || each.name === name);
@@ -28,6 +36,16 @@ export function chooseLostBackup(
     return err(
       `No backup that fits ended before the target: ${named[0]?.name} ended at ${toInstant(named[0]?.endedAtMs ?? 0)}.`,
     );
+  if (backup.hasDamagedPages === true && name === undefined) {
+    const sound = chooseBackup(
+      backups.filter((each) => each.hasDamagedPages !== true),
+      aim,
+      undefined,
+      null,
+    );
+    const other = sound === null ? "" : ` The newest without any is ${sound.name}.`;
+    return err(`The backup ${backup.name} has damaged pages.${other} Name the one to use with --backup.`);
+  }
   const idOf = (key: string) => keyIdOf(publicKeyOf(key));
   const keyOf = ({ stateKeys = [] }: Backup) => keys.find((key) => stateKeys.includes(idOf(key)));
   const key = keyOf(backup);

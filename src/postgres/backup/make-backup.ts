@@ -32,7 +32,8 @@ export interface MadeBackup {
 }
 
 /** PostgreSQL only warns. The path in a tablespace is absolute. Links to logs, certificates and configuration do no harm. */
-const SKIPPED_DATA = /skipping special file "(\/.*|\.\/(?:base|global|pg_(?!log\b)[a-z_]+)(?:\/.*)?)"/;
+const SKIPPED_DATA =
+  /skipping special file "(\/.*|\.\/(?:base|global|pg_(?:commit_ts|logical|multixact|tblspc|twophase|xact))(?:\/.*)?)"/;
 const SHELL = "/bin/sh";
 /** Only a child of the shell enters the directory, which may hang. The shell stays where a later supervisor finds it. */
 const IN_DIRECTORY = [SHELL, "-c", '(cd "$0" && exec "$@"); exit $?'];
@@ -40,7 +41,7 @@ const IN_DIRECTORY = [SHELL, "-c", '(cd "$0" && exec "$@"); exit $?'];
 /** A full backup of the server on this host, with the WAL that makes it consistent. It is complete, or an error says why not. */
 export async function makeBackup(run: BackupRun): Promise<Result<MadeBackup, string>> {
   const { binDirectory, socketDirectory, port, target, stateDirectory, signal, onProgress } = run;
-  const connection = `host=${quoteConninfoValue(socketDirectory)} port=${port} user=postgres application_name=guacamole_backup options='-c lc_messages=C'`;
+  const connection = `host=${quoteConninfoValue(socketDirectory)} port=${port} user=postgres application_name=guacamole_backup options='-c lc_messages=C -c client_min_messages=warning'`;
   const leftOut = new AbortController();
   const copied = await runProgram({
     command: [

@@ -42,8 +42,12 @@ export async function verifyFiles(verification: Verification): Promise<string | 
   throw new Error(done.error.message);
 }
 
-/** An error that names no file is about the manifest. */
+/** An error that names no file is about the manifest, as is one that says so. */
 function isAboutData(words: string): boolean {
-  const file = /"(?:\.\/)?([^"]*)"/.exec(words)?.[1];
-  return file === undefined || (DATA.test(file) && !words.endsWith("but not in the manifest"));
+  const file = /(?:^|(?:file|directory) )"(?:\.\/)?([^"]*)"/.exec(words)?.[1];
+  return (
+    file === undefined ||
+    /^(?:could not parse|invalid|duplicate) /.test(words) ||
+    (DATA.test(file) && !words.endsWith("but not in the manifest"))
+  );
 }

@@ -73,6 +73,12 @@ export interface Doubt {
   readonly said?: string;
 }
 
+/** The highest that has a history file, and the highest that the cluster is known to have used. */
+interface Timelines {
+  readonly highest: TimelineId;
+  readonly taken: TimelineId;
+}
+
 /** A file that must not exist, and what it shows if it does. */
 type Probe = readonly [name: string, why: string];
 
@@ -80,16 +86,16 @@ type Probe = readonly [name: string, why: string];
  * To PostgreSQL a file that is missing, damaged or out of reach is the end. Here it is the end only if the archive answers before and after
  * the search, says "not found" of each later name, and lists none.
  *
- * @param timelines the highest that has a history file, and the highest that the cluster is known to have used.
  * @returns null if it is the end.
  */
 export async function whyNotTheEnd(
   archive: Archive,
   history: Lineage,
-  { highest, taken }: { readonly highest: TimelineId; readonly taken: TimelineId },
+  timelines: Timelines,
   { highestWal, endLsn }: Replayed,
 ): Promise<Doubt | null> {
   const { segmentBytes } = archive;
+  const { highest } = timelines;
   const last = parseWalSegment(highestWal ?? "", segmentBytes);
   if (last === null) return { why: "restore_command returned no WAL" };
   const ended = `replay ended at ${formatLsn(endLsn)}`;
@@ -112,10 +118,7 @@ export async function whyNotTheEnd(
   ];
   const probes = [
     ...STEPS_AHEAD.map((steps) => (steps === 1 ? late(next) : gap(next, nameAt(stepped(steps))))),
-    // The search for timelines before the replay may have met an archive that was away.
-    ...Array.from({ length: taken - highest + NUMBERS_SKIPPED_MAX }, (_, index) =>
-      late(historyFileName((nextTimeline + index) as TimelineId)),
-    ),
+    ...laterHistories(timelines).map(late),
     ...[0, 1, 2].map((steps) =>
       gap(historyFileName(nextTimeline), segmentName(nextTimeline, stepped(steps), segmentBytes)),
     ),
@@ -136,6 +139,25 @@ export async function whyNotTheEnd(
   return {
     why: `${ended}, but timeline ${history.timeline} began at ${formatLsn(beginLsn)}: the archive lacks ${next}`,
   };
+}
+
+/** For a recovery that has reached its target: a timeline that was not seen may have that moment too, and its number is taken. */
+export async function whyMoreTimelines(archive: Archive, timelines: Timelines): Promise<Doubt | null> {
+  const seen = `timeline ${timelines.highest} was taken for the newest`;
+  const probes = laterHistories(timelines).map(
+    (name): Probe => [name, `${seen}, but restore_command now returns ${name}`],
+  );
+  return (
+    (await whyNotAbsent(archive, probes)) ??
+    (await whyListed(archive, (name) => timelineOfWal(name) > timelines.highest, seen))
+  );
+}
+
+/** The search for timelines before the replay may have met an archive that was away, or files that cannot be read. */
+function laterHistories({ highest, taken }: Timelines): readonly string[] {
+  return Array.from({ length: taken - highest + NUMBERS_SKIPPED_MAX }, (_, index) =>
+    historyFileName((highest + 1 + index) as TimelineId),
+  );
 }
 
 /** Storage that is not mounted says "not found" of every name. */
@@ -188,6 +210,8 @@ async function whyListed(
     const unread = (await archive.list()).filter(isUnread).sort().at(-1);
     return unread === undefined ? null : { why: `${ended}, but the archive's listing has ${unread}` };
   } catch (error) {
-    return { why: `the archive cannot be listed, so its end is not known: ${messageOf(error)}` };
+    return {
+      why: `the archive cannot be listed where [backup] of guacamole.toml says, so its end is not known: ${messageOf(error)}`,
+    };
   }
 }

@@ -20,7 +20,13 @@ import { majorOfData } from "../../postgres/data-directory.ts";
 import { quoteSetting } from "../../postgres/parameters/render-config.ts";
 import { newestHistory, readAncestors } from "../../postgres/wal/timeline-history.ts";
 import { RequestRefused } from "../socket/refused.ts";
-import { type Archive, timelinesIn, timelinesThatWentOn, whyNotTheEnd } from "./archive-end.ts";
+import {
+  type Archive,
+  timelinesIn,
+  timelinesThatWentOn,
+  whyMoreTimelines,
+  whyNotTheEnd,
+} from "./archive-end.ts";
 import { infoOutput } from "./pgbackrest-driver.ts";
 import { CommandFailed } from "./restore-copy.ts";
 import { type RecoveredCopy, recoverCopy } from "./restore-recovery.ts";
@@ -119,10 +125,13 @@ async function recoverToEnd(
   const end = readAncestors(restoreDirectory, newestHistory(restoreDirectory) ?? backup.timeline).at(-1);
   const endLsn = end?.endLsn ?? LSN_ZERO;
   const found = { ...recovered, stateAtMs: plan.stateAtMs, history, endLsn, forks };
-  if (request.target.kind !== "latest" && recovered.missing === null) return found;
+  const isReached = request.target.kind !== "latest" && recovered.missing === null;
   const log = readFileSync(recoveryLogOf(stateDirectory), "utf8");
   const replayed = { highestWal: resultIn(log).highestWal, endLsn };
-  const doubt = await whyNotTheEnd(archive, history, { highest, taken: takenTimeline }, replayed);
+  const seen = { highest, taken: takenTimeline };
+  const doubt = await (isReached
+    ? whyMoreTimelines(archive, seen)
+    : whyNotTheEnd(archive, history, seen, replayed));
   signal.throwIfAborted();
   if (doubt === null) return found;
   const { why: short, said = commandOutputIn(log) ?? "" } = doubt;

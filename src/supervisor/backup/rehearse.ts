@@ -44,7 +44,7 @@ export async function rehearse(run: RehearsalRun, request: RehearsalRequest): Pr
   const { paths, installation, clock, signal, onProgress } = run;
   const tablespaceHome = join(dirname(paths.restoreDirectory), TABLESPACE_HOME);
   mkdirSync(tablespaceHome, { recursive: true, mode: 0o700 });
-  const options = { ...run, tablespaceHome, isBackground: true } as const;
+  const options = { ...run, tablespaceHome, homeFor: () => tablespaceHome, isBackground: true } as const;
   await bring(options, request);
   const control = await readControlData(installation.binDirectory, paths.restoreDirectory);
   if (!control.ok) throw unreadable(control.error, `Check the backup's storage, and ${NEW_BACKUP}`);

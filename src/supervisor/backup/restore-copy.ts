@@ -165,17 +165,16 @@ export async function copyBackup(options: CopyOptions, source: Source, signal: A
     await rm(emptied, { recursive: true, force: true });
 }
 
-/** Before the recovery. A copy without a manifest passes, as pgBackRest's does, which is verified on its way. @throws {Error} if data is damaged. */
+/** Before the recovery. Another tool's copy without a manifest passes: pgBackRest's is verified on its way. @throws {Error} if data is damaged. */
 export async function verifyCopy(
   { paths, installation: { binDirectory }, log }: CopyOptions,
   { kind, value }: Source,
   signal: AbortSignal,
 ): Promise<void> {
   const copy = paths.restoreDirectory;
-  if (!existsSync(join(copy, "backup_manifest"))) return;
-  // The manifest of guacamole's own backup counts also if it, or the label, is damaged.
+  // The manifest of guacamole's own backup counts also if it is missing, or if it or the label is damaged.
   const isOwn = kind === "directory" && (await exists(`${resolve(value)}${DESCRIPTION}`));
-  if (!isOwn && !(await hasOwnManifest(copy))) return;
+  if (!isOwn && !(existsSync(join(copy, "backup_manifest")) && (await hasOwnManifest(copy)))) return;
   if (!existsSync(join(binDirectory, "pg_verifybackup")))
     return log.warn("supervisor.restore.not-verified", { why: "pg_verifybackup is not installed" });
   // Recovery checks the WAL, which may also come from the archive.

@@ -160,31 +160,34 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
     expect(readFileSync("/proc/sysvipc/shm", "utf8")).not.toMatch(segment);
   });
 
-  test.skipIf(hangRefusal() !== null)("a disk that hangs holds up no supervisor (needs FUSE)", async () => {
-    const place = { directory: m1.place("remote"), member: "m1" };
-    m1.server.runAsOwner(["mkdir", place.directory]);
-    const { operationId } = await m1.begin(FOR_EVER, place);
-    await untilQuerying();
-    // A supervisor that looks for its own PostgreSQL does not follow these processes to their disk.
-    const copy = join(place.directory, readdirSync(place.directory)[0] ?? "", "data");
-    const id = directoryId(copy) ?? expect.unreachable();
-    expect([allPostgresIn(id).length, rehearsedPostgresIn(id).length > 0]).toEqual([0, true]);
-    const revive = hangDisk(place.directory);
-    try {
-      await m1.server.rehearsal({ kind: "cancel-work", operationId });
-      expect(await m1.result()).toStartWith(
-        "failed: it was cancelled. Its copy cannot be removed (its disk does not answer)",
-      );
-      await m1.server.endSupervisor("SIGKILL");
-      await m1.server.supervise();
-      await m1.untilReport("the next supervisor answers", ({ phase }) => phase === "removing");
-    } finally {
-      revive();
-    }
-    await m1.result();
-    expect(await m1.rehearse({}, place)).toStartWith("succeeded");
-    expect(readdirSync(place.directory)).toEqual([]);
-  });
+  test.skipIf(hangRefusal() !== null)(
+    `a disk that hangs holds up no supervisor (${hangRefusal() ?? "needs FUSE"})`,
+    async () => {
+      const place = { directory: m1.place("remote"), member: "m1" };
+      m1.server.runAsOwner(["mkdir", place.directory]);
+      const { operationId } = await m1.begin(FOR_EVER, place);
+      await untilQuerying();
+      // A supervisor that looks for its own PostgreSQL does not follow these processes to their disk.
+      const copy = join(place.directory, readdirSync(place.directory)[0] ?? "", "data");
+      const id = directoryId(copy) ?? expect.unreachable();
+      expect([allPostgresIn(id).length, rehearsedPostgresIn(id).length > 0]).toEqual([0, true]);
+      const revive = hangDisk(place.directory);
+      try {
+        await m1.server.rehearsal({ kind: "cancel-work", operationId });
+        expect(await m1.result()).toStartWith(
+          "failed: it was cancelled. Its copy cannot be removed (its disk does not answer)",
+        );
+        await m1.server.endSupervisor("SIGKILL");
+        await m1.server.supervise();
+        await m1.untilReport("the next supervisor answers", ({ phase }) => phase === "removing");
+      } finally {
+        revive();
+      }
+      await m1.result();
+      expect(await m1.rehearse({}, place)).toStartWith("succeeded");
+      expect(readdirSync(place.directory)).toEqual([]);
+    },
+  );
 
   test("it is no restore, and gives way to one", async () => {
     const { source, restoreCommand, point } = await beginWaiting();

@@ -1,6 +1,6 @@
 /** No backup passes for sound that lacks something or is damaged: not when it is made, listed or restored. */
 import { describe, expect, test } from "bun:test";
-import { appendFileSync, renameSync, symlinkSync } from "node:fs";
+import { appendFileSync, readFileSync, renameSync, symlinkSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import type { RestoreRequest } from "../../../src/cluster/backup/restore.ts";
 import { DEBIANS, PGBACKREST } from "../../support/backup/backup-tools.ts";
@@ -43,6 +43,17 @@ describe("a backup of pg_basebackup", () => {
     flipBit(join(backup, file), IN_A_ROW);
   });
 
+  test("is refused if its manifest is gone, or cannot be parsed", async () => {
+    const manifest = join(await directory(), "backup_manifest");
+    const whole = readFileSync(manifest, "utf8");
+    writeFileSync(manifest, whole.replace('"CRC32C"', '"CRC32B"'));
+    expect(await restore(m1)).toContain("the backup is not as it was made");
+    renameSync(manifest, m1.place("manifest"));
+    expect(await restore(m1)).toContain("backup_manifest");
+    renameSync(m1.place("manifest"), manifest);
+    writeFileSync(manifest, whole);
+  });
+
   test("is restored with an operator's files, and without a manifest of its own", async () => {
     const backup = await directory();
     for (const edit of [
@@ -68,7 +79,8 @@ describe("a backup of pg_basebackup", () => {
 
   test("fails if a link leads to a database, and not for other links", async () => {
     const data = m1.server.paths.dataDirectory;
-    symlinkSync(m1.place("archive"), join(data, "pg_log"));
+    symlinkSync(m1.place("archive"), join(data, "pg_logs"));
+    m1.sql("ALTER ROLE postgres SET client_min_messages = error");
     await m1.backUp();
     renameSync(join(data, "base/1"), m1.place("moved"));
     symlinkSync(m1.place("moved"), join(data, "base/1"));

@@ -81,8 +81,13 @@ describeLife(
       }
       expect(reads.length).toBeGreaterThan(70);
       expect(reads.filter(({ name }) => !api.answers.seen.has(name))).toEqual([]);
-      // This cluster has taken no server over, and has no shared secret.
-      expect(refused).toEqual(["/v1/cluster/takeover", "/v1/members/meet"]);
+      // This cluster has no retention, has taken no server over, has no shared secret, and is not from a backup.
+      expect(refused.toSorted()).toEqual([
+        "/v1/backups/expiry",
+        "/v1/cluster/takeover",
+        "/v1/members/meet",
+        "/v1/recover",
+      ]);
     });
   },
 );

@@ -13,7 +13,8 @@ import { until } from "../../support/until.ts";
 
 const CHECKPOINTER = "SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'";
 const SENDERS = "SELECT count(*) FROM pg_stat_progress_basebackup";
-const [canMount, canFreeze] = [mountRefusal() === null, freezeRefusal() === null];
+const [canMount, noFreeze] = [mountRefusal() === null, freezeRefusal()];
+const WHY = noFreeze === null ? "" : ` (${noFreeze})`;
 
 for (const kind of ["pg_basebackup", "pgbackrest"] as const) {
   const isOwn = kind === "pg_basebackup";
@@ -215,99 +216,105 @@ for (const kind of ["pg_basebackup", "pgbackrest"] as const) {
       expect(readdirSync(other.directory)).toEqual([]);
     });
 
-    test.skipIf(!isOwn)("fails on a full disk of its own, and frees it", async () => {
-      const small = TinyDisk.mount(place("small"), 10);
-      try {
-        own(small.directory);
-        tool = { kind: "pg_basebackup", directory: small.directory, walDirectory: m1.socketDirectory };
-        expect(await problemOfBackup()).toContain("No space left");
-        expect(written(small.directory)).toEqual([]);
-      } finally {
-        small.unmount();
-      }
-    });
-
-    test.skipIf(!canFreeze)("waits alone for a disk that hangs, and can be cancelled", async () => {
-      const hanging = FreezableDisk.mount(place("hanging"), 400);
-      try {
-        own(hanging.directory);
-        tool = toolFor(hanging.directory);
-        await createStanza();
-        hanging.freeze();
+    if (isOwn)
+      test("fails on a full disk of its own, and frees it", async () => {
+        const small = TinyDisk.mount(place("small"), 10);
         try {
-          const operationId = await begin();
-          expect(m1.sql("INSERT INTO account VALUES (0)")).toBe("");
-          await m1.ask({ kind: "cancel-work", operationId });
+          own(small.directory);
+          tool = { kind: "pg_basebackup", directory: small.directory, walDirectory: m1.socketDirectory };
+          expect(await problemOfBackup()).toContain("No space left");
+          expect(written(small.directory)).toEqual([]);
         } finally {
-          hanging.thaw();
+          small.unmount();
         }
-        expect((await ended()).problem).toBe("it was cancelled");
-        expect(written(hanging.directory)).toEqual([]);
-        expect(await problemOfBackup()).toBeNull();
-      } finally {
-        hanging.unmount();
-      }
-    });
+      });
 
-    test.skipIf(!isOwn || !canFreeze)("keeps a bounded amount of WAL while its disk hangs", async () => {
-      const hanging = FreezableDisk.mount(place("hangs-later"), 400);
-      const slots = (condition: string) =>
-        m1.sql(`SELECT count(*) FROM pg_replication_slots WHERE ${condition}`);
-      try {
-        own(hanging.directory);
-        tool = toolFor(hanging.directory);
-        const checkpointer = Number(m1.sql(CHECKPOINTER));
-        process.kill(checkpointer, "SIGSTOP");
+    test.skipIf(noFreeze !== null)(
+      `waits alone for a disk that hangs, and can be cancelled${WHY}`,
+      async () => {
+        const hanging = FreezableDisk.mount(place("hanging"), 400);
         try {
-          const operationId = await begin();
-          await until("the backup waits", async () => (m1.sql(SENDERS) === "1" ? true : null));
+          own(hanging.directory);
+          tool = toolFor(hanging.directory);
+          await createStanza();
           hanging.freeze();
           try {
-            process.kill(checkpointer, "SIGCONT");
-            await until("its slot has a limit", async () =>
-              slots("safe_wal_size > 0") === "1" ? true : null,
-            );
+            const operationId = await begin();
             expect(m1.sql("INSERT INTO account VALUES (0)")).toBe("");
             await m1.ask({ kind: "cancel-work", operationId });
           } finally {
             hanging.thaw();
           }
+          expect((await ended()).problem).toBe("it was cancelled");
+          expect(written(hanging.directory)).toEqual([]);
+          expect(await problemOfBackup()).toBeNull();
+        } finally {
+          hanging.unmount();
+        }
+      },
+    );
+
+    if (isOwn)
+      test.skipIf(noFreeze !== null)(`keeps a bounded amount of WAL while its disk hangs${WHY}`, async () => {
+        const hanging = FreezableDisk.mount(place("hangs-later"), 400);
+        const slots = (condition: string) =>
+          m1.sql(`SELECT count(*) FROM pg_replication_slots WHERE ${condition}`);
+        try {
+          own(hanging.directory);
+          tool = toolFor(hanging.directory);
+          const checkpointer = Number(m1.sql(CHECKPOINTER));
+          process.kill(checkpointer, "SIGSTOP");
+          try {
+            const operationId = await begin();
+            await until("the backup waits", async () => (m1.sql(SENDERS) === "1" ? true : null));
+            hanging.freeze();
+            try {
+              process.kill(checkpointer, "SIGCONT");
+              await until("its slot has a limit", async () =>
+                slots("safe_wal_size > 0") === "1" ? true : null,
+              );
+              expect(m1.sql("INSERT INTO account VALUES (0)")).toBe("");
+              await m1.ask({ kind: "cancel-work", operationId });
+            } finally {
+              hanging.thaw();
+            }
+          } finally {
+            process.kill(checkpointer, "SIGCONT");
+          }
+          expect((await ended()).problem).toBe("it was cancelled");
+          await untilGone(programPid());
+          await until("its slot is gone", async () => (slots("true") === "0" ? true : null));
+          expect(written(hanging.directory)).toEqual([]);
+        } finally {
+          hanging.unmount();
+        }
+      });
+
+    if (isOwn)
+      test("fails at once when its standby is promoted", async () => {
+        const m2 = await farm.add("m2");
+        await farm.installCertificates(m2);
+        const settings = m2.settings();
+        const options = { encoding: "UTF8", locale: "C.UTF-8" };
+        await m2.ask({ kind: "initdb", clusterId: settings.clusterId, options });
+        await m2.ask({ kind: "configure", epoch: epoch(1), timelines: [], settings });
+        await m2.ask({ kind: "start", epoch: epoch(1) });
+        await m2.probed("standby");
+        const checkpointer = Number(m2.sql(CHECKPOINTER));
+        process.kill(checkpointer, "SIGSTOP");
+        try {
+          await m2.backups({ kind: "make-backup", tool: toolFor(disk.directory), member: "m2" });
+          await m2.ask({ kind: "promote", epoch: epoch(1), timelines: [], needsLease: false });
+          const { problem } = await until("the backup has ended", async () => {
+            const report = await m2.backups({ kind: "list-backups", tool: toolFor(disk.directory) });
+            return report.running === null ? report : null;
+          });
+          expect(problem).toBe("this member became primary during the backup");
+          expect(written().filter((name) => name.includes("m2"))).toEqual([]);
         } finally {
           process.kill(checkpointer, "SIGCONT");
         }
-        expect((await ended()).problem).toBe("it was cancelled");
-        await untilGone(programPid());
-        await until("its slot is gone", async () => (slots("true") === "0" ? true : null));
-        expect(written(hanging.directory)).toEqual([]);
-      } finally {
-        hanging.unmount();
-      }
-    });
-
-    test.skipIf(!isOwn)("fails at once when its standby is promoted", async () => {
-      const m2 = await farm.add("m2");
-      await farm.installCertificates(m2);
-      const settings = m2.settings();
-      const options = { encoding: "UTF8", locale: "C.UTF-8" };
-      await m2.ask({ kind: "initdb", clusterId: settings.clusterId, options });
-      await m2.ask({ kind: "configure", epoch: epoch(1), timelines: [], settings });
-      await m2.ask({ kind: "start", epoch: epoch(1) });
-      await m2.probed("standby");
-      const checkpointer = Number(m2.sql(CHECKPOINTER));
-      process.kill(checkpointer, "SIGSTOP");
-      try {
-        await m2.backups({ kind: "make-backup", tool: toolFor(disk.directory), member: "m2" });
-        await m2.ask({ kind: "promote", epoch: epoch(1), timelines: [], needsLease: false });
-        const { problem } = await until("the backup has ended", async () => {
-          const report = await m2.backups({ kind: "list-backups", tool: toolFor(disk.directory) });
-          return report.running === null ? report : null;
-        });
-        expect(problem).toBe("this member became primary during the backup");
-        expect(written().filter((name) => name.includes("m2"))).toEqual([]);
-      } finally {
-        process.kill(checkpointer, "SIGCONT");
-      }
-    });
+      });
 
     test("fails when PostgreSQL stops", async () => {
       tool = toolFor(disk.directory);

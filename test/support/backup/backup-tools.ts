@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { LocalCluster, LocalMember, MemberHost } from "../../../src/demo/local-cluster.ts";
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
 import { type ClusterLife, makeCluster, newestPostgres } from "../cluster-life.ts";
-import { postgresMajors } from "../postgres/postgres-majors.ts";
+import { allMajors } from "../postgres/postgres-majors.ts";
 import { bareEnvironment } from "../tested-binary.ts";
 
 export interface BackupTool {
@@ -44,7 +44,7 @@ export const OWN_BACKUPS: BackupTool = {
 
 const PROGRAM = Bun.which("pgbackrest");
 /** Debian's pgBackRest knows Debian's PostgreSQL, and not each later major. */
-export const DEBIANS = postgresMajors().find(({ binDirectory }) =>
+export const DEBIANS = allMajors().find(({ binDirectory }) =>
   binDirectory.startsWith("/usr/lib/postgresql/"),
 );
 

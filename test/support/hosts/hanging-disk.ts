@@ -6,7 +6,7 @@ const DEVICE = "/dev/fuse";
 
 /** Why no disk can hang here; null if one can. */
 export function hangRefusal(): string | null {
-  return existsSync(DEVICE) ? mountRefusal() : `there is no ${DEVICE}`;
+  return existsSync(DEVICE) ? mountRefusal() : `this kernel has no ${DEVICE}`;
 }
 
 /** Covers the directory. @returns what uncovers it: the calls that wait then fail. */

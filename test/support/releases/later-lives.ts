@@ -92,6 +92,7 @@ function restoreLife(): Life {
       dataId: "given-up",
       from: "backup",
     })
+    .ann({ kind: "reinitialize-member", memberId: id(3), operationId: "op-reinit-2", from: "primary" })
     .ann({ kind: "note-request" })
     .leader({ kind: "ask-password", memberId: id(3), isAsked: true })
     .leader({

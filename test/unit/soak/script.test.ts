@@ -29,7 +29,7 @@ describe("a script", () => {
     const restore = actionNamed("restore", actions);
     for (let seed = 0; seed < 20; seed += 1) {
       const { shape, rounds } = drawScript(seed, 6, actions, { origin: ["init"] }, [restore]);
-      expect(shape.archive).toBe("yes");
+      expect(shape.archive).not.toBe("no");
       expect(rounds.filter((round) => round.some(({ action }) => action === restore))).toHaveLength(6);
     }
   });

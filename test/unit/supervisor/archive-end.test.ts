@@ -8,6 +8,7 @@ import {
   type Archive,
   timelinesIn,
   timelinesThatWentOn,
+  whyMoreTimelines,
   whyNotTheEnd,
 } from "../../../src/supervisor/backup/archive-end.ts";
 
@@ -95,4 +96,12 @@ test.each<[string, Archive, string | null]>([
   const timelines = { highest: timeline(1), taken: timeline(1) };
   const found = await whyNotTheEnd(archive, FIRST, timelines, { highestWal: LAST, endLsn: at(6) });
   expect(found?.why ?? null).toEqual(why === null ? null : expect.stringContaining(why));
+});
+
+test("a target that is reached counts only if no later timeline is unreadable or listed", async () => {
+  const why = async (archive: Archive) =>
+    (await whyMoreTimelines(archive, { highest: timeline(1), taken: timeline(1) }))?.why;
+  expect(await why(listing(LAST, NEXT))).toBeUndefined();
+  expect(await why(failing("00000002.history", "Permission denied"))).toContain("may have 00000002.history");
+  expect(await why(listing(wal(2, 6)))).toContain(`listing has ${wal(2, 6)}`);
 });
