@@ -29,7 +29,10 @@ describeManual(import.meta.path, { members: 5, shared: ["/backup"] }, (part) => 
     await untilAnswer(story, story.host("m3"), RECEIVERS, "10.0.0.4 10.0.0.5");
     await untilAnswer(story, m1, RECEIVERS, "10.0.0.2 10.0.0.3");
     await story.untilWhole();
-    expect(await page.inline("guacamole topology show", m1)).toMatch(/^ {2}m3 .*\n {4}m4 .*\n {4}m5 /m);
+    // It is made of the members' reports, which come a moment later.
+    await story.until("the tree is shown", async () =>
+      /^ {2}m3 .*\n {4}m4 .*\n {4}m5 /m.test(await page.inline("guacamole topology show", m1)),
+    );
   });
 
   part("a dropped table comes back from the delayed standby", async (story) => {
