@@ -265,6 +265,8 @@ function flawsOf({ state, retention, checked }: RetentionView, known: Known): Re
 /** A delayed standby reads all WAL from the archive, and any other one, also a stopped one, what the primary has removed. Position 0: it is not known. */
 function neediestStandby({ state, hosts }: RetentionView, segmentBytes: number) {
   const needs = hosts.flatMap(({ name, storage, postgres }) => {
+    // Its data is being replaced, and nothing is removed meanwhile.
+    if (storage.ok && storage.value.work === "clone") return [];
     const isDelayed = delayOf(state.spec, name) !== null;
     const redoLsn = storage.ok ? storage.value.data?.redoLsn : undefined;
     const isPrimary = state.reign !== null && name === memberName(state, state.reign.primaryId);
