@@ -170,15 +170,10 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     ...["week-of-backups", "unscheduled-backups", "retention", "backup-types"],
     ...["unsound-backups", "damage-reports"],
     ...["rehearsals", "rehearsal-safety", "rehearsal-damage", "damaged-backup"],
-    ...[
-      "lost-cluster",
-      "lost-archive",
-      "lost-wal",
-      "lost-wal-pgbackrest",
-      "clone-from-backup",
-      "clone-fallbacks",
-      "clone-hangs",
-    ],
+  ),
+  "from-backups": lives(
+    ...["lost-cluster", "clone-fallbacks", "clone-from-backup", "lost-archive"],
+    ...["lost-wal", "lost-wal-pgbackrest", "clone-hangs"],
   ),
   replication: [
     [
