@@ -38,6 +38,8 @@ export async function perform(action: Action, postgres: LocalPostgres): Promise<
     // Its answer is what matters, and `BackupCloneWatch` keeps that.
     case "list-backups":
       return;
+    case "drain-poolers":
+      return postgres.drainPoolers?.(action);
     case "free-replay":
       return freeReplay(postgres);
     case "end-sessions":
@@ -84,7 +86,7 @@ async function freeReplay({ probe, tellReplayFreed }: LocalPostgres): Promise<vo
 
 type SupervisorAction = Exclude<
   Action,
-  { kind: "provision" | "checkpoint" | "free-replay" | "end-sessions" | "list-backups" }
+  { kind: "provision" | "checkpoint" | "free-replay" | "end-sessions" | "list-backups" | "drain-poolers" }
 >;
 
 function requestOf(action: SupervisorAction): SupervisorRequest {

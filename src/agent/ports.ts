@@ -23,6 +23,7 @@ import type {
   SupervisorRequest,
   SupervisorResponse,
 } from "../supervisor/socket/protocol.ts";
+import type { Drain } from "./pooler/drain-poolers.ts";
 
 /** The small process beside PostgreSQL. */
 export interface SupervisorPort {
@@ -93,6 +94,8 @@ export interface LocalPostgres {
   readonly tellCloning?: (words: string) => void;
   /** Has the primary end its WAL file, so that it is archived. Never waits, never throws. */
   readonly closePrimaryWal?: () => void;
+  /** Absent: there are no poolers. */
+  readonly drainPoolers?: (drain: Drain) => Promise<void>;
   /** Absent or null: this host's file names none. */
   readonly backupTool?: BackupTool | null;
   readonly settings: Pick<ManagedSettings, "listenAddresses" | "port" | "socketDirectory">;

@@ -20,7 +20,7 @@ export function endsServer({ kind }: Action): boolean {
 
 /**
  * A promise, or the end of a clone, never waits behind long work (the supervisor ends that work), and nothing waits behind a checkpoint
- * that only prepares what comes after it.
+ * or the poolers, which only prepare a stop.
  */
 export function mayOvertake(
   plan: Plan,
@@ -28,7 +28,8 @@ export function mayOvertake(
   acting: Action["kind"] | null,
   waitedMs: number,
 ): boolean {
-  const isPreparing = acting === "checkpoint" && running.actions[0]?.kind === "checkpoint";
+  const isPreparing =
+    (acting === "checkpoint" || acting === "drain-poolers") && running.actions[0]?.kind === "checkpoint";
   if (isPreparing) return plan.reason !== running.reason;
   if (running.reason === "handing-over" && waitedMs < LAST_PROCESSES_MS) return false;
   const isPromise = plan.reason === "pledging" || plan.reason === "superseded";

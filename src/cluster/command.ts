@@ -248,6 +248,8 @@ export type Change =
        * The schedule that this switchover carries out and ends. Absent: it was not scheduled.
        */
       readonly scheduleId?: string;
+      /** As in `Switchover`. */
+      readonly interrupts?: true;
     }
   /**
    * Schedules a switchover away from this primary, by the leader's wall clock. `targetId` null: to the best standby

@@ -76,6 +76,8 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "note-window", level: 6 },
   { kind: "initialize", field: ["options", "formerSlots"], level: 6 },
   { kind: "change-spec", field: ["spec", "backups"], level: 6 },
+  { kind: "change-spec", field: ["spec", "pooler"], level: 6 },
+  { kind: "begin-switchover", field: ["interrupts"], level: 6 },
   { kind: "ask-password", level: 6 },
   { kind: "set-member-tags", field: ["tags", "isNoLoadBalance"], level: 6 },
   { kind: "set-member-tags", field: ["tags", "custom"], level: 6 },

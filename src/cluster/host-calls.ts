@@ -9,6 +9,7 @@ import type { HostCall } from "./host-call.ts";
 import * as members from "./members/calls.ts";
 import * as monitoring from "./monitoring/calls.ts";
 import * as parameters from "./parameters/calls.ts";
+import * as pooler from "./pooler/calls.ts";
 import * as replication from "./replication/calls.ts";
 import * as roles from "./roles/calls.ts";
 import * as takeover from "./takeover/calls.ts";
@@ -20,6 +21,7 @@ export const HOST_CALLS = [
   ...Object.values(members),
   ...Object.values(monitoring),
   ...Object.values(parameters),
+  ...Object.values(pooler),
   ...Object.values(replication),
   ...Object.values(roles),
   ...Object.values(takeover),

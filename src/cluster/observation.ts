@@ -10,6 +10,7 @@ import type { AuthorityStep } from "./identity/authority-change.ts";
 import type { OwnTlsInUse } from "./identity/own-tls.ts";
 import type { ReceiverStatus } from "./monitoring/receivers.ts";
 import type { StandbyLimit } from "./parameters/parameter-rules.ts";
+import type { PoolerStatus } from "./pooler/pooler.ts";
 import type { LogicalStatus } from "./replication/logical-slots.ts";
 import type { SubscriptionPlace } from "./replication/paused-subscriptions.ts";
 import type { SlotsStatus } from "./replication/replication-slots.ts";
@@ -136,6 +137,10 @@ export interface MemberStatus {
   readonly syslog?: SyslogStatus;
   /** The receivers of notifications that this host names. Absent: none. */
   readonly receivers?: readonly ReceiverStatus[];
+  /** Absent: the host's file has no `[pooler]`. */
+  readonly pooler?: PoolerStatus;
+  /** The host's file has this tag. Absent: it has not, or an older release. */
+  readonly isNoLoadBalance?: true;
   /** When the certificates expire. Absent: an older release. */
   readonly certificates?: CertificatesStatus;
   /**

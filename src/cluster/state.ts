@@ -357,6 +357,8 @@ export interface Switchover {
   readonly operationId: string;
   readonly epoch: Epoch;
   readonly targetId: MemberId;
+  /** Transactions that outlast the pause of the poolers fail. Absent: the switchover does. */
+  readonly interrupts?: true;
 }
 
 export interface Operation {

@@ -35,6 +35,16 @@ export type Action =
   | { readonly kind: "free-replay"; readonly replayedLsn: Lsn }
   /** Ends the sessions of clients, or of those whose commits wait. Not those of members, break-glass access and the superuser on this host. */
   | { readonly kind: "end-sessions"; readonly whose: "clients" | "waiting-clients" }
+  /**
+   * Waits until no pooler uses this server. A primary has them paused, for the planned stop `stopId`. If transactions outlast the time, the
+   * operation is given up, or else they fail.
+   */
+  | {
+      readonly kind: "drain-poolers";
+      readonly withinMs: number;
+      readonly stopId?: string;
+      readonly mayGiveUp: boolean;
+    }
   /** SQL `CHECKPOINT`. With `attemptMs` the plan goes on without it if it fails, or takes longer. */
   | { readonly kind: "checkpoint"; readonly attemptMs?: number };
 

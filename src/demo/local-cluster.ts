@@ -4,6 +4,7 @@
  */
 
 import {
+  appendFileSync,
   chmodSync,
   chownSync,
   existsSync,
@@ -58,6 +59,8 @@ export interface LocalMember {
   readonly apiPort: number;
   readonly peerPort: number;
   readonly postgresPort: number;
+  /** Absent: it has no pooler. */
+  poolerPort?: number;
   readonly api: ApiClient;
   process: Bun.Subprocess | null;
 }
@@ -100,6 +103,13 @@ export class LocalCluster {
     const found = this.members.find((each) => each.name === name);
     if (found === undefined) throw new Error(`there is no member ${name}`);
     return found;
+  }
+
+  /** From the member's next start on. */
+  addPooler(member: LocalMember, port: number, program: string): void {
+    const section = `[pooler]\nlisten = "${member.host.address}:${port}"\nprogram = ${JSON.stringify(program)}\n`;
+    appendFileSync(member.configPath, `\n${section}`);
+    member.poolerPort = port;
   }
 
   /** Starts a member's own process (which starts its supervisor) and waits until its API answers. */
@@ -258,14 +268,16 @@ export class LocalCluster {
     return [...(own === undefined ? [] : [own]), ...this.#processesOf(member)];
   }
 
-  /** Its supervisor, PostgreSQL, and all programs that work in its data directory, whatever their parents are now. */
+  /** Its supervisor, PostgreSQL, its pooler, and all programs that work in its data directory, whatever their parents are now. */
   #processesOf(member: LocalMember): readonly number[] {
     const data = member.dataDirectory;
     return processes()
       .filter(({ pid, argv }) => {
         const isOfData = argv.slice(1).some((argument) => argument.includes(data));
         const isOurs = argv.includes("supervise") || argv[0]?.startsWith(this.binDirectory) === true;
-        return (isOfData && isOurs) || workingDirectory(pid) === data;
+        return (
+          (isOfData && isOurs) || [data, `${data}.guacamole/pooler`].includes(workingDirectory(pid) ?? "")
+        );
       })
       .map(({ pid }) => pid);
   }

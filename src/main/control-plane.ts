@@ -8,6 +8,7 @@ import type { PlanJob } from "../agent/backup/job-loop.ts";
 import { LEASE_METHOD, type LeaseGrant, parseLeaseGrant } from "../agent/failover/lease-grants.ts";
 import { LeaderLoop } from "../agent/leader-loop.ts";
 import { MemberLoop, type MemberLoopOptions } from "../agent/member-loop.ts";
+import { type Drain, drainPoolers } from "../agent/pooler/drain-poolers.ts";
 import type { ApiListener } from "../api/server/listen-api.ts";
 import type { LogIndex, MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
@@ -141,6 +142,8 @@ async function startLoops(
           tellReplayFreed,
           tellCloning,
           closePrimaryWal,
+          drainPoolers: (drain: Drain) =>
+            drainPoolers({ selfId: memberId, consensus, ask, newId, clock, log }, drain),
         };
   supervisor?.onEvent((event) => {
     if (event.kind !== "changed-by-hand") return;
@@ -180,6 +183,7 @@ async function startLoops(
         certificates: ownTls?.addTo(certificates.status) ?? certificates.status,
         syslog: syslogForwarder?.status,
         supervisor: supervisor?.status,
+        isNoLoadBalance: config.balancing.isExcluded || undefined,
       },
     ],
     clock,
@@ -200,7 +204,7 @@ async function startLoops(
           log,
         });
   await ownTls?.prepare();
-  const { loops, catalogLoop, notifier, retention } = declareLoops(options, {
+  const { loops, catalogLoop, notifier, pooler, retention } = declareLoops(options, {
     selfId: memberId,
     consensus,
     memberLoop,
@@ -224,6 +228,7 @@ async function startLoops(
     hooks,
     catalogLoop,
     notifier,
+    pooler,
     retention,
     supportFile: (name) =>
       memberFile(name, options, {

@@ -7,6 +7,8 @@ import { RetentionHost } from "../agent/backup/retention-host.ts";
 import { RetentionLoop } from "../agent/backup/retention-loop.ts";
 import { FormerMembers } from "../agent/former-members.ts";
 import type { MemberLoop, Reports } from "../agent/member-loop.ts";
+import { endLeftPooler } from "../agent/pooler/left-pooler.ts";
+import { PoolerLoop } from "../agent/pooler/pooler-loop.ts";
 import { LogicalSlotLoop } from "../agent/replication/logical-slot-loop.ts";
 import { SlotLoop } from "../agent/replication/slot-loop.ts";
 import { SubscriptionWatch } from "../agent/replication/subscription-watch.ts";
@@ -27,6 +29,7 @@ import type { MemberProcessOptions } from "./member-options.ts";
 import { proposeFound } from "./members/note-for-record.ts";
 import { Notifier } from "./monitoring/notifier.ts";
 import { WarningWatch } from "./monitoring/warning-watch.ts";
+import { accessFor } from "./pooler/access-keeper.ts";
 import { newId } from "./process/system-random.ts";
 
 export interface Loop {
@@ -54,6 +57,7 @@ export function declareLoops(
   readonly loops: readonly Loop[];
   readonly catalogLoop: CatalogLoop | null;
   readonly notifier: Notifier | null;
+  readonly pooler: PoolerLoop | null;
   readonly retention: CalledMember["retention"];
 } {
   const common = { selfId, consensus, status: () => memberLoop.status, clock, log };
@@ -70,7 +74,13 @@ export function declareLoops(
   ];
   if (local === null) {
     const obstacles = reporting("obstacles", new ObstacleWatch({ ...common, whyUnresolved, local: null }));
-    return { loops: [...ofEveryMember, obstacles, memberLoop], catalogLoop: null, notifier, retention };
+    return {
+      loops: [...ofEveryMember, obstacles, memberLoop],
+      catalogLoop: null,
+      notifier,
+      pooler: null,
+      retention,
+    };
   }
   const { supervisor, probe, backupTool, newCatalog } = local;
   const propose = (change: Change) => proposeFound(consensus, selfId, clock.wallMs(), change, log);
@@ -85,8 +95,11 @@ export function declareLoops(
     declare: (generation, changes) => propose({ kind: "declare", generation, changes }),
     watch: () => subscriptionWatch,
   });
+  const host = config.pooler;
+  const pooler = host === null ? null : new PoolerLoop({ ...common, supervisor, host, accessFor });
   const loops = [
     ...ofEveryMember,
+    pooler === null ? endLeftPooler(supervisor, clock) : reporting("pooler", pooler),
     reporting("breakGlass", new BreakGlassLoop({ ...common, supervisor, roles: local.breakGlassRoles })),
     reporting(
       "archive",
@@ -117,7 +130,7 @@ export function declareLoops(
     }),
     reporting("databases", new DatabaseWatch({ ...common, server: probe })),
   ];
-  return { loops, catalogLoop, notifier, retention };
+  return { loops, catalogLoop, notifier, pooler, retention };
 }
 
 /** A loop whose `status` is this field of the member's status. */

@@ -2,6 +2,7 @@
 
 import type { RetentionHost } from "../agent/backup/retention-host.ts";
 import type { RetentionLoop } from "../agent/backup/retention-loop.ts";
+import type { PoolerLoop } from "../agent/pooler/pooler-loop.ts";
 import type { CatalogLoop } from "../agent/roles/catalog-loop.ts";
 import type { MemberId } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
@@ -36,6 +37,7 @@ export interface CalledMember {
   readonly catalogLoop: CatalogLoop | null;
   readonly hooks: Hooks | null;
   readonly notifier: Notifier | null;
+  readonly pooler: PoolerLoop | null;
   readonly memberName: string;
   /** Null: this host makes no backups. */
   readonly backupTool: BackupTool | null;
@@ -108,6 +110,12 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
   "before-switchover": async ({ hooks }, { to }) => {
     const result = hooks === null ? ok(null) : await hooks.beforeSwitchover(to);
     return result.ok ? null : result.error;
+  },
+
+  "drain-pooler": async ({ pooler }, request) => (await pooler?.drain(request)) ?? [],
+  "resume-pooler": async ({ pooler }, { id }) => {
+    pooler?.resume(id);
+    return {};
   },
 
   "test-receivers": async ({ notifier }) => (await notifier?.test()) ?? [],

@@ -58,6 +58,9 @@ export interface StatePaths {
   readonly socketFile: string;
   readonly lockFile: string;
   readonly postgresLogFile: string;
+  /** PgBouncer's files and socket. It exists only on a host with a pooler. */
+  readonly poolerDirectory: string;
+  readonly poolerLogFile: string;
   readonly supervisorLogFile: string;
   readonly forkedDirectory: string;
   /** For checks of a configuration. */
@@ -157,6 +160,8 @@ export function statePaths(namedDirectory: string): StatePaths {
       dataDirectory === namedDirectory ? inside("unarchived") : `${dataDirectory}.unarchived`,
     distrustedFile:
       dataDirectory === namedDirectory ? inside("distrusted-control") : `${dataDirectory}.distrusted-control`,
+    poolerDirectory: inside("pooler"),
+    poolerLogFile: inside("pooler.log"),
     trialDirectory: inside("trial"),
     rewindMarkFile: inside("rewind-in-progress.json"),
     cloneMarkFile: inside("clone-complete.json"),

@@ -156,10 +156,12 @@ export async function runSupervisor(options: RunSupervisorOptions): Promise<void
   while ((await Promise.race([shutdown, handOver.granted])) === "granted") {
     listener.stop(true);
     rmSync(socketPath, { force: true });
+    void supervisor.pooler.rest();
     // PostgreSQL's lease is enforced meanwhile. The member cannot reach this process now, but does not hang.
     await handOver.untilNeeded(() => memberGuard?.heard());
     log.warn("supervisor.goes-on", { why: "the one that was to take its place did not come up" });
     listener = open();
+    supervisor.pooler.goOn();
   }
   listener.stop(true);
   health.close();
@@ -168,6 +170,7 @@ export async function runSupervisor(options: RunSupervisorOptions): Promise<void
     const stopped = await supervisor.handle({ kind: "stop", mode: "fast", deadlineMs: CONTAINER_STOP_MS });
     if (!stopped.ok) options.log.error("supervisor.stop.failed", { message: stopped.message });
   }
+  await supervisor.pooler.rest();
   await supervisor.enforceDeadlines(lock);
   await supervisor.close();
   undertaker.stop();

@@ -31,6 +31,7 @@ import { PromotionMark } from "./failover/promotion-mark.ts";
 import type { Watchdog } from "./failover/watchdog.ts";
 import { AccessRules } from "./hba/access-rules.ts";
 import { LocalData } from "./local-data.ts";
+import { PoolerKeeper } from "./pooler/pooler-keeper.ts";
 import { Postmaster, type PostmasterExit, type RunningPostmaster } from "./postmaster.ts";
 import type { HostTime } from "./process/host-time.ts";
 import { LogRotation } from "./process/log-rotation.ts";
@@ -99,6 +100,7 @@ const NO_END = "processes of PostgreSQL do not end, even killed: is its disk gon
  * `configure` never wait behind it: what makes a member safe must not stand in a queue.
  */
 export class Supervisor {
+  readonly pooler: PoolerKeeper;
   readonly #paths: StatePaths;
   readonly #installation: Programs;
   readonly #options: SupervisorOptions;
@@ -233,8 +235,10 @@ export class Supervisor {
         return running !== null && !this.#promotion.isOn(running);
       },
     });
+    this.pooler = new PoolerKeeper(parts);
     this.#answering = {
       ...parts,
+      pooler: this.pooler,
       postmaster: this.#postmaster,
       watch: this.#watch,
       access: this.#access,
@@ -246,7 +250,8 @@ export class Supervisor {
       rehearsing: this.#rehearsing,
     };
     this.#disks = new DiskWatch(paths, clock);
-    this.#logs = new LogRotation([paths.postgresLogFile, paths.supervisorLogFile], LOG_BYTES_MAX, log);
+    const logFiles = [paths.postgresLogFile, paths.supervisorLogFile, paths.poolerLogFile];
+    this.#logs = new LogRotation(logFiles, LOG_BYTES_MAX, log);
     const { dataDirectory } = paths;
     this.#walReach = new WalReach({ dataDirectory, data: this.#data, nowMs: () => clock.nowMs() });
     this.#task.endLeftOverProgram();
@@ -310,7 +315,8 @@ export class Supervisor {
     this.#task.stopAll();
     this.#backups.stop();
     this.#expiring.stop();
-    await Promise.all([this.#task.idle(), this.#rehearsing.close()]);
+    await Promise.all([this.#task.idle(), this.#rehearsing.close(), this.pooler.rest()]);
+    this.pooler.release();
     await this.#disks.stop(DISKS_STOP_MS);
     await this.#logs.stop();
     this.#postmaster.release();

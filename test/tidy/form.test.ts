@@ -25,6 +25,7 @@ const SUBJECTS: readonly string[] = [
   "spec",
   "history",
   "monitoring",
+  "pooler",
 ];
 const KEBAB = /^[a-z0-9]+(?:-[a-z0-9]+)*(?:\.[a-z0-9-]+)*$/;
 /** Names that say where a thing lies instead of what it is. */

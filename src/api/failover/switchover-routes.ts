@@ -12,6 +12,7 @@ import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
 import { describeAllHooks } from "../members/describe-member.ts";
 import { HooksSchema } from "../members/member-documents.ts";
+import { contradiction } from "../spec/section.ts";
 import {
   type ScheduledSwitchoverDocument,
   ScheduledSwitchoverSchema,
@@ -31,8 +32,11 @@ export const switchoverRoutes = [
     body: SwitchoverRequestSchema,
     answers: { 201: ScheduledSwitchoverSchema, 202: OperationSchema },
     repeatAs: "switchover",
-    change: ({ ports, snapshot, body: { to, at } }, id) =>
-      at === undefined ? beginNow(ports, id, to) : schedule(ports, snapshot, id, { to, at }),
+    change: ({ ports, snapshot, body: { to, at, interrupt = false } }, id) => {
+      if (at === undefined) return beginNow(ports, id, to, interrupt);
+      if (interrupt) throw contradiction("interrupt", "a scheduled switchover interrupts no transaction");
+      return schedule(ports, snapshot, id, { to, at });
+    },
     show(call, id) {
       const scheduled = describeScheduled(call.state);
       // Also for a repeated request whose scheduled switchover has begun meanwhile.
@@ -130,10 +134,17 @@ function timePassed(): ApiProblem {
 
 // ---- now ------------------------------------------------------------------------------------------------------
 
-async function beginNow(ports: ApiPorts, operationId: string, to: string | undefined): Promise<Change> {
+async function beginNow(
+  ports: ApiPorts,
+  operationId: string,
+  to: string | undefined,
+  interrupt: boolean,
+): Promise<Change> {
   const { snapshot, reign, targetId } = await awaitTarget(ports, to);
   if (snapshot.state.switchover === null) await askHook(ports, snapshot, reign, targetId);
-  return { kind: "begin-switchover", targetId, operationId, epoch: reign.epoch };
+  // Below that level no pooler runs.
+  const interrupts = interrupt && snapshot.state.featureLevel >= 6 ? ({ interrupts: true } as const) : {};
+  return { kind: "begin-switchover", targetId, operationId, epoch: reign.epoch, ...interrupts };
 }
 
 /** The hook on the primary's host can refuse before anything starts. @throws {ApiProblem} 409 `hook-refused`. */

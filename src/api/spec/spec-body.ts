@@ -14,6 +14,7 @@ import { consensus } from "../members/consensus-section.ts";
 import { maintenance } from "../members/maintenance-section.ts";
 import { hiddenFrom } from "../parameters/hidden-from.ts";
 import { postgres } from "../parameters/postgres-section.ts";
+import { pooler } from "../pooler/pooler-section.ts";
 import { replication } from "../replication/replication-section.ts";
 import { breakGlass } from "../roles/break-glass-section.ts";
 import { declared } from "../roles/declared-section.ts";
@@ -29,6 +30,7 @@ const BY_KEY = {
   replication,
   backups,
   maintenance,
+  pooler,
   access,
   declared,
   breakGlass,

@@ -171,6 +171,12 @@ export const SwitchoverRequestSchema = t.Object(
         description: "When, as in RFC 3339 with a zone; left out: now",
       }),
     ),
+    interrupt: t.Optional(
+      t.Boolean({
+        description:
+          "Transactions that outlast the poolers' pause fail, and the switchover goes on. Left out: the switchover fails. Not with `at`",
+      }),
+    ),
   },
   {
     ...closed,

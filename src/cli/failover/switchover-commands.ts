@@ -24,6 +24,7 @@ export function switchoverCommand(ports: CliPorts) {
     .option("--to <member>", "the new primary (default: the standby with the highest priority)")
     .option("--at <time>", "time with a zone: 2027-01-31T03:00:00+01:00 (default: now)")
     .option("--if-here", "only if the member that answers is the primary; for scripts that stop its host")
+    .option("--interrupt", "go on if transactions outlast the poolers' pause: they fail (--if-here does so)")
     .option("--list", "show the scheduled switchover")
     .option("--cancel", "cancel the scheduled switchover");
   return withWait(command, "it has finished (not with --at)")
@@ -42,8 +43,12 @@ export function switchoverCommand(ports: CliPorts) {
         printResult(ports, options.output, scheduled, renderSchedule);
         return;
       }
+      let { interrupt } = options;
       if (options.ifHere === true) {
-        const { reign, freshness } = await client.get("/v1/cluster");
+        const { reign, freshness, members } = await client.get("/v1/cluster");
+        // The host stops in any case. A member of an older release knows neither poolers nor this field.
+        if (options.at === undefined && members.some((each) => "pooler" in each && each.pooler != null))
+          interrupt = true;
         if (reign?.primary !== freshness.answeredBy) {
           const found = { primary: reign?.primary ?? null };
           const text = `${freshness.answeredBy} is not the primary. Nothing was changed.\n`;
@@ -59,7 +64,7 @@ export function switchoverCommand(ports: CliPorts) {
           `This makes ${to ?? "another member"} primary. Sessions on the old primary end, and writes wait for a moment.`,
           await strandedConsumers(client, to),
         );
-      const answer = await client.post(path, { body: { to, at }, deadlineMs: HOOKED_DEADLINE_MS });
+      const answer = await client.post(path, { body: { to, at, interrupt }, deadlineMs: HOOKED_DEADLINE_MS });
       if ("status" in answer) await finishOperation(ports, client, answer, options);
       else printResult(ports, options.output, answer, (scheduled) => renderSchedule([scheduled]));
     });

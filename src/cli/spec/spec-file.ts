@@ -22,6 +22,7 @@ const SECTIONS: Readonly<Record<Section, string>> = {
   replication: " Who receives WAL from whom, and how late ('guacamole slot', 'guacamole topology').",
   backups: " When backups are made and rehearsed, and how long they are kept ('guacamole backup set').",
   maintenance: " When pending restarts happen by themselves ('guacamole maintenance window').",
+  pooler: " How PgBouncer pools on the hosts that have it ('guacamole pooler set').",
   access: " Who may connect: rules as in pg_hba.conf, in order; guacamole's own come before them.",
   declared:
     " Roles and databases, kept so on the primary. Whatever is not named stays there as it is. No passwords here.",

@@ -114,7 +114,8 @@ export function beginSwitchover(
   // Under a lease no standby acknowledges. The primary stops first, and whoever has its last checkpoint has everything.
   const mayFollow = rules.every((rule) => rule.isLeased === true || rule.standbyIds.includes(target.id));
   if (!mayFollow) return refuse(state, "member-unsuitable");
-  const switchover = { operationId: change.operationId, epoch: change.epoch, targetId: change.targetId };
+  const { operationId, epoch, targetId, interrupts } = change;
+  const switchover = { operationId, epoch, targetId, ...(interrupts === undefined ? {} : { interrupts }) };
   const from = memberName(state, reign.primaryId);
   const begun = beginOperation(state, command, {
     id: change.operationId,

@@ -4,6 +4,7 @@ import type { AccessSpec } from "../hba/hba-rule.ts";
 import type { IdentitySpec } from "../identity/identity.ts";
 import type { MaintenanceSpec } from "../members/window.ts";
 import type { ParameterLayers } from "../parameters/parameters.ts";
+import type { PoolerSpec } from "../pooler/pooler-spec.ts";
 import { type BreakGlassPolicy, DEFAULT_BREAK_GLASS } from "../roles/break-glass.ts";
 import type { DeclaredSpec } from "../roles/declared.ts";
 
@@ -32,6 +33,8 @@ export interface ClusterSpec {
   readonly backups?: BackupsSpec;
   /** Absent: pending restarts wait for an operator. */
   readonly maintenance?: MaintenanceSpec;
+  /** Absent: `DEFAULT_POOLER`. */
+  readonly pooler?: PoolerSpec;
   /** Absent: `DEFAULT_BREAK_GLASS`. */
   readonly breakGlass?: BreakGlassPolicy;
   /**

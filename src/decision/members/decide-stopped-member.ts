@@ -2,13 +2,15 @@
 import { isNamedByReign, memberById, type Reign } from "../../cluster/state.ts";
 import type { MemberView } from "../member-view.ts";
 import { type Action, act, type Plan, wait } from "../plan.ts";
+import { drainFirst } from "../pooler/planned-stop.ts";
 import { checkpointFirst, STANDBY_STOP_MS_MAX } from "./planned-stops.ts";
 
 /**
  * An operator stopped this member. Null: nobody did, or it still runs because a commit may rest on it. Until the stop has ended, that is
  * also the case while the epoch is not settled: a former primary may be the only other member with a commit.
  */
-export function decideStoppedMember({ state, selfId, postgres, isBeingStarted }: MemberView): Plan | null {
+export function decideStoppedMember(view: MemberView): Plan | null {
+  const { state, selfId, postgres, isBeingStarted } = view;
   const stopped = memberById(state, selfId)?.stopped;
   if (stopped === undefined || isNamedByReign(state, selfId)) return null;
   const isUnderWay = state.operations.some(
@@ -16,7 +18,7 @@ export function decideStoppedMember({ state, selfId, postgres, isBeingStarted }:
   );
   if (isUnderWay && !isSettled(state.reign)) return null;
   const stop: Action = { kind: "stop", mode: "fast", withinMs: STANDBY_STOP_MS_MAX };
-  if (postgres.kind === "standby") return act("stopping", checkpointFirst({ postgres }), stop);
+  if (postgres.kind === "standby") return act("stopping", checkpointFirst(view), ...drainFirst(view), stop);
   if (postgres.kind === "starting" || postgres.kind === "unresponsive") return act("stopping", stop);
   if (isBeingStarted === true) return wait("stopping", null, "urgent");
   return wait("stopped-by-operator", stopped.reason ?? null);

@@ -7,6 +7,7 @@ import { followingSettings, reignOf, standbySettings } from "../desired-settings
 import { needsLease } from "../failover/quorum.ts";
 import type { MemberView } from "../member-view.ts";
 import { type Action, act, type Plan } from "../plan.ts";
+import { drainFirst } from "../pooler/planned-stop.ts";
 
 /** How long a standby may write a restartpoint. Without one it would have to replay more WAL after its start. */
 export const STANDBY_STOP_MS_MAX = 20_000;
@@ -44,6 +45,8 @@ export function restartStandby(view: MemberView, reign: Reign): Plan {
   return act(
     "restarting",
     checkpointFirst(view),
+    // No failover waits for a pooler.
+    ...(reign.fence === null && isToRestart(view, "standby") ? drainFirst(view) : []),
     { kind: "stop", mode: "fast", withinMs: STANDBY_STOP_MS_MAX },
     { kind: "configure", ...reignOf(reign), settings },
     { kind: "start", epoch: reign.epoch },
@@ -60,13 +63,13 @@ export function decideHandOver(view: MemberView, { epoch }: Reign): Plan | null 
   if (view.state.switchover?.epoch !== epoch) return null;
   // With the pledge the last checkpoint proves which standbys have everything, without asking others.
   const stop: Action = { kind: "stop", mode: "fast", withinMs: HAND_OVER_MS_MAX };
-  return act("handing-over", checkpointFirst(view), stop, { kind: "pledge", epoch });
+  return act("handing-over", checkpointFirst(view), ...drainFirst(view), stop, { kind: "pledge", epoch });
 }
 
 /** The same. Null: it is not to be restarted. */
 export function decideRestartInPlace(view: MemberView, { epoch }: Reign): Plan | null {
   if (!isToRestart(view, "in-place")) return null;
-  return act("restarting", checkpointFirst(view), {
+  return act("restarting", checkpointFirst(view), ...drainFirst(view), {
     kind: "restart-in-place",
     epoch,
     withinMs: IN_PLACE_STOP_MS_MAX,

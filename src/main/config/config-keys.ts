@@ -1,3 +1,5 @@
+import type { HostPort } from "./host-port.ts";
+
 export type Kind = "string" | "integer" | "boolean" | "list";
 
 /** Every key there is, as `section.key`; sections have dots nowhere else. */
@@ -37,6 +39,10 @@ export const KEYS: Readonly<Record<string, Kind>> = {
   "backup.config-file": "string",
   "backup.repository": "integer",
   "backup.rehearsal-dir": "string",
+  "pooler.enabled": "boolean",
+  "pooler.listen": "string",
+  "pooler.advertise": "string",
+  "pooler.program": "string",
   "supervisor.socket": "string",
   "watchdog.mode": "string",
   "watchdog.device": "string",
@@ -74,6 +80,8 @@ export interface Keys {
   text(key: string): string | null;
   number(key: string, fallback: number): number;
   list(key: string): readonly string[];
+  flag(key: string, fallback: boolean): boolean;
+  hostPort(key: string, example: string): HostPort | null;
   path(key: string, fallback: string): string;
   fail(key: string, sentence: string): void;
 }

@@ -6,6 +6,7 @@ import { err, ok, type Result } from "../../base/result.ts";
 import { shortened } from "../../base/shortened.ts";
 import type { BackupTool } from "../../cluster/backup/backup-tool.ts";
 import { DEFAULT_TAGS, type MemberTags, ZONE } from "../../cluster/member.ts";
+import type { PoolerHost } from "../../cluster/pooler/pooler.ts";
 import { type Balancing, parseCustomTags } from "../../cluster/status/balancing.ts";
 import type { FoundingConfig } from "../../founding/founder.ts";
 import { parseWatchdogMode, WATCHDOG_MODES, type WatchdogMode } from "../../supervisor/failover/watchdog.ts";
@@ -19,6 +20,7 @@ import {
   type CertificateFiles,
   type OwnTlsConfig,
 } from "../own-tls/config.ts";
+import { buildPooler } from "../pooler/pooler-config.ts";
 import { findKeyLine, hintFor, nearest } from "./config-diagnostics.ts";
 import { KEYS, type Kind, SECTIONS } from "./config-keys.ts";
 import { formatHostPort, type HostPort, isHostName, parseHostPort } from "./host-port.ts";
@@ -40,6 +42,8 @@ export interface MemberConfig {
   readonly peer: Endpoint;
   /** Null on a witness: it has no PostgreSQL. */
   readonly postgres: PostgresConfig | null;
+  /** Null: this host has none. */
+  readonly pooler: PoolerHost | null;
   readonly supervisorSocket: string;
   readonly watchdog: WatchdogConfig;
   /** Null: there are none. */
@@ -184,6 +188,8 @@ export function parseToml(text: string): Result<Tree, string> {
 }
 
 function readFile(tree: Tree, text: string, values: Map<string, Value>, problems: string[]): void {
+  // The section alone switches it on.
+  if (isTable(tree["pooler"])) values.set("pooler.enabled", true);
   for (const [name, value] of Object.entries(tree)) {
     if (!SECTIONS.includes(name)) readKey(name, value, text, values, problems);
     else if (!isTable(value))
@@ -390,10 +396,12 @@ function build(reader: Reader, facts: HostFacts, warnings: readonly string[]): M
   const postgres = isWitness ? null : buildPostgres(reader, facts, dataDir);
   const certificateListen = reader.hostPort("api.certificate-listen", "0.0.0.0:8010");
   const healthListen = reader.hostPort("api.health-listen", "0.0.0.0:8007");
+  const pooler = buildPooler(reader, postgres);
   refuseSharedPorts(reader, {
     "api.listen": api.listen,
     "peer.listen": peer.listen,
     ...(postgres === null ? {} : { "postgres.listen": postgres.listen }),
+    ...(pooler === null ? {} : { "pooler.listen": pooler.listen }),
     ...(certificateListen === null ? {} : { "api.certificate-listen": certificateListen }),
     ...(healthListen === null ? {} : { "api.health-listen": healthListen }),
   });
@@ -409,6 +417,7 @@ function build(reader: Reader, facts: HostFacts, warnings: readonly string[]): M
     apiCertificate: buildCertificateFiles(reader, "api"),
     peer,
     postgres,
+    pooler,
     supervisorSocket: reader.path("supervisor.socket", supervisorSocketPath(dataDir, postgres)),
     watchdog: buildWatchdog(reader),
     hooks: buildHooks(reader),

@@ -14,6 +14,7 @@ import type { CurrentTask } from "../current-task.ts";
 import type { DataWatch } from "../failover/data-watch.ts";
 import type { AccessRules } from "../hba/access-rules.ts";
 import { machineFacts } from "../parameters/machine.ts";
+import type { PoolerKeeper } from "../pooler/pooler-keeper.ts";
 import type { Postmaster } from "../postmaster.ts";
 import type { Programs } from "../programs.ts";
 import { moveTold, readTrace } from "../roles/local-trace.ts";
@@ -38,6 +39,7 @@ export interface AnsweringParts {
   readonly expiring: Expiring;
   readonly restoring: Restoring;
   readonly rehearsing: Rehearsing;
+  readonly pooler: PoolerKeeper;
 }
 
 type Handlers = {
@@ -144,6 +146,17 @@ const HANDLERS: Handlers = {
     return { rehearsal: rehearsing.report };
   },
   "describe-rehearsal": async ({ rehearsing }) => ({ rehearsal: rehearsing.report }),
+
+  "keep-pooler": async ({ pooler }, question) => {
+    pooler.keep(question);
+    return { pooler: pooler.report };
+  },
+  "describe-pooler": async ({ pooler }) => ({ pooler: pooler.report }),
+  "drain-pooler": async ({ pooler }, question) => ({ running: await pooler.drain(question) }),
+  "end-pooler": async ({ pooler }) => {
+    await pooler.end();
+    return {};
+  },
 };
 
 /** @throws {RequestRefused} with the reason. */

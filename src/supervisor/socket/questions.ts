@@ -19,9 +19,11 @@ import { keyIdsOfFile, type SealedState, stateFileName } from "../../cluster/bac
 import type { Fork } from "../../cluster/failover/fork.ts";
 import type { AccessTrial } from "../../cluster/hba/access-trial.ts";
 import type { MachineFacts } from "../../cluster/parameters/machine-facts.ts";
+import type { PooledTransaction, PoolerReport } from "../../cluster/pooler/pooler.ts";
 import type { LocalAccess } from "../../cluster/roles/local-access.ts";
 import type { ExistingServer } from "../../cluster/takeover/existing-server.ts";
 import type { HostFacts } from "../../cluster/takeover/host.ts";
+import { pooledServer, poolerPause, poolerSettings } from "../pooler/pooler-fields.ts";
 import {
   accessLines,
   ancestors,
@@ -176,6 +178,14 @@ const QUESTIONS = {
     place: optional(object({ directory: text, member: text })),
   },
   "describe-rehearsal": {},
+
+  /** Without `settings` it counts only if those of `settingsId` are known. The answer has `pooler`. */
+  "keep-pooler": { settingsId: text, settings: optional(poolerSettings), pause: nullable(poolerPause) },
+  /** The answer has `pooler`. */
+  "describe-pooler": {},
+  /** Waits until the pooler has left a server: by that pause, or else for another standby. The answer has `running`. */
+  "drain-pooler": { server: pooledServer, withinMs: whole, pauseId: optional(text) },
+  "end-pooler": {},
 } satisfies Record<string, Shape>;
 
 /** The fields that questions add to the supervisor's response. */
@@ -197,6 +207,8 @@ export interface Answers {
   readonly removal?: StepResult;
   readonly restore?: RestoreReport | null;
   readonly rehearsal?: RehearsalReport | null;
+  readonly pooler?: PoolerReport;
+  readonly running?: readonly PooledTransaction[];
   /** Null: the backup is still being copied. */
   readonly sealedState?: string | null;
 }

@@ -8,6 +8,7 @@ import { join, relative } from "node:path";
 import { type PostgresUser, postgresUser, succeedsAs } from "../../../src/demo/postgres-user.ts";
 import { makeReachablePlace } from "../../../src/demo/reachable.ts";
 import { DEBIAN_BASE } from "../hosts/debian-base.ts";
+import { pgBouncerDirectory, SUITES } from "../pooler/pgbouncer.ts";
 import { fetchPostgres } from "../postgres/fetch-postgres.ts";
 import { ROOT } from "../source-tree.ts";
 import { removeAfterExit } from "./janitor.ts";
@@ -56,6 +57,8 @@ export function openClone(): Clone {
     for (const path of LINKED) symlinkSync(join(ROOT, path), join(directory, path));
     // Out of the same cache, since an installation cannot be copied.
     for (const major of fetchedMajors()) fetchPostgres(major, join(directory, ".tools"));
+    for (const path of SUITES.map(pgBouncerDirectory).filter((each) => existsSync(join(ROOT, each))))
+      run(["cp", "-R", join(ROOT, path), join(directory, path)]);
     run(["chmod", "-R", "go=rX", directory]);
   } catch (error) {
     remove();

@@ -10,6 +10,7 @@ import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { makeDebianBase, whyNoDebian } from "../hosts/debian-base.ts";
+import { fetchPgBouncers } from "../pooler/pgbouncer.ts";
 import { whyNotAllMajors } from "../postgres/find-postgres.ts";
 import { allMajors } from "../postgres/postgres-majors.ts";
 import { ROOT } from "../source-tree.ts";
@@ -55,6 +56,15 @@ function prepareDebian(): void {
   }
 }
 
+/** The same. */
+function preparePgBouncers(): void {
+  try {
+    fetchPgBouncers();
+  } catch (error) {
+    say(messageOf(error));
+  }
+}
+
 /** Names with lanes of their own come one after the other; paths make one lane. */
 function chosen(names: readonly string[]): readonly Lanes[] {
   return names.flatMap((name) => {
@@ -86,6 +96,7 @@ async function main(args: string[]): Promise<number> {
   const found = findEnclosure();
   if ("refusal" in found)
     say(`what they start is not enclosed, and outlives a runner that is killed: ${found.refusal}`);
+  if (all.flat(2).some(startsServers)) preparePgBouncers();
   const clone = all.flat(2).some(startsServers) ? openClone() : ownClone;
   if (process.env["RECORD"] === "1" && clone !== ownClone)
     throw new Error(

@@ -133,6 +133,7 @@ describe("a valid configuration", () => {
       supervisorSocket: "/run/guacamole/supervisor.sock",
       watchdog: { mode: "required", device: "/dev/watchdog0" },
       notify: null,
+      pooler: null,
       syslog: {
         target: { kind: "tls", host: "log.example", port: 6514 },
         facility: 20,

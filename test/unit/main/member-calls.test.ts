@@ -14,6 +14,7 @@ const witness: CalledMember = {
   ownSettings: null,
   catalogLoop: null,
   notifier: null,
+  pooler: null,
   hooks: null,
   backupTool: null,
   retention: null,

@@ -1,0 +1,184 @@
+/** Tells the supervisor where this host's pooler leads, and when it pauses. It is a loop of its own, so that no failover waits for it. */
+import type { Clock } from "../../base/clock.ts";
+import type { MemberId } from "../../base/ids.ts";
+import { hashJson } from "../../base/json-hash.ts";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type { Result } from "../../base/result.ts";
+import type { Consensus } from "../../cluster/consensus.ts";
+import { accessInForce } from "../../cluster/hba/hba-own.ts";
+import type { DrainRequest, PauseRequest } from "../../cluster/pooler/calls.ts";
+import type {
+  PooledServer,
+  PooledTransaction,
+  PoolerHost,
+  PoolerReport,
+  PoolerSettings,
+  PoolerStatus,
+} from "../../cluster/pooler/pooler.ts";
+import type { PoolerAccess } from "../../cluster/pooler/pooler-access.ts";
+import { poolerOf } from "../../cluster/pooler/pooler-spec.ts";
+import { memberName } from "../../cluster/state.ts";
+import { dataMembers } from "../../decision/cluster-view.ts";
+import { upstreamOf } from "../../decision/desired-settings.ts";
+import { decidePooler, type PoolerDecision } from "../../decision/pooler/decide-pooler.ts";
+import type { Question } from "../../supervisor/socket/questions.ts";
+import type { SupervisorPort } from "../ports.ts";
+import { WakeableLoop } from "../wakeable-loop.ts";
+
+export interface PoolerLoopOptions {
+  readonly selfId: MemberId;
+  readonly consensus: Consensus;
+  readonly supervisor: SupervisorPort;
+  readonly host: PoolerHost;
+  /** Called at each turn, also in a failover. The error says why the pooler cannot run. */
+  readonly accessFor: (route: Route) => Promise<Result<PoolerAccess, string>>;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+export type Route = Pick<PoolerDecision, "primaryId" | "standbyId">;
+
+/** The supervisor takes some of these without a word for the member's end. */
+const TELL_MS = 1_000;
+const DEADLINE_MS = 1_000;
+/** Any member can become primary, so each must know the pooler's role and rules. */
+const FEATURE_LEVEL_MIN = 6;
+
+export class PoolerLoop {
+  readonly #options: PoolerLoopOptions;
+  readonly #loop: WakeableLoop;
+  #asked: PauseRequest | null = null;
+  #decided: PoolerDecision | null = null;
+  #report: PoolerReport | null = null;
+  /** Why the supervisor is not told, or does not answer. */
+  #problem: string | null = null;
+  /** This process has had all of the log once. Before that, its supervisor may know a later primary. */
+  #isInformed = false;
+
+  constructor(options: PoolerLoopOptions) {
+    this.#options = options;
+    this.#loop = new WakeableLoop(options.clock, async () => {
+      await this.#turn();
+      return TELL_MS;
+    });
+  }
+
+  /** Null: the supervisor has not answered. */
+  get report(): PoolerReport | null {
+    return this.#report;
+  }
+
+  get status(): PoolerStatus {
+    const { settingsId, pools, counts, ...seen } = this.#report ?? { ...UNSEEN };
+    const problem = this.#problem === null ? {} : { problem: this.#problem };
+    return { ...seen, address: this.#options.host.advertise, ...problem };
+  }
+
+  start(): void {
+    this.#loop.startWith(this.#options.consensus, () => {
+      const { generation } = this.#options.consensus.state;
+      return JSON.stringify([generation, this.#decide()]);
+    });
+  }
+
+  stop(): Promise<void> {
+    return this.#loop.stop();
+  }
+
+  /** Answers `DRAIN_POOLER`. */
+  async drain({ memberId, withinMs, pause }: DrainRequest): Promise<readonly PooledTransaction[]> {
+    if (pause !== undefined) this.#asked = pause;
+    this.#loop.wake();
+    const paused = pause === undefined ? {} : { pauseId: pause.id };
+    const question = { kind: "drain-pooler", server: this.#serverOf(memberId), withinMs, ...paused } as const;
+    return (await this.#ask(question, withinMs + DEADLINE_MS)).running ?? [];
+  }
+
+  /** Answers `RESUME_POOLER`. */
+  resume(id: string): void {
+    if (this.#asked?.id === id) this.#asked = null;
+    this.#loop.wake();
+  }
+
+  #decide(): PoolerDecision | null {
+    const { consensus, selfId, clock } = this.#options;
+    const { state, appliedIndex, observations } = consensus;
+    const standbyId = this.#decided?.standbyId ?? null;
+    const nowMs = clock.nowMs();
+    return decidePooler({ state, appliedIndex, selfId, observations, asked: this.#asked, standbyId, nowMs });
+  }
+
+  async #turn(): Promise<void> {
+    const before = this.#problem;
+    try {
+      this.#problem = await this.#tell();
+    } catch (error) {
+      this.#problem = `the supervisor does not say how it is: ${messageOf(error)}`;
+    }
+    if (this.#problem !== null && this.#problem !== before)
+      this.#options.log.warn("pooler.not-kept", { why: this.#problem });
+  }
+
+  /** @returns why the pooler is not told what it should be. Null: it is. */
+  async #tell(): Promise<string | null> {
+    const { consensus, accessFor, log } = this.#options;
+    if (!this.#isInformed) {
+      await this.#keep({ kind: "describe-pooler" });
+      this.#isInformed = (await consensus.barrier(DEADLINE_MS)).kind === "reached";
+      if (!this.#isInformed && this.#report?.version !== undefined) return null;
+    }
+    if (consensus.state.featureLevel < FEATURE_LEVEL_MIN)
+      return "it starts when all members run this release, and the upgrade is finished ('guacamole upgrade')";
+    const decision = this.#decide();
+    if (decision === null) return "the cluster has no primary yet";
+    if (decision.reason !== this.#decided?.reason) log.info("pooler.decided", { reason: decision.reason });
+    this.#decided = decision;
+    const access = await accessFor(decision);
+    if (!access.ok) return access.error;
+    const settings = this.#settingsFor(decision, access.value);
+    const settingsId = hashJson(settings);
+    const question = { kind: "keep-pooler", settingsId, pause: decision.pause } as const;
+    if (this.#report?.settingsId === settingsId) await this.#keep(question);
+    if (this.#report?.settingsId !== settingsId) await this.#keep({ ...question, settings });
+    return null;
+  }
+
+  #settingsFor({ primaryId, standbyId }: Route, access: PoolerAccess): PoolerSettings {
+    const { state } = this.#options.consensus;
+    // The supervisor alone cannot work out the rules of another primary.
+    const isAlike = accessInForce(state).hba.every(({ members }) => members === undefined);
+    return {
+      host: this.#options.host,
+      spec: poolerOf(state.spec),
+      primary: this.#serverOf(primaryId),
+      standby: this.#serverOf(standbyId),
+      servers: isAlike ? dataMembers(state).map(({ id }) => this.#serverOf(id)) : [],
+      access,
+    };
+  }
+
+  #serverOf(id: MemberId): PooledServer {
+    const { state } = this.#options.consensus;
+    return { ...upstreamOf(state, id), member: memberName(state, id) };
+  }
+
+  async #keep(question: Question<"keep-pooler" | "describe-pooler">): Promise<void> {
+    this.#report = (await this.#ask(question, DEADLINE_MS)).pooler ?? null;
+  }
+
+  async #ask(question: Question, deadlineMs: number) {
+    const answer = await this.#options.supervisor.request(question, deadlineMs);
+    if (!answer.ok) throw new Error(answer.message);
+    return answer;
+  }
+}
+
+const UNSEEN: PoolerReport = {
+  state: "starting",
+  clients: 0,
+  waiting: 0,
+  settingsId: null,
+  pools: [],
+  counts: { pauses: 0, expiredPauses: 0, crashes: 0 },
+};

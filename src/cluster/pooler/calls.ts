@@ -1,0 +1,39 @@
+import type { LogIndex, MemberId } from "../../base/ids.ts";
+import { hostCall, trusted } from "../host-call.ts";
+import type { PooledTransaction } from "./pooler.ts";
+import { PAUSE_TIMEOUT_MS_MAX } from "./pooler-spec.ts";
+
+/** A primary asks for a pause before it stops. */
+export interface PauseRequest {
+  /** Names the planned stop (`decision/pooler/planned-stop.ts`). */
+  readonly stopId: string;
+  /** Names this attempt. */
+  readonly id: string;
+  /** The stop is in the log up to here, which the called member may not have applied yet. */
+  readonly logIndex: LogIndex;
+}
+
+export interface DrainRequest {
+  /** Its PostgreSQL is about to stop. */
+  readonly memberId: MemberId;
+  readonly withinMs: number;
+  /** Absent: it is a standby, and readers go to another server. */
+  readonly pause?: PauseRequest;
+}
+
+/** Waits until a host's pooler has left a server. The answer has the transactions that still run there at the end of the time. */
+export const DRAIN_POOLER = hostCall({
+  method: "drain-pooler",
+  deadlineMs: PAUSE_TIMEOUT_MS_MAX + 5_000,
+  request: trusted<DrainRequest>,
+  answer: trusted<readonly PooledTransaction[]>,
+  answerField: "running",
+});
+
+/** Takes a pause back. */
+export const RESUME_POOLER = hostCall({
+  method: "resume-pooler",
+  deadlineMs: 2_000,
+  request: trusted<Pick<PauseRequest, "id">>,
+  answer: trusted<object>,
+});

@@ -1,0 +1,96 @@
+/** What a member wants of its host's PgBouncer, and what the supervisor reports of it (`roadmap/0023-pooler.md`). */
+import type { Upstream } from "../managed-settings.ts";
+import type { PoolerAccess } from "./pooler-access.ts";
+import type { PoolerSpec } from "./pooler-spec.ts";
+
+/** A database's name with this ending leads to a standby. */
+export const READ_SUFFIX = "_ro";
+
+/** `[pooler]` of the host's file. */
+export interface PoolerHost {
+  /** Null: `pgbouncer` is looked for. */
+  readonly program: string | null;
+  readonly listen: { readonly host: string; readonly port: number };
+  /** host:port, for clients. */
+  readonly advertise: string;
+}
+
+/** A member's PostgreSQL. */
+export interface PooledServer extends Upstream {
+  readonly member: string;
+}
+
+export interface PoolerSettings {
+  readonly host: PoolerHost;
+  readonly spec: PoolerSpec;
+  readonly primary: PooledServer;
+  /** For readers. It is the primary while no standby can serve them. */
+  readonly standby: PooledServer;
+  /** Where a supervisor without its member looks for the primary. */
+  readonly servers: readonly PooledServer[];
+  readonly access: PoolerAccess;
+}
+
+/** New transactions wait. The supervisor ends it `ms` after it first heard of `id`, whatever it is told later. */
+export interface PoolerPause {
+  readonly id: string;
+  readonly ms: number;
+  /** The primary still serves, so there is time to let logins to it end. Absent: it is gone. */
+  readonly isPlanned?: true;
+}
+
+/**
+ * `serving`: a query through it has reached a primary that is not read-only. `failing`: it runs, and that has not worked for some seconds.
+ * `down`: it does not run.
+ */
+export type PoolerState = "starting" | "serving" | "paused" | "failing" | "down";
+
+/** Part of a member's status. */
+export interface PoolerStatus {
+  readonly state: PoolerState;
+  /** host:port */
+  readonly address: string;
+  /** Why it is `failing` or `down`, with the way out; or why it runs with older settings. Absent: nothing is wrong. */
+  readonly problem?: string;
+  /** PgBouncer's. Absent: not known. */
+  readonly version?: string;
+  /** The members that it leads to, as PgBouncer shows it. Absent: not known. */
+  readonly primary?: string;
+  readonly standby?: string;
+  /** Connected clients, and those of them that wait for a server connection. */
+  readonly clients: number;
+  readonly waiting: number;
+}
+
+/** A row of PgBouncer's `SHOW POOLS`. */
+export interface Pool {
+  readonly database: string;
+  readonly role: string;
+  readonly activeClients: number;
+  readonly waitingClients: number;
+  readonly activeServers: number;
+  readonly idleServers: number;
+  readonly longestWaitMs: number;
+}
+
+export interface PoolerReport extends Omit<PoolerStatus, "address"> {
+  /** Names the settings that it was told last. Null: this supervisor was told none. */
+  readonly settingsId: string | null;
+  /** The first `POOLS_MAX` of the applications' pools. */
+  readonly pools: readonly Pool[];
+  /** Since the supervisor started: pauses, those that its own clock had to end, and unwanted ends of PgBouncer. */
+  readonly counts: { readonly pauses: number; readonly expiredPauses: number; readonly crashes: number };
+}
+
+export const POOLS_MAX = 200;
+
+/** A transaction that runs through a pooler. */
+export interface PooledTransaction {
+  /** Of its PostgreSQL process. */
+  readonly pid: number;
+  readonly role: string;
+  readonly database: string;
+  /** The client's address, and its `application_name`. Empty: not known. */
+  readonly client: string;
+  readonly application: string;
+}

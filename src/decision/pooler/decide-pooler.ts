@@ -1,0 +1,107 @@
+/** Decides where a host's pooler leads, and whether it holds new transactions (`roadmap/0023-pooler.md`). */
+import type { LogIndex, MemberId } from "../../base/ids.ts";
+import { hasPhase, recordOf } from "../../cluster/failover/failover-history.ts";
+import { type Member, shouldRun } from "../../cluster/member.ts";
+import type { Observation } from "../../cluster/observation.ts";
+import type { PauseRequest } from "../../cluster/pooler/calls.ts";
+import type { PoolerPause } from "../../cluster/pooler/pooler.ts";
+import { poolerOf } from "../../cluster/pooler/pooler-spec.ts";
+import { delayOf } from "../../cluster/replication/delays.ts";
+import {
+  type ClusterState,
+  inPlaceStep,
+  memberById,
+  type Reign,
+  restartStepOf,
+} from "../../cluster/state.ts";
+import { whyUnfit } from "../../cluster/status/fitness.ts";
+import { isWritable } from "../../cluster/status/writable.ts";
+import { plannedStopOf } from "./planned-stop.ts";
+
+export interface PoolerView {
+  readonly state: ClusterState;
+  readonly appliedIndex: LogIndex;
+  readonly selfId: MemberId;
+  readonly observations: ReadonlyMap<MemberId, Observation>;
+  /** The primary's last request that it has not taken back. Null: none. */
+  readonly asked: PauseRequest | null;
+  /** Where readers go now. Null: nowhere yet. */
+  readonly standbyId: MemberId | null;
+  readonly nowMs: number;
+}
+
+export interface PoolerDecision {
+  readonly primaryId: MemberId;
+  /** The primary, if no standby can serve readers. */
+  readonly standbyId: MemberId;
+  readonly pause: PoolerPause | null;
+  readonly reason: "steady" | "primary-asks" | "primary-stopped" | "primary-changes";
+}
+
+/** Without a primary for so long, clients are better served by errors, and readers by their standby. */
+export const PAUSE_MS_MAX = 30_000;
+/** A follower hears of the others twice a second. */
+const SILENT_MS_MAX = 3_000;
+
+/** Null: there is no primary to lead to. */
+export function decidePooler(view: PoolerView): PoolerDecision | null {
+  const { reign } = view.state;
+  if (reign === null || memberById(view.state, reign.primaryId) === undefined) return null;
+  const paused = decidePause(view, reign);
+  const standbyId = chooseStandby(view, reign, paused.pause !== null) ?? reign.primaryId;
+  return { primaryId: reign.primaryId, standbyId, ...paused };
+}
+
+function decidePause(view: PoolerView, reign: Reign): Pick<PoolerDecision, "pause" | "reason"> {
+  const { state, asked } = view;
+  const after = (epoch: number) =>
+    ({ pause: { id: `epoch ${epoch}`, ms: PAUSE_MS_MAX }, reason: "primary-changes" }) as const;
+  if (reign.fence !== null) return after(reign.epoch);
+  const primary = view.observations.get(reign.primaryId)?.status;
+  const serves =
+    primary?.promises.walEpoch === reign.epoch && isWritable(state, reign.primaryId, primary.postgres);
+  const record = recordOf(state, reign.epoch);
+  if (record !== undefined && !hasPhase(record, "writable") && !serves) return after(record.epoch);
+
+  const step = inPlaceStep(state);
+  const isBack = step !== null && serves && primary.instance !== step.instance;
+  const stopId = isBack ? null : plannedStopOf(state);
+  if (asked !== null && (asked.stopId === stopId || view.appliedIndex < asked.logIndex)) {
+    const ms = poolerOf(state.spec).pauseTimeoutMs + PAUSE_MS_MAX;
+    return { pause: { id: asked.id, ms, isPlanned: true }, reason: "primary-asks" };
+  }
+  // The request was lost, or went to the process before this one.
+  const isStopped = primary !== undefined && ["stopped", "starting"].includes(primary.postgres.kind);
+  if (stopId !== null && isStopped)
+    return { pause: { id: stopId, ms: PAUSE_MS_MAX }, reason: "primary-stopped" };
+  return { pause: null, reason: "steady" };
+}
+
+/** This host's own standby, so that readers spread as clients do. Otherwise readers stay where they are. */
+function chooseStandby(view: PoolerView, reign: Reign, isPaused: boolean): MemberId | null {
+  const able = view.state.members
+    .filter((member) => member.id !== reign.primaryId && servesReaders(view, member, isPaused))
+    .map(({ id }) => id);
+  const place = view.state.members.findIndex(({ id }) => id === view.selfId);
+  return (
+    able.find((id) => id === view.selfId) ??
+    able.find((id) => id === view.standbyId) ??
+    able[Math.max(0, place) % able.length] ??
+    null
+  );
+}
+
+/** @param isPaused the primary is away, so no standby streams. */
+function servesReaders(view: PoolerView, member: Member, isPaused: boolean): boolean {
+  const { state } = view;
+  const observation = view.observations.get(member.id);
+  if (observation === undefined || !shouldRun(member) || member.isLeaving || member.data !== "ready")
+    return false;
+  const { status, heardAtMs } = observation;
+  if (member.id !== view.selfId && view.nowMs - heardAtMs > SILENT_MS_MAX) return false;
+  if (restartStepOf(state, member.id) !== null || delayOf(state.spec, member.name) !== null) return false;
+  if (member.tags.isNoLoadBalance === true || status.isNoLoadBalance === true) return false;
+  const { postgres } = status;
+  if (postgres.kind !== "standby" || postgres.late !== undefined || postgres.isPaused === true) return false;
+  return whyUnfit(view, status) === null && (isPaused || postgres.walReceiver?.status === "streaming");
+}

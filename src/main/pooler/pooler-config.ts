@@ -1,0 +1,31 @@
+/** `[pooler]` of the host's file. */
+import type { PoolerHost } from "../../cluster/pooler/pooler.ts";
+import type { Keys } from "../config/config-keys.ts";
+import { formatHostPort, type HostPort, parseHostPort } from "../config/host-port.ts";
+
+const DEFAULT_PORT = 6432;
+const KEYS = ["pooler.listen", "pooler.advertise", "pooler.program"];
+
+/**
+ * The section alone is enough: then the pooler is reached like PostgreSQL, on another port.
+ *
+ * @param postgres null: a witness.
+ */
+export function buildPooler(
+  keys: Keys,
+  postgres: { readonly listen: HostPort; readonly advertise: string } | null,
+): PoolerHost | null {
+  const isNamed = KEYS.some((key) => keys.text(key) !== null);
+  if (!keys.flag("pooler.enabled", isNamed)) return null;
+  if (postgres === null) {
+    keys.fail("pooler.enabled", "is not for a witness, which has no supervisor: remove [pooler]");
+    return null;
+  }
+  const named = keys.hostPort("pooler.listen", `0.0.0.0:${DEFAULT_PORT}`);
+  const listen = named ?? { host: postgres.listen.host, port: DEFAULT_PORT };
+  const isEverywhere = named === null || ["0.0.0.0", "::"].includes(named.host);
+  const host = isEverywhere ? (parseHostPort(postgres.advertise)?.host ?? "") : named.host;
+  const advertise = keys.hostPort("pooler.advertise", `10.0.0.1:${DEFAULT_PORT}`) ?? { ...listen, host };
+  const program = keys.text("pooler.program") === null ? null : keys.path("pooler.program", "");
+  return { program, listen, advertise: formatHostPort(advertise) };
+}

@@ -1,0 +1,34 @@
+/** Finds PgBouncer's program, and says whether it will do. */
+import { err, ok, type Result } from "../../base/result.ts";
+import { runProgram } from "../program.ts";
+
+/** It has `KILL_CLIENT`, and `auth_dbname` and prepared statements since a little earlier. */
+const OLDEST = [1, 24] as const;
+const VERSION_MS_MAX = 5_000;
+const INSTALL =
+  "Debian 13 has it (apt install pgbouncer), and apt.postgresql.org has it for older systems. A program in another place is named by pooler.program";
+
+export interface PgBouncer {
+  readonly program: string;
+  readonly version: string;
+}
+
+/** @param named null: it is looked for in `path`, and where Debian has it. The error has the way out. */
+export async function findPgBouncer(named: string | null, path: string): Promise<Result<PgBouncer, string>> {
+  const needed = `PgBouncer ${OLDEST.join(".")} or later is needed: ${INSTALL}`;
+  const program = Bun.which(named ?? "pgbouncer", { PATH: `${path}:/usr/sbin` });
+  if (program === null) return err(`there is no program ${named ?? "pgbouncer"}. ${needed}`);
+  const lines: string[] = [];
+  const ran = await runProgram({
+    command: [program, "--version"],
+    onOutputLine: (line) => lines.push(line),
+    signal: AbortSignal.timeout(VERSION_MS_MAX),
+  });
+  if (!ran.ok) return err(`${program} does not run: ${ran.error.message}`);
+  const [, version, major, minor] = /^PgBouncer ((\d+)\.(\d+)\S*)/.exec(lines[0] ?? "") ?? [];
+  if (version === undefined) return err(`${program} does not say that it is PgBouncer. ${needed}`);
+  const isOld = (Number(major) - OLDEST[0] || Number(minor) - OLDEST[1]) < 0;
+  return isOld
+    ? err(`${program} is PgBouncer ${version}, which is too old. ${needed}`)
+    : ok({ program, version });
+}

@@ -1,0 +1,123 @@
+/** The files of a host's PgBouncer. */
+import { join } from "node:path";
+import { hashJson } from "../../base/json-hash.ts";
+import { type PooledServer, type PoolerSettings, READ_SUFFIX } from "../../cluster/pooler/pooler.ts";
+import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
+
+export const INI_FILE = "pgbouncer.ini";
+/** Under these names the pooler's own role reaches the two servers. `mark` leads nowhere. */
+export const OWN_NAMES = {
+  primary: "guacamole_primary",
+  standby: "guacamole_standby",
+  mark: "guacamole_mark",
+} as const;
+const RESERVED: readonly string[] = ["*", "pgbouncer", ...Object.values(OWN_NAMES)];
+
+/** The names that lead to the standby, each with its database. A database that is itself called so keeps its name. */
+export function readNames(databases: readonly string[]): ReadonlyMap<string, string> {
+  const taken = new Set([...databases, ...RESERVED]);
+  const names = databases.map((database) => [`${database}${READ_SUFFIX}`, database] as const);
+  return new Map(names.filter(([name]) => !taken.has(name) && canBeNamed(name)));
+}
+
+/** PgBouncer's file has no way to write another name in 1.24. */
+function canBeNamed(name: string): boolean {
+  return /^[\w.-]{1,63}$/.test(name);
+}
+
+export interface PoolerFiles {
+  /** By name in the pooler's directory. */
+  readonly files: ReadonlyMap<string, string>;
+  /** Stands in the last line. A PgBouncer that shows it has read all the others. */
+  readonly mark: string;
+}
+
+/** PgBouncer reads them at its start and at each reload. */
+export function renderPooler(
+  settings: PoolerSettings,
+  databases: readonly string[],
+  directory: string,
+): PoolerFiles {
+  const ini = [
+    "; Written by guacamole, which replaces every change.",
+    "[pgbouncer]",
+    ...Object.entries(settingsOf(settings, directory)).map(([name, value]) => `${name} = ${value}`),
+    "[databases]",
+    ...databaseLines(settings, databases),
+  ];
+  const hba = [`local all ${POOLER_ROLE} trust`, "host all all all scram-sha-256"];
+  const others = [
+    ["users.txt", `"${POOLER_ROLE}" "${settings.access.password}"\n`],
+    ["hba.conf", `${hba.join("\n")}\n`],
+  ] as const;
+  const mark = hashJson([ini, others]).slice(0, 16);
+  const last = `${OWN_NAMES.mark} = host=/nonexistent dbname=${mark}`;
+  return { files: new Map([...others, [INI_FILE, `${[...ini, last].join("\n")}\n`]]), mark };
+}
+
+/** How `psql` logs in to a server as the pooler's role. */
+export function loginEnvironment(
+  { access }: PoolerSettings,
+  { host, port }: PooledServer,
+  _directory: string,
+): Record<string, string> {
+  return {
+    PGHOST: host,
+    PGPORT: String(port),
+    PGUSER: POOLER_ROLE,
+    PGPASSWORD: access.password,
+    PGDATABASE: access.loginDatabase,
+  };
+}
+
+function databaseLines({ primary, standby, access }: PoolerSettings, databases: readonly string[]): string[] {
+  const own = { dbname: access.loginDatabase, pool_mode: "transaction" };
+  // Readers' writes fail, also while the primary serves them.
+  const reading = { auth_dbname: OWN_NAMES.standby, connect_query: "SET default_transaction_read_only = on" };
+  return [
+    `${OWN_NAMES.primary} = ${target(primary, own)}`,
+    `${OWN_NAMES.standby} = ${target(standby, own)}`,
+    ...[...readNames(databases)].map(
+      ([name, dbname]) => `${name} = ${target(standby, { dbname, ...reading })}`,
+    ),
+    `* = ${target(primary, { auth_dbname: OWN_NAMES.primary })}`,
+  ];
+}
+
+function target({ host, port }: PooledServer, options: Readonly<Record<string, string>>): string {
+  return Object.entries({ host, port: String(port), ...options })
+    .map(([name, value]) => `${name}='${value.replaceAll("'", "''")}'`)
+    .join(" ");
+}
+
+function settingsOf({ host, spec }: PoolerSettings, directory: string) {
+  return {
+    listen_addr: host.listen.host,
+    listen_port: host.listen.port,
+    // Clients that connect in a pause wait in PgBouncer, but come all at once after a failover.
+    listen_backlog: 4096,
+    // Its working directory, which only PostgreSQL's system user may enter. The whole path may be too long for a socket.
+    unix_socket_dir: ".",
+    unix_socket_mode: "0700",
+    pool_mode: spec.mode,
+    default_pool_size: spec.poolSize,
+    // The supervisor has two sessions, which a full pooler must not keep out for long.
+    max_client_conn: spec.maxClients + 2,
+    max_prepared_statements: 200,
+    // After a failed login a pool refuses queries until another has worked. This has it try without a client's query, and soon.
+    min_pool_size: 1,
+    server_login_retry: 0.05,
+    server_connect_timeout: 5,
+    // A host without power refuses nothing.
+    tcp_keepidle: 5,
+    tcp_keepintvl: 2,
+    tcp_keepcnt: 3,
+    // pgJDBC sends it. Any other parameter that PgBouncer cannot keep for each client is refused, not dropped.
+    ignore_startup_parameters: "extra_float_digits",
+    log_stats: 0,
+    auth_type: "hba",
+    auth_hba_file: join(directory, "hba.conf"),
+    auth_file: join(directory, "users.txt"),
+    auth_user: POOLER_ROLE,
+  };
+}

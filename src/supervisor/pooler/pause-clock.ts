@@ -1,0 +1,81 @@
+/** Ends each pause of the pooler in time, whoever has asked for it, and also if this process dies or hangs. */
+import type { Clock } from "../../base/clock.ts";
+import type { PoolerPause } from "../../cluster/pooler/pooler.ts";
+import { childOf, killGroup, type StartedProcess } from "../../postgres/own-processes.ts";
+
+const REMEMBERED_MAX = 16;
+
+const BEAT_MS = 1_000;
+
+/**
+ * Reads the supervisor's beats. If they end, or pause for five seconds, PgBouncer reads its file again, which undoes a `SET`, and goes on.
+ * Field 22 of `stat` is the start time, so no later process with that id gets the signals (A6).
+ */
+const DEAD_MAN = `pid=$1 started=$2
+while [ -n "$(timeout 5 head -c 1)" ]; do :; done
+read -r stat < /proc/$pid/stat && set -- \${stat##*) } && [ "\${20}" = "$started" ] && kill -HUP $pid && kill -USR2 $pid`;
+
+export class PauseClock {
+  readonly #clock: Clock;
+  /** By id, oldest first. */
+  readonly #ends = new Map<string, number>();
+  #asked: PoolerPause | null = null;
+  #guard: { readonly shell: StartedProcess | null; readonly timer: Timer } | null = null;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** The pause that is asked for and not over. */
+  get wanted(): PoolerPause | null {
+    return this.remainingMs > 0 ? this.#asked : null;
+  }
+
+  /** One is still asked for, but its time is over. */
+  get isExpired(): boolean {
+    return this.#asked !== null && this.remainingMs === 0;
+  }
+
+  get remainingMs(): number {
+    const endsAtMs = this.#asked === null ? 0 : (this.#ends.get(this.#asked.id) ?? 0);
+    return this.#asked === null ? 0 : Math.max(0, endsAtMs - this.#clock.nowMs());
+  }
+
+  ask(pause: PoolerPause | null): void {
+    this.#asked = pause;
+    if (pause === null || this.#ends.has(pause.id)) return;
+    this.#ends.set(pause.id, this.#clock.nowMs() + pause.ms);
+    const [oldest] = this.#ends.keys();
+    if (this.#ends.size > REMEMBERED_MAX && oldest !== undefined) this.#ends.delete(oldest);
+  }
+
+  /** The present pause is over before its time. */
+  expire(): void {
+    if (this.#asked !== null) this.#ends.set(this.#asked.id, this.#clock.nowMs());
+  }
+
+  /** Before a pause: a shell ends it unless this process says again and again that it is still wanted. */
+  guard({ pid, startTicks }: StartedProcess): void {
+    this.dismiss();
+    const shell = Bun.spawn(["/bin/sh", "-c", DEAD_MAN, "guacamole-pause", `${pid}`, `${startTicks}`], {
+      stdio: ["pipe", "ignore", "ignore"],
+      cwd: "/",
+      env: { PATH: "/usr/bin:/bin" },
+      detached: true,
+    });
+    shell.unref();
+    const timer = setInterval(() => {
+      // A shell that has ended has ended the pause, which the next turn sees.
+      if (this.wanted !== null) Promise.try(() => shell.stdin.write(".")).catch(() => clearInterval(timer));
+    }, BEAT_MS);
+    this.#guard = { shell: childOf(shell.pid), timer };
+  }
+
+  /** After it. */
+  dismiss(): void {
+    if (this.#guard === null) return;
+    clearInterval(this.#guard.timer);
+    if (this.#guard.shell !== null) killGroup(this.#guard.shell);
+    this.#guard = null;
+  }
+}

@@ -1,0 +1,124 @@
+/** What the supervisor asks and tells PgBouncer's console. */
+import { lookup } from "node:dns/promises";
+import type { Clock } from "../../base/clock.ts";
+import { isSameAddress } from "../../base/same-address.ts";
+import type { Upstream } from "../../cluster/managed-settings.ts";
+import type { Pool, PooledTransaction } from "../../cluster/pooler/pooler.ts";
+import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
+import { PoolerSession, type Row } from "../../postgres/pooler/pooler-session.ts";
+import { OWN_NAMES } from "../../postgres/pooler/render-pooler.ts";
+
+const ANSWER_MS = 2_000;
+const LOGINS_MS_MAX = 1_000;
+const POLL_MS = 2;
+
+/** A server connection that a client has. */
+export interface Link extends PooledTransaction {
+  readonly clientId: string;
+  readonly server: string;
+}
+
+export class PoolerConsole {
+  readonly #session: PoolerSession;
+  readonly #clock: Clock;
+
+  constructor(socketPath: string, clock: Clock) {
+    // PgBouncer lets its own system user in under this name.
+    this.#session = new PoolerSession({ socketPath, user: "pgbouncer", database: "pgbouncer" }, clock);
+    this.#clock = clock;
+  }
+
+  close(): void {
+    this.#session.close();
+  }
+
+  async version(): Promise<string> {
+    const [row] = await this.#ask("SHOW VERSION");
+    return row?.["version"]?.replace("PgBouncer ", "") ?? "";
+  }
+
+  async isPaused(): Promise<boolean> {
+    const rows = await this.#ask("SHOW STATE");
+    return rows.some(({ key, value }) => key === "paused" && value === "yes");
+  }
+
+  async reload(): Promise<void> {
+    await this.#ask("RELOAD");
+  }
+
+  /** As in `PoolerFiles`. */
+  async mark(): Promise<string | undefined> {
+    const rows = await this.#ask("SHOW DATABASES");
+    return rows.find(({ name }) => name === OWN_NAMES.mark)?.["database"];
+  }
+
+  /** Those of applications. */
+  async pools(): Promise<readonly Pool[]> {
+    const rows = await this.#ask("SHOW POOLS");
+    return rows
+      .filter(({ database, user }) => database !== "pgbouncer" && user !== POOLER_ROLE)
+      .map((row) => ({
+        database: row["database"] ?? "",
+        role: row["user"] ?? "",
+        activeClients: Number(row["cl_active"]),
+        waitingClients: Number(row["cl_waiting"]),
+        activeServers: Number(row["sv_active"]),
+        idleServers: Number(row["sv_idle"]) + Number(row["sv_used"]),
+        longestWaitMs: Number(row["maxwait"]) * 1_000 + Math.round(Number(row["maxwait_us"]) / 1_000),
+      }));
+  }
+
+  /**
+   * A pause, and a reload with another server, cut off logins to the server. PgBouncer takes that for a failure, and then refuses the
+   * pool's queries until a login has worked. So pools are kept from growing, until the next reload, and their logins are waited for.
+   */
+  async finishLogins(): Promise<void> {
+    await this.#ask("SET default_pool_size = 1");
+    const untilMs = this.#clock.nowMs() + LOGINS_MS_MAX;
+    while ((await this.#ask("SHOW POOLS")).some((row) => row["sv_login"] !== "0")) {
+      if (this.#clock.nowMs() >= untilMs) return;
+      await this.#clock.sleep(POLL_MS);
+    }
+  }
+
+  /** @param isAt says by host:port which servers are meant. */
+  async links(isAt: (server: string, database: string) => boolean): Promise<readonly Link[]> {
+    const serverOf = ({ addr, port }: Row) => `${addr}:${port}`;
+    const servers = (await this.#ask("SHOW SERVERS")).filter(
+      (row) => row["state"] === "active" && isAt(serverOf(row), row["database"] ?? ""),
+    );
+    if (servers.length === 0) return [];
+    const clients = new Map((await this.#ask("SHOW CLIENTS")).map((row) => [row["ptr"], row]));
+    return servers.map((row) => {
+      const { id = "", addr = "", application_name: application = "" } = clients.get(row["link"]) ?? {};
+      const { user: role = "", database = "", remote_pid: pid } = row;
+      return {
+        pid: Number(pid),
+        role,
+        database,
+        client: addr,
+        application,
+        clientId: id,
+        server: serverOf(row),
+      };
+    });
+  }
+
+  /** It may have left meanwhile. */
+  async endClient({ clientId }: Link): Promise<void> {
+    if (clientId === "") return;
+    await this.#ask(`KILL_CLIENT ${clientId}`).catch((error: unknown) => {
+      if (!String(error).includes("client not found")) throw error;
+    });
+  }
+
+  #ask(command: string): Promise<readonly Row[]> {
+    return this.#session.query(command, ANSWER_MS);
+  }
+}
+
+/** Tells by host:port whether a server connection leads to this server, whose host may be a name. */
+export async function leadsTo({ host, port }: Upstream): Promise<(server: string) => boolean> {
+  const addresses = (await lookup(host, { all: true })).map(({ address }) => `${address}:${port}`);
+  return (server) => addresses.some((address) => isSameAddress(address, server));
+}

@@ -1,0 +1,81 @@
+/** Planned changes behind real PgBouncers: no client gets an error, and none has to connect again. */
+
+import { expect } from "bun:test";
+import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
+import { whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
+import { APP, bringUpPooled, makePooledCluster, untilPooled } from "../../support/pooler/pooled-life.ts";
+import { NodeLoad, startPgbench } from "../../support/pooler/pooled-load.ts";
+import { PGBENCH_BOOKS } from "../../support/postgres/pgbench.ts";
+
+const SWITCHOVERS = Number(process.env["SWITCHOVERS"] ?? 50);
+
+/** With writers and readers on every pooler. */
+async function unnoticed(life: ClusterLife, change: (load: NodeLoad) => Promise<void>): Promise<void> {
+  await life.untilWhole();
+  await untilPooled(life);
+  const stopPgbench = await startPgbench(life, life.cluster.member("m2"));
+  const load = await NodeLoad.start(life, life.cluster.members);
+  await change(load);
+  await load.untilRowsArrive();
+  const [pgbench, seen] = [await stopPgbench(), await load.stop()];
+  expect(pgbench).toEqual({ hasRun: true, errors: "" });
+  expect(seen).toMatchObject({ errors: [], lost: [], connects: load.clientCount });
+  expect(seen.reads).toBeGreaterThan(0);
+  const [count, ...sums] = (await life.sql(await life.primary(), PGBENCH_BOOKS, APP.database)).split("|");
+  expect(Number(count)).toBeGreaterThan(0);
+  expect(new Set(sums).size).toBe(1);
+  if (process.env["SHOW"] === "1")
+    process.stdout.write(`longest wait: ${Math.round(seen.longestWaitMs)} ms\n`);
+}
+
+const pids = (life: ClusterLife) => life.cluster.members.map((member) => life.cluster.postmasterPid(member));
+
+describeLife(
+  "planned changes through poolers",
+  () => makePooledCluster(),
+  (part) => {
+    part("[pooler] is all it takes", (life) => bringUpPooled(life));
+
+    part(`${SWITCHOVERS} switchovers`, (life) =>
+      unnoticed(life, async () => {
+        const before = (await life.now()).reign?.epoch ?? 0;
+        for (let done = 0; done < SWITCHOVERS; done += 1) {
+          await life.command("switchover", "--yes");
+          await life.untilWhole();
+        }
+        expect((await life.now()).reign?.epoch).toBe(before + SWITCHOVERS);
+      }),
+    );
+
+    part("a rolling restart, and a restart of the primary in place", (life) =>
+      unnoticed(life, async () => {
+        const before = pids(life);
+        await life.command("restart", "--yes");
+        await life.untilWhole();
+        expect(pids(life).filter((pid) => before.includes(pid))).toEqual([]);
+        const [primary, pid] = [await life.primary(), life.cluster.postmasterPid(await life.primary())];
+        await life.command("member", "restart", primary.name, "--yes");
+        expect(await life.primary()).toBe(primary);
+        expect(life.cluster.postmasterPid(primary)).not.toBe(pid);
+      }),
+    );
+
+    part("maintenance of the primary's host and of a standby's, and what a reboot runs", (life) =>
+      unnoticed(life, async (load) => {
+        for (const choose of [() => life.primary(), async () => (await life.standbys())[0]]) {
+          const member = await choose();
+          if (member === undefined) throw new Error("no standby");
+          await life.command("maintenance", "on", member.name, "--yes");
+          expect(life.cluster.postmasterPid(member)).toBeNull();
+          await load.untilRowsArrive();
+          await life.command("maintenance", "off", member.name);
+          await life.untilWhole();
+        }
+        const primary = await life.primary();
+        await life.command("switchover", "--if-here");
+        expect(await life.primary()).not.toBe(primary);
+      }),
+    );
+  },
+  whyNoPgBouncer(),
+);

@@ -1,0 +1,83 @@
+/** A cluster with a real PgBouncer on each host. */
+import { readdirSync, readlinkSync } from "node:fs";
+import { join } from "node:path";
+import type { LocalCluster, LocalMember, MemberHost } from "../../../src/demo/local-cluster.ts";
+import { type ClusterLife, makeCluster, newestPostgres, stateDirectoryOf } from "../cluster-life.ts";
+import { nextPort } from "../ports-in-turn.ts";
+import { bareEnvironment, type Run } from "../tested-binary.ts";
+import { pgBouncerProgram } from "./pgbouncer.ts";
+
+export const APP = { user: "app", password: "app-secret-1", database: "orders" } as const;
+
+export function makePooledCluster(size = 3, hosts?: readonly MemberHost[]): LocalCluster {
+  const cluster = makeCluster(size, newestPostgres(), hosts);
+  for (const member of cluster.members) cluster.addPooler(member, nextPort(), pgBouncerProgram());
+  return cluster;
+}
+
+export interface Login {
+  readonly user?: string;
+  readonly password?: string;
+  readonly database?: string;
+  /** More of libpq's keywords. */
+  readonly more?: string;
+}
+
+export function conninfoOf(member: LocalMember, login: Login = {}): string {
+  const { user, password, database, more = "" } = { ...APP, ...login };
+  const quoted = (text: string) => `'${text.replace(/['\\]/g, "\\$&")}'`;
+  const place = `host=${member.host.address} port=${member.poolerPort}`;
+  return `${place} user=${quoted(user)} password=${quoted(password)} dbname=${quoted(database)} ${more}`;
+}
+
+/** SQL through a member's pooler. */
+export async function through(
+  life: ClusterLife,
+  member: LocalMember,
+  sql: string,
+  login?: Login,
+): Promise<Run> {
+  const run = Bun.spawn([join(life.binDirectory, "psql"), "-XAtqwc", sql, conninfoOf(member, login)], {
+    env: bareEnvironment(),
+    stdout: "pipe",
+    stderr: "pipe",
+  });
+  const [exitCode, stdout, stderr] = await Promise.all([run.exited, run.stdout.text(), run.stderr.text()]);
+  return { exitCode, stdout: stdout.trim(), stderr };
+}
+
+/** Each pooler leads `APP` to the primary, and under the second name to a standby. */
+export async function untilPooled(life: ClusterLife, members = life.cluster.members): Promise<void> {
+  for (const member of members)
+    await life.until(`the pooler of ${member.name} serves`, async () => {
+      const answers = [APP.database, `${APP.database}_ro`].map((database) =>
+        through(life, member, "SELECT pg_is_in_recovery()", { database }),
+      );
+      return (await Promise.all(answers)).map(({ stdout }) => stdout).join() === "f,t";
+    });
+}
+
+/** From nothing to poolers that serve `APP`. */
+export async function bringUpPooled(life: ClusterLife, name = "pooled"): Promise<void> {
+  await life.bringUp(name);
+  const primary = await life.primary();
+  await life.sql(primary, `CREATE ROLE ${APP.user} LOGIN PASSWORD '${APP.password}'`);
+  await life.sql(primary, `CREATE DATABASE ${APP.database} OWNER ${APP.user}`);
+  await life.sql(primary, "CREATE ROLE guacamole_pooler LOGIN SUPERUSER PASSWORD 'pooler'");
+  await untilPooled(life);
+}
+
+/** Null: none runs. */
+export function poolerPid(member: LocalMember): number | null {
+  const directory = join(stateDirectoryOf(member), "pooler");
+  const isThere = (pid: string): boolean => {
+    try {
+      return /^\d+$/.test(pid) && readlinkSync(`/proc/${pid}/cwd`) === directory;
+    } catch {
+      // It has ended meanwhile.
+      return false;
+    }
+  };
+  const pid = readdirSync("/proc").find(isThere);
+  return pid === undefined ? null : Number(pid);
+}
