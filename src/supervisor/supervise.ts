@@ -130,6 +130,7 @@ export async function runSupervisor(options: RunSupervisorOptions): Promise<void
     known: (server) => ({
       ...supervisor.knownAlone(server),
       existingServes: () => lookAtExisting(paths.dataDirectory, "").serves,
+      pooler: supervisor.pooler.report.state,
     }),
     server: () => supervisor.server,
   });

@@ -42,6 +42,10 @@ export type Route = Pick<PoolerDecision, "primaryId" | "standbyId">;
 /** The supervisor takes some of these without a word for the member's end. */
 const TELL_MS = 1_000;
 const DEADLINE_MS = 1_000;
+/** A load balancer waits for the end of a start. */
+const STARTING_MS = 100;
+/** A report counts for so long. A supervisor is replaced in less, and PgBouncer serves meanwhile. */
+const REPORT_MS_MAX = 5_000;
 /** Any member can become primary, so each must know the pooler's role and rules. */
 const FEATURE_LEVEL_MIN = 6;
 
@@ -51,6 +55,7 @@ export class PoolerLoop {
   #asked: PauseRequest | null = null;
   #decided: PoolerDecision | null = null;
   #report: PoolerReport | null = null;
+  #reportedAtMs = 0;
   /** Why the supervisor is not told, or does not answer. */
   #problem: string | null = null;
   /** This process has had all of the log once. Before that, its supervisor may know a later primary. */
@@ -60,17 +65,17 @@ export class PoolerLoop {
     this.#options = options;
     this.#loop = new WakeableLoop(options.clock, async () => {
       await this.#turn();
-      return TELL_MS;
+      return this.#report?.state === "starting" && this.#problem === null ? STARTING_MS : TELL_MS;
     });
   }
 
-  /** Null: the supervisor has not answered. */
+  /** Null: the supervisor has not answered lately. */
   get report(): PoolerReport | null {
-    return this.#report;
+    return this.#options.clock.nowMs() - this.#reportedAtMs < REPORT_MS_MAX ? this.#report : null;
   }
 
   get status(): PoolerStatus {
-    const { settingsId, pools, counts, ...seen } = this.#report ?? { ...UNSEEN };
+    const { settingsId, pools, counts, ...seen } = this.report ?? UNSEEN;
     const problem = this.#problem === null ? {} : { problem: this.#problem };
     return { ...seen, address: this.#options.host.advertise, ...problem };
   }
@@ -164,7 +169,12 @@ export class PoolerLoop {
   }
 
   async #keep(question: Question<"keep-pooler" | "describe-pooler">): Promise<void> {
-    this.#report = (await this.#ask(question, DEADLINE_MS)).pooler ?? null;
+    const { pooler: report = null } = await this.#ask(question, DEADLINE_MS);
+    // A new supervisor calls the PgBouncer that it has found `starting` until its first query.
+    const isFound =
+      report?.state === "starting" && report.counts.crashes === 0 && this.report?.state === "serving";
+    this.#report = isFound ? { ...report, state: "serving" } : report;
+    if (!isFound) this.#reportedAtMs = this.#options.clock.nowMs();
   }
 
   async #ask(question: Question, deadlineMs: number) {
@@ -175,7 +185,7 @@ export class PoolerLoop {
 }
 
 const UNSEEN: PoolerReport = {
-  state: "starting",
+  state: "unknown",
   clients: 0,
   waiting: 0,
   settingsId: null,

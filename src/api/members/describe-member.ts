@@ -9,6 +9,7 @@ import type { ClusterState } from "../../cluster/state.ts";
 import { isReigning } from "../../cluster/status/writable.ts";
 import { type ClusterSnapshot, isUnreachable, lagOf, statusOf } from "../http/cluster-snapshot.ts";
 import { toInstant } from "../http/instant.ts";
+import { describeMemberPooler, poolerStatusOf } from "../pooler/describe-pooler.ts";
 import type { HooksDocument, MemberDocument } from "./member-documents.ts";
 
 export function roleOf(snapshot: ClusterSnapshot, member: Member): MemberDocument["role"] {
@@ -28,6 +29,7 @@ export function describeMember(snapshot: ClusterSnapshot, member: Member): Membe
   const position = postgres === undefined ? null : positionOf(postgres);
   const upstream = postgres?.kind === "standby" ? (postgres.walReceiver?.upstream ?? null) : null;
   const lag = isUnreachable(snapshot, member.id) ? null : lagOf(snapshot, status);
+  const pooler = poolerStatusOf(snapshot, member.id);
   return {
     id: member.id,
     name: member.name,
@@ -70,6 +72,7 @@ export function describeMember(snapshot: ClusterSnapshot, member: Member): Membe
       status?.supervisor === undefined
         ? null
         : { release: status.supervisor.release, whyKept: status.supervisor.whyKept ?? null },
+    ...(pooler === null ? {} : { pooler: describeMemberPooler(pooler) }),
   };
 }
 

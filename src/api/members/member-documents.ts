@@ -5,6 +5,7 @@ import { t } from "elysia";
 import { type MemberTags, ZONE } from "../../cluster/member.ts";
 import { WorkSchema } from "../http/operation-document.ts";
 import { closed, instant, ONE_LINE, orNull } from "../http/schema.ts";
+import { MemberPoolerSchema } from "../pooler/pooler-documents.ts";
 
 export const HookResultSchema = t.Object(
   {
@@ -200,6 +201,7 @@ export const MemberSchema = t.Object(
         },
       ),
     ),
+    pooler: t.Optional(MemberPoolerSchema),
   },
   { title: "Member" },
 );

@@ -42,6 +42,7 @@ export class HealthObserver {
       ...(selfStatus !== null && doubtOf(snapshot, selfStatus) !== null ? { isUnknown: true } : {}),
       ...(keepsAllOut(selfStatus?.checks?.refusal) ? { isRefusing: true } : {}),
       ...(whyUnfit(snapshot, selfStatus) === null ? {} : { isUnfit: true }),
+      ...(selfStatus?.pooler === undefined ? {} : { pooler: selfStatus.pooler.state }),
       balancing: balancingOf(this.#ports.balancing, memberById(state, selfId)?.tags, existing?.balancing),
     };
   }

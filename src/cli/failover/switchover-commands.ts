@@ -47,8 +47,7 @@ export function switchoverCommand(ports: CliPorts) {
       if (options.ifHere === true) {
         const { reign, freshness, members } = await client.get("/v1/cluster");
         // The host stops in any case. A member of an older release knows neither poolers nor this field.
-        if (options.at === undefined && members.some((each) => "pooler" in each && each.pooler != null))
-          interrupt = true;
+        if (options.at === undefined && members.some(({ pooler }) => pooler !== undefined)) interrupt = true;
         if (reign?.primary !== freshness.answeredBy) {
           const found = { primary: reign?.primary ?? null };
           const text = `${freshness.answeredBy} is not the primary. Nothing was changed.\n`;

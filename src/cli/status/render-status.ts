@@ -86,6 +86,7 @@ function footnotes(cluster: ClusterDocument): string {
     // Absent in the answer of a member of release 0.2.0.
     ...(cluster.advice ?? []).map(({ text, hint }) => `advice: ${text}\n  ${hint}`),
     cluster.scheduledSwitchover == null ? null : renderScheduled(cluster.scheduledSwitchover),
+    renderPoolers(cluster.members),
     cluster.archive == null ? null : renderArchive(cluster.archive),
     cluster.backup == null ? null : renderJob("backup", cluster.backup),
     cluster.rehearsal == null ? null : renderJob("rehearsal", cluster.rehearsal),
@@ -113,6 +114,16 @@ function footnotes(cluster: ClusterDocument): string {
   return notes.length === 0
     ? ""
     : `\n${notes.map((note) => `${note.split("\n").map(withoutControls).join("\n")}\n`).join("")}`;
+}
+
+function renderPoolers(members: readonly MemberDocument[]): string | null {
+  const poolers = members.flatMap(({ name, pooler }) => {
+    if (pooler === undefined) return [];
+    const { state, clients, waiting } = pooler;
+    const waits = waiting ? `, ${waiting} waiting` : "";
+    return `${name} ${state}${clients ? ` (${clients} client${clients === 1 ? "" : "s"}${waits})` : ""}`;
+  });
+  return poolers.length === 0 ? null : `poolers: ${poolers.join(", ")}`;
 }
 
 /** A scheduled switchover in one line. */

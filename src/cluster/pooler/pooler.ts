@@ -41,9 +41,9 @@ export interface PoolerPause {
 
 /**
  * `serving`: a query through it has reached a primary that is not read-only. `failing`: it runs, and that has not worked for some seconds.
- * `down`: it does not run.
+ * `down`: it does not run. `unknown`: the supervisor has not said, or not for some seconds.
  */
-export type PoolerState = "starting" | "serving" | "paused" | "failing" | "down";
+export type PoolerState = "starting" | "serving" | "paused" | "failing" | "down" | "unknown";
 
 /** Part of a member's status. */
 export interface PoolerStatus {
@@ -57,6 +57,8 @@ export interface PoolerStatus {
   /** The members that it leads to, as PgBouncer shows it. Absent: not known. */
   readonly primary?: string;
   readonly standby?: string;
+  /** What it pools by, once PgBouncer has shown that it read the files. */
+  readonly spec?: PoolerSpec;
   /** Connected clients, and those of them that wait for a server connection. */
   readonly clients: number;
   readonly waiting: number;

@@ -3,6 +3,7 @@ import type { MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import type { Member } from "../member.ts";
 import { type MemberStatus, type PostgresStatus, servedAs } from "../observation.ts";
+import type { PoolerState } from "../pooler/pooler.ts";
 import { type ClusterSpec, refusesStaleReads } from "../spec/spec.ts";
 import { type ClusterState, rulesOf } from "../state.ts";
 import type { Balancing } from "./balancing.ts";
@@ -38,6 +39,8 @@ export interface HealthView {
   readonly isRefusing?: true;
   /** A database cannot be used here that can on the primary (`fitness.ts`). Absent: not so. */
   readonly isUnfit?: true;
+  /** Absent: the host has none. */
+  readonly pooler?: PoolerState;
   readonly balancing: Balancing;
 }
 
@@ -250,6 +253,16 @@ function ready(view: HealthView | null, query: URLSearchParams): Verdict {
   return lagVerdict(view, query.get("lag") ?? String(READY_LAG_BYTES), kind);
 }
 
+/** A paused pooler passes: a load balancer that took it out would end the clients that wait in it for the next primary. */
+function pooling(view: HealthView | null): Verdict {
+  if (view === null) return NOT_FORMED;
+  const { pooler } = view;
+  if (pooler === undefined) return no("this member knows of no pooler on its host");
+  if (memberOf(view)?.stopped?.isHostAway === true) return no("this host is under maintenance");
+  if (pooler === "serving" || pooler === "paused") return yes(`the pooler is ${pooler}`);
+  return no(`the pooler's state is ${pooler}: 'guacamole pooler show' says why`);
+}
+
 /** `?tag_NAME=VALUE` applies to every role of PostgreSQL. */
 function tagged(check: HealthCheck): HealthCheck {
   return (view, query, stalledReason) => {
@@ -293,6 +306,7 @@ export const HEALTH_CHECKS: Readonly<Record<string, HealthCheck>> = {
   "/health": tagged(running),
   "/liveness": live,
   "/readiness": ready,
+  "/pooler": tagged(pooling),
 };
 
 /** The meaning of 200 for each path, for the API's documentation. */
@@ -317,4 +331,5 @@ export const HEALTH_MEANINGS: Readonly<Record<string, string>> = {
   "/health": "200: PostgreSQL here runs and answers",
   "/liveness": "200: this member works; 503: restart it",
   "/readiness": "200: the primary, or a standby that streams and is not far behind",
+  "/pooler": "200: the pooler here serves, or holds its clients for the next primary",
 };

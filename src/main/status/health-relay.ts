@@ -52,7 +52,9 @@ export class HealthRelay {
     const isPatient = clock.nowMs() - this.#startedAtMs < START_MS_MAX;
     const postgres = notice.view?.self?.postgres.kind;
     // The first looks of a member on a busy host may end before PostgreSQL answers. Until one does, the supervisor knows more.
-    if (isPatient && postgres !== "primary" && postgres !== "standby") return;
+    const isInformed =
+      (postgres === "primary" || postgres === "standby") && notice.view?.pooler !== "unknown";
+    if (isPatient && !isInformed) return;
     supervisor.shareHealth({ ...listener.place, program: process.execPath }, notice);
   }
 }

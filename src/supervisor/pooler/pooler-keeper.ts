@@ -55,7 +55,7 @@ interface Seen {
   /** A `SET` may have changed it since. */
   isReloadOwed: boolean;
   /** Null: not looked at yet. */
-  leads: Pick<PoolerSettings, "primary" | "standby"> | null;
+  leads: Pick<PoolerSettings, "primary" | "standby" | "spec"> | null;
   /** When clients that still hang on a former primary are cut off. Null: there are none. */
   strandedAtMs: number | null;
   pools: readonly Pool[];
@@ -113,7 +113,7 @@ export class PoolerKeeper {
       ...(seen?.version === undefined ? {} : { version: seen.version }),
       ...(seen?.leads == null
         ? {}
-        : { primary: seen.leads.primary.member, standby: seen.leads.standby.member }),
+        : { primary: seen.leads.primary.member, standby: seen.leads.standby.member, spec: seen.leads.spec }),
       clients: sum((pool) => pool.activeClients + pool.waitingClients),
       waiting: sum((pool) => pool.waitingClients),
       settingsId: this.#settingsId,
@@ -371,7 +371,7 @@ export class PoolerKeeper {
       seen.check.beginAnew();
       seen.strandedAtMs = this.#options.clock.nowMs() + STRANDED_MS;
     }
-    seen.leads = { primary, standby };
+    seen.leads = { primary, standby, spec: settings.spec };
   }
 
   async #write(settings: PoolerSettings, started: Omit<PoolerNote, "databases">): Promise<void> {

@@ -1,5 +1,6 @@
 import type { Epoch } from "../../base/ids.ts";
 import { type FencingState, type PostgresStatus, servedAs } from "../../cluster/observation.ts";
+import type { PoolerState } from "../../cluster/pooler/pooler.ts";
 import { type HealthView, reignsUnderLease } from "../../cluster/status/health.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
 import type { ExistingData } from "../../cluster/takeover/existing-data.ts";
@@ -18,6 +19,8 @@ export interface KnownAlone {
   readonly isSending: (pid: number) => boolean;
   /** What a server that is not taken over yet is now. Absent: that is not known. */
   readonly existingServes?: () => ExistingData["serves"];
+  /** Absent: that is not known. */
+  readonly pooler?: PoolerState;
 }
 
 /**
@@ -40,6 +43,7 @@ export function viewAlone(told: HealthView, known: KnownAlone): HealthView {
     ...told,
     self: { ...self, postgres, promises: known.promises },
     isPrimarySeen: false,
+    ...(told.pooler === undefined ? {} : { pooler: known.pooler ?? "unknown" }),
     mayBeOver: !isWritable(state, told.selfId, postgres),
   };
 }

@@ -1,0 +1,31 @@
+import type { MemberId } from "../../../../src/base/ids.ts";
+import type { PoolerStatus } from "../../../../src/cluster/pooler/pooler.ts";
+import { type Fake, living, M1, M2, M3, observed, PRIMARY, STANDBY, statusOf } from "../fixture.ts";
+
+/** Gives a member a pooler that serves, unless `over` says otherwise. */
+export function setPooler(
+  fake: Fake,
+  id: MemberId,
+  over: Partial<PoolerStatus> = {},
+  isConnected = true,
+): void {
+  const pooler: PoolerStatus = {
+    state: "serving",
+    address: `m${id.at(-1)}.test:6432`,
+    version: "1.24.1",
+    primary: "m1",
+    standby: "m2",
+    clients: 7,
+    waiting: 1,
+    ...over,
+  };
+  if (id === M1) fake.local = statusOf(M1, PRIMARY, { pooler });
+  else fake.observations.set(id, observed(statusOf(id, STANDBY, { pooler }), { isConnected }));
+}
+
+/** Three members, each with a pooler that serves. */
+export function pooled(): Fake {
+  const fake = living({ featureLevel: 6 });
+  for (const id of [M1, M2, M3]) setPooler(fake, id);
+  return fake;
+}
