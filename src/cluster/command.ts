@@ -91,6 +91,8 @@ export type Change =
   | { readonly kind: "move-member"; readonly memberId: MemberId; readonly addresses: MemberAddresses }
   /** Whether the member's PostgreSQL asks the others for their password. */
   | { readonly kind: "ask-password"; readonly memberId: MemberId; readonly isAsked: boolean }
+  /** Whether the member's host has a pooler. */
+  | { readonly kind: "note-pooler"; readonly memberId: MemberId; readonly hasPooler: boolean }
   /** The log on the member's disk reaches this entry. */
   | {
       readonly kind: "note-log";

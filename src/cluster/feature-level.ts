@@ -79,6 +79,7 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "change-spec", field: ["spec", "pooler"], level: 6 },
   { kind: "begin-switchover", field: ["interrupts"], level: 6 },
   { kind: "ask-password", level: 6 },
+  { kind: "note-pooler", level: 6 },
   { kind: "set-member-tags", field: ["tags", "isNoLoadBalance"], level: 6 },
   { kind: "set-member-tags", field: ["tags", "custom"], level: 6 },
   { kind: "reinitialize-member", field: ["dataId"], level: 6 },

@@ -54,6 +54,8 @@ export interface ManagedSettings {
   readonly memberIds?: readonly MemberId[];
   /** As in `Member`. Then `memberIds` has no effect. */
   readonly asksPassword?: true;
+  /** The cluster has poolers, whose role has rules of its own. */
+  readonly admitsPoolers?: true;
   /** Who may connect besides members. Absent: applications by password. */
   readonly access?: AccessLines;
   /** Absent: WAL is replayed at once. */

@@ -48,6 +48,8 @@ export interface Member extends MemberAddresses {
   readonly isLeaving?: boolean;
   /** Its PostgreSQL asks members for their password, because its host has certificates of the owner's (`own-tls.ts`). Absent: it does not. */
   readonly asksPassword?: true;
+  /** Its host's file has `[pooler]`. Absent: it has not. */
+  readonly hasPooler?: true;
   /** An operator stopped its PostgreSQL, which stays stopped until one starts it. Absent: it runs. */
   readonly stopped?: StoppedMember;
 }

@@ -5,6 +5,7 @@ import type { HbaRole } from "../cluster/hba/hba-rule.ts";
 import type { ManagedSettings, Upstream } from "../cluster/managed-settings.ts";
 import type { PostgresStatus } from "../cluster/observation.ts";
 import { parametersOf, restoreCommandOf } from "../cluster/parameters/parameters.ts";
+import { hasPoolers } from "../cluster/pooler/pooler-access.ts";
 import { delayOf } from "../cluster/replication/delays.ts";
 import { memberSlotOf, wantsLogicalSlots } from "../cluster/replication/logical-slots.ts";
 import {
@@ -140,6 +141,8 @@ function settings(
     upstream: takesPassword || upstream === null ? upstream : { host: upstream.host, port: upstream.port },
     synchronousStandbyNames,
     ...(asksPassword ? { asksPassword } : {}),
+    // Supervisors know both since the same release.
+    ...(takesPassword && hasPoolers(view.state) ? { admitsPoolers: true } : {}),
     ...(parameters === null ? {} : { parameters }),
     ...(spec.postgres?.drift === "report" ? { toleratesAlterSystem: true } : {}),
     ...(view.takesMembers === false

@@ -8,6 +8,7 @@ import type { IdAges } from "../cluster/status/obstacles.ts";
 import type { OwnSettings } from "../cluster/takeover/host.ts";
 import { majorOfData } from "../postgres/data-directory.ts";
 import { hashSettings } from "../postgres/parameters/render-config.ts";
+import { PoolerRole } from "../postgres/pooler/pooler-role.ts";
 import { Probe, type ProbeOptions } from "../postgres/probe.ts";
 import { BreakGlassRoles } from "../postgres/roles/break-glass-roles.ts";
 import { Catalog } from "../postgres/roles/catalog.ts";
@@ -81,6 +82,7 @@ export interface OwnPostgres extends LocalPostgres {
   /** Each has a session of its own. */
   readonly newCatalog: () => Catalog;
   readonly breakGlassRoles: BreakGlassRoles;
+  readonly poolerRole: PoolerRole;
   readonly idAges: () => Promise<IdAges>;
   readonly backupTool: BackupTool | null;
 }
@@ -100,6 +102,7 @@ export function ownPostgres(
     probe,
     newCatalog: () => new Catalog({ ...place, home }),
     breakGlassRoles: new BreakGlassRoles({ ...settings, home }),
+    poolerRole: new PoolerRole({ ...place, home }),
     idAges: () => readIdAges(place, probe.home),
     settings,
     hashSettings,

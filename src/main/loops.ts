@@ -8,7 +8,7 @@ import { RetentionLoop } from "../agent/backup/retention-loop.ts";
 import { FormerMembers } from "../agent/former-members.ts";
 import type { MemberLoop, Reports } from "../agent/member-loop.ts";
 import { endLeftPooler } from "../agent/pooler/left-pooler.ts";
-import { PoolerLoop } from "../agent/pooler/pooler-loop.ts";
+import { PoolerLoop, type Route } from "../agent/pooler/pooler-loop.ts";
 import { LogicalSlotLoop } from "../agent/replication/logical-slot-loop.ts";
 import { SlotLoop } from "../agent/replication/slot-loop.ts";
 import { SubscriptionWatch } from "../agent/replication/subscription-watch.ts";
@@ -29,7 +29,8 @@ import type { MemberProcessOptions } from "./member-options.ts";
 import { proposeFound } from "./members/note-for-record.ts";
 import { Notifier } from "./monitoring/notifier.ts";
 import { WarningWatch } from "./monitoring/warning-watch.ts";
-import { accessFor } from "./pooler/access-keeper.ts";
+import { AccessKeeper } from "./pooler/access-keeper.ts";
+import { PoolerRoleLoop } from "./pooler/role-loop.ts";
 import { newId } from "./process/system-random.ts";
 
 export interface Loop {
@@ -96,10 +97,13 @@ export function declareLoops(
     watch: () => subscriptionWatch,
   });
   const host = config.pooler;
+  const access = new AccessKeeper({ ...common, supervisor, dataDirectory: config.dataDir });
+  const accessFor = (route: Route) => access.accessFor(route);
   const pooler = host === null ? null : new PoolerLoop({ ...common, supervisor, host, accessFor });
   const loops = [
     ...ofEveryMember,
     pooler === null ? endLeftPooler(supervisor, clock) : reporting("pooler", pooler),
+    new PoolerRoleLoop({ ...common, hasPooler: host !== null, role: local.poolerRole, isPrimary, propose }),
     reporting("breakGlass", new BreakGlassLoop({ ...common, supervisor, roles: local.breakGlassRoles })),
     reporting(
       "archive",

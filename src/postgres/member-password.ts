@@ -7,13 +7,14 @@ import type { ClusterState } from "../cluster/state.ts";
 /**
  * Every member computes it from the cluster state. It changes with the CA, so it outlives no stolen key. It also changes when a member is
  * removed or left behind: a rule that asks for a password cannot ask for the name in a certificate too.
+ *
+ * @param role the poolers' role gets its password the same way.
  */
-export function memberPasswordOf({
-  authority,
-  clusterId,
-  removed,
-}: Pick<ClusterState, "authority" | "clusterId" | "removed">): string {
-  const purpose = `password of ${REPLICATION_ROLE} in ${clusterId} without ${removed?.at(-1)?.id ?? "nobody"}`;
+export function memberPasswordOf(
+  { authority, clusterId, removed }: Pick<ClusterState, "authority" | "clusterId" | "removed">,
+  role: string = REPLICATION_ROLE,
+): string {
+  const purpose = `password of ${role} in ${clusterId} without ${removed?.at(-1)?.id ?? "nobody"}`;
   return createHmac("sha256", authority.privateKeyPem).update(purpose).digest("hex");
 }
 

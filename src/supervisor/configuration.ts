@@ -265,6 +265,7 @@ export class Configuration {
       this.#options.access.inForce,
       this.#options.breakGlassRules(),
       this.effective?.asksPassword,
+      this.effective?.admitsPoolers,
     );
   }
 

@@ -82,8 +82,9 @@ export class PoolerLoop {
 
   start(): void {
     this.#loop.startWith(this.#options.consensus, () => {
-      const { generation } = this.#options.consensus.state;
-      return JSON.stringify([generation, this.#decide()]);
+      const { generation, authority, removed } = this.#options.consensus.state;
+      // The last two change how the pooler logs in.
+      return JSON.stringify([generation, this.#decide(), authority.certificatePem, removed?.at(-1)?.id]);
     });
   }
 

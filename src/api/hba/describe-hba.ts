@@ -7,6 +7,7 @@ import { type HbaRule, SECRET_OPTIONS } from "../../cluster/hba/hba-rule.ts";
 import { renderHbaText, renderIdentLine, renderRuleLine } from "../../cluster/hba/hba-text.ts";
 import { isPasswordAsked } from "../../cluster/identity/own-tls.ts";
 import type { Member } from "../../cluster/member.ts";
+import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
 import { MASK } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type Caller, mayDo } from "../http/access.ts";
@@ -23,7 +24,7 @@ export function describeHba(snapshot: ClusterSnapshot, caller: Caller): HbaDocum
   return {
     generation: state.generation,
     isDefault: access === undefined,
-    ownRules: numbered(ownRules(isPasswordAsked(state))),
+    ownRules: numbered(ownRules(isPasswordAsked(state), hasPoolers(state))),
     rules: numbered(rules),
     identMaps: (access?.identMaps ?? []).map((entry, index) => ({
       number: index + 1,

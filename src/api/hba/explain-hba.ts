@@ -3,6 +3,7 @@ import { matchRule, mayBeUser } from "../../cluster/hba/hba-match.ts";
 import { accessInForce, ownRules, rulesFor } from "../../cluster/hba/hba-own.ts";
 import type { HbaRole, HbaRule } from "../../cluster/hba/hba-rule.ts";
 import { renderRuleLine } from "../../cluster/hba/hba-text.ts";
+import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
 import { memberById, memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
 import { ApiProblem } from "../http/problem.ts";
@@ -36,6 +37,7 @@ export function explainHba(
   });
   const own = ownRules(
     snapshot.state.members.some(({ name, asksPassword }) => name === member && asksPassword === true),
+    hasPoolers(snapshot.state),
   );
   const placed: readonly Placed[] = [
     ...own.map((rule, index) => place(rule, index + 1, "guacamole")),

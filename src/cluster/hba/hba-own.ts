@@ -1,6 +1,7 @@
 /** The rules that are guacamole's own, and those that apply where nobody said anything. */
 
 import type { AccessLines } from "../managed-settings.ts";
+import { POOLER_DATABASE, POOLER_ROLE } from "../pooler/pooler-access.ts";
 import type { PowerfulRoles } from "../roles/declared.ts";
 import type { ClusterState } from "../state.ts";
 import { entriesInForce, type RuleInForce, rulesInForce } from "./access-trust.ts";
@@ -52,9 +53,16 @@ const PASSWORD_RULES: readonly HbaRule[] = OWN_RULES.map((each) =>
   each.method === "cert" ? { ...each, method: "scram-sha-256", options: { clientcert: "verify-ca" } } : each,
 );
 
+/** The poolers' role gets password hashes, so it needs both its certificate and its password. */
+const POOLER_RULES: readonly HbaRule[] = [
+  rule("hostssl", POOLER_DATABASE, POOLER_ROLE, "scram-sha-256", { clientcert: "verify-full" }),
+  rule("host", "all", POOLER_ROLE, "reject"),
+  rule("local", "all", POOLER_ROLE, "reject"),
+];
+
 /** The same connections match them on every server. */
-export function ownRules(asksPassword: boolean): readonly HbaRule[] {
-  return asksPassword ? PASSWORD_RULES : OWN_RULES;
+export function ownRules(asksPassword: boolean, admitsPoolers: boolean): readonly HbaRule[] {
+  return [...(asksPassword ? PASSWORD_RULES : OWN_RULES), ...(admitsPoolers ? POOLER_RULES : [])];
 }
 
 /** Applications by password, and nobody else replicates. */

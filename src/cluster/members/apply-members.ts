@@ -159,6 +159,14 @@ export function askPassword(state: ClusterState, _: Command, change: ChangeOf<"a
   return accept(withMember(state, change.isAsked ? { ...others, asksPassword: true } : others));
 }
 
+/** As `askPassword`. */
+export function notePooler(state: ClusterState, _: Command, change: ChangeOf<"note-pooler">): Applied {
+  const member = memberById(state, change.memberId);
+  if (member === undefined) return refuse(state, "member-unknown");
+  const { hasPooler: _before, ...others } = member;
+  return accept(withMember(state, change.hasPooler ? { ...others, hasPooler: true } : others));
+}
+
 /** Notes the end of the log on a member's disk, and of the WAL in its data. Neither gets less, unless the disk is another one. */
 export function noteLog(state: ClusterState, { atMs }: Command, change: ChangeOf<"note-log">): Applied {
   const member = memberById(state, change.memberId);

@@ -3,6 +3,7 @@ import { err, ok, type Result } from "../../base/result.ts";
 import { REPLICATION_ROLE } from "../hba/hba-own.ts";
 import { type HbaRule, type IdentMap, SECRET_OPTIONS } from "../hba/hba-rule.ts";
 import { type LineFault, parseHba, parseIdent, renderRuleLine } from "../hba/hba-text.ts";
+import { POOLER_ROLE } from "../pooler/pooler-access.ts";
 import { MASK } from "../spec/secrets.ts";
 import type { AccessFacts, RuleFile, RuleFileLine } from "./access-facts.ts";
 
@@ -22,7 +23,8 @@ export function readRules({ hba, ident }: AccessFacts): Result<FoundRules, reado
   const maps = parsed({ ...ident, lines: ident.lines.filter((line) => !isOwnEntry(line)) }, parseIdent);
   if (!rules.ok || !maps.ok) return err([...(rules.ok ? [] : rules.error), ...(maps.ok ? [] : maps.error)]);
   const isOwn = (rule: HbaRule) =>
-    isForMembers(rule) || (wasOurs && OWN_MAP.test(rule.options?.["map"] ?? ""));
+    isForMembers(rule) ||
+    (wasOurs && (rule.users.join() === POOLER_ROLE || OWN_MAP.test(rule.options?.["map"] ?? "")));
   return ok({ hba: rules.value.filter((rule) => !isOwn(rule)), maps: maps.value });
 }
 

@@ -1,9 +1,88 @@
-/** Works out who gets through this host's pooler, and how the pooler logs in. */
+/** Works out who gets through this host's pooler, and how the pooler logs in. It asks no server: it is on the path of each failover. */
+import { networkInterfaces } from "node:os";
+import { join } from "node:path";
 import type { Route } from "../../agent/pooler/pooler-loop.ts";
-import { ok, type Result } from "../../base/result.ts";
-import type { PoolerAccess } from "../../cluster/pooler/pooler-access.ts";
+import type { Clock } from "../../base/clock.ts";
+import type { MemberId } from "../../base/ids.ts";
+import { formatIpNetwork, parseIpNetwork } from "../../base/ip-network.ts";
+import { hashJson } from "../../base/json-hash.ts";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import type { Consensus } from "../../cluster/consensus.ts";
+import { accessInForce } from "../../cluster/hba/hba-own.ts";
+import { isPasswordAsked } from "../../cluster/identity/own-tls.ts";
+import { trustedAuthorities } from "../../cluster/identity/trusted-authorities.ts";
+import { parametersOf } from "../../cluster/parameters/parameters.ts";
+import { type HostRanges, pooledRules, rulesOfServer } from "../../cluster/pooler/pooled-rules.ts";
+import { POOLER_ROLE, type PoolerAccess } from "../../cluster/pooler/pooler-access.ts";
+import { memberPasswordOf } from "../../postgres/member-password.ts";
+import type { SupervisorLink } from "../supervisor-link.ts";
+import { PoolerCertificate } from "./pooler-certificate.ts";
 
-/** The access for a route. */
-export async function accessFor(_route: Route): Promise<Result<PoolerAccess, string>> {
-  return ok({ password: "pooler", loginDatabase: "postgres" });
+export interface AccessKeeperOptions {
+  readonly selfId: MemberId;
+  readonly consensus: Pick<Consensus, "state">;
+  readonly supervisor: Pick<SupervisorLink, "installed" | "ownTls">;
+  /** The member's. */
+  readonly dataDirectory: string;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+export class AccessKeeper {
+  readonly #options: AccessKeeperOptions;
+  readonly #certificate: PoolerCertificate;
+
+  constructor(options: AccessKeeperOptions) {
+    this.#options = options;
+    this.#certificate = new PoolerCertificate(join(options.dataDirectory, "tls", "pooler.pem"), options.log);
+  }
+
+  async accessFor(route: Route): Promise<Result<PoolerAccess, string>> {
+    try {
+      return ok(await this.#accessFor(route));
+    } catch (error) {
+      return err(`its login and rules cannot be worked out: ${messageOf(error)}`);
+    }
+  }
+
+  async #accessFor({ primaryId, standbyId }: Route): Promise<PoolerAccess> {
+    const { selfId, consensus, supervisor, clock } = this.#options;
+    const { state } = consensus;
+    const { installed, ownTls } = supervisor;
+    const roleOf = (id: MemberId) => (id === primaryId ? "primary" : "standby");
+    const needsRanges = accessInForce(state).hba.some(({ address }) => address?.startsWith("same"));
+    const ranges = needsRanges ? hostRanges() : null;
+    const rulesOf = (id: MemberId) =>
+      pooledRules(
+        rulesOfServer(state, id, roleOf(id)).map(({ rule }) => rule),
+        ranges,
+      );
+    const parameters = parametersOf(state.spec.postgres?.parameters, selfId, roleOf(selfId));
+    const needsTls13 = parameters?.["ssl_min_protocol_version"]?.toLowerCase() === "tlsv1.3";
+    const authorities = trustedAuthorities(state).map(({ certificatePem }) => certificatePem);
+    return {
+      password: memberPasswordOf(state, POOLER_ROLE),
+      ...(await this.#certificate.signedBy(state.authority, clock.wallMs())),
+      caPem: isPasswordAsked(state) ? null : authorities.sort().join(""),
+      shownId: hashJson([installed?.certificatePem ?? null, installed?.caPem ?? null, ownTls ?? null]),
+      ...(needsTls13 ? { needsTls13 } : {}),
+      primaryRules: rulesOf(primaryId),
+      standbyRules: rulesOf(standbyId),
+    };
+  }
+}
+
+/** Read each time: an address that moves between hosts comes and goes. */
+function hostRanges(): HostRanges {
+  const own = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
+  const ranges = (texts: readonly string[]) => {
+    const networks = texts.map(parseIpNetwork).flatMap((each) => (each.ok ? [each.value] : []));
+    return [...new Set(networks.map(formatIpNetwork))].sort();
+  };
+  return {
+    samehost: ranges(own.map(({ address }) => address)),
+    samenet: ranges(own.map(({ address, cidr }) => cidr ?? address)),
+  };
 }

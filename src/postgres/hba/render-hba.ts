@@ -13,10 +13,11 @@ export function renderHba(
   access: Pick<AccessLines, "hba"> | null,
   breakGlassRules: readonly string[] = [],
   asksPassword = false,
+  admitsPoolers = false,
 ): string {
   return [
     "# Written by guacamole. Changes made here are lost.",
-    ...ownRules(asksPassword).map(renderRuleLine),
+    ...ownRules(asksPassword, admitsPoolers).map(renderRuleLine),
     ...(breakGlassRules.length === 0 ? [] : ["# Break-glass access.", ...breakGlassRules]),
     "",
     ...(access === null ? DEFAULT_RULES.map(renderRuleLine) : access.hba),

@@ -54,6 +54,7 @@ export function hashSettings(settings: ManagedSettings): string {
     ...(settings.toleratesAlterSystem === true ? ["alter-system"] : []),
     ...(settings.memberIds === undefined ? [] : [["members", settings.memberIds]]),
     ...(settings.asksPassword === true ? ["asks-password"] : []),
+    ...(settings.admitsPoolers === true ? ["admits-poolers"] : []),
     ...(upstream?.asksPassword === true ? ["upstream-asks-password"] : []),
     ...(settings.late === undefined ? [] : [["late", lateText(settings.late)]]),
     ...(settings.logical === undefined

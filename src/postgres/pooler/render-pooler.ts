@@ -2,7 +2,9 @@
 import { join } from "node:path";
 import { hashJson } from "../../base/json-hash.ts";
 import { type PooledServer, type PoolerSettings, READ_SUFFIX } from "../../cluster/pooler/pooler.ts";
-import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
+import { POOLER_DATABASE, POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
+import { authQuery, WRITABLE_NAME } from "./login-function.ts";
+import { renderPoolerHba } from "./render-pooler-hba.ts";
 
 export const INI_FILE = "pgbouncer.ini";
 /** Under these names the pooler's own role reaches the two servers. `mark` leads nowhere. */
@@ -11,18 +13,36 @@ export const OWN_NAMES = {
   standby: "guacamole_standby",
   mark: "guacamole_mark",
 } as const;
-const RESERVED: readonly string[] = ["*", "pgbouncer", ...Object.values(OWN_NAMES)];
+/** Clients get in under none of these. */
+const RESERVED: readonly string[] = ["pgbouncer", POOLER_DATABASE, ...Object.values(OWN_NAMES)];
+const FILES = {
+  users: "users.txt",
+  hba: "hba.conf",
+  key: "pooler.key",
+  certificate: "pooler.crt",
+  ca: "servers-ca.crt",
+};
+
+export interface PoolerPlaces {
+  readonly poolerDirectory: string;
+  /** PostgreSQL's own, so that a client sees the same on both ports. */
+  readonly certificateFile: string;
+  readonly keyFile: string;
+  readonly caFile: string;
+}
 
 /** The names that lead to the standby, each with its database. A database that is itself called so keeps its name. */
 export function readNames(databases: readonly string[]): ReadonlyMap<string, string> {
-  const taken = new Set([...databases, ...RESERVED]);
-  const names = databases.map((database) => [`${database}${READ_SUFFIX}`, database] as const);
+  const taken = new Set(databases);
+  const names = databases
+    .filter(canBeNamed)
+    .map((database) => [`${database}${READ_SUFFIX}`, database] as const);
   return new Map(names.filter(([name]) => !taken.has(name) && canBeNamed(name)));
 }
 
 /** PgBouncer's file has no way to write another name in 1.24. */
 function canBeNamed(name: string): boolean {
-  return /^[\w.-]{1,63}$/.test(name);
+  return new RegExp(WRITABLE_NAME).test(name) && !RESERVED.includes(name);
 }
 
 export interface PoolerFiles {
@@ -36,21 +56,27 @@ export interface PoolerFiles {
 export function renderPooler(
   settings: PoolerSettings,
   databases: readonly string[],
-  directory: string,
+  places: PoolerPlaces,
 ): PoolerFiles {
+  const { access } = settings;
   const ini = [
     "; Written by guacamole, which replaces every change.",
     "[pgbouncer]",
-    ...Object.entries(settingsOf(settings, directory)).map(([name, value]) => `${name} = ${value}`),
+    ...Object.entries({ ...settingsOf(settings), ...accessSettingsOf(settings, places) }).map(
+      ([name, value]) => `${name} = ${value}`,
+    ),
     "[databases]",
     ...databaseLines(settings, databases),
   ];
-  const hba = [`local all ${POOLER_ROLE} trust`, "host all all all scram-sha-256"];
   const others = [
-    ["users.txt", `"${POOLER_ROLE}" "${settings.access.password}"\n`],
-    ["hba.conf", `${hba.join("\n")}\n`],
+    [FILES.users, `"${POOLER_ROLE}" "${access.password}"\n`],
+    [FILES.hba, renderPoolerHba(access, readNames(databases), RESERVED)],
+    [FILES.key, access.privateKeyPem],
+    [FILES.certificate, access.certificatePem],
+    // PgBouncer reads it at each connection, so it stays while the running one may still verify by it.
+    ...(access.caPem === null ? [] : [[FILES.ca, access.caPem] as const]),
   ] as const;
-  const mark = hashJson([ini, others]).slice(0, 16);
+  const mark = hashJson([ini, others, access.shownId]).slice(0, 16);
   const last = `${OWN_NAMES.mark} = host=/nonexistent dbname=${mark}`;
   return { files: new Map([...others, [INI_FILE, `${[...ini, last].join("\n")}\n`]]), mark };
 }
@@ -59,27 +85,42 @@ export function renderPooler(
 export function loginEnvironment(
   { access }: PoolerSettings,
   { host, port }: PooledServer,
-  _directory: string,
+  directory: string,
 ): Record<string, string> {
   return {
     PGHOST: host,
     PGPORT: String(port),
     PGUSER: POOLER_ROLE,
     PGPASSWORD: access.password,
-    PGDATABASE: access.loginDatabase,
+    PGDATABASE: POOLER_DATABASE,
+    PGSSLCERT: join(directory, FILES.certificate),
+    PGSSLKEY: join(directory, FILES.key),
+    PGGSSENCMODE: "disable",
+    // As members do it (`conninfo.ts`).
+    ...(access.caPem === null
+      ? { PGSSLMODE: "require", PGSSLROOTCERT: "/dev/null/none", PGCHANNELBINDING: "require" }
+      : { PGSSLMODE: "verify-full", PGSSLROOTCERT: join(directory, FILES.ca) }),
   };
 }
 
-function databaseLines({ primary, standby, access }: PoolerSettings, databases: readonly string[]): string[] {
-  const own = { dbname: access.loginDatabase, pool_mode: "transaction" };
+function databaseLines({ primary, standby }: PoolerSettings, databases: readonly string[]): string[] {
+  const own = { dbname: POOLER_DATABASE, pool_mode: "transaction" };
   // Readers' writes fail, also while the primary serves them.
   const reading = { auth_dbname: OWN_NAMES.standby, connect_query: "SET default_transaction_read_only = on" };
   return [
     `${OWN_NAMES.primary} = ${target(primary, own)}`,
     `${OWN_NAMES.standby} = ${target(standby, own)}`,
     ...[...readNames(databases)].map(
-      ([name, dbname]) => `${name} = ${target(standby, { dbname, ...reading })}`,
+      ([name, dbname]) =>
+        `${name} = ${target(standby, { dbname, ...reading, auth_query: authQuery(dbname) })}`,
     ),
+    // Only a line of its own can tell the function which database a client asks for.
+    ...databases
+      .filter(canBeNamed)
+      .map(
+        (name) =>
+          `${name} = ${target(primary, { auth_dbname: OWN_NAMES.primary, auth_query: authQuery(name) })}`,
+      ),
     `* = ${target(primary, { auth_dbname: OWN_NAMES.primary })}`,
   ];
 }
@@ -90,7 +131,7 @@ function target({ host, port }: PooledServer, options: Readonly<Record<string, s
     .join(" ");
 }
 
-function settingsOf({ host, spec }: PoolerSettings, directory: string) {
+function settingsOf({ host, spec }: PoolerSettings) {
   return {
     listen_addr: host.listen.host,
     listen_port: host.listen.port,
@@ -115,9 +156,27 @@ function settingsOf({ host, spec }: PoolerSettings, directory: string) {
     // pgJDBC sends it. Any other parameter that PgBouncer cannot keep for each client is refused, not dropped.
     ignore_startup_parameters: "extra_float_digits",
     log_stats: 0,
+  };
+}
+
+function accessSettingsOf({ access }: PoolerSettings, places: PoolerPlaces) {
+  const own = (name: string) => join(places.poolerDirectory, name);
+  return {
     auth_type: "hba",
-    auth_hba_file: join(directory, "hba.conf"),
-    auth_file: join(directory, "users.txt"),
+    auth_hba_file: own(FILES.hba),
+    auth_file: own(FILES.users),
     auth_user: POOLER_ROLE,
+    auth_query: authQuery(null),
+    // The rules say who needs TLS.
+    client_tls_sslmode: "prefer",
+    client_tls_protocols: access.needsTls13 === true ? "tlsv1.3" : "secure",
+    client_tls_cert_file: places.certificateFile,
+    client_tls_key_file: places.keyFile,
+    // A client that shows a certificate unasked is refused unless its CA is known.
+    client_tls_ca_file: places.caFile,
+    server_tls_sslmode: access.caPem === null ? "require" : "verify-full",
+    server_tls_ca_file: access.caPem === null ? "" : own(FILES.ca),
+    server_tls_cert_file: own(FILES.certificate),
+    server_tls_key_file: own(FILES.key),
   };
 }

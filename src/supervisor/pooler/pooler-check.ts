@@ -4,6 +4,7 @@ import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { PooledServer, PoolerSettings } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
+import { LOGIN_FUNCTION } from "../../postgres/pooler/login-function.ts";
 import { PoolerSession } from "../../postgres/pooler/pooler-session.ts";
 import { loginEnvironment, OWN_NAMES } from "../../postgres/pooler/render-pooler.ts";
 import { runProgram } from "../../postgres/program.ts";
@@ -13,7 +14,9 @@ const ANSWER_MS = 3_000;
 const FAILING_MS = 5_000;
 
 const IS_WRITABLE = "pg_catalog.current_setting('transaction_read_only') OPERATOR(pg_catalog.=) 'off'";
-const CHECK = `SELECT datname, ${IS_WRITABLE} AS writable FROM pg_catalog.pg_database WHERE datallowconn ORDER BY 1`;
+/** It fails if clients' logins would. */
+const CHECK = `SELECT datname, ${IS_WRITABLE} AS writable FROM pg_catalog.pg_database
+  WHERE datallowconn AND EXISTS (SELECT FROM ${LOGIN_FUNCTION}('', '')) ORDER BY 1`;
 
 export class PoolerCheck {
   readonly #session: PoolerSession;

@@ -378,7 +378,7 @@ export class PoolerKeeper {
     const databases = this.#databases;
     if (this.#written?.settings === settings && this.#written.databases === databases) return;
     const note = { ...started, databases };
-    const { files, mark } = renderPooler(settings, databases, this.#directory);
+    const { files, mark } = renderPooler(settings, databases, this.#options.paths);
     await writeFiles(this.#directory, files, note);
     this.#note = note;
     this.#written = { settings, databases, mark };

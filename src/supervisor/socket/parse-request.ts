@@ -277,6 +277,7 @@ function settings(fields: Fields): ManagedSettings {
     ...(fields["toleratesAlterSystem"] === true ? { toleratesAlterSystem: true } : {}),
     ...(fields["memberIds"] === undefined ? {} : { memberIds: memberIds(fields["memberIds"]) }),
     ...(fields["asksPassword"] === true ? { asksPassword: true } : {}),
+    ...(fields["admitsPoolers"] === true ? { admitsPoolers: true } : {}),
     ...(fields["access"] === undefined ? {} : { access: accessLines(fields["access"], "access") }),
     ...(fields["late"] === undefined ? {} : { late: lateReplay(record(fields["late"], "late")) }),
     ...(fields["logical"] === undefined

@@ -63,7 +63,6 @@ export async function bringUpPooled(life: ClusterLife, name = "pooled"): Promise
   const primary = await life.primary();
   await life.sql(primary, `CREATE ROLE ${APP.user} LOGIN PASSWORD '${APP.password}'`);
   await life.sql(primary, `CREATE DATABASE ${APP.database} OWNER ${APP.user}`);
-  await life.sql(primary, "CREATE ROLE guacamole_pooler LOGIN SUPERUSER PASSWORD 'pooler'");
   await untilPooled(life);
 }
 

@@ -185,6 +185,7 @@ function postgresOf(name: string, clock: CountingClock): OwnPostgres {
     }),
     newCatalog: () => counted(clock, "SQL", { keepPaused: [], sampleSubscriptions: [] }),
     breakGlassRoles: counted(clock, "SQL", { look: [] }),
+    poolerRole: counted(clock, "SQL", { keep: false, close: undefined }),
     idAges: async () => {
       clock.count("SQL idAges");
       return { transaction: young, multixact: young, holder: null };

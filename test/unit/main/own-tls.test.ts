@@ -257,5 +257,5 @@ test("the members' password is another one with a new CA, after a removal and af
     { ...state, removed: [{ id: "m" as MemberId, name: "m", atMs: 0 }] },
     { ...state, clusterId: "b" as ClusterId },
   ];
-  expect(new Set(states.map(memberPasswordOf)).size).toBe(states.length);
+  expect(new Set(states.map((state) => memberPasswordOf(state))).size).toBe(states.length);
 });

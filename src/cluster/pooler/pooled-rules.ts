@@ -1,0 +1,110 @@
+/**
+ * The cluster's rules for connections, as PgBouncer can enforce them. What it cannot match is left out of a rule that admits, and is taken
+ * as "all" in a rule that refuses. So it admits nobody whom PostgreSQL would refuse from the same address.
+ */
+import type { MemberId } from "../../base/ids.ts";
+import { parseIpNetwork } from "../../base/ip-network.ts";
+import type { RuleInForce } from "../hba/access-trust.ts";
+import { accessInForce, rulesFor } from "../hba/hba-own.ts";
+import type { HbaRole, HbaRule } from "../hba/hba-rule.ts";
+import { tokenOf } from "../hba/hba-text.ts";
+import { type ClusterState, memberName } from "../state.ts";
+import type { PooledRule } from "./pooler-access.ts";
+
+/** The CIDR ranges that the two keywords mean on the pooler's host. */
+export type HostRanges = Readonly<Record<"samehost" | "samenet", readonly string[]>>;
+
+/** A client whose connection is not one of these never meets the rule: the pooler has no socket for clients, and no GSSAPI. */
+const TYPES: Partial<Record<HbaRule["type"], PooledRule["type"]>> = {
+  host: "host",
+  hostssl: "hostssl",
+  hostnossl: "hostnossl",
+  hostnogssenc: "host",
+};
+
+/** PgBouncer logs in to the server with what it learns from the client's password, so `trust` asks for it too. */
+const METHODS: Readonly<Record<string, PooledRule["method"]>> = {
+  "scram-sha-256": "scram-sha-256",
+  md5: "md5",
+  password: "md5",
+  trust: "md5",
+};
+
+export interface Translation {
+  readonly rules: readonly PooledRule[];
+  /** The names and the address that PgBouncer cannot match, as the rule has them. */
+  readonly unmatched: readonly string[];
+  /** The proof that the rule asks for, if PgBouncer cannot check it. Then the rule refuses. */
+  readonly unchecked: string | null;
+}
+
+/** The rules that a member's PostgreSQL has for the roles that come through a pooler: powerful ones do not. */
+export function rulesOfServer(state: ClusterState, id: MemberId, role: HbaRole): readonly RuleInForce[] {
+  const member = { role, name: memberName(state, id) };
+  return rulesFor(accessInForce(state), member, state.powerfulRoles ?? null).filter(
+    ({ isApart }) => !isApart,
+  );
+}
+
+/** @param ranges null: they are not known. */
+export function pooledRules(rules: readonly HbaRule[], ranges: HostRanges | null): readonly PooledRule[] {
+  // Who was left out of a rule that takes no MD5 hash must not get in with one by a later rule.
+  let isScramOwed = false;
+  return rules.flatMap((rule) => {
+    const { rules: pooled, unmatched } = translateRule(rule, ranges);
+    const strict = pooled.map((each) =>
+      isScramOwed && each.method === "md5" ? { ...each, method: "scram-sha-256" as const } : each,
+    );
+    isScramOwed ||= unmatched.length > 0 && rule.method === "scram-sha-256";
+    return strict;
+  });
+}
+
+/** One rule by itself. */
+export function translateRule(rule: HbaRule, ranges: HostRanges | null): Translation {
+  const type = TYPES[rule.type];
+  const inDatabases = rule.databases.filter((name) => name !== "replication");
+  if (type === undefined || inDatabases.length === 0) return { rules: [], unmatched: [], unchecked: null };
+  const unchecked = uncheckedProof(rule);
+  const method = (unchecked === null ? METHODS[rule.method] : undefined) ?? "reject";
+  const isRefusal = method === "reject";
+  const databases = namesOf(inDatabases, (name) => name === "samerole", isRefusal, "sameuser");
+  const users = namesOf(rule.users, (name) => name.startsWith("+"), isRefusal);
+  const isSameUser = databases.names !== null && inDatabases.includes("sameuser");
+  const { address: from = "all" } = rule;
+  const addresses = rangesOf(from, ranges);
+  const isForNobody = users.names?.length === 0 || (databases.names?.length === 0 && !isSameUser);
+  const matched = { databases: databases.names, ...(isSameUser ? { isSameUser } : {}), users: users.names };
+  const kept = isForNobody ? [] : (addresses ?? (isRefusal ? ["all"] : []));
+  return {
+    rules: kept.map((address) => ({ type, ...matched, address, method })),
+    unmatched: [...databases.unmatched, ...users.unmatched, ...(addresses === null ? [from] : [])],
+    unchecked,
+  };
+}
+
+/** PgBouncer can ask for a certificate or for a password, and only the password gets it into the server. */
+function uncheckedProof({ method, options }: HbaRule): string | null {
+  if (method === "reject") return null;
+  if (METHODS[method] === undefined) return method;
+  return options?.["clientcert"] === undefined ? null : "clientcert";
+}
+
+function namesOf(
+  written: readonly string[],
+  needsCatalog: (name: string) => boolean,
+  isRefusal: boolean,
+  keyword?: string,
+): { readonly names: readonly string[] | null; readonly unmatched: readonly string[] } {
+  if (written.includes("all")) return { names: null, unmatched: [] };
+  const unmatched = written.filter((name) => needsCatalog(name) || tokenOf(name).text.startsWith("/"));
+  if (isRefusal && unmatched.length > 0) return { names: null, unmatched };
+  const plain = written.filter((name) => name !== keyword && !unmatched.includes(name));
+  return { names: plain.map((name) => tokenOf(name).text), unmatched };
+}
+
+/** Null: they are not known. */
+function rangesOf(address: string, ranges: HostRanges | null): readonly string[] | null {
+  if (address === "samehost" || address === "samenet") return ranges?.[address] ?? null;
+  return address === "all" || parseIpNetwork(address).ok ? [address] : null;
+}

@@ -1,0 +1,85 @@
+/** The certificate that this host's pooler shows to servers. The member's own would let it replicate. */
+import { createPrivateKey } from "node:crypto";
+import { existsSync, readFileSync } from "node:fs";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type { CertificateAuthority } from "../../cluster/identity/authority-change.ts";
+import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
+import { writeDurably } from "../../disk/durable-file.ts";
+import {
+  certificatesIn,
+  createKeyAndRequest,
+  isSignedBy,
+  type KeyedCertificate,
+  readCertificate,
+  requestFor,
+} from "../../peer/certificates.ts";
+import { signRole } from "../../peer/role-certificate.ts";
+
+const DAY_MS = 86_400_000;
+const VALID_MS = 365 * DAY_MS;
+const RENEWED_BEFORE_MS = 120 * DAY_MS;
+
+export class PoolerCertificate {
+  /** Has the key and the certificate, so that a restart of the member changes nothing for PgBouncer. */
+  readonly #file: string;
+  readonly #log: Log;
+  #present: KeyedCertificate | null = null;
+  #good: { readonly authorityPem: string; readonly untilMs: number } | null = null;
+
+  constructor(file: string, log: Log) {
+    this.#file = file;
+    this.#log = log;
+  }
+
+  /** Every server trusts the CA that signs. The key stays: PgBouncer reads the two files at each connection. */
+  async signedBy(authority: CertificateAuthority, wallMs: number): Promise<KeyedCertificate> {
+    const authorityPem = authority.certificatePem;
+    const isGood = this.#good?.authorityPem === authorityPem && wallMs < this.#good.untilMs;
+    if (this.#present !== null && isGood) return this.#present;
+    let present = this.#present ?? this.#read();
+    if (present === null || wallMs >= renewalOf(present.certificatePem, authorityPem))
+      present = await this.#sign(authority, present?.privateKeyPem, wallMs);
+    this.#present = present;
+    this.#good = { authorityPem, untilMs: renewalOf(present.certificatePem, authorityPem) };
+    return present;
+  }
+
+  #read(): KeyedCertificate | null {
+    if (!existsSync(this.#file)) return null;
+    try {
+      const text = readFileSync(this.#file, "utf8");
+      const [certificatePem = ""] = certificatesIn(text);
+      readCertificate(certificatePem);
+      const privateKeyPem = createPrivateKey(text).export({ type: "pkcs8", format: "pem" }).toString();
+      return { certificatePem, privateKeyPem };
+    } catch (error) {
+      this.#log.warn("pooler.certificate-not-kept", { why: messageOf(error) });
+      return null;
+    }
+  }
+
+  async #sign(authority: CertificateAuthority, key: string | undefined, wallMs: number) {
+    const privateKeyPem = key ?? (await createKeyAndRequest(POOLER_ROLE)).privateKeyPem;
+    const request = await requestFor(POOLER_ROLE, privateKeyPem);
+    const signed = await signRole(authority, request, POOLER_ROLE, wallMs + VALID_MS);
+    if (!signed.ok) throw new Error(signed.error);
+    const { certificatePem, expiresAtMs } = signed.value;
+    this.#log.info("pooler.certificate-signed", { until: new Date(expiresAtMs).toISOString() });
+    try {
+      writeDurably(this.#file, `${privateKeyPem}${certificatePem}`);
+    } catch (error) {
+      // It works all the same, and the next start signs another.
+      this.#log.warn("pooler.certificate-not-kept", { why: messageOf(error) });
+    }
+    return { certificatePem, privateKeyPem };
+  }
+}
+
+/** Never, if it lasts as long as its CA. */
+function renewalOf(certificatePem: string, authorityPem: string): number {
+  if (!isSignedBy(certificatePem, authorityPem)) return Number.NEGATIVE_INFINITY;
+  const { notAfterMs } = readCertificate(certificatePem);
+  const isLast = notAfterMs >= readCertificate(authorityPem).notAfterMs;
+  return isLast ? Number.POSITIVE_INFINITY : notAfterMs - RENEWED_BEFORE_MS;
+}

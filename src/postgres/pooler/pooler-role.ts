@@ -1,0 +1,149 @@
+/** The poolers' role, database and function on the local primary. */
+import postgres from "postgres";
+import type { Clock } from "../../base/clock.ts";
+import { hashJson } from "../../base/json-hash.ts";
+import { within } from "../../base/within.ts";
+import { POOLER_DATABASE, POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
+import { SUPERUSER } from "../login-fallbacks.ts";
+import { openSession, type SuperuserHome } from "../own-session.ts";
+import { superuserSession } from "../session-settings.ts";
+import { CREATE_LOGIN_FUNCTION, LOGIN_FUNCTION } from "./login-function.ts";
+
+export interface PoolerRoleOptions {
+  readonly socketDirectory: string;
+  readonly port: number;
+  readonly home: () => SuperuserHome;
+  readonly clock: Clock;
+}
+
+const DEADLINE_MS = 30_000;
+/** What is lost in a failover is made again by the next primary. */
+const SESSION = { synchronous_commit: "local", lock_timeout: "5s" };
+/** The database is missing, or closed. */
+const NO_ENTRY: ReadonlySet<string> = new Set(["3D000", "55000"]);
+/** The pooler's check has to see a primary that is read-only. The other two cannot be set for a role. */
+const NOT_FOR_ROLE: ReadonlySet<string> = new Set(["default_transaction_read_only", "role", "options"]);
+
+const SIGNATURE = `${LOGIN_FUNCTION}(text, text)`;
+const FUNCTION_ID = `to_regprocedure('${SIGNATURE}')`;
+const ROLE_ID = `to_regrole('${POOLER_ROLE}')`;
+
+/** Changes with anything that `statementsFor` sets. The function's comment has it, so that a new primary sees that all is in place. */
+const FINGERPRINT = `encode(sha256(textsend(concat_ws('|',
+  (SELECT r::text FROM pg_authid AS r WHERE oid = ${ROLE_ID}),
+  (SELECT array_agg(roleid ORDER BY roleid) FROM pg_auth_members WHERE member = ${ROLE_ID}),
+  (SELECT array_agg(s::text ORDER BY setdatabase) FROM pg_db_role_setting AS s WHERE setrole = ${ROLE_ID}),
+  (SELECT (datdba, datconnlimit, datacl)::text FROM pg_database WHERE datname = current_database()),
+  (SELECT (nspowner, nspacl)::text FROM pg_namespace WHERE nspname = 'public'),
+  (SELECT (proowner, proacl, pg_get_functiondef(oid))::text FROM pg_proc WHERE oid = ${FUNCTION_ID})))), 'hex')`;
+
+const IS_KEPT = `SELECT WHERE obj_description(${FUNCTION_ID}, 'pg_proc') = $1 || ${FINGERPRINT}`;
+
+export class PoolerRole {
+  readonly #options: PoolerRoleOptions;
+  /** In the poolers' database. It stands, because each connection may be a line in the log. */
+  #sql: postgres.Sql | null = null;
+
+  constructor(options: PoolerRoleOptions) {
+    this.#options = options;
+  }
+
+  /** Makes them, or makes them what they are to be. @returns whether anything had to be done. Rejects if it cannot be. */
+  async keep(verifier: string): Promise<boolean> {
+    try {
+      return await this.#inTime(this.#keep(verifier));
+    } catch (error) {
+      await this.close();
+      throw error;
+    }
+  }
+
+  /** Rejects if it cannot be done. */
+  async drop(): Promise<void> {
+    await this.close();
+    await this.#atHome(async (sql) => {
+      await sql.unsafe(`DROP DATABASE IF EXISTS ${POOLER_DATABASE} WITH (FORCE)`);
+      await sql.unsafe(`DROP ROLE IF EXISTS ${POOLER_ROLE}`);
+    });
+  }
+
+  async close(): Promise<void> {
+    const sql = this.#sql;
+    this.#sql = null;
+    await sql?.end({ timeout: 0 });
+  }
+
+  async #keep(verifier: string): Promise<boolean> {
+    const statements = statementsFor(verifier, this.#options.home().major);
+    const version = `${hashJson(statements).slice(0, 16)} `;
+    this.#sql ??= this.#open(POOLER_DATABASE);
+    const sql = this.#sql;
+    try {
+      if ((await sql.unsafe(IS_KEPT, [version])).length > 0) return false;
+    } catch (error) {
+      if (!(error instanceof postgres.PostgresError && NO_ENTRY.has(error.code))) throw error;
+      const remedy =
+        error.code === "3D000"
+          ? `CREATE DATABASE ${POOLER_DATABASE} TEMPLATE template0`
+          : `ALTER DATABASE ${POOLER_DATABASE} ALLOW_CONNECTIONS true`;
+      await this.#atHome((home) => home.unsafe(remedy));
+    }
+    await sql.begin(async (transaction) => {
+      for (const statement of statements) await transaction.unsafe(statement);
+      await transaction.unsafe(`DO $$ BEGIN
+        EXECUTE format('COMMENT ON FUNCTION ${SIGNATURE} IS %L', '${version}' || ${FINGERPRINT});
+      END $$`);
+    });
+    return true;
+  }
+
+  async #atHome(work: (sql: postgres.Sql) => Promise<unknown>): Promise<void> {
+    const sql = this.#open(this.#options.home().database);
+    try {
+      await this.#inTime(work(sql));
+    } finally {
+      await sql.end({ timeout: 0 });
+    }
+  }
+
+  #inTime<T>(work: Promise<T>): Promise<T> {
+    return within(work, DEADLINE_MS, { clock: this.#options.clock, what: "PostgreSQL" });
+  }
+
+  #open(database: string): postgres.Sql {
+    const { socketDirectory, port, home } = this.#options;
+    const settings = { ...superuserSession(home().major), ...SESSION };
+    return openSession({ socketDirectory, port, user: SUPERUSER, database }, { idleTimeout: 0, settings });
+  }
+}
+
+/** The role's settings keep a check each second out of the logs, and people's timeouts away from the pooler's sessions. */
+function statementsFor(verifier: string, major: number | null): readonly string[] {
+  const settings = Object.entries(superuserSession(major)).filter(([name]) => !NOT_FOR_ROLE.has(name));
+  const inDatabase = `ALTER ROLE ${POOLER_ROLE} IN DATABASE ${POOLER_DATABASE}`;
+  return [
+    `DO $$ DECLARE held record; BEGIN
+      IF ${ROLE_ID} IS NULL THEN CREATE ROLE ${POOLER_ROLE}; END IF;
+      FOR held IN SELECT roleid::regrole, grantor::regrole FROM pg_auth_members WHERE member = ${ROLE_ID} LOOP
+        EXECUTE format('REVOKE %s FROM ${POOLER_ROLE} GRANTED BY %s CASCADE', held.roleid, held.grantor);
+      END LOOP;
+    END $$`,
+    `ALTER ROLE ${POOLER_ROLE} LOGIN NOSUPERUSER NOCREATEDB NOCREATEROLE NOREPLICATION NOBYPASSRLS
+      CONNECTION LIMIT -1 PASSWORD '${verifier}' VALID UNTIL 'infinity'`,
+    `ALTER ROLE ${POOLER_ROLE} RESET ALL`,
+    `${inDatabase} RESET ALL`,
+    ...settings.map(([name, value]) => `${inDatabase} SET ${name} = '${value}'`),
+    `ALTER DATABASE ${POOLER_DATABASE} OWNER TO ${SUPERUSER}`,
+    `ALTER DATABASE ${POOLER_DATABASE} CONNECTION LIMIT -1`,
+    `REVOKE ALL ON DATABASE ${POOLER_DATABASE} FROM PUBLIC, ${POOLER_ROLE}`,
+    `GRANT CONNECT ON DATABASE ${POOLER_DATABASE} TO ${POOLER_ROLE}`,
+    "CREATE SCHEMA IF NOT EXISTS public",
+    `ALTER SCHEMA public OWNER TO ${SUPERUSER}`,
+    "REVOKE ALL ON SCHEMA public FROM PUBLIC",
+    `GRANT USAGE ON SCHEMA public TO ${POOLER_ROLE}`,
+    CREATE_LOGIN_FUNCTION,
+    `ALTER FUNCTION ${SIGNATURE} OWNER TO ${SUPERUSER}`,
+    `REVOKE ALL ON FUNCTION ${SIGNATURE} FROM PUBLIC`,
+    `GRANT EXECUTE ON FUNCTION ${SIGNATURE} TO ${POOLER_ROLE}`,
+  ];
+}
