@@ -182,6 +182,11 @@ export const REASONS = {
   "primary-left-behind":
     "The primary is not a member of the recovered cluster: this PostgreSQL stays as it is, and receives nothing.",
   "waiting-for-lineage": "The timeline of the new primary is not known yet.",
+
+  // A pooler's side.
+  "primary-asks": "The pooler is paused: the primary is about to stop on purpose.",
+  "primary-stopped": "The pooler is paused: the primary has stopped on purpose.",
+  "primary-changes": "The pooler is paused until the new primary takes writes.",
 } as const satisfies Readonly<Record<string, string>>;
 
 export type Reason = keyof typeof REASONS;

@@ -5,6 +5,7 @@ import type { MemberAddresses } from "../../../src/cluster/member.ts";
 import type { KnownPeer } from "../../../src/store/identity.ts";
 import type { MemberProcess } from "./member-process.ts";
 import type { HostCertificates } from "./model-certificates.ts";
+import type { ModelPooler } from "./model-pooler.ts";
 import type { ModelPostgres } from "./model-postgres.ts";
 import type { ModelSupervisor } from "./model-supervisor.ts";
 
@@ -13,6 +14,8 @@ export interface Host {
   readonly id: MemberId;
   readonly postgres: ModelPostgres;
   readonly supervisor: ModelSupervisor;
+  /** Absent: the history is not about poolers. */
+  pooler?: ModelPooler;
   certificates: HostCertificates;
   /** Where others reach it now, without a port. */
   address: string;

@@ -22,6 +22,7 @@ import type { Group } from "./group.ts";
 import { addressesOf, type Host } from "./host.ts";
 import type { Invariants } from "./invariants.ts";
 import { dishonest, honestGrant } from "./leader-sabotage.ts";
+import { MemberPooling } from "./member-pooling.ts";
 import { ModelCertificateKeeper } from "./model-certificates.ts";
 import { ModelConsensus } from "./model-consensus.ts";
 import { ModelProbePort, ModelSupervisorPort } from "./model-ports.ts";
@@ -35,6 +36,8 @@ export class MemberProcess {
   readonly bootId: string;
   readonly board: ObservationBoard;
   readonly consensus: ModelConsensus;
+  /** Null: the host has no pooler. */
+  readonly pooling: MemberPooling | null;
   readonly #world: World;
   readonly #host: Host;
   readonly #member: MemberLoop;
@@ -67,6 +70,9 @@ export class MemberProcess {
       mayHandOver: () => this.#askOwner(),
     });
     const certificates = new ModelCertificateKeeper(world, host, this.consensus, clock);
+    const parts = { selfId: host.id, consensus: this.consensus, supervisor: this.#supervisor, clock, log };
+    const pooling = host.pooler === undefined ? null : new MemberPooling(world, host, this, parts);
+    this.pooling = pooling;
     this.#member = new MemberLoop({
       selfId: host.id,
       bootId: this.bootId,
@@ -80,6 +86,7 @@ export class MemberProcess {
         settings: { listenAddresses: "*", port: 5432, socketDirectory: "/tmp" },
         backupTool: { kind: "pg_basebackup", directory: "/backups", walDirectory: null },
         hashSettings: (settings) => JSON.stringify(settings),
+        ...(pooling !== null && { drainPoolers: (drain) => pooling.drain(drain) }),
       },
       hooks: null,
       reports: () => [
@@ -87,6 +94,7 @@ export class MemberProcess {
           slots: this.#slots?.status,
           logical: this.#logicalSlots?.status,
           certificates: certificates.status,
+          pooler: pooling?.loop.status,
         },
         {
           databases: {
@@ -127,6 +135,7 @@ export class MemberProcess {
       certificates.start();
       this.#leader.start();
       this.#member.start();
+      pooling?.loop.start();
       if (world.sabotage === "report-no-new-address") return;
       const named = addressesOf(host);
       const newId = () => world.newCommandId();

@@ -122,7 +122,8 @@ export class ModelSupervisorPort implements SupervisorPort {
   }
 
   #answer(asked: SupervisorRequest, respond: (response: SupervisorResponse | null) => void): void {
-    const { supervisor } = this.#host;
+    const { supervisor, pooler } = this.#host;
+    if (pooler?.answer(asked, respond) === true) return;
     if (asked.kind === "look") {
       respond({ ok: true, look: { ...this.#look(asked.isStarting), ...this.#wal(asked) } });
       return;

@@ -42,4 +42,11 @@ export const SABOTAGES = [
   "take-the-primarys-word",
 ] as const;
 
-export type Sabotage = (typeof SABOTAGES)[number];
+/** These show only in the histories of `poolers.test.ts`. */
+export type PoolerSabotage =
+  | "stop-before-the-poolers-have-paused"
+  | "stop-a-standby-under-its-readers"
+  | "take-a-timeout-for-a-drain"
+  | "count-a-pause-from-its-last-request";
+
+export type Sabotage = (typeof SABOTAGES)[number] | PoolerSabotage;

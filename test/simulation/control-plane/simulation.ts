@@ -4,6 +4,7 @@
  *
  * One seed decides everything that happens. After every event the safety invariants are checked.
  */
+import type { Change } from "../../../src/cluster/command.ts";
 import { isWritable } from "../../../src/cluster/status/writable.ts";
 import { Faults } from "./faults/faults.ts";
 import { People } from "./faults/people.ts";
@@ -20,9 +21,10 @@ const WAITING_MAX = 150;
 
 /** Supervisors do what is due, and the invariants are checked. */
 export function afterEvent(world: World, invariants: Invariants): void {
-  for (const { isUp, name, supervisor } of world.hosts) {
+  for (const { isUp, name, supervisor, pooler } of world.hosts) {
     if (isUp) supervisor.resume();
     if (isUp && supervisor.tick()) world.note(`${name} stops PostgreSQL: its lease ends`);
+    pooler?.tick();
   }
   invariants.acknowledge();
   invariants.check();
@@ -56,6 +58,10 @@ export class Simulation {
     this.#people = people;
     this.#faults = new Faults(this.#world, this.#invariants, this.#group, people);
     for (const host of this.#world.hosts) this.#faults.startMember(host);
+  }
+
+  get world(): World {
+    return this.#world;
   }
 
   get trace(): readonly string[] {
@@ -133,9 +139,15 @@ export class Simulation {
     else if (dice < 0.9) this.#group.heartbeats();
     else if (!this.#group.isLed) this.#group.elect();
     if (this.#world.theme === "slots") this.#askPrimary((host) => this.#tool.receive(host));
+    if (this.#world.theme === "poolers") chance.pick(this.#world.hosts).pooler?.serve();
     if (this.#world.theme === "consumers")
       this.#askPrimary((host) => this.#consumer.receive(host, this.#invariants));
     afterEvent(this.#world, this.#invariants);
+  }
+
+  /** Somebody asks for this, if there is a leader to ask. */
+  agree(change: Change): void {
+    if (this.#group.isLed) this.#group.agree(change, "somebody asked");
   }
 
   /** Somebody has PostgreSQL started again everywhere. */
@@ -164,7 +176,8 @@ export class Simulation {
     if (!isUp) return;
     postgres.replayFurther();
     if (postgres.promotion === "none") {
-      postgres.receive(1 + chance.below(3));
+      // Planned changes need standbys that keep up.
+      postgres.receive(1 + chance.below(this.#world.theme === "poolers" ? 12 : 3));
       if (postgres.source?.kind === "standby") this.cascades += 1;
       if (postgres.isLate) this.delays += 1;
     }

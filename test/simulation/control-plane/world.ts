@@ -18,6 +18,7 @@ import { Chance } from "./chance.ts";
 import { addressesOf, type Host, hostMsOf, isAlive } from "./host.ts";
 import { ModelBackups } from "./model-backups.ts";
 import { admitted, areStrangers } from "./model-certificates.ts";
+import { ModelPooler } from "./model-pooler.ts";
 import { ModelPostgres, type ModelWorld } from "./model-postgres.ts";
 import { TOOL } from "./model-slots.ts";
 import { type ChangeRequest, ModelSupervisor } from "./model-supervisor.ts";
@@ -49,7 +50,7 @@ const REPLAY_PACE = 6;
  * somebody restores a backup on them by hand. `slots`: a backup tool receives WAL through a declared slot, and little else is kept.
  * `consumers`: somebody receives all changes by logical replication. `cascades`: some members follow another one instead of the primary, or replay late. `losses`: some hosts never come back, and somebody does what the
  * leader prints. `recoveries`: the cluster is recovered on one host, and the others join again. `volumes`: data volumes come late, or from a
- * snapshot. `backups`: members are cloned from backups.
+ * snapshot. `backups`: members are cloned from backups. `poolers`: each host has one, with clients.
  */
 export type Theme =
   | "all"
@@ -73,6 +74,7 @@ export type Theme =
   | "consumers"
   | "cascades"
   | "backups"
+  | "poolers"
   | "losses";
 
 /** Whom members follow instead of the primary. */
@@ -115,7 +117,7 @@ export function firstState(seed: number, size: number, theme: Theme): ClusterSta
       ...(theme === "cascades" ? { replication: { upstreams: CASCADES[size === 3 ? 0 : 1] ?? {} } } : {}),
     },
     // Some clusters come from an older release, and rise as soon as their members are heard.
-    featureLevel: theme === "backups" ? FEATURE_LEVEL : firstLevel(seed, theme),
+    featureLevel: theme === "backups" || theme === "poolers" ? FEATURE_LEVEL : firstLevel(seed, theme),
     members: Array.from({ length: size }, (_, index) => {
       const name = `m${index + 1}`;
       const isNoFailover = theme === "losses" && index === seed % (size + 2);
@@ -257,6 +259,7 @@ export class World {
       clock,
       wallOffsetMs: 0,
     };
+    if (this.theme === "poolers") host.pooler = new ModelPooler(this, host);
     this.hosts = [...this.hosts, host];
     return host;
   }

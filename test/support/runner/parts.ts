@@ -117,7 +117,10 @@ export const TEST: Lanes = [
     { path: RAFT_HISTORIES, environment: { SEEDS: "100" } },
     ...paths("test/simulation/raft/disk.test.ts", "test/simulation/raft/config-rules.test.ts"),
     ...paths("test/simulation/founding", "test/simulation/backup"),
-    ...paths("test/simulation/control-plane/windows.test.ts"),
+    ...paths(
+      "test/simulation/control-plane/windows.test.ts",
+      "test/simulation/control-plane/poolers.test.ts",
+    ),
     { path: RAFT_BUGS, environment: { SEEDS: "20" } },
     { path: HISTORIES, environment: { CLUSTER_SEEDS: "16" } },
     ...paths("test/simulation/control-plane/sabotages.test.ts"),

@@ -53,6 +53,7 @@ interface Shares {
   readonly volumes?: number;
   readonly slots?: number;
   readonly cascades?: number;
+  readonly poolers?: number;
 }
 
 /** What happens more or less often than else, where that is what a history is about. */
@@ -82,6 +83,7 @@ const MORE: Partial<Readonly<Record<Theme, Shares>>> = {
   slots: { slots: 5 },
   backups: { operations: 60 },
   cascades: { cascades: 20 },
+  poolers: { poolers: 15, operations: 30, stops: 5, elections: 10, killedSupervisors: 10 },
   losses: { authorities: 0, operations: 30 },
   cohorts: { replacements: 40, operations: 40, freezes: 60, elections: 40, cuts: 40 },
 };
@@ -156,6 +158,7 @@ export class Faults {
       [more.volumes ?? 0, (host) => this.volumes.make(host)],
       [more.slots ?? 0, () => people.declareSlot()],
       [more.cascades ?? 0, () => people.changeUpstreams()],
+      [more.poolers ?? 0, (host) => this.#spoilPooler(host)],
     ];
     this.#kinds = shares.flatMap(([share, kind]) => Array.from({ length: share }, () => kind));
   }
@@ -321,6 +324,16 @@ export class Faults {
       this.#world.note(`${name}'s PostgreSQL freezes`);
       this.#later(host, () => postgres.thaw());
     }
+  }
+
+  /** PgBouncer is killed, or hangs until its keeper replaces it. */
+  #spoilPooler(host: Host): void {
+    const { name, pooler } = host;
+    if (pooler === undefined) return;
+    pooler.isHanging = this.#world.chance.is(0.5);
+    this.#world.note(`${name}'s pooler ${pooler.isHanging ? "hangs" : "is killed"}`);
+    if (pooler.isHanging) this.#later(host, () => pooler.crash());
+    else pooler.crash();
   }
 
   /** One member, or all of them: roles and databases are the same everywhere. */
