@@ -48,6 +48,7 @@ const ports: CliPorts = {
   readHostFiles: async (configPath) =>
     (await import("./monitoring/host-sources.ts")).readHostFiles(configPath, process.env, systemClock),
   release: async (...args) => (await import("./takeover/release-command.ts")).release(...args),
+  stopPooler: async (configPath) => (await import("./pooler/stop-pooler.ts")).stopPooler(configPath),
   accessLocally: async (options) => (await import("./roles/local-access-command.ts")).accessLocally(options),
   run: async (options) => (await import("./run-command.ts")).run(options),
   supervise: async (options) => (await import("./supervise-command.ts")).supervise(options),

@@ -113,6 +113,7 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
   },
 
   "drain-pooler": async ({ pooler }, request) => (await pooler?.drain(request)) ?? [],
+  "describe-pooler": async ({ pooler }) => pooler?.report ?? null,
   "resume-pooler": async ({ pooler }, { id }) => {
     pooler?.resume(id);
     return {};

@@ -88,6 +88,7 @@ Maintainer: ${MAINTAINER}
 Section: database
 Priority: optional
 Depends: libc6 (>= 2.17), postgresql-common, ${SERVERS}
+Suggests: pgbouncer (>= 1.24)
 Description: high availability for PostgreSQL
  One program beside each PostgreSQL makes a cluster that fails over by itself,
  loses no acknowledged commit, and is run through one API.

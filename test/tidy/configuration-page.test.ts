@@ -27,6 +27,8 @@ const WITHOUT_DEFAULT: readonly string[] = [
   "newest complete installation",
   "pgBackRest's",
   "the one in PATH",
+  "the host of `[postgres] listen`, port 6432",
+  "that of `listen`, or PostgreSQL's host with its port",
 ];
 
 const rows = rowsOf(documentAt("docs/configuration.md").text);

@@ -17,7 +17,7 @@ import type {
   PoolerStatus,
 } from "../../cluster/pooler/pooler.ts";
 import type { PoolerAccess } from "../../cluster/pooler/pooler-access.ts";
-import { poolerOf } from "../../cluster/pooler/pooler-spec.ts";
+import { POOLER_FEATURE_LEVEL, poolerOf } from "../../cluster/pooler/pooler-spec.ts";
 import { memberName } from "../../cluster/state.ts";
 import { dataMembers } from "../../decision/cluster-view.ts";
 import { upstreamOf } from "../../decision/desired-settings.ts";
@@ -46,8 +46,6 @@ const DEADLINE_MS = 1_000;
 const STARTING_MS = 100;
 /** A report counts for so long. A supervisor is replaced in less, and PgBouncer serves meanwhile. */
 const REPORT_MS_MAX = 5_000;
-/** Any member can become primary, so each must know the pooler's role and rules. */
-const FEATURE_LEVEL_MIN = 6;
 
 export class PoolerLoop {
   readonly #options: PoolerLoopOptions;
@@ -134,7 +132,7 @@ export class PoolerLoop {
       this.#isInformed = (await consensus.barrier(DEADLINE_MS)).kind === "reached";
       if (!this.#isInformed && this.#report?.version !== undefined) return null;
     }
-    if (consensus.state.featureLevel < FEATURE_LEVEL_MIN)
+    if (consensus.state.featureLevel < POOLER_FEATURE_LEVEL)
       return "it starts when all members run this release, and the upgrade is finished ('guacamole upgrade')";
     const decision = this.#decide();
     if (decision === null) return "the cluster has no primary yet";

@@ -5,6 +5,7 @@ export const GROUPS = {
   failover: "Change the primary, see what would happen if hosts were lost, and read the history of failovers",
   members: "Add, change, restart, rebuild and remove members",
   postgres: "PostgreSQL's parameters, and restarts for pending changes",
+  pooler: "PgBouncer on the members' hosts, which holds clients while the primary changes",
   replication:
     "Logical replication: publications for other servers, subscriptions to them, and where consumers continue after a failover",
   backups: "Back up PostgreSQL's data, and restore it to an earlier time",

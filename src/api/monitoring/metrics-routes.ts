@@ -1,6 +1,7 @@
 import { tryReadSnapshot } from "../http/cluster-snapshot.ts";
 import { plain } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
+import { poolerReportOf } from "../pooler/describe-pooler.ts";
 import { renderMetrics } from "./metrics.ts";
 import { PATRONI_METRICS_PATH, renderPatroniMetrics } from "./patroni-metrics.ts";
 import { remediesPage } from "./remedies-page.ts";
@@ -16,7 +17,8 @@ export const metricsRoutes = [
     handle: async ({ ports }) => {
       const host = await ports.measureHost();
       const snapshot = tryReadSnapshot(ports);
-      const seen = snapshot === null || host === null ? null : { ...snapshot, host };
+      const pooler = snapshot && (await poolerReportOf(snapshot, snapshot.selfId, ports));
+      const seen = snapshot === null || host === null ? null : { ...snapshot, host, pooler };
       return asMetrics(renderMetrics(ports, seen) + patroniMetrics(ports));
     },
   }),

@@ -1,7 +1,9 @@
 /** Every metric under guacamole's own name. `/metrics` and the manual's table are made from this list. */
+
 import type { Member } from "../../cluster/member.ts";
 import type { HostMeasures } from "../../cluster/monitoring/host-measures.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
+import type { Pool, PoolerReport } from "../../cluster/pooler/pooler.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
 import { tookMs } from "../backup/describe-jobs.ts";
 import {
@@ -16,13 +18,19 @@ import {
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { stateOf } from "../members/describe-member.ts";
+import { describeMemberPooler, poolerStatusOf } from "../pooler/describe-pooler.ts";
 import { describeWarnings } from "../status/warnings.ts";
 import { failoverReadiness } from "./failover-readiness.ts";
 import { type Family, renderFamily, type Sample } from "./prometheus-text.ts";
 import { STATUS_WARNING_CODES, STATUS_WARNINGS } from "./warning-codes.ts";
 
-interface Seen extends ClusterSnapshot {
+interface Measured extends ClusterSnapshot {
   readonly host: HostMeasures;
+  /** This host's. Absent or null: it has none, or that does not say. */
+  readonly pooler?: PoolerReport | null;
+}
+
+interface Seen extends Measured {
   readonly ports: ApiPorts;
 }
 
@@ -78,6 +86,20 @@ const ofSlot = (name: string, help: string, value: (slot: HostMeasures["slots"][
 const ofWork = (name: string, help: string, field: "doneBytes" | "totalBytes"): Metric =>
   perMember(name, ["kind"], help, (_seen, _member, status) =>
     status?.work == null ? [] : [[status.work.kind, status.work[field]]],
+  );
+
+const ofPooler = (name: string, help: string, field: "clients" | "waiting"): Metric =>
+  ofMember(name, help, (seen, { id }) => {
+    const status = poolerStatusOf(seen, id);
+    return status && describeMemberPooler(status)[field];
+  });
+
+const ofOwnPooler = (name: string, help: string, count: keyof PoolerReport["counts"]): Metric =>
+  labelled(name, ["member"], help, ({ pooler, ports }) => [[ports.name, pooler?.counts[count]]]);
+
+const ofPool = (name: string, help: string, value: (pool: Pool) => Value): Metric =>
+  labelled(name, ["member", "database", "role"], help, ({ pooler, ports }) =>
+    (pooler?.pools ?? []).map((pool) => [ports.name, pool.database, pool.role, value(pool)]),
   );
 
 function reigning(seen: Seen): MemberStatus | null {
@@ -260,6 +282,31 @@ const OF_CLUSTER: readonly Metric[] = [
     return last && seconds(tookMs(last));
   }),
 
+  perMember("pooler_state", ["state"], "1 for the present state of the host's pooler.", (seen, { id }) => {
+    const status = poolerStatusOf(seen, id);
+    return status === null ? [] : [[status.state, 1]];
+  }),
+  ofPooler("pooler_clients", "Clients of the host's pooler.", "clients"),
+  ofPooler("pooler_waiting_clients", "Those that wait for a server connection.", "waiting"),
+  ofOwnPooler("pooler_pauses_total", "Pauses of this host's pooler, since its supervisor started.", "pauses"),
+  ofOwnPooler(
+    "pooler_expired_pauses_total",
+    "Pauses that the supervisor had to end by itself.",
+    "expiredPauses",
+  ),
+  ofOwnPooler("pooler_crashes_total", "Unwanted ends of PgBouncer.", "crashes"),
+  ofPool(
+    "pool_active_servers",
+    "Server connections in use, in each of this host's first 200 pools.",
+    (pool) => pool.activeServers,
+  ),
+  ofPool("pool_idle_servers", "Its idle server connections.", (pool) => pool.idleServers),
+  ofPool(
+    "pool_longest_wait_seconds",
+    "For how long its first waiting client has waited.",
+    (pool) => pool.longestWaitMs / 1000,
+  ),
+
   single("raft_term", "Raft term of this member.", ({ raft }) => raft.term),
   single(
     "raft_role",
@@ -276,10 +323,7 @@ const OF_CLUSTER: readonly Metric[] = [
 export const METRICS: readonly Family[] = [BUILD_INFO, FORMED, ...OF_CLUSTER];
 
 /** @param seen null: this member belongs to no cluster yet. */
-export function renderMetrics(
-  ports: ApiPorts,
-  seen: (ClusterSnapshot & { readonly host: HostMeasures }) | null,
-): string {
+export function renderMetrics(ports: ApiPorts, seen: Measured | null): string {
   const families = [
     renderFamily(BUILD_INFO, [{ labels: [ports.name, ports.version], value: 1 }]),
     renderFamily(FORMED, [{ labels: [], value: Number(seen !== null) }]),

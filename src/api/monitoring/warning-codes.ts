@@ -109,6 +109,10 @@ export const STATUS_WARNINGS = {
     "PostgreSQL has no connection left on a member. A failover would not help.",
     "End sessions that are not needed (`pg_stat_activity`), use a pooler, or raise the limit with `guacamole config set`.",
   ),
+  "pooler-failing": warning(
+    "A host's pooler does not run, queries through it fail, or it has not taken its settings. PostgreSQL is not affected.",
+    "`guacamole pooler show` has the cause. On that host, `guacamole doctor` checks the program and the port, and PgBouncer's log is `pooler.log` in `<data-dir>.guacamole`. It is tried again by itself.",
+  ),
   "database-unusable": warning(
     "A database cannot be used on a host, which lacks a locale or an extension's library.",
     "Install it there, and run `guacamole member restart NAME`. Until then that member does not take over.",

@@ -1,8 +1,15 @@
 /** The poolers as the API shows them. */
+
 import type { MemberId } from "../../base/ids.ts";
-import type { PoolerStatus } from "../../cluster/pooler/pooler.ts";
+import { isSameJson } from "../../base/json-hash.ts";
+import { DESCRIBE_POOLER } from "../../cluster/pooler/calls.ts";
+import type { PoolerReport, PoolerStatus } from "../../cluster/pooler/pooler.ts";
+import { POOLER_FEATURE_LEVEL, poolerOf } from "../../cluster/pooler/pooler-spec.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
-import type { MemberPoolerDocument } from "./pooler-documents.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import type { Warning } from "../status/warning.ts";
+import type { MemberPoolerDocument, PoolerDocument } from "./pooler-documents.ts";
+import { describePoolerSpec } from "./pooler-section.ts";
 
 /** Of a member that is not heard only the address still holds. Null: it has no pooler, as far as is known. */
 export function poolerStatusOf(snapshot: ClusterSnapshot, id: MemberId): PoolerStatus | null {
@@ -15,4 +22,68 @@ export function describeMemberPooler(status: PoolerStatus): MemberPoolerDocument
   const { state, address, problem = null, version = null, primary = null, standby = null } = status;
   const { clients = null, waiting = null } = state === "unknown" ? {} : status;
   return { state, address, problem, version, primary, standby, clients, waiting };
+}
+
+function poolersOf(snapshot: ClusterSnapshot) {
+  return snapshot.state.members.flatMap(({ id, name }) => {
+    const status = poolerStatusOf(snapshot, id);
+    return status === null ? [] : [{ id, name, status }];
+  });
+}
+
+/** A host's pools and counts, which are too many for its status. Null: it has no pooler, or does not say. */
+export async function poolerReportOf(
+  snapshot: ClusterSnapshot,
+  id: MemberId,
+  { ask }: ApiPorts,
+): Promise<PoolerReport | null> {
+  if ((poolerStatusOf(snapshot, id)?.state ?? "unknown") === "unknown") return null;
+  const answer = await ask(id, DESCRIBE_POOLER, {});
+  return answer.ok ? answer.value : null;
+}
+
+export async function describePoolers(snapshot: ClusterSnapshot, ports: ApiPorts): Promise<PoolerDocument> {
+  const { members, spec } = snapshot.state;
+  const hosts = poolersOf(snapshot).map(async ({ id, name, status }) => ({
+    member: name,
+    ...describeMemberPooler(status),
+    hasSettings: status.spec !== undefined && isSameJson(status.spec, poolerOf(spec)),
+    pools: (await poolerReportOf(snapshot, id, ports))?.pools.slice() ?? null,
+  }));
+  return {
+    settings: describePoolerSpec(poolerOf(spec)),
+    hosts: await Promise.all(hosts),
+    unheard: members
+      .filter(({ id, kind }) => kind === "data" && statusOf(snapshot, id) === null)
+      .map(({ name }) => name),
+    notices: describeExcess(snapshot),
+  };
+}
+
+function describeExcess(snapshot: ClusterSnapshot): string[] {
+  const { reign, spec } = snapshot.state;
+  const allowed =
+    reign === null ? undefined : statusOf(snapshot, reign.primaryId)?.limits?.max_connections.running;
+  const [{ poolSize }, hosts] = [poolerOf(spec), poolersOf(snapshot).length];
+  if (allowed === undefined || poolSize * hosts <= allowed) return [];
+  return [
+    `The poolers may open ${poolSize * hosts} connections to the primary for each pair of database and role (${hosts} × ${poolSize}), and max_connections is ${allowed}. Lower the pool size, or raise that with 'guacamole config set'.`,
+  ];
+}
+
+/** One that waits for the first primary, or for the end of an upgrade, is `starting`, and says so in its `problem`. */
+export function describePoolerTroubles(snapshot: ClusterSnapshot): Warning[] {
+  const { reign, featureLevel } = snapshot.state;
+  return poolersOf(snapshot).flatMap(({ name, status: { state, problem } }) => {
+    const isWaiting = state === "starting" && (reign === null || featureLevel < POOLER_FEATURE_LEVEL);
+    const isBroken = state === "down" || state === "failing";
+    if (!isBroken && (problem === undefined || isWaiting)) return [];
+    const how = isBroken ? `is ${state}` : "has a problem";
+    return {
+      code: "pooler-failing",
+      member: name,
+      text: `The pooler of ${name} ${how}: ${problem ?? "it does not say why"}.`,
+      hint: `It is tried again by itself. On ${name}, 'guacamole doctor' checks the program and the port, and pooler.log in <data-dir>.guacamole is PgBouncer's log.`,
+    };
+  });
 }

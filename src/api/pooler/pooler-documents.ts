@@ -1,6 +1,37 @@
-/** Schemas of the poolers' state. */
+/** Schemas of the poolers' settings and state. */
+
 import { type Static, t } from "elysia";
-import { orNull } from "../http/schema.ts";
+import { closed, ONE_LINE, orNull } from "../http/schema.ts";
+
+export const PoolerSpecSchema = t.Object(
+  {
+    mode: t.Optional(
+      t.Union([t.Literal("transaction"), t.Literal("session")], {
+        description: "For how long a client keeps a server connection. Default: transaction",
+      }),
+    ),
+    poolSize: t.Optional(
+      t.Integer({
+        minimum: 1,
+        maximum: 10_000,
+        description: "Server connections of each host, for each pair of database name and role. Default: 20",
+      }),
+    ),
+    maxClients: t.Optional(
+      t.Integer({ minimum: 1, maximum: 100_000, description: "Clients of each host. Default: 1000" }),
+    ),
+    pauseTimeout: t.Optional(
+      t.String({
+        pattern: ONE_LINE,
+        maxLength: 40,
+        description:
+          "How long a planned change waits for running transactions: from 100ms to 30s. Default: 2s",
+      }),
+    ),
+  },
+  { ...closed, title: "PoolerSpec", description: "How the hosts with `[pooler]` in their files pool" },
+);
+export type PoolerSpecBody = Static<typeof PoolerSpecSchema>;
 
 export const MemberPoolerSchema = t.Object(
   {
@@ -19,3 +50,42 @@ export const MemberPoolerSchema = t.Object(
   { title: "MemberPooler", description: "The host's PgBouncer. Absent: it has none, or was never heard" },
 );
 export type MemberPoolerDocument = Static<typeof MemberPoolerSchema>;
+
+const PoolSchema = t.Object(
+  {
+    database: t.String({ description: "The name that its clients have asked for" }),
+    role: t.String(),
+    activeClients: t.Integer({ description: "Clients that are idle, or have a server connection" }),
+    waitingClients: t.Integer(),
+    activeServers: t.Integer(),
+    idleServers: t.Integer(),
+    longestWaitMs: t.Number({ description: "Of the clients that wait now" }),
+  },
+  { title: "Pool" },
+);
+
+export const PoolerSchema = t.Object(
+  {
+    settings: t.Required(t.Object(PoolerSpecSchema.properties)),
+    hosts: t.Array(
+      t.Object({
+        member: t.String(),
+        ...MemberPoolerSchema.properties,
+        hasSettings: t.Boolean({ description: "Its PgBouncer has shown that it read these settings" }),
+        pools: orNull(t.Array(PoolSchema, { description: "The first 200. Null: not known" })),
+      }),
+      { description: "The members with `[pooler]` in their files" },
+    ),
+    unheard: t.Array(t.String(), { description: "Members of which it is not known whether they have one" }),
+    notices: t.Array(t.String(), { description: "What does not fit, a sentence each" }),
+  },
+  { title: "Pooler" },
+);
+export type PoolerDocument = Static<typeof PoolerSchema>;
+
+export const PoolerChangeSchema = t.Object(PoolerSpecSchema.properties, {
+  ...closed,
+  minProperties: 1,
+  title: "PoolerChange",
+  examples: [{ poolSize: 30, pauseTimeout: "5s" }],
+});

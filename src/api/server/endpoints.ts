@@ -33,6 +33,7 @@ import { notificationRoutes } from "../monitoring/notification-routes.ts";
 import { supportRoutes } from "../monitoring/support-routes.ts";
 import { parameterRoutes } from "../parameters/parameter-routes.ts";
 import { suggestRoutes } from "../parameters/suggest-routes.ts";
+import { poolerRoutes } from "../pooler/pooler-routes.ts";
 import { consumerRoutes, publicationRoutes, subscriptionRoutes } from "../replication/logical-routes.ts";
 import { slotRoutes } from "../replication/slot-routes.ts";
 import { breakGlassRoutes } from "../roles/break-glass-routes.ts";
@@ -75,6 +76,7 @@ export function endpointsOf({ tokenUse, watch, gate, observer }: Services) {
     restartRoutes,
     windowRoutes,
     stopRoutes,
+    poolerRoutes,
     slotRoutes,
     publicationRoutes,
     subscriptionRoutes,

@@ -1,6 +1,6 @@
 import type { TSchema } from "@sinclair/typebox";
 import { t } from "elysia";
-import { HEALTH_CHECKS, HEALTH_MEANINGS } from "../../cluster/status/health.ts";
+import { HEALTH_CHECKS, HEALTH_MEANINGS, statusCodeOf } from "../../cluster/status/health.ts";
 import { type ClusterSnapshot, tryReadSnapshot } from "../http/cluster-snapshot.ts";
 import { type Call, plain } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
@@ -77,7 +77,7 @@ export function probeRoutes(observer: HealthObserver) {
     const handle = ({ ports, request }: Call) => {
       const snapshot = tryReadSnapshot(ports);
       const verdict = check(observer.view(), new URL(request.url).searchParams, ports.stalledReason());
-      const status = verdict.isOk ? 200 : 503;
+      const status = statusCodeOf(verdict);
       if (request.method !== "GET") return new Response(null, { status });
       if (path === "/" && wantsPage(request))
         return frontPage({ member: ports.name, snapshot, verdict, status });
@@ -88,7 +88,7 @@ export function probeRoutes(observer: HealthObserver) {
     return [
       plain(`GET ${path}`, {
         ...declared,
-        answers: { 200: HealthSchema, 503: HealthSchema },
+        answers: { 200: HealthSchema, 503: HealthSchema, ...(path === "/pooler" && { 404: HealthSchema }) },
         ...(path === "/" && { produces: "text/html" }),
       }),
       plain(`HEAD ${path}`, { ...declared, group: null }),

@@ -21,6 +21,7 @@ import { describeStop } from "../members/describe-member.ts";
 import { describeReleases } from "../members/describe-releases.ts";
 import { describeMissedWindow } from "../members/describe-window.ts";
 import { describeFailingReceivers } from "../monitoring/describe-receivers.ts";
+import { describePoolerTroubles } from "../pooler/describe-pooler.ts";
 import { describeConsumers, LOST } from "../replication/describe-consumers.ts";
 import { describeLostSlots } from "../replication/describe-lost-slots.ts";
 import { describePausedSubscriptions } from "../replication/describe-paused.ts";
@@ -59,6 +60,7 @@ export function findWarnings(snapshot: ClusterSnapshot, now: string): Warning[] 
     ...describeEntryProblems(snapshot),
     ...describeRefusals(snapshot),
     ...describeDatabaseTroubles(snapshot),
+    ...describePoolerTroubles(snapshot),
     ...describeStopped(snapshot),
     ...describeHeldReplay(snapshot),
     ...describeIdleSlots(snapshot),

@@ -53,6 +53,8 @@ export interface CliPorts {
   readHostFiles(configPath: string | null): Promise<MemberFiles | null>;
   /** Makes this host's PostgreSQL a plain one. `configPath` null: the default. */
   release(configPath: string | null, onChange?: () => void): Promise<Result<Released, string>>;
+  /** Ends this host's PgBouncer. `configPath` null: the default. */
+  stopPooler(configPath: string | null): Promise<Result<{ readonly wasRunning: boolean }, string>>;
   /** These resolve with the process's exit code. */
   accessLocally(options: LocalAccessOptions): Promise<number>;
   run(options: RunOptions): Promise<number>;

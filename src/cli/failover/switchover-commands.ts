@@ -60,7 +60,7 @@ export function switchoverCommand(ports: CliPorts) {
         await warnFirst(
           ports,
           options,
-          `This makes ${to ?? "another member"} primary. Sessions on the old primary end, and writes wait for a moment.`,
+          `This makes ${to ?? "another member"} primary. Sessions on the old primary end, unless a pooler keeps them, and writes wait for a moment.`,
           await strandedConsumers(client, to),
         );
       const answer = await client.post(path, { body: { to, at, interrupt }, deadlineMs: HOOKED_DEADLINE_MS });

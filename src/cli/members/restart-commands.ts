@@ -57,7 +57,7 @@ export function restartCommand(ports: CliPorts) {
 }
 
 /** What a restart means for clients. */
-export const SESSIONS_END = "The sessions on each restarted member end.";
+export const SESSIONS_END = "The sessions on each restarted member end, unless a pooler keeps them.";
 
 /** Servers report a pending restart within seconds. */
 const PENDING_MS_MAX = 10_000;
@@ -100,7 +100,11 @@ export function memberRestartCommand(ports: CliPorts) {
     .action(async (name, options) => {
       const client = await openClient(ports, options);
       const { pendingOnly, ifRole, strategy, timeout, allowStall } = options;
-      await warnFirst(ports, options, `This restarts PostgreSQL on ${name}: its sessions end.`);
+      await warnFirst(
+        ports,
+        options,
+        `This restarts PostgreSQL on ${name}: its sessions end, unless a pooler keeps them.`,
+      );
       if (pendingOnly === true) await untilPending(ports, client);
       const begun = await client.post("/v1/members/:name/restart", {
         params: { name },

@@ -83,7 +83,12 @@ async function stop(
   const { reign } = await client.get("/v1/cluster");
   // If it is the primary, another member takes over.
   const loss = reign?.primary === name ? await strandedConsumers(client, undefined) : "";
-  await warnFirst(ports, options, `This stops PostgreSQL on ${name}: its sessions end.`, loss);
+  await warnFirst(
+    ports,
+    options,
+    `This stops PostgreSQL on ${name}: its sessions end, unless a pooler keeps them.`,
+    loss,
+  );
   const begun = await client.post("/v1/members/:name/stop", {
     params: { name },
     body: { isHostAway, reason: options.reason },

@@ -135,6 +135,26 @@ const PANELS: readonly Panel[] = [
     ...timeline("Primary over time", "Each change is a failover or a switchover.", "", "{{member}}"),
     expr: `${seen("guacamole_member_primary", "member")} == 1`,
   },
+  {
+    ...graph(
+      "Pooler clients",
+      "Empty without a pooler.",
+      seen("guacamole_pooler_clients", "member"),
+      "{{member}}",
+      "none",
+    ),
+    width: 12,
+  },
+  {
+    ...graph(
+      "Waiting in a pooler",
+      "Clients without a server connection: the pool is full, or paused.",
+      seen("guacamole_pooler_waiting_clients", "member"),
+      "{{member}}",
+      "none",
+    ),
+    width: 12,
+  },
 ];
 
 function variable(name: string, label: string, query: string) {

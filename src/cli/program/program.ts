@@ -24,6 +24,7 @@ import { monitoringCommand } from "../monitoring/monitoring-commands.ts";
 import { notifyCommand } from "../monitoring/notify-commands.ts";
 import { supportBundleCommand } from "../monitoring/support-bundle-command.ts";
 import { configCommand } from "../parameters/config-commands.ts";
+import { poolerCommand } from "../pooler/pooler-commands.ts";
 import { publicationCommand } from "../replication/publication-commands.ts";
 import { slotCommand } from "../replication/slot-commands.ts";
 import { subscriptionCommand } from "../replication/subscription-commands.ts";
@@ -113,6 +114,7 @@ export function createProgram(
     .addCommand(roleCommand(ports))
     .addCommand(databaseCommand(ports))
     .addCommand(topologyCommand(ports))
+    .addCommand(poolerCommand(ports))
     .addCommand(memberCommand(ports))
     .addCommand(slotCommand(ports))
     .addCommand(publicationCommand(ports))

@@ -4,10 +4,21 @@
  * Each driver has a format of its own, because no time limit is understood by all: asyncpg, pgx and postgres.js send a parameter that they
  * do not know to the server, which refuses the session or takes it as its own setting. So `uri` and `keywords` have no limit.
  */
+
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import { READ_SUFFIX, WRITABLE_NAME } from "../../cluster/pooler/pooler.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 
-export const FORMATS = ["uri", "keywords", "libpq", "jdbc", "pgx", "npgsql", "postgres.js"] as const;
+export const FORMATS = [
+  "uri",
+  "keywords",
+  "libpq",
+  "jdbc",
+  "pgx",
+  "npgsql",
+  "postgres.js",
+  "node-postgres",
+] as const;
 export const TARGETS = ["primary", "standby", "any"] as const;
 
 type Values = Readonly<Record<string, string | number | undefined>>;
@@ -20,6 +31,8 @@ export interface Connecting {
   readonly format: (typeof FORMATS)[number];
   /** Members that are configured to replay with a delay. One that is down does not say so itself. */
   readonly delayed?: readonly string[];
+  /** The addresses of poolers, in place of those of the servers. */
+  readonly poolers?: readonly string[];
   /** Other parameters of the driver. */
   readonly more?: Values;
 }
@@ -60,10 +73,12 @@ const WRITERS: Readonly<Record<Connecting["format"], Writer>> = {
     keywords(addresses, asked, { sslmode: "require", connect_timeout: CONNECT_SECONDS }),
   npgsql,
   "postgres.js": postgresJs,
+  "node-postgres": nodePostgres,
 };
 
 /** @throws {CliError} if no member has PostgreSQL, or the driver cannot read their addresses. */
 export function connectionString({ members }: ClusterDocument, asked: Connecting): string {
+  if (asked.poolers !== undefined) return WRITERS[asked.format](asked.poolers, throughPooler(asked));
   const addresses = members
     .filter(({ kind }) => kind !== "witness")
     // Readers would get old rows from a delayed standby. Writers pass over it, and need it if it ever is an ordinary one again.
@@ -79,6 +94,25 @@ export function connectionString({ members }: ClusterDocument, asked: Connecting
       "'guacamole status' says what to do first.",
     );
   return WRITERS[asked.format](addresses, asked);
+}
+
+/**
+ * The database's name chooses the server, and any pooler will do. What a pooler says at a login about being read-only is what some server
+ * said once, so no driver is told to ask.
+ */
+function throughPooler(asked: Connecting): Connecting {
+  const { database = "", role, format } = asked;
+  // Its reset of a session means nothing where each transaction may get another one.
+  const more = { ...(format === "npgsql" ? { "No Reset On Close": "true" } : {}), ...asked.more };
+  if (role !== "standby") return { ...asked, role: "any", more };
+  const name = `${database}${READ_SUFFIX}`;
+  if (database === "" || !new RegExp(WRITABLE_NAME).test(name))
+    throw new CliError(
+      EXIT.usage,
+      `Through a pooler, readers connect to NAME${READ_SUFFIX}. That needs --database, with a name of at most 60 letters, digits, '_', '.' and '-'.`,
+      "Without --pooler, readers reach the standbys of any database.",
+    );
+  return { ...asked, role: "any", database: name, more };
 }
 
 /** Quotes a word for a shell, if that is necessary. */
@@ -171,6 +205,24 @@ function postgresJs(addresses: readonly string[], asked: Connecting): string {
       keep_alive: KEEPALIVE.idleSeconds,
     },
   );
+}
+
+/** No `sslmode`: it would replace the option `ssl`, which has the CA. */
+function nodePostgres([address]: readonly string[], { user, database = "", poolers }: Connecting): string {
+  if (poolers === undefined)
+    throw new CliError(
+      EXIT.usage,
+      "node-postgres takes one host, and cannot find the primary.",
+      "Add --pooler, or give it the address of HAProxy: see docs/connect.md.",
+    );
+  // It decodes the path with `decodeURI`, which leaves these two encoded.
+  if (/[?#]/.test(database))
+    throw new CliError(
+      EXIT.refused,
+      "node-postgres cannot read a database's name with '?' or '#' in a connection string.",
+      "Give it the values of --format keywords as options.",
+    );
+  return `postgresql://${user === undefined ? "" : `${encodeURIComponent(user)}@`}${address}/${encodeURI(database)}`;
 }
 
 function split(address: string): { readonly host: string; readonly port: string } {

@@ -1,10 +1,15 @@
-import { Option } from "@commander-js/extra-typings";
+import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
+import { poolerAddresses } from "../pooler/pooler-addresses.ts";
 import { connectionString, FORMATS, TARGETS } from "./connection-string.ts";
 
 const NO_LIMITS =
   "This string has no time limits, so a dead host holds a client for minutes. Name the driver with --format: libpq, jdbc, pgx, npgsql or postgres.js.\n";
+
+const PAST_POOLERS =
+  "This string leads past the poolers, so a switchover ends its sessions. --pooler names them.\n";
 
 /** `guacamole dsn` */
 export function dsnCommand(ports: CliPorts) {
@@ -28,18 +33,37 @@ export function dsnCommand(ports: CliPorts) {
         .choices(FORMATS)
         .default("uri" as const),
     )
+    .option("--pooler", "name the hosts' poolers, which hold clients while the primary changes")
+    .option(
+      "--address <host:port>",
+      "with --pooler: name this address, of a load balancer in front of them",
+      address,
+    )
     .addHelpText(
       "after",
-      '\nExamples:\n  psql "$(guacamole dsn --format libpq --user app --database orders)"\n  guacamole dsn --role standby --format jdbc',
+      '\nExamples:\n  psql "$(guacamole dsn --format libpq --user app --database orders)"\n  guacamole dsn --role standby --format jdbc\n  guacamole dsn --pooler --format node-postgres --user app --database orders',
     )
     .action(async (options) => {
+      if (options.address !== undefined && options.pooler !== true)
+        throw new CliError(EXIT.usage, "--address names what stands in front of the poolers: add --pooler.");
       const client = await openClient(ports, options);
       const cluster = await client.get("/v1/cluster");
       const { members } = options.role === "primary" ? { members: [] } : await client.get("/v1/topology");
       const delayed = members.filter(({ delay }) => delay).map(({ name }) => name);
-      const dsn = connectionString(cluster, { ...options, delayed });
+      const { poolers, notes } = options.pooler === true ? poolerAddresses(cluster, options) : { notes: [] };
+      const dsn = connectionString(cluster, { ...options, delayed, ...(poolers && { poolers }) });
       printResult(ports, options.output, { dsn }, () => `${dsn}\n`);
       const isPlain = options.format === "uri" || options.format === "keywords";
       if (isPlain && ports.terminal.isInteractive) ports.terminal.err(NO_LIMITS);
+      for (const note of notes) ports.terminal.err(`${note}\n`);
+      const isPassedBy = poolers === undefined && cluster.members.some(({ pooler }) => pooler !== undefined);
+      if (isPassedBy && ports.terminal.isInteractive) ports.terminal.err(PAST_POOLERS);
     });
+}
+
+/** @throws {InvalidArgumentError} */
+function address(text: string): string {
+  const [, port] = /^(?:[\w.-]{1,253}|\[[\da-f:.]{2,45}\]):(\d{1,5})$/i.exec(text) ?? [];
+  if (Number(port) >= 1 && Number(port) <= 65_535) return text;
+  throw new InvalidArgumentError("Must be a host and a port, such as 10.0.0.9:6432 or [fd00::9]:6432.");
 }

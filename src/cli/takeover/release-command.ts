@@ -10,7 +10,7 @@ export function releaseCommand(ports: CliPorts) {
   return new Command("release")
     .summary("leave a plain PostgreSQL on this host, without guacamole")
     .description(
-      "Stops the PostgreSQL on this host, and writes its configuration to the usual files in its data directory, so that it starts without guacamole. A cluster of Debian's that was taken over gets it in /etc/postgresql, and starts at boot again. Pause automatic failover, and stop guacamole on this host first. Data and replication stay as they are.",
+      "Stops the PostgreSQL and the pooler on this host, and writes PostgreSQL's configuration to the usual files in its data directory, so that it starts without guacamole. A cluster of Debian's that was taken over gets it in /etc/postgresql, and starts at boot again. Pause automatic failover, and stop guacamole on this host first. Data and replication stay as they are.",
     )
     .addOption(outputOption())
     .option(...MEMBER_CONFIG)

@@ -21,6 +21,8 @@ export const SUPPORT_FILES = [
   "postgresql-control.txt",
   "postgresql.log",
   "postgresql-collector.log",
+  "pgbouncer.ini",
+  "pooler.log",
 ] as const;
 
 export type SupportFileName = (typeof SUPPORT_FILES)[number];

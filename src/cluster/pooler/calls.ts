@@ -1,6 +1,6 @@
 import type { LogIndex, MemberId } from "../../base/ids.ts";
 import { hostCall, trusted } from "../host-call.ts";
-import type { PooledTransaction } from "./pooler.ts";
+import type { PooledTransaction, PoolerReport } from "./pooler.ts";
 import { PAUSE_TIMEOUT_MS_MAX } from "./pooler-spec.ts";
 
 /** A primary asks for a pause before it stops. */
@@ -36,4 +36,13 @@ export const RESUME_POOLER = hostCall({
   deadlineMs: 2_000,
   request: trusted<Pick<PauseRequest, "id">>,
   answer: trusted<object>,
+});
+
+/** What the host's supervisor has said of its pooler lately. Null: nothing. */
+export const DESCRIBE_POOLER = hostCall({
+  method: "describe-pooler",
+  deadlineMs: 1_000,
+  request: trusted<object>,
+  answer: trusted<PoolerReport | null>,
+  answerField: "report",
 });

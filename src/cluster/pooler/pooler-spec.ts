@@ -20,6 +20,9 @@ export const DEFAULT_POOLER: PoolerSpec = {
   pauseTimeoutMs: 2_000,
 };
 
+/** Any member can become primary, so each must know the pooler's role and rules. */
+export const POOLER_FEATURE_LEVEL = 6;
+
 export const PAUSE_TIMEOUT_MS_MAX = 30_000;
 
 /** The section, or its defaults. */

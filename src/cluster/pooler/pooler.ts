@@ -6,6 +6,9 @@ import type { PoolerSpec } from "./pooler-spec.ts";
 /** A database's name with this ending leads to a standby. */
 export const READ_SUFFIX = "_ro";
 
+/** The names that PgBouncer's file can have a line for. JavaScript and PostgreSQL read it alike. */
+export const WRITABLE_NAME = "^[A-Za-z0-9_.-]{1,63}$";
+
 /** `[pooler]` of the host's file. */
 export interface PoolerHost {
   /** Null: `pgbouncer` is looked for. */

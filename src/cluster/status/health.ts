@@ -17,6 +17,13 @@ import { isReigning, isWritable, type ReigningState } from "./writable.ts";
 export interface Verdict {
   readonly isOk: boolean;
   readonly reason: string;
+  /** Absent: 200 or 503. */
+  readonly status?: 404;
+}
+
+/** The HTTP status of a health check. */
+export function statusCodeOf({ isOk, status }: Verdict): 200 | 404 | 503 {
+  return status ?? (isOk ? 200 : 503);
 }
 
 /** Everything that the answers depend on. It contains no secrets, because the supervisor gets it, too. */
@@ -254,13 +261,18 @@ function ready(view: HealthView | null, query: URLSearchParams): Verdict {
 }
 
 /** A paused pooler passes: a load balancer that took it out would end the clients that wait in it for the next primary. */
-function pooling(view: HealthView | null): Verdict {
+function pooling(view: HealthView | null, query: URLSearchParams): Verdict {
   if (view === null) return NOT_FORMED;
   const { pooler } = view;
   if (pooler === undefined) return no("this member knows of no pooler on its host");
-  if (memberOf(view)?.stopped?.isHostAway === true) return no("this host is under maintenance");
-  if (pooler === "serving" || pooler === "paused") return yes(`the pooler is ${pooler}`);
-  return no(`the pooler's state is ${pooler}: 'guacamole pooler show' says why`);
+  if (pooler !== "serving" && pooler !== "paused")
+    return no(`the pooler's state is ${pooler}: 'guacamole pooler show' says why`);
+  if (memberOf(view)?.stopped?.isHostAway !== true) return yes(`the pooler is ${pooler}`);
+  // With `http-check disable-on-404`, HAProxy sends no new clients and keeps the present ones.
+  return {
+    ...no("this host is under maintenance"),
+    ...(query.get("drain") === "404" ? { status: 404 } : {}),
+  };
 }
 
 /** `?tag_NAME=VALUE` applies to every role of PostgreSQL. */
@@ -331,5 +343,6 @@ export const HEALTH_MEANINGS: Readonly<Record<string, string>> = {
   "/health": "200: PostgreSQL here runs and answers",
   "/liveness": "200: this member works; 503: restart it",
   "/readiness": "200: the primary, or a standby that streams and is not far behind",
-  "/pooler": "200: the pooler here serves, or holds its clients for the next primary",
+  "/pooler":
+    "200: the pooler here serves, or holds its clients for the next primary (?drain=404: that status under maintenance)",
 };

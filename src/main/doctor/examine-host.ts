@@ -2,6 +2,7 @@
  * `guacamole doctor`: whether a member will work on this host. It changes nothing. Checks that need no configuration also run without
  * one.
  */
+
 import { existsSync } from "node:fs";
 import type { HostFinding } from "../../cli/members/host-finding.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
@@ -16,6 +17,7 @@ import { examineDisk } from "./disk.ts";
 import { examineFiles } from "./files.ts";
 import { examineFormerWays } from "./former-ways.ts";
 import { examineAddresses, examinePorts } from "./network.ts";
+import { examinePooler } from "./pooler.ts";
 import { examineData, examinePrograms, examineWatchdog } from "./postgres.ts";
 import { examineRemoveIpc } from "./remove-ipc.ts";
 
@@ -33,7 +35,7 @@ export async function examineHost(
   const isWitness = config !== null && config.postgres === null;
   const programs = isWitness ? [] : [examinePrograms(installation)];
   if (config === null) return [...findings, ...programs, examineClock()];
-  const { postgres, dataDir, watchdog } = config;
+  const { postgres, dataDir, watchdog, pooler } = config;
   return [
     ...findings,
     ...programs,
@@ -45,6 +47,9 @@ export async function examineHost(
     ...(postgres === null ? [] : examineBackups(postgres)),
     ...examineFiles(config, systemClock.wallMs()),
     ...(await examinePorts(config)),
+    ...(postgres === null || pooler === null
+      ? []
+      : await examinePooler(pooler, postgres, environment["PATH"] ?? "")),
     ...(await examineAddresses(config)),
     examineClock(),
     ...(postgres === null ? [] : examineRemoveIpc(postgres)),

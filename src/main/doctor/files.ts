@@ -139,7 +139,7 @@ function examineWebhook(config: WebhookConfig): HostFinding {
 }
 
 /** As a sentence. Null: it can be run. */
-function whyNotRun(program: string, user: string): string | null {
+export function whyNotRun(program: string, user: string): string | null {
   if (!existsSync(program)) return `there is no ${program}`;
   const command = asSystemUser(user, ["test", "-f", program, "-a", "-x", program]);
   if (!command.ok) return command.error;

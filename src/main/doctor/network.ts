@@ -120,7 +120,7 @@ const WHY: Readonly<Record<string, string>> = {
 };
 
 /** Null: somebody could listen there now. */
-function whyNotListen(listen: HostPort): string | null {
+export function whyNotListen(listen: HostPort): string | null {
   const refused = tryPort(listen);
   return refused === null ? null : (WHY[refused.code] ?? `cannot be listened on: ${refused.why}`);
 }

@@ -10,9 +10,10 @@ import { readTextFile } from "../../cli/client/read-text.ts";
 import { type LogFormat, serverMessages } from "../../cluster/monitoring/server-messages.ts";
 import { FILE_BYTES_MAX, type MemberFiles } from "../../cluster/monitoring/support-files.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
+import { INI_FILE } from "../../postgres/pooler/render-pooler.ts";
 import { runProgram } from "../../postgres/program.ts";
 import { installationOf } from "../../postgres/versions.ts";
-import { statePaths } from "../../supervisor/state-directory.ts";
+import { type StatePaths, statePaths } from "../../supervisor/state-directory.ts";
 import type { Environment, MemberConfig, PostgresConfig } from "../config/config.ts";
 import { loadMemberConfig, USUAL_CONFIG } from "../config/config-file.ts";
 import { RELEASE } from "../version.ts";
@@ -44,6 +45,10 @@ export function hostSources({ configPath, config, environment, clock }: Host) {
       if (config === null) throw new Error("the host's file is not valid: 'guacamole doctor' says why");
       return config.postgres === null ? WITNESS : read(config.postgres, signal);
     };
+  const ofPooler = (read: (paths: StatePaths) => Promise<Content>): Source =>
+    ofPostgres(async ({ dataDir }) =>
+      config?.pooler == null ? { none: "this host has no pooler" } : read(statePaths(dataDir)),
+    );
   const sources = {
     "host.json": async () => ({ document: describeHost(clock) }),
     "guacamole.toml": async () => {
@@ -61,6 +66,15 @@ export function hostSources({ configPath, config, environment, clock }: Host) {
       return { text: serverMessages(text, "stderr"), note: noteOf(isCut) };
     }),
     "postgresql-collector.log": ofPostgres(readCollected),
+    // The other files of its directory have passwords and keys.
+    "pgbouncer.ini": ofPooler(async ({ poolerDirectory }) => {
+      const { text, isCut } = await readRotated(join(poolerDirectory, INI_FILE), FILE_BYTES_MAX);
+      return { text, note: noteOf(isCut) };
+    }),
+    "pooler.log": ofPooler(async ({ poolerLogFile }) => {
+      const { text, isCut } = await readRotated(poolerLogFile, FILE_BYTES_MAX);
+      return { text, note: noteOf(isCut) };
+    }),
   } satisfies Record<string, Source>;
   return { sources, secrets: shown.secrets };
 }

@@ -1,4 +1,5 @@
 /** `guacamole release`: leaves a plain PostgreSQL on this host, with its configuration in its usual files. */
+
 import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
@@ -22,6 +23,7 @@ import { StateLock, type StatePaths, statePaths } from "../../supervisor/state-d
 import type { MemberConfig, PostgresConfig } from "../config/config.ts";
 import { loadMemberConfig } from "../config/config-file.ts";
 import { alone } from "../members/recover-command.ts";
+import { endPooler } from "../pooler/stop-pooler.ts";
 import { systemClock } from "../process/system-clock.ts";
 import { reachSupervisor } from "../reach-supervisor.ts";
 import {
@@ -58,6 +60,8 @@ export async function release(
     const paths = statePaths(postgres.dataDir);
     const lock = new StateLock(paths);
     onChange?.();
+    const ended = await endPooler(config.value);
+    if (!ended.ok) return ended;
     const stopped = await stopEverything(config.value, postgres, { binDirectory, paths, lock });
     if (!stopped.ok) return stopped;
     try {

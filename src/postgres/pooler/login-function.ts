@@ -1,12 +1,11 @@
 /** The function by which PgBouncer learns a client's password hash. It decides which roles come through a pooler. */
+
 import { SCRAM_ITERATIONS } from "../../base/scram.ts";
+import { WRITABLE_NAME } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { POWERFUL_ROLES } from "../../cluster/roles/declared.ts";
 
 export const LOGIN_FUNCTION = "public.login";
-
-/** The names that PgBouncer's file can have a line for. JavaScript and PostgreSQL read it alike. */
-export const WRITABLE_NAME = "^[A-Za-z0-9_.-]{1,63}$";
 
 /** PgBouncer keeps a pool for each name that it is told, for ever. So all roles that do not exist share this one. */
 const UNKNOWN_ROLE = "guacamole_unknown";

@@ -1,9 +1,14 @@
 /** The files of a host's PgBouncer. */
 import { join } from "node:path";
 import { hashJson } from "../../base/json-hash.ts";
-import { type PooledServer, type PoolerSettings, READ_SUFFIX } from "../../cluster/pooler/pooler.ts";
+import {
+  type PooledServer,
+  type PoolerSettings,
+  READ_SUFFIX,
+  WRITABLE_NAME,
+} from "../../cluster/pooler/pooler.ts";
 import { POOLER_DATABASE, POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
-import { authQuery, WRITABLE_NAME } from "./login-function.ts";
+import { authQuery } from "./login-function.ts";
 import { renderPoolerHba } from "./render-pooler-hba.ts";
 
 export const INI_FILE = "pgbouncer.ini";

@@ -42,13 +42,8 @@ export class PoolerProcess {
 
   /** Finds the one that an earlier supervisor has started. */
   adopt(): void {
-    const directory = directoryId(this.#options.directory);
-    if (directory === null) return;
-    const found = readdirSync("/proc")
-      .filter((name) => /^\d+$/.test(name))
-      .map((name) => processIn(directory, Number(name)))
-      .find((each) => each !== null && readProcess(each.pid, "cmdline")?.endsWith(`\0./${INI_FILE}\0`));
-    if (found != null) this.#watch(found, 0);
+    const found = findPooler(this.#options.directory);
+    if (found !== null) this.#watch(found, 0);
   }
 
   /** @throws {Error} with the way out. */
@@ -119,6 +114,17 @@ export class PoolerProcess {
       return `its log cannot be read (${messageOf(error)})`;
     }
   }
+}
+
+/** The PgBouncer that works in this directory. Null: none does. */
+export function findPooler(path: string): StartedProcess | null {
+  const directory = directoryId(path);
+  if (directory === null) return null;
+  const found = readdirSync("/proc")
+    .filter((name) => /^\d+$/.test(name))
+    .map((name) => processIn(directory, Number(name)))
+    .find((each) => each !== null && readProcess(each.pid, "cmdline")?.endsWith(`\0./${INI_FILE}\0`));
+  return found ?? null;
 }
 
 /** PgBouncer only warns of an address that is taken, if it gets another one. */

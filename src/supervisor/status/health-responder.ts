@@ -10,7 +10,7 @@
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
-import { HEALTH_CHECKS } from "../../cluster/status/health.ts";
+import { HEALTH_CHECKS, statusCodeOf } from "../../cluster/status/health.ts";
 import type { HealthNotice, HealthPlace } from "../../cluster/status/health-notice.ts";
 import { NextRelease } from "../process/next-release.ts";
 import { ConnectionLimit } from "./connection-limit.ts";
@@ -177,10 +177,10 @@ export class HealthResponder {
       const told = this.#told && { ...this.#told.read(), server: this.#told.server };
       const view =
         told?.view == null ? null : viewAlone(told.view, { ...this.#options.known(told.server), silentMs });
-      const { isOk, reason } = check(view, searchParams, "the member does not answer: its supervisor does");
-      const status = isOk ? 200 : 503;
+      const verdict = check(view, searchParams, "the member does not answer: its supervisor does");
+      const status = statusCodeOf(verdict);
       if (request.method !== "GET") return new Response(null, { status, headers });
-      return Response.json({ ...told?.body, reason }, { status, headers });
+      return Response.json({ ...told?.body, reason: verdict.reason }, { status, headers });
     } catch (error) {
       // A member of another release told it otherwise.
       this.#options.log.warn("supervisor.health.not-understood", { error: String(error) });

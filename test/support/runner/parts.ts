@@ -217,6 +217,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
       "backup-schedule",
       "backup-retention",
       "rehearsals",
+      "pooler",
       "lost-cluster",
       "pgbackrest",
       "lone-member",

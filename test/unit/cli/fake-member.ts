@@ -99,6 +99,7 @@ export async function startFakeMember(): Promise<FakeMember> {
         certificateRequest,
         recover: NOTHING_TO_RECOVER,
         release: async () => ({ ok: false, error: "there is nothing to release" }),
+        stopPooler: nothing,
         examineHost: async () => [],
         readHostFiles: async () => null,
         accessLocally: start,

@@ -1,5 +1,6 @@
 import type { MemberId } from "../../../../src/base/ids.ts";
-import type { PoolerStatus } from "../../../../src/cluster/pooler/pooler.ts";
+import { ok } from "../../../../src/base/result.ts";
+import type { PoolerReport, PoolerStatus } from "../../../../src/cluster/pooler/pooler.ts";
 import { type Fake, living, M1, M2, M3, observed, PRIMARY, STANDBY, statusOf } from "../fixture.ts";
 
 /** Gives a member a pooler that serves, unless `over` says otherwise. */
@@ -27,5 +28,25 @@ export function setPooler(
 export function pooled(): Fake {
   const fake = living({ featureLevel: 6 });
   for (const id of [M1, M2, M3]) setPooler(fake, id);
+  fake.hosts["describe-pooler"] = () => ok(REPORT);
   return fake;
 }
+
+export const REPORT: PoolerReport = {
+  state: "serving",
+  clients: 7,
+  waiting: 1,
+  settingsId: "1",
+  pools: [
+    {
+      database: "orders",
+      role: "app",
+      activeClients: 6,
+      waitingClients: 1,
+      activeServers: 4,
+      idleServers: 2,
+      longestWaitMs: 250,
+    },
+  ],
+  counts: { pauses: 3, expiredPauses: 1, crashes: 0 },
+};

@@ -81,3 +81,46 @@ test("the supervisor answers from what it sees, not from what it was told", () =
   });
   expect(answers).toEqual([true, false]);
 });
+
+test("with ?drain=404 only a pooler that works is drained", async () => {
+  const fake = pooled();
+  const status = async () => (await request(fake, "GET", "/pooler?drain=404")).status;
+  expect(await status()).toBe(200);
+  fake.state = stateOf({
+    members: [memberOf(M1, "m1", { stopped: { by: "local", atMs: 1, isHostAway: true } })],
+  });
+  expect(await status()).toBe(404);
+  setPooler(fake, M1, { state: "failing" });
+  expect(await status()).toBe(503);
+});
+
+test.each([
+  [{ state: "down", problem: "no program" }, {}, "The pooler of m2 is down: no program."],
+  [{ state: "failing", problem: "refused" }, {}, "The pooler of m2 is failing: refused."],
+  [{ problem: "old settings" }, {}, "The pooler of m2 has a problem: old settings."],
+  [{ state: "starting", problem: "no role" }, {}, "The pooler of m2 has a problem: no role."],
+  [{ state: "starting" }, {}, undefined],
+  [{ state: "paused" }, {}, undefined],
+  [{ state: "starting", problem: "no primary yet" }, { reign: null }, undefined],
+  [{ state: "starting", problem: "after the upgrade" }, { featureLevel: 5 }, undefined],
+] as const)("the warning for %j in %j", async (pooler, state, text) => {
+  const fake = pooled();
+  fake.state = stateOf({ featureLevel: 6, ...state });
+  setPooler(fake, M2, pooler);
+  expect((await clusterOf(fake)).warnings.find(({ code }) => code === "pooler-failing")?.text).toBe(text);
+});
+
+test("metrics have each pooler that is heard, and this host's pools", async () => {
+  const fake = pooled();
+  setPooler(fake, M3, {}, false);
+  const lines = (await (await request(fake, "GET", "/metrics")).text()).split("\n");
+  expect(lines).toEqual(
+    expect.arrayContaining([
+      'guacamole_pooler_state{member="m3",state="unknown"} 1',
+      'guacamole_pooler_clients{member="m2"} 7',
+      'guacamole_pooler_expired_pauses_total{member="m1"} 1',
+      'guacamole_pool_longest_wait_seconds{member="m1",database="orders",role="app"} 0.25',
+    ]),
+  );
+  expect(lines.join()).not.toContain('clients{member="m3"}');
+});

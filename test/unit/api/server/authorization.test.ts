@@ -113,6 +113,8 @@ const NEEDS: Readonly<Record<string, Need>> = {
   "patch /v1/maintenance-window": "operator",
   "delete /v1/maintenance-window": "operator",
   "get /v1/maintenance-window": "viewer",
+  "get /v1/pooler": "viewer",
+  "patch /v1/pooler": "operator",
   "get /v1/operations": "viewer",
   "get /v1/operations/{id}": "viewer",
   "get /v1/access/break-glass": "viewer",

@@ -29,7 +29,7 @@ describe("the OpenAPI document", () => {
     const config = await createConfig({ extends: ["recommended"] });
     const found = await lintFromString({ source: JSON.stringify(DOCUMENT), config });
     // Without a token there is no 401 or 403, and no other status from 400 to 499 is usual.
-    const open = OPERATIONS.filter(({ responses }) => responses[403] === undefined);
+    const open = OPERATIONS.filter(({ responses }) => !(403 in responses || 404 in responses));
     expect(
       found.map(({ severity, ruleId, location }) => `${severity} ${ruleId} ${location[0]?.pointer}`),
     ).toEqual(

@@ -1,0 +1,36 @@
+import { poolerOf } from "../../cluster/pooler/pooler-spec.ts";
+import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
+import { changeSections } from "../spec/validate-spec.ts";
+import { describePoolers } from "./describe-pooler.ts";
+import { PoolerChangeSchema, PoolerSchema } from "./pooler-documents.ts";
+import { describePoolerSpec, poolerSpecFrom } from "./pooler-section.ts";
+
+/** The hosts' PgBouncers. */
+export const poolerRoutes = [
+  read("GET /v1/pooler", {
+    scope: "viewer",
+    group: "pooler",
+    summary: "Show the poolers' settings, and each host's pooler with its pools",
+    answers: { 200: PoolerSchema },
+    show,
+  }),
+  specChange("PATCH /v1/pooler", {
+    scope: "operator",
+    group: "pooler",
+    summary: "Change the mode and the sizes of all poolers",
+    description:
+      "The fields that are sent change. The answer comes when that is committed. Each pooler reads it within seconds, without a restart: `hasSettings` shows which have.",
+    body: PoolerChangeSchema,
+    answers: { 200: PoolerSchema },
+    repeatAs: "pooler",
+    change: (call) => {
+      const present = describePoolerSpec(poolerOf(call.state.spec));
+      return changeSections(call, { pooler: poolerSpecFrom({ ...present, ...call.body }) });
+    },
+    show,
+  }),
+];
+
+function show({ snapshot, ports }: ClusterCall) {
+  return describePoolers(snapshot, ports);
+}

@@ -1,0 +1,34 @@
+import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { Connecting } from "../status/connection-string.ts";
+import { NO_POOLER } from "./pooler-commands.ts";
+
+/** The addresses for `dsn --pooler`, and what has to be known about them. @throws {CliError} if there is no pooler. */
+export function poolerAddresses(
+  { members, freshness }: ClusterDocument,
+  { address, format }: Pick<Connecting, "format"> & { readonly address?: string },
+): { readonly poolers: readonly string[]; readonly notes: readonly string[] } {
+  const all = members.flatMap(({ name, pooler }) => (pooler === undefined ? [] : { name, ...pooler }));
+  const [first] = all;
+  if (first === undefined) throw new CliError(EXIT.refused, "No host is known to have a pooler.", NO_POOLER);
+  if (address !== undefined) return { poolers: [address], notes: [] };
+  const working = all.filter(({ state }) => state === "serving" || state === "paused");
+  const one = working.find(({ name }) => name === freshness.answeredBy) ?? working[0] ?? first;
+  const named = format === "node-postgres" ? [one] : all;
+  const notes = [
+    ...named
+      .filter((each) => !working.includes(each))
+      .map(
+        ({ name, state }) => `The state of the pooler of ${name} is ${state}: see 'guacamole pooler show'.`,
+      ),
+    ...members
+      .filter(({ kind, version }) => kind === "data" && version === null)
+      .map(({ name }) => `${name} has not answered. If it has a pooler, this string lacks it.`),
+    ...(named.length === 1
+      ? [
+          `This string names only the pooler of ${one.name}, which ends with its host. docs/pooler.md shows one address over all.`,
+        ]
+      : []),
+  ];
+  return { poolers: named.map((each) => each.address), notes };
+}

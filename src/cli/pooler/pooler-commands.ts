@@ -1,0 +1,160 @@
+import { Command, Option } from "@commander-js/extra-typings";
+import type { PoolerDocument } from "../../api/pooler/pooler-documents.ts";
+import { POOL_MODES } from "../../cluster/pooler/pooler-spec.ts";
+import {
+  askAndPrint,
+  clientCommand,
+  MEMBER_CONFIG,
+  openClient,
+  outputOption,
+  printResult,
+} from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { renderLines, renderTable } from "../client/render-table.ts";
+import { numberFromOne, requireChange } from "../client/typed-values.ts";
+import { COMMITTED, waitUntil, withWait } from "../client/wait.ts";
+
+type Host = PoolerDocument["hosts"][number];
+
+/** A healthy pooler needs about a second. */
+const TAKEN_MS_MAX = 15_000;
+
+export const NO_POOLER =
+  "A host gets one by the section [pooler] in its guacamole.toml, and a restart of guacamole there: see docs/pooler.md.";
+
+/** `guacamole pooler` */
+export function poolerCommand(ports: CliPorts) {
+  return new Command("pooler")
+    .summary("show and set the PgBouncers, which hold clients while the primary changes")
+    .description(
+      "Each host with [pooler] in its guacamole.toml runs PgBouncer. A database's name leads to the primary there, and NAME_ro to a standby. 'guacamole dsn --pooler' prints the connection string.",
+    )
+    .addCommand(showCommand(ports), { isDefault: true })
+    .addCommand(setCommand(ports))
+    .addCommand(stopCommand(ports));
+}
+
+function showCommand(ports: CliPorts) {
+  return clientCommand("show")
+    .summary("show the settings, each host's pooler, and its pools")
+    .description(
+      "Shows the poolers' settings, and for each host its pooler's state, where it leads, and its clients.",
+    )
+    .addHelpText("after", "\nExample:\n  guacamole pooler show")
+    .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/pooler"), renderPoolers));
+}
+
+function setCommand(ports: CliPorts) {
+  const command = clientCommand("set")
+    .summary("change the mode or the sizes of all poolers")
+    .description(
+      "Changes the options that are given, on all hosts. No pooler is restarted, and no client is disconnected.",
+    )
+    .addOption(
+      new Option(
+        "--mode <mode>",
+        "for how long a client keeps a server connection (at first: transaction)",
+      ).choices(POOL_MODES),
+    )
+    .option(
+      "--pool-size <count>",
+      "server connections of each host, for each pair of database and role (at first: 20)",
+      numberFromOne,
+    )
+    .option("--max-clients <count>", "clients of each host (at first: 1000)", numberFromOne)
+    .option(
+      "--pause-timeout <duration>",
+      "how long a planned change waits for running transactions: 100ms to 30s (at first: 2s)",
+    );
+  return withWait(command, "each pooler that runs has read it", COMMITTED)
+    .addHelpText("after", "\nExample:\n  guacamole pooler set --pool-size 30 --pause-timeout 5s")
+    .action(async (options) => {
+      const { mode, poolSize, maxClients, pauseTimeout } = options;
+      const body = { mode, poolSize, maxClients, pauseTimeout };
+      requireChange(body, "See 'guacamole pooler set --help'.");
+      const client = await openClient(ports, options);
+      const committed = await client.patch("/v1/pooler", { body });
+      const isTaken = ({ hosts }: PoolerDocument) => !hosts.some(isLate);
+      const read = () => client.get("/v1/pooler");
+      const seen = options.wait ? await waitUntil(ports, TAKEN_MS_MAX, read, isTaken) : committed;
+      printResult(ports, options.output, seen, renderPoolers);
+      if (!options.wait || isTaken(seen)) return;
+      const late = seen.hosts.filter(isLate).map(({ member }) => member);
+      throw new CliError(
+        EXIT.unknown,
+        `The change is committed, but the pooler has not taken it on ${late.join(", ")}.`,
+        "It is tried again by itself. 'guacamole pooler show' says what is in the way.",
+      );
+    });
+}
+
+function stopCommand(ports: CliPorts) {
+  return new Command("stop")
+    .summary("end this host's PgBouncer, after guacamole was stopped")
+    .description(
+      "PgBouncer keeps running when guacamole stops. This ends it, with its clients' connections, until guacamole starts again. PostgreSQL keeps running. To do without a pooler for good, remove [pooler] from guacamole.toml and restart guacamole.",
+    )
+    .addOption(outputOption())
+    .option(...MEMBER_CONFIG)
+    .addHelpText("after", "\nExample:\n  systemctl stop guacamole\n  guacamole pooler stop")
+    .action(async ({ config, output }) => {
+      const stopped = await ports.stopPooler(config ?? null);
+      if (!stopped.ok) throw new CliError(EXIT.refused, stopped.error);
+      printResult(ports, output, stopped.value, ({ wasRunning }) =>
+        wasRunning ? "The pooler has ended.\n" : "No pooler was found running on this host.\n",
+      );
+    });
+}
+
+/** One that does not run, or is not heard, is not waited for. The result names it. */
+function isLate({ hasSettings, version }: Host): boolean {
+  return !hasSettings && version !== null;
+}
+
+function renderPoolers({ settings, hosts, unheard, notices }: PoolerDocument): string {
+  const { mode, poolSize, maxClients, pauseTimeout } = settings;
+  const cell = (value: string | number | null) => String(value ?? "-");
+  const pools = hosts.flatMap(({ member, pools }) =>
+    (pools ?? []).map(({ database, role, activeClients, waitingClients, activeServers, idleServers }) =>
+      [
+        member,
+        database,
+        role,
+        activeClients + waitingClients,
+        waitingClients,
+        activeServers,
+        idleServers,
+      ].map(cell),
+    ),
+  );
+  const rows = hosts.map(({ member, state, address, version, primary, standby, clients, waiting }) =>
+    [member, state, address, version, primary, standby, clients, waiting].map(cell),
+  );
+  const behind = hosts.filter(({ hasSettings }) => !hasSettings).map(({ member }) => member);
+  const notes = [
+    ...(hosts.length === 0 ? [`No host is known to have a pooler. ${NO_POOLER}`] : []),
+    ...hosts.flatMap(({ member, problem }) => (problem === null ? [] : `${member}: ${problem}`)),
+    ...(behind.length === 0 ? [] : [`Not seen to have these settings: ${behind.join(", ")}.`]),
+    ...unheard.map((member) => `${member} has not answered, and may have a pooler too.`),
+    ...notices,
+  ];
+  return [
+    renderLines([
+      `${mode} pooling · pool size ${poolSize} · max clients ${maxClients} · pause timeout ${pauseTimeout}`,
+    ]),
+    rows.length > 0 &&
+      renderTable(
+        ["member", "state", "address", "version", "writes to", "reads from", "clients", "waiting"],
+        rows,
+      ),
+    pools.length > 0 &&
+      renderTable(
+        ["member", "database", "role", "clients", "waiting", "busy servers", "idle servers"],
+        pools,
+      ),
+    notes.length > 0 && renderLines(notes),
+  ]
+    .filter(Boolean)
+    .join("\n");
+}

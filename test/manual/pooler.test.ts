@@ -1,0 +1,158 @@
+/** docs/pooler.md: from a running cluster to node-postgres behind one address, through a switchover, maintenance and the loss of a host. */
+import { expect } from "bun:test";
+import { appendFileSync, cpSync, symlinkSync } from "node:fs";
+import { dirname, join } from "node:path";
+import type { PoolerDocument } from "../../src/api/pooler/pooler-documents.ts";
+import { LOGIN } from "../support/cluster-story.ts";
+import type { DebianHost } from "../support/hosts/debian-hosts.ts";
+import { pgBouncerProgram } from "../support/pooler/pgbouncer.ts";
+import type { Seen } from "../support/pooler/pooled-load.ts";
+import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
+import { Page, succeed } from "./runner/page.ts";
+
+const page = new Page("docs/pooler.md");
+const CLIENTS = 4;
+const LOAD = join(import.meta.dir, "../support/pooler/node-postgres-load.mjs");
+/** What node-postgres connects with. */
+let place: object = {};
+
+async function poolers(host: DebianHost): Promise<PoolerDocument["hosts"]> {
+  return JSON.parse(await host.succeed("guacamole", "pooler", "show", "--output", "json")).hosts;
+}
+
+async function untilServing(story: ManualHosts): Promise<void> {
+  await story.untilWhole();
+  await story.until("all poolers serve", async () => {
+    const all = await poolers(story.host("m1"));
+    return all.filter(({ state }) => state === "serving").length === story.hosts.length;
+  });
+}
+
+async function health(story: ManualHosts, { address }: DebianHost, path = "/pooler"): Promise<string> {
+  const curl = ["curl", "-sk", "-o", "/dev/null", "-w", "%{http_code}", `https://${address}:8008${path}`];
+  return (await story.host("app").run(...curl)).stdout;
+}
+
+const runsPgBouncer = async (host: DebianHost) =>
+  (await host.run("pgrep", "-f", "pgbouncer.ini")).exitCode === 0;
+
+/** `change` gets the host whose pooler all clients use. No acknowledged row may be lost. */
+async function underLoad(story: ManualHosts, change: (used: DebianHost) => Promise<unknown>): Promise<Seen> {
+  const onPrimary = async (sql: string) => story.sql(await story.primary(), sql, "orders");
+  const untilRowsArrive = async () => {
+    const count = async () => Number(await onPrimary("SELECT count(*) FROM pooled"));
+    const first = await count();
+    await story.until("rows arrive", async () => (await count()) > first + 5 * CLIENTS);
+  };
+  const clients = Array(CLIENTS).fill(place);
+  const load = Bun.spawn(["node", LOAD, JSON.stringify({ clients, restMs: 40 })], { stdin: "pipe" });
+  await untilRowsArrive();
+  let used: string | undefined;
+  await story.until("one pooler has all clients", async () => {
+    used = (await poolers(story.host("m1"))).find((each) => each.clients === CLIENTS)?.member;
+    return used !== undefined;
+  });
+  await change(story.host(used ?? ""));
+  await untilRowsArrive();
+  await load.stdin.end();
+  const seen: Seen = JSON.parse(await load.stdout.text());
+  const there = new Set((await onPrimary("SELECT id FROM pooled")).split("\n").map(Number));
+  expect(seen.acknowledged.filter((id) => !there.has(id))).toEqual([]);
+  return seen;
+}
+
+describeManual(import.meta.path, {}, (part) => {
+  part("an empty section gives each host a pooler", async (story) => {
+    const m1 = story.host("m1");
+    const keys = '[postgres]\ncertificate-names = ["10.0.0.9"]\n';
+    await Promise.all([story.startCluster({ keys, form: ["--require-tls"] }), story.addHost()]);
+    await succeed(m1, "guacamole role set app --login && guacamole database set orders --owner app");
+    await succeed(m1, `echo ${LOGIN.password} | guacamole role password app`);
+    await story.sql(m1, "SET ROLE app; CREATE TABLE pooled (id bigserial PRIMARY KEY, note text)", "orders");
+    for (const host of story.hosts) {
+      cpSync(dirname(pgBouncerProgram()), join(host.root, "opt/pgbouncer"), { recursive: true });
+      symlinkSync("/opt/pgbouncer/pgbouncer", join(host.root, "usr/sbin/pgbouncer"));
+      page.configure("section", host);
+      await page.run("restart", host);
+    }
+    await untilServing(story);
+    const [dsn = ""] = /postgresql:\S+/.exec(await page.session("first", story.hosts)) ?? [];
+    const psql = ["env", `PGPASSWORD=${LOGIN.password}`, "psql", "-XAtqc", "SELECT inet_server_addr()", dsn];
+    expect((await story.host("app").succeed(...psql)).trim()).toBe("10.0.0.2");
+  });
+
+  part("sizes reach every PgBouncer, which may open enough files", async (story) => {
+    await page.run("sizes", story.host("m1"));
+    for (const host of story.hosts) {
+      const ini = await host.succeed("cat", `${story.dataDirectory}.guacamole/pooler/pgbouncer.ini`);
+      expect(ini).toContain("default_pool_size = 30\n");
+    }
+    const said = await story.host("m1").succeed("guacamole", "doctor");
+    expect(said).toContain("the pooler uses 6432");
+    const [, limit, needed] = /PgBouncer may open (\d+), and about (\d+)/.exec(said) ?? [];
+    expect(Number(limit)).toBeGreaterThan(Number(needed));
+  });
+
+  part(
+    "behind HAProxy, a switchover, a restart of guacamole and maintenance give no error",
+    async (story) => {
+      const [m1, app] = [story.host("m1"), story.host("app")];
+      await app.install("haproxy");
+      const ca = await m1.succeed("guacamole", "certificates", "ca");
+      app.write("/etc/haproxy/orders-ca.crt", ca);
+      appendFileSync(join(app.root, page.code("/etc/haproxy/haproxy.cfg")), page.text("haproxy"));
+      await page.inline("systemctl restart haproxy", app);
+      const dsn = (await page.inline("guacamole dsn --pooler --address", m1)).trim();
+      const connectionString = dsn.replace("@", `:${LOGIN.password}@`);
+      place = { connectionString, database: "orders", ssl: { ca } };
+      await untilServing(story);
+      const seen = await underLoad(story, async (used) => {
+        await m1.succeed("guacamole", "switchover");
+        await used.succeed("systemctl", "stop", "guacamole");
+        expect(await health(story, used)).toBe("200");
+        await used.succeed("systemctl", "start", "guacamole");
+        await untilServing(story);
+        await m1.succeed("guacamole", "maintenance", "on", used.name);
+        await story.until("HAProxy drains the host", async () => {
+          const { stdout } = await app.run("journalctl", "--unit=haproxy");
+          return stdout.includes(`orders_pooled/${used.name} is stopping`);
+        });
+        expect(await health(story, used)).toBe("503");
+        await m1.succeed("guacamole", "maintenance", "off", used.name);
+        await untilServing(story);
+      });
+      expect(seen).toMatchObject({ errors: [], connects: CLIENTS });
+    },
+  );
+
+  part(
+    "the clients' pooler dies with the primary's host, and they go on through the one address",
+    async (story) => {
+      const seen = await underLoad(story, async (used) => {
+        if ((await story.primary()) !== used) await used.succeed("guacamole", "switchover", used.name);
+        await story.untilWhole();
+        await used.cutPower();
+        await story.until("another host is primary", async () => {
+          const others = story.hosts.filter((host) => host !== used);
+          return (await Promise.all(others.map((host) => health(story, host, "/primary")))).includes("200");
+        });
+      });
+      expect(seen.connects).toBeGreaterThanOrEqual(2 * CLIENTS);
+      for (const host of story.hosts) if (!host.isRunning) await host.boot();
+      await untilServing(story);
+    },
+  );
+
+  part("'pooler stop', a removal of the package and 'release' leave no PgBouncer", async (story) => {
+    const [m1, m2, m3] = [story.host("m1"), story.host("m2"), story.host("m3")];
+    expect((await m1.run("guacamole", "pooler", "stop")).stderr).toContain("stop it first");
+    expect(await page.run("replace", m1)).toContain("The pooler has ended.");
+    await untilServing(story);
+    await m1.succeed("guacamole", "pause", "--reason", "the end");
+    expect([await runsPgBouncer(m2), await runsPgBouncer(m3)]).toEqual([true, true]);
+    await m2.succeed("dpkg", "--remove", "guacamole");
+    expect(await story.sql(m2, "SELECT 1")).toBe("1");
+    await succeed(m3, "systemctl stop guacamole && guacamole release --yes");
+    expect([await runsPgBouncer(m2), await runsPgBouncer(m3)]).toEqual([false, false]);
+  });
+});

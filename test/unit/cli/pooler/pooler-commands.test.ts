@@ -1,0 +1,130 @@
+import { afterEach, beforeEach, expect, test } from "bun:test";
+import { err, ok } from "../../../../src/base/result.ts";
+import type { ServerLimits } from "../../../../src/cluster/observation.ts";
+import { DEFAULT_POOLER, poolerOf } from "../../../../src/cluster/pooler/pooler-spec.ts";
+import { applyCommands, M1, M2, M3, stateOf } from "../../api/fixture.ts";
+import { REPORT, setPooler } from "../../api/pooler/pooled.ts";
+import { type FakeMember, startFakeMember } from "../fake-member.ts";
+
+/** It has no types. */
+const pg = import.meta.require("pg");
+
+let member: FakeMember;
+beforeEach(async () => {
+  member = await startFakeMember();
+  const { fake } = member;
+  applyCommands(fake);
+  fake.state = stateOf({ featureLevel: 6 });
+  for (const id of [M1, M2, M3]) setPooler(fake, id, { spec: DEFAULT_POOLER });
+  fake.hosts["describe-pooler"] = (id) => (id === M1 ? ok(REPORT) : err("it does not answer"));
+});
+afterEach(() => member.close());
+
+const run = (line: string) => member.guacamole(line.split(" "));
+const stored = () => poolerOf(member.fake.state?.spec ?? {});
+
+test("show has the settings, each host and the pools that are known", async () => {
+  setPooler(member.fake, M2, { state: "down", problem: "there is no program pgbouncer" });
+  const { out } = await run("pooler show");
+  expect(out).toStartWith("transaction pooling · pool size 20 · max clients 1000 · pause timeout 2s\n");
+  expect(out).toMatch(/^m1 +serving +m1.test:6432 +1.24.1 +m1 +m2 +7 +1$/m);
+  expect(out).toMatch(/^m1 +orders +app +7 +1 +4 +2$/m);
+  expect(out).toEndWith("m2: there is no program pgbouncer\nNot seen to have these settings: m2.\n");
+});
+
+test("set changes what is given, and ends when the poolers have it", async () => {
+  member.onSleep = () => {
+    for (const id of [M1, M2, M3]) setPooler(member.fake, id, { spec: stored() });
+  };
+  await run("pooler set --mode session --pause-timeout 5s");
+  const { code, out } = await run("pooler set --pool-size 7");
+  expect(stored()).toEqual({ mode: "session", poolSize: 7, maxClients: 1_000, pauseTimeoutMs: 5_000 });
+  expect([code, out.includes("Not seen")]).toEqual([0, false]);
+  await run("pooler set --mode transaction --pool-size 20 --pause-timeout 2s");
+  expect(member.fake.state?.spec.pooler).toBeUndefined();
+});
+
+test("set fails with a pooler that keeps its old settings, and names one that is not heard", async () => {
+  setPooler(member.fake, M3, {}, false);
+  member.onSleep = () => setPooler(member.fake, M1, { spec: stored() });
+  const { code, out, err } = await run("pooler set --max-clients 50");
+  expect(code).toBe(6);
+  expect(err).toContain("has not taken it on m2.");
+  expect(out).toContain("Not seen to have these settings: m2, m3.");
+});
+
+test("set says when the pools are more than max_connections", async () => {
+  const { fake } = member;
+  const limits = { max_connections: { running: 100, wanted: 100 } } as ServerLimits;
+  fake.local = fake.local && { ...fake.local, limits };
+  expect((await run("pooler set --pool-size 33 --no-wait")).out).not.toContain("max_connections");
+  expect((await run("pooler set --pool-size 34 --no-wait")).out).toContain(
+    "(3 × 34), and max_connections is 100",
+  );
+});
+
+test.each([
+  ["--pause-timeout 31s", "from 100ms to 30s"],
+  ["--pause-timeout 5", "has no unit"],
+  ["--pool-size 0", "from 1"],
+  ["--pool-size 10001", "poolSize"],
+  ["--mode statement", "transaction, session"],
+  ["--no-wait", "name something to change"],
+])("set %s is refused", async (words, why) => {
+  const { code, err } = await run(`pooler set ${words}`);
+  expect([code === 0, member.fake.state?.spec.pooler]).toEqual([false, undefined]);
+  expect(err).toContain(why);
+});
+
+test("set is refused while members of an earlier release may run", async () => {
+  member.fake.state = stateOf({ featureLevel: 5 });
+  expect((await run("pooler set --pool-size 5")).code).toBe(3);
+  expect(member.fake.state.spec.pooler).toBeUndefined();
+});
+
+const ALL = "m1.test:6432,m2.test:6432,m3.test:6432";
+
+test.each([
+  ["", `postgresql://${ALL}/orders?target_session_attrs=any\n`],
+  [" --role standby", `postgresql://${ALL}/orders_ro?target_session_attrs=any\n`],
+  [" --role standby --format jdbc", `jdbc:postgresql://${ALL}/orders_ro?targetServerType=any&`],
+  [" --format npgsql", ";No Reset On Close=true\n"],
+  [" --format postgres.js", `postgresql://${ALL}/orders?sslmode=prefer&`],
+  [" --format pgx --address [fd00::9]:6432", "host=fd00::9 port=6432 dbname=orders "],
+  [" --format node-postgres", "postgresql://m1.test:6432/orders\n"],
+])("dsn --pooler%s", async (words, expected) => {
+  expect((await run(`dsn --pooler --database orders${words}`)).out).toContain(expected);
+});
+
+test("node-postgres gets a pooler that works, and reads odd names as they are", async () => {
+  setPooler(member.fake, M1, { state: "down" });
+  const { out, err } = await run("dsn --pooler --format node-postgres --user o'n@x --database a&b%ü");
+  const client = new pg.Client({ connectionString: out.trim() });
+  expect([client.host, client.port, client.user, client.database]).toEqual([
+    "m2.test",
+    6432,
+    "o'n@x",
+    "a&b%ü",
+  ]);
+  expect(err).toContain("only the pooler of m2");
+});
+
+test("plain dsn names the servers, and with --pooler says what it does not know", async () => {
+  expect((await run("dsn")).out).toContain(
+    "m1.test:5432,m2.test:5432,m3.test:5432/?target_session_attrs=read-write",
+  );
+  member.fake.observations.delete(M3);
+  expect((await run("dsn --pooler")).err).toContain("m3 has not answered");
+});
+
+test.each([
+  ["--pooler --role standby", "needs --database"],
+  ["--pooler --role standby --database a/b", "needs --database"],
+  ["--format node-postgres", "Add --pooler"],
+  ["--address a:1", "add --pooler"],
+  ["--pooler --address a", "a host and a port"],
+])("dsn %s is refused", async (words, why) => {
+  const { code, out, err } = await run(`dsn ${words}`);
+  expect([code, out]).toEqual([2, ""]);
+  expect(err).toContain(why);
+});
