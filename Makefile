@@ -77,7 +77,8 @@ $(PACKAGES_STAMP): $(BUN_STAMP) package.json bun.lock
 	@touch $@
 
 demo: build ## Three members here, two failures, every acknowledged row checked (ARGS=--keep leaves it running)
-	@bin_dir="$$($(BUN) test/support/postgres/find-postgres.ts)" && dist/guacamole demo --bin-dir "$$bin_dir" $(ARGS)
+	@bin_dir="$$($(BUN) test/support/postgres/find-postgres.ts)" && dist/guacamole demo --bin-dir "$$bin_dir" \
+	  $(addprefix --pgbouncer ,$(wildcard $(TOOLS)/pgbouncer-trixie/pgbouncer)) $(ARGS)
 
 check: static ## Before each commit: form, types, dead code, quick unit tests, stories, a short simulation (under a minute)
 	@$(RUN_TESTS) check

@@ -25,7 +25,12 @@ import { ApiClient } from "../cli/client/client.ts";
 import { Client } from "../cli/client/typed-client.ts";
 import { freePorts } from "./free-ports.ts";
 import { type PostgresUser, postgresUser } from "./postgres-user.ts";
-import { makeReachablePlace, reachableBinDirectory, reachableCommand } from "./reachable.ts";
+import {
+  makeReachablePlace,
+  reachableBinDirectory,
+  reachableCommand,
+  reachablePgBouncer,
+} from "./reachable.ts";
 
 export interface LocalClusterOptions {
   readonly size: number;
@@ -39,6 +44,8 @@ export interface LocalClusterOptions {
   readonly prefix: string;
   /** The host of each member. Absent: all on loopback, with different ports. */
   readonly hosts?: readonly MemberHost[];
+  /** The program of every member's pooler. Absent: there are no poolers. */
+  readonly pgbouncer?: string | undefined;
 }
 
 /** An address, and how to run commands where it exists. */
@@ -67,6 +74,8 @@ export interface LocalMember {
 
 const clientOf = ({ api }: LocalMember) => new Client(api, () => crypto.randomUUID());
 
+const poolerDirectoryOf = ({ dataDirectory }: LocalMember) => `${dataDirectory}.guacamole/pooler`;
+
 const STATUS_MS = 2_000;
 const LOOPBACK: MemberHost = { address: "127.0.0.1", enter: [] };
 const POLL_MS = 20;
@@ -91,8 +100,12 @@ export class LocalCluster {
     try {
       this.#command = reachableCommand(this.#user, options.command, this.root);
       this.binDirectory = reachableBinDirectory(this.#user, options.binDirectory, this.root);
-      const ports = freePorts(options.size * 3, options.integer);
+      const ports = freePorts(options.size * 4, options.integer);
       this.members = Array.from({ length: options.size }, (_, index) => this.#prepare(index, ports));
+      if (options.pgbouncer === undefined) return;
+      const program = reachablePgBouncer(this.#user, options.pgbouncer, this.root);
+      for (const [index, member] of this.members.entries())
+        this.addPooler(member, ports[options.size * 3 + index] ?? 0, program);
     } catch (error) {
       rmSync(this.root, { recursive: true, force: true });
       throw error;
@@ -168,11 +181,26 @@ export class LocalCluster {
     const [first] = this.members;
     if (first === undefined) throw new Error("a cluster has members");
     const begun = await clientOf(first).post("/v1/cluster/initialize", { body: { primary: first.name } });
-    await this.until("PostgreSQL is initialised", 120_000, async () => {
-      const operation = await clientOf(first).get("/v1/operations/:id", { params: { id: begun.id } });
+    await this.#awaitOperation("PostgreSQL is initialised", first, begun.id, onProgress);
+  }
+
+  /** Has the primary hand over, and waits until the operation has succeeded. */
+  async switchover(through: LocalMember): Promise<void> {
+    const begun = await clientOf(through).post("/v1/switchover", { body: {} });
+    await this.#awaitOperation("the switchover is over", through, begun.id, () => {});
+  }
+
+  async #awaitOperation(
+    what: string,
+    through: LocalMember,
+    id: string,
+    onProgress: (operation: OperationDocument) => void,
+  ): Promise<void> {
+    await this.until(what, 120_000, async () => {
+      const operation = await clientOf(through).get("/v1/operations/:id", { params: { id } });
       onProgress(operation);
       if (operation.status === "failed")
-        throw new Error(operation.log.at(-1)?.message ?? "initialisation failed");
+        throw new Error(operation.log.at(-1)?.message ?? `operation ${id} failed`);
       return operation.status === "succeeded";
     });
   }
@@ -226,6 +254,11 @@ export class LocalCluster {
     return found?.pid ?? null;
   }
 
+  /** The PgBouncer of a member, by its working directory. */
+  poolerPid(member: LocalMember): number | null {
+    return processes().find(({ pid }) => workingDirectory(pid) === poolerDirectoryOf(member))?.pid ?? null;
+  }
+
   /** SIGKILL to the postmaster only. */
   killPostmaster(member: LocalMember): void {
     const pid = this.postmasterPid(member);
@@ -276,7 +309,7 @@ export class LocalCluster {
         const isOfData = argv.slice(1).some((argument) => argument.includes(data));
         const isOurs = argv.includes("supervise") || argv[0]?.startsWith(this.binDirectory) === true;
         return (
-          (isOfData && isOurs) || [data, `${data}.guacamole/pooler`].includes(workingDirectory(pid) ?? "")
+          (isOfData && isOurs) || [data, poolerDirectoryOf(member)].includes(workingDirectory(pid) ?? "")
         );
       })
       .map(({ pid }) => pid);

@@ -3,7 +3,16 @@
  * directories that root created with `umask 077`, or a TMPDIR of root's.
  */
 
-import { chmodSync, chownSync, cpSync, mkdirSync, mkdtempSync, realpathSync, rmSync } from "node:fs";
+import {
+  chmodSync,
+  chownSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  realpathSync,
+  rmSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { messageOf } from "../base/message-of.ts";
@@ -81,8 +90,7 @@ export function reachableBinDirectory(user: PostgresUser, binDirectory: string, 
   // Only for that user: the directory may contain other programs than PostgreSQL's.
   mkdirSync(copy, { mode: 0o700 });
   cpSync(dirname(original), copy, { recursive: true, dereference: true });
-  const opened = Bun.spawnSync(["chmod", "-R", "u=rwX,go=rX", copy], { stderr: "pipe" });
-  if (!opened.success) throw new Error(`${copy} cannot be opened to others: ${opened.stderr.toString()}`);
+  openToOthers(copy);
   chmodSync(copy, 0o750);
   chownSync(copy, 0, user.gid);
   const copied = join(copy, basename(original));
@@ -91,6 +99,28 @@ export function reachableBinDirectory(user: PostgresUser, binDirectory: string, 
     `the user '${user.name}' can run neither the PostgreSQL in ${binDirectory} nor a copy of it in ${place}: ` +
       "install PostgreSQL with the system's package manager, or set TMPDIR to where all users can run programs",
   );
+}
+
+/** PgBouncer in a place where `user` can run it: the original, or a copy in `place`, with the directory `lib` if one is beside it. */
+export function reachablePgBouncer(user: PostgresUser, program: string, place: string): string {
+  if (isThisProcess(user) || succeedsAs(user, [program, "--version"])) return program;
+  const [original, copy] = [realpathSync(program), join(place, "pgbouncer", "pgbouncer")];
+  cpSync(original, copy);
+  const libraries = join(dirname(original), "lib");
+  if (existsSync(libraries))
+    cpSync(libraries, join(dirname(copy), "lib"), { recursive: true, dereference: true });
+  openToOthers(dirname(copy));
+  if (succeedsAs(user, [copy, "--version"])) return copy;
+  throw new Error(
+    `the user '${user.name}', who runs PostgreSQL, can run neither ${program} nor a copy of it in ${place}: ` +
+      "install PgBouncer with the system's package manager, or set TMPDIR to where all users can run programs",
+  );
+}
+
+function openToOthers(directory: string): void {
+  const opened = Bun.spawnSync(["chmod", "-R", "u=rwX,go=rX", directory], { stderr: "pipe" });
+  if (!opened.success)
+    throw new Error(`${directory} cannot be opened to others: ${opened.stderr.toString()}`);
 }
 
 /** Programs that this process can run itself need no copy. */

@@ -1,7 +1,7 @@
-/** `guacamole demo`: a complete cluster on this machine, two failures, and a proof that nothing was lost. */
+/** `guacamole demo`: a complete cluster on this machine, two failures, and a proof that nothing was lost. With PgBouncer, a switchover first. */
 
 import { randomBytes, randomInt } from "node:crypto";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import type { ClusterDocument } from "../api/status/cluster-documents.ts";
 import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/message-of.ts";
@@ -9,10 +9,12 @@ import type { DemoOptions } from "../cli/client/ports.ts";
 import type { Terminal } from "../cli/program/terminal.ts";
 import { renderStatus } from "../cli/status/render-status.ts";
 import { createLedgerDatabase, LedgerWriter } from "../postgres/ledger-writer.ts";
+import { findPgBouncer } from "../postgres/pooler/pgbouncer.ts";
 import { installationOf } from "../postgres/versions.ts";
 import { describeLogs, keepLogs } from "./failure-logs.ts";
 import { doAllStream, LocalCluster, type LocalMember } from "./local-cluster.ts";
 import { Pgbench } from "./pgbench.ts";
+import { describePooled, type PooledSwitchover, switchOverPooled } from "./pooled-switchover.ts";
 
 export interface DemoPorts {
   readonly selfCommand: readonly string[];
@@ -31,12 +33,21 @@ const REDRAW_MS = 250;
 const REPORT_MS = 2_000;
 const FAILOVER_MS_MAX = 60_000;
 const REJOIN_MS_MAX = 120_000;
+const WITHOUT_POOLERS =
+  "with PgBouncer 1.24 or later (--pgbouncer), this would also show a switchover that no client notices";
 
-/** @returns the exit code: 0 only if nothing was lost and all members stream at the end. */
+/** @returns the exit code: 0 only if nothing was lost, no client of a pooler got an error, and all members stream at the end. */
 export async function runDemo(options: DemoOptions, ports: DemoPorts): Promise<number> {
   const installation = installationOf(options.binDir, ports.environment["PATH"] ?? "", null);
   if (!installation.ok) {
     ports.terminal.err(`guacamole: ${installation.error}\n`);
+    return EXIT_USAGE;
+  }
+  const pgbouncer = await findPgBouncer(options.pgbouncer, ports.environment["PATH"] ?? "");
+  if (!pgbouncer.ok && options.pgbouncer !== null) {
+    ports.terminal.err(
+      `guacamole: --pgbouncer: ${pgbouncer.error.replace("pooler.program", "this option")}\n`,
+    );
     return EXIT_USAGE;
   }
   let cluster: LocalCluster;
@@ -49,6 +60,7 @@ export async function runDemo(options: DemoOptions, ports: DemoPorts): Promise<n
       clock: ports.clock,
       integer: (min, max) => randomInt(min, max + 1),
       prefix: "guacamole-demo-",
+      pgbouncer: pgbouncer.ok ? resolve(pgbouncer.value.program) : undefined,
     });
   } catch (error) {
     ports.terminal.err(`guacamole: the demo cannot begin: ${messageOf(error)}\n`);
@@ -59,6 +71,7 @@ export async function runDemo(options: DemoOptions, ports: DemoPorts): Promise<n
   let exitCode = EXIT_FAILED;
   try {
     demo.say(`PostgreSQL ${installation.value.version}, ${MEMBERS} members in ${cluster.root}`);
+    demo.say(pgbouncer.ok ? `each has a pooler: PgBouncer ${pgbouncer.value.version}` : WITHOUT_POOLERS);
     exitCode = await demo.play();
     isLeftRunning = options.isKept && !ports.interrupted.aborted;
   } catch (error) {
@@ -99,6 +112,7 @@ class Demo {
   readonly #failures: Failure[] = [];
   #ledger: LedgerWriter | null = null;
   #pgbench: Pgbench | null = null;
+  #pooled: PooledSwitchover | null = null;
   #token = "";
   #headline = "";
   #drawnLines = 0;
@@ -113,6 +127,7 @@ class Demo {
 
   async play(): Promise<number> {
     await this.#build();
+    if (this.#cluster.members.some(({ poolerPort }) => poolerPort !== undefined)) await this.#switchOver();
     await this.#load();
     await this.#watch(this.#options.seconds * 1000, "writing");
     await this.#fail("the primary's postmaster is killed (SIGKILL)", async (primary) => {
@@ -155,6 +170,19 @@ class Demo {
     this.say(
       `nothing to a healthy cluster in ${((this.#ports.clock.nowMs() - begunAtMs) / 1000).toFixed(1)} s`,
     );
+  }
+
+  async #switchOver(): Promise<void> {
+    await this.#until("every pooler serves", REJOIN_MS_MAX, ({ members }) =>
+      members.every(({ pooler }) => pooler?.state === "serving"),
+    );
+    this.#pooled = await switchOverPooled({
+      cluster: this.#cluster,
+      clock: this.#ports.clock,
+      primary: () => this.#primary(),
+      say: (text) => this.say(text),
+      until: (what, condition) => this.#until(what, REJOIN_MS_MAX, condition),
+    });
   }
 
   async #load(): Promise<void> {
@@ -263,9 +291,13 @@ class Demo {
     this.#ports.terminal.out(`${this.#summary(acknowledged, lost.length, isWhole)}\n`);
     if (this.#options.isKept) this.#ports.terminal.out(this.#invitation(final));
     const gaps = this.#failures.map(({ gapMs }) => gapMs).join(",");
+    const pooled = this.#pooled;
+    const more =
+      pooled === null ? "" : ` switchover_errors=${pooled.errors} switchover_wait_ms=${pooled.longestWaitMs}`;
     this.#ports.terminal.out(
-      `demo: failovers=${final?.failoverCount ?? 0} gap_ms=${gaps} acknowledged=${acknowledged} lost=${lost.length} rejoined=${rejoined}\n`,
+      `demo: failovers=${final?.failoverCount ?? 0} gap_ms=${gaps} acknowledged=${acknowledged} lost=${lost.length} rejoined=${rejoined}${more}\n`,
     );
+    if (pooled !== null && pooled.errors + pooled.lost > 0) return EXIT_FAILED;
     return lost.length === 0 && isWhole && rejoined === this.#failures.length ? EXIT_OK : EXIT_FAILED;
   }
 
@@ -276,6 +308,11 @@ class Demo {
     );
     const unknown = this.#ledger?.unknownCount ?? 0;
     return [
+      ...(this.#pooled === null
+        ? []
+        : [
+            `  ${this.#pooled.from}: a switchover, with clients behind a pooler\n      ${describePooled(this.#pooled)}`,
+          ]),
       ...stories,
       `  ${acknowledged} rows were acknowledged; ${lost === 0 ? "every one of them is" : `${lost} ARE NOT`} on the primary`,
       `  ${unknown} rows were being written when a server died; none of them was acknowledged`,
@@ -293,11 +330,13 @@ class Demo {
       member.process?.pid,
       this.#cluster.supervisorPid(member),
       this.#cluster.postmasterPid(member),
+      this.#cluster.poolerPid(member),
     ]);
     const socket = join(primary.directory, "member", "api.sock");
     return [
       "The cluster is left running:",
       `  psql       ${join(this.#cluster.binDirectory, "psql")} -h ${primary.socketDirectory} -p ${primary.postgresPort} -U postgres${user}`,
+      ...(this.#pooled === null ? [] : [`  pooler     ${this.#pooled.uri}`]),
       `  API        https://127.0.0.1:${primary.apiPort}/v1/cluster`,
       `  Swagger    https://127.0.0.1:${primary.apiPort}/swagger (the certificate is the cluster's own)`,
       `  CA         ${join(primary.directory, "member", "tls", "ca.crt")}`,

@@ -48,6 +48,8 @@ export class LedgerWriter {
   readonly #abort = new AbortController();
   #nextRow = 1;
   #unknown = 0;
+  #failed = 0;
+  #longestInsertMs = 0;
   #running: Promise<unknown> = Promise.resolve();
   #primary = 0;
 
@@ -64,6 +66,16 @@ export class LedgerWriter {
   /** Rows with an unknown result: the connection broke before the answer. */
   get unknownCount(): number {
     return this.#unknown;
+  }
+
+  /** Inserts that got an error of any kind. */
+  get errorCount(): number {
+    return this.#failed;
+  }
+
+  /** The longest time that one insert has waited for its answer. */
+  get longestInsertMs(): number {
+    return this.#longestInsertMs;
   }
 
   /** Creates the table for the rows. */
@@ -132,7 +144,10 @@ export class LedgerWriter {
     const { clock, pauseMs } = this.#options;
     while (!this.#abort.signal.aborted) {
       const row = this.#nextRow++;
-      if (await this.#insert(row)) this.#acknowledged.push({ row, atMs: clock.nowMs() });
+      const sentAtMs = clock.nowMs();
+      const isAcknowledged = await this.#insert(row);
+      this.#longestInsertMs = Math.max(this.#longestInsertMs, clock.nowMs() - sentAtMs);
+      if (isAcknowledged) this.#acknowledged.push({ row, atMs: clock.nowMs() });
       else await this.#findNext();
       if (pauseMs > 0) await clock.sleep(pauseMs);
     }
@@ -147,6 +162,7 @@ export class LedgerWriter {
       await within(insert, WRITE_DEADLINE_MS, { clock: this.#options.clock, what: "insert" });
       return true;
     } catch (error) {
+      this.#failed += 1;
       // Read-only: certainly not written. After any other error it is unknown.
       if (isReadOnly(error)) return false;
       this.#unknown += 1;

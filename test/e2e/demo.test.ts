@@ -15,9 +15,12 @@ import {
 } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { newestPostgres } from "../support/cluster-life.ts";
+import { pgBouncerProgram, whyNoPgBouncer } from "../support/pooler/pgbouncer.ts";
 import { bareEnvironment, type Run, testedBinary } from "../support/tested-binary.ts";
 
+const EXIT_USAGE = 2;
 const EXIT_FAILED = 5;
+const noPgBouncer = whyNoPgBouncer();
 
 let home: string;
 let binary: string;
@@ -45,14 +48,25 @@ async function demo(environment: Readonly<Record<string, string>>, ...args: read
   return { exitCode: await child.exited, stdout, stderr };
 }
 
+/** It hides the one that the machine may have. */
+function withOldPgBouncer(): Readonly<Record<string, string>> {
+  const programs = join(home, "old");
+  mkdirSync(programs, { recursive: true });
+  writeFileSync(join(programs, "pgbouncer"), "#!/bin/sh\necho PgBouncer 1.18.0\n", { mode: 0o755 });
+  return { PATH: `${programs}:${bareEnvironment()["PATH"]}` };
+}
+
 test("the demo loses nothing and leaves nothing, started from a directory that PostgreSQL's user cannot enter", async () => {
   const { binDirectory } = newestPostgres();
   const installation = join(home, "postgresql");
   cpSync(dirname(binDirectory), installation, { recursive: true, dereference: true });
   const copied = join(installation, basename(binDirectory));
 
-  const { exitCode, stdout, stderr } = await demo({}, "--seconds", "1", "--bin-dir", copied);
+  const { exitCode, stdout, stderr } = await demo(withOldPgBouncer(), "--seconds", "1", "--bin-dir", copied);
   expect(stderr).toBe("");
+  expect(stdout.match(/^.*(PgBouncer|pooler).*$/gm)).toEqual([
+    expect.stringContaining("this would also show"),
+  ]);
   expect(stdout).toMatch(/^demo: failovers=2 gap_ms=\d+,\d+ acknowledged=\d+ lost=0 rejoined=2$/m);
   expect(exitCode).toBe(0);
   const place = /members in (.+)$/m.exec(stdout)?.[1] ?? "";
@@ -60,6 +74,47 @@ test("the demo loses nothing and leaves nothing, started from a directory that P
   expect(existsSync(place)).toBe(false);
   expect(existsSync(join(home, "missing"))).toBe(false);
   expect(["tmp", "cwd"].flatMap((each) => readdirSync(join(home, each)))).toEqual([]);
+});
+
+test.skipIf(noPgBouncer !== null)(
+  `with PgBouncer no client notices a switchover, and --keep leaves a pooler to connect to${noPgBouncer === null ? "" : ` (${noPgBouncer})`}`,
+  async () => {
+    const { binDirectory } = newestPostgres();
+    cpSync(dirname(pgBouncerProgram()), join(home, "pgbouncer"), { recursive: true });
+    const options = [
+      "--keep",
+      "--seconds=1",
+      "--pgbouncer=../pgbouncer/pgbouncer",
+      "--bin-dir",
+      binDirectory,
+    ];
+    const { exitCode, stdout, stderr } = await demo({}, ...options);
+    const printed = (name: string) => new RegExp(`^ {2}${name} +(.+)$`, "m").exec(stdout)?.[1] ?? "";
+    try {
+      expect(stderr).toBe("");
+      expect(stdout).toMatch(
+        /^demo: failovers=2 .* lost=0 rejoined=2 switchover_errors=0 switchover_wait_ms=\d+$/m,
+      );
+      expect(exitCode).toBe(0);
+      const psql = [join(binDirectory, "psql"), "-XAtc", "SELECT pg_is_in_recovery()", printed("pooler")];
+      const asked = Bun.spawnSync(psql, { env: bareEnvironment() });
+      expect(`${asked.stdout}${asked.stderr}`).toBe("f\n");
+    } finally {
+      Bun.spawnSync(["sh", "-c", printed("stop it")]);
+    }
+    expect(Bun.spawnSync([join(binDirectory, "pg_isready"), "-d", printed("pooler")]).success).toBe(false);
+  },
+);
+
+test("the demo refuses a PgBouncer that is named and will not do", async () => {
+  const options = ["--pgbouncer", "pgbouncer", "--bin-dir", newestPostgres().binDirectory];
+  expect(await demo(withOldPgBouncer(), ...options)).toEqual({
+    exitCode: EXIT_USAGE,
+    stdout: "",
+    stderr: expect.stringMatching(
+      /^guacamole: --pgbouncer: .* 1\.18\.0, which is too old\. .*1\.24 or later/,
+    ),
+  });
 });
 
 test("a demo that fails shows why, and keeps its logs and nothing else", async () => {

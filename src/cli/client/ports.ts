@@ -106,4 +106,6 @@ export interface DemoOptions {
   readonly seconds: number;
   /** The directory of PostgreSQL's programs. Null: searched in the usual places. */
   readonly binDir: string | null;
+  /** PgBouncer's program. Null: searched in the usual places, and done without if there is none. */
+  readonly pgbouncer: string | null;
 }

@@ -57,20 +57,22 @@ export function demoCommand(ports: CliPorts, finish: Finish) {
   return new Command("demo")
     .summary("try a whole cluster on this machine: two failures, nothing lost")
     .description(
-      "Starts three members in a temporary directory, writes to them, kills the primary and then a whole member, and checks every acknowledged row. It needs only PostgreSQL's programs, and removes everything at the end.",
+      "Starts three members in a temporary directory, writes to them, kills the primary and then a whole member, and checks every acknowledged row. It needs only PostgreSQL's programs, and removes everything at the end. With PgBouncer it first shows a switchover that no client notices.",
     )
     .option("--keep", "keep the cluster running, and print how to connect")
     .option("--plain", "plain lines instead of a live table")
     .option("--seconds <number>", "how long to write around each failure", parseSeconds, 5)
     .option("--bin-dir <dir>", "directory of PostgreSQL's programs (default: found by itself)")
+    .option("--pgbouncer <program>", "PgBouncer 1.24 or later (default: found by itself, if there is one)")
     .addHelpText("after", "\nExamples:\n  guacamole demo\n  guacamole demo --keep")
-    .action(async ({ keep, plain, seconds, binDir }) =>
+    .action(async ({ keep, plain, seconds, binDir, pgbouncer }) =>
       finish(
         await ports.demo({
           isKept: keep === true,
           isPlain: plain === true,
           seconds,
           binDir: binDir ?? null,
+          pgbouncer: pgbouncer ?? null,
         }),
       ),
     );

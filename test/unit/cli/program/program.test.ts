@@ -176,8 +176,8 @@ describe("processes", () => {
         isReplacement: false,
       },
       expect.objectContaining({ socketPath: "/s", binDir: null, isReplacement: true }),
-      { isKept: true, isPlain: true, seconds: 9, binDir: null },
-      { isKept: false, isPlain: false, seconds: 5, binDir: null },
+      { isKept: true, isPlain: true, seconds: 9, binDir: null, pgbouncer: null },
+      { isKept: false, isPlain: false, seconds: 5, binDir: null, pgbouncer: null },
     ]);
   });
 });
