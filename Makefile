@@ -131,6 +131,7 @@ bench: build ## Consensus beside etcd, and a host at rest beside Patroni: ratios
 	@TESTED_POSTGRES_BIN_DIR="$$($(BUN) test/support/postgres/find-postgres.ts)" $(RUN_ENCLOSED) test/bench/bench.ts $(ARGS)
 
 bench-failover: build ## Gaps after each failure: us, Patroni with etcd, pg_auto_failover, bare PostgreSQL (as root; ARGS=--help)
+	@$(BUN) test/support/pooler/pgbouncer.ts >/dev/null
 	@TESTED_POSTGRES_BIN_DIR="$$($(BUN) test/support/postgres/find-postgres.ts)" $(RUN_ENCLOSED) test/bench/bench-failover.ts $(ARGS)
 
 bench-api: build ## How fast the API answers, beside Patroni's, in one run (as root; ARGS=--help)

@@ -24,11 +24,12 @@ import {
 } from "./failover/effort.ts";
 import { drawGaps } from "./failover/gap-plot.ts";
 import { measureIndependence } from "./failover/independence.ts";
-import { type FailoverReport, lostRows, markdown, summary } from "./failover/report.ts";
-import { MODES, type Rival } from "./failover/rival.ts";
+import { measurePooled, pooledMarkdown } from "./failover/pooled-switchovers.ts";
+import { type FailoverReport, lostRows, markdown, type Sample, summary } from "./failover/report.ts";
+import { MODES, type Rival, type Tuning } from "./failover/rival.ts";
 import { BareServers } from "./failover/rivals/bare.ts";
 import type { RivalOptions } from "./failover/rivals/common-ground.ts";
-import { GuacamoleServers } from "./failover/rivals/guacamole.ts";
+import { type GuacamoleOptions, GuacamoleServers } from "./failover/rivals/guacamole.ts";
 import { PatroniServers } from "./failover/rivals/patroni.ts";
 import { AutoFailoverServers } from "./failover/rivals/pg-auto-failover.ts";
 import { SCENARIO_TEXTS, SCENARIOS } from "./failover/scenario.ts";
@@ -38,6 +39,7 @@ import { minuteOf, publishTables } from "./publish.ts";
 const ROOT = resolve(import.meta.dir, "../..");
 const PICTURE = join(import.meta.dir, "failover/gaps.svg");
 const MEASURED = join(import.meta.dir, "failover/measured.json");
+const POOLED_RUNS = 5;
 
 const HELP = `make bench-failover ARGS="[rival …] [options]"
 
@@ -57,14 +59,16 @@ Without options: sync mode, tight settings of the peers, ours 3 times, theirs on
   --rounds N             everybody in turn, so often: what changes on the machine meanwhile changes for all
   --runs N               of each failure, for everybody (of the frozen agent, which takes a minute: at most)
   --independence         also without --full; with --full --no-independence leaves it out
+  --only-pooled          only errors and the longest wait at a switchover behind PgBouncer, ours and Patroni's (3 min);
+                         they are also measured when no failures and no rivals are named
   --json FILE            every sample, as JSON, written after each
   --continue             add to what that file holds (measured in several sittings, say); with --rounds 0, add nothing
   --publish              write the picture, its data and the tables of docs/benchmarks.md and the README anew
   --keep-logs DIR        keep our members' logs
 
-It takes root, for network namespaces. Patroni, etcd and pg_auto_failover are looked for on PATH (Debian: patroni,
-etcd-server, pg-auto-failover-cli, postgresql-15-auto-failover); who is not there is left out. A gap is the longest
-time without an acknowledgement to any of four writers; every acknowledged row is looked for afterwards.
+It takes root, for network namespaces. Patroni, etcd, HAProxy and pg_auto_failover are looked for on PATH (Debian: patroni,
+etcd-server, haproxy, pg-auto-failover-cli, postgresql-15-auto-failover), PgBouncer first in .tools; who is not there is left out.
+A gap is the longest time without an acknowledgement to any of four writers; every acknowledged row is looked for afterwards.
 `;
 
 const { values: flags, positionals } = parseArgs({
@@ -78,6 +82,7 @@ const { values: flags, positionals } = parseArgs({
     rounds: { type: "string", default: "1" },
     runs: { type: "string" },
     independence: { type: "boolean" },
+    "only-pooled": { type: "boolean", default: false },
     json: { type: "string" },
     continue: { type: "boolean", default: false },
     publish: { type: "boolean", default: false },
@@ -100,6 +105,8 @@ async function main(): Promise<void> {
   const { binDirectory, postgresVersion } = testedPostgres();
   const place = `PostgreSQL ${postgresVersion}, ${cpus().length} cores, Linux ${release()}, Bun ${Bun.version}`;
   say(`bench: ${place}`);
+  const common = { binDirectory, postgresVersion, clock: systemClock };
+  if (flags["only-pooled"]) return comparePooled(common, place);
   const chosen = chosenEffort(flags.full ? FULL : QUICK, {
     names: positionals,
     scenarios: flags.scenarios.split(",").filter(Boolean),
@@ -110,8 +117,7 @@ async function main(): Promise<void> {
   const contest = new Contest(
     {
       effort,
-      newRival: (entrant, mode, parameters) =>
-        newRival(entrant, { mode, binDirectory, postgresVersion, parameters, clock: systemClock }),
+      newRival: (entrant, mode, parameters) => newRival(entrant, { ...common, mode, parameters }),
       pgbench: join(binDirectory, "pgbench"),
       cleanUps,
       clock: systemClock,
@@ -137,6 +143,36 @@ async function main(): Promise<void> {
   if (flags.publish) publish(report());
   const ours = samples.filter(({ system, mode }) => system === "guacamole" && mode === "sync");
   if (lostRows(ours) > 0) process.exitCode = 1;
+  if (positionals.length === 0 && flags.scenarios === "" && flags.rounds !== "0")
+    await comparePooled(common, place);
+}
+
+async function comparePooled(
+  common: Omit<RivalOptions, "mode" | "parameters">,
+  place: string,
+): Promise<void> {
+  const options = { ...common, mode: "sync", parameters: {} } as const;
+  const measured = await measurePooled({
+    newOurs: (pgbouncer) => new GuacamoleServers({ ...ourOptions("default", options), pgbouncer }),
+    newPatroni: () => (PatroniServers.versions() === null ? null : new PatroniServers("tight", options)),
+    runs: chosenRuns() ?? POOLED_RUNS,
+    cleanUps,
+    clock: systemClock,
+  });
+  if (measured.length === 0) return;
+  const samples = measured.flatMap((each) => each.samples);
+  const tables = `${pooledMarkdown(measured)}\n\n${place}; ${when({ samples })}.`;
+  process.stdout.write(`\n${tables}\n`);
+  if (flags.publish) publishTables("pooled switchovers", tables);
+  if (measured[0]?.samples.some(({ errors, lost }) => errors.length + lost > 0) === true)
+    process.exitCode = 1;
+}
+
+function ourOptions(tuning: Tuning, options: RivalOptions): GuacamoleOptions {
+  const ours = process.env["TESTED_BINARY"] ?? join(ROOT, "dist/guacamole");
+  const binary = resolve(tuning === "beside" ? (flags.beside ?? ours) : ours);
+  const integer = (min: number, max: number): number => randomInt(min, max + 1);
+  return { ...options, tuning, binary, integer, logsDirectory: flags["keep-logs"] ?? null };
 }
 
 function newRival({ system, tuning }: Entrant, options: RivalOptions): Rival | null {
@@ -148,13 +184,8 @@ function newRival({ system, tuning }: Entrant, options: RivalOptions): Rival | n
       return PatroniServers.versions() === null ? null : new PatroniServers(peerTuning, options);
     case "pg_auto_failover":
       return AutoFailoverServers.versions() === null ? null : new AutoFailoverServers(peerTuning, options);
-    case "guacamole": {
-      const ours = process.env["TESTED_BINARY"] ?? join(ROOT, "dist/guacamole");
-      const binary = resolve(tuning === "beside" ? (flags.beside ?? ours) : ours);
-      const integer = (min: number, max: number): number => randomInt(min, max + 1);
-      const logsDirectory = flags["keep-logs"] ?? null;
-      return new GuacamoleServers({ ...options, tuning, binary, integer, logsDirectory });
-    }
+    case "guacamole":
+      return new GuacamoleServers(ourOptions(tuning, options));
   }
 }
 
@@ -176,7 +207,7 @@ function publish(report: FailoverReport): void {
   publishTables("failovers", summary(report), "README.md");
 }
 
-function when({ samples }: FailoverReport): string {
+function when({ samples }: { readonly samples: readonly Pick<Sample, "atWallMs" | "load">[] }): string {
   const times = samples.map(({ atWallMs }) => atWallMs);
   const loads = samples.map(({ load }) => load);
   const [first, last] = [minuteOf(Math.min(...times)), minuteOf(Math.max(...times))];

@@ -219,7 +219,7 @@ export async function primaryOf({ rival, servers }: Arena): Promise<RivalServer>
 }
 
 /** On whichever server takes it. */
-async function makeLedger(servers: readonly RivalServer[], password: string): Promise<RivalServer> {
+export async function makeLedger(servers: readonly RivalServer[], password: string): Promise<RivalServer> {
   const refusals: unknown[] = [];
   for (const server of servers) {
     try {

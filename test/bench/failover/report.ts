@@ -251,6 +251,6 @@ export function short(durationMs: number): string {
   return `${(durationMs / 1000).toFixed(durationMs < 9_950 ? 2 : 1)} s`;
 }
 
-function ratioText(ratio: number): string {
+export function ratioText(ratio: number): string {
   return ratio < 10 ? ratio.toFixed(1) : Math.round(ratio).toLocaleString("en-US");
 }

@@ -19,6 +19,8 @@ export interface GuacamoleOptions extends RivalOptions {
   readonly integer: (min: number, max: number) => number;
   /** Where the members' logs are copied to before they are removed. */
   readonly logsDirectory: string | null;
+  /** Absent: the hosts have no poolers. */
+  readonly pgbouncer?: string;
 }
 
 const SWITCHOVER_MS_MAX = 60_000;
@@ -55,6 +57,7 @@ export class GuacamoleServers implements Rival {
     integer,
     logsDirectory,
     parameters,
+    pgbouncer,
   }: GuacamoleOptions) {
     this.#parameters = parameters;
     this.tuning = tuning;
@@ -72,6 +75,7 @@ export class GuacamoleServers implements Rival {
       environment: process.env,
       clock,
       integer,
+      pgbouncer,
       prefix: "guacamole-bench-",
       // As the systemd unit has it: PostgreSQL's user, so that the supervisor may start a member again that hangs.
       hosts: this.hosts.hosts.map((host) => ({ ...host, enter: [...host.enter, ...AS_USER] })),
@@ -129,6 +133,11 @@ export class GuacamoleServers implements Rival {
     const { host, apiPort, directory } = this.#cluster.member(name);
     const caPem = readFileSync(join(directory, "member", "tls", "ca.crt"), "utf8");
     return { origin: `https://${host.address}:${apiPort}`, token: this.#token, caPem };
+  }
+
+  /** Where clients reach each host's pooler. */
+  get poolers(): readonly RivalServer[] {
+    return this.servers.map((server, index) => ({ ...server, port: this.#member(index).poolerPort ?? 0 }));
   }
 
   /** Who is primary and who leads, by name. */

@@ -28,7 +28,7 @@ const TIMINGS: Readonly<Record<PeerTuning, Timing>> = {
   },
 };
 
-const API_PORT = 8008;
+export const API_PORT = 8008;
 const ETCD_PORT = 2379;
 const ETCD_PEER_PORT = 2380;
 const ANSWER_MS_MAX = 2_000;
