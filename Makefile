@@ -119,6 +119,7 @@ faults: build ## Faults on real hosts (network namespaces, root): none may lose 
 
 soak: build ## A random operator and random troubles on real servers, judged after each round (root; ARGS="--minutes 60", --help)
 	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
+	@$(BUN) test/support/pooler/pgbouncer.ts >/dev/null
 	@$(RUN_ENCLOSED) --in-memory test/soak/run-soak.ts $(ARGS)
 
 record: build $(if $(TESTS),,record-pages) ## Write generated tables, transcripts, scenarios and the sabotages' seeds anew, or the samples of a page: TESTS=test/manual/first-day.test.ts (read the diff)

@@ -2,6 +2,7 @@
 
 import { readdirSync, readFileSync, readlinkSync, statSync } from "node:fs";
 import { isAlive } from "../../src/demo/local-cluster.ts";
+import { INI_FILE } from "../../src/postgres/pooler/render-pooler.ts";
 import type { NamespaceHost } from "../support/hosts/network-namespaces.ts";
 
 export type Part =
@@ -11,6 +12,7 @@ export type Part =
   | "postgres"
   | "startup"
   | "walreceiver"
+  | "pooler"
   | "clone"
   | "rewind"
   | "everything";
@@ -59,6 +61,8 @@ function isOf(part: Part, { program, argv, parent }: Found, all: readonly Found[
       return (
         program === "postgres" && !all.some((each) => each.pid === parent && each.program === "postgres")
       );
+    case "pooler":
+      return argv.includes(`./${INI_FILE}`);
     case "clone":
       return program === "pg_basebackup";
     case "rewind":

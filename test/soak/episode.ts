@@ -172,7 +172,7 @@ async function keepLogs(
     const beside = host.path(`${DATA_DIRECTORY}.guacamole`);
     const files = [
       join(host.directory, "guacamole.log"),
-      ...["supervisor", "postgresql", "restore"].map((name) => `${beside}/${name}.log`),
+      ...["supervisor", "postgresql", "restore", "pooler"].map((name) => `${beside}/${name}.log`),
     ];
     for (const file of files.filter((each) => existsSync(each)))
       cpSync(file, join(directory, `${host.name}-${file.split("/").at(-1)}`));

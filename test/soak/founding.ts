@@ -2,7 +2,7 @@
 import { DATA_DIRECTORY, DISKS, type Host } from "./host.ts";
 import { addMember, prepareHost, TABLESPACES } from "./joining.ts";
 import { insist } from "./operator.ts";
-import { hasArchive, type Shape } from "./shape.ts";
+import { hasArchive, hasPoolers, type Shape } from "./shape.ts";
 import { archiveCommands, PGBACKREST } from "./storage.ts";
 import type { World } from "./world.ts";
 import { LOGIN, tables } from "./writers.ts";
@@ -97,4 +97,5 @@ async function startApplication(world: World): Promise<void> {
   for (const each of [role, "create database ledger", ...space]) await world.onPrimary([each], "postgres");
   await world.onPrimary([tables(hasTablespace ? TABLESPACES[0] : "pg_default").join("; ")]);
   world.writers.start(world.hosts.filter(({ name }) => name !== "outside"));
+  if (hasPoolers(world.shape)) world.writers.startPooled(world.hosts, (host) => world.poolers.includes(host));
 }

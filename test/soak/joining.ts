@@ -7,10 +7,10 @@ import type { World } from "./world.ts";
 /** Every host has these directories, for tablespaces of the same names. */
 export const TABLESPACES = ["first", "second", "third"] as const;
 
-/** A host that is off gets its file and the program, and boots. guacamole does not run yet. */
-export async function prepareHost(world: World, host: Host): Promise<void> {
+/** Its `guacamole.toml`. */
+export function fileOf(world: World, host: Host): string {
   const { address } = host.link;
-  host.configure(`name = "${host.name}"
+  return `name = "${host.name}"
 [api]
 advertise = "${address}:8008"
 [peer]
@@ -22,7 +22,12 @@ advertise = "${address}:5432"
 ${configureTool(world, host)}
 [tags]
 witness = ${world.witnesses.has(host)}
-`);
+${world.hasPooler(host) ? `[pooler]\nprogram = ${JSON.stringify(world.pgbouncer)}\n` : ""}`;
+}
+
+/** A host that is off gets its file and the program, and boots. guacamole does not run yet. */
+export async function prepareHost(world: World, host: Host): Promise<void> {
+  host.configure(fileOf(world, host));
   host.install(world.binary);
   await host.boot();
   await host.succeed("mkdir", "-p", ...TABLESPACES.map((name) => `${DISKS.data}/${name}`));

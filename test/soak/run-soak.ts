@@ -2,6 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
+import { whyNoPgBouncer } from "../support/pooler/pgbouncer.ts";
 import { postgresMajors } from "../support/postgres/postgres-majors.ts";
 import { releasedBinary } from "../support/releases/released-binary.ts";
 import { LATEST_RELEASE, RELEASES, whyNoHistory } from "../support/releases/releases.ts";
@@ -41,6 +42,7 @@ function whatIsPossible(isRelease: boolean): Possible {
     major: majors,
     archive: SHAPES.archive.filter((each) => each !== "pgbackrest" || hasPgBackRest),
     origin: SHAPES.origin.filter((each) => each !== "upgraded" || canUpgrade),
+    pooler: SHAPES.pooler.filter((each) => each === "no" || (!isRelease && whyNoPgBouncer() === null)),
   };
 }
 

@@ -136,7 +136,9 @@ export function readScript(text: string, actions: readonly Action[]): Script {
     }
   }
   if (!Bun.deepEquals(shape, madePossible(shape)))
-    throw new Error("archive=pgbackrest needs major=15, and another origin than 'upgraded'");
+    throw new Error(
+      "archive=pgbackrest needs major=15; it and pooler=yes need another origin than 'upgraded'",
+    );
   return { shape, rounds };
 }
 

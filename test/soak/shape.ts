@@ -13,15 +13,21 @@ export const SHAPES = {
   logical: ["yes", "yes", "no"],
   tablespace: ["yes", "no"],
   "two-phase": ["yes", "no"],
+  /** `yes`: each host with PostgreSQL has `[pooler]` in its file. */
+  pooler: ["no", "yes"],
 } as const;
 
 export type Shape = Chosen<typeof SHAPES>;
 
-/** Debian's pgBackRest knows no later major, and the latest release knows no pgBackRest. */
-export function madePossible(shape: Shape): Shape {
+/** Debian's pgBackRest knows no later major, and the latest release knows neither pgBackRest nor poolers. */
+export function madePossible(drawn: Shape): Shape {
+  const shape: Shape = drawn.origin === "upgraded" ? { ...drawn, pooler: "no" } : drawn;
   if (shape.archive !== "pgbackrest") return shape;
   return { ...shape, major: "15", origin: shape.origin === "upgraded" ? "init" : shape.origin };
 }
 
 /** For an action's `fits`. */
 export const hasArchive = ({ archive }: Shape): boolean => archive !== "no";
+
+/** The same. */
+export const hasPoolers = ({ pooler }: Shape): boolean => pooler === "yes";

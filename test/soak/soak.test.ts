@@ -4,6 +4,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { PGBACKREST } from "../support/backup/backup-tools.ts";
+import { whyNoPgBouncer } from "../support/pooler/pgbouncer.ts";
 import { play } from "./episode.ts";
 import { readScript } from "./script.ts";
 import { action, loadSubjects, type Subject } from "./subject.ts";
@@ -32,7 +33,9 @@ async function failureOf(text: string, ...more: readonly Subject[]): Promise<str
 describe.skipIf(refusal !== null)(`the soak${refusal === null ? "" : ` (${refusal})`}`, () => {
   for (const name of readdirSync(SCRIPTS).toSorted()) {
     const script = readFileSync(join(SCRIPTS, name), "utf8");
-    const lack = script.includes("archive=pgbackrest") ? PGBACKREST.refusal : null;
+    const lack =
+      (script.includes("archive=pgbackrest") ? PGBACKREST.refusal : null) ??
+      (script.includes("pooler=yes") ? whyNoPgBouncer() : null);
     test.skipIf(lack !== null)(`finds nothing in ${name}${lack === null ? "" : ` (${lack})`}`, async () => {
       expect(await failureOf(script)).toBeNull();
     });

@@ -8,9 +8,10 @@ import { defined } from "../../src/base/assert.ts";
 import { ApiClient } from "../../src/cli/client/client.ts";
 import { FEATURE_LEVEL } from "../../src/cluster/feature-level.ts";
 import { postgresUser } from "../../src/demo/postgres-user.ts";
-import { reachableBinDirectory } from "../../src/demo/reachable.ts";
+import { reachableBinDirectory, reachablePgBouncer } from "../../src/demo/reachable.ts";
 import { NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
 import { freezeRefusal } from "../support/hosts/small-disk.ts";
+import { pgBouncerProgram } from "../support/pooler/pgbouncer.ts";
 import { postgresMajors } from "../support/postgres/postgres-majors.ts";
 import { releasedBinary } from "../support/releases/released-binary.ts";
 import { LATEST_RELEASE } from "../support/releases/releases.ts";
@@ -18,7 +19,7 @@ import { isEnclosed } from "../support/runner/enclosure.ts";
 import { testedBinary } from "../support/tested-binary.ts";
 import { DISKS, Host, runHere } from "./host.ts";
 import type { Answer } from "./operator.ts";
-import type { Shape } from "./shape.ts";
+import { hasPoolers, type Shape } from "./shape.ts";
 import { Finding } from "./subject.ts";
 import { Writers } from "./writers.ts";
 
@@ -43,6 +44,8 @@ export class World {
   readonly directory: string;
   readonly shared: string;
   readonly binDirectory: string;
+  /** Null: the cluster has no poolers. */
+  readonly pgbouncer: string | null;
   readonly network = new NamespaceNetwork(NAMES.length);
   readonly hosts: readonly Host[];
   readonly writers: Writers;
@@ -50,6 +53,8 @@ export class World {
   /** Hosts that belong to the cluster. */
   readonly members = new Set<Host>();
   readonly witnesses = new Set<Host>();
+  /** Hosts from whose files `[pooler]` was removed. */
+  readonly unpooled = new Set<Host>();
   /** Standbys that were told to replay late, or may have been. */
   readonly delayed = new Set<Host>();
   /** Warnings of `status` that the operator has asked for. */
@@ -78,6 +83,9 @@ export class World {
     for (const each of ["base", "wal", "repository"]) mkdirSync(join(this.shared, each));
     runHere("chown", "-R", "postgres:", this.shared);
     this.binDirectory = reachableBinDirectory(postgresUser(), installed.binDirectory, this.directory);
+    this.pgbouncer = hasPoolers(shape)
+      ? reachablePgBouncer(postgresUser(), pgBouncerProgram(), this.directory)
+      : null;
     this.hosts = this.network.hosts.map((link, at) => new Host(NAMES[at] ?? "", link, this));
     const isFormer = shape.origin === "upgraded";
     this.binary = this.stock(isFormer ? releasedBinary(LATEST_RELEASE) : testedBinary());
@@ -101,6 +109,16 @@ export class World {
   /** Members with PostgreSQL, by name. */
   get servers(): readonly Host[] {
     return this.hosts.filter((host) => this.members.has(host) && !this.witnesses.has(host));
+  }
+
+  /** Whether its file has `[pooler]`. */
+  hasPooler(host: Host): boolean {
+    return this.pgbouncer !== null && !this.witnesses.has(host) && !this.unpooled.has(host);
+  }
+
+  /** Members with a pooler. */
+  get poolers(): readonly Host[] {
+    return this.servers.filter((host) => this.hasPooler(host));
   }
 
   /** Members with PostgreSQL that replay at once. */

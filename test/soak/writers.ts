@@ -1,9 +1,11 @@
 /**
  * The application. Each host has a writer that stays with it, and writes whenever PostgreSQL there lets it: a second primary would
- * acknowledge to it. Times are the machine's, which every host shares.
+ * acknowledge to it. Each pooler has a writer and a reader. Times are the machine's, which every host shares.
  */
 import type postgres from "postgres";
+import { messageOf } from "../../src/base/message-of.ts";
 import { within } from "../../src/base/within.ts";
+import { READ_SUFFIX } from "../../src/cluster/pooler/pooler.ts";
 import { connect, TIMELINE } from "../faults/recorder.ts";
 import { realClock } from "../support/postgres/postgres-clock.ts";
 import { untilTrue } from "../support/until.ts";
@@ -20,12 +22,30 @@ export interface Entry {
   readonly answeredMs: number;
 }
 
+/** What a client of one pooler has seen. */
+export interface PooledClient {
+  readonly host: Host;
+  readonly isReader: boolean;
+  /** Of its last query that was answered. Null: none was. */
+  last: { readonly sentMs: number; readonly by: string } | null;
+  readonly errors: { readonly atMs: number; readonly message: string }[];
+}
+
+export const POOLER_PORT = 6432;
+
 const WRITE_PAUSE_MS = 60;
 const LOOK_PAUSE_MS = 200;
 const ANSWER_MS_MAX = 8_000;
+/** Longer than any pause. */
+const POOLED_MS_MAX = 45_000;
 /** The second table is updated in place, so that pages change that a standby already has. */
 const WRITE = `with counted as (update counts set n = n + 1 where id = $1::int % 200)
   insert into ledger values ($1) returning ${TIMELINE} as timeline`;
+
+/** They take a moment, so that a pause finds some of them running. */
+const POOLED_READ = "select host(inet_server_addr()) as address from pg_sleep(0.02)";
+const POOLED_WRITE = `insert into ledger select $1::int from pg_sleep(0.02)
+  returning host(inet_server_addr()) as address, ${TIMELINE} as timeline`;
 
 /** The tables, in the database `ledger`. */
 export function tables(tablespace: string): readonly string[] {
@@ -41,6 +61,7 @@ export function tables(tablespace: string): readonly string[] {
 
 export class Writers {
   readonly entries: Entry[] = [];
+  readonly pooled: PooledClient[] = [];
   isPaused = false;
   readonly #isTwoPhase: boolean;
   readonly #loops: Promise<void>[] = [];
@@ -59,6 +80,17 @@ export class Writers {
 
   start(hosts: readonly Host[]): void {
     this.#loops.push(...hosts.map((host) => this.#stayWith(host)));
+  }
+
+  /** @param hasPooler asked before each connection. */
+  startPooled(hosts: readonly Host[], hasPooler: (host: Host) => boolean): void {
+    const nameOf = (address: string) => hosts.find(({ link }) => link.address === address)?.name ?? address;
+    for (const host of hosts)
+      for (const isReader of [false, true]) {
+        const client: PooledClient = { host, isReader, last: null, errors: [] };
+        this.pooled.push(client);
+        this.#loops.push(this.#stayWithPooler(client, () => host.isOn && hasPooler(host), nameOf));
+      }
   }
 
   /** Nothing is written while `look` runs. */
@@ -85,6 +117,46 @@ export class Writers {
         await this.#use(sql, host).catch(() => sql.end({ timeout: 0 }));
       }
       await Bun.sleep(LOOK_PAUSE_MS);
+    }
+  }
+
+  async #stayWithPooler(
+    client: PooledClient,
+    isThere: () => boolean,
+    nameOf: (address: string) => string,
+  ): Promise<void> {
+    const { host, isReader } = client;
+    const login = { ...LOGIN, database: `${LOGIN.database}${isReader ? READ_SUFFIX : ""}` };
+    for (; !this.#isOver; await Bun.sleep(LOOK_PAUSE_MS)) {
+      if (!isThere()) continue;
+      const sql = connect({ name: host.name, host: host.link.address, port: POOLER_PORT }, login, 3);
+      try {
+        for (; !this.#isOver; await Bun.sleep(2 * WRITE_PAUSE_MS))
+          if (!this.isPaused) await this.#usePooler(sql, client, nameOf);
+      } catch (error) {
+        client.errors.push({ atMs: Date.now(), message: messageOf(error) });
+      }
+      await sql.end({ timeout: 0 });
+    }
+  }
+
+  /** A row counts for the server that has taken it, as if it had been sent there. */
+  async #usePooler(
+    sql: postgres.Sql,
+    client: PooledClient,
+    nameOf: (address: string) => string,
+  ): Promise<void> {
+    const [id, sentMs] = [++this.#lastId, Date.now()];
+    this.#busy += 1;
+    try {
+      const asked = client.isReader ? sql.unsafe(POOLED_READ) : sql.unsafe(POOLED_WRITE, [id]);
+      const [row] = await within(asked, POOLED_MS_MAX, { clock: realClock, what: "an answer" });
+      const host = nameOf(row?.["address"]);
+      client.last = { sentMs, by: host };
+      if (!client.isReader)
+        this.entries.push({ id, host, timeline: row?.["timeline"], sentMs, answeredMs: Date.now() });
+    } finally {
+      this.#busy -= 1;
     }
   }
 
