@@ -125,6 +125,17 @@ describeManual(import.meta.path, {}, (part) => {
     },
   );
 
+  part("a query is cancelled through HAProxy", async (story) => {
+    const psql = ["psql", "-Xc", "SELECT pg_sleep(600)", "host=10.0.0.9 port=6432 user=app dbname=orders"];
+    const app = story.host("app");
+    const asked = app.run("env", `PGPASSWORD=${LOGIN.password}`, ...psql);
+    const sleepers = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND usename = 'app'";
+    await story.until("it runs", async () => (await story.sql(await story.primary(), sleepers)) === "1");
+    const pid = (await app.succeed("pgrep", "--newest", "--exact", "psql")).trim();
+    await app.succeed("kill", "-INT", pid);
+    expect((await asked).stderr).toContain("canceling statement due to user request");
+  });
+
   part(
     "the clients' pooler dies with the primary's host, and they go on through the one address",
     async (story) => {

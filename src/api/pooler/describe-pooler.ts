@@ -75,7 +75,7 @@ function describeExcess(snapshot: ClusterSnapshot): string[] {
 export function describePoolerTroubles(snapshot: ClusterSnapshot): Warning[] {
   const { reign, featureLevel } = snapshot.state;
   return poolersOf(snapshot).flatMap(({ name, status: { state, problem } }) => {
-    const isWaiting = state === "starting" && (reign === null || featureLevel < POOLER_FEATURE_LEVEL);
+    const isWaiting = state === "starting" && (reign?.lineage == null || featureLevel < POOLER_FEATURE_LEVEL);
     const isBroken = state === "down" || state === "failing";
     if (!isBroken && (problem === undefined || isWaiting)) return [];
     const how = isBroken ? `is ${state}` : "has a problem";

@@ -14,11 +14,15 @@ import type { CliPorts } from "../client/ports.ts";
 import { renderLines, renderTable } from "../client/render-table.ts";
 import { numberFromOne, requireChange } from "../client/typed-values.ts";
 import { COMMITTED, waitUntil, withWait } from "../client/wait.ts";
+import { warnFirst, YES } from "../client/warn-first.ts";
 
 type Host = PoolerDocument["hosts"][number];
 
 /** A healthy pooler needs about a second. */
 const TAKEN_MS_MAX = 15_000;
+
+const MODE_LOSS =
+  " Clients that are connected lose their prepared statements and the state of their sessions: have them connect again.";
 
 export const NO_POOLER =
   "A host gets one by the section [pooler] in its guacamole.toml, and a restart of guacamole there: see docs/pooler.md.";
@@ -49,7 +53,7 @@ function setCommand(ports: CliPorts) {
   const command = clientCommand("set")
     .summary("change the mode or the sizes of all poolers")
     .description(
-      "Changes the options that are given, on all hosts. No pooler is restarted, and no client is disconnected.",
+      "Changes the options that are given, on all hosts. No pooler is restarted. After a change of the mode, clients that are connected should connect again.",
     )
     .addOption(
       new Option(
@@ -68,12 +72,15 @@ function setCommand(ports: CliPorts) {
       "how long a planned change waits for running transactions: 100ms to 30s (at first: 2s)",
     );
   return withWait(command, "each pooler that runs has read it", COMMITTED)
+    .option(...YES)
     .addHelpText("after", "\nExample:\n  guacamole pooler set --pool-size 30 --pause-timeout 5s")
     .action(async (options) => {
       const { mode, poolSize, maxClients, pauseTimeout } = options;
       const body = { mode, poolSize, maxClients, pauseTimeout };
       requireChange(body, "See 'guacamole pooler set --help'.");
       const client = await openClient(ports, options);
+      if (mode !== undefined && mode !== (await client.get("/v1/pooler")).settings.mode)
+        await warnFirst(ports, options, `This changes all poolers to ${mode} pooling.`, MODE_LOSS);
       const committed = await client.patch("/v1/pooler", { body });
       const isTaken = ({ hosts }: PoolerDocument) => !hosts.some(isLate);
       const read = () => client.get("/v1/pooler");

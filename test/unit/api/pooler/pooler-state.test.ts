@@ -14,11 +14,14 @@ import {
   memberOf,
   PRIMARY,
   read,
+  reignOf,
   request,
   stateOf,
   statusOf,
 } from "../fixture.ts";
 import { pooled, setPooler } from "./pooled.ts";
+
+const LINEAGE = { timeline: PRIMARY.timeline, ancestors: [] };
 
 const clusterOf = async (fake: Fake) => read<ClusterDocument>(await request(fake, "GET", "/v1/cluster"));
 
@@ -102,10 +105,11 @@ test.each([
   [{ state: "starting" }, {}, undefined],
   [{ state: "paused" }, {}, undefined],
   [{ state: "starting", problem: "no primary yet" }, { reign: null }, undefined],
+  [{ state: "starting", problem: "no primary yet" }, { reign: reignOf() }, undefined],
   [{ state: "starting", problem: "after the upgrade" }, { featureLevel: 5 }, undefined],
 ] as const)("the warning for %j in %j", async (pooler, state, text) => {
   const fake = pooled();
-  fake.state = stateOf({ featureLevel: 6, ...state });
+  fake.state = stateOf({ featureLevel: 6, reign: reignOf({ lineage: LINEAGE }), ...state });
   setPooler(fake, M2, pooler);
   expect((await clusterOf(fake)).warnings.find(({ code }) => code === "pooler-failing")?.text).toBe(text);
 });

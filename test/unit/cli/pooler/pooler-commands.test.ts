@@ -36,7 +36,8 @@ test("set changes what is given, and ends when the poolers have it", async () =>
   member.onSleep = () => {
     for (const id of [M1, M2, M3]) setPooler(member.fake, id, { spec: stored() });
   };
-  await run("pooler set --mode session --pause-timeout 5s");
+  expect((await run("pooler set --mode session --pause-timeout 5s")).err).toContain("lose their prepared");
+  expect((await run("pooler set --mode session")).err).toBe("");
   const { code, out } = await run("pooler set --pool-size 7");
   expect(stored()).toEqual({ mode: "session", poolSize: 7, maxClients: 1_000, pauseTimeoutMs: 5_000 });
   expect([code, out.includes("Not seen")]).toEqual([0, false]);
