@@ -12,6 +12,7 @@ import { MASK } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type Caller, mayDo } from "../http/access.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import { poolerRuleWarnings } from "../pooler/describe-pooler-rules.ts";
 import type { HbaDocument } from "./access-documents.ts";
 
 /** Secrets are shown to callers who can change them. */
@@ -32,7 +33,11 @@ export function describeHba(snapshot: ClusterSnapshot, caller: Caller): HbaDocum
       text: renderIdentLine(entry),
     })),
     text: renderHbaText(rules),
-    warnings: [...lintRules(agreed, oldestMajor(snapshot)), ...trustWarnings(state)].map((warning) => ({
+    warnings: [
+      ...lintRules(agreed, oldestMajor(snapshot)),
+      ...trustWarnings(state),
+      ...poolerRuleWarnings(state),
+    ].map((warning) => ({
       ...warning,
     })),
     members: state.members

@@ -113,6 +113,14 @@ export const STATUS_WARNINGS = {
     "A host's pooler does not run, queries through it fail, or it has not taken its settings. PostgreSQL is not affected.",
     "`guacamole pooler show` has the cause. On that host, `guacamole doctor` checks the program and the port, and PgBouncer's log is `pooler.log` in `<data-dir>.guacamole`. It is tried again by itself.",
   ),
+  "pooler-host-refused": warning(
+    "The rules for connections do not admit a pooler's own host, so PostgreSQL refuses the logins that come through it.",
+    "`guacamole status` has the command that admits the poolers, and nobody who lacks a trusted certificate.",
+  ),
+  "pooler-rule-unenforced": info(
+    "A pooler cannot enforce a rule for connections, so it refuses clients whom PostgreSQL would admit.",
+    "`guacamole hba show` says what it does with each such rule. Let those clients connect to PostgreSQL's own port, or give them a rule with names, a CIDR range and `scram-sha-256`.",
+  ),
   "database-unusable": warning(
     "A database cannot be used on a host, which lacks a locale or an extension's library.",
     "Install it there, and run `guacamole member restart NAME`. Until then that member does not take over.",

@@ -47,7 +47,7 @@ const DATABASES: DeclaredKind<"databases", typeof SCHEMAS> = {
     ],
     delete: [
       "Stop declaring a database, or drop it",
-      "Without `drop` the database stays as it is on the server. A drop ends no session: it waits until nobody is connected, and its `reason` says so.",
+      "Without `drop` the database stays as it is on the server. A drop ends only the idle connections of poolers: it waits until nobody else is connected, and its `reason` says so.",
     ],
   },
   dropText: "Drop the database with everything in it, once nobody is connected: it is declared to be absent",

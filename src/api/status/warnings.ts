@@ -22,6 +22,7 @@ import { describeReleases } from "../members/describe-releases.ts";
 import { describeMissedWindow } from "../members/describe-window.ts";
 import { describeFailingReceivers } from "../monitoring/describe-receivers.ts";
 import { describePoolerTroubles } from "../pooler/describe-pooler.ts";
+import { describePoolerRules } from "../pooler/describe-pooler-rules.ts";
 import { describeConsumers, LOST } from "../replication/describe-consumers.ts";
 import { describeLostSlots } from "../replication/describe-lost-slots.ts";
 import { describePausedSubscriptions } from "../replication/describe-paused.ts";
@@ -61,6 +62,7 @@ export function findWarnings(snapshot: ClusterSnapshot, now: string): Warning[] 
     ...describeRefusals(snapshot),
     ...describeDatabaseTroubles(snapshot),
     ...describePoolerTroubles(snapshot),
+    ...describePoolerRules(snapshot.state),
     ...describeStopped(snapshot),
     ...describeHeldReplay(snapshot),
     ...describeIdleSlots(snapshot),

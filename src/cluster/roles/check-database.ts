@@ -1,6 +1,7 @@
 /** Checks of declared databases that need no server. */
 
 import { isSameJson } from "../../base/json-hash.ts";
+import { POOLER_DATABASE } from "../pooler/pooler-access.ts";
 import { validateLogical } from "../replication/check-logical.ts";
 import { MASK } from "../spec/secrets.ts";
 import {
@@ -23,6 +24,7 @@ const ENTRIES_MAX = 200;
 /** Why no database with this name can be declared, in a sentence. Null: it can. */
 export function validateDatabaseName(name: string): string | null {
   if (name === "template0") return "it is PostgreSQL's own template, and cannot be changed";
+  if (name === POOLER_DATABASE) return "it is guacamole's own, where poolers look up logins";
   return validateName(name);
 }
 

@@ -2,6 +2,7 @@ import type { ArchiverReport } from "../../cluster/backup/archive.ts";
 import { STANDBY_LIMITS, WAL_SENDERS_MIN } from "../../cluster/parameters/parameter-rules.ts";
 import type { ServerSettings } from "../../cluster/parameters/server-settings.ts";
 import { PREPARED_LIMIT } from "../../cluster/parameters/values-in-force.ts";
+import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import type { CheckResult } from "../../cluster/probed-server.ts";
 import { MEMBER_SLOT_PREFIX } from "../../cluster/replication/logical-slots.ts";
 import { READ_ONLY_DEFAULTS } from "../status/read-only-query.ts";
@@ -65,6 +66,7 @@ export const SETTINGS_QUERY = `
       ) AS pair
       LEFT JOIN pg_roles ON pg_roles.oid = setrole
       LEFT JOIN pg_database ON pg_database.oid = setdatabase
+    WHERE rolname IS DISTINCT FROM '${POOLER_ROLE}'
   )
   SELECT
     (SELECT coalesce(json_agg(json_build_object(

@@ -13,6 +13,14 @@ const UNKNOWN_ROLE = "guacamole_unknown";
 /** No password leads to a key of zeros. */
 const NO_KEY = `${"A".repeat(43)}=`;
 
+/** Server connections of poolers, by the name in their certificate, that no transaction uses now. */
+const IDLE_POOLED = `pg_catalog.pg_stat_get_activity(NULL)
+  WHERE state = 'idle' AND starts_with(ssl_client_dn, '/CN=${POOLER_ROLE}/')`;
+
+/** A pooler keeps them long after its clients have left, and PostgreSQL neither drops nor copies a database that has any. */
+export const END_POOLED_QUERY = `
+  SELECT pg_terminate_backend(pid) FROM ${IDLE_POOLED} AND datid = (SELECT oid FROM pg_database WHERE datname = $1)`;
+
 /** @param database a `WRITABLE_NAME`. Null: one of those that have no line. */
 export function authQuery(database: string | null): string {
   return `SELECT * FROM ${LOGIN_FUNCTION}($1, ${database === null ? "NULL" : `'${database}'`})`;
@@ -23,11 +31,12 @@ export function authQuery(database: string | null): string {
  * password "md5".
  *
  * A client may get a connection that is open already, so CONNECT is checked here. Where the database is not known, it is enough to look at
- * those in which the role has a connection: PostgreSQL judges a new one.
+ * those in which the role has a connection: PostgreSQL judges a new one. For the same reason those of dropped roles are ended: a new role
+ * of that name would get them.
  */
 export const CREATE_LOGIN_FUNCTION = `
   CREATE OR REPLACE FUNCTION ${LOGIN_FUNCTION}(wanted text, wanted_database text, OUT login text, OUT secret text)
-  LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $body$
+  LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $body$
   DECLARE
     asked record;
   BEGIN
@@ -61,7 +70,10 @@ export const CREATE_LOGIN_FUNCTION = `
       WHERE datname !~ '${WRITABLE_NAME}' AND NOT (datallowconn AND has_database_privilege(asked.oid, d.oid, 'CONNECT'))
         AND EXISTS (SELECT FROM pg_catalog.pg_stat_activity WHERE datid = d.oid AND usesysid = asked.oid);
     END IF;
-    IF NOT FOUND THEN
-      secret := asked.rolpassword;
+    IF FOUND THEN
+      RETURN;
     END IF;
+    PERFORM pg_terminate_backend(pid, 1000) FROM ${IDLE_POOLED}
+      AND NOT EXISTS (SELECT FROM pg_catalog.pg_authid WHERE oid = usesysid);
+    secret := asked.rolpassword;
   END $body$`;

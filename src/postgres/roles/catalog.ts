@@ -19,6 +19,7 @@ import type { DatabaseSpec, InsideQuestion } from "../../cluster/roles/declared.
 import { maskedText } from "../../cluster/spec/secrets.ts";
 import { SUPERUSER } from "../login-fallbacks.ts";
 import { mayStand, openSession, type SuperuserHome } from "../own-session.ts";
+import { END_POOLED_QUERY } from "../pooler/login-function.ts";
 import { keepPaused } from "../replication/keep-paused.ts";
 import {
   carryOutLogical,
@@ -253,6 +254,8 @@ export class Catalog {
           continue;
         }
         const place = isUnplaced(statement) ? await this.#placeIn(database) : "";
+        const emptied = databaseToEmpty(statement);
+        if (emptied !== null) await this.#race(sql.unsafe(END_POOLED_QUERY, [emptied]), DEADLINE_MS);
         const work = () => sql.unsafe(`${place}${renderCatalogStatement(statement)}`).simple();
         results.push(await failureOf(() => this.#race(work(), isCopy ? COPY_DEADLINE_MS : DEADLINE_MS)));
       }
@@ -381,6 +384,12 @@ async function inLanes<Item, Done>(
   };
   await Promise.all(Array.from({ length: lanes }, lane));
   return results;
+}
+
+/** The database in which nobody may be connected. Null: there is none. */
+function databaseToEmpty(statement: CatalogStatement): string | null {
+  if (statement.kind === "create-database") return statement.template ?? "template1";
+  return statement.kind === "drop-database" ? statement.database : null;
 }
 
 /** Nobody said where it is to go. */

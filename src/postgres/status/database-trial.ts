@@ -1,11 +1,13 @@
 /** Tries the databases of the local PostgreSQL as applications need them: a session, the libraries of their functions, their collations. */
 import postgres from "postgres";
+import { POOLER_DATABASE } from "../../cluster/pooler/pooler-access.ts";
 import type { DatabaseTrouble } from "../../cluster/status/database-troubles.ts";
 import { identifier } from "../quote-sql.ts";
 
 /** Templates are left alone: a session in one holds up `CREATE DATABASE`. A limit of -2 marks a database whose `DROP` was cut short. */
 export const DATABASES_QUERY = `
-  SELECT datname AS name FROM pg_database WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2 ORDER BY oid DESC`;
+  SELECT datname AS name FROM pg_database WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2
+    AND datname <> '${POOLER_DATABASE}' ORDER BY oid DESC`;
 
 /** Objects below it are part of the program, not of a library. */
 const FIRST_UNPINNED_OID = 12_000;

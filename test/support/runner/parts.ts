@@ -178,7 +178,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     ...["lost-cluster", "clone-fallbacks", "clone-from-backup", "lost-archive"],
     ...["lost-wal", "lost-wal-pgbackrest", "clone-hangs"],
   ),
-  pooler: lives("planned-changes"),
+  pooler: lives("planned-changes", "logins", "pooled-tls", "random-rules"),
   replication: [
     [
       {

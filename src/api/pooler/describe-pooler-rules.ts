@@ -1,0 +1,56 @@
+/** Tells people where a pooler turns clients away whom the rules for connections admit. */
+import { accessInForce } from "../../cluster/hba/hba-own.ts";
+import { type RefusedHost, ruleNotices } from "../../cluster/pooler/rule-notices.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import type { HbaDocument } from "../hba/access-documents.ts";
+import type { Warning } from "../status/warning.ts";
+
+const RULES_NAMED_MAX = 5;
+
+/** For `status`. */
+export function describePoolerRules(state: ClusterState): Warning[] {
+  const { unenforced, refusedHosts } = ruleNotices(state);
+  const named = unenforced.slice(0, RULES_NAMED_MAX).map(({ rule, message }) => `Rule ${rule}: ${message}.`);
+  const more = unenforced.length > named.length ? ` There are ${unenforced.length - named.length} more.` : "";
+  const warnings: Warning[] = [];
+  if (refusedHosts.length > 0)
+    warnings.push({
+      code: "pooler-host-refused",
+      text: `PostgreSQL sees a pooler's host in place of its clients, and the rules do not admit that of ${namesOf(refusedHosts)}. Logins through it fail.`,
+      hint: `Run ${adviceFor(state, refusedHosts)}. That admits only clients with both a password and a trusted certificate, which a pooler has.`,
+    });
+  if (unenforced.length > 0)
+    warnings.push({
+      code: "pooler-rule-unenforced",
+      text: `Poolers are stricter than the rules for connections. ${named.join(" ")}${more}`,
+      hint: "'guacamole hba show' has each rule. Let those clients connect to PostgreSQL's own port, or give them a rule with names, a CIDR range and scram-sha-256.",
+    });
+  return warnings;
+}
+
+/** The same where rules are shown and changed. */
+export function poolerRuleWarnings(state: ClusterState): HbaDocument["warnings"] {
+  const { unenforced, refusedHosts } = ruleNotices(state);
+  const [first] = refusedHosts;
+  const notices = unenforced.map((notice) => ({ ...notice, code: "pooler-rule-unenforced" }));
+  if (first === undefined) return notices;
+  const message = `PostgreSQL refuses these clients if they come through the pooler of ${namesOf(refusedHosts)}, because it sees that host. Run ${adviceFor(state, refusedHosts)}`;
+  return [{ rule: first.admitting, code: "pooler-host-refused", message }, ...notices];
+}
+
+function namesOf(hosts: readonly RefusedHost[]): string {
+  return hosts.map(({ member }) => member).join(", ");
+}
+
+/** As late in the list as can be, where it changes least for other clients on those hosts. */
+function adviceFor(state: ClusterState, hosts: readonly RefusedHost[]): string {
+  const { hba } = accessInForce(state);
+  const method = hba.some((rule) => rule.method === "md5") ? "md5" : "scram-sha-256";
+  const first = Math.min(...hosts.map(({ refusing }) => refusing ?? Number.POSITIVE_INFINITY));
+  const place = Number.isFinite(first) ? `--before ${first}` : `--after ${hba.length}`;
+  return [...new Set(hosts.map(({ address }) => address))]
+    .map(
+      (address) => `'guacamole hba add hostssl all all ${address} ${method} clientcert=verify-ca ${place}'`,
+    )
+    .join(" and ");
+}

@@ -1,0 +1,142 @@
+/** Where a pooler turns clients away whom the rules admit: it cannot enforce a rule, or the rules do not admit its own host. */
+import { formatIpNetwork, parseClientAddress } from "../../base/ip-network.ts";
+import { type Attempt, matchRule } from "../hba/hba-match.ts";
+import { accessInForce } from "../hba/hba-own.ts";
+import { HBA_ROLES, type HbaRule } from "../hba/hba-rule.ts";
+import type { Member } from "../member.ts";
+import type { ClusterState } from "../state.ts";
+import { pooledRules, rulesOfServer, translateRule } from "./pooled-rules.ts";
+import type { PooledRule } from "./pooler-access.ts";
+
+export interface RuleNotice {
+  /** The rule's number, from 1. */
+  readonly rule: number;
+  readonly message: string;
+}
+
+/** PostgreSQL would refuse a login that comes from this member's pooler. */
+export interface RefusedHost {
+  readonly member: string;
+  /** A CIDR range of one address. */
+  readonly address: string;
+  /** The rule that admits the client. */
+  readonly admitting: number;
+  /** The rule that the pooler meets. Null: none. */
+  readonly refusing: number | null;
+}
+
+export interface RuleNotices {
+  readonly unenforced: readonly RuleNotice[];
+  readonly refusedHosts: readonly RefusedHost[];
+}
+
+/** Only that they are known matters here. */
+const SOME_RANGES = { samehost: ["all"], samenet: ["all"] };
+/** Stands for the names that no rule has. */
+const ANY_NAME = "\0";
+const FACTS = { major: null, memberOf: null };
+/** Rules times logins, for each pair of pooler and server: this runs beside the lease. */
+const COMPARISONS_MAX = 5_000;
+
+const known = new WeakMap<object, { readonly key: string; readonly notices: RuleNotices }>();
+
+/** None in a cluster without a pooler. */
+export function ruleNotices(state: ClusterState): RuleNotices {
+  const poolers = state.members.filter(({ hasPooler }) => hasPooler === true);
+  if (poolers.length === 0) return { unenforced: [], refusedHosts: [] };
+  const access = accessInForce(state);
+  const members = state.members.map(({ name, postgresAddress, hasPooler }) => [
+    name,
+    postgresAddress,
+    hasPooler,
+  ]);
+  const key = JSON.stringify([members, state.powerfulRoles == null]);
+  const before = known.get(access);
+  if (before?.key === key) return before.notices;
+  const addresses = poolers.map(addressOf);
+  // Such a rule is for the pooler itself.
+  const isAdvised = ({ address = "", options }: HbaRule) =>
+    options?.["clientcert"] === "verify-ca" && addresses.includes(address);
+  const notices = {
+    unenforced: access.hba.flatMap((rule, index) => {
+      const message = isAdvised(rule) ? null : whatInstead(rule);
+      return message === null ? [] : [{ rule: index + 1, message }];
+    }),
+    refusedHosts: poolers.flatMap((pooler) => refusalOf(state, pooler) ?? []),
+  };
+  known.set(access, { key, notices });
+  return notices;
+}
+
+/** Null: a pooler does what the rule says. */
+function whatInstead(rule: HbaRule): string | null {
+  const { rules, unmatched, unchecked } = translateRule(rule, SOME_RANGES);
+  const names = `${unmatched.slice(0, 3).join(", ")}${unmatched.length > 3 ? ", …" : ""}`;
+  const widened = `cannot match ${names}, and takes that for 'all'`;
+  if (unchecked !== null)
+    return `a pooler cannot check '${unchecked}', so it refuses these clients${names === "" ? "" : `; it ${widened}`}`;
+  if (names !== "" && rule.method === "reject") return `a pooler ${widened}, so it refuses more clients`;
+  if (names !== "") return `a pooler cannot match ${names}, so it admits nobody by that`;
+  return rule.method === "trust" && rules.length > 0
+    ? "a pooler asks these clients for their password"
+    : null;
+}
+
+/** Null: it is a name, and only the servers know what that resolves to. */
+function addressOf({ postgresAddress }: Member): string | null {
+  const address = parseClientAddress(postgresAddress.replace(/^\[?(.*?)\]?:\d+$/, "$1"));
+  return address === null ? null : formatIpNetwork(address);
+}
+
+/** Tries one login of each rule that admits. Null: none of them is surely refused. */
+function refusalOf(state: ClusterState, pooler: Member): RefusedHost | null {
+  const address = addressOf(pooler);
+  if (address === null) return null;
+  const isAlike = accessInForce(state).hba.every(({ members }) => members === undefined);
+  const servers = isAlike ? [pooler] : state.members.filter(({ kind }) => kind === "data");
+  for (const { id } of servers)
+    for (const role of HBA_ROLES) {
+      const inForce = rulesOfServer(state, id, role);
+      const network = { address: address.split("/")[0] ?? "", encryption: "ssl" } as const;
+      const met = inForce.filter(({ rule }) => mayBeMetFrom(rule, network));
+      const rules = met.map(({ rule }) => rule);
+      let left = COMPARISONS_MAX;
+      for (const { rule, index } of inForce) {
+        const [pooled] = pooledRules([rule], SOME_RANGES);
+        if (pooled === undefined || pooled.method === "reject" || left < 0) continue;
+        const { index: at, open } = matchRule(rules, loginOf(pooled, network), FACTS);
+        left -= at ?? rules.length;
+        const decides = at === null ? undefined : met[at];
+        // A rule that refuses it from everywhere refuses the client too.
+        const isForClientToo =
+          decides?.rule.address === "all" && decides.index < index && rule.type !== "hostnossl";
+        if (open.length > 0 || isForClientToo || (decides !== undefined && admitsPooler(decides.rule)))
+          continue;
+        const refusing = decides === undefined ? null : decides.index + 1;
+        return { member: pooler.name, address, admitting: index + 1, refusing };
+      }
+    }
+  return null;
+}
+
+/** `samehost` is left out: a pooler has to reach the other hosts too. */
+function mayBeMetFrom(rule: HbaRule, network: Attempt["network"]): boolean {
+  const forAll = { ...rule, databases: ["all"], users: ["all"] };
+  const { index, open } = matchRule(
+    [forAll],
+    { user: "", database: "", isReplication: false, network },
+    FACTS,
+  );
+  return rule.address !== "samehost" && (index !== null || open.length > 0);
+}
+
+function loginOf({ databases, users }: PooledRule, network: Attempt["network"]): Attempt {
+  const user = users?.[0] ?? ANY_NAME;
+  const database = databases === null ? `${ANY_NAME}database` : (databases[0] ?? user);
+  return { user, database, isReplication: false, network };
+}
+
+/** It never has the password itself, which `password` asks for, and its certificate has its own name. */
+function admitsPooler({ method, options }: HbaRule): boolean {
+  return ["scram-sha-256", "md5", "trust"].includes(method) && options?.["clientcert"] !== "verify-full";
+}

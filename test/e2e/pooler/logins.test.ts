@@ -1,0 +1,247 @@
+/** Who gets through a pooler. Only a standby's host has one. */
+import { expect } from "bun:test";
+import { once } from "node:events";
+import { readFileSync, writeFileSync } from "node:fs";
+import { type AddressInfo, connect, createServer } from "node:net";
+import { join } from "node:path";
+import postgres from "postgres";
+import { type ClusterLife, describeLife, makeCluster, stateDirectoryOf } from "../../support/cluster-life.ts";
+import { followAdvice } from "../../support/follow-advice.ts";
+import { whoIs } from "../../support/identity/company-hosts.ts";
+import { pgBouncerProgram, whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
+import { APP, type Login, through, untilPooled } from "../../support/pooler/pooled-life.ts";
+import { nextPort } from "../../support/ports-in-turn.ts";
+
+const WRONG = "SASL authentication failed";
+const REJECTED = "login rejected";
+const ITS_OWN = `SELECT (SELECT count(*) FROM pg_roles WHERE rolname = 'guacamole_pooler'),
+  (SELECT count(*) FROM pg_database WHERE datname = 'guacamole_pooler'),
+  (SELECT count(*) FROM pg_hba_file_rules WHERE user_name = '{guacamole_pooler}')`;
+
+const host = (life: ClusterLife) => life.cluster.member("m3");
+
+/** "in", or the error. */
+async function attempt(life: ClusterLife, login: Login = {}): Promise<string> {
+  const { stdout, stderr } = await through(life, host(life), "SELECT 'in'", login);
+  return stdout + stderr;
+}
+
+/** The same from another address, which libpq cannot choose. */
+async function from(life: ClusterLife, localAddress: string, login: Login = {}): Promise<string> {
+  const relay = createServer((client) => {
+    const pooler = connect({ host: "127.0.0.1", port: host(life).poolerPort ?? 0, localAddress });
+    client.on("error", () => pooler.destroy()).pipe(pooler);
+    pooler.on("error", () => client.destroy()).pipe(client);
+  }).listen(0, "127.0.0.1");
+  await once(relay, "listening");
+  const { port } = relay.address() as AddressInfo;
+  return attempt(life, { ...login, more: `port=${port} ${login.more ?? ""}` }).finally(() => relay.close());
+}
+
+async function run(life: ClusterLife, sql: string): Promise<void> {
+  expect(await life.sql(await life.primary(), sql)).toBe("");
+}
+
+async function setRules(life: ClusterLife, ...lines: readonly string[]): Promise<string> {
+  const file = join(host(life).directory, "wanted.conf");
+  writeFileSync(file, `${lines.join("\n")}\n`);
+  return life.command("hba", "set", "--file", file, "--yes");
+}
+
+async function restartMember(life: ClusterLife): Promise<void> {
+  await life.cluster.killMemberProcess(host(life));
+  await life.cluster.start(host(life));
+}
+
+function untilListed(life: ClusterLife, name: string): Promise<void> {
+  const file = join(stateDirectoryOf(host(life)), "pooler", "pgbouncer.ini");
+  return life.until(`the pooler knows ${name}`, async () => {
+    const isWritten = readFileSync(file, "utf8").includes(`\n${name} = `);
+    return isWritten && (await attempt(life, { database: `${name}_ro` })) === "in";
+  });
+}
+
+describeLife(
+  "logins through a pooler",
+  () => makeCluster(3),
+  (part) => {
+    part("a cluster has nothing of it until one host's file has [pooler]", async (life) => {
+      await life.bringUp();
+      await run(life, `CREATE ROLE app LOGIN PASSWORD '${APP.password}'`);
+      await run(life, "CREATE DATABASE orders OWNER app");
+      expect(await life.primary()).not.toBe(host(life));
+      expect(await life.sql(await life.primary(), ITS_OWN)).toBe("0|0|0");
+      life.cluster.addPooler(host(life), nextPort(), pgBouncerProgram());
+      await restartMember(life);
+      await untilPooled(life, [host(life)]);
+      for (const member of life.cluster.members)
+        await life.until("each server has it", async () => (await life.sql(member, ITS_OWN)) === "1|1|3");
+      await life.seen("nothing is warned of", ({ warnings }) => warnings.length === 0);
+      const refused = await life.ask(host(life), "database", "set", "guacamole_pooler", "--owner", "app");
+      expect(refused.stderr).toContain("guacamole's own");
+    });
+
+    part("a new password, a lock and an end count at the next login", async (life) => {
+      await run(life, "CREATE ROLE bob LOGIN PASSWORD 'one'");
+      const bob = (password: string) => attempt(life, { user: "bob", password });
+      expect(await bob("one")).toBe("in");
+      await run(life, "ALTER ROLE bob PASSWORD 'two'");
+      expect([await bob("one"), await bob("two")]).toEqual([expect.stringContaining(WRONG), "in"]);
+      const changes = [
+        ["ALTER ROLE bob NOLOGIN", "ALTER ROLE bob LOGIN"],
+        ["ALTER ROLE bob VALID UNTIL '2020-01-01'", "ALTER ROLE bob VALID UNTIL 'infinity'"],
+        ["ALTER ROLE bob SUPERUSER", "ALTER ROLE bob NOSUPERUSER"],
+        ["GRANT postgres TO bob", "REVOKE postgres FROM bob"],
+        ["REVOKE CONNECT ON DATABASE orders FROM PUBLIC", "GRANT CONNECT ON DATABASE orders TO PUBLIC"],
+        ["ALTER ROLE bob PASSWORD NULL", "ALTER ROLE bob PASSWORD 'two'"],
+      ] as const;
+      for (const [change, back] of changes) {
+        await run(life, change);
+        for (const password of ["two", "md5"]) expect(`${change}: ${await bob(password)}`).toContain(WRONG);
+        await run(life, back);
+        expect(await bob("two")).toBe("in");
+      }
+      expect(await attempt(life, { user: "nobody" })).toContain(WRONG);
+    });
+
+    part("a new role does not get the connections of a dropped one of its name", async (life) => {
+      await run(life, "DROP ROLE bob; CREATE ROLE bob LOGIN PASSWORD 'three'");
+      const seen = await through(life, host(life), "SELECT current_user", { user: "bob", password: "three" });
+      expect(seen).toMatchObject({ stdout: "bob", stderr: "" });
+    });
+
+    part(
+      "a connected client goes on after a change of its password, while a connection is left",
+      async (life) => {
+        const place = { host: "127.0.0.1", port: host(life).poolerPort ?? 0, database: "orders" };
+        const sql = postgres({ ...place, user: "bob", password: "three", max: 1, fetch_types: false });
+        const ask = () => sql.unsafe("SELECT 1").then(() => "works", String);
+        expect(await ask()).toBe("works");
+        await run(life, "ALTER ROLE bob PASSWORD 'four'");
+        expect(await ask()).toBe("works");
+        const end =
+          "SELECT bool_and(pg_terminate_backend(pid, 60000)) FROM pg_stat_activity WHERE usename = 'bob'";
+        expect(await life.sql(await life.primary(), end)).toBe("t");
+        expect(await ask()).not.toBe("works");
+        await sql.end({ timeout: 0 });
+        const fresh = { user: "bob", password: "four" };
+        await life.until("the new password works", async () => (await attempt(life, fresh)) === "in");
+      },
+    );
+
+    part("no break-glass role comes through, and nothing of the pooler's own", async (life) => {
+      const primary = await life.primary();
+      const request = ["request", "--reason", "a test", "--from", "127.0.0.1", "--output", "json"];
+      const { role, password } = JSON.parse(await life.command("break-glass", ...request));
+      const server = `host=127.0.0.1 port=${primary.postgresPort} sslmode=require`;
+      const direct = () => whoIs(life, `${server} dbname=orders user=${role} password=${password}`);
+      await life.until("it gets into PostgreSQL", async () => (await direct()) === role);
+      expect(await attempt(life, { user: role, password })).toContain(WRONG);
+      for (const database of ["guacamole_primary", "guacamole_standby", "guacamole_pooler"])
+        expect(await attempt(life, { database })).toContain(REJECTED);
+      expect(await attempt(life, { database: "pgbouncer" })).toContain("FATAL");
+      expect(await attempt(life, { more: "replication=true" })).toContain("FATAL");
+      expect(await attempt(life, { more: "replication=database" })).toContain("FATAL");
+      const users = readFileSync(join(stateDirectoryOf(host(life)), "pooler", "users.txt"), "utf8");
+      const own = { user: "guacamole_pooler", password: users.split('"')[3] ?? "" };
+      expect(await attempt(life, own)).toContain(REJECTED);
+      const alone = await whoIs(
+        life,
+        `${server} dbname=${own.user} user=${own.user} password=${own.password}`,
+      );
+      expect(alone).toContain("requires a valid client certificate");
+    });
+
+    part("a database with an odd name is reached, and needs CONNECT too", async (life) => {
+      await run(life, `CREATE DATABASE "it's odd"`);
+      expect(await attempt(life, { database: "it's odd" })).toBe("in");
+      await run(life, `REVOKE CONNECT ON DATABASE "it's odd" FROM PUBLIC`);
+      expect(await attempt(life, { database: "it's odd" })).toContain(WRONG);
+      expect(await attempt(life)).toBe("in");
+    });
+
+    part("its idle connections keep no database from being copied or dropped", async (life) => {
+      await life.command("database", "set", "brief");
+      await untilListed(life, "brief");
+      expect(await attempt(life, { database: "brief" })).toBe("in");
+      await life.command("database", "set", "copy", "--template", "brief");
+      await untilListed(life, "copy");
+      expect(await attempt(life, { database: "brief" })).toBe("in");
+      await life.command("database", "drop", "brief", "--yes");
+      expect(await attempt(life, { database: "brief" })).toContain("FATAL");
+    });
+
+    part("it needs no database postgres, is not logged, and gets its own database back", async (life) => {
+      const primary = await life.primary();
+      await life.command("config", "set", "log_statement=all");
+      await run(life, "ALTER DATABASE postgres CONNECTION LIMIT 0");
+      await run(life, "DROP DATABASE guacamole_pooler WITH (FORCE)");
+      await untilPooled(life, [host(life)]);
+      await run(life, "ALTER DATABASE postgres CONNECTION LIMIT -1");
+      const log = readFileSync(join(stateDirectoryOf(primary), "postgresql.log"), "utf8");
+      expect(log).toContain("SELECT pg_is_in_recovery()");
+      expect(log).not.toMatch(/public\.login|SCRAM-SHA-256\$/);
+    });
+
+    part("rules hold for the client's address, and a warning says how to admit the pooler", async (life) => {
+      const said = await setRules(
+        life,
+        "host orders app 127.0.7.9/32 reject",
+        "# guacamole: roles=standby",
+        "hostssl orders app 127.0.8.0/24 scram-sha-256",
+        "hostssl orders app 127.0.7.0/24 scram-sha-256",
+        "hostssl all +app 127.0.9.0/24 scram-sha-256",
+        "host all all all reject",
+      );
+      expect(said).toContain("a pooler cannot match +app, so it admits nobody by that");
+      const isRefused = ({ code }: { readonly code: string }) => code === "pooler-host-refused";
+      const { warnings } = await life.seen("the host is warned of", (seen) => seen.warnings.some(isRefused));
+      await followAdvice(host(life), warnings.find(isRefused)?.hint ?? "");
+      const after = await life.seen("that is over", (seen) => !seen.warnings.some(isRefused));
+      expect(after.warnings.find(({ code }) => code === "pooler-rule-unenforced")?.text).toEndWith(
+        "connections. Rule 4: a pooler cannot match +app, so it admits nobody by that.",
+      );
+      for (const member of life.cluster.members)
+        await life.sql(
+          member,
+          "SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE usename = 'app'",
+        );
+      await life.until("the pooler has the rules", async () => (await attempt(life)).includes(REJECTED));
+      const readers = { database: "orders_ro" };
+      for (const login of [{}, readers]) {
+        expect(await from(life, "127.0.7.1", login)).toBe("in");
+        for (const address of ["127.0.7.9", "127.0.9.1", "127.0.0.1"])
+          expect(await from(life, address, login)).toContain(REJECTED);
+        expect(await from(life, "127.0.7.1", { ...login, more: "sslmode=disable" })).toContain(REJECTED);
+      }
+      expect(await from(life, "127.0.8.1", readers)).toBe("in");
+      expect(await from(life, "127.0.8.1")).toContain(REJECTED);
+      expect(await from(life, "127.0.7.1", { database: "copy" })).toContain(REJECTED);
+      const direct = `host=127.0.0.1 port=${host(life).postgresPort} dbname=orders user=app password=${APP.password}`;
+      expect(await whoIs(life, direct)).toContain("requires a valid client certificate");
+    });
+
+    part("trust still asks for the password, and an MD5 hash works where a rule takes it", async (life) => {
+      await run(
+        life,
+        "SET password_encryption = md5; SET client_min_messages = error; ALTER ROLE bob PASSWORD 'old'",
+      );
+      await setRules(life, "host all app all trust", "host all bob all md5");
+      await life.until(
+        "bob comes",
+        async () => (await attempt(life, { user: "bob", password: "old" })) === "in",
+      );
+      expect(await attempt(life)).toBe("in");
+      expect(await attempt(life, { password: "guessed" })).toContain(WRONG);
+    });
+
+    part("the last pooler takes its role, database and rules along", async (life) => {
+      const { configPath } = host(life);
+      writeFileSync(configPath, readFileSync(configPath, "utf8").replace(/\[pooler\][^[]*/, ""));
+      await restartMember(life);
+      for (const member of life.cluster.members)
+        await life.until("nothing is left", async () => (await life.sql(member, ITS_OWN)) === "0|0|0");
+    });
+  },
+  whyNoPgBouncer(),
+);
