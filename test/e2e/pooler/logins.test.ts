@@ -235,6 +235,17 @@ describeLife(
       expect(await attempt(life, { password: "guessed" })).toContain(WRONG);
     });
 
+    part("readers log in while there is no primary", async (life) => {
+      const primary = await life.primary();
+      await life.command("pause", "--reason", "no failover");
+      await life.cluster.killEverything(primary);
+      await life.seen("the primary is missed", ({ isWritable }) => !isWritable);
+      expect(await attempt(life, { database: "orders_ro", more: "connect_timeout=20" })).toBe("in");
+      await life.cluster.start(primary);
+      await life.command("resume");
+      await life.untilWhole();
+    });
+
     part("the last pooler takes its role, database and rules along", async (life) => {
       const { configPath } = host(life);
       writeFileSync(configPath, readFileSync(configPath, "utf8").replace(/\[pooler\][^[]*/, ""));

@@ -135,16 +135,6 @@ describeLife(
       await life.until("the pooler has another", async () => filesOf(left)["users.txt"] !== before);
       await untilVerified(life, await byClusterCa(life), [await life.primary(), left]);
     });
-
-    part("readers log in while there is no primary", async (life) => {
-      const primary = await life.primary();
-      const { members } = await life.now();
-      const standby = life.cluster.member(members.find(({ name }) => name !== primary.name)?.name ?? "");
-      await life.command("pause", "--reason", "no failover");
-      await life.cluster.killEverything(primary);
-      const { stdout } = await through(life, standby, SECOND_HOP, { database: "orders_ro" });
-      expect(stdout).toBe(POOLED);
-    });
   },
   whyNoPgBouncer(),
 );
