@@ -82,9 +82,10 @@ export class PoolerRole {
       if ((await sql.unsafe(IS_KEPT, [version])).length > 0) return false;
     } catch (error) {
       if (!(error instanceof postgres.PostgresError && NO_ENTRY.has(error.code))) throw error;
+      // The limit keeps poolers out until the role has its settings: a session takes them only at its start.
       const remedy =
         error.code === "3D000"
-          ? `CREATE DATABASE ${POOLER_DATABASE} TEMPLATE template0`
+          ? `CREATE DATABASE ${POOLER_DATABASE} TEMPLATE template0 CONNECTION LIMIT 0`
           : `ALTER DATABASE ${POOLER_DATABASE} ALLOW_CONNECTIONS true`;
       await this.#atHome((home) => home.unsafe(remedy));
     }

@@ -171,16 +171,20 @@ describeLife(
       expect(await attempt(life, { database: "brief" })).toContain("FATAL");
     });
 
-    part("it needs no database postgres, is not logged, and gets its own database back", async (life) => {
+    part("it needs no database postgres, gets its own back, and is not logged", async (life) => {
       const primary = await life.primary();
       await life.command("config", "set", "log_statement=all");
       await run(life, "ALTER DATABASE postgres CONNECTION LIMIT 0");
       await run(life, "DROP DATABASE guacamole_pooler WITH (FORCE)");
       await untilPooled(life, [host(life)]);
       await run(life, "ALTER DATABASE postgres CONNECTION LIMIT -1");
-      const log = readFileSync(join(stateDirectoryOf(primary), "postgresql.log"), "utf8");
-      expect(log).toContain("SELECT pg_is_in_recovery()");
-      expect(log).not.toMatch(/public\.login|SCRAM-SHA-256\$/);
+      const log = () => readFileSync(join(stateDirectoryOf(primary), "postgresql.log"), "utf8");
+      // While the function was missing, its calls were errors.
+      const repairedAt = log().length;
+      expect(await attempt(life)).toBe("in");
+      expect(log().slice(repairedAt)).toContain("SELECT 'in'");
+      expect(log().slice(repairedAt)).not.toContain("public.login");
+      expect(log()).not.toContain("SCRAM-SHA-256$");
     });
 
     part("rules hold for the client's address, and a warning says how to admit the pooler", async (life) => {
@@ -235,15 +239,13 @@ describeLife(
       expect(await attempt(life, { password: "guessed" })).toContain(WRONG);
     });
 
-    part("readers log in while there is no primary", async (life) => {
-      const primary = await life.primary();
-      await life.command("pause", "--reason", "no failover");
-      await life.cluster.killEverything(primary);
-      await life.seen("the primary is missed", ({ isWritable }) => !isWritable);
-      expect(await attempt(life, { database: "orders_ro", more: "connect_timeout=20" })).toBe("in");
-      await life.cluster.start(primary);
-      await life.command("resume");
-      await life.untilWhole();
+    part("a reader's password is asked of its standby", async (life) => {
+      const asking = "FROM pg_stat_activity WHERE usename = 'guacamole_pooler'";
+      await life.sql(host(life), `SELECT pg_terminate_backend(pid, 60000) ${asking}`);
+      expect(await attempt(life)).toBe("in");
+      expect(await life.sql(host(life), `SELECT count(*) ${asking}`)).toBe("0");
+      expect(await attempt(life, { database: "orders_ro" })).toBe("in");
+      expect(await life.sql(host(life), `SELECT count(*) ${asking}`)).not.toBe("0");
     });
 
     part("the last pooler takes its role, database and rules along", async (life) => {
