@@ -213,7 +213,11 @@ describeLife(
       await life.until("the pooler has the rules", async () => (await attempt(life)).includes(REJECTED));
       const readers = { database: "orders_ro" };
       for (const login of [{}, readers]) {
-        expect(await from(life, "127.0.7.1", login)).toBe("in");
+        // A pool whose last login to the server has failed turns clients away until one has worked.
+        await life.until(
+          "the network is admitted",
+          async () => (await from(life, "127.0.7.1", login)) === "in",
+        );
         for (const address of ["127.0.7.9", "127.0.9.1", "127.0.0.1"])
           expect(await from(life, address, login)).toContain(REJECTED);
         expect(await from(life, "127.0.7.1", { ...login, more: "sslmode=disable" })).toContain(REJECTED);
