@@ -1,8 +1,6 @@
 import { join } from "node:path";
 import { unreachable } from "../base/assert.ts";
-import type { Clock } from "../base/clock.ts";
 import type { Epoch } from "../base/ids.ts";
-import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import { receivesWal } from "../cluster/managed-settings.ts";
 import { USED_BY_GUACAMOLE } from "../cluster/parameters/parameter-rules.ts";
@@ -28,14 +26,11 @@ import {
 } from "./failover/fencing-state.ts";
 import { LeaseKeeper } from "./failover/lease-keeper.ts";
 import { PromotionMark } from "./failover/promotion-mark.ts";
-import type { Watchdog } from "./failover/watchdog.ts";
 import { AccessRules } from "./hba/access-rules.ts";
 import { LocalData } from "./local-data.ts";
 import { PoolerKeeper } from "./pooler/pooler-keeper.ts";
 import { Postmaster, type PostmasterExit, type RunningPostmaster } from "./postmaster.ts";
-import type { HostTime } from "./process/host-time.ts";
 import { LogRotation } from "./process/log-rotation.ts";
-import type { MemberGuard } from "./process/member-guard.ts";
 import { parentOf, processState } from "./process/process-table.ts";
 import type { Programs } from "./programs.ts";
 import { Cloning } from "./replication/cloning.ts";
@@ -44,12 +39,7 @@ import { type Look, WalReach } from "./replication/wal-reach.ts";
 import { Restarting } from "./restarting.ts";
 import { BreakGlassAccess } from "./roles/break-glass-access.ts";
 import { type AnsweringParts, answerQuestion } from "./socket/answer-question.ts";
-import type {
-  SupervisorEvent,
-  SupervisorReport,
-  SupervisorRequest,
-  SupervisorResponse,
-} from "./socket/protocol.ts";
+import type { SupervisorReport, SupervisorRequest, SupervisorResponse } from "./socket/protocol.ts";
 import { isAboutHost, isQuestion, type Question } from "./socket/questions.ts";
 import { notRunning, RequestRefused, refuseIf, refuseSuperseded } from "./socket/refused.ts";
 import { startCommand } from "./start-command.ts";
@@ -58,24 +48,8 @@ import type { StateLock, StatePaths } from "./state-directory.ts";
 import { DiskWatch } from "./status/disk-watch.ts";
 import { reportPostmaster } from "./status/report-postmaster.ts";
 import type { KnownAlone } from "./status/view-alone.ts";
+import type { SupervisorOptions } from "./supervisor-options.ts";
 import { ExistingData } from "./takeover/existing-data.ts";
-
-export interface SupervisorOptions {
-  readonly paths: StatePaths;
-  readonly installation: Programs;
-  /** Version and commit of this binary. */
-  readonly release: string;
-  /** Starts the process in which a rehearsal runs. */
-  readonly rehearsalCommand: readonly string[];
-  readonly superuserSystemUsers: readonly string[];
-  readonly clock: Clock;
-  readonly log: Log;
-  readonly onEvent: (event: SupervisorEvent) => void;
-  readonly hostTime: HostTime;
-  readonly watchdog: Watchdog;
-  /** Null in a container: the member's process is not to be seen from here. */
-  readonly memberGuard: MemberGuard | null;
-}
 
 /** Requests about PostgreSQL and its data, not about the supervisor's own process. */
 export type SupervisorWork = Exclude<
@@ -315,8 +289,7 @@ export class Supervisor {
     this.#task.stopAll();
     this.#backups.stop();
     this.#expiring.stop();
-    await Promise.all([this.#task.idle(), this.#rehearsing.close(), this.pooler.rest()]);
-    this.pooler.release();
+    await Promise.all([this.#task.idle(), this.#rehearsing.close(), this.pooler.close()]);
     await this.#disks.stop(DISKS_STOP_MS);
     await this.#logs.stop();
     this.#postmaster.release();

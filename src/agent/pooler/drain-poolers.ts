@@ -3,17 +3,19 @@ import type { Clock } from "../../base/clock.ts";
 import type { MemberId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
-import { err } from "../../base/result.ts";
+import { err, ok, type Result } from "../../base/result.ts";
 import { within } from "../../base/within.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import type { Ask } from "../../cluster/host-calls.ts";
 import { DRAIN_POOLER, type DrainRequest, RESUME_POOLER } from "../../cluster/pooler/calls.ts";
+import { LEAVE_MS_MIN } from "../../cluster/pooler/pooler.ts";
 import { memberName } from "../../cluster/state.ts";
 import type { Action } from "../../decision/plan.ts";
 import {
   describeHoldUps,
   giveUpStop,
   type HoldUp,
+  noteOfStop,
   plannedStopOf,
 } from "../../decision/pooler/planned-stop.ts";
 
@@ -46,11 +48,16 @@ export async function drainPoolers(parts: DrainParts, { stopId, withinMs, mayGiv
     const id = newId();
     const pause = stopId === undefined ? {} : { pause: { stopId, id, logIndex: consensus.appliedIndex } };
     const poolers = poolersOf(parts);
-    const drained = poolers.map((each) => drainOne(parts, each, { memberId: selfId, withinMs, ...pause }));
-    const holdUps = (await Promise.all(drained)).flat();
-    if (holdUps.length === 0) return;
-    log.warn("pooler.held-up", { by: describeHoldUps(holdUps), attempt, isInterrupted: !mayGiveUp });
-    if (stopId === undefined || !mayGiveUp) return;
+    const request = { memberId: selfId, withinMs, ...pause };
+    const answers = await Promise.all(poolers.map((each) => drainOne(parts, each, request)));
+    const holdUps = answers.flatMap((each) => (each.ok ? each.value : []));
+    if (holdUps.length === 0 || stopId === undefined || !mayGiveUp) {
+      const troubles = answers.flatMap((each) => (each.ok ? [] : [each.error]));
+      if (holdUps.length > 0) troubles.push(`the stop interrupts ${describeHoldUps(holdUps)}`);
+      if (troubles.length > 0) note(parts, troubles.join("; "));
+      return;
+    }
+    log.warn("pooler.held-up", { by: describeHoldUps(holdUps), attempt });
     await Promise.all(poolers.map((each) => ask(each, RESUME_POOLER, { id })));
     if (attempt === ATTEMPTS) return giveUp(parts, stopId, holdUps);
     await clock.sleep(BETWEEN_MS);
@@ -68,18 +75,31 @@ function poolersOf({ selfId, consensus }: DrainParts): readonly MemberId[] {
 
 /** A pooler that does not answer holds nothing up: its host may be gone. */
 async function drainOne(
-  { consensus, ask, clock, log }: DrainParts,
+  { consensus, ask, clock }: DrainParts,
   poolerId: MemberId,
   request: DrainRequest,
-): Promise<readonly HoldUp[]> {
+): Promise<Result<readonly HoldUp[], string>> {
   const pooler = memberName(consensus.state, poolerId);
-  const answer = await within(ask(poolerId, DRAIN_POOLER, request), request.withinMs + ANSWER_MS, {
+  const deadlineMs = Math.max(request.withinMs, LEAVE_MS_MIN) + ANSWER_MS;
+  const answer = await within(ask(poolerId, DRAIN_POOLER, request), deadlineMs, {
     clock,
     what: "its member",
   }).catch((error: unknown) => err(messageOf(error)));
-  if (answer.ok) return answer.value.map((each) => ({ ...each, pooler }));
-  log.warn("pooler.not-drained", { pooler, why: answer.error });
-  return [];
+  if (answer.ok) return ok(answer.value.map((each) => ({ ...each, pooler })));
+  return err(
+    `clients of the pooler of ${pooler} may get errors, because it has not let go (${answer.error})`,
+  );
+}
+
+/** The stop does not wait for it. */
+function note({ selfId, consensus, newId, clock, log }: DrainParts, message: string): void {
+  log.warn("pooler.not-drained", { message });
+  const change = noteOfStop(consensus.state, selfId, message);
+  if (change === null) return;
+  const by = memberName(consensus.state, selfId);
+  consensus
+    .propose({ id: newId(), atMs: clock.wallMs(), by, change }, PROPOSAL_MS)
+    .catch((error: unknown) => log.warn("member.not-recorded", { what: change.kind, why: messageOf(error) }));
 }
 
 async function giveUp(

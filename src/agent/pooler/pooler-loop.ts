@@ -8,13 +8,14 @@ import type { Result } from "../../base/result.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import { accessInForce } from "../../cluster/hba/hba-own.ts";
 import type { DrainRequest, PauseRequest } from "../../cluster/pooler/calls.ts";
-import type {
-  PooledServer,
-  PooledTransaction,
-  PoolerHost,
-  PoolerReport,
-  PoolerSettings,
-  PoolerStatus,
+import {
+  LEAVE_MS_MIN,
+  type PooledServer,
+  type PooledTransaction,
+  type PoolerHost,
+  type PoolerReport,
+  type PoolerSettings,
+  type PoolerStatus,
 } from "../../cluster/pooler/pooler.ts";
 import type { PoolerAccess } from "../../cluster/pooler/pooler-access.ts";
 import { POOLER_FEATURE_LEVEL, poolerOf } from "../../cluster/pooler/pooler-spec.ts";
@@ -96,7 +97,7 @@ export class PoolerLoop {
     this.#loop.wake();
     const paused = pause === undefined ? {} : { pauseId: pause.id };
     const question = { kind: "drain-pooler", server: this.#serverOf(memberId), withinMs, ...paused } as const;
-    return (await this.#ask(question, withinMs + DEADLINE_MS)).running ?? [];
+    return (await this.#ask(question, Math.max(withinMs, LEAVE_MS_MIN) + DEADLINE_MS)).running ?? [];
   }
 
   /** Answers `RESUME_POOLER`. */

@@ -89,6 +89,9 @@ export interface PoolerReport extends Omit<PoolerStatus, "address"> {
 
 export const POOLS_MAX = 200;
 
+/** How long a pooler may take to pause, or to send its readers elsewhere, however little time transactions get. */
+export const LEAVE_MS_MIN = 2_000;
+
 /** A transaction that runs through a pooler. */
 export interface PooledTransaction {
   /** Of its PostgreSQL process. */

@@ -75,7 +75,8 @@ function handOver(
   const id = `${operation.id}-switchover-${epoch}`;
   const before = view.state.operations.find((each) => each.id === id);
   if (before?.status === "running") return null;
-  if (before !== undefined) return giveUp("the switchover did not succeed ('guacamole operation list')");
+  if (before !== undefined)
+    return giveUp(`the switchover did not succeed: ${before.log.at(-1)?.message ?? before.phase}`);
   const isPatient =
     view.nowWallMs - operation.startedAtMs < PATIENCE_MS || view.nowMs - view.leadingSinceMs < PATIENCE_MS;
   const trouble = whyNoSwitchover(view, otherwise);

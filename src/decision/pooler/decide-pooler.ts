@@ -13,6 +13,7 @@ import {
   memberById,
   type Reign,
   restartStepOf,
+  standbyNameOf,
 } from "../../cluster/state.ts";
 import { whyUnfit } from "../../cluster/status/fitness.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
@@ -103,5 +104,14 @@ function servesReaders(view: PoolerView, member: Member, isPaused: boolean): boo
   if (member.tags.isNoLoadBalance === true || status.isNoLoadBalance === true) return false;
   const { postgres } = status;
   if (postgres.kind !== "standby" || postgres.late !== undefined || postgres.isPaused === true) return false;
-  return whyUnfit(view, status) === null && (isPaused || postgres.walReceiver?.status === "streaming");
+  if (whyUnfit(view, status) !== null) return false;
+  return isPaused || postgres.walReceiver?.status === "streaming" || !isLeftOut(view, member);
+}
+
+/** A standby is the first to notice a dead primary. Its readers go there only if the primary itself says that it serves without it. */
+function isLeftOut({ state, observations }: PoolerView, { id }: Member): boolean {
+  const primary = state.reign === null ? undefined : observations.get(state.reign.primaryId)?.status.postgres;
+  return (
+    primary?.kind === "primary" && primary.standbys.every(({ name }) => name !== standbyNameOf(state, id))
+  );
 }

@@ -1,4 +1,6 @@
 /** How a server that is stopped on purpose has the poolers leave it first. */
+
+import type { MemberId } from "../../base/ids.ts";
 import type { Change } from "../../cluster/command.ts";
 import type { PooledTransaction } from "../../cluster/pooler/pooler.ts";
 import { poolerOf } from "../../cluster/pooler/pooler-spec.ts";
@@ -64,4 +66,15 @@ export function giveUpStop(state: ClusterState, stopId: string, holdUps: readonl
   return restart == null
     ? null
     : { kind: "finish-operation", operationId: restart.operationId, status: "failed", message: why };
+}
+
+/** A line for the log of the operation that stops this member's server. Null: there is none. */
+export function noteOfStop(state: ClusterState, selfId: MemberId, message: string): Change | null {
+  const id = state.switchover?.operationId ?? state.restart?.operationId;
+  const running = state.operations.filter(({ status }) => status === "running");
+  const operation =
+    running.find((each) => each.id === id) ??
+    running.find(({ kind, memberId }) => kind === "stop" && memberId === selfId);
+  if (operation === undefined) return null;
+  return { kind: "progress-operation", operationId: operation.id, phase: operation.phase, message };
 }

@@ -7,7 +7,7 @@ import type { PoolerHost } from "../../cluster/pooler/pooler.ts";
 import { DEFAULT_POOLER } from "../../cluster/pooler/pooler-spec.ts";
 import { findPgBouncer } from "../../postgres/pooler/pgbouncer.ts";
 import { INI_FILE } from "../../postgres/pooler/render-pooler.ts";
-import { readNote } from "../../supervisor/pooler/pooler-files.ts";
+import { PoolerFiles } from "../../supervisor/pooler/pooler-files.ts";
 import { findPooler } from "../../supervisor/pooler/pooler-process.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
 import type { PostgresConfig } from "../config/config.ts";
@@ -26,9 +26,9 @@ export async function examinePooler(
   { dataDir, user }: PostgresConfig,
   path: string,
 ): Promise<readonly HostFinding[]> {
-  const directory = statePaths(dataDir).poolerDirectory;
-  const running = findPooler(directory);
-  const isOwnPort = running !== null && readNote(directory)?.port === host.listen.port;
+  const files = new PoolerFiles(statePaths(dataDir));
+  const running = findPooler(files.directory);
+  const isOwnPort = running !== null && files.start?.listen.port === host.listen.port;
   return [
     await examineProgram(host, user, path),
     examinePort(host, isOwnPort),

@@ -1,6 +1,6 @@
 /** `guacamole pooler stop`: ends this host's PgBouncer, which outlives the member and the supervisor. */
 import { err, ok, type Result } from "../../base/result.ts";
-import { removeFiles } from "../../supervisor/pooler/pooler-files.ts";
+import { PoolerFiles } from "../../supervisor/pooler/pooler-files.ts";
 import { findPooler, PoolerProcess } from "../../supervisor/pooler/pooler-process.ts";
 import { connectSupervisor } from "../../supervisor/socket/client.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
@@ -36,6 +36,6 @@ export async function endPooler({ postgres, supervisorSocket: socketPath }: Memb
   await left.stop();
   const still = findPooler(directory);
   if (still !== null) return err(`PgBouncer still runs, as process ${still.pid}: end it, and try again`);
-  await removeFiles(directory);
+  await new PoolerFiles(statePaths(postgres.dataDir)).remove();
   return ok({ wasRunning });
 }

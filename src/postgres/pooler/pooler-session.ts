@@ -21,21 +21,30 @@ interface Awaited extends PromiseWithResolvers<readonly Row[]> {
 
 const PROTOCOL = 3 << 16;
 
-/** It connects at the first query, and again after each that has failed. */
+/** It connects at the first query, and again after an error. */
 export class PoolerSession {
   readonly #place: SessionPlace;
   readonly #clock: Clock;
+  readonly #onLost: () => void;
   #connection: Promise<Connection> | null = null;
 
-  constructor(place: SessionPlace, clock: Clock) {
+  /** @param onLost PgBouncer has closed the connection. */
+  constructor(place: SessionPlace, clock: Clock, onLost: () => void = ignore) {
+    this.#onLost = onLost;
     this.#place = place;
     this.#clock = clock;
   }
 
   /** NULL reads as the empty text. @throws {Error} with PgBouncer's or PostgreSQL's message. */
   async query(sql: string, deadlineMs: number): Promise<readonly Row[]> {
-    this.#connection ??= Connection.open(this.#place);
-    const connection = this.#connection;
+    const connection: Promise<Connection> =
+      this.#connection ??
+      Connection.open(this.#place, () => {
+        if (this.#connection !== connection) return;
+        this.#connection = null;
+        this.#onLost();
+      });
+    this.#connection = connection;
     try {
       const answer = connection.then((open) => open.query(sql));
       return await within(answer, deadlineMs, { clock: this.#clock, what: "PgBouncer" });
@@ -59,9 +68,12 @@ class Connection {
   #login: Promise<unknown> = Promise.resolve();
   #whyClosed: string | null = null;
 
-  static async open({ socketPath, user, database }: SessionPlace): Promise<Connection> {
+  static async open({ socketPath, user, database }: SessionPlace, onClose: () => void): Promise<Connection> {
     const connection = new Connection();
-    const close = () => connection.#close("PgBouncer has closed the connection");
+    const close = () => {
+      connection.#close("PgBouncer has closed the connection");
+      onClose();
+    };
     connection.#socket = await Bun.connect({
       unix: socketPath,
       socket: { data: (_socket, chunk) => connection.#read(chunk), close, error: close },

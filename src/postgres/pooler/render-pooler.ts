@@ -12,10 +12,11 @@ import { authQuery } from "./login-function.ts";
 import { renderPoolerHba } from "./render-pooler-hba.ts";
 
 export const INI_FILE = "pgbouncer.ini";
-/** Under these names the pooler's own role reaches the two servers. `mark` leads nowhere. */
+/** Under these names the pooler's own role reaches the two servers, and keeps a session on the primary. `mark` leads nowhere. */
 export const OWN_NAMES = {
   primary: "guacamole_primary",
   standby: "guacamole_standby",
+  watch: "guacamole_watch",
   mark: "guacamole_mark",
 } as const;
 /** Clients get in under none of these. */
@@ -114,6 +115,7 @@ function databaseLines({ primary, standby }: PoolerSettings, databases: readonly
   const reading = { auth_dbname: OWN_NAMES.standby, connect_query: "SET default_transaction_read_only = on" };
   return [
     `${OWN_NAMES.primary} = ${target(primary, own)}`,
+    `${OWN_NAMES.watch} = ${target(primary, { ...own, pool_mode: "session" })}`,
     `${OWN_NAMES.standby} = ${target(standby, own)}`,
     ...[...readNames(databases)].map(
       ([name, dbname]) =>
@@ -147,8 +149,8 @@ function settingsOf({ host, spec }: PoolerSettings) {
     unix_socket_mode: "0700",
     pool_mode: spec.mode,
     default_pool_size: spec.poolSize,
-    // The supervisor has two sessions, which a full pooler must not keep out for long.
-    max_client_conn: spec.maxClients + 2,
+    // The supervisor has three sessions.
+    max_client_conn: spec.maxClients + 3,
     max_prepared_statements: 200,
     // After a failed login a pool refuses queries until another has worked. This has it try without a client's query, and soon.
     min_pool_size: 1,

@@ -2,9 +2,11 @@
 import type { Clock } from "../../base/clock.ts";
 import type { PoolerPause } from "../../cluster/pooler/pooler.ts";
 import { childOf, killGroup, type StartedProcess } from "../../postgres/own-processes.ts";
+import { isSameProcess } from "../process/process-table.ts";
 
 const REMEMBERED_MAX = 16;
 
+const OWN_MS = 1_000;
 const BEAT_MS = 1_000;
 
 /**
@@ -20,6 +22,8 @@ export class PauseClock {
   /** By id, oldest first. */
   readonly #ends = new Map<string, number>();
   #asked: PoolerPause | null = null;
+  /** The supervisor has paused by itself, and the member has not heard of a reason yet. */
+  #isOwn = false;
   #guard: { readonly shell: StartedProcess | null; readonly timer: Timer } | null = null;
 
   constructor(clock: Clock) {
@@ -33,7 +37,7 @@ export class PauseClock {
 
   /** One is still asked for, but its time is over. */
   get isExpired(): boolean {
-    return this.#asked !== null && this.remainingMs === 0;
+    return this.#asked !== null && !this.#isOwn && this.remainingMs === 0;
   }
 
   get remainingMs(): number {
@@ -42,11 +46,23 @@ export class PauseClock {
   }
 
   ask(pause: PoolerPause | null): void {
+    if (pause === null && this.#isOwn && this.wanted !== null) return;
+    this.#isOwn = false;
     this.#asked = pause;
     if (pause === null || this.#ends.has(pause.id)) return;
     this.#ends.set(pause.id, this.#clock.nowMs() + pause.ms);
     const [oldest] = this.#ends.keys();
     if (this.#ends.size > REMEMBERED_MAX && oldest !== undefined) this.#ends.delete(oldest);
+  }
+
+  /** A short pause, until the member has had the time to ask for one. */
+  askOwn(): void {
+    this.ask({ id: `own ${this.#clock.nowMs()}`, ms: OWN_MS });
+    this.#isOwn = true;
+  }
+
+  endOwn(): void {
+    if (this.#isOwn) this.expire();
   }
 
   /** The present pause is over before its time. */
@@ -56,6 +72,8 @@ export class PauseClock {
 
   /** Before a pause: a shell ends it unless this process says again and again that it is still wanted. */
   guard({ pid, startTicks }: StartedProcess): void {
+    if (this.#guard?.shell != null && isSameProcess(this.#guard.shell.pid, this.#guard.shell.startTicks))
+      return;
     this.dismiss();
     const shell = Bun.spawn(["/bin/sh", "-c", DEAD_MAN, "guacamole-pause", `${pid}`, `${startTicks}`], {
       stdio: ["pipe", "ignore", "ignore"],
@@ -69,6 +87,11 @@ export class PauseClock {
       if (this.wanted !== null) Promise.try(() => shell.stdin.write(".")).catch(() => clearInterval(timer));
     }, BEAT_MS);
     this.#guard = { shell: childOf(shell.pid), timer };
+  }
+
+  /** PgBouncer may be paused. */
+  get isGuarded(): boolean {
+    return this.#guard !== null;
   }
 
   /** After it. */

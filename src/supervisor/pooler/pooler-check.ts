@@ -67,6 +67,8 @@ export class PoolerCheck {
       return rows.map((row) => row["datname"] ?? "");
     } catch (error) {
       const why = `a query through it fails: ${messageOf(error)}`;
+      // It is busy, not broken, and a load balancer must not end all those clients.
+      if (why.includes("max_client_conn")) return null;
       if (round === this.#round) this.#failure = { why, sinceMs: this.#failure?.sinceMs ?? beganAtMs };
       return null;
     } finally {

@@ -13,9 +13,10 @@ const LOGINS_MS_MAX = 1_000;
 const POLL_MS = 2;
 
 /** A server connection that a client has. */
-export interface Link extends PooledTransaction {
+export interface Link {
+  readonly role: string;
   readonly clientId: string;
-  readonly server: string;
+  readonly transaction: PooledTransaction;
 }
 
 export class PoolerConsole {
@@ -93,13 +94,9 @@ export class PoolerConsole {
       const { id = "", addr = "", application_name: application = "" } = clients.get(row["link"]) ?? {};
       const { user: role = "", database = "", remote_pid: pid } = row;
       return {
-        pid: Number(pid),
         role,
-        database,
-        client: addr,
-        application,
         clientId: id,
-        server: serverOf(row),
+        transaction: { pid: Number(pid), role, database, client: addr, application },
       };
     });
   }

@@ -2,46 +2,79 @@
 import { constants } from "node:fs";
 import { mkdir, open, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
+import { isSameJson } from "../../base/json-hash.ts";
+import type { PoolerHost, PoolerSettings } from "../../cluster/pooler/pooler.ts";
+import { type PoolerPlaces, renderPooler } from "../../postgres/pooler/render-pooler.ts";
 import { readJson } from "../json-file.ts";
-import { object, texts, whole } from "../socket/fields.ts";
 
 const NOTE_FILE = "note.json";
 
-/** For the next supervisor: what the running PgBouncer was started with, and the databases. A name that it loses has its clients cut off. */
-export interface PoolerNote {
-  readonly start: readonly string[];
-  readonly port: number;
+/** A reload changes none of this. */
+export type Start = Pick<PoolerHost, "program" | "listen">;
+
+/** For the next supervisor. */
+interface Note {
+  readonly start: Start | null;
   readonly databases: readonly string[];
 }
 
-/** Null: there is none, or a crash of the host has damaged it. */
-export function readNote(directory: string): PoolerNote | null {
-  const kept = readJson(join(directory, NOTE_FILE));
-  if (!kept.ok || kept.value === null) return null;
-  return object({ start: texts, port: whole, databases: names })(kept.value, NOTE_FILE);
-}
+export class PoolerFiles {
+  readonly directory: string;
+  readonly #places: PoolerPlaces;
+  #note: Note;
+  #written: { readonly settings: PoolerSettings; readonly note: Note; readonly mark: string } | null = null;
 
-/** A database's name may have a line break. */
-function names(value: unknown): readonly string[] {
-  return Array.isArray(value) ? value.map(String) : [];
-}
+  constructor(places: PoolerPlaces) {
+    this.#places = places;
+    this.directory = places.poolerDirectory;
+    const kept = readJson(join(this.directory, NOTE_FILE));
+    // Only this class writes it. A damaged one costs a restart of PgBouncer.
+    this.#note = (kept.ok ? (kept.value as Note | null) : null) ?? { start: null, databases: [] };
+  }
 
-/**
- * In place, so that a full disk does not keep the pooler from following a failover. PgBouncer reads them only when it is told to.
- */
-export async function writeFiles(
-  directory: string,
-  files: ReadonlyMap<string, string>,
-  note: PoolerNote,
-): Promise<void> {
-  await mkdir(directory, { recursive: true, mode: 0o700 });
-  await Promise.all([...files].map(([name, text]) => overwrite(join(directory, name), text)));
-  await overwrite(join(directory, NOTE_FILE), JSON.stringify(note));
-}
+  /** What PgBouncer was last started with. Null: that is not known. */
+  get start(): Start | null {
+    return this.#note.start;
+  }
 
-/** With the keys in it. */
-export function removeFiles(directory: string): Promise<void> {
-  return rm(directory, { recursive: true, force: true });
+  /** The primary's, as last seen. They outlast a supervisor, because PgBouncer cuts off the clients of a name that it loses. */
+  get databases(): readonly string[] {
+    return this.#note.databases;
+  }
+
+  /** @param databases null: they are not known now. @returns whether they are others. */
+  noteDatabases(databases: readonly string[] | null): boolean {
+    if (databases === null || isSameJson(databases, this.#note.databases)) return false;
+    this.#note = { ...this.#note, databases };
+    return true;
+  }
+
+  /** The next `write` looks at every file. */
+  noteStart(start: Start): void {
+    this.#note = { ...this.#note, start };
+  }
+
+  /**
+   * In place, so that a full disk does not keep the pooler from following a failover.
+   *
+   * @returns their mark.
+   */
+  async write(settings: PoolerSettings): Promise<string> {
+    const note = this.#note;
+    if (this.#written?.settings === settings && this.#written.note === note) return this.#written.mark;
+    const { files, mark } = renderPooler(settings, note.databases, this.#places);
+    await mkdir(this.directory, { recursive: true, mode: 0o700 });
+    const all = [...files, [NOTE_FILE, JSON.stringify(note)] as const];
+    await Promise.all(all.map(([name, text]) => overwrite(join(this.directory, name), text)));
+    this.#written = { settings, note, mark };
+    return mark;
+  }
+
+  /** With the keys in it. */
+  remove(): Promise<void> {
+    this.#note = { start: null, databases: [] };
+    return rm(this.directory, { recursive: true, force: true });
+  }
 }
 
 async function overwrite(path: string, text: string): Promise<void> {

@@ -71,10 +71,6 @@ export class PoolerProcess {
     }
   }
 
-  signal(signal: NodeJS.Signals): void {
-    if (this.#running !== null) signalProcess(this.#running, signal);
-  }
-
   /** Its clients' connections end with it. */
   async stop(): Promise<void> {
     const running = this.#running;

@@ -1,8 +1,7 @@
 /** A cluster with a real PgBouncer on each host. */
-import { readdirSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
 import type { LocalCluster, LocalMember, MemberHost } from "../../../src/demo/local-cluster.ts";
-import { type ClusterLife, makeCluster, newestPostgres, stateDirectoryOf } from "../cluster-life.ts";
+import { type ClusterLife, makeCluster, newestPostgres } from "../cluster-life.ts";
 import { nextPort } from "../ports-in-turn.ts";
 import { bareEnvironment, type Run } from "../tested-binary.ts";
 import { pgBouncerProgram } from "./pgbouncer.ts";
@@ -64,19 +63,4 @@ export async function bringUpPooled(life: ClusterLife, name = "pooled"): Promise
   await life.sql(primary, `CREATE ROLE ${APP.user} LOGIN PASSWORD '${APP.password}'`);
   await life.sql(primary, `CREATE DATABASE ${APP.database} OWNER ${APP.user}`);
   await untilPooled(life);
-}
-
-/** Null: none runs. */
-export function poolerPid(member: LocalMember): number | null {
-  const directory = join(stateDirectoryOf(member), "pooler");
-  const isThere = (pid: string): boolean => {
-    try {
-      return /^\d+$/.test(pid) && readlinkSync(`/proc/${pid}/cwd`) === directory;
-    } catch {
-      // It has ended meanwhile.
-      return false;
-    }
-  };
-  const pid = readdirSync("/proc").find(isThere);
-  return pid === undefined ? null : Number(pid);
 }

@@ -178,7 +178,10 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     ...["lost-cluster", "clone-fallbacks", "clone-from-backup", "lost-archive"],
     ...["lost-wal", "lost-wal-pgbackrest", "clone-hangs"],
   ),
-  pooler: lives("planned-changes", "logins", "pooled-tls", "random-rules"),
+  pooler: lives(
+    ...["planned-changes", "pauses", "logins", "pooled-tls", "pooled-failovers", "pooler-process"],
+    "random-rules",
+  ),
   replication: [
     [
       {

@@ -232,7 +232,11 @@ test.each([
     hooks: null,
     reports: () => [],
   });
-  const options = { config: { dataDir: root, notify: null }, clock, log } as unknown as MemberProcessOptions;
+  const options = {
+    config: { dataDir: root, notify: null, pooler: null },
+    clock,
+    log,
+  } as unknown as MemberProcessOptions;
   const loops = [
     ...declareLoops(options, {
       ...common,

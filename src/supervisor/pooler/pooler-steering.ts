@@ -1,0 +1,255 @@
+/** Steers one process of PgBouncer. Each step compares PgBouncer's own word with the member's wishes. */
+import type { Clock } from "../../base/clock.ts";
+import type { Log } from "../../base/log.ts";
+import {
+  LEAVE_MS_MIN,
+  type Pool,
+  type PooledTransaction,
+  type PoolerSettings,
+} from "../../cluster/pooler/pooler.ts";
+import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
+import { type StartedProcess, signalProcess } from "../../postgres/own-processes.ts";
+import { OWN_NAMES, readNames } from "../../postgres/pooler/render-pooler.ts";
+import type { Question } from "../socket/questions.ts";
+import { CrashWatch } from "./crash-watch.ts";
+import type { PauseClock } from "./pause-clock.ts";
+import { PoolerCheck } from "./pooler-check.ts";
+import { leadsTo, PoolerConsole } from "./pooler-console.ts";
+import type { PoolerFiles } from "./pooler-files.ts";
+
+export interface SteeringOptions {
+  readonly process: StartedProcess;
+  readonly port: number;
+  readonly logFile: string;
+  /** Null: the member has not spoken to this supervisor yet. */
+  readonly settings: () => PoolerSettings | null;
+  readonly pause: PauseClock;
+  readonly files: PoolerFiles;
+  readonly counts: { pauses: number; expiredPauses: number };
+  readonly onPrimaryLost: () => void;
+  /** Another step is due. */
+  readonly wake: () => void;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+const POLL_MS = 3;
+const CONFIRM_MS = 2_000;
+/** A PgBouncer that has not answered so often in a row is replaced. They are counted, since this process may be the one that stood still. */
+const UNANSWERED_MAX = 4;
+/** Connections that hang on the old primary keep their pool from refusing queries, until it has one to the new primary. */
+const STRANDED_MS = 500;
+
+export class PoolerSteering {
+  readonly check: PoolerCheck;
+  /** Null: it has not answered yet. */
+  version: string | null = null;
+  /** PgBouncer has said so, and was not told to go on since. */
+  isPaused = false;
+  /** The settings that it has read. Null: not known yet. */
+  leads: PoolerSettings | null = null;
+  pools: readonly Pool[] = [];
+  /** When clients that still hang on a former primary are cut off. Null: there are none. */
+  strandedAtMs: number | null = null;
+  readonly #options: SteeringOptions;
+  readonly #console: PoolerConsole;
+  readonly #watch: CrashWatch;
+  #unanswered = 0;
+  /** Of the files that it has read. */
+  #mark: string | undefined;
+  /** A `SET` may have changed it since. */
+  #isReloadOwed = true;
+  #isClosed = false;
+
+  constructor(options: SteeringOptions) {
+    const { process, port, clock } = options;
+    // Short, whatever the directory is called, and it leads to no other process.
+    const socketPath = `/proc/${process.pid}/cwd/.s.PGSQL.${port}`;
+    this.#options = options;
+    this.#console = new PoolerConsole(socketPath, clock);
+    this.#watch = new CrashWatch(socketPath, clock, options.onPrimaryLost);
+    this.check = new PoolerCheck(socketPath, clock);
+  }
+
+  /** It pauses before it is led elsewhere, and is led elsewhere before it goes on. @throws {Error} that says what has not worked. */
+  async step(): Promise<void> {
+    const { pause, files, wake } = this.#options;
+    try {
+      await this.#look();
+      const [settings, wanted] = [this.#options.settings(), pause.wanted];
+      if (wanted !== null && !this.isPaused) await this.#hold(wanted.isPlanned === true);
+      if (settings !== null) await this.#lead(settings);
+      // Newer settings come first.
+      if (pause.wanted === null && this.isPaused && settings === this.#options.settings())
+        await this.#resume();
+      if (pause.wanted === null && !this.isPaused) {
+        pause.dismiss();
+        this.#watch.open();
+        void this.check.run().then((databases) => files.noteDatabases(databases) && wake());
+        await this.#endStranded();
+      }
+      this.pools = await this.#console.pools();
+    } catch (error) {
+      if (this.#isClosed) return;
+      if (pause.wanted === null) this.#resumeBlindly();
+      throw error;
+    }
+  }
+
+  /** In a failover each millisecond before the pause costs queries. The next step does the rest. */
+  pauseAtOnce(): void {
+    this.#signal("SIGUSR1");
+    this.#options.pause.guard(this.#options.process);
+  }
+
+  /**
+   * Waits until nothing runs on the server, and nothing new can begin there.
+   *
+   * @returns what still runs after the time.
+   * @throws {Error} if the pooler has not paused, or still leads there.
+   */
+  async drain({
+    server,
+    pauseId,
+    withinMs,
+  }: Question<"drain-pooler">): Promise<readonly PooledTransaction[]> {
+    const { clock, pause } = this.#options;
+    const beganAtMs = clock.nowMs();
+    const isAt = await leadsTo(server);
+    const isThere = (address: string, name: string) => name !== OWN_NAMES.watch && isAt(address);
+    while (!this.#isClosed) {
+      const hasLeft =
+        pauseId === undefined
+          ? this.leads !== null && this.leads.standby.member !== server.member
+          : this.isPaused && pause.wanted?.id === pauseId;
+      // A session has its server until it ends.
+      const links = hasLeft && this.leads?.spec.mode !== "session" ? await this.#console.links(isThere) : [];
+      const waitedMs = clock.nowMs() - beganAtMs;
+      if (hasLeft && (links.length === 0 || waitedMs >= withinMs))
+        return links.filter(({ role }) => role !== POOLER_ROLE).map(({ transaction }) => transaction);
+      if (waitedMs >= Math.max(withinMs, LEAVE_MS_MIN)) throw new Error("PgBouncer still leads there");
+      await clock.sleep(Math.max(POLL_MS, waitedMs / 50));
+    }
+    return [];
+  }
+
+  /** PgBouncer may go on, and is not left paused. */
+  close(): void {
+    this.#isClosed = true;
+    this.#options.pause.endOwn();
+    this.#resumeBlindly();
+    for (const session of [this.#console, this.check, this.#watch]) session.close();
+  }
+
+  async #look(): Promise<void> {
+    try {
+      this.version ??= await this.#awaitConsole();
+      const isPaused = await this.#console.isPaused();
+      // After `pauseAtOnce` the rest of a pause is still to be done.
+      this.isPaused = isPaused && (this.isPaused || this.#options.pause.wanted === null);
+      this.#unanswered = 0;
+    } catch (error) {
+      this.#unanswered += 1;
+      if (this.#unanswered >= UNANSWERED_MAX) this.#signal("SIGKILL");
+      throw error;
+    }
+  }
+
+  /** Its socket appears some milliseconds after its start. */
+  async #awaitConsole(): Promise<string> {
+    const { clock } = this.#options;
+    for (const untilMs = clock.nowMs() + CONFIRM_MS; ; await clock.sleep(10 * POLL_MS)) {
+      try {
+        return await this.#console.version();
+      } catch (error) {
+        if (clock.nowMs() >= untilMs || this.#isClosed) throw error;
+      }
+    }
+  }
+
+  async #hold(isPlanned: boolean): Promise<void> {
+    const { pause, process, counts } = this.#options;
+    pause.guard(process);
+    if (isPlanned) await this.#finishLogins();
+    this.check.beginAnew();
+    await this.#setPaused(true);
+    this.#watch.close();
+    counts.pauses += 1;
+  }
+
+  async #resume(): Promise<void> {
+    const { pause, counts, clock, log } = this.#options;
+    if (pause.isExpired) {
+      counts.expiredPauses += 1;
+      log.warn("supervisor.pooler.pause-expired", {});
+    }
+    await this.#setPaused(false);
+    this.check.beginAnew();
+    if (this.strandedAtMs !== null) this.strandedAtMs = clock.nowMs() + STRANDED_MS;
+  }
+
+  /** By signals, because the command `PAUSE` answers only when all transactions have ended, and never after a `RESUME`. */
+  async #setPaused(isPaused: boolean): Promise<void> {
+    const { clock, log, pause } = this.#options;
+    const untilMs = clock.nowMs() + CONFIRM_MS;
+    this.isPaused = false;
+    this.#signal(isPaused ? "SIGUSR1" : "SIGUSR2");
+    while ((await this.#console.isPaused()) !== isPaused) {
+      // `pauseAtOnce` has come in between.
+      if (!isPaused && pause.wanted !== null) return;
+      if (clock.nowMs() >= untilMs) throw new Error(`PgBouncer does not ${isPaused ? "pause" : "go on"}`);
+    }
+    this.isPaused = isPaused;
+    log.info(isPaused ? "supervisor.pooler.paused" : "supervisor.pooler.resumed", {});
+  }
+
+  /** Where its console does not answer, or its files cannot be written. The reload undoes a `SET`. */
+  #resumeBlindly(): void {
+    if (!this.#options.pause.isGuarded) return;
+    this.#signal("SIGHUP");
+    this.#signal("SIGUSR2");
+    this.#options.pause.dismiss();
+  }
+
+  #finishLogins(): Promise<void> {
+    this.#isReloadOwed = true;
+    return this.#console.finishLogins();
+  }
+
+  async #lead(settings: PoolerSettings): Promise<void> {
+    const { files, pause, clock, logFile } = this.#options;
+    const mark = await files.write(settings);
+    this.#mark ??= await this.#console.mark();
+    if (this.#mark !== mark && !this.isPaused) await this.#finishLogins();
+    if (this.#mark !== mark || this.#isReloadOwed) {
+      await this.#console.reload();
+      this.#isReloadOwed = false;
+      // Before 1.25 a reload that has failed is answered like any other.
+      this.#mark = await this.#console.mark();
+    }
+    if (this.#mark !== mark) throw new Error(`PgBouncer has not taken its new settings: see ${logFile}`);
+    if (this.leads?.primary.member !== settings.primary.member) {
+      pause.endOwn();
+      this.#watch.close();
+      this.check.beginAnew();
+      this.strandedAtMs = clock.nowMs() + STRANDED_MS;
+    }
+    this.leads = settings;
+  }
+
+  /** A former primary that is dead, or cut off, answers nothing, and its connections would fill the pools for minutes. */
+  async #endStranded(): Promise<void> {
+    const { clock, log, files } = this.#options;
+    if (this.leads === null || this.strandedAtMs === null || clock.nowMs() < this.strandedAtMs) return;
+    const [isPrimary, readers] = [await leadsTo(this.leads.primary), readNames(files.databases)];
+    const links = await this.#console.links((server, name) => !isPrimary(server) && !readers.has(name));
+    const stranded = links.filter(({ role }) => role !== POOLER_ROLE);
+    for (const link of stranded) await this.#console.endClient(link);
+    if (stranded.length > 0) log.warn("supervisor.pooler.clients-ended", { count: stranded.length });
+    this.strandedAtMs = null;
+  }
+
+  #signal(signal: NodeJS.Signals): void {
+    signalProcess(this.#options.process, signal);
+  }
+}
