@@ -1,6 +1,7 @@
 /** Lives with what the first release does not know (`first-release/lives.ts`), and any life at another feature level. */
 import type { ClusterId, LogIndex } from "../../../src/base/ids.ts";
 import type { Change } from "../../../src/cluster/command.ts";
+import { DEFAULT_POOLER } from "../../../src/cluster/pooler/pooler-spec.ts";
 import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import {
   appointed,
@@ -95,6 +96,7 @@ function restoreLife(): Life {
     .ann({ kind: "reinitialize-member", memberId: id(3), operationId: "op-reinit-2", from: "primary" })
     .ann({ kind: "note-request" })
     .leader({ kind: "ask-password", memberId: id(3), isAsked: true })
+    .leader({ kind: "note-pooler", memberId: id(3), hasPooler: true })
     .leader({
       kind: "note-warnings",
       begun: [{ ...LOW_DISK, text: "low", hint: "Free space.", reporters: ["m3"] }],
@@ -112,7 +114,11 @@ function windowLife(): Life {
   const plan = { operationId: "op-window", strategy: "auto", timeoutMs: 120_000, targets } as const;
   return threeMembers()
     .leader(promoted(1), { kind: "raise-feature-level", level: 6 })
-    .ann({ kind: "change-spec", generation: generation(1), spec: { ...DEFAULT_SPEC, maintenance } })
+    .ann({
+      kind: "change-spec",
+      generation: generation(1),
+      spec: { ...DEFAULT_SPEC, maintenance, pooler: DEFAULT_POOLER },
+    })
     .leader(
       { kind: "note-window", generation: generation(2), pending: { sinceMs: 1 } },
       { kind: "begin-window-restart", startMs: FOR_EVER_MS, ...plan },

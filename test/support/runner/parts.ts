@@ -111,6 +111,7 @@ export const TEST: Lanes = [
     { path: "test/postgres", environment: { ...NEWEST, MANY_ROLES: "200" } },
     { path: UPGRADE, only: allBut(LATER_LEASES), environment: NEWEST },
     ...TELLING_LIVES.map((run) => ({ ...run, environment: NEWEST })),
+    ...e2e("planned-changes").map((run) => ({ ...run, environment: { SWITCHOVERS: "3" } })),
   ],
   [
     ...paths("test/tidy", "test/transcripts", "test/scenarios"),
