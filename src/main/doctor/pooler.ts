@@ -32,7 +32,7 @@ export async function examinePooler(
   return [
     await examineProgram(host, user, path),
     examinePort(host, isOwnPort),
-    examineOpenFiles(directory, running?.pid ?? null),
+    examineOpenFiles(files.directory, running?.pid ?? null),
   ];
 }
 

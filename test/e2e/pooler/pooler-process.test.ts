@@ -79,7 +79,7 @@ describeLife(
       await life.until("the pooler has noticed", async () => {
         await life.sql(
           m1,
-          `SELECT pg_terminate_backend(pid) ${watching} AND state_change < now() - '1.5s'::interval`,
+          `SELECT pg_terminate_backend(pid) ${watching} AND backend_start < now() - '2s'::interval`,
         );
         return pauses() > before;
       });
