@@ -61,6 +61,9 @@ export class PoolerRole {
   /** Rejects if it cannot be done. */
   async drop(): Promise<void> {
     await this.close();
+    await this.#in(POOLER_DATABASE, requireNoData).catch((error: unknown) => {
+      if (!(error instanceof postgres.PostgresError && error.code === "3D000")) throw error;
+    });
     await this.#atHome(async (sql) => {
       await sql.unsafe(`DROP DATABASE IF EXISTS ${POOLER_DATABASE} WITH (FORCE)`);
       await sql.unsafe(`DROP ROLE IF EXISTS ${POOLER_ROLE}`);
@@ -89,6 +92,7 @@ export class PoolerRole {
           : `ALTER DATABASE ${POOLER_DATABASE} ALLOW_CONNECTIONS true`;
       await this.#atHome((home) => home.unsafe(remedy));
     }
+    await requireNoData(sql);
     await sql.begin(async (transaction) => {
       for (const statement of statements) await transaction.unsafe(statement);
       await transaction.unsafe(`DO $$ BEGIN
@@ -98,8 +102,12 @@ export class PoolerRole {
     return true;
   }
 
-  async #atHome(work: (sql: postgres.Sql) => Promise<unknown>): Promise<void> {
-    const sql = this.#open(this.#options.home().database);
+  #atHome(work: (sql: postgres.Sql) => Promise<unknown>): Promise<void> {
+    return this.#in(this.#options.home().database, work);
+  }
+
+  async #in(database: string, work: (sql: postgres.Sql) => Promise<unknown>): Promise<void> {
+    const sql = this.#open(database);
     try {
       await this.#inTime(work(sql));
     } finally {
@@ -116,6 +124,14 @@ export class PoolerRole {
     const settings = { ...superuserSession(home().major), ...SESSION };
     return openSession({ socketDirectory, port, user: SUPERUSER, database }, { idleTimeout: 0, settings });
   }
+}
+
+/** Somebody may have had a database of that name before there were poolers. It is neither taken nor dropped. */
+async function requireNoData(sql: postgres.Sql): Promise<void> {
+  const found = await sql.unsafe(`SELECT FROM pg_class WHERE oid >= 16384 AND relpersistence <> 't'
+    UNION ALL SELECT FROM pg_largeobject_metadata LIMIT 1`);
+  if (found.length > 0)
+    throw new Error(`the database ${POOLER_DATABASE} has data that is not guacamole's: give it another name`);
 }
 
 /** The role's settings keep a check each second out of the logs, and people's timeouts away from the pooler's sessions. */

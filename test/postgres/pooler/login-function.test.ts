@@ -167,5 +167,15 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       const left = `SELECT to_regrole('${POOLER_ROLE}'), count(*) FROM pg_database WHERE datname = '${POOLER_DATABASE}'`;
       expect(server.sql(left)).toBe("|0");
     });
+
+    test("somebody's own database of that name is neither taken nor dropped", async () => {
+      server.sql(`CREATE DATABASE ${POOLER_DATABASE} OWNER app`);
+      await inItsDatabase("CREATE TABLE theirs (id int)");
+      await expect(role.keep(VERIFIER)).rejects.toThrow("give it another name");
+      await expect(role.drop()).rejects.toThrow("give it another name");
+      expect(server.sql(`SELECT datdba::regrole FROM pg_database WHERE datname = '${POOLER_DATABASE}'`)).toBe(
+        "app",
+      );
+    });
   },
 );
