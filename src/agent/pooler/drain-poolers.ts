@@ -64,24 +64,23 @@ export async function drainPoolers(parts: DrainParts, { stopId, withinMs, mayGiv
   }
 }
 
-function poolersOf({ selfId, consensus }: DrainParts): readonly MemberId[] {
+function poolersOf({ consensus }: DrainParts): readonly MemberId[] {
   return [...consensus.observations]
-    .filter(([id, { status, isConnected }]) => {
-      const runs = status.pooler !== undefined && status.pooler.state !== "down";
-      return runs && (isConnected || id === selfId);
-    })
+    .filter(([, { status }]) => status.pooler !== undefined && status.pooler.state !== "down")
     .map(([id]) => id);
 }
 
 /** A pooler that does not answer holds nothing up: its host may be gone. */
 async function drainOne(
-  { consensus, ask, clock }: DrainParts,
+  { selfId, consensus, ask, clock }: DrainParts,
   poolerId: MemberId,
   request: DrainRequest,
 ): Promise<Result<readonly HoldUp[], string>> {
   const pooler = memberName(consensus.state, poolerId);
   const deadlineMs = Math.max(request.withinMs, LEAVE_MS_MIN) + ANSWER_MS;
-  const answer = await within(ask(poolerId, DRAIN_POOLER, request), deadlineMs, {
+  const isReached = poolerId === selfId || consensus.observations.get(poolerId)?.isConnected === true;
+  const asked = isReached ? ask(poolerId, DRAIN_POOLER, request) : Promise.resolve(err("its member is away"));
+  const answer = await within(asked, deadlineMs, {
     clock,
     what: "its member",
   }).catch((error: unknown) => err(messageOf(error)));

@@ -6,7 +6,7 @@ import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { Result } from "../../base/result.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
-import { accessInForce } from "../../cluster/hba/hba-own.ts";
+import { accessInForce, givenAccess } from "../../cluster/hba/hba-own.ts";
 import type { DrainRequest, PauseRequest } from "../../cluster/pooler/calls.ts";
 import {
   LEAVE_MS_MIN,
@@ -43,7 +43,7 @@ export type Route = Pick<PoolerDecision, "primaryId" | "standbyId">;
 /** The supervisor takes some of these without a word for the member's end. */
 const TELL_MS = 1_000;
 const DEADLINE_MS = 1_000;
-/** A load balancer waits for the end of a start. */
+/** A load balancer waits for the end of a start, and a command for its new settings. */
 const STARTING_MS = 100;
 /** A report counts for so long. A supervisor is replaced in less, and PgBouncer serves meanwhile. */
 const REPORT_MS_MAX = 5_000;
@@ -63,8 +63,10 @@ export class PoolerLoop {
   constructor(options: PoolerLoopOptions) {
     this.#options = options;
     this.#loop = new WakeableLoop(options.clock, async () => {
+      const told = this.#report?.settingsId;
       await this.#turn();
-      return this.#report?.state === "starting" && this.#problem === null ? STARTING_MS : TELL_MS;
+      const isChanging = this.#report?.state === "starting" || this.#report?.settingsId !== told;
+      return isChanging && this.#problem === null ? STARTING_MS : TELL_MS;
     });
   }
 
@@ -160,6 +162,7 @@ export class PoolerLoop {
       standby: this.#serverOf(standbyId),
       servers: isAlike ? dataMembers(state).map(({ id }) => this.#serverOf(id)) : [],
       access,
+      rulesRevision: givenAccess(state)?.revision ?? null,
     };
   }
 

@@ -75,7 +75,14 @@ function whereInForce(
   // The error belongs to earlier rules.
   if (askedRevision !== wanted) return { state: "pending", problem: null };
   if (problem !== null) return { state: "refused", problem };
-  return { state: revision === wanted ? "in-force" : "pending", problem: null };
+  if (revision !== wanted) return { state: "pending", problem: null };
+  // Its pooler admits clients by a copy of the rules. One that does not run admits nobody.
+  const { pooler } = status;
+  if (pooler?.state === "unknown") return { state: "unknown", problem: "its pooler's rules are not known" };
+  if (pooler?.version === undefined || pooler.rulesRevision === wanted)
+    return { state: "in-force", problem: null };
+  const why = pooler.problem === undefined ? null : `its pooler has the old rules: ${pooler.problem}`;
+  return { state: "pending", problem: why };
 }
 
 /** Of the members that report their version. Null: none does. */

@@ -23,6 +23,14 @@ export interface PooledServer extends Upstream {
   readonly member: string;
 }
 
+/** One of the primary's. */
+export interface PooledDatabase {
+  readonly name: string;
+  readonly oid: number;
+  /** It allows connections. A closed one keeps its name. */
+  readonly isOpen: boolean;
+}
+
 export interface PoolerSettings {
   readonly host: PoolerHost;
   readonly spec: PoolerSpec;
@@ -32,6 +40,8 @@ export interface PoolerSettings {
   /** Where a supervisor without its member looks for the primary. */
   readonly servers: readonly PooledServer[];
   readonly access: PoolerAccess;
+  /** Of the rules that `access` follows. Null: the default ones. */
+  readonly rulesRevision: number | null;
 }
 
 /** New transactions wait. The supervisor ends it `ms` after it first heard of `id`, whatever it is told later. */
@@ -62,6 +72,8 @@ export interface PoolerStatus {
   readonly standby?: string;
   /** What it pools by, once PgBouncer has shown that it read the files. */
   readonly spec?: PoolerSpec;
+  /** The same for the rules. */
+  readonly rulesRevision?: number | null;
   /** Connected clients, and those of them that wait for a server connection. */
   readonly clients: number;
   readonly waiting: number;
@@ -88,6 +100,9 @@ export interface PoolerReport extends Omit<PoolerStatus, "address"> {
 }
 
 export const POOLS_MAX = 200;
+
+/** Without a primary for so long, clients are better served by errors, and readers by their standby. */
+export const PAUSE_MS_MAX = 30_000;
 
 /** How long a pooler may take to pause, or to send its readers elsewhere, however little time transactions get. */
 export const LEAVE_MS_MIN = 2_000;

@@ -4,7 +4,7 @@ import { hasPhase, recordOf } from "../../cluster/failover/failover-history.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
 import type { Observation } from "../../cluster/observation.ts";
 import type { PauseRequest } from "../../cluster/pooler/calls.ts";
-import type { PoolerPause } from "../../cluster/pooler/pooler.ts";
+import { PAUSE_MS_MAX, type PoolerPause } from "../../cluster/pooler/pooler.ts";
 import { poolerOf } from "../../cluster/pooler/pooler-spec.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
 import {
@@ -39,8 +39,6 @@ export interface PoolerDecision {
   readonly reason: "steady" | "primary-asks" | "primary-stopped" | "primary-changes";
 }
 
-/** Without a primary for so long, clients are better served by errors, and readers by their standby. */
-export const PAUSE_MS_MAX = 30_000;
 /** A follower hears of the others twice a second. */
 const SILENT_MS_MAX = 3_000;
 

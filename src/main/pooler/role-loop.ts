@@ -78,6 +78,8 @@ export class PoolerRoleLoop {
 
   async #turn(): Promise<Pause> {
     const { consensus, role, propose, log } = this.#options;
+    // Also before the note, which may be of the last pooler.
+    this.#mayExist ||= hasPoolers(consensus.state);
     if (this.#isNoteOwed) await propose(this.#change);
     this.#mayExist ||= hasPoolers(consensus.state);
     try {

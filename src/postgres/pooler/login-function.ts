@@ -13,6 +13,11 @@ const UNKNOWN_ROLE = "guacamole_unknown";
 /** No password leads to a key of zeros. */
 const NO_KEY = `${"A".repeat(43)}=`;
 
+/** Whether the function has given a hash that no password fits. */
+export function isRefusal(secret: string): boolean {
+  return secret.endsWith(`$${NO_KEY}:${NO_KEY}`);
+}
+
 /** Server connections of poolers, by the name in their certificate, that no transaction uses now. */
 const IDLE_POOLED = `pg_catalog.pg_stat_get_activity(NULL)
   WHERE state = 'idle' AND starts_with(ssl_client_dn, '/CN=${POOLER_ROLE}/')`;
@@ -43,7 +48,8 @@ export const CREATE_LOGIN_FUNCTION = `
     IF session_user <> '${POOLER_ROLE}' THEN
       RAISE insufficient_privilege USING MESSAGE = 'only ${POOLER_ROLE} may ask for a login';
     END IF;
-    SELECT oid, rolname, rolpassword, rolcanlogin, rolvaliduntil INTO asked FROM pg_catalog.pg_authid WHERE rolname = wanted;
+    SELECT oid, rolname, rolpassword, rolcanlogin AND rolconnlimit <> 0 AS rolcanlogin, rolvaliduntil
+      INTO asked FROM pg_catalog.pg_authid WHERE rolname = wanted;
     login := coalesce(asked.rolname, '${UNKNOWN_ROLE}');
     SELECT '${`SCRAM-SHA-256$${SCRAM_ITERATIONS}:`}'
         || encode(substr(sha256(textsend(rolpassword || wanted)), 1, 16), 'base64') || '$${NO_KEY}:${NO_KEY}'
@@ -64,10 +70,10 @@ export const CREATE_LOGIN_FUNCTION = `
     END IF;
     IF wanted_database IS NOT NULL THEN
       PERFORM FROM pg_catalog.pg_database
-      WHERE datname = wanted_database AND NOT (datallowconn AND has_database_privilege(asked.oid, oid, 'CONNECT'));
+      WHERE datname = wanted_database AND NOT (datallowconn AND datconnlimit <> 0 AND has_database_privilege(asked.oid, oid, 'CONNECT'));
     ELSE
       PERFORM FROM pg_catalog.pg_database AS d
-      WHERE datname !~ '${WRITABLE_NAME}' AND NOT (datallowconn AND has_database_privilege(asked.oid, d.oid, 'CONNECT'))
+      WHERE datname !~ '${WRITABLE_NAME}' AND NOT (datallowconn AND datconnlimit <> 0 AND has_database_privilege(asked.oid, d.oid, 'CONNECT'))
         AND EXISTS (SELECT FROM pg_catalog.pg_stat_activity WHERE datid = d.oid AND usesysid = asked.oid);
     END IF;
     IF FOUND THEN

@@ -2,6 +2,7 @@
 import { join } from "node:path";
 import { hashJson } from "../../base/json-hash.ts";
 import {
+  type PooledDatabase,
   type PooledServer,
   type PoolerSettings,
   READ_SUFFIX,
@@ -46,6 +47,28 @@ export function readNames(databases: readonly string[]): ReadonlyMap<string, str
   return new Map(names.filter(([name]) => !taken.has(name) && canBeNamed(name)));
 }
 
+/** A name that has a line, and its database. */
+export interface PooledName {
+  readonly name: string;
+  readonly database: PooledDatabase;
+}
+
+/** First those that lead to the primary, then those of readers. */
+export function pooledNames(databases: readonly PooledDatabase[]): readonly PooledName[] {
+  const open = new Map(databases.filter(({ isOpen }) => isOpen).map((each) => [each.name, each]));
+  const own = [...open.keys()].filter(canBeNamed).map((name) => [name, name] as const);
+  return [...own, ...readNames(databases.map(({ name }) => name))].flatMap(([name, target]) => {
+    const database = open.get(target);
+    return database === undefined ? [] : [{ name, database }];
+  });
+}
+
+/** The names that lead to the standby now, each with the name of its database. */
+export function readersOf(names: readonly PooledName[]): ReadonlyMap<string, string> {
+  const readers = names.filter(({ name, database }) => name !== database.name);
+  return new Map(readers.map(({ name, database }) => [name, database.name]));
+}
+
 /** PgBouncer's file has no way to write another name in 1.24. */
 function canBeNamed(name: string): boolean {
   return new RegExp(WRITABLE_NAME).test(name) && !RESERVED.includes(name);
@@ -61,7 +84,7 @@ export interface PoolerFiles {
 /** PgBouncer reads them at its start and at each reload. */
 export function renderPooler(
   settings: PoolerSettings,
-  databases: readonly string[],
+  names: readonly PooledName[],
   places: PoolerPlaces,
 ): PoolerFiles {
   const { access } = settings;
@@ -72,11 +95,11 @@ export function renderPooler(
       ([name, value]) => `${name} = ${value}`,
     ),
     "[databases]",
-    ...databaseLines(settings, databases),
+    ...databaseLines(settings, names),
   ];
   const others = [
     [FILES.users, `"${POOLER_ROLE}" "${access.password}"\n`],
-    [FILES.hba, renderPoolerHba(access, readNames(databases), RESERVED)],
+    [FILES.hba, renderPoolerHba(access, readersOf(names), RESERVED)],
     [FILES.key, access.privateKeyPem],
     [FILES.certificate, access.certificatePem],
     // PgBouncer reads it at each connection, so it stays while the running one may still verify by it.
@@ -109,27 +132,31 @@ export function loginEnvironment(
   };
 }
 
-function databaseLines({ primary, standby }: PoolerSettings, databases: readonly string[]): string[] {
+function databaseLines({ primary, standby }: PoolerSettings, names: readonly PooledName[]): string[] {
   const own = { dbname: POOLER_DATABASE, pool_mode: "transaction" };
-  // Readers' writes fail, also while the primary serves them.
-  const reading = { auth_dbname: OWN_NAMES.standby, connect_query: "SET default_transaction_read_only = on" };
   return [
     `${OWN_NAMES.primary} = ${target(primary, own)}`,
     `${OWN_NAMES.watch} = ${target(primary, { ...own, pool_mode: "session" })}`,
     `${OWN_NAMES.standby} = ${target(standby, own)}`,
-    ...[...readNames(databases)].map(
-      ([name, dbname]) =>
-        `${name} = ${target(standby, { dbname, ...reading, auth_query: authQuery(dbname) })}`,
-    ),
-    // Only a line of its own can tell the function which database a client asks for.
-    ...databases
-      .filter(canBeNamed)
-      .map(
-        (name) =>
-          `${name} = ${target(primary, { auth_dbname: OWN_NAMES.primary, auth_query: authQuery(name) })}`,
-      ),
+    ...names.map(({ name, database: { name: dbname, oid } }) => {
+      // Only a line of its own can tell the function which database a client asks for.
+      const auth = { auth_query: authQuery(dbname) };
+      if (name === dbname) return `${name} = ${target(primary, { auth_dbname: OWN_NAMES.primary, ...auth })}`;
+      const reading = { auth_dbname: OWN_NAMES.standby, connect_query: readerSetup(oid) };
+      return `${name} = ${target(standby, { dbname, ...reading, ...auth })}`;
+    }),
     `* = ${target(primary, { auth_dbname: OWN_NAMES.primary })}`,
   ];
+}
+
+/**
+ * Read-only by default, also on the primary. A rename ends no session on a standby, and reaches it late: so a connection that has come to
+ * another database of that name ends itself.
+ */
+function readerSetup(oid: number): string {
+  const other = `pg_catalog.pg_database WHERE datname = pg_catalog.current_database() AND oid <> ${oid}`;
+  const end = "pg_catalog.pg_terminate_backend(pg_catalog.pg_backend_pid())";
+  return `BEGIN; SET default_transaction_read_only = on; COMMIT; SELECT ${end} FROM ${other}`;
 }
 
 function target({ host, port }: PooledServer, options: Readonly<Record<string, string>>): string {

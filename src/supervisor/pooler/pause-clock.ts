@@ -1,6 +1,6 @@
 /** Ends each pause of the pooler in time, whoever has asked for it, and also if this process dies or hangs. */
 import type { Clock } from "../../base/clock.ts";
-import type { PoolerPause } from "../../cluster/pooler/pooler.ts";
+import { PAUSE_MS_MAX, type PoolerPause } from "../../cluster/pooler/pooler.ts";
 import { childOf, killGroup, type StartedProcess } from "../../postgres/own-processes.ts";
 import { isSameProcess } from "../process/process-table.ts";
 
@@ -24,6 +24,7 @@ export class PauseClock {
   #asked: PoolerPause | null = null;
   /** The supervisor has paused by itself, and the member has not heard of a reason yet. */
   #isOwn = false;
+  #ownSinceMs = 0;
   #guard: { readonly shell: StartedProcess | null; readonly timer: Timer } | null = null;
 
   constructor(clock: Clock) {
@@ -46,7 +47,11 @@ export class PauseClock {
   }
 
   ask(pause: PoolerPause | null): void {
-    if (pause === null && this.#isOwn && this.wanted !== null) return;
+    if (pause === null && this.#isOwn && this.#asked !== null) {
+      const { id } = this.#asked;
+      this.#ends.set(id, Math.min(this.#ends.get(id) ?? 0, this.#ownSinceMs + OWN_MS));
+      return;
+    }
     this.#isOwn = false;
     this.#asked = pause;
     if (pause === null || this.#ends.has(pause.id)) return;
@@ -55,9 +60,10 @@ export class PauseClock {
     if (this.#ends.size > REMEMBERED_MAX && oldest !== undefined) this.#ends.delete(oldest);
   }
 
-  /** A short pause, until the member has had the time to ask for one. */
+  /** It is short if the member speaks, and asks for none. Without the member it lasts until a primary is found. */
   askOwn(): void {
-    this.ask({ id: `own ${this.#clock.nowMs()}`, ms: OWN_MS });
+    this.#ownSinceMs = this.#clock.nowMs();
+    this.ask({ id: `own ${this.#ownSinceMs}`, ms: PAUSE_MS_MAX });
     this.#isOwn = true;
   }
 

@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
-import type { PooledServer, PoolerSettings } from "../../cluster/pooler/pooler.ts";
+import type { PooledDatabase, PooledServer, PoolerSettings } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { LOGIN_FUNCTION } from "../../postgres/pooler/login-function.ts";
 import { PoolerSession } from "../../postgres/pooler/pooler-session.ts";
@@ -15,8 +15,15 @@ const FAILING_MS = 5_000;
 
 const IS_WRITABLE = "pg_catalog.current_setting('transaction_read_only') OPERATOR(pg_catalog.=) 'off'";
 /** It fails if clients' logins would. */
-const CHECK = `SELECT datname, ${IS_WRITABLE} AS writable FROM pg_catalog.pg_database
-  WHERE datallowconn AND EXISTS (SELECT FROM ${LOGIN_FUNCTION}('', '')) ORDER BY 1`;
+const CHECK = `SELECT datname, oid, datallowconn, ${IS_WRITABLE} AS writable FROM pg_catalog.pg_database
+  WHERE EXISTS (SELECT FROM ${LOGIN_FUNCTION}('', '')) ORDER BY 1`;
+
+/** What the primary has. */
+export interface Checked {
+  readonly databases: readonly PooledDatabase[];
+  /** The answer of the login function, by role. */
+  readonly secrets: ReadonlyMap<string, string>;
+}
 
 export class PoolerCheck {
   readonly #session: PoolerSession;
@@ -54,8 +61,8 @@ export class PoolerCheck {
     this.#session.close();
   }
 
-  /** Never rejects. @returns the primary's databases. Null: they are not known now. */
-  async run(): Promise<readonly string[] | null> {
+  /** Never rejects. @returns null if there is no answer now. */
+  async run(roles: readonly string[]): Promise<Checked | null> {
     if (this.#isUnderWay) return null;
     const [round, beganAtMs] = [this.#round, this.#clock.nowMs()];
     this.#isUnderWay = true;
@@ -64,7 +71,12 @@ export class PoolerCheck {
       if (rows[0]?.["writable"] !== "t") throw new Error("the server that it leads to is read-only");
       this.#hasWorked = true;
       this.#failure = null;
-      return rows.map((row) => row["datname"] ?? "");
+      const databases = rows.map(({ datname: name = "", oid, datallowconn }) => ({
+        name,
+        oid: Number(oid),
+        isOpen: datallowconn === "t",
+      }));
+      return { databases, secrets: await this.#secretsOf(roles) };
     } catch (error) {
       const why = `a query through it fails: ${messageOf(error)}`;
       // It is busy, not broken, and a load balancer must not end all those clients.
@@ -74,6 +86,17 @@ export class PoolerCheck {
     } finally {
       this.#isUnderWay = false;
     }
+  }
+
+  async #secretsOf(roles: readonly string[]): Promise<ReadonlyMap<string, string>> {
+    if (roles.length === 0) return new Map();
+    const hex = roles.map((role) => Buffer.from(role).toString("hex")).join(",");
+    const rows = await this.#session.query(
+      `SELECT secret FROM unnest('{${hex}}'::text[]) WITH ORDINALITY AS asked (hex, at),
+        ${LOGIN_FUNCTION}(convert_from(decode(hex, 'hex'), 'UTF8'), '') ORDER BY at`,
+      ANSWER_MS,
+    );
+    return new Map(roles.map((role, at) => [role, rows[at]?.["secret"] ?? ""]));
   }
 }
 

@@ -2,6 +2,7 @@
 import { lookup } from "node:dns/promises";
 import type { Clock } from "../../base/clock.ts";
 import { isSameAddress } from "../../base/same-address.ts";
+import { within } from "../../base/within.ts";
 import type { Upstream } from "../../cluster/managed-settings.ts";
 import type { Pool, PooledTransaction } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
@@ -16,6 +17,8 @@ const POLL_MS = 2;
 export interface Link {
   readonly role: string;
   readonly clientId: string;
+  /** host:port */
+  readonly server: string;
   readonly transaction: PooledTransaction;
 }
 
@@ -96,13 +99,22 @@ export class PoolerConsole {
       return {
         role,
         clientId: id,
+        server: serverOf(row),
         transaction: { pid: Number(pid), role, database, client: addr, application },
       };
     });
   }
 
+  /** The ids of these roles' clients. */
+  async clientsOf(roles: ReadonlySet<string>): Promise<readonly string[]> {
+    const rows = await this.#ask("SHOW CLIENTS");
+    return rows
+      .filter(({ user = "", database }) => roles.has(user) && database !== "pgbouncer")
+      .map(({ id = "" }) => id);
+  }
+
   /** It may have left meanwhile. */
-  async endClient({ clientId }: Link): Promise<void> {
+  async endClient(clientId: string): Promise<void> {
     if (clientId === "") return;
     await this.#ask(`KILL_CLIENT ${clientId}`).catch((error: unknown) => {
       if (!String(error).includes("client not found")) throw error;
@@ -118,4 +130,15 @@ export class PoolerConsole {
 export async function leadsTo({ host, port }: Upstream): Promise<(server: string) => boolean> {
   const addresses = (await lookup(host, { all: true })).map(({ address }) => `${address}:${port}`);
   return (server) => addresses.some((address) => isSameAddress(address, server));
+}
+
+/** Whether a server, named by host:port as PgBouncer shows it, takes a connection. */
+export async function takesConnections(server: string, clock: Clock): Promise<boolean> {
+  const at = server.lastIndexOf(":");
+  const place = { hostname: server.slice(0, at), port: Number(server.slice(at + 1)) };
+  const tried = Bun.connect({ ...place, socket: { data: () => undefined } }).then((socket) => socket.end());
+  return within(tried, ANSWER_MS, { clock, what: server }).then(
+    () => true,
+    () => false,
+  );
 }

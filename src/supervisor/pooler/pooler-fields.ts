@@ -32,6 +32,7 @@ export const poolerSettings: (value: unknown, name: string) => PoolerSettings = 
   primary: pooledServer,
   standby: pooledServer,
   servers: listOf(pooledServer),
+  rulesRevision: nullable(whole),
   access: object({
     password: text,
     certificatePem: text,

@@ -3,8 +3,13 @@ import { constants } from "node:fs";
 import { mkdir, open, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { isSameJson } from "../../base/json-hash.ts";
-import type { PoolerHost, PoolerSettings } from "../../cluster/pooler/pooler.ts";
-import { type PoolerPlaces, renderPooler } from "../../postgres/pooler/render-pooler.ts";
+import type { PooledDatabase, PoolerHost, PoolerSettings } from "../../cluster/pooler/pooler.ts";
+import {
+  type PooledName,
+  type PoolerPlaces,
+  pooledNames,
+  renderPooler,
+} from "../../postgres/pooler/render-pooler.ts";
 import { readJson } from "../json-file.ts";
 
 const NOTE_FILE = "note.json";
@@ -15,7 +20,7 @@ export type Start = Pick<PoolerHost, "program" | "listen">;
 /** For the next supervisor. */
 interface Note {
   readonly start: Start | null;
-  readonly databases: readonly string[];
+  readonly names: readonly PooledName[];
 }
 
 export class PoolerFiles {
@@ -29,7 +34,7 @@ export class PoolerFiles {
     this.directory = places.poolerDirectory;
     const kept = readJson(join(this.directory, NOTE_FILE));
     // Only this class writes it. A damaged one costs a restart of PgBouncer.
-    this.#note = (kept.ok ? (kept.value as Note | null) : null) ?? { start: null, databases: [] };
+    this.#note = (kept.ok ? (kept.value as Note | null) : null) ?? { start: null, names: [] };
   }
 
   /** What PgBouncer was last started with. Null: that is not known. */
@@ -37,15 +42,23 @@ export class PoolerFiles {
     return this.#note.start;
   }
 
-  /** The primary's, as last seen. They outlast a supervisor, because PgBouncer cuts off the clients of a name that it loses. */
-  get databases(): readonly string[] {
-    return this.#note.databases;
+  /** They outlast a supervisor, because PgBouncer cuts off the clients of a name that it loses. */
+  get names(): readonly PooledName[] {
+    return this.#note.names;
   }
 
-  /** @param databases null: they are not known now. @returns whether they are others. */
-  noteDatabases(databases: readonly string[] | null): boolean {
-    if (databases === null || isSameJson(databases, this.#note.databases)) return false;
-    this.#note = { ...this.#note, databases };
+  /**
+   * A name that has come to mean another database is left out until the next call, so that its clients are cut off.
+   *
+   * @returns whether the names are others.
+   */
+  noteDatabases(databases: readonly PooledDatabase[]): boolean {
+    const before = new Map(this.#note.names.map(({ name, database }) => [name, database]));
+    const names = pooledNames(databases).filter(({ name, database }) =>
+      isSameJson(before.get(name) ?? database, database),
+    );
+    if (isSameJson(names, this.#note.names)) return false;
+    this.#note = { ...this.#note, names };
     return true;
   }
 
@@ -62,7 +75,7 @@ export class PoolerFiles {
   async write(settings: PoolerSettings): Promise<string> {
     const note = this.#note;
     if (this.#written?.settings === settings && this.#written.note === note) return this.#written.mark;
-    const { files, mark } = renderPooler(settings, note.databases, this.#places);
+    const { files, mark } = renderPooler(settings, note.names, this.#places);
     await mkdir(this.directory, { recursive: true, mode: 0o700 });
     const all = [...files, [NOTE_FILE, JSON.stringify(note)] as const];
     await Promise.all(all.map(([name, text]) => overwrite(join(this.directory, name), text)));
@@ -72,7 +85,7 @@ export class PoolerFiles {
 
   /** With the keys in it. */
   remove(): Promise<void> {
-    this.#note = { start: null, databases: [] };
+    this.#note = { start: null, names: [] };
     return rm(this.directory, { recursive: true, force: true });
   }
 }

@@ -82,7 +82,12 @@ export class PoolerKeeper {
       ...(version === null ? {} : { version }),
       ...(leads === null
         ? {}
-        : { primary: leads.primary.member, standby: leads.standby.member, spec: leads.spec }),
+        : {
+            primary: leads.primary.member,
+            standby: leads.standby.member,
+            spec: leads.spec,
+            rulesRevision: leads.rulesRevision,
+          }),
       clients: sum((pool) => pool.activeClients + pool.waitingClients),
       waiting: sum((pool) => pool.waitingClients),
       settingsId: this.#settingsId,
@@ -101,7 +106,8 @@ export class PoolerKeeper {
     this.#pause.ask(pause);
     const { wanted } = this.#pause;
     if (before === null && wanted !== null && wanted.isPlanned !== true) this.#steering?.pauseAtOnce();
-    if (settings !== undefined || wanted?.id !== before?.id) this.#wake();
+    // Its end may have moved, too.
+    if (settings !== undefined || wanted !== null || before !== null) this.#wake();
   }
 
   /** As `PoolerSteering.drain`. Nothing runs through a PgBouncer that does not. */

@@ -1,6 +1,7 @@
 /** Steers one process of PgBouncer. Each step compares PgBouncer's own word with the member's wishes. */
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
 import {
   LEAVE_MS_MIN,
   type Pool,
@@ -9,12 +10,13 @@ import {
 } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { type StartedProcess, signalProcess } from "../../postgres/own-processes.ts";
-import { OWN_NAMES, readNames } from "../../postgres/pooler/render-pooler.ts";
+import { OWN_NAMES, type PooledName, readersOf } from "../../postgres/pooler/render-pooler.ts";
 import type { Question } from "../socket/questions.ts";
 import { CrashWatch } from "./crash-watch.ts";
+import { LoginWatch } from "./login-watch.ts";
 import type { PauseClock } from "./pause-clock.ts";
 import { PoolerCheck } from "./pooler-check.ts";
-import { leadsTo, PoolerConsole } from "./pooler-console.ts";
+import { leadsTo, PoolerConsole, takesConnections } from "./pooler-console.ts";
 import type { PoolerFiles } from "./pooler-files.ts";
 
 export interface SteeringOptions {
@@ -49,12 +51,15 @@ export class PoolerSteering {
   /** The settings that it has read. Null: not known yet. */
   leads: PoolerSettings | null = null;
   pools: readonly Pool[] = [];
-  /** When clients that still hang on a former primary are cut off. Null: there are none. */
+  /** When clients that still hang on a former server are cut off. Null: there are none. */
   strandedAtMs: number | null = null;
   readonly #options: SteeringOptions;
   readonly #console: PoolerConsole;
   readonly #watch: CrashWatch;
+  readonly #logins = new LoginWatch();
   #unanswered = 0;
+  /** Those that it has read. */
+  #names: readonly PooledName[] | null = null;
   /** Of the files that it has read. */
   #mark: string | undefined;
   /** A `SET` may have changed it since. */
@@ -73,7 +78,7 @@ export class PoolerSteering {
 
   /** It pauses before it is led elsewhere, and is led elsewhere before it goes on. @throws {Error} that says what has not worked. */
   async step(): Promise<void> {
-    const { pause, files, wake } = this.#options;
+    const { pause } = this.#options;
     try {
       await this.#look();
       const [settings, wanted] = [this.#options.settings(), pause.wanted];
@@ -85,7 +90,7 @@ export class PoolerSteering {
       if (pause.wanted === null && !this.isPaused) {
         pause.dismiss();
         this.#watch.open();
-        void this.check.run().then((databases) => files.noteDatabases(databases) && wake());
+        this.#inBackground(this.#runCheck());
         await this.#endStranded();
       }
       this.pools = await this.#console.pools();
@@ -218,6 +223,7 @@ export class PoolerSteering {
 
   async #lead(settings: PoolerSettings): Promise<void> {
     const { files, pause, clock, logFile } = this.#options;
+    const { names } = files;
     const mark = await files.write(settings);
     this.#mark ??= await this.#console.mark();
     if (this.#mark !== mark && !this.isPaused) await this.#finishLogins();
@@ -232,21 +238,65 @@ export class PoolerSteering {
       pause.endOwn();
       this.#watch.close();
       this.check.beginAnew();
-      this.strandedAtMs = clock.nowMs() + STRANDED_MS;
     }
+    const { primary, standby } = this.leads ?? {};
+    if (primary?.member !== settings.primary.member || standby?.member !== settings.standby.member)
+      this.strandedAtMs = clock.nowMs() + STRANDED_MS;
     this.leads = settings;
+    this.#names = names;
   }
 
-  /** A former primary that is dead, or cut off, answers nothing, and its connections would fill the pools for minutes. */
+  /** It begins only after PgBouncer has read the last names, so that one that was left out has lost its clients. */
+  async #runCheck(): Promise<void> {
+    const { files, wake } = this.#options;
+    const { names } = files;
+    const checked = await this.check.run(this.#logins.rolesOf(this.pools));
+    if (checked === null) return;
+    if (names === this.#names && names === files.names && files.noteDatabases(checked.databases)) wake();
+    const outdated = this.#logins.note(checked.secrets);
+    if (outdated.size > 0)
+      await this.#endClients(await this.#console.clientsOf(outdated), "their login has changed");
+  }
+
+  /**
+   * A server that is dead, or cut off, answers nothing, and its connections would fill the pools for minutes. Readers may finish on a
+   * former standby that lives.
+   */
   async #endStranded(): Promise<void> {
-    const { clock, log, files } = this.#options;
+    const { clock, files } = this.#options;
     if (this.leads === null || this.strandedAtMs === null || clock.nowMs() < this.strandedAtMs) return;
-    const [isPrimary, readers] = [await leadsTo(this.leads.primary), readNames(files.databases)];
-    const links = await this.#console.links((server, name) => !isPrimary(server) && !readers.has(name));
-    const stranded = links.filter(({ role }) => role !== POOLER_ROLE);
-    for (const link of stranded) await this.#console.endClient(link);
-    if (stranded.length > 0) log.warn("supervisor.pooler.clients-ended", { count: stranded.length });
+    const [isPrimary, isStandby] = [await leadsTo(this.leads.primary), await leadsTo(this.leads.standby)];
+    const readers = readersOf(files.names);
+    const idsAt = async (isAt: (server: string, name: string) => boolean) =>
+      (await this.#console.links(isAt))
+        .filter(({ role }) => role !== POOLER_ROLE)
+        .map(({ clientId }) => clientId);
+    await this.#endClients(
+      await idsAt((at, name) => !readers.has(name) && !isPrimary(at)),
+      "their server is not the primary",
+    );
+    const former = await this.#console.links((at, name) => readers.has(name) && !isStandby(at));
+    const endIfDead = async (server: string): Promise<void> => {
+      if (await takesConnections(server, clock)) return;
+      await this.#endClients(
+        await idsAt((at, name) => readers.has(name) && at === server),
+        "their server does not answer",
+      );
+    };
+    for (const server of new Set(former.map((link) => link.server))) this.#inBackground(endIfDead(server));
     this.strandedAtMs = null;
+  }
+
+  async #endClients(ids: readonly string[], why: string): Promise<void> {
+    for (const id of ids) await this.#console.endClient(id);
+    if (ids.length > 0) this.#options.log.warn("supervisor.pooler.clients-ended", { count: ids.length, why });
+  }
+
+  /** No pause waits for it. */
+  #inBackground(work: Promise<void>): void {
+    work.catch((error: unknown) => {
+      if (!this.#isClosed) this.#options.log.warn("supervisor.pooler.problem", { problem: messageOf(error) });
+    });
   }
 
   #signal(signal: NodeJS.Signals): void {

@@ -90,6 +90,7 @@ describeLife(
       const changes = [
         ["ALTER ROLE bob NOLOGIN", "ALTER ROLE bob LOGIN"],
         ["ALTER ROLE bob VALID UNTIL '2020-01-01'", "ALTER ROLE bob VALID UNTIL 'infinity'"],
+        ["ALTER ROLE bob CONNECTION LIMIT 0", "ALTER ROLE bob CONNECTION LIMIT -1"],
         ["ALTER ROLE bob SUPERUSER", "ALTER ROLE bob NOSUPERUSER"],
         ["GRANT postgres TO bob", "REVOKE postgres FROM bob"],
         ["REVOKE CONNECT ON DATABASE orders FROM PUBLIC", "GRANT CONNECT ON DATABASE orders TO PUBLIC"],

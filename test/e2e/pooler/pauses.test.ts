@@ -122,6 +122,27 @@ describeLife(
       expect(await load.stop()).toMatchObject({ errors: [], lost: [], connects: load.clientCount });
     });
 
+    part(
+      "a member is away before the switchover: that is said, and its pooler waits for the next primary",
+      async (life) => {
+        const [away, target] = await life.standbys();
+        if (away === undefined || target === undefined) throw new Error("no standbys");
+        const idle = new OpenSession(away);
+        expect(await idle.ask(WRITE)).toBe("by hand");
+        await life.cluster.killMemberProcess(away);
+        expect(await life.command("switchover", target.name, "--yes").then(() => idle.ask(WRITE))).toBe(
+          "by hand",
+        );
+        expect(await life.command("operation", "list", "--output", "json")).toContain(
+          `pooler of ${away.name} may get errors`,
+        );
+        await idle.end();
+        await life.cluster.start(away);
+        await life.untilWhole();
+        await untilPooled(life);
+      },
+    );
+
     part("the primary's member is killed: the primary stays, and every pooler goes on", async (life) => {
       const load = await NodeLoad.start(life, life.cluster.members, { readers: 0 });
       await duringPause(life, async ({ primary }) => {

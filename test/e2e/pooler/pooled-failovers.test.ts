@@ -62,6 +62,21 @@ describeLife(
       await untilPooled(life);
     });
 
+    part("the readers' standby is unplugged: what hangs there is cut off", async (life) => {
+      const primary = await life.primary();
+      const reader = new OpenSession(primary, "orders_ro");
+      const address = await reader.begin().then(() => reader.ask("SELECT host(inet_server_addr())"));
+      const host = network?.hosts.find((each) => each.address === address);
+      if (host === undefined) throw new Error(`no host has ${address}`);
+      network?.unplug(host);
+      expect(await reader.ask("SELECT 1")).toContain("admin forced disconnect");
+      await reader.end();
+      await untilPooled(life, [primary]);
+      network?.plug(host);
+      await life.untilWhole();
+      await untilPooled(life);
+    });
+
     part("frozen poolers hold up neither a failover nor a switchover, and are replaced", async (life) => {
       const frozen = life.cluster.members.map((member) => life.cluster.poolerPid(member) ?? Number.NaN);
       for (const pid of frozen) process.kill(pid, "SIGSTOP");

@@ -2,9 +2,13 @@
  * A model of one host's PgBouncer, of its keeper in the supervisor (`supervisor/pooler/pooler-keeper.ts`), and of its clients. The clock that
  * ends a pause is production code. PgBouncer outlives the supervisor; what the keeper was told does not.
  */
-import type { PooledServer, PoolerReport, PoolerSettings } from "../../../src/cluster/pooler/pooler.ts";
+import {
+  PAUSE_MS_MAX,
+  type PooledServer,
+  type PoolerReport,
+  type PoolerSettings,
+} from "../../../src/cluster/pooler/pooler.ts";
 import { DEFAULT_POOLER } from "../../../src/cluster/pooler/pooler-spec.ts";
-import { PAUSE_MS_MAX } from "../../../src/decision/pooler/decide-pooler.ts";
 import { plannedStopOf } from "../../../src/decision/pooler/planned-stop.ts";
 import { PauseClock } from "../../../src/supervisor/pooler/pause-clock.ts";
 import type { SupervisorRequest, SupervisorResponse } from "../../../src/supervisor/socket/protocol.ts";

@@ -182,6 +182,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   pooler: lives(
     ...["planned-changes", "pauses", "logins", "pooled-tls", "pooled-failovers", "pooler-process"],
     "random-rules",
+    "changed-names",
   ),
   replication: [
     [
