@@ -44,6 +44,8 @@ export type Action =
       readonly withinMs: number;
       readonly stopId?: string;
       readonly mayGiveUp: boolean;
+      /** The server may go on, so nothing is said of transactions that still run. */
+      readonly isQuiet?: true;
     }
   /** SQL `CHECKPOINT`. With `attemptMs` the plan goes on without it if it fails, or takes longer. */
   | { readonly kind: "checkpoint"; readonly attemptMs?: number };

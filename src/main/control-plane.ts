@@ -18,6 +18,7 @@ import { BEFORE_SWITCHOVER } from "../cluster/failover/calls.ts";
 import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
 import type { Ask } from "../cluster/host-calls.ts";
 import type { HostMeasures } from "../cluster/monitoring/host-measures.ts";
+import { LEAVE_MS_MIN } from "../cluster/pooler/pooler.ts";
 import type { FreedReplay } from "../cluster/replication/freed-replay.ts";
 import { memberById, memberName } from "../cluster/state.ts";
 import { type MemberConsensus, startConsensus } from "../consensus/consensus-client.ts";
@@ -65,6 +66,8 @@ export interface ControlPlane extends CalledMember {
   /** In the order in which they stop. */
   readonly loops: readonly Loop[];
   readonly ask: Ask;
+  /** Before this process ends, since its host may be going down: poolers send their readers to another server. */
+  readonly sendReadersAway: () => Promise<void>;
   readonly measureHost: () => Promise<HostMeasures>;
 }
 
@@ -151,6 +154,7 @@ async function startLoops(
     const change = { kind: "note-drift", memberId, place, names, isLeft } as const;
     void noteForRecord(consensus, change, clock.wallMs(), log);
   });
+  let isEnding = false;
   const hooks = makeHooks(options, consensus, memberId);
   const roomWatch = watchRoom(options);
   const leaderLoop = new LeaderLoop({
@@ -183,7 +187,7 @@ async function startLoops(
         certificates: ownTls?.addTo(certificates.status) ?? certificates.status,
         syslog: syslogForwarder?.status,
         supervisor: supervisor?.status,
-        isNoLoadBalance: config.balancing.isExcluded || undefined,
+        isNoLoadBalance: config.balancing.isExcluded || isEnding || undefined,
       },
     ],
     clock,
@@ -258,6 +262,16 @@ async function startLoops(
   return {
     ...called,
     ask,
+    sendReadersAway: async () => {
+      isEnding = true;
+      if (memberLoop.status?.postgres.kind !== "standby") return;
+      await local?.drainPoolers({
+        kind: "drain-poolers",
+        withinMs: LEAVE_MS_MIN,
+        mayGiveUp: false,
+        isQuiet: true,
+      });
+    },
     measureHost,
     consensus,
     certificates,

@@ -135,6 +135,7 @@ export class MemberProcess {
     // While the member still works: on a busy host the answer takes seconds, and a lease must be renewed meanwhile.
     const next = new NextRelease();
     if (this.#healthRelay !== null) await next.look(process.execPath);
+    await plane?.sendReadersAway();
     // Before the listener: it would have the API listen again.
     await plane?.certificates.stop();
     this.#certificateListener?.stop();

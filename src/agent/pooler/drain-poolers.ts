@@ -42,7 +42,10 @@ const PROPOSAL_MS = 5_000;
  *
  * @throws {Error} if it could not be given up.
  */
-export async function drainPoolers(parts: DrainParts, { stopId, withinMs, mayGiveUp }: Drain): Promise<void> {
+export async function drainPoolers(
+  parts: DrainParts,
+  { stopId, withinMs, mayGiveUp, isQuiet }: Drain,
+): Promise<void> {
   const { selfId, consensus, ask, newId, clock, log } = parts;
   for (let attempt = 1; stopId === undefined || plannedStopOf(consensus.state) === stopId; attempt += 1) {
     const id = newId();
@@ -54,7 +57,7 @@ export async function drainPoolers(parts: DrainParts, { stopId, withinMs, mayGiv
     if (holdUps.length === 0 || stopId === undefined || !mayGiveUp) {
       const troubles = answers.flatMap((each) => (each.ok ? [] : [each.error]));
       if (holdUps.length > 0) troubles.push(`the stop interrupts ${describeHoldUps(holdUps)}`);
-      if (troubles.length > 0) note(parts, troubles.join("; "));
+      if (troubles.length > 0 && isQuiet !== true) note(parts, troubles.join("; "));
       return;
     }
     log.warn("pooler.held-up", { by: describeHoldUps(holdUps), attempt });

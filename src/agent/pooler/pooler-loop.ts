@@ -72,7 +72,13 @@ export class PoolerLoop {
 
   /** Null: the supervisor has not answered lately. */
   get report(): PoolerReport | null {
-    return this.#options.clock.nowMs() - this.#reportedAtMs < REPORT_MS_MAX ? this.#report : null;
+    const { clock, consensus } = this.#options;
+    if (this.#report === null || clock.nowMs() - this.#reportedAtMs >= REPORT_MS_MAX) return null;
+    // Every pooler fails then, and a load balancer must keep the readers and the writers that wait. Without a leader this host may be the one that is cut off.
+    const isWaiting = this.#decided?.isPrimaryAway === true && consensus.raft.leaderId !== null;
+    if (this.#report.state !== "failing" || !isWaiting) return this.#report;
+    const { problem, ...rest } = this.#report;
+    return { ...rest, state: "paused" };
   }
 
   get status(): PoolerStatus {

@@ -39,6 +39,13 @@ export interface Connecting {
 
 /** For each host, with TLS and the login. A lost SYN is sent again after 1 and after 3 seconds. */
 const CONNECT_SECONDS = 5;
+/** A login waits through a pause of the pooler, which can last so long. */
+const POOLED_CONNECT_SECONDS = 60;
+
+/** With one address of a pooler there is no next host to try. */
+function connectSeconds({ poolers }: Connecting): number {
+  return poolers?.length === 1 ? POOLED_CONNECT_SECONDS : CONNECT_SECONDS;
+}
 /** A host answers probes however long its query takes, so they end only a connection to one that is dead. */
 const KEEPALIVE = { idleSeconds: 5, intervalSeconds: 2, count: 3 } as const;
 /** No probe is sent while data waits for its acknowledgement: that has this limit. */
@@ -60,7 +67,7 @@ const WRITERS: Readonly<Record<Connecting["format"], Writer>> = {
   keywords,
   libpq: (addresses, asked) =>
     uri(addresses, asked, {
-      connect_timeout: CONNECT_SECONDS,
+      connect_timeout: connectSeconds(asked),
       keepalives_idle: KEEPALIVE.idleSeconds,
       keepalives_interval: KEEPALIVE.intervalSeconds,
       keepalives_count: KEEPALIVE.count,
@@ -70,7 +77,7 @@ const WRITERS: Readonly<Record<Connecting["format"], Writer>> = {
   // Keywords have a port for each host, and need no brackets for IPv6. With `prefer`, pgx tries a standby once more without TLS, and
   // version 4 gives up if a rule refuses that.
   pgx: (addresses, asked) =>
-    keywords(addresses, asked, { sslmode: "require", connect_timeout: CONNECT_SECONDS }),
+    keywords(addresses, asked, { sslmode: "require", connect_timeout: connectSeconds(asked) }),
   npgsql,
   "postgres.js": postgresJs,
   "node-postgres": nodePostgres,
@@ -151,11 +158,12 @@ function keywords(
 }
 
 /** No `socketTimeout`: it also ends a query that only takes long. */
-function jdbc(addresses: readonly string[], { user, database = "", role, more }: Connecting): string {
+function jdbc(addresses: readonly string[], asked: Connecting): string {
+  const { user, database = "", role, more } = asked;
   const query = renderQuery({
     user,
     targetServerType: SERVER_TYPES[role],
-    connectTimeout: CONNECT_SECONDS,
+    connectTimeout: connectSeconds(asked),
     hostRecheckSeconds: RECHECK_SECONDS,
     tcpKeepAlive: "true",
     ...more,
@@ -163,14 +171,15 @@ function jdbc(addresses: readonly string[], { user, database = "", role, more }:
   return `jdbc:postgresql://${addresses.join(",")}/${encodeURIComponent(database)}?${query}`;
 }
 
-function npgsql(addresses: readonly string[], { user, database, role, more }: Connecting): string {
+function npgsql(addresses: readonly string[], asked: Connecting): string {
+  const { user, database, role, more } = asked;
   const values = {
     Host: addresses.join(","),
     Username: user,
     Database: database,
     // Npgsql refuses a role with only one host.
     "Target Session Attributes": addresses.length > 1 && role !== "any" ? ATTRIBUTES[role] : undefined,
-    Timeout: CONNECT_SECONDS,
+    Timeout: connectSeconds(asked),
     "Host Recheck Seconds": RECHECK_SECONDS,
     "TCP Keepalive Time": KEEPALIVE.idleSeconds,
     "TCP Keepalive Interval": KEEPALIVE.intervalSeconds,
@@ -201,7 +210,7 @@ function postgresJs(addresses: readonly string[], asked: Connecting): string {
       database: isPlain ? undefined : database,
       // The default of the other drivers. Its own is no TLS.
       sslmode: "prefer",
-      connect_timeout: CONNECT_SECONDS,
+      connect_timeout: connectSeconds(asked),
       keep_alive: KEEPALIVE.idleSeconds,
     },
   );

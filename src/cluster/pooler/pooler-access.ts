@@ -1,4 +1,4 @@
-/** Who gets through a pooler, and how the pooler itself logs in (`roadmap/0016-security.md`). */
+/** Who gets through a pooler, and how the pooler itself logs in (`roadmap/0016-threat-model.md`). */
 import type { ClusterState } from "../state.ts";
 
 /** The role that asks PostgreSQL for the clients' password hashes. */

@@ -53,7 +53,7 @@ export interface PoolerPause {
 }
 
 /**
- * `serving`: a query through it has reached a primary that is not read-only. `failing`: it runs, and that has not worked for some seconds.
+ * `serving`: a query through it has reached a primary that is not read-only. `paused`: clients wait for a primary. `failing`: it runs, and that has not worked for some seconds.
  * `down`: it does not run. `unknown`: the supervisor has not said, or not for some seconds.
  */
 export type PoolerState = "starting" | "serving" | "paused" | "failing" | "down" | "unknown";

@@ -36,6 +36,8 @@ export interface PoolerDecision {
   /** The primary, if no standby can serve readers. */
   readonly standbyId: MemberId;
   readonly pause: PoolerPause | null;
+  /** The primary is silent or does not run, so no pooler can reach one. */
+  readonly isPrimaryAway: boolean;
   readonly reason: "steady" | "primary-asks" | "primary-stopped" | "primary-changes";
 }
 
@@ -48,7 +50,9 @@ export function decidePooler(view: PoolerView): PoolerDecision | null {
   if (reign === null || memberById(view.state, reign.primaryId) === undefined) return null;
   const paused = decidePause(view, reign);
   const standbyId = chooseStandby(view, reign, paused.pause !== null) ?? reign.primaryId;
-  return { primaryId: reign.primaryId, standbyId, ...paused };
+  const primary = view.observations.get(reign.primaryId)?.status.postgres;
+  const isPrimaryAway = isSilent(view, reign.primaryId) || primary?.kind !== "primary";
+  return { primaryId: reign.primaryId, standbyId, isPrimaryAway, ...paused };
 }
 
 function decidePause(view: PoolerView, reign: Reign): Pick<PoolerDecision, "pause" | "reason"> {
@@ -65,7 +69,9 @@ function decidePause(view: PoolerView, reign: Reign): Pick<PoolerDecision, "paus
   const step = inPlaceStep(state);
   const isBack = step !== null && serves && primary.instance !== step.instance;
   const stopId = isBack ? null : plannedStopOf(state);
-  if (asked !== null && (asked.stopId === stopId || view.appliedIndex < asked.logIndex)) {
+  // Its member cannot take the request back, nor stop its server.
+  const isAway = isSilent(view, reign.primaryId);
+  if (asked !== null && !isAway && (asked.stopId === stopId || view.appliedIndex < asked.logIndex)) {
     const ms = poolerOf(state.spec).pauseTimeoutMs + PAUSE_MS_MAX;
     return { pause: { id: asked.id, ms, isPlanned: true }, reason: "primary-asks" };
   }
@@ -96,8 +102,8 @@ function servesReaders(view: PoolerView, member: Member, isPaused: boolean): boo
   const observation = view.observations.get(member.id);
   if (observation === undefined || !shouldRun(member) || member.isLeaving || member.data !== "ready")
     return false;
-  const { status, heardAtMs } = observation;
-  if (member.id !== view.selfId && view.nowMs - heardAtMs > SILENT_MS_MAX) return false;
+  const { status } = observation;
+  if (isSilent(view, member.id)) return false;
   if (restartStepOf(state, member.id) !== null || delayOf(state.spec, member.name) !== null) return false;
   if (member.tags.isNoLoadBalance === true || status.isNoLoadBalance === true) return false;
   const { postgres } = status;
@@ -112,4 +118,8 @@ function isLeftOut({ state, observations }: PoolerView, { id }: Member): boolean
   return (
     primary?.kind === "primary" && primary.standbys.every(({ name }) => name !== standbyNameOf(state, id))
   );
+}
+
+function isSilent({ selfId, observations, nowMs }: PoolerView, id: MemberId): boolean {
+  return id !== selfId && nowMs - (observations.get(id)?.heardAtMs ?? nowMs) > SILENT_MS_MAX;
 }

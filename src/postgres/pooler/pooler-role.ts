@@ -93,12 +93,20 @@ export class PoolerRole {
       await this.#atHome((home) => home.unsafe(remedy));
     }
     await requireNoData(sql);
+    const others = await sql.unsafe(`SELECT FROM pg_authid WHERE oid = ${ROLE_ID} AND rolpassword <> $1`, [
+      verifier,
+    ]);
     await sql.begin(async (transaction) => {
       for (const statement of statements) await transaction.unsafe(statement);
       await transaction.unsafe(`DO $$ BEGIN
         EXECUTE format('COMMENT ON FUNCTION ${SIGNATURE} IS %L', '${version}' || ${FINGERPRINT});
       END $$`);
     });
+    // The pooler of a removed member would go on asking for hashes. The others log in again.
+    if (others.length > 0)
+      await sql.unsafe(
+        `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '${POOLER_ROLE}'`,
+      );
     return true;
   }
 

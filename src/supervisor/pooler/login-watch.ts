@@ -17,11 +17,10 @@ export class LoginWatch {
 
   /** @returns the roles that may not log in any more, or have another password. A new role of the same name has another hash. */
   note(secrets: ReadonlyMap<string, string>): ReadonlySet<string> {
-    const before = this.#secrets;
-    this.#secrets = secrets;
-    const outdated = [...secrets].filter(
-      ([role, now]) => isRefusal(now) || (before.get(role) ?? now) !== now,
-    );
-    return new Set(outdated.map(([role]) => role));
+    const isKept = ([role, now]: readonly [string, string]) =>
+      !isRefusal(now) && (this.#secrets.get(role) ?? now) === now;
+    const kept = new Map([...secrets].filter(isKept));
+    this.#secrets = kept;
+    return new Set([...secrets.keys()].filter((role) => !kept.has(role)));
   }
 }

@@ -54,7 +54,8 @@ export class PoolerCheck {
   /** The pooler pauses, or leads to another server: earlier failures say nothing of the time after that. */
   beginAnew(): void {
     this.#round += 1;
-    if (this.verdict.state !== "failing") this.#failure = null;
+    if (this.verdict.state === "failing") this.#hasWorked = false;
+    this.#failure = null;
   }
 
   close(): void {

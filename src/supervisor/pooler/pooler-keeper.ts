@@ -76,8 +76,7 @@ export class PoolerKeeper {
     const problem = this.#problem ?? this.#startProblem;
     const verdict = check?.verdict ?? { state: problem === null ? "starting" : "down" };
     return {
-      ...verdict,
-      ...(isPaused && verdict.state !== "failing" ? { state: "paused" } : {}),
+      ...(isPaused ? { state: "paused" } : verdict),
       ...(problem === null ? {} : { problem }),
       ...(version === null ? {} : { version }),
       ...(leads === null

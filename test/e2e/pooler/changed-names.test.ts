@@ -32,7 +32,7 @@ async function cutsOff(life: ClusterLife, database: string, change: string): Pro
 
 describeLife(
   "names and logins that change under a pooler",
-  () => makePooledCluster(2),
+  () => makePooledCluster(),
   (part) => {
     part("readers follow two databases that change places", async (life) => {
       await bringUpPooled(life);
@@ -80,6 +80,24 @@ describeLife(
       await set;
       await life.until("they are in force", async () => (await shown()).state === "in-force");
     });
+
+    part(
+      "the pooler of a member that is removed while it is down admits nobody to the primary",
+      async (life) => {
+        const [m3, login] = [life.cluster.member("m3"), { password: "another" }];
+        expect((await through(life, m3, "SELECT 1", login)).stdout).toBe("1");
+        await life.cluster.killMemberProcess(m3);
+        await life.command("member", "remove", "m3", "--yes");
+        await life.until(
+          "it refuses",
+          async () => (await through(life, m3, "SELECT 1", login)).exitCode !== 0,
+        );
+        await life.until(
+          "the others serve",
+          async () => (await through(life, m2(life), "SELECT 1", login)).stdout === "1",
+        );
+      },
+    );
   },
   whyNoPgBouncer(),
 );

@@ -3,7 +3,13 @@
 import { expect } from "bun:test";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
 import { whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
-import { APP, bringUpPooled, makePooledCluster, untilPooled } from "../../support/pooler/pooled-life.ts";
+import {
+  APP,
+  bringUpPooled,
+  makePooledCluster,
+  through,
+  untilPooled,
+} from "../../support/pooler/pooled-life.ts";
 import { NodeLoad, startPgbench } from "../../support/pooler/pooled-load.ts";
 import { PGBENCH_BOOKS } from "../../support/postgres/pgbench.ts";
 
@@ -75,6 +81,25 @@ describeLife(
         await life.command("switchover", "--if-here");
         expect(await life.primary()).not.toBe(primary);
       }),
+    );
+
+    part(
+      "a standby's host goes down in good order: readers on the other hosts notice nothing",
+      async (life) => {
+        await life.untilWhole();
+        await untilPooled(life);
+        const primary = await life.primary();
+        const load = await NodeLoad.start(life, [primary], { readers: 3 });
+        const port = await through(life, primary, "SHOW port", { database: `${APP.database}_ro` });
+        const standby = life.cluster.members.find(({ postgresPort }) => String(postgresPort) === port.stdout);
+        if (standby === undefined || standby === primary)
+          throw new Error(`readers are on port ${port.stdout}`);
+        standby.process?.kill("SIGTERM");
+        await standby.process?.exited;
+        await life.cluster.killEverything(standby);
+        await load.untilRowsArrive();
+        expect(await load.stop()).toMatchObject({ errors: [], lost: [], connects: load.clientCount });
+      },
     );
   },
   whyNoPgBouncer(),

@@ -53,6 +53,12 @@ describe("a pooler's pause", () => {
     expect(decide({}, {}, { asked: ASKED })?.pause).toBeNull();
   });
 
+  test("a request ends with the member that made it, and the primary then counts as away", () => {
+    const silent = { m1: { ...HEALTHY.m1, silentMs: 5_000 } };
+    expect(decide(SWITCHOVER, silent, { asked: ASKED })).toMatchObject({ pause: null, isPrimaryAway: true });
+    expect(decide({})?.isPrimaryAway).toBe(false);
+  });
+
   test("a pooler that was not asked pauses when the primary has stopped, and at a fence", () => {
     const stopped = { m1: { postgres: { kind: "starting", detail: "" } } } as const;
     expect(decide(SWITCHOVER, stopped)?.reason).toBe("primary-stopped");
