@@ -85,7 +85,9 @@ test("a support bundle has PgBouncer's settings and log, and no other file of it
   writeFileSync(join(state, "pooler.log"), "LOG process up\n");
   writeFileSync(join(state, "pooler/pgbouncer.ini"), "pool_mode = session\na = password=never-shown\n");
   writeFileSync(join(state, "pooler/users.txt"), '"guacamole_pooler" "never-shown"\n');
-  writeFileSync(join(directory, "guacamole.toml"), `${BASE}[pooler]\nlisten = "0.0.0.0:7000"\n`);
+  // The tests' host has no address that could be guessed.
+  const addresses = 'advertise = "m1:5432"\n[api]\nadvertise = "m1:8008"\n[peer]\nadvertise = "m1:8009"\n';
+  writeFileSync(join(directory, "guacamole.toml"), `${BASE}${addresses}[pooler]\nlisten = "0.0.0.0:7000"\n`);
   const all = JSON.stringify(await readHostFiles(join(directory, "guacamole.toml"), {}, systemClock));
   for (const kept of ["LOG process up", "pool_mode = session", "0.0.0.0:7000"]) expect(all).toContain(kept);
   expect(all).not.toContain("never-shown");
