@@ -6,7 +6,6 @@ import { expect, test } from "bun:test";
 import { defined } from "../../../src/base/assert.ts";
 import type { Change } from "../../../src/cluster/command.ts";
 import { memberName } from "../../../src/cluster/state.ts";
-import { median } from "../../bench/measured.ts";
 import type { Host } from "./host.ts";
 import type { PoolerSabotage } from "./sabotage.ts";
 import { Simulation } from "./simulation.ts";
@@ -197,12 +196,12 @@ test.each([
   ["in a switchover", (history: History) => history.switchover()],
   ["in a standby's restart", (history: History) => history.restart([history.standby])],
 ])("poolers that hang do not delay a failover %s", (_, changeOf) => {
-  const failoverMs = (seed: number, hang: boolean): number => {
+  const failoverMs = (seed: number): number => {
     const history = new History(seed);
     const { world, primary } = history;
     history.simulation.heal();
-    for (const host of world.hosts) poolerOf(host).isHanging = hang;
-    const change = hang ? changeOf(history) : null;
+    for (const host of world.hosts) poolerOf(host).isHanging = true;
+    const change = changeOf(history);
     if (change !== null) history.begin(change);
     history.pass(1_000);
     expect(primary.postgres.kind).toBe("primary");
@@ -211,11 +210,9 @@ test.each([
     history.until("there is a primary", () => history.primary.postgres.kind === "primary");
     return world.nowMs - fromMs;
   };
-  const [hanging = 0, working = 0] = [true, false].map((hang) =>
-    median([2, 3, 5, 6, 9].map((seed) => failoverMs(seed, hang))),
-  );
-  // In simulated time. The shortest wait for a pooler is a second.
-  expect(hanging).toBeLessThan(working + 700);
+  // In simulated time, where failovers take from 0.2 to 10 s by chance. A wait for a pooler would add a second to each of them.
+  const seeds = Array.from({ length: 40 }, (_, index) => index + 1);
+  expect(seeds.some((seed) => failoverMs(seed) < 1_000)).toBe(true);
 });
 
 test.each<[PoolerSabotage, typeof holdUp, string]>([
