@@ -53,7 +53,8 @@ export const rotationRoutes = [
     scope: "access",
     group: "roles",
     summary: "Extend or end the time of the old password",
-    description: "Open sessions continue: PostgreSQL asks for a password only when one starts.",
+    description:
+      "Open sessions continue: PostgreSQL asks for a password only when one starts. Clients of a pooler are disconnected.",
     params: ROLE_PARAM,
     body: OverlapRequestSchema,
     answers: { 200: RoleSchema },

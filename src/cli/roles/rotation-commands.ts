@@ -33,7 +33,7 @@ export function rotateCommand(ports: CliPorts) {
   const command = clientCommand("rotate")
     .summary("change a password, while the old one still works")
     .description(
-      "Changes a password while applications keep running. It prints a new login (app_a and app_b take turns for the role app) and its password, once. Give both to the applications: the old login and password work until the overlap ends. What the new login creates belongs to the role. Open sessions continue. Only the SCRAM-SHA-256 verifier is sent.",
+      "Changes a password while applications keep running. It prints a new login (app_a and app_b take turns for the role app) and its password, once. Give both to the applications: the old login and password work until the overlap ends. What the new login creates belongs to the role. Open sessions continue, but a pooler disconnects its clients of the old login then. Only the SCRAM-SHA-256 verifier is sent.",
     )
     .argument("<role>", "name of the role")
     .option(

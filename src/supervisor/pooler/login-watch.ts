@@ -3,24 +3,26 @@
  * transaction gets another server connection.
  */
 import type { Pool } from "../../cluster/pooler/pooler.ts";
-import { isRefusal } from "../../postgres/pooler/login-function.ts";
+
+/** By name: the role's oid. Null: it may not log in. */
+export type Logins = ReadonlyMap<string, string | null>;
 
 export class LoginWatch {
-  /** The password hash of each role that had clients at the last look. */
-  #secrets: ReadonlyMap<string, string> = new Map();
+  /** Of the roles that had clients at the last look, and could log in. */
+  #before: Logins = new Map();
 
-  /** Those that have clients. */
+  /** Those that have clients. A name that is not UTF-8 cannot be asked for. */
   rolesOf(pools: readonly Pool[]): readonly string[] {
     const used = pools.filter((pool) => pool.activeClients + pool.waitingClients > 0);
-    return [...new Set(used.map(({ role }) => role))];
+    return [...new Set(used.map(({ role }) => role))].filter((role) => !role.includes("\ufffd"));
   }
 
-  /** @returns the roles that may not log in any more, or have another password. A new role of the same name has another hash. */
-  note(secrets: ReadonlyMap<string, string>): ReadonlySet<string> {
-    const isKept = ([role, now]: readonly [string, string]) =>
-      !isRefusal(now) && (this.#secrets.get(role) ?? now) === now;
-    const kept = new Map([...secrets].filter(isKept));
-    this.#secrets = kept;
-    return new Set([...secrets.keys()].filter((role) => !kept.has(role)));
+  /** @returns the roles that may not log in, and those whose name has gone to another role. */
+  note(logins: Logins): ReadonlySet<string> {
+    const kept = new Map(
+      [...logins].filter(([role, oid]) => oid !== null && (this.#before.get(role) ?? oid) === oid),
+    );
+    this.#before = kept;
+    return new Set([...logins.keys()].filter((role) => !kept.has(role)));
   }
 }

@@ -4,10 +4,11 @@ import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { PooledDatabase, PooledServer, PoolerSettings } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
-import { LOGIN_FUNCTION } from "../../postgres/pooler/login-function.ts";
+import { isRefusal, LOGIN_FUNCTION } from "../../postgres/pooler/login-function.ts";
 import { PoolerSession } from "../../postgres/pooler/pooler-session.ts";
 import { loginEnvironment, OWN_NAMES } from "../../postgres/pooler/render-pooler.ts";
 import { runProgram } from "../../postgres/program.ts";
+import type { Logins } from "./login-watch.ts";
 
 const ANSWER_MS = 3_000;
 /** A load balancer that takes the pooler out ends its clients' connections, so a failover has time to be noticed first. */
@@ -17,13 +18,6 @@ const IS_WRITABLE = "pg_catalog.current_setting('transaction_read_only') OPERATO
 /** It fails if clients' logins would. */
 const CHECK = `SELECT datname, oid, datallowconn, ${IS_WRITABLE} AS writable FROM pg_catalog.pg_database
   WHERE EXISTS (SELECT FROM ${LOGIN_FUNCTION}('', '')) ORDER BY 1`;
-
-/** What the primary has. */
-export interface Checked {
-  readonly databases: readonly PooledDatabase[];
-  /** The answer of the login function, by role. */
-  readonly secrets: ReadonlyMap<string, string>;
-}
 
 export class PoolerCheck {
   readonly #session: PoolerSession;
@@ -62,8 +56,8 @@ export class PoolerCheck {
     this.#session.close();
   }
 
-  /** Never rejects. @returns null if there is no answer now. */
-  async run(roles: readonly string[]): Promise<Checked | null> {
+  /** Never rejects. @returns the primary's databases. Null: there is no answer now. */
+  async run(): Promise<readonly PooledDatabase[] | null> {
     if (this.#isUnderWay) return null;
     const [round, beganAtMs] = [this.#round, this.#clock.nowMs()];
     this.#isUnderWay = true;
@@ -72,12 +66,11 @@ export class PoolerCheck {
       if (rows[0]?.["writable"] !== "t") throw new Error("the server that it leads to is read-only");
       this.#hasWorked = true;
       this.#failure = null;
-      const databases = rows.map(({ datname: name = "", oid, datallowconn }) => ({
+      return rows.map(({ datname: name = "", oid, datallowconn }) => ({
         name,
         oid: Number(oid),
         isOpen: datallowconn === "t",
       }));
-      return { databases, secrets: await this.#secretsOf(roles) };
     } catch (error) {
       const why = `a query through it fails: ${messageOf(error)}`;
       // It is busy, not broken, and a load balancer must not end all those clients.
@@ -89,35 +82,35 @@ export class PoolerCheck {
     }
   }
 
-  async #secretsOf(roles: readonly string[]): Promise<ReadonlyMap<string, string>> {
+  /** What the primary says of these roles. A name goes there as its bytes, as in a login. */
+  async logins(roles: readonly string[]): Promise<Logins> {
     if (roles.length === 0) return new Map();
     const hex = roles.map((role) => Buffer.from(role).toString("hex")).join(",");
     const rows = await this.#session.query(
-      `SELECT secret FROM unnest('{${hex}}'::text[]) WITH ORDINALITY AS asked (hex, at),
-        ${LOGIN_FUNCTION}(convert_from(decode(hex, 'hex'), 'UTF8'), '') ORDER BY at`,
+      `SELECT secret, oid FROM unnest('{${hex}}'::text[]) WITH ORDINALITY AS asked (hex, at)
+        CROSS JOIN ${LOGIN_FUNCTION}(convert_from(decode(hex, 'hex'), getdatabaseencoding()), '') AS answer
+        LEFT JOIN pg_catalog.pg_roles ON rolname = answer.login ORDER BY at`,
       ANSWER_MS,
     );
-    return new Map(roles.map((role, at) => [role, rows[at]?.["secret"] ?? ""]));
+    return new Map(
+      rows.map(({ secret = "", oid = "" }, at) => [roles[at] ?? "", isRefusal(secret) ? null : oid]),
+    );
   }
 }
 
-/** The one server that accepts writes, as a driver with all hosts in its string finds it. Null: there is none, or there are two. */
-export async function findPrimary(
+/** Asks a server directly. `refuses`: it runs, and does not take the pooler's password, which changes when a member is removed. */
+export async function tryServer(
   settings: PoolerSettings,
-  directory: string,
-  binDirectory: string,
-): Promise<PooledServer | null> {
-  const isWritable = async (server: PooledServer): Promise<boolean> => {
-    const lines: string[] = [];
-    await runProgram({
-      command: [join(binDirectory, "psql"), "-XAtqw", "-c", `SELECT ${IS_WRITABLE}`],
-      environment: loginEnvironment(settings, server, directory),
-      onOutputLine: (line) => lines.push(line),
-      signal: AbortSignal.timeout(ANSWER_MS),
-    });
-    return lines[0] === "t";
-  };
-  const answers = await Promise.all(settings.servers.map(isWritable));
-  const found = settings.servers.filter((_server, index) => answers[index]);
-  return found.length === 1 ? (found[0] ?? null) : null;
+  server: PooledServer,
+  { directory, binDirectory }: { readonly directory: string; readonly binDirectory: string },
+): Promise<"writable" | "refuses" | "other"> {
+  const lines: string[] = [];
+  const ran = await runProgram({
+    command: [join(binDirectory, "psql"), "-XAtqw", "-c", `SELECT ${IS_WRITABLE}`],
+    environment: loginEnvironment(settings, server, directory),
+    onOutputLine: (line) => lines.push(line),
+    signal: AbortSignal.timeout(ANSWER_MS),
+  });
+  if (ran.ok) return lines[0] === "t" ? "writable" : "other";
+  return /authentication failed|certificate|unknown ca/.test(ran.error.message) ? "refuses" : "other";
 }

@@ -54,9 +54,11 @@ export class PoolerFiles {
    */
   noteDatabases(databases: readonly PooledDatabase[]): boolean {
     const before = new Map(this.#note.names.map(({ name, database }) => [name, database]));
-    const names = pooledNames(databases).filter(({ name, database }) =>
-      isSameJson(before.get(name) ?? database, database),
-    );
+    const names = pooledNames(databases).filter(({ name, database }) => {
+      const was = before.get(name) ?? database;
+      // The primary drops or renames a database only without sessions, so writers keep none on the old one.
+      return was.name === database.name && (name === database.name || was.oid === database.oid);
+    });
     if (isSameJson(names, this.#note.names)) return false;
     this.#note = { ...this.#note, names };
     return true;

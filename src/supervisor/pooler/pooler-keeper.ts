@@ -6,6 +6,7 @@ import { messageOf } from "../../base/message-of.ts";
 import {
   POOLS_MAX,
   type Pool,
+  type PooledServer,
   type PooledTransaction,
   type PoolerReport,
   type PoolerSettings,
@@ -14,7 +15,7 @@ import { findPgBouncer } from "../../postgres/pooler/pgbouncer.ts";
 import type { Question } from "../socket/questions.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { PauseClock } from "./pause-clock.ts";
-import { findPrimary } from "./pooler-check.ts";
+import { tryServer } from "./pooler-check.ts";
 import { PoolerFiles } from "./pooler-files.ts";
 import { PoolerProcess } from "./pooler-process.ts";
 import { PoolerSteering } from "./pooler-steering.ts";
@@ -235,15 +236,23 @@ export class PoolerKeeper {
     this.#steering?.pauseAtOnce();
     this.#wake();
     // Somebody may have ended only that session.
-    void this.#findPrimary({ ...settings, servers: [settings.primary] }).then((found) => {
-      if (found === null) return;
+    void this.#try(settings, settings.primary).then((found) => {
+      if (found === "other") return;
       this.#pause.endOwn();
       this.#wake();
     });
   }
 
-  #findPrimary(settings: PoolerSettings): ReturnType<typeof findPrimary> {
-    return findPrimary(settings, this.#files.directory, this.#options.installation.binDirectory);
+  /** The one server that accepts writes, as a driver with all hosts in its string finds it. Null: there is none, or there are two. */
+  async #findPrimary(settings: PoolerSettings): Promise<PooledServer | null> {
+    const answers = await Promise.all(settings.servers.map((server) => this.#try(settings, server)));
+    const [found = null, second] = settings.servers.filter((_server, at) => answers[at] === "writable");
+    return second === undefined ? found : null;
+  }
+
+  #try(settings: PoolerSettings, server: PooledServer): ReturnType<typeof tryServer> {
+    const { binDirectory } = this.#options.installation;
+    return tryServer(settings, server, { directory: this.#files.directory, binDirectory });
   }
 
   #crashed(lastWords: string): void {

@@ -250,12 +250,12 @@ export class PoolerSteering {
   async #runCheck(): Promise<void> {
     const { files, wake } = this.#options;
     const { names } = files;
-    const checked = await this.check.run(this.#logins.rolesOf(this.pools));
-    if (checked === null) return;
-    if (names === this.#names && names === files.names && files.noteDatabases(checked.databases)) wake();
-    const outdated = this.#logins.note(checked.secrets);
+    const databases = await this.check.run();
+    if (databases === null) return;
+    if (names === this.#names && names === files.names && files.noteDatabases(databases)) wake();
+    const outdated = this.#logins.note(await this.check.logins(this.#logins.rolesOf(this.pools)));
     if (outdated.size > 0)
-      await this.#endClients(await this.#console.clientsOf(outdated), "their login has changed");
+      await this.#endClients(await this.#console.clientsOf(outdated), "their role may not log in");
   }
 
   /**

@@ -57,14 +57,19 @@ describeLife(
       },
     );
 
-    part("a lock and a new password put out the clients of a role", async (life) => {
-      await cutsOff(life, APP.database, "ALTER ROLE app NOLOGIN");
-      await run(life, "ALTER ROLE app LOGIN");
-      await cutsOff(life, APP.database, "ALTER ROLE app PASSWORD 'another'");
-      expect(await through(life, m2(life), WHERE, { password: "another" })).toMatchObject({
-        stdout: "orders off",
-      });
-    });
+    part(
+      "a lock puts out the clients of a role; a new password and a new database of the name do not",
+      async (life) => {
+        await cutsOff(life, APP.database, "ALTER ROLE app NOLOGIN");
+        await run(life, "ALTER ROLE app LOGIN", "DROP DATABASE shop WITH (FORCE)", "CREATE DATABASE shop");
+        await untilLeads(life, "shop", "shop off");
+        const session = new OpenSession(m2(life), "shop");
+        const pid = await session.begin();
+        await run(life, "ALTER ROLE app PASSWORD 'another'");
+        expect(await session.ask("SELECT pg_backend_pid() FROM pg_sleep(3.5)")).toBe(String(pid));
+        await session.end();
+      },
+    );
 
     part("rules are in force only when the poolers have them", async (life) => {
       const rules = join(stateDirectoryOf(m2(life)), "pooler", "hba.conf");

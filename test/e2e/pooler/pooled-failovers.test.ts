@@ -69,7 +69,10 @@ describeLife(
       const host = network?.hosts.find((each) => each.address === address);
       if (host === undefined) throw new Error(`no host has ${address}`);
       network?.unplug(host);
-      expect(await reader.ask("SELECT 1")).toContain("admin forced disconnect");
+      const cuts = () => life.countEvents(primary, "their server does not answer");
+      const before = cuts();
+      expect(await reader.ask("SELECT 1")).toContain("Error");
+      await life.until("the supervisor has said why", async () => cuts() > before);
       await reader.end();
       await untilPooled(life, [primary]);
       network?.plug(host);
