@@ -142,7 +142,12 @@ function databaseLines({ primary, standby }: PoolerSettings, names: readonly Poo
       // Only a line of its own can tell the function which database a client asks for.
       const auth = { auth_query: authQuery(dbname) };
       if (name === dbname) return `${name} = ${target(primary, { auth_dbname: OWN_NAMES.primary, ...auth })}`;
-      const reading = { auth_dbname: OWN_NAMES.standby, connect_query: readerSetup(oid) };
+      // The lifetime limits how long readers stay on a renamed database if no supervisor notices it.
+      const reading = {
+        auth_dbname: OWN_NAMES.standby,
+        connect_query: readerSetup(oid),
+        server_lifetime: "60",
+      };
       return `${name} = ${target(standby, { dbname, ...reading, ...auth })}`;
     }),
     `* = ${target(primary, { auth_dbname: OWN_NAMES.primary })}`,
