@@ -51,6 +51,7 @@ export function apiPorts(
       return explain(self.consensus, self.memberId, clock, lost, self.leaderLoop.primaryLsn);
     },
     reasonOf,
+    outage: () => plane()?.outageWatch.look() ?? null,
     ask: async (to, call, request) =>
       (await plane()?.ask(to, call, request)) ?? err("this member is starting"),
     measureHost: async () => (await plane()?.measureHost()) ?? null,

@@ -49,7 +49,9 @@ import { hostGauges } from "./monitoring/host-gauges.ts";
 import { memberFile } from "./monitoring/member-sources.ts";
 import { OwnTlsKeeper } from "./own-tls/keeper.ts";
 import { newId, systemRandom } from "./process/system-random.ts";
+import type { OutageWatch } from "./status/outage-watch.ts";
 import { RoomWatch } from "./status/room-watch.ts";
+import { surveyHost } from "./status/survey-host.ts";
 import type { SupervisorLink } from "./supervisor-link.ts";
 
 /** Certificates can wait: it is asked again at their next look. */
@@ -59,6 +61,7 @@ const PASSWORD_DEADLINE_MS = 5_000;
 export interface ControlPlane extends CalledMember {
   readonly ownTls: OwnTlsKeeper | null;
   readonly roomWatch: RoomWatch;
+  readonly outageWatch: OutageWatch;
   readonly certificates: CertificateKeeper;
   readonly consensus: MemberConsensus;
   readonly memberLoop: MemberLoop;
@@ -208,7 +211,7 @@ async function startLoops(
           log,
         });
   await ownTls?.prepare();
-  const { loops, catalogLoop, notifier, pooler, retention } = declareLoops(options, {
+  const { loops, catalogLoop, notifier, pooler, retention, outageWatch } = declareLoops(options, {
     selfId: memberId,
     consensus,
     memberLoop,
@@ -241,6 +244,7 @@ async function startLoops(
         probe: local?.probe ?? null,
         view: dependencies.view,
       }),
+    survey: (pingMs) => surveyHost({ memberId, consensus, roomWatch }, pingMs),
   };
   const ask: Ask = askFrom(consensus, called);
   const measureHost = hostGauges({ memberId, consensus, roomWatch, probe: called.probe, ask, clock, log });
@@ -277,6 +281,7 @@ async function startLoops(
     certificates,
     ownTls,
     roomWatch,
+    outageWatch,
     memberLoop,
     leaderLoop,
     loops,

@@ -32,6 +32,7 @@ import { WarningWatch } from "./monitoring/warning-watch.ts";
 import { AccessKeeper } from "./pooler/access-keeper.ts";
 import { PoolerRoleLoop } from "./pooler/role-loop.ts";
 import { newId } from "./process/system-random.ts";
+import { OutageWatch } from "./status/outage-watch.ts";
 
 export interface Loop {
   start(): void;
@@ -60,6 +61,7 @@ export function declareLoops(
   readonly notifier: Notifier | null;
   readonly pooler: PoolerLoop | null;
   readonly retention: CalledMember["retention"];
+  readonly outageWatch: OutageWatch;
 } {
   const common = { selfId, consensus, status: () => memberLoop.status, clock, log };
   const notifier = config.notify === null ? null : new Notifier(common, config.notify, config);
@@ -67,7 +69,9 @@ export function declareLoops(
     loop: new RetentionLoop({ ...common, ask, newId }),
     host: local === null ? null : new RetentionHost({ ...local, consensus, clock }),
   };
+  const outageWatch = new OutageWatch(common);
   const ofEveryMember = [
+    outageWatch,
     reporting("retention", retention.loop),
     new JobLoop({ ...common, planJob, newId }),
     new WarningWatch(common),
@@ -81,6 +85,7 @@ export function declareLoops(
       notifier,
       pooler: null,
       retention,
+      outageWatch,
     };
   }
   const { supervisor, probe, backupTool, newCatalog } = local;
@@ -134,7 +139,7 @@ export function declareLoops(
     }),
     reporting("databases", new DatabaseWatch({ ...common, server: probe })),
   ];
-  return { loops, catalogLoop, notifier, pooler, retention };
+  return { loops, catalogLoop, notifier, pooler, retention, outageWatch };
 }
 
 /** A loop whose `status` is this field of the member's status. */

@@ -20,6 +20,7 @@ import {
   type RequestOf,
 } from "../cluster/host-calls.ts";
 import type { SupportFile, SupportFileName } from "../cluster/monitoring/support-files.ts";
+import type { HostSurvey } from "../cluster/status/host-survey.ts";
 import type { OwnSettings } from "../cluster/takeover/host.ts";
 import type { Probe } from "../postgres/probe.ts";
 import type { SupervisorRequest } from "../supervisor/socket/protocol.ts";
@@ -46,6 +47,7 @@ export interface CalledMember {
   readonly retention: { readonly loop: RetentionLoop; readonly host: RetentionHost | null } | null;
   readonly sealState: () => Promise<{ readonly state?: SealedState }>;
   readonly supportFile: (name: SupportFileName) => Promise<SupportFile>;
+  readonly survey: (pingMs: number) => Promise<HostSurvey>;
 }
 
 /** `deadlineMs` is the call's. @throws {Error} that says why there is no answer. */
@@ -133,6 +135,8 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
   },
 
   "support-file": ({ supportFile }, { name }) => supportFile(name),
+
+  "survey-host": ({ survey }, _request, deadlineMs) => survey(deadlineMs / 2),
 
   "describe-machine": async (called, _request, deadlineMs) =>
     requireField((await askSupervisor(called, { kind: "describe-machine" }, deadlineMs)).machine),

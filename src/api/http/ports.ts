@@ -13,6 +13,7 @@ import type { HostMeasures } from "../../cluster/monitoring/host-measures.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { Balancing } from "../../cluster/status/balancing.ts";
+import type { Outage } from "../../cluster/status/writable.ts";
 import type { FromBackupBody, FromBackupDocument } from "../backup/from-backup-documents.ts";
 import type { AuditRecordDocument } from "../history/event-documents.ts";
 import type { ProblemCode } from "./problem-codes.ts";
@@ -73,6 +74,8 @@ export interface ApiPorts {
     reason: string,
     hasOffer?: boolean,
   ): { readonly text: string; readonly wayOut: string | null } | null;
+  /** Null: writes are accepted, or there is no initialized cluster. */
+  outage(): Outage | null;
   readonly ask: Ask;
   /** Answers within a second. Null until this member formed or joined. */
   measureHost(): Promise<HostMeasures | null>;

@@ -44,6 +44,7 @@ import { rotationRoutes } from "../roles/rotation-routes.ts";
 import { specRoutes } from "../spec/spec-routes.ts";
 import { clusterRoutes } from "../status/cluster-routes.ts";
 import type { HealthObserver } from "../status/health-observer.ts";
+import { hostRoutes } from "../status/host-routes.ts";
 import { probeRoutes } from "../status/probe-routes.ts";
 import { existingServerRoutes } from "../takeover/existing-server-routes.ts";
 import { takeoverCompletionRoutes } from "../takeover/takeover-completion-routes.ts";
@@ -68,6 +69,7 @@ export function endpointsOf({ tokenUse, watch, gate, observer }: Services) {
     switchoverRoutes,
     failoverRoutes(),
     memberRoutes,
+    hostRoutes(),
     existingServerRoutes,
     takeoverCompletionRoutes,
     historyRoutes,

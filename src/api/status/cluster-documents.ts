@@ -67,6 +67,18 @@ export const ClusterSchema = t.Object(
       description: "The primary is out of recovery, not fenced, and k standbys stream",
     }),
     writableReason: t.String({ description: "Why it is or is not" }),
+    unwritableSince: t.Optional(
+      orNull(
+        t.Object(
+          { at: instant, isExact: t.Boolean({ description: "False: it may have begun earlier" }) },
+          { description: "As the answering member has observed it. Null: writable, or not initialized" },
+        ),
+      ),
+    ),
+    isCutOff: t.Boolean({
+      description:
+        "The answering member hears no Raft leader, and the voters that it does not hear are a majority: they may have another primary",
+    }),
     reign: orNull(ReignSchema),
     durability: DurabilitySchema,
     raft: t.Object(

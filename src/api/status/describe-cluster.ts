@@ -1,5 +1,6 @@
 /** The document of `GET /v1/cluster`. */
 
+import type { MemberId } from "../../base/ids.ts";
 import { type ClusterState, type Cohort, memberName } from "../../cluster/state.ts";
 import { describeArchive } from "../backup/describe-archive.ts";
 import { describeJob } from "../backup/describe-jobs.ts";
@@ -16,12 +17,14 @@ import { describeAdvice, describeWarnings } from "./warnings.ts";
 
 export function describeCluster(
   snapshot: ClusterSnapshot,
-  { name: answeredBy, reasonOf, explain, clock }: Pick<ApiPorts, "name" | "reasonOf" | "explain" | "clock">,
+  ports: Pick<ApiPorts, "name" | "reasonOf" | "explain" | "outage" | "clock">,
   consistency: "local" | "linearizable",
 ): ClusterDocument {
+  const { name: answeredBy, clock } = ports;
   const { state, raft } = snapshot;
   const { reign, switchover } = state;
   const { isWritable, reason } = writability(snapshot);
+  const outage = isWritable ? null : ports.outage();
   const upgrade = upgradeOf(snapshot);
   return {
     clusterId: state.clusterId,
@@ -31,6 +34,8 @@ export function describeCluster(
     systemIdentifier: state.systemIdentifier,
     isWritable,
     writableReason: reason,
+    unwritableSince: outage === null ? null : { at: toInstant(outage.sinceMs), isExact: outage.isExact },
+    isCutOff: isCutOff(snapshot),
     reign:
       reign === null
         ? null
@@ -57,7 +62,7 @@ export function describeCluster(
       voters: raft.voterIds.map((id) => memberName(state, id)),
       learners: raft.config.learners.map((id) => memberName(state, id)),
     },
-    decision: describeDecision(snapshot, { reasonOf, explain }),
+    decision: describeDecision(snapshot, ports),
     members: state.members.map((member) => describeMember(snapshot, member)),
     switchover:
       switchover === null
@@ -81,6 +86,12 @@ export function describeCluster(
     switchoverCount: state.switchoverCount,
     freshness: { consistency, index: snapshot.appliedIndex, answeredBy },
   };
+}
+
+/** Without a leader, `isConnected` is of this member's own connections. */
+function isCutOff({ raft, selfId, observations }: ClusterSnapshot): boolean {
+  const isUnheard = (id: MemberId) => id !== selfId && observations.get(id)?.isConnected !== true;
+  return raft.leaderId === null && 2 * raft.voterIds.filter(isUnheard).length > raft.voterIds.length;
 }
 
 /** Null: no switchover is scheduled. */

@@ -8,6 +8,7 @@ import { withWait } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
 import { replayCommand } from "../replication/replay-command.ts";
 import { changeCommand, demoteCommand, promoteCommand } from "./member-change-commands.ts";
+import { renderHosts } from "./render-hosts.ts";
 import { renderForks, renderMemberList } from "./render-members.ts";
 import { memberReloadCommand, memberRestartCommand } from "./restart-commands.ts";
 import { memberStartCommand, memberStopCommand } from "./stop-commands.ts";
@@ -20,6 +21,7 @@ export function memberCommand(ports: CliPorts) {
       "Lists, adds, removes, replaces, restarts, stops and rebuilds members, and changes their settings.",
     )
     .addCommand(listCommand(ports))
+    .addCommand(hostsCommand(ports))
     .addCommand(addCommand(ports))
     .addCommand(removeCommand(ports))
     .addCommand(replaceCommand(ports))
@@ -66,6 +68,19 @@ function listCommand(ports: CliPorts) {
       const consistency = options.linearizable && "linearizable";
       const members = await client.get("/v1/members", { query: { consistency } });
       printResult(ports, options.output, members, renderMemberList);
+    });
+}
+
+function hostsCommand(ports: CliPorts) {
+  return clientCommand("hosts")
+    .summary("show which members hear each other, and the room on their disks")
+    .description(
+      "Asks each host which members answer it directly, and how much room its disks have. It needs no majority. A host that the answering member does not reach is shown as unknown: run the command there too.",
+    )
+    .addHelpText("after", "\nExamples:\n  guacamole member hosts\n  guacamole member hosts --output json")
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      printResult(ports, options.output, await client.get("/v1/hosts"), renderHosts);
     });
 }
 

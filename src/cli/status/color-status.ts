@@ -16,7 +16,7 @@ export function colorStatus(cluster: ClusterDocument): string {
   const notes = lines
     .slice(rows.length)
     .map((line) =>
-      line.startsWith("not writable:")
+      line.startsWith("not writable")
         ? paint("red", line)
         : line.startsWith("warning:")
           ? paint("yellow", line)

@@ -25,8 +25,9 @@ function headline(cluster: ClusterDocument): string {
 }
 
 /** PostgreSQL may work where guacamole does not answer. */
-function renderWritable({ isWritable, reign, members }: ClusterDocument): string {
-  if (!isWritable) return "NOT writable";
+function renderWritable({ isWritable, isCutOff, freshness, reign, members }: ClusterDocument): string {
+  if (!isWritable)
+    return isCutOff === true ? `NOT writable as far as ${freshness.answeredBy} can tell` : "NOT writable";
   const primary = members.find(({ name }) => name === reign?.primary);
   if (primary?.state !== "unreachable") return "writable";
   const forMs = primary.seenAgoMs === null ? "" : ` for ${Math.round(primary.seenAgoMs / 1000)} s`;
@@ -73,7 +74,10 @@ function footnotes(cluster: ClusterDocument): string {
   const { decision } = cluster;
   const notes = [
     cluster.pauses.length === 0 ? null : "'guacamole resume' turns automatic failover on again",
-    cluster.isWritable ? null : `not writable: ${cluster.writableReason}`,
+    cluster.isWritable ? null : `not writable${renderSince(cluster)}: ${cluster.writableReason}`,
+    cluster.isCutOff === true
+      ? `${cluster.freshness.answeredBy} is cut off from a majority. If those members run, they may have another primary: run 'guacamole status' on their hosts`
+      : null,
     decision === null || decision.reason === "steady" ? null : `now: ${decision.text}`,
     decision?.wayOut == null ? null : `what helps: ${decision.wayOut}`,
     cluster.reign?.fence == null
@@ -114,6 +118,11 @@ function footnotes(cluster: ClusterDocument): string {
   return notes.length === 0
     ? ""
     : `\n${notes.map((note) => `${note.split("\n").map(withoutControls).join("\n")}\n`).join("")}`;
+}
+
+/** Members of earlier releases do not say. */
+function renderSince({ unwritableSince: since }: ClusterDocument): string {
+  return since == null ? "" : ` ${since.isExact ? "since" : "at least since"} ${since.at}`;
 }
 
 function renderPoolers(members: readonly MemberDocument[]): string | null {

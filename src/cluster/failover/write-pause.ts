@@ -19,8 +19,8 @@ export function pauseOf(records: readonly FailoverRecord[], record: FailoverReco
   return afterMs === undefined || beforeMs === null ? null : beforeMs + afterMs;
 }
 
-/** Until the fence. */
-function pausedBefore(records: readonly FailoverRecord[], record: FailoverRecord): number | null {
+/** From the end of the old primary's service until the fence. Null: unknown. */
+export function pausedBefore(records: readonly FailoverRecord[], record: FailoverRecord): number | null {
   const former = records.find(({ nextEpoch }) => nextEpoch === record.epoch);
   // The old primary never accepted a write, so the pause is still that of the change before.
   if (former !== undefined && writableAfterMs(former) === undefined) {

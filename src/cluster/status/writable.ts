@@ -7,6 +7,14 @@ import { type ClusterState, type Cohort, type NamedMembers, type Reign, standbyN
 /** A standby that has flushed nothing of what it lacks for so long says nothing: its connection may outlive its host. */
 export const MUTE_MS = 2_000;
 
+/** A time without writes that has not ended. */
+export interface Outage {
+  /** By the wall clock. */
+  readonly sinceMs: number;
+  /** False: it may have begun earlier. */
+  readonly isExact: boolean;
+}
+
 /** What `synchronous_standby_names` should say on the primary now. While a cohort is pending, the pending one. */
 export function desiredSynchronousStandbyNames(state: ClusterState): string {
   const cohort = state.reign?.pendingCohort ?? state.reign?.cohort;

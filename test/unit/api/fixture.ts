@@ -278,6 +278,7 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
       "try-parameters": () => ok({ kind: "fits" }),
       "declared-report": () => ok({ revision: null, problems: [], corrected: [] }),
       "replication-report": () => ok({ databases: ["postgres", "sales"], subscriptions: [] }),
+      "survey-host": () => ok({ disks: [], heardIds: [M1, M2, M3] }),
       backups: () => ok(null),
       prepare: () => ok(null),
       restore: () => ok(null),
@@ -306,6 +307,7 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
       founding: () => null,
       explain: (lost) => (fake.state === null ? null : explain(consensus, fake.selfId, clock, lost, null)),
       reasonOf,
+      outage: () => null,
       ask: async (memberId, { method, answer }, request) => {
         const host = fake.hosts[method];
         if (host === undefined) throw new Error(`the fake has no answer to '${method}'`);

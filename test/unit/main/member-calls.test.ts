@@ -21,6 +21,7 @@ const witness: CalledMember = {
   rehearsalDir: null,
   sealState: async () => ({}),
   supportFile: async (name) => ({ name, state: "none", text: "", note: null }),
+  survey: async () => ({ disks: [], heardIds: [] }),
 };
 const ask = askFrom({ call: (_to, method, request) => answerMember(witness, method, request) }, witness);
 

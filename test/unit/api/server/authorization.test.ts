@@ -77,6 +77,7 @@ const NEEDS: Readonly<Record<string, Need>> = {
   "get /v1/cluster": "viewer",
   "post /v1/cluster/initialize": "admin",
   "get /v1/consensus": "viewer",
+  "get /v1/hosts": "viewer",
   "get /v1/events": "viewer",
   "get /v1/explain": "viewer",
   "post /v1/failover": "operator",

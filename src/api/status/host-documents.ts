@@ -1,0 +1,36 @@
+/** The schema of what each host says about itself. */
+
+import type { Static } from "@sinclair/typebox";
+import { t } from "elysia";
+import { orNull } from "../http/schema.ts";
+
+export const HostSchema = t.Object(
+  {
+    member: t.String(),
+    problem: orNull(t.String({ description: "Why this host gave no answer. The lists are empty then" })),
+    disks: t.Array(
+      t.Object({
+        path: t.String({ description: "The directory of the first place" }),
+        places: t.Array(t.String(), {
+          description: "What is kept there: data, wal, tablespace, backups; guacamole's own: state, member",
+        }),
+        freeBytes: t.Number(),
+        usedBytes: t.Number(),
+        room: t.Union([t.Literal("enough"), t.Literal("low"), t.Literal("full")], {
+          description: "As in the warnings `disk-low` and `disk-full`, which count inodes too",
+        }),
+      }),
+      { description: "One for each file system, as seen some seconds ago" },
+    ),
+    links: t.Array(
+      t.Object({
+        member: t.String(),
+        isHeard: t.Boolean({ description: "It has answered a ping of this host within half a second" }),
+      }),
+      { description: "One for each other member" },
+    ),
+  },
+  { title: "Host" },
+);
+
+export type HostDocument = Static<typeof HostSchema>;
