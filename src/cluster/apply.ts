@@ -14,6 +14,7 @@ import { beginExpiry, endExpiry } from "./backup/apply-expiry.ts";
 import { beginHostOperation, beginJob, cancelHostOperation } from "./backup/apply-host-operations.ts";
 import { withJobsRecorded } from "./backup/record-jobs.ts";
 import type { Change, Command } from "./command.ts";
+import { signOut, signOutAll } from "./console/apply-sessions.ts";
 import { acceptLoss, changeSpec, pause, resume } from "./failover/apply-policy.ts";
 import {
   appoint,
@@ -140,6 +141,8 @@ const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
   "create-token": createToken,
   "revoke-token": revokeToken,
   "note-token-use": noteTokenUse,
+  "sign-out": signOut,
+  "sign-out-all": signOutAll,
   "add-member": addMember,
   "move-member": moveMember,
   "ask-password": askPassword,

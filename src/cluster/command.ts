@@ -83,6 +83,9 @@ export type Change =
   | { readonly kind: "revoke-token"; readonly tokenId: string }
   /** The token was used at the command's time. */
   | { readonly kind: "note-token-use"; readonly tokenId: string }
+  /** Ends one session of the console, which would last until `endsAtMs`. */
+  | { readonly kind: "sign-out"; readonly sessionId: string; readonly endsAtMs: number }
+  | { readonly kind: "sign-out-all" }
   | { readonly kind: "add-member"; readonly member: Member; readonly joinTokenId: string }
   | { readonly kind: "set-member-voting"; readonly memberId: MemberId; readonly voting: VotingChoice }
   /** Only the given tags change. */
@@ -470,6 +473,7 @@ export type RefusalCode =
   | "too-many-voters"
   | "token-unknown"
   | "token-name-taken"
+  | "too-many-sign-outs"
   | "too-many-tokens"
   | "too-many-break-glass"
   | "break-glass-unknown"

@@ -88,6 +88,8 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "change-spec", field: ["declares", ...CA_FILE], level: 6 },
   { kind: "change-spec", field: ["spec", "declared", ...CA_FILE], level: 6 },
   { kind: "declare", field: ["changes", "resumes"], level: 6 },
+  { kind: "sign-out", level: 6 },
+  { kind: "sign-out-all", level: 6 },
 ];
 
 /** Whether every member can apply this change. Raising the level itself is for the leader, who has asked them all. */

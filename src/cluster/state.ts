@@ -1,6 +1,7 @@
 import type { ClusterId, Epoch, Generation, MemberId, TimelineId } from "../base/ids.ts";
 import type { Position } from "../base/lsn.ts";
 import type { JobRecords } from "./backup/job-records.ts";
+import type { SignedOut } from "./console/signed-out.ts";
 import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
 import type { OperationKind } from "./history/operation-kind.ts";
 import type { OperationLine } from "./history/operation-lines.ts";
@@ -53,6 +54,10 @@ export interface ClusterState {
   readonly removed?: readonly RemovedMember[];
   readonly tokens: readonly ApiToken[];
   readonly joinTokens: readonly JoinToken[];
+  /** Sessions of the console that were signed out, up to a limit. Absent: there was none. */
+  readonly signedOut?: readonly SignedOut[];
+  /** How often all sessions of the console were ended. Absent: never. */
+  readonly signOutAllCount?: number;
   /**
    * How the PostgreSQL cluster is created. Null: `guacamole init` has not run, and PostgreSQL is untouched on every
    * member.

@@ -190,6 +190,11 @@ export class LocalCluster {
     await this.#awaitOperation("the switchover is over", through, begun.id, () => {});
   }
 
+  /** A link that signs in to this member's console. */
+  async consoleLink(member: LocalMember): Promise<string> {
+    return (await clientOf(member).post("/v1/console/links", { takesKey: false })).url;
+  }
+
   async #awaitOperation(
     what: string,
     through: LocalMember,

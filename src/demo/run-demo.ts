@@ -289,7 +289,7 @@ class Demo {
     this.say("the end");
     if (final !== null) this.#ports.terminal.out(`\n${renderStatus(final)}\n`);
     this.#ports.terminal.out(`${this.#summary(acknowledged, lost.length, isWhole)}\n`);
-    if (this.#options.isKept) this.#ports.terminal.out(this.#invitation(final));
+    if (this.#options.isKept) this.#ports.terminal.out(await this.#invitation(final));
     const gaps = this.#failures.map(({ gapMs }) => gapMs).join(",");
     const pooled = this.#pooled;
     const more =
@@ -321,7 +321,7 @@ class Demo {
     ].join("\n");
   }
 
-  #invitation(seen: ClusterDocument | null): string {
+  async #invitation(seen: ClusterDocument | null): Promise<string> {
     const primary =
       this.#cluster.members.find(({ name }) => name === seen?.reign?.primary) ?? this.#cluster.members[0];
     if (primary === undefined) return "";
@@ -335,6 +335,8 @@ class Demo {
     const socket = join(primary.directory, "member", "api.sock");
     return [
       "The cluster is left running:",
+      `  console    ${await this.#cluster.consoleLink(primary)} (works once, for 5 minutes)`,
+      `  new link   ${this.#ports.selfCommand.join(" ")} console --socket ${socket}`,
       `  psql       ${join(this.#cluster.binDirectory, "psql")} -h ${primary.socketDirectory} -p ${primary.postgresPort} -U postgres${user}`,
       ...(this.#pooled === null ? [] : [`  pooler     ${this.#pooled.uri}`]),
       `  API        https://127.0.0.1:${primary.apiPort}/v1/cluster`,

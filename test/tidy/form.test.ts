@@ -26,6 +26,7 @@ const SUBJECTS: readonly string[] = [
   "history",
   "monitoring",
   "pooler",
+  "console",
 ];
 const KEBAB = /^[a-z0-9]+(?:-[a-z0-9]+)*(?:\.[a-z0-9-]+)*$/;
 /** Names that say where a thing lies instead of what it is. */

@@ -2,10 +2,10 @@
  * The token that accepts a loss of commits: it names the epoch, the member, its position and an expiry. It is signed
  * with a key that only members have, so nobody can accept a loss that was not shown, or accept it too late.
  */
-import { createHmac, timingSafeEqual } from "node:crypto";
 import type { Epoch, MemberId, TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import { err, ok, type Result } from "../../base/result.ts";
+import { hasSeal, sealOf } from "../http/seal.ts";
 
 export interface OfferedLoss {
   readonly epoch: Epoch;
@@ -16,13 +16,13 @@ export interface OfferedLoss {
 
 const TOKEN = /^((\d{1,15}):([0-9a-f-]{36}):(\d{1,10}):(\d{1,16}):(\d{1,16})):([0-9a-f]{32})$/;
 
-/** @param key the private key of the cluster's CA: every member has it, and no client. */
+/** @param key as for `sealOf`. */
 export function formatLossOffer(
   { epoch, memberId, position, expiresAtMs }: OfferedLoss,
   key: string,
 ): string {
   const fields = [epoch, memberId, position.timeline, position.lsn, expiresAtMs].join(":");
-  return `${fields}:${seal(fields, key)}`;
+  return `${fields}:${sealOf("loss-offer", fields, key)}`;
 }
 
 /** The error ends a sentence that starts with the token's name. */
@@ -30,7 +30,7 @@ export function parseLossOffer(token: string, key: string): Result<OfferedLoss, 
   const match = TOKEN.exec(token);
   if (match === null) return err("is not a token from 'guacamole explain'");
   const [, fields = "", epoch, memberId = "", timeline, lsn, expiresAtMs, given = ""] = match;
-  if (!timingSafeEqual(Buffer.from(given), Buffer.from(seal(fields, key))))
+  if (!hasSeal(given, "loss-offer", fields, key))
     return err("was not created by this cluster, or was changed");
   return ok({
     epoch: Number(epoch) as Epoch,
@@ -38,8 +38,4 @@ export function parseLossOffer(token: string, key: string): Result<OfferedLoss, 
     position: { timeline: Number(timeline) as TimelineId, lsn: Number(lsn) as Lsn },
     expiresAtMs: Number(expiresAtMs),
   });
-}
-
-function seal(fields: string, key: string): string {
-  return createHmac("sha256", key).update(`loss-offer\n${fields}`).digest("hex").slice(0, 32);
 }

@@ -39,20 +39,20 @@ export function describeChange(event: StoredEvent, state: ClusterState): AuditRe
   };
 }
 
-/** A refused request, or a read of a secret. @param member the member that got the request. */
+/** An entry that only one member has. @param member the member that got the request. */
 export function describeAttempt(attempt: RememberedAttempt, member: string): AuditRecordDocument {
-  const { atMs, id, by, byName, address, request, named, status, code, why } = attempt;
+  const { atMs, id, by, byName, address, request, named, status, code, why, change } = attempt;
   return {
     id: `attempt-${member}-${id}`,
     at: toInstant(atMs),
-    outcome: code === null ? "read" : "refused",
+    outcome: code !== null ? "refused" : change === undefined ? "read" : "changed",
     by,
     byName,
     address,
     member,
     request,
     named: [...named],
-    reason: null,
+    reason: change?.reason ?? null,
     status,
     code,
     why,

@@ -30,7 +30,7 @@ export const AuditRecordSchema = t.Object(
     at: instant,
     outcome: t.Union([t.Literal("changed"), t.Literal("refused"), t.Literal("read")], {
       description:
-        "`changed`: every member has this entry. `refused`, and `read` (a backup, which contains secrets): only the answering member has it",
+        "`changed`: every member has this entry, unless `why` says that it was not committed. `refused`, and `read` (a backup, which contains secrets): only the answering member has it",
     }),
     by: orNull(
       t.String({
@@ -42,7 +42,8 @@ export const AuditRecordSchema = t.Object(
     address: orNull(t.String({ description: "IP address; null over a Unix socket" })),
     member: orNull(t.String({ description: "The member that got the request. Null: unknown" })),
     request: t.String({
-      description: "Method and path, or `TLS handshake` for a rejected client certificate",
+      description:
+        "Method and path, followed by `(console)` if it had a ticket; or `TLS handshake` for a rejected client certificate",
     }),
     named: t.Array(t.String(), {
       description: "The keys in the body of a refused change, without the values: `cluster.work_mem`",

@@ -1,4 +1,4 @@
-/** A refused request, or a read of a secret. */
+/** A refused request, a read of a secret, or a write whose entry was not committed. */
 export interface RememberedAttempt {
   readonly id: number;
   readonly atMs: number;
@@ -15,6 +15,8 @@ export interface RememberedAttempt {
   readonly code: string | null;
   /** Details that the client did not get. Null: none. */
   readonly why: string | null;
+  /** It is a write that was carried out, for this reason of its author. */
+  readonly change?: { readonly reason: string | null };
 }
 
 const ATTEMPTS_MAX = 1000;

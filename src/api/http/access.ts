@@ -1,7 +1,8 @@
 import { isExpired } from "../../cluster/identity/apply-tokens.ts";
-import type { Scope } from "../../cluster/identity/identity.ts";
+import type { IdentitySpec, Scope } from "../../cluster/identity/identity.ts";
 import { isCertificateAuthor } from "../../cluster/identity/identity.ts";
 import type { ApiToken } from "../../cluster/state.ts";
+import type { Session } from "../console/session.ts";
 import { parseToken, secretMatches } from "./credential.ts";
 import { ApiProblem } from "./problem.ts";
 import type { ProblemCode } from "./problem-codes.ts";
@@ -20,6 +21,13 @@ export interface Caller {
   readonly scopes: readonly Scope[];
   /** The person's name, from the identity provider. Absent: unknown. */
   readonly name?: string;
+  /**
+   * For an identity provider's token or a client certificate: the settings that accepted it, and its end by the wall
+   * clock.
+   */
+  readonly vouched?: { readonly settings: IdentitySpec | undefined; readonly endsAtMs: number };
+  /** The session of the console, if the request has a ticket. */
+  readonly session?: Session;
 }
 
 /** What a route requires: nothing, the Unix socket, or a token whose scopes include this one. */
@@ -59,7 +67,7 @@ const LOCAL: Caller = { by: "local", scopes: ["admin"] };
  *
  * @param tokens null before the cluster is formed: only the Unix socket is accepted then.
  * @param wallMs this member's wall clock, for the expiry of tokens.
- * @param known the caller that an identity provider or a client certificate proves; null: only guacamole's own tokens
+ * @param known the caller that an identity provider, a client certificate or a ticket proves; null: only guacamole's own tokens
  *   count.
  * @throws {ApiProblem} 401 without a valid token, 403 if its scopes do not include `need`.
  */
@@ -146,7 +154,8 @@ export function expiredToken(by: string | null, hint: string, why: string | null
   return unauthorized("token-expired", "The token has expired.", hint, by, why);
 }
 
-function unauthorized(
+/** A 401. `by` and `why` are only for the audit trail. */
+export function unauthorized(
   code: ProblemCode,
   detail: string,
   hint: string,

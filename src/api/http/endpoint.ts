@@ -29,6 +29,7 @@ import type { ApiPorts } from "./ports.ts";
 import { ApiProblem } from "./problem.ts";
 import { etagOf } from "./spec-version.ts";
 import {
+  type Author,
   type ChangeRequest,
   changeRequestOf,
   noteRequest,
@@ -90,6 +91,8 @@ export interface Call<P extends Fields = Fields, Q extends Fields = Fields, B ex
   readonly reply: Reply;
   /** Reports a step that stays even if a later one fails. Every later error then says so. */
   readonly onChange: () => void;
+  /** Puts a request into this member's own audit trail, because its entry was not committed. */
+  readonly onUncommitted: (author: Author, why: string) => void;
 }
 
 /** A call, with the cluster at one moment. */
@@ -335,6 +338,15 @@ export function onHost<
 type Commit = (change: Change, repeatAs?: string) => Promise<void>;
 
 /**
+ * Gives an `action` its audit entry without needing a majority: if it cannot be committed soon, this member keeps it.
+ *
+ * @param change is committed with the entry.
+ * @param instead runs if that fails. If it throws, there is no entry.
+ * @returns whether it was committed.
+ */
+type Recorder = (author: Author, change?: Change, instead?: () => void) => Promise<boolean>;
+
+/**
  * A write that fits no other kind. Above all, one whose answer has a new secret: the secret is not stored, so a
  * repeated request could not get the first answer, and the endpoint takes no Idempotency-Key.
  */
@@ -350,7 +362,7 @@ export function action<
   declared: Declaration<P, Q, B> & {
     readonly answers: A;
     readonly takesKey: Key;
-    run(call: NoInfer<Call<P, Q, B>>, commit: Commit): Promise<NoInfer<Answer<A>>>;
+    run(call: NoInfer<Call<P, Q, B>>, commit: Commit, record: Recorder): Promise<NoInfer<Answer<A>>>;
   },
 ): Declared<R, P, Q, B, Answer<A>, Key> {
   return {
@@ -359,18 +371,26 @@ export function action<
     route,
     async handle(call: Call<P, Q, B>) {
       const { ports, caller } = call;
-      let hasCommitted = false;
-      const answer = await declared.run(call, (change, repeatAs) => {
-        hasCommitted = true;
+      let hasEntry = false;
+      const commit: Commit = (change, repeatAs) => {
+        hasEntry = true;
         return submit(
           ports,
           declared.takesKey ? changeRequestFor(call, repeatAs) : changeRequestOf(ports, caller),
           change,
         );
-      });
+      };
+      const record: Recorder = async (author, change, instead) => {
+        hasEntry = true;
+        const why = await noteRequest(ports, author, change);
+        if (why === null) return true;
+        instead?.();
+        call.onUncommitted(author, why);
+        return false;
+      };
+      const answer = await declared.run(call, commit, record);
       // Without a token a host forms or joins a cluster, which commits by itself.
-      if (!hasCommitted && declared.scope !== "none" && declared.scope !== "local")
-        await noteRequest(ports, caller);
+      if (!hasEntry && declared.scope !== "none" && declared.scope !== "local") await record(caller);
       return answer;
     },
   };

@@ -16,6 +16,7 @@ export const GROUPS = {
   databases: "Declared databases, schemas, extensions and privileges",
   "break-glass": "Temporary superuser access for a person",
   "api-access": "Who may use this API: tokens, single sign-on, client certificates",
+  console: "Sign in to the web console at `/console`, and out",
   operations: "Long-running operations, events and the audit trail",
   certificates: "The cluster's certificate authority, which clients trust, and its replacement",
   setup: "Create a cluster and add members. `guacamole form` and `guacamole join` use these",

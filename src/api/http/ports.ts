@@ -79,7 +79,7 @@ export interface ApiPorts {
   readonly ask: Ask;
   /** Answers within a second. Null until this member formed or joined. */
   measureHost(): Promise<HostMeasures | null>;
-  /** Called for refusals and reads of secrets, which only this member records. */
+  /** Called for refusals, reads of secrets and uncommitted entries, which only this member records. */
   onAttempt?(record: AuditRecordDocument): void;
   /** The port for client certificates; null: none. A problem: why the member does not listen. */
   certificateListener(): { readonly port: number | null; readonly problem: string | null };

@@ -158,6 +158,10 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
     message: "Another token has this name.",
     hint: "Choose another name, or revoke that one with 'guacamole token revoke NAME'.",
   },
+  "too-many-sign-outs": {
+    message: "No more sign-outs from the console can be stored, so the session goes on.",
+    hint: "Revoke the token behind it, or run 'guacamole console --sign-out-all'.",
+  },
   "too-many-tokens": {
     message: "The maximum number of tokens is reached.",
     hint: "Revoke unused ones: 'guacamole token list' shows the last use of each.",

@@ -111,14 +111,25 @@ export async function submit(ports: ApiPorts, changeRequest: ChangeRequest, chan
 /** A remedy like a reload is needed most when the cluster is sick, so its answer waits only this long for the audit entry. */
 const NOTE_DEADLINE_MS = 1_000;
 
-/** Gives a request that was carried out without a command its audit entry. If that fails, the member's log has it. */
-export async function noteRequest(ports: ApiPorts, { by, asked }: RequestCaller): Promise<void> {
+/** Who made a request, for the audit trail. */
+export type Author = Pick<RequestCaller, "by" | "asked">;
+
+/**
+ * Commits the audit entry of a request that is carried out even without a majority, with its change if it has one.
+ *
+ * @returns why it is not known to be committed, as a clause. Null: it is.
+ */
+export async function noteRequest(
+  ports: ApiPorts,
+  { by, asked }: Author,
+  change: Change = { kind: "note-request" },
+): Promise<string | null> {
   const consensus = requireConsensus(ports);
-  const change = { kind: "note-request" } as const;
-  if (!isUnderstoodByAll(consensus.state, change)) return;
+  if (!isUnderstoodByAll(consensus.state, change)) return "the cluster's feature level is too low";
   const command = { id: ports.newId(), atMs: ports.clock.wallMs(), by, change, asked };
-  const { kind } = await consensus.propose(command, NOTE_DEADLINE_MS);
-  if (kind !== "applied") ports.log.warn("audit.not-recorded", { request: asked.request, by, why: kind });
+  const result = await consensus.propose(command, NOTE_DEADLINE_MS);
+  if (result.kind !== "applied") return "no majority has confirmed it in time";
+  return result.outcome.ok ? null : `the cluster has refused it with ${result.outcome.code}`;
 }
 
 /** Leaves out unchanged declarations: there may be thousands of roles. */

@@ -35,15 +35,19 @@ export class IdentityGate {
   }
 
   async #callerOf(token: string): Promise<Caller> {
+    // Read before the wait, during which they may change.
+    const settings = this.#ports.consensus()?.state.spec.identity;
     const identified = await this.check(token);
     if (!identified.ok) throw problemOf(identified.error);
-    const { by, name, scopes } = identified.value;
-    return { by, scopes, ...(name === null ? {} : { name }) };
+    const { by, name, scopes, endsAtMs } = identified.value;
+    return { by, scopes, vouched: { settings, endsAtMs }, ...(name === null ? {} : { name }) };
   }
 
   async #callerBy(shown: ShownCertificate): Promise<Caller> {
     const { consensus, clock } = this.#ports;
-    return callerByCertificate(shown, consensus()?.state.spec.identity, clock.wallMs());
+    const settings = consensus()?.state.spec.identity;
+    const caller = callerByCertificate(shown, settings, clock.wallMs());
+    return { ...caller, vouched: { settings, endsAtMs: shown.notAfterMs } };
   }
 
   /** Checks a token against the configured providers. */

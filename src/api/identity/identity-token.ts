@@ -23,6 +23,8 @@ export interface Identified {
   readonly name: string | null;
   /** Empty if no rule matches. */
   readonly scopes: readonly Scope[];
+  /** When it expires or gets too old, without the tolerance for clocks. */
+  readonly endsAtMs: number;
 }
 
 /** Why a token is refused. */
@@ -95,13 +97,20 @@ async function verify(
   } catch (error) {
     return explain(error, provider);
   }
-  const { sub } = claims;
+  const { sub, exp = 0, iat = 0 } = claims;
   if (typeof sub !== "string" || !SUBJECT.test(sub))
     return refuse(`its subject is not 1 to 255 characters of ASCII (${name})`);
   const by = authorOf(issuer, sub);
   if (provider.blockedSubjects?.includes(sub) === true)
     return refuse(`its subject is blocked (${name})`, "invalid", by);
-  return ok({ provider: name, by, name: nameOf(provider, claims), scopes: scopesOf(provider, claims) });
+  const endsAtMs = Math.floor(Math.min(exp, iat + provider.maxAgeSeconds) * 1000);
+  return ok({
+    provider: name,
+    by,
+    name: nameOf(provider, claims),
+    scopes: scopesOf(provider, claims),
+    endsAtMs,
+  });
 }
 
 function readUnverified(

@@ -1,5 +1,7 @@
 import type { HealthNotice } from "../../cluster/status/health-notice.ts";
-import { authorize, NOBODY, type Origin } from "../http/access.ts";
+import { isTicket } from "../console/ticket.ts";
+import { requireOpenToTicket, TicketGate } from "../console/ticket-gate.ts";
+import { authorize, bearerIn, type Caller, NOBODY, type Origin } from "../http/access.ts";
 import { tryReadSnapshot } from "../http/cluster-snapshot.ts";
 import type { Endpoint } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
@@ -49,12 +51,25 @@ export function createApi(ports: ApiPorts): Api {
   const tokenUse = new TokenUse(ports);
   const watch = new RequestWatch(ports);
   const gate = new IdentityGate(ports);
+  const tickets = new TicketGate(ports);
   const observer = new HealthObserver(ports);
-  const documented = endpointsOf({ tokenUse, watch, gate, observer });
+  const documented = endpointsOf({ tokenUse, watch, gate, tickets, observer });
   const endpoints = [...documented, openApiRoute(documented)];
-  const app = createRouter(ports, endpoints);
+  const app = createRouter(ports, endpoints, (author, why) => watch.uncommitted(author, why));
   const routes = new RouteTable(endpoints);
   const usedKeys = new UsedKeys();
+
+  /** Null: the request has no ticket. @throws {ApiProblem} 401 or 403 unless the ticket opens the endpoint. */
+  function callerByTicket(request: Request, endpoint: Endpoint, attempt: Attempt): Caller | null {
+    const bearer = bearerIn(request.headers.get("authorization"));
+    if (bearer === null || !isTicket(bearer)) return null;
+    // In the text of the request, which members of earlier releases store unchanged.
+    attempt.request += " (console)";
+    const caller = tickets.callerBy(bearer);
+    attempt.byName = caller.name ?? null;
+    requireOpenToTicket(caller, endpoint, request);
+    return caller;
+  }
 
   async function answer(
     request: Request,
@@ -77,16 +92,17 @@ export function createApi(ports: ApiPorts): Api {
     const needsToken = origin === "network" && need !== "none" && need !== "local";
     if (tokens === null && needsToken && ports.memberId() !== null) throw startingProblem();
     const authorization = request.headers.get("authorization");
-    const vouched = needsToken ? gate.callerIn(authorization, shown) : null;
+    const ticketed = needsToken ? callerByTicket(request, endpoint, attempt) : null;
+    const vouched = needsToken && ticketed === null ? gate.callerIn(authorization, shown) : null;
     // Only these can be recorded after a wait, when the connection may be closed.
     const mayBeRecorded =
       vouched !== null || attempt.isWrite || (need === "none" ? !isHealthCheck(method, pathname) : isSecret);
     const address = mayBeRecorded ? attempt.learnAddress() : null;
-    const known = vouched === null ? null : await vouched;
+    const known = vouched === null ? ticketed : await vouched;
     const caller = authorize(need, origin, authorization, tokens, ports.clock.wallMs(), known);
     attempt.by = caller === NOBODY ? null : caller.by;
     attempt.byName = caller.name ?? null;
-    tokenUse.note(caller.by);
+    if (ticketed === null) tokenUse.note(caller.by);
     if (attempt.isWrite) refuseUnknownDryRun(endpoint, attempt.target);
     const headers = new Headers(request.headers);
     const body = attempt.isWrite

@@ -6,6 +6,8 @@ import { fromBackupRoutes } from "../backup/from-backup-routes.ts";
 import { rehearsalRoutes } from "../backup/rehearsal-routes.ts";
 import { restoreRoutes } from "../backup/restore-routes.ts";
 import { stateKeyRoutes } from "../backup/state-key-routes.ts";
+import { sessionRoutes } from "../console/session-routes.ts";
+import type { TicketGate } from "../console/ticket-gate.ts";
 import { failoverRoutes } from "../failover/failover-routes.ts";
 import { policyRoutes } from "../failover/policy-routes.ts";
 import { switchoverRoutes } from "../failover/switchover-routes.ts";
@@ -56,11 +58,12 @@ export interface Services {
   readonly tokenUse: TokenUse;
   readonly watch: RequestWatch;
   readonly gate: IdentityGate;
+  readonly tickets: TicketGate;
   readonly observer: HealthObserver;
 }
 
 /** Some lists are functions, because their endpoints use a service or remember something. */
-export function endpointsOf({ tokenUse, watch, gate, observer }: Services) {
+export function endpointsOf({ tokenUse, watch, gate, tickets, observer }: Services) {
   return [
     probeRoutes(observer),
     metricsRoutes,
@@ -104,6 +107,7 @@ export function endpointsOf({ tokenUse, watch, gate, observer }: Services) {
     tokenRoutes(tokenUse),
     identityRoutes(gate),
     clientCertificateRoutes,
+    sessionRoutes(tickets),
     consensusRoutes,
     supportRoutes,
     authorityRoutes,

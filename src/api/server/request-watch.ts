@@ -1,9 +1,10 @@
 import { parseJson } from "../../base/nesting.ts";
 import { describeAttempt } from "../history/describe-audit.ts";
-import { RememberedAttempts } from "../history/remembered-attempts.ts";
+import { type RememberedAttempt, RememberedAttempts } from "../history/remembered-attempts.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import type { ProblemDocument } from "../http/problem.ts";
 import { ApiProblem } from "../http/problem.ts";
+import type { Author } from "../http/submit.ts";
 import { FailedAuthentication, plainAddress } from "./failed-authentication.ts";
 import { namedIn } from "./named-in-body.ts";
 import { targetOf } from "./request-target.ts";
@@ -13,8 +14,8 @@ const REQUEST_CHARACTERS_MAX = 200;
 /** A request while it is answered. */
 export class Attempt {
   readonly target: URL;
-  /** Method and path, without the query. */
-  readonly request: string;
+  /** Method and path, without the query. With a ticket, `(console)` follows. */
+  request: string;
   readonly isWrite: boolean;
   /** See `Endpoint.isSecret`. */
   isSecret = false;
@@ -62,7 +63,14 @@ const HANDSHAKE = "TLS handshake";
 /** Refusals that are not recorded: the request was for nothing that exists here. */
 const MEANT_FOR_NOBODY: ReadonlySet<string> = new Set(["path-unknown", "method-not-allowed"]);
 /** Refusals that count as a guess. A request without a token is none. */
-const GUESSES: ReadonlySet<string> = new Set(["token-invalid", "token-expired", "join-token-unknown"]);
+const GUESSES: ReadonlySet<string> = new Set([
+  "token-invalid",
+  "token-expired",
+  "join-token-unknown",
+  "link-invalid",
+]);
+/** A genuine ticket that no longer works. It is no guess, but a forgotten tab may send it again and again. */
+const STALE_TICKETS: ReadonlySet<string> = new Set(["ticket-expired", "session-ended"]);
 
 /**
  * Sees every answer before it is sent. Records refusals, logs changes, and refuses clients for a while after several
@@ -90,7 +98,9 @@ export class RequestWatch {
     const code = await codeOf(answer);
     if (code === null || MEANT_FOR_NOBODY.has(code)) return answer;
     const limited = this.#limit(attempt, code);
-    if (limited === null && this.#isWorthRecording(attempt)) this.#remember(REFUSED, attempt, status, code);
+    const by = STALE_TICKETS.has(code) ? null : attempt.by;
+    if (limited === null && this.#isWorthRecording({ by, address: attempt.address }))
+      this.#remember(REFUSED, attempt, status, code);
     // Recorded once per address and minute, so that the attempts cannot fill the trail and the log.
     if (limited?.isFirst === true) this.#remember(REFUSED, attempt, 429, "too-many-attempts");
     return limited === null ? answer : tooManyAttempts(limited.retryAfterMs).toResponse();
@@ -112,25 +122,37 @@ export class RequestWatch {
       this.#remember(REFUSED, { ...attempt, why: why() }, null, "certificate-invalid");
   }
 
+  /** See `Call.onUncommitted`. */
+  uncommitted({ by, asked }: Author, cause: string): void {
+    const { address, request, reason, callerName = null } = asked;
+    const byName = this.#nameOf({ by, byName: callerName });
+    const why = `recorded on ${this.#ports.name}: ${cause}`;
+    const change = { reason: reason ?? null };
+    this.#keep({ by, byName, address, request, named: [], status: null, code: null, why, change });
+    this.#ports.log.warn("audit.not-recorded", { request, by, byName, address, why: cause });
+  }
+
   #limit({ address }: Attempt, code: string) {
     if (address === null || !GUESSES.has(code)) return null;
     return this.#failed.note(address, this.#ports.clock.nowMs());
   }
 
   /** Of unknown clients only the first few refusals per address: a scanner tries everything. */
-  #isWorthRecording({ by, address }: Recorded): boolean {
+  #isWorthRecording({ by, address }: Pick<Recorded, "by" | "address">): boolean {
     if (by !== null || address === null) return true;
     return this.#unknown.note(address, this.#ports.clock.nowMs()) === null;
   }
 
   #remember(event: string, attempt: Recorded, status: number | null, code: string | null): void {
     const { address, request, by, why, body } = attempt;
-    const atMs = this.#ports.clock.wallMs();
     const named = code === null ? [] : namedIn(body);
-    const record = { atMs, by, byName: this.#nameOf(attempt), address, request, named, status, code, why };
-    const remembered = this.remembered.add(record);
-    this.#ports.onAttempt?.(describeAttempt(remembered, this.#ports.name));
+    this.#keep({ by, byName: this.#nameOf(attempt), address, request, named, status, code, why });
     this.#log(event, attempt, status, code);
+  }
+
+  #keep(record: Omit<RememberedAttempt, "id" | "atMs">): void {
+    const remembered = this.remembered.add({ ...record, atMs: this.#ports.clock.wallMs() });
+    this.#ports.onAttempt?.(describeAttempt(remembered, this.#ports.name));
   }
 
   #log(event: string, attempt: Recorded, status: number | null, code: string | null): void {
@@ -139,7 +161,7 @@ export class RequestWatch {
     this.#ports.log.info(event, why === null ? fields : { ...fields, why });
   }
 
-  #nameOf({ by, byName }: Recorded): string | null {
+  #nameOf({ by, byName }: Pick<Recorded, "by" | "byName">): string | null {
     return this.#ports.consensus()?.state.tokens.find(({ id }) => id === by)?.name ?? byName;
   }
 }

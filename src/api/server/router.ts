@@ -20,7 +20,11 @@ export class AuthorizedRequest extends Request {
 }
 
 /** An application with these endpoints. */
-export function createRouter(ports: ApiPorts, endpoints: readonly Endpoint[]) {
+export function createRouter(
+  ports: ApiPorts,
+  endpoints: readonly Endpoint[],
+  onUncommitted: Call["onUncommitted"],
+) {
   // Endpoints return what their schemas describe, and the router checks that. Encoding each answer by its schema as
   // well took half of the time.
   const app = new Elysia({ normalize: false, encodeSchema: false });
@@ -44,6 +48,7 @@ export function createRouter(ports: ApiPorts, endpoints: readonly Endpoint[]) {
           query,
           body,
           reply,
+          onUncommitted,
         };
         const answer = await inSteps(async (onChange) => endpoint.handle({ ...call, onChange }));
         if (answer instanceof Response) return answer;

@@ -42,6 +42,7 @@ table { border-collapse: collapse; margin: 2em 0; } th, td { padding: .3em 1.5em
 <h1>guacamole</h1>
 <p>This is <b>${name}</b>${whose}. Does it take writes? <b>${verdict.isOk ? "Yes" : "No"}</b>: ${Bun.escapeHTML(verdict.reason)}.</p>
 ${snapshot === null ? "" : membersTable(snapshot)}<dl>
+<dt><a href="/console">/console</a></dt><dd>The console; <code>guacamole console</code> prints a link that signs in</dd>
 <dt><a href="/swagger">/swagger</a></dt><dd>The whole API, to read and to try out</dd>
 <dt><a href="/cluster">/cluster</a></dt><dd>The same for programs (JSON)</dd>
 <dt><a href="/openapi.json">/openapi.json</a></dt><dd>The API's description, for programs</dd>

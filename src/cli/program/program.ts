@@ -2,6 +2,7 @@ import { Argument, Command, type CommandUnknownOpts } from "@commander-js/extra-
 import { backupCommand } from "../backup/backup-commands.ts";
 import { restoreCommand } from "../backup/restore-commands.ts";
 import type { CliPorts } from "../client/ports.ts";
+import { consoleCommand } from "../console/console-command.ts";
 import { explainCommand, failoverCommand, historyCommand } from "../failover/failover-commands.ts";
 import { pauseCommand, resumeCommand, topologyCommand } from "../failover/policy-commands.ts";
 import { hooksCommand, switchoverCommand } from "../failover/switchover-commands.ts";
@@ -91,6 +92,7 @@ export function createProgram(
     .showSuggestionAfterError()
     .commandsGroup("Commands:\n\nSee the cluster")
     .addCommand(statusCommand(ports))
+    .addCommand(consoleCommand(ports))
     .addCommand(dsnCommand(ports))
     .addCommand(explainCommand(ports))
     .addCommand(historyCommand(ports))

@@ -33,6 +33,7 @@ const CONSEQUENCES: ReadonlySet<string> = new Set([
   "failoverCount",
   "switchoverCount",
   "windows",
+  "signedOut",
 ]);
 /** Adds the entry for a change that came through the API. Refused changes leave none. */
 export function audited(before: ClusterState | null, command: Command, applied: Applied): Applied {

@@ -166,8 +166,9 @@ export class SyslogForwarder {
     while (true) {
       const [record] = this.#waiting;
       if (record === undefined) return;
-      const isRead = record.outcome === "read";
-      await this.#send(isRead ? "audit.read" : "audit.refused", isRead ? "notice" : "warning", record);
+      const { outcome } = record;
+      const messageId = outcome === "changed" ? "audit.change" : `audit.${outcome}`;
+      await this.#send(messageId, outcome === "refused" ? "warning" : "notice", record);
       // It may have been dropped meanwhile.
       if (this.#waiting[0] === record) this.#waiting.shift();
     }

@@ -95,6 +95,7 @@ function restoreLife(): Life {
     })
     .ann({ kind: "reinitialize-member", memberId: id(3), operationId: "op-reinit-2", from: "primary" })
     .ann({ kind: "note-request" })
+    .ann({ kind: "sign-out", sessionId: "session-1", endsAtMs: FOR_EVER_MS }, { kind: "sign-out-all" })
     .leader({ kind: "ask-password", memberId: id(3), isAsked: true })
     .leader({ kind: "note-pooler", memberId: id(3), hasPooler: true })
     .leader({

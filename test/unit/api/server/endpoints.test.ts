@@ -27,6 +27,10 @@ test("only these writes are actions, which see to a repeated request themselves"
     "POST /v1/access/roles/:name/certificate",
     "POST /v1/access/break-glass",
     "POST /v1/tokens",
+    "POST /v1/console/links",
+    "POST /v1/console/links/redeem",
+    "POST /v1/console/sessions",
+    "DELETE /v1/console/session",
     // They make or join the cluster that would record them.
     "POST /v1/form",
     "POST /v1/join",

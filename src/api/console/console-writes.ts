@@ -1,0 +1,18 @@
+/** The only writes that accept a ticket. The browser imports this file, so it imports nothing. */
+export const CONSOLE_WRITES = [
+  "POST /v1/switchover",
+  "DELETE /v1/switchover",
+  "POST /v1/pause",
+  "DELETE /v1/pause",
+  "POST /v1/restart",
+  "POST /v1/members/:name/restart",
+  "POST /v1/members/:name/stop",
+  "POST /v1/members/:name/start",
+  "POST /v1/backups",
+  "POST /v1/operations/:id/pause",
+  "POST /v1/operations/:id/resume",
+  "POST /v1/operations/:id/cancel",
+  "DELETE /v1/console/session",
+] as const;
+
+export type ConsoleWrite = (typeof CONSOLE_WRITES)[number];

@@ -1,0 +1,186 @@
+import { type ClusterState, memberByName } from "../../cluster/state.ts";
+import { type Caller, mayDo, unauthorized } from "../http/access.ts";
+import { namedMember, readSnapshot } from "../http/cluster-snapshot.ts";
+import { action, command, read } from "../http/endpoint.ts";
+import { toInstant } from "../http/instant.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { ApiProblem, outcomeProblem } from "../http/problem.ts";
+import { EmptyRequestSchema } from "../http/schema.ts";
+import { grantOf } from "./grant-of.ts";
+import { formatCode, LINK_MS, LINKS_MAX, makerOf, OpenLinks } from "./open-links.ts";
+import { beginSession, type Grant, type Session, whyEnded } from "./session.ts";
+import {
+  LinkRequestSchema,
+  LinkSchema,
+  RedeemRequestSchema,
+  type SessionDocument,
+  SessionSchema,
+  SignOutSchema,
+} from "./session-documents.ts";
+import { SIGN_INS_PER_HOUR_MAX, SignInLimit } from "./sign-in-limit.ts";
+import { formatTicket, ticketOf } from "./ticket.ts";
+import { SIGN_IN_HINT, type TicketGate } from "./ticket-gate.ts";
+
+/** Signing in to the console, and out. Only signing everybody out needs a majority. */
+export function sessionRoutes(tickets: TicketGate) {
+  const links = new OpenLinks();
+  const limit = new SignInLimit();
+  /** @throws {ApiProblem} 429 above the limit. */
+  function grantFor(caller: Caller, ports: ApiPorts, isReadOnly: boolean): Grant {
+    const waitMs = mayDo(caller.scopes, "operator") ? null : limit.note(caller.by, ports.clock.nowMs());
+    if (waitMs !== null) throw tooManySignIns(waitMs);
+    return grantOf(caller, readSnapshot(ports).state, isReadOnly);
+  }
+  return [
+    action("POST /v1/console/links", {
+      scope: "viewer",
+      group: "console",
+      summary: "Create a link that signs in to the console",
+      description: "It works once, for five minutes, and only on this member.",
+      body: LinkRequestSchema,
+      answers: { 201: LinkSchema },
+      takesKey: false,
+      async run({ ports, caller, body }) {
+        const { state } = readSnapshot(ports);
+        const { name, apiAddress } = namedMember(state, ports.name);
+        const grant = requireValid(grantFor(caller, ports, body.isReadOnly === true), ports);
+        const code = formatCode(name, ports.newSecret());
+        if (!links.add(code, grant, ports.clock.nowMs())) throw tooManyLinks();
+        const untilMs = Math.min(ports.clock.wallMs() + LINK_MS, grant.endsAtMs ?? Number.POSITIVE_INFINITY);
+        const url = `https://${apiAddress}/console#code=${code}`;
+        return { url, member: name, scope: grant.scope, expiresAt: toInstant(untilMs) };
+      },
+    }),
+    action("POST /v1/console/links/redeem", {
+      scope: "none",
+      group: "console",
+      summary: "Sign in to the console with the code of a link",
+      body: RedeemRequestSchema,
+      answers: { 201: SessionSchema },
+      takesKey: false,
+      async run({ ports, caller, body }, _commit, record) {
+        const { state } = readSnapshot(ports);
+        const grant = links.take(body.code, ports.clock.nowMs());
+        if (grant === null) throw unknownLink(body.code, state, ports.name);
+        const session = signIn(grant, ports);
+        const { by, name } = session;
+        await record({ by, asked: { ...caller.asked, ...(name === null ? {} : { callerName: name }) } });
+        return describeSession(session, ports);
+      },
+    }),
+    action("POST /v1/console/sessions", {
+      scope: "viewer",
+      group: "console",
+      summary: "Sign in to the console with a token",
+      description:
+        "A session lasts at most 12 hours, and no longer than the token. Its tickets open the reads of its scope, and a few writes: switchover, pause, restart, stop and start, backup, and steering an operation.",
+      body: EmptyRequestSchema,
+      answers: { 201: SessionSchema },
+      takesKey: false,
+      run: async ({ ports, caller }) => describeSession(signIn(grantFor(caller, ports, false), ports), ports),
+    }),
+    read("GET /v1/console/session", {
+      scope: "viewer",
+      group: "console",
+      summary: "Show the session of a ticket, with a new ticket",
+      description: "Only with a ticket. A ticket lasts 15 minutes.",
+      answers: { 200: SessionSchema },
+      show: ({ ports, caller }) => describeSession(sessionOf(caller), ports),
+    }),
+    action("DELETE /v1/console/session", {
+      scope: "viewer",
+      group: "console",
+      summary: "Sign the session of a ticket out",
+      description: "Only with a ticket. Without a majority only this member refuses its tickets.",
+      answers: { 200: SignOutSchema },
+      takesKey: false,
+      async run({ caller }, _commit, record) {
+        const session = sessionOf(caller);
+        const change = { kind: "sign-out", sessionId: session.id, endsAtMs: session.endsAtMs } as const;
+        const isKnownToAll = await record(caller, change, () => {
+          if (!tickets.signOutHere(session)) throw outcomeProblem({ ok: false, code: "too-many-sign-outs" });
+        });
+        return { isKnownToAll };
+      },
+    }),
+    command("DELETE /v1/console/sessions", {
+      scope: "admin",
+      group: "console",
+      summary: "End all sessions and links of the console",
+      description: "Also those from a Unix socket, which have no token that could be revoked.",
+      answers: { 200: SignOutSchema },
+      change: () => ({ kind: "sign-out-all" }),
+      show: () => ({ isKnownToAll: true }),
+    }),
+  ];
+}
+
+function signIn(grant: Grant, ports: ApiPorts): Session {
+  return beginSession(requireValid(grant, ports), ports.newId(), ports.clock.wallMs());
+}
+
+/** @throws {ApiProblem} 401 if the credential behind the rights no longer holds. */
+function requireValid(grant: Grant, ports: ApiPorts): Grant {
+  const why = whyEnded(grant, readSnapshot(ports).state, ports.clock.wallMs());
+  if (why === null) return grant;
+  throw unauthorized("session-ended", `The session cannot begin: ${why}.`, SIGN_IN_HINT);
+}
+
+/** With a new ticket. */
+function describeSession(session: Session, ports: ApiPorts): SessionDocument {
+  const { by, name, scope, endsAtMs } = session;
+  const ticket = ticketOf(session, ports.clock.wallMs());
+  return {
+    ticket: formatTicket(ticket, readSnapshot(ports).state),
+    expiresAt: toInstant(ticket.expiresAtMs),
+    endsAt: toInstant(endsAtMs),
+    by,
+    name,
+    scope,
+  };
+}
+
+/** @throws {ApiProblem} 403 for a caller without a ticket. */
+function sessionOf({ session }: Caller): Session {
+  if (session !== undefined) return session;
+  throw new ApiProblem({
+    status: 403,
+    code: "ticket-required",
+    detail: "This request is about the session of a ticket, and has no ticket.",
+    hint: "'POST /v1/console/sessions' gives one for a token. Send it over TLS, not over the Unix socket.",
+  });
+}
+
+/** Repeats nothing of the code but the name of a member that exists. */
+function unknownLink(code: string, state: ClusterState, self: string): ApiProblem {
+  const maker = memberByName(state, makerOf(code) ?? self);
+  if (maker === undefined || maker.name === self) {
+    const detail =
+      "This link does not work: it was used before, is older than five minutes, or is incomplete.";
+    return unauthorized("link-invalid", detail, SIGN_IN_HINT);
+  }
+  return unauthorized(
+    "link-invalid",
+    `This link works only on ${maker.name}, and this is ${self}.`,
+    `Open it at the address of ${maker.name}, or run 'guacamole console' on ${self}.`,
+  );
+}
+
+function tooManySignIns(waitMs: number): ApiProblem {
+  return new ApiProblem({
+    status: 429,
+    code: "too-many-sign-ins",
+    detail: `Without the scope 'operator', a caller gets ${SIGN_INS_PER_HOUR_MAX} links and sessions an hour from a member.`,
+    hint: `Use another token or another member, or wait for ${Math.ceil(waitMs / 60_000)} min.`,
+    headers: { "retry-after": String(Math.ceil(waitMs / 1000)) },
+  });
+}
+
+function tooManyLinks(): ApiProblem {
+  return new ApiProblem({
+    status: 409,
+    code: "too-many-links",
+    detail: `This member has ${LINKS_MAX} links that nobody has used.`,
+    hint: "They expire within five minutes. Until then, ask another member, or paste a token into the console.",
+  });
+}

@@ -1,0 +1,82 @@
+import { type SignedOut, withSignedOut } from "../../cluster/console/signed-out.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { type Caller, invalidToken, mayDo, unauthorized } from "../http/access.ts";
+import type { Endpoint } from "../http/endpoint.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { ApiProblem } from "../http/problem.ts";
+import { CONSOLE_WRITES } from "./console-writes.ts";
+import { type Session, whyEnded } from "./session.ts";
+import { parseTicket } from "./ticket.ts";
+
+export const SIGN_IN_HINT = "Run 'guacamole console' for a new link.";
+
+const WRITES: ReadonlySet<string> = new Set(CONSOLE_WRITES);
+
+/** Authenticates callers by a ticket of the console, from this member's own copy of the cluster state. */
+export class TicketGate {
+  readonly #ports: ApiPorts;
+  /** Sign-outs that are not known to be committed. */
+  #signedOutHere: readonly SignedOut[] = [];
+
+  constructor(ports: ApiPorts) {
+    this.#ports = ports;
+  }
+
+  /** @throws {ApiProblem} 401 for a ticket that is not genuine, has expired, or whose session has ended. */
+  callerBy(text: string): Caller {
+    const state = this.#ports.consensus()?.state;
+    const ticket = state === undefined ? null : parseTicket(text, state);
+    if (state === undefined || ticket === null) throw invalidToken();
+    const { session, expiresAtMs } = ticket;
+    const { by, name, scope } = session;
+    const wallMs = this.#ports.clock.wallMs();
+    const why = this.#isSignedOut(session, state) ? "it was signed out" : whyEnded(session, state, wallMs);
+    if (why !== null)
+      throw unauthorized("session-ended", `The session has ended: ${why}.`, SIGN_IN_HINT, by, why);
+    if (wallMs >= expiresAtMs)
+      throw unauthorized(
+        "ticket-expired",
+        "The ticket has expired: it was not renewed in time.",
+        SIGN_IN_HINT,
+        by,
+      );
+    return { by, scopes: [scope], session, ...(name === null ? {} : { name }) };
+  }
+
+  /** Refuses the session's tickets on this member. False: there is no room to remember it. */
+  signOutHere({ id, by, endsAtMs }: Session): boolean {
+    const list = withSignedOut(this.#signedOutHere, { id, by, endsAtMs }, this.#ports.clock.wallMs());
+    this.#signedOutHere = list ?? this.#signedOutHere;
+    return list !== null;
+  }
+
+  #isSignedOut({ id }: Session, { signedOut = [] }: ClusterState): boolean {
+    return [signedOut, this.#signedOutHere].some((list) => list.some((each) => each.id === id));
+  }
+}
+
+/** @throws {ApiProblem} 403 unless a ticket of this caller opens the endpoint. */
+export function requireOpenToTicket({ by, scopes }: Caller, endpoint: Endpoint, { headers }: Request): void {
+  const { route, scope: need, produces } = endpoint;
+  if (need === "none" || need === "local") return;
+  // A stream is checked only when it is opened, and would outlive a revocation.
+  const isStream = produces === "text/event-stream" && headers.get("accept")?.includes(produces) === true;
+  const isListed = route.startsWith("GET ") ? !isStream : WRITES.has(route);
+  if (!isListed || !mayDo(["operator"], need)) {
+    throw new ApiProblem({
+      status: 403,
+      code: "terminal-only",
+      detail: "The console may not do this. Nothing was changed.",
+      hint: "Use the command line in a terminal.",
+      by,
+    });
+  }
+  if (mayDo(scopes, need)) return;
+  throw new ApiProblem({
+    status: 403,
+    code: "scope-insufficient",
+    detail: "This session of the console may only read. Nothing was changed.",
+    hint: `Use the command line in a terminal, or sign in with the scope '${need}' and without --read-only.`,
+    by,
+  });
+}

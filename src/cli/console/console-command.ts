@@ -1,0 +1,75 @@
+import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import type { LinkDocument } from "../../api/console/session-documents.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT, isProblem } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+
+/** `guacamole console` */
+export function consoleCommand(ports: CliPorts) {
+  return clientCommand("console")
+    .summary("print a link that signs in to the web console")
+    .description(
+      "Prints a link to the web console of the member that answers. It signs in once, within five minutes, also without a majority. The session has your rights, at most those of the scope operator, and lasts up to 12 hours.",
+    )
+    .option("--read-only", "the session may only read")
+    .option("--address <host:port>", "the address for the link, such as that of an SSH tunnel", hostAndPort)
+    .addOption(
+      new Option("--sign-out-all", "end all sessions and links on all members (scope admin)").conflicts([
+        "readOnly",
+        "address",
+      ]),
+    )
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole console\n  guacamole console --read-only --address localhost:8008\n  guacamole console --sign-out-all",
+    )
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      if (options.signOutAll === true) {
+        const ended = await client.delete("/v1/console/sessions").catch(explainOlder);
+        printResult(
+          ports,
+          options.output,
+          ended,
+          () => "All sessions and links of the console have ended.\n",
+        );
+        return;
+      }
+      const made = await client
+        .post("/v1/console/links", { body: { isReadOnly: options.readOnly }, takesKey: false })
+        .catch(explainOlder);
+      const link = options.address === undefined ? made : at(options.address, made);
+      printResult(ports, options.output, link, ({ url }) => `${url}\n`);
+      if (options.output === "table") ports.terminal.err(renderNote(link));
+    });
+}
+
+function hostAndPort(text: string): string {
+  const isAddress =
+    /^(?:[\w.-]{1,253}|\[[0-9a-f:.]+\]):[1-9]\d*$/i.test(text) && URL.canParse(`https://${text}`);
+  if (!isAddress) throw new InvalidArgumentError("Must be a host and a port, like localhost:8008.");
+  return text;
+}
+
+function at(address: string, link: LinkDocument): LinkDocument {
+  return { ...link, url: link.url.replace(/^https:\/\/[^/]+/, `https://${address}`) };
+}
+
+function renderNote({ member, scope }: LinkDocument): string {
+  const rights = scope === "operator" ? "may read, switch over, pause, restart and back up" : "may only read";
+  return [
+    `The link works once, for 5 minutes, on ${member}. The session ${rights} (scope ${scope}).`,
+    "A browser warns about the certificate unless it knows the cluster's CA: 'guacamole certificates ca' prints it.",
+    "",
+  ].join("\n");
+}
+
+/** @throws {CliError} */
+function explainOlder(error: unknown): never {
+  if (!isProblem(error, "path-unknown")) throw error;
+  throw new CliError(
+    EXIT.refused,
+    "This member's release has no console. Nothing was changed.",
+    "Ask a member of release 0.4.0 or later. 'guacamole upgrade show' shows the release of each.",
+  );
+}
