@@ -99,6 +99,17 @@ test.skipIf(noPgBouncer !== null)(
       const psql = [join(binDirectory, "psql"), "-XAtc", "SELECT pg_is_in_recovery()", printed("pooler")];
       const asked = Bun.spawnSync(psql, { env: bareEnvironment() });
       expect(`${asked.stdout}${asked.stderr}`).toBe("f\n");
+      const another = Bun.spawnSync(["sh", "-c", printed("new link")], { env: bareEnvironment() });
+      for (const line of [printed("console"), another.stdout.toString()]) {
+        const [, page, code] = /^(\S+)#code=(\S+)/.exec(line) ?? [];
+        const signedIn = await fetch(new URL("/v1/console/links/redeem", page), {
+          method: "POST",
+          headers: { "content-type": "application/json" },
+          body: JSON.stringify({ code }),
+          tls: { ca: await Bun.file(printed("CA")).text() },
+        });
+        expect(await signedIn.json()).toMatchObject({ scope: "operator" });
+      }
     } finally {
       Bun.spawnSync(["sh", "-c", printed("stop it")]);
     }

@@ -251,6 +251,8 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
 
   monitoring: lives("prometheus", "drivers", "notifications", "support-bundle"),
 
+  console: lives("tickets"),
+
   // The random operator.
   soak: [paths("test/soak")],
 };
