@@ -82,9 +82,11 @@ describeLife(
       expect(reads.length).toBeGreaterThan(70);
       expect(reads.filter(({ name }) => !api.answers.seen.has(name))).toEqual([]);
       // This cluster has no retention, has taken no server over, has no shared secret, and is not from a backup.
+      // A token has no session.
       expect(refused.toSorted()).toEqual([
         "/v1/backups/expiry",
         "/v1/cluster/takeover",
+        "/v1/console/session",
         "/v1/members/meet",
         "/v1/recover",
       ]);
