@@ -28,6 +28,8 @@ export function describeExplanation(
   const explained = explainOf(ports, snapshot, lostIds);
   const words = explained.reason === null ? null : ports.reasonOf(explained.reason, explained.offer !== null);
   const { detectionMs, writableAfterMs, loss, outcome, reason, isMajorityLeft } = explained;
+  // Without a majority no setting can be changed, so nothing else ends the wait.
+  const remedy = outcome === "commits-wait" && !isMajorityLeft ? ports.reasonOf("majority-lost") : words;
   const now = writability(snapshot);
   const isHeldNow = outcome === "held" && lostIds.length === 0 && reign?.fence === null && !now.isWritable;
   const stopped = isHeldNow ? `Not writable now: ${now.reason}. ` : "";
@@ -37,7 +39,7 @@ export function describeExplanation(
     sentence: `${stopped}${sentenceOf(ports, snapshot, explained)}`,
     reason,
     reasonText: words?.text ?? null,
-    wayOut: reason === "not-initialized" ? `${firstStep(snapshot)}.` : (words?.wayOut ?? null),
+    wayOut: reason === "not-initialized" ? `${firstStep(snapshot)}.` : (remedy?.wayOut ?? null),
     isMajorityLeft,
     primary: reign === null ? null : nameOf(reign.primaryId),
     successor: explained.successorId === null ? null : nameOf(explained.successorId),

@@ -203,6 +203,12 @@ describe("GET /v1/explain", () => {
     expect(explanation.ifLost.map(({ member }) => member)).toEqual(["m1", "m2", "m3"]);
   });
 
+  test("advises no change of settings where no majority is left to make it", async () => {
+    const explained = await read<ExplanationDocument>(await ask(living(), "GET", "/v1/explain?lost=m2,m3"));
+    expect(explained.outcome).toBe("commits-wait");
+    expect(explained.wayOut).toStartWith("Start members until more than half of the voters run");
+  });
+
   test("answers for members and zones, and names unknown ones", async () => {
     const fake = living();
     const asked = await read<ExplanationDocument>(await ask(fake, "GET", "/v1/explain?lost=m1,m2"));
