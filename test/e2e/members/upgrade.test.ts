@@ -5,6 +5,7 @@
  */
 import { afterAll, describe, expect } from "bun:test";
 import { rmSync } from "node:fs";
+import type { HostDocument } from "../../../src/api/status/host-documents.ts";
 import type { LocalCluster, LocalMember } from "../../../src/demo/local-cluster.ts";
 import { tryPort } from "../../../src/main/process/try-port.ts";
 import { type ClusterLife, describeLife, makeCluster, newestPostgres } from "../../support/cluster-life.ts";
@@ -72,6 +73,12 @@ async function upgrade(life: ClusterLife): Promise<LocalMember> {
     if (member === primary) continue;
     const { stdout } = await life.ask(member, "status");
     expect(stdout).toContain("Members run different releases: ");
+    await life.until("it hears the members of the old release, which report no links", async () => {
+      const hosts = await member.api.get<HostDocument[]>("/v1/hosts");
+      const isOld = hosts.find((each) => each.member === primary.name)?.problem?.includes("before 0.4.0");
+      const links = hosts.find((each) => each.member === member.name)?.links ?? [];
+      return isOld === true && links.filter(({ isHeard }) => isHeard).length === 2;
+    });
   }
   await life.seen("nobody is warned any more", ({ warnings }) => warnings.length === 0);
   await life.untilWritesGoOn();

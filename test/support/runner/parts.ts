@@ -207,7 +207,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   ],
   faults: [
     [{ path: FAULTS, only: allBut(ONE_OF_EACH_KIND) }, ...paths("test/faults/break-glass.test.ts")],
-    e2e("remedies", "sick-servers", "host-changes", "cut-off", "full-disks", "trouble"),
+    e2e("remedies", "sick-servers", "host-changes", "cut-off", "full-disks", "trouble", "hosts"),
   ],
   packages: [[...onHosts(PACKAGES, "containers"), ...onHosts(MANUAL, "install")].flat()],
 

@@ -52,3 +52,28 @@ test("a clone shows its rate, and how long the rest takes", () => {
   expect(shownAfter(20_000)).toContain("clone copying · 10 % of 10.0 GB, 51.2 MB/s, 3m left");
   expect(shownAfter(500)).toContain("clone copying · 10 % of 10.0 GB\n");
 });
+
+/** As m2 sees it without a leader, where it has lost its connections to these. */
+function withoutLeader(lostIds: readonly string[], isExact = true) {
+  const fake = createFake({ name: "m2", outage: () => ({ sinceMs: 3_000, isExact }) });
+  fake.selfId = M2;
+  fake.local = statusOf(M2, { ...STANDBY, walReceiver: null });
+  fake.observations = new Map([
+    [M1, observed(statusOf(M1, PRIMARY), { isConnected: !lostIds.includes(M1) })],
+    [M3, observed(statusOf(M3, { ...STANDBY, walReceiver: null }), { isConnected: !lostIds.includes(M3) })],
+  ]);
+  const snapshot = readSnapshot(fake.ports);
+  return describeCluster({ ...snapshot, raft: { ...snapshot.raft, leaderId: null } }, fake.ports, "local");
+}
+
+test("it says since when writes are refused, and whether that is the very beginning", () => {
+  expect(renderStatus(withoutLeader([M1]))).toContain("\nnot writable since 1970-01-01T00:00:03.000Z: the");
+  expect(renderStatus(withoutLeader([M1], false))).toContain("\nnot writable at least since 1970-01-01T");
+});
+
+test("a member that is cut off from a majority says that it cannot tell; one in an election does not", () => {
+  const shown = renderStatus(withoutLeader([M1, M3]));
+  expect(shown).toContain("NOT writable as far as m2 can tell");
+  expect(shown).toContain("they may have another primary");
+  expect(withoutLeader([M1]).isCutOff).toBe(false);
+});

@@ -1,0 +1,58 @@
+import { expect, test } from "bun:test";
+import type { HostDocument } from "../../../../src/api/status/host-documents.ts";
+import { err, ok } from "../../../../src/base/result.ts";
+import { renderHosts } from "../../../../src/cli/members/render-hosts.ts";
+import { createFake, type Fake, M1, M2, M3, read, request, VIEWER } from "../fixture.ts";
+
+const DISK = {
+  path: "/pg",
+  places: ["data", "wal"],
+  freeBytes: 1024,
+  usedBytes: 2048,
+  room: "full",
+} as const;
+
+const hostsOf = async (fake: Fake) =>
+  read<HostDocument[]>(await request(fake, "GET", "/v1/hosts", undefined, {}, VIEWER));
+
+test("each host has its own disks and links, or the reason why it has none", async () => {
+  const fake = createFake();
+  fake.hosts["survey-host"] = (id) => {
+    if (id === M1) return ok({ disks: [DISK], heardIds: [M2] });
+    return err(id === M2 ? "no member answers 'survey-host'" : `${M3} did not answer 'survey-host' in time`);
+  };
+  const hosts = await hostsOf(fake);
+  const links = [
+    { member: "m2", isHeard: true },
+    { member: "m3", isHeard: false },
+  ];
+  expect(hosts).toEqual([
+    { member: "m1", problem: null, disks: [{ ...DISK, places: ["data", "wal"] }], links },
+    { member: "m2", problem: expect.stringContaining("a release before 0.4.0"), disks: [], links: [] },
+    { member: "m3", problem: expect.stringContaining("not answer m1 (m3 did not"), disks: [], links: [] },
+  ]);
+  const shown = renderHosts(hosts);
+  expect(shown).toMatch(/^m1 +m2 +m3\nm2 +unknown +unknown$/m);
+  expect(shown).toMatch(/^m1 +\/pg +data, wal .* full$/m);
+  expect(shown).toContain("\nm3: it does not answer m1");
+});
+
+test("the hosts are called side by side, and once a second however many ask", async () => {
+  let nowMs = 0;
+  const fake = createFake({ clock: { ...createFake().ports.clock, nowMs: () => nowMs } });
+  const allCalled = Promise.withResolvers<void>();
+  let calls = 0;
+  fake.hosts["survey-host"] = async () => {
+    calls += 1;
+    if (calls === 3) allCalled.resolve();
+    await allCalled.promise;
+    return ok({ disks: [], heardIds: [] });
+  };
+  await Promise.all(Array.from({ length: 20 }, () => hostsOf(fake)));
+  nowMs = 999;
+  await hostsOf(fake);
+  expect(calls).toBe(3);
+  nowMs = 1_000;
+  await hostsOf(fake);
+  expect(calls).toBe(6);
+});
