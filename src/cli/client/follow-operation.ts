@@ -1,13 +1,9 @@
+import { nameOfOperation, resultOfOperation } from "../../api/history/operation-words.ts";
 import type { OperationDocument } from "../../api/http/operation-document.ts";
 import { printResult } from "./client-command.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
-import {
-  nameOfOperation,
-  renderOperation,
-  renderOperationProgress,
-  resultOfOperation,
-} from "./render-operation.ts";
+import { renderOperation, renderOperationProgress } from "./render-operation.ts";
 import type { Client } from "./typed-client.ts";
 import { pause, type WaitOptions } from "./wait.ts";
 

@@ -1,37 +1,8 @@
-/** Long operations in words. A kind that only a newer release knows is shown by its code. */
+/** Long operations on a terminal. */
+
+import { renderProgress } from "../../api/history/operation-words.ts";
 import type { OperationDocument } from "../../api/http/operation-document.ts";
-import { renderBytes } from "../../base/byte-size.ts";
-import { formatDuration } from "../../base/duration.ts";
 import { withoutControls } from "./render-table.ts";
-
-const NAMES: ReadonlyMap<string, string> = new Map([
-  ["initialize", "initialization"],
-  ["reinitialize", "new clone"],
-  ["remove", "removal"],
-  ["restore-adopt", "adoption of restored data"],
-  ["restore-forget", "removal of a restore's data"],
-  ["authority-change", "replacement of the CA"],
-]);
-
-const RESULTS: ReadonlyMap<string, (member: string) => string> = new Map([
-  ["initialize", (member: string) => `PostgreSQL runs, and ${member} is primary.`],
-  ["reinitialize", (member: string) => `${member} has a new copy of the data.`],
-  ["remove", (member: string) => `${member} is removed.`],
-  ["switchover", (member: string) => `${member} is primary.`],
-  ["stop", (member: string) => `PostgreSQL on ${member} is stopped.`],
-  ["start", (member: string) => `${member} runs, and follows the primary.`],
-]);
-
-/** The name of an operation in a sentence. */
-export function nameOfOperation({ kind }: OperationDocument): string {
-  return NAMES.get(kind) ?? kind;
-}
-
-/** The result of an operation that has succeeded. */
-export function resultOfOperation(operation: OperationDocument): string {
-  const result = RESULTS.get(operation.kind);
-  return result === undefined ? `The ${nameOfOperation(operation)} succeeded.` : result(operation.member);
-}
 
 /** An operation with its log. */
 export function renderOperation(operation: OperationDocument): string {
@@ -47,25 +18,4 @@ export function renderOperationProgress(operation: OperationDocument): string {
     [member, work.kind, work.phase, renderProgress(work)].filter((each) => each !== "").join(" "),
   );
   return withoutControls([operation.phase, ...work].join(" · "));
-}
-
-type Work = OperationDocument["work"][number]["work"];
-
-/** How much is copied, how fast, and how long the rest takes at that rate. */
-export function renderProgress({ doneBytes, totalBytes, copyingMs = 0 }: Work): string {
-  if (doneBytes === null) return "";
-  if (totalBytes === null || totalBytes <= 0) return renderBytes(doneBytes);
-  const share = `${Math.min(100, Math.floor((100 * doneBytes) / totalBytes))} % of ${renderBytes(totalBytes)}`;
-  if (copyingMs < RATE_MS_MIN || doneBytes <= 0) return share;
-  const bytesPerSecond = (1_000 * doneBytes) / copyingMs;
-  const leftSeconds = Math.ceil(Math.max(0, totalBytes - doneBytes) / bytesPerSecond);
-  return `${share}, ${renderBytes(bytesPerSecond)}/s, ${formatDuration(1_000 * roughly(leftSeconds))} left`;
-}
-
-/** Before that the rate says little. */
-const RATE_MS_MIN = 2_000;
-
-/** Whole minutes from one minute on. */
-function roughly(seconds: number): number {
-  return seconds < 60 ? seconds : 60 * Math.round(seconds / 60);
 }

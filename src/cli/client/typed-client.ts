@@ -8,6 +8,7 @@
 import type { EventDocument } from "../../api/history/event-documents.ts";
 import type { Contract } from "../../api/http/endpoint.ts";
 import type { Contracts } from "../../api/server/endpoints.ts";
+import { type AnyParts, type RequestParts, targetOf } from "../../api/server/typed-request.ts";
 import { parseJson } from "../../base/nesting.ts";
 import type { ApiClient, WriteOptions } from "./client.ts";
 import { CliError, EXIT } from "./exit-code.ts";
@@ -16,36 +17,10 @@ import { readServerSentEvents } from "./server-sent-events.ts";
 /** For a change that every member's PostgreSQL tries first, which takes time. */
 export const TRIAL_DEADLINE_MS = 45_000;
 
-/** A value in a request: arrays may be readonly, and optional fields undefined, which leaves them out. */
-export type Sent<T> = T extends readonly (infer Item)[]
-  ? readonly Sent<Item>[]
-  : T extends object
-    ? { readonly [K in keyof T]: Sent<T[K]> | (undefined extends T[K] ? undefined : never) }
-    : T;
-
-/** The body of a route's request. */
-export type BodyOf<Route extends keyof Contracts> = Sent<Contracts[Route]["body"]>;
-
 type Method = "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
 type Path<M extends Method, Route = keyof Contracts> = Route extends `${M} ${infer P}` ? P : never;
 type ContractOf<M extends Method, P extends string> = Contracts[`${M} ${P}` & keyof Contracts];
 type Answer<M extends Method, P extends string> = Promise<ContractOf<M, P>["answer"]>;
-
-type Empty = Record<never, never>;
-
-/** A part of a request: forbidden if it has no fields, optional if all its fields are. */
-type Part<Name extends string, T> = unknown extends T
-  ? { readonly [N in Name]?: never }
-  : [keyof T] extends [never]
-    ? { readonly [N in Name]?: never }
-    : Empty extends T
-      ? { readonly [N in Name]?: Sent<T> }
-      : { readonly [N in Name]: Sent<T> };
-
-/** The flags of a query are given as booleans. */
-type Query<T> = {
-  [K in keyof T]: "true" | "false" extends T[K] ? (string extends T[K] ? T[K] : boolean) : T[K];
-};
 
 interface Write {
   /** The generation of the spec that the change is made for. */
@@ -60,21 +35,16 @@ interface Write {
  */
 type Key<TakesKey> = TakesKey extends true ? { readonly takesKey?: never } : { readonly takesKey: false };
 
-type Request<M extends Method, C extends Contract> = Part<"params", C["params"]> &
-  Part<"query", Query<C["query"]>> &
-  Part<"body", C["body"]> & { readonly deadlineMs?: number } & (M extends "GET"
-    ? unknown
-    : Write & Key<C["takesKey"]>);
+type Request<M extends Method, C extends Contract> = RequestParts<C> & {
+  readonly deadlineMs?: number;
+} & (M extends "GET" ? unknown : Write & Key<C["takesKey"]>);
 
 /** The request can be left out if it needs nothing. */
 type Arguments<M extends Method, P extends string, R = Request<M, ContractOf<M, P>>> = NoInfer<
-  Empty extends R ? [request?: R] : [request: R]
+  Record<never, never> extends R ? [request?: R] : [request: R]
 >;
 
-interface AnyRequest extends Write {
-  readonly params?: object;
-  readonly query?: object;
-  readonly body?: unknown;
+interface AnyRequest extends Write, AnyParts {
   readonly deadlineMs?: number;
   readonly takesKey?: false;
 }
@@ -137,15 +107,6 @@ export class Client {
 /** Puts a value from a person's file or command line into a request as it is. The API checks it, and names its faults. */
 export function checkedByServer<T = never>(value: unknown): T {
   return value as T;
-}
-
-/** The path with its parameters and its query. */
-function targetOf(path: string, { params = {}, query = {} }: AnyRequest): string {
-  const filled = path.replace(/:(\w+)/g, (_, name: string) => encodeURIComponent(Reflect.get(params, name)));
-  const pairs = Object.entries(query).flatMap(([name, value]) =>
-    value === undefined ? [] : [`${name}=${encodeURIComponent(value)}`],
-  );
-  return pairs.length === 0 ? filled : `${filled}?${pairs.join("&")}`;
 }
 
 async function* eventsIn(stream: ReadableStream<Uint8Array>): AsyncIterable<EventDocument> {

@@ -4,13 +4,14 @@ import type {
   TopologyChange,
   TopologyDocument,
 } from "../../api/failover/policy-documents.ts";
+import type { Sent } from "../../api/server/typed-request.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { formatDuration, parseDuration } from "../../base/duration.ts";
 import { askAndPrint, clientCommand, openClient, printResult, yesOrNo } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
-import type { Client, Sent } from "../client/typed-client.ts";
+import type { Client } from "../client/typed-client.ts";
 import { bytes, isEmpty, milliseconds, requireChange } from "../client/typed-values.ts";
 import { waitUntil } from "../client/wait.ts";
 import { renderTags } from "../members/render-members.ts";

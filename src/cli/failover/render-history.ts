@@ -1,4 +1,11 @@
 import type { FailoverDocument } from "../../api/failover/failover-documents.ts";
+import {
+  renderMs,
+  renderPause,
+  type Step,
+  sinceFirstSign,
+  stepsOf,
+} from "../../api/failover/failover-steps.ts";
 import { type Column, renderFitting, renderTable, withoutControls } from "../client/render-table.ts";
 
 /**
@@ -30,28 +37,6 @@ export function renderFailovers(
   ];
   return renderFitting(columns, failovers, widthMax, "'guacamole history show NO', or --output json");
 }
-
-/** Without its beginning, only a lower bound of the pause is known. Members of older releases send no `pauseMs`. */
-function renderPause(failover: FailoverDocument): string {
-  const { pauseMs } = failover;
-  const knownMs = pauseMs ?? sinceFirstSign(failover, "writable");
-  return `${pauseMs === null && knownMs !== null ? "over " : ""}${renderMs(knownMs)}`;
-}
-
-function sinceFirstSign(failover: FailoverDocument, phase: string): number | null {
-  const step = failover.phases.find((each) => each.phase === phase);
-  return step === undefined ? null : step.afterMs + (failover.detectionMs ?? 0);
-}
-
-const LABELS: Readonly<Record<string, string>> = {
-  detected: "detected",
-  stopped: "old primary shut down",
-  revoked: "revoked, successor chosen",
-  appointed: "appointed",
-  promoted: "out of recovery",
-  writable: "commits acknowledged",
-  rejoined: "everybody streams",
-};
 
 /** With the longest label, and a duration of a day behind the bar, a line has 80 columns. */
 const BAR_WIDTH = 30;
@@ -85,18 +70,11 @@ export function renderFailover(failover: FailoverDocument): string {
   return `${parts.map(withoutControls).join("\n").trimEnd()}\n`;
 }
 
-interface Step {
-  readonly label: string;
-  readonly fromMs: number;
-  readonly toMs: number;
-}
-
 function timeline(failover: FailoverDocument): readonly string[] {
   const steps = stepsOf(failover);
   if (steps.length === 0) return ["  no times yet"];
-  const isEarly = ({ label }: Step) => label !== LABELS["rejoined"];
-  const early = steps.filter(isEarly);
-  const late = steps.filter((step) => !isEarly(step));
+  const early = steps.filter(({ isLate }) => !isLate);
+  const late = steps.filter(({ isLate }) => isLate);
   const earlyMs = Math.max(1, ...early.map(({ toMs }) => toMs));
   const width = Math.max(...steps.map(({ label }) => label.length));
   const line = (step: Step, bar: string) => {
@@ -107,22 +85,6 @@ function timeline(failover: FailoverDocument): readonly string[] {
     ...early.map((step) => line(step, scaled(step, earlyMs))),
     ...late.map((step) => line(step, `${" ".repeat(BAR_WIDTH - 3)}...`)),
   ];
-}
-
-/** The steps, from the first sign of the failure. */
-function stepsOf({ kind, detectionMs, phases }: FailoverDocument): readonly Step[] {
-  const beforeMs = detectionMs ?? 0;
-  const ends = [
-    ...(detectionMs === null
-      ? []
-      : [{ phase: kind === "switchover" ? "stopped" : "detected", atMs: beforeMs }]),
-    ...phases.map(({ phase, afterMs }) => ({ phase, atMs: beforeMs + afterMs })),
-  ];
-  return ends.map(({ phase, atMs }, index) => ({
-    label: LABELS[phase] ?? phase,
-    fromMs: index === 0 ? 0 : (ends[index - 1]?.atMs ?? 0),
-    toMs: Math.max(atMs, index === 0 ? 0 : (ends[index - 1]?.atMs ?? 0)),
-  }));
 }
 
 function scaled({ fromMs, toMs }: Step, totalMs: number): string {
@@ -147,9 +109,4 @@ function positions({ positions: seen, passedOver, to }: FailoverDocument): reado
     .trimEnd()
     .split("\n")
     .map((line) => `  ${line}`);
-}
-
-function renderMs(durationMs: number | null): string {
-  if (durationMs === null) return "-";
-  return durationMs < 10_000 ? `${Math.round(durationMs)} ms` : `${(durationMs / 1_000).toFixed(1)} s`;
 }

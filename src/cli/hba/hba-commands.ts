@@ -1,12 +1,12 @@
 import { Command } from "@commander-js/extra-typings";
 import type { HbaExplanationDocument, HbaRequest } from "../../api/hba/access-documents.ts";
+import type { Sent } from "../../api/server/typed-request.ts";
 import { parseHba } from "../../cluster/hba/hba-text.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { nameOfFile, readText } from "../client/read-text.ts";
 import { withoutControls } from "../client/render-table.ts";
-import type { Sent } from "../client/typed-client.ts";
 import { list } from "../client/typed-values.ts";
 import { COMMITTED, withWait } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";

@@ -1,11 +1,11 @@
 import { Option } from "@commander-js/extra-typings";
 import type { HbaRuleAddition, HbaRuleChange } from "../../api/hba/access-documents.ts";
+import type { Sent } from "../../api/server/typed-request.ts";
 import type { HbaRule } from "../../cluster/hba/hba-rule.ts";
 import { parseHba } from "../../cluster/hba/hba-text.ts";
 import { openClient } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
-import type { Sent } from "../client/typed-client.ts";
 import { emptyAsNull, list, requireChange } from "../client/typed-values.ts";
 import {
   changing,

@@ -4,6 +4,7 @@ import type {
   ProviderRequest,
   TokenExplanationDocument,
 } from "../../api/identity/identity-documents.ts";
+import type { Sent } from "../../api/server/typed-request.ts";
 import { SCOPES } from "../../cluster/identity/identity.ts";
 import {
   askAndPrint,
@@ -16,7 +17,7 @@ import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readCertificates, readPipedLine } from "../client/read-text.ts";
 import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
-import { type Client, checkedByServer, type Sent } from "../client/typed-client.ts";
+import { type Client, checkedByServer } from "../client/typed-client.ts";
 import { collect, secondsOrCount } from "../client/typed-values.ts";
 
 const PATH = "/v1/access/identity-providers";

@@ -1,10 +1,11 @@
 import { Option } from "@commander-js/extra-typings";
 import type { MemberDocument } from "../../api/members/member-documents.ts";
+import type { BodyOf } from "../../api/server/typed-request.ts";
 import { parseCustomTags } from "../../cluster/status/balancing.ts";
 import { clientCommand, openClient, printResult, yesOrNo } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
-import type { BodyOf, Client } from "../client/typed-client.ts";
+import type { Client } from "../client/typed-client.ts";
 import { emptyAsNull, requireChange, wholeNumber } from "../client/typed-values.ts";
 import { COMMITTED, waitUntil, withWait } from "../client/wait.ts";
 import { renderMemberList } from "./render-members.ts";

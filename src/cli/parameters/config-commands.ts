@@ -1,5 +1,6 @@
 import { Argument, Command, Option } from "@commander-js/extra-typings";
 import type { ParametersChange, ParametersDocument } from "../../api/parameters/parameter-documents.ts";
+import type { Sent } from "../../api/server/typed-request.ts";
 import {
   type ClientOptions,
   clientCommand,
@@ -11,7 +12,7 @@ import { CliError, EXIT, isProblem } from "../client/exit-code.ts";
 import { finishOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
-import { type Client, type Sent, TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
+import { type Client, TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
 import { numberFromOne } from "../client/typed-values.ts";
 import { pause } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";

@@ -1,10 +1,11 @@
 import { Command } from "@commander-js/extra-typings";
 import type { PublicationDocument, PublicationRequest } from "../../api/replication/logical-documents.ts";
+import type { Sent } from "../../api/server/typed-request.ts";
 import { awaitDeclared, declaringCommand } from "../client/await-declared.ts";
 import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
-import { checkedByServer, type Sent } from "../client/typed-client.ts";
+import { checkedByServer } from "../client/typed-client.ts";
 import { list } from "../client/typed-values.ts";
 import { awaitDropped, renderEntries } from "./replicated-entry.ts";
 

@@ -1,5 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import type { SubscriptionDocument, SubscriptionRequest } from "../../api/replication/logical-documents.ts";
+import type { Sent } from "../../api/server/typed-request.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { awaitDeclared, declaringCommand } from "../client/await-declared.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
@@ -7,7 +8,7 @@ import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readPipedLine } from "../client/read-text.ts";
 import { withoutControls } from "../client/render-table.ts";
-import type { Client, Sent } from "../client/typed-client.ts";
+import type { Client } from "../client/typed-client.ts";
 import type { WaitOptions } from "../client/wait.ts";
 import { awaitDropped, isAt, type Place, renderEntries } from "./replicated-entry.ts";
 

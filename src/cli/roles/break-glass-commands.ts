@@ -1,10 +1,11 @@
 import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
 import type { BreakGlassDocument, BreakGlassPolicyChange } from "../../api/roles/break-glass-documents.ts";
+import type { Sent } from "../../api/server/typed-request.ts";
 import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
-import type { Client, Sent } from "../client/typed-client.ts";
+import type { Client } from "../client/typed-client.ts";
 import { isEmpty, seconds } from "../client/typed-values.ts";
 import { wholeId } from "../client/whole-id.ts";
 import { requestCommand } from "./break-glass-request.ts";

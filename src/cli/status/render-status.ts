@@ -1,9 +1,9 @@
 import type { ArchiveDocument } from "../../api/backup/archive-documents.ts";
+import { renderProgress } from "../../api/history/operation-words.ts";
 import type { MemberDocument } from "../../api/members/member-documents.ts";
 import type { ClusterDocument, ScheduledSwitchoverDocument } from "../../api/status/cluster-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { renderJob } from "../backup/render-jobs.ts";
-import { renderProgress } from "../client/render-operation.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 
 /** `guacamole status`: a line about the cluster, a row for each member, then everything that needs attention. */

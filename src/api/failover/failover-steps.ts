@@ -1,0 +1,56 @@
+/** The steps of a failover with their durations, for the command line and the console. */
+import type { FailoverDocument } from "./failover-documents.ts";
+
+/** Without its beginning, only a lower bound of the pause is known. Members of older releases send no `pauseMs`. */
+export function renderPause(failover: FailoverDocument): string {
+  const { pauseMs } = failover;
+  const knownMs = pauseMs ?? sinceFirstSign(failover, "writable");
+  return `${pauseMs === null && knownMs !== null ? "over " : ""}${renderMs(knownMs)}`;
+}
+
+/** From the first sign of the failure to the end of a phase. Null: it has not ended. */
+export function sinceFirstSign(failover: FailoverDocument, phase: string): number | null {
+  const step = failover.phases.find((each) => each.phase === phase);
+  return step === undefined ? null : step.afterMs + (failover.detectionMs ?? 0);
+}
+
+const LABELS: Readonly<Record<string, string>> = {
+  detected: "detected",
+  stopped: "old primary shut down",
+  revoked: "revoked, successor chosen",
+  appointed: "appointed",
+  promoted: "out of recovery",
+  writable: "commits acknowledged",
+  rejoined: "everybody streams",
+};
+
+export interface Step {
+  readonly label: string;
+  readonly fromMs: number;
+  readonly toMs: number;
+  /** Writes were acknowledged again before it began. */
+  readonly isLate: boolean;
+}
+
+/** The steps, from the first sign of the failure. */
+export function stepsOf({ kind, detectionMs, phases }: FailoverDocument): readonly Step[] {
+  const beforeMs = detectionMs ?? 0;
+  const ends = [
+    ...(detectionMs === null
+      ? []
+      : [{ phase: kind === "switchover" ? "stopped" : "detected", atMs: beforeMs }]),
+    ...phases.map(({ phase, afterMs }) => ({ phase, atMs: beforeMs + afterMs })),
+  ];
+  return ends.map(({ phase, atMs }, index) => ({
+    label: LABELS[phase] ?? phase,
+    isLate: phase === "rejoined",
+    fromMs: index === 0 ? 0 : (ends[index - 1]?.atMs ?? 0),
+    toMs: Math.max(atMs, index === 0 ? 0 : (ends[index - 1]?.atMs ?? 0)),
+  }));
+}
+
+/** A short duration. */
+export function renderMs(durationMs: number | null): string {
+  if (durationMs === null) return "-";
+  return durationMs < 10_000 ? `${Math.round(durationMs)} ms` : `${(durationMs / 1_000).toFixed(1)} s`;
+}
