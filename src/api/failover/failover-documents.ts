@@ -15,6 +15,7 @@ export const FailoverSchema = t.Object(
     to: orNull(t.String()),
     at: instant,
     by: t.String({ description: "Who requested it. `leader`: it was automatic" }),
+    byName: t.Optional(t.String({ description: "The name of that token, while it exists" })),
     reason: t.String(),
     reasonText: t.String(),
     evidence: t.Array(t.String(), { description: "What the leader observed, one sentence each" }),

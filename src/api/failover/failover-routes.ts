@@ -23,6 +23,7 @@ import {
   statusOf,
   writability,
 } from "../http/cluster-snapshot.ts";
+import { describeAuthor } from "../http/describe-operation.ts";
 import { command, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
@@ -138,6 +139,7 @@ function describeFailover(ports: ApiPorts, state: ClusterState, record: Failover
   const { atMs, positions, phases, passedOver, evidence, ...rest } = record;
   return {
     ...rest,
+    ...describeAuthor(state, record.by),
     at: toInstant(atMs),
     pauseMs: pauseOf(state.failovers ?? [], record),
     reasonText: ports.reasonOf(record.reason)?.text ?? record.reason,

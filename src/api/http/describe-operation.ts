@@ -1,6 +1,6 @@
 /** A long-running operation as the API shows it. */
 
-import { memberName, type Operation } from "../../cluster/state.ts";
+import { type ClusterState, memberName, type Operation } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "./cluster-snapshot.ts";
 import { toInstant } from "./instant.ts";
 import { lineText } from "./line-sentences.ts";
@@ -17,6 +17,7 @@ export function describeOperation(snapshot: ClusterSnapshot, operation: Operatio
     status: operation.status,
     phase: operation.phase,
     by: operation.by,
+    ...describeAuthor(snapshot.state, operation.by),
     startedAt: toInstant(operation.startedAtMs),
     finishedAt: operation.finishedAtMs === null ? null : toInstant(operation.finishedAtMs),
     log: operation.log.map((line) => ({ at: toInstant(line.atMs), message: lineText(line) })),
@@ -28,6 +29,12 @@ export function describeOperation(snapshot: ClusterSnapshot, operation: Operatio
           return work === null ? [] : [{ member: member.name, work }];
         }),
   };
+}
+
+/** The name of the token with this id, if it has one. */
+export function describeAuthor({ tokens }: ClusterState, by: string): { readonly byName?: string } {
+  const byName = tokens.find(({ id }) => id === by)?.name;
+  return byName === undefined ? {} : { byName };
 }
 
 /** @throws {ApiProblem} 404 */

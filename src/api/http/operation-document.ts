@@ -23,6 +23,7 @@ export const OperationSchema = t.Object(
     status: t.Union([t.Literal("running"), t.Literal("succeeded"), t.Literal("failed")]),
     phase: t.String(),
     by: t.String(),
+    byName: t.Optional(t.String({ description: "The name of that token, while it exists" })),
     startedAt: instant,
     finishedAt: orNull(instant),
     log: t.Array(t.Object({ at: instant, message: t.String() })),
