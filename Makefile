@@ -49,7 +49,7 @@ POSTGRES_IMAGE ?= postgres:18
 IMAGE ?= guacamole:$(VERSION)
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo check static format test test-long test-some simulate simulate-long faults soak record record-pages bench bench-failover bench-api build prepare package image clean distclean
+.PHONY: help setup demo check static format test test-long test-some simulate simulate-long faults soak record record-pages picture bench bench-failover bench-api build prepare package image clean distclean
 
 help: ## Show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1@\2/p' Makefile | awk -F@ '{ printf "%-20s %s\n", $$1, $$2 }'
@@ -88,6 +88,7 @@ static: setup
 	@$(BIOME) ci $(BIOME_FLAGS) .
 	@echo "check: types"
 	@$(RUN_TOOL)/tsc
+	@$(RUN_TOOL)/tsc --project src/console
 	@echo "check: unused files, exports and packages"
 	@$(RUN_TOOL)/knip --no-progress
 
@@ -127,6 +128,10 @@ record: build $(if $(TESTS),,record-pages) ## Write generated tables, transcript
 
 record-pages: setup ## Write only the tables of the manual that are generated from the code
 	@RECORD=1 $(RUN_TESTS) $$(grep -rl --include='*.test.ts' 'expectGenerated(' test)
+
+picture: build ## Take the README's picture of the console anew, on a real cluster (needs chromium, and looks best with the font Inter)
+	@$(BUN) test/support/postgres/find-postgres.ts >/dev/null
+	@$(RUN_ENCLOSED) test/support/console/take-picture.ts
 
 bench: build ## Consensus beside etcd, and a host at rest beside Patroni: ratios of one run (as root; ARGS=--help)
 	@TESTED_POSTGRES_BIN_DIR="$$($(BUN) test/support/postgres/find-postgres.ts)" $(RUN_ENCLOSED) test/bench/bench.ts $(ARGS)

@@ -27,7 +27,7 @@ export function listFiles(): readonly FoundFile[] {
 /** Every TypeScript file under these folders (`src`, `test/unit`). */
 export function readTypeScript(...folders: readonly string[]): readonly SourceFile[] {
   return listFiles()
-    .filter(({ path }) => path.endsWith(".ts") && folders.some((folder) => path.startsWith(`${folder}/`)))
+    .filter(({ path }) => /\.tsx?$/.test(path) && folders.some((folder) => path.startsWith(`${folder}/`)))
     .map(readSource);
 }
 

@@ -40,8 +40,12 @@ function flawOf(line: string): string | null {
 
 /** With a blank for what is filled in at run time, and a line for each of `a|b`. */
 function adviceIn(text: string): readonly string[] {
-  const quoted = text.replaceAll(/\$\{[^{}`\n]*\}/g, BLANK).matchAll(/'(guacamole [a-z-][^'`\\\n]*)\\?'/g);
-  return [...quoted].flatMap(([, line = ""]) => {
+  const filled = text.replaceAll(/\$\{[^{}`\n]*\}/g, BLANK);
+  const quoted = [
+    ...filled.matchAll(/'(guacamole [a-z-][^'`\\\n]*)\\?'/g),
+    ...filled.matchAll(/<Command text=\{?["`](guacamole [^"`]*)/g),
+  ];
+  return quoted.flatMap(([, line = ""]) => {
     const [choices] = /\S+\|\S+/.exec(line) ?? [];
     return choices === undefined ? [line] : choices.split("|").map((each) => line.replace(choices, each));
   });
@@ -50,7 +54,7 @@ function adviceIn(text: string): readonly string[] {
 const ADVICE = [
   ...new Set(
     listFiles()
-      .filter(({ path }) => path.startsWith("src/") && path.endsWith(".ts"))
+      .filter(({ path }) => path.startsWith("src/") && /\.tsx?$/.test(path))
       .flatMap((file) => adviceIn(readSource(file).text)),
   ),
 ];

@@ -3,7 +3,7 @@
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { ROOT, readTypeScript } from "../support/source-tree.ts";
+import { ROOT, readTypeScript, type SourceFile } from "../support/source-tree.ts";
 import { type Import, readImports } from "./imports.ts";
 import { FIRST_IN_ENTRY, LAYERS, type Layer, PURE, SHARED, TOO_HEAVY_FOR_SUPERVISOR } from "./layers.ts";
 
@@ -13,6 +13,12 @@ const LEAST_IMPORTS = 30;
 const files = readTypeScript("src");
 const imports = files.flatMap(readImports);
 
+/** The imports that Bun loads, but for those that it adds for JSX. */
+function scan({ path, text }: SourceFile) {
+  const scanner = new Bun.Transpiler({ loader: path.endsWith(".tsx") ? "tsx" : "ts" });
+  return scanner.scanImports(text).filter((each) => !/^react(\/jsx-|$)/.test(each.path));
+}
+
 describe("the scan", () => {
   test("found the sources and their imports", () => {
     expect(files.length).toBeGreaterThan(LEAST_FILES);
@@ -20,10 +26,9 @@ describe("the scan", () => {
   });
 
   test("missed no import that Bun's own scanner finds", () => {
-    const scanner = new Bun.Transpiler({ loader: "ts" });
     for (const file of files) {
       const ours = new Set(readImports(file).map(({ specifier }) => specifier));
-      const missed = scanner.scanImports(file.text).filter(({ path }) => !ours.has(path));
+      const missed = scan(file).filter(({ path }) => !ours.has(path));
       expect({ file: file.path, missed }).toEqual({ file: file.path, missed: [] });
     }
   });
@@ -46,11 +51,10 @@ describe("the layers", () => {
 
   test("no files import each other in a circle, nor for types", () => expect(circles(imports)).toEqual([]));
 
-  test("shared folders load no subject, and the command line loads no server", () => {
-    const scanner = new Bun.Transpiler({ loader: "ts" });
+  test("shared folders load no subject, and neither the command line nor the console loads a server", () => {
     // Bun's scanner leaves out imports of types.
     const loaded = files.flatMap((file) => {
-      const specifiers = scanner.scanImports(file.text).map(({ path }) => path);
+      const specifiers = scan(file).map(({ path }) => path);
       return readImports(file).filter(({ specifier }) => specifiers.includes(specifier));
     });
     const ofSubjects = SHARED.flatMap((shared) =>
@@ -63,6 +67,7 @@ describe("the layers", () => {
     );
     expect(ofSubjects.map(say)).toEqual([]);
     expect(heavyBehind("cli/", loaded)).toEqual([]);
+    expect(heavyBehind("console/", loaded)).toEqual([]);
   });
 
   test("each package is imported from its owner only", () => expect(foreignPackages(imports)).toEqual([]));

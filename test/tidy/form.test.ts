@@ -39,7 +39,8 @@ const NAMELESS: readonly string[] = [
   "common.ts",
   "misc.ts",
 ];
-const TEXT = /\.(?:ts|md|json|toml|sql|txt|lock)$|^(?:Makefile|Containerfile|LICENSE|\.gitignore|\.ci\/run)$/;
+const TEXT =
+  /\.(?:tsx?|css|md|json|toml|sql|txt|lock)$|^(?:Makefile|Containerfile|LICENSE|\.gitignore|\.ci\/run)$/;
 
 const found = listFiles();
 /** Written by drizzle-kit, in its own form. */
@@ -59,7 +60,7 @@ describe("files", () => {
   });
 
   test("of the source are short: none over 650 lines, most under 200", () => {
-    const sources = texts.filter(({ path }) => /^src\/.*\.ts$/.test(path));
+    const sources = texts.filter(({ path }) => /^src\/.*\.tsx?$/.test(path));
     const lengths = sources.map(({ path, text }) => ({ path, lines: text.split("\n").length }));
     expect(lengths.filter(({ lines }) => lines > LINES_MAX)).toEqual([]);
     const short = lengths.filter(({ lines }) => lines < LINES_USUAL);
@@ -149,7 +150,7 @@ function isWellNamed(path: string): boolean {
 
 function formFlaws({ path, text }: SourceFile): readonly string[] {
   // In Markdown two blanks are a line break, and a recorded text may be what it is.
-  const isCode = /\.(?:ts|json|sql)$|^Makefile$/.test(path);
+  const isCode = /\.(?:tsx?|css|json|sql)$|^Makefile$/.test(path);
   return [
     ...(text === "" || /[^\n]\n$/.test(text) ? [] : [`${path}: does not end in one line break`]),
     ...(isCode && /[ \t]\r?$/m.test(text) ? [`${path}: blank at a line's end`] : []),

@@ -71,6 +71,8 @@ export const LAYERS: readonly Layer[] = [
     ],
     owns: [],
   },
+  // Runs in the browser. Of the API it loads only words for documents; the rest are types.
+  { folder: "console", mayImport: ["api", "cluster", "base"], owns: ["preact", "@preact/signals"] },
   // Run by `make package`, and no part of the executable.
   { folder: "packaging", mayImport: [], owns: [] },
   {

@@ -16,8 +16,8 @@ interface Ban {
   readonly sample: string;
 }
 
-const CODE = /^(src|test)\/.*\.ts$/;
-const SOURCE = /^src\/.*\.ts$/;
+const CODE = /^(src|test)\/.*\.tsx?$/;
+const SOURCE = /^src\/.*\.tsx?$/;
 
 const BANS: readonly Ban[] = [
   {
@@ -33,6 +33,8 @@ const BANS: readonly Ban[] = [
     word: /\bnode(?:Id|Name|Count)s?\b|\bnodes\b/,
     instead: "member",
     within: CODE,
+    // axe-core's word for elements.
+    outside: /^test\/support\/console\/judge-page\.ts$/,
     sample: "nodes.map(f)",
   },
   {

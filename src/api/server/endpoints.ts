@@ -6,6 +6,7 @@ import { fromBackupRoutes } from "../backup/from-backup-routes.ts";
 import { rehearsalRoutes } from "../backup/rehearsal-routes.ts";
 import { restoreRoutes } from "../backup/restore-routes.ts";
 import { stateKeyRoutes } from "../backup/state-key-routes.ts";
+import { consolePageRoutes } from "../console/page-routes.ts";
 import { sessionRoutes } from "../console/session-routes.ts";
 import type { TicketGate } from "../console/ticket-gate.ts";
 import { failoverRoutes } from "../failover/failover-routes.ts";
@@ -114,6 +115,7 @@ export function endpointsOf({ tokenUse, watch, gate, tickets, observer }: Servic
     setupRoutes,
     fromBackupRoutes,
     swaggerRoutes,
+    consolePageRoutes,
   ].flat();
 }
 

@@ -1,17 +1,13 @@
 /**
  * Swagger UI as a person meets it: a real browser opens a member's address, finds the way, shows a token, and tries things
- * out. Debian's `chromium`; CHROMIUM may name another.
+ * out.
  */
 
 import { expect } from "bun:test";
-import { type Browser, chromium, type Locator, type Page } from "playwright-core";
+import type { Locator, Page } from "playwright-core";
+import { listen, whyNoBrowser, withBrowser } from "../../support/browser.ts";
 import { describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
-import { remember, removed } from "../../support/runner/left-behind.ts";
-
-const CHROMIUM = process.env["CHROMIUM"] ?? Bun.which("chromium");
-/** It asks nobody for updates or anything else. */
-const QUIET = ["--disable-background-networking", "--disable-component-update", "--disable-sync"];
 
 describeLife(
   "Swagger UI in a browser",
@@ -53,38 +49,8 @@ describeLife(
       });
     });
   },
-  CHROMIUM === null ? "no chromium here" : null,
+  whyNoBrowser(),
 );
-
-async function withBrowser(use: (browser: Browser) => Promise<void>): Promise<void> {
-  const browser = await chromium.launch({
-    executablePath: CHROMIUM ?? "chromium",
-    // As root it runs in no sandbox of its own.
-    args: process.getuid?.() === 0 ? [...QUIET, "--no-sandbox"] : QUIET,
-  });
-  const open = { remove: () => browser.close() };
-  remember(open);
-  try {
-    await use(browser);
-  } finally {
-    await browser.close();
-    removed(open);
-  }
-}
-
-/** What a page should have none of: errors, what its policy forbids, and requests to anywhere else. */
-function listen(page: Page, origin: string): string[] {
-  const complaints: string[] = [];
-  page.on("console", (message) => {
-    if (message.type() === "error") complaints.push(message.text());
-  });
-  page.on("pageerror", (error) => complaints.push(error.message));
-  page.on("request", (request) => {
-    const url = request.url();
-    if (!url.startsWith(`${origin}/`) && !url.startsWith("data:")) complaints.push(`asked ${url}`);
-  });
-  return complaints;
-}
 
 function operation(page: Page, method: string, path: string): Locator {
   return page.locator(`.opblock-${method}`, { has: page.locator(`[data-path="${path}"]`) });

@@ -54,6 +54,7 @@ const LIGHT_UNITS = units(
   "founding",
   "support",
   "base",
+  "console",
   "demo",
   "disk",
   "faults",
@@ -103,6 +104,7 @@ const TELLING_LIVES = e2e(
   "outlived-lease",
   "who-may-do-what",
   "generated-client",
+  "in-a-browser",
 );
 
 /** Short runs come last, where the other lane can take them over. */

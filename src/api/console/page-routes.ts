@@ -1,0 +1,18 @@
+import { plain } from "../http/endpoint.ts";
+import { strictPage } from "../http/page.ts";
+
+/** The console's own files. They are the same for every cluster, so they need no token. */
+export const consolePageRoutes = [
+  file("/console", "PAGE", "text/html"),
+  file("/console/console.js", "SCRIPT", "text/javascript"),
+  file("/console/console.css", "STYLE", "text/css"),
+];
+
+function file(path: string, name: keyof typeof import("./console-files.ts"), type: string) {
+  return plain(`GET ${path}`, {
+    scope: "none",
+    group: null,
+    summary: "The console",
+    handle: async () => strictPage((await import("./console-files.ts"))[name], `${type}; charset=utf-8`),
+  });
+}

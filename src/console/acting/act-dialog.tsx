@@ -1,0 +1,181 @@
+import { useSignal } from "@preact/signals";
+import { useContext, useEffect, useRef } from "preact/hooks";
+import { resultOfOperation } from "../../api/history/operation-words.ts";
+import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import { ask } from "../client/session.ts";
+import { shapeOf } from "../client/shape.ts";
+import { useRead } from "../client/use-read.ts";
+import { OPERATION_TONES, OperationLog, OperationProgress } from "../history/operation-view.tsx";
+import { Loaded, Note } from "../parts/blocks.tsx";
+import { Advice, Command } from "../parts/command.tsx";
+import { costsOfChange } from "../what-if/outcomes.ts";
+import { Acting, wish } from "./act-button.tsx";
+import { Choices } from "./choices.tsx";
+import { type Outcome, outcomeOf } from "./outcome.ts";
+import { type Act, commandOf, type Plan, planOf } from "./plans.ts";
+
+/** A backup may wait for a checkpoint before it is answered. */
+const DEADLINE_MS = 70_000;
+
+interface Sent {
+  readonly plan: Plan;
+  readonly key: string;
+  /** Null: there is no answer yet. */
+  readonly outcome: Outcome | null;
+}
+
+/** Shows what a button will do, sends it, and follows it to its end. */
+export function ActDialog({ cluster }: { readonly cluster: ClusterDocument }) {
+  // The next session does not find it open.
+  useEffect(() => forget, []);
+  return wish.value === null ? null : <Dialog act={wish.value} cluster={cluster} />;
+}
+
+function forget(): void {
+  wish.value = null;
+}
+
+function Dialog({ act, cluster }: { readonly act: Act; readonly cluster: ClusterDocument }) {
+  const dialog = useRef<HTMLDialogElement>(null);
+  const title = useRef<HTMLHeadingElement>(null);
+  const sent = useSignal<Sent | null>(null);
+  const { whyNot } = useContext(Acting);
+  useEffect(() => dialog.current?.showModal(), []);
+
+  const outcome = sent.value?.outcome ?? null;
+  const isOpenToChoice = sent.value === null || outcome?.kind === "refused";
+  // Once it is sent, the cluster changes under it.
+  const plan = isOpenToChoice || sent.value === null ? planOf(act, cluster) : sent.value.plan;
+  const objection = whyNot ?? plan.objection;
+
+  const send = async (key: string) => {
+    sent.value = { plan, key, outcome: null };
+    // The button that has the focus is about to go.
+    title.current?.focus();
+    const answered = await ask(plan.write.route, plan.write.parts, { key, deadlineMs: DEADLINE_MS });
+    sent.value = { plan, key, outcome: outcomeOf(act, answered) };
+  };
+  const submit = (event: Event) => {
+    event.preventDefault();
+    if (isOpenToChoice && objection === undefined) void send(crypto.randomUUID());
+  };
+
+  return (
+    <dialog ref={dialog} aria-labelledby="act" onClose={forget}>
+      <form class="stack" onSubmit={submit}>
+        <h2 id="act" ref={title} tabIndex={-1}>
+          {plan.title}
+        </h2>
+        {isOpenToChoice && (
+          <>
+            <Choices act={act} cluster={cluster} />
+            <h3>What will happen</h3>
+            <ul class="points">
+              {plan.effects.map((effect) => (
+                <li key={effect}>{effect}</li>
+              ))}
+            </ul>
+            {plan.successor !== undefined && <Costs cluster={cluster} to={plan.successor} />}
+            <h3>The same in the terminal</h3>
+          </>
+        )}
+        <Command text={commandOf(plan)} isBlock />
+        <div class="stack" role="status">
+          {sent.value !== null && <Result outcome={outcome} />}
+          {isOpenToChoice && objection !== undefined && <p class="quiet">{objection}</p>}
+        </div>
+        <div class="tools end">
+          <button type="button" class="button" onClick={() => dialog.current?.close()}>
+            Close
+          </button>
+          {isOpenToChoice && (
+            <button type="submit" class="button main" disabled={objection !== undefined}>
+              {plan.verb}
+            </button>
+          )}
+          {outcome?.kind === "unknown" && (
+            <button type="button" class="button main" onClick={() => void send(sent.value?.key ?? "")}>
+              Send it again
+            </button>
+          )}
+        </div>
+      </form>
+    </dialog>
+  );
+}
+
+/** What a change of the primary would lose besides commits. */
+function Costs({ cluster, to }: { readonly cluster: ClusterDocument; readonly to: string | null }) {
+  const read = useRead("GET /v1/explain", {}, { everyMs: 30_000, version: shapeOf(cluster) });
+  if (read.value === null)
+    return (
+      <p class="quiet">
+        {read.failure === null ? "Looking for" : "Nothing is known of"} unlogged tables and consumers of
+        logical replication.
+      </p>
+    );
+  return (
+    <>
+      {costsOfChange(read.value, to).map((cost) => (
+        <Note key={cost} tone="warn">
+          {cost}
+        </Note>
+      ))}
+    </>
+  );
+}
+
+function Result({ outcome }: { readonly outcome: Outcome | null }) {
+  if (outcome === null) return <Note tone="busy">Sent. Waiting for the answer…</Note>;
+  switch (outcome.kind) {
+    case "begun":
+      return <Followed id={outcome.operation} />;
+    case "said":
+      return <Note tone="plain">{outcome.text}</Note>;
+    case "refused":
+      return (
+        <Note tone="bad">
+          <p>
+            <strong>Refused.</strong> {outcome.text}
+          </p>
+          <p>
+            <Advice text={outcome.hint} />
+          </p>
+        </Note>
+      );
+    case "unknown":
+      return (
+        <Note tone="unknown">
+          <p>
+            <strong>It is not known whether this was done.</strong> {outcome.text}
+          </p>
+          <p>You can send it again from here: it takes effect at most once.</p>
+        </Note>
+      );
+  }
+}
+
+function Followed({ id }: { readonly id: string }) {
+  const read = useRead("GET /v1/operations/:id", { params: { id } }, { everyMs: 700 });
+  return (
+    <Loaded read={read}>
+      {(operation) => (
+        <>
+          <Note tone={OPERATION_TONES[operation.status]}>
+            <p>
+              <strong>
+                {operation.status === "succeeded"
+                  ? resultOfOperation(operation)
+                  : operation.status === "failed"
+                    ? "It has ended without success."
+                    : "It goes on, also if you close this."}
+              </strong>
+            </p>
+            {operation.status === "running" && <OperationProgress operation={operation} />}
+          </Note>
+          <OperationLog operation={operation} />
+        </>
+      )}
+    </Loaded>
+  );
+}

@@ -1,0 +1,55 @@
+/** What the answer to a write proves. */
+
+import type { ConsoleWrite } from "../../api/console/console-writes.ts";
+import type { ProblemDocument } from "../../api/http/problem.ts";
+import type { Contracts } from "../../api/server/endpoints.ts";
+import type { Result } from "../../base/result.ts";
+import type { Act } from "./plans.ts";
+
+export type Outcome =
+  /** It has only begun: the operation will say how it ends. */
+  | { readonly kind: "begun"; readonly operation: string }
+  | { readonly kind: "said"; readonly text: string }
+  | { readonly kind: "refused"; readonly text: string; readonly hint: string }
+  /** It may have been made, or be made later. The same key finds out. */
+  | { readonly kind: "unknown"; readonly text: string };
+
+type Answered = Result<
+  Contracts[ConsoleWrite]["answer"],
+  { readonly problem: ProblemDocument | null; readonly text: string }
+>;
+
+/** Each sentence is read from the answer, which shows the state after the change. */
+export function outcomeOf(act: Act, answered: Answered): Outcome {
+  if (!answered.ok) {
+    const { problem, text } = answered.error;
+    if (
+      problem === null ||
+      (problem.status >= 500 && problem.status !== 503) ||
+      problem.isPartlyDone === true
+    )
+      return { kind: "unknown", text };
+    const fields = (problem.errors ?? []).map(({ field, message }) => `${field}: ${message}`);
+    return { kind: "refused", text, hint: [...fields, problem.hint ?? ""].join(" ") };
+  }
+  const answer = answered.value;
+  if (Array.isArray(answer)) {
+    if (act.kind === "unschedule")
+      return {
+        kind: "said",
+        text: answer.length === 0 ? "No switchover is scheduled." : "Another switchover is scheduled.",
+      };
+    const reasons = answer.flatMap((each) => ("reason" in each ? [each.reason] : []));
+    return {
+      kind: "said",
+      text:
+        reasons.length === 0
+          ? "Automatic failover is on."
+          : `Automatic failover is paused: ${reasons.join("; ")}`,
+    };
+  }
+  if ("status" in answer) return { kind: "begun", operation: answer.id };
+  if ("operation" in answer && answer.operation !== undefined)
+    return { kind: "begun", operation: answer.operation };
+  return { kind: "said", text: "The backup has begun. The list of backups will show how it ends." };
+}

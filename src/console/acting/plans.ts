@@ -1,0 +1,249 @@
+/** What each button would do now: in sentences, as a command line, and as the request that is sent. */
+
+import type { ConsoleWrite } from "../../api/console/console-writes.ts";
+import type { MemberDocument } from "../../api/members/member-documents.ts";
+import type { Contracts } from "../../api/server/endpoints.ts";
+import type { RequestParts } from "../../api/server/typed-request.ts";
+import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import { shellWord } from "../../cluster/replication/slot-advice.ts";
+import { listed } from "../parts/words.ts";
+
+/** A wish, with the choices that were made so far. */
+export type Act =
+  | { readonly kind: "switchover"; readonly to: string | null; readonly interrupt: boolean }
+  | { readonly kind: "unschedule" }
+  | { readonly kind: "pause"; readonly reason: string }
+  | { readonly kind: "resume"; readonly reason: string }
+  | { readonly kind: "restart"; readonly onlyIfPending: boolean }
+  | { readonly kind: "restart-member"; readonly member: string }
+  | { readonly kind: "maintenance"; readonly member: string; readonly reason: string }
+  | { readonly kind: "start"; readonly member: string }
+  | { readonly kind: "backup" }
+  | { readonly kind: "operation"; readonly verb: "pause" | "resume" | "cancel"; readonly id: string };
+
+/** A request that changes something. */
+export type Write = {
+  [R in ConsoleWrite]: { readonly route: R; readonly parts: RequestParts<Contracts[R]> };
+}[ConsoleWrite];
+
+export interface Plan {
+  readonly title: string;
+  /** The label of the button that sends it. */
+  readonly verb: string;
+  /** What will happen, a sentence each. */
+  readonly effects: readonly string[];
+  /** The member that becomes primary; null: the leader chooses it. Absent: the primary stays. */
+  readonly successor?: string | null;
+  /** Why it cannot be sent as it is. Absent: it can. */
+  readonly objection?: string | undefined;
+  /** The arguments of `guacamole` that send the same request. */
+  readonly words: readonly string[];
+  readonly write: Write;
+}
+
+/** Why no button works now. Null: they do. */
+export function whyNoAction({ raft, freshness }: ClusterDocument, isStale: boolean): string | null {
+  if (isStale) return `Nothing can be changed from here until ${freshness.answeredBy} answers.`;
+  return raft.leader === null
+    ? `${freshness.answeredBy} hears no Raft leader, so the console only reads.`
+    : null;
+}
+
+/** The plan's command line, for a shell. */
+export function commandOf({ words }: Plan): string {
+  return ["guacamole", ...words.map((word) => (/^--[a-z-]+$/.test(word) ? word : shellWord(word)))].join(" ");
+}
+
+/** The standbys that may take over, the likeliest first. The member that gets the request has the last word. */
+export function candidatesOf({ members, reign }: ClusterDocument): readonly MemberDocument[] {
+  return members
+    .filter(
+      ({ role, state, tags, stopped, isLeaving }) =>
+        role === "standby" && state === "streaming" && !tags.isNoFailover && stopped === null && !isLeaving,
+    )
+    .filter(({ isInCohort }) => isInCohort || reign?.cohort.k === 0)
+    .toSorted((one, other) => other.tags.failoverPriority - one.tags.failoverPriority);
+}
+
+/** The plan for a wish, by the cluster as it is now. */
+export function planOf(act: Act, cluster: ClusterDocument): Plan {
+  switch (act.kind) {
+    case "switchover":
+      return planSwitchover(cluster, act.to ?? candidatesOf(cluster)[0]?.name, act.interrupt);
+    case "unschedule":
+      return {
+        title: "Cancel the scheduled switchover",
+        verb: "Cancel the switchover",
+        effects: [`${cluster.reign?.primary} stays primary.`],
+        words: ["switchover", "--cancel"],
+        write: { route: "DELETE /v1/switchover", parts: {} },
+      };
+    case "pause": {
+      const reason = act.reason.trim();
+      return {
+        title: "Pause automatic failover",
+        verb: "Pause",
+        effects: [
+          "If the primary fails, no other member takes over until somebody resumes.",
+          "Switchovers and failovers by hand still work.",
+        ],
+        objection: reason === "" ? "Give a reason, for the next person who looks." : undefined,
+        words: ["pause", "--reason", reason || "REASON"],
+        write: { route: "POST /v1/pause", parts: { body: { reason } } },
+      };
+    }
+    case "resume": {
+      const { reason } = act;
+      const others = cluster.pauses.filter((each) => each !== reason);
+      return {
+        title: "Resume automatic failover",
+        verb: "Resume",
+        effects: [
+          `The pause “${reason}” ends.`,
+          others.length > 0
+            ? `Failover stays paused for: ${others.join("; ")}.`
+            : "If the primary has failed meanwhile, another member takes over at once.",
+        ],
+        words: ["resume", "--reason", reason],
+        write: { route: "DELETE /v1/pause", parts: { query: { reason } } },
+      };
+    }
+    case "restart":
+      return planRestart(cluster, act.onlyIfPending);
+    case "restart-member":
+      return planMemberRestart(cluster, act.member);
+    case "maintenance":
+      return planMaintenance(cluster, act.member, act.reason.trim());
+    case "start": {
+      const name = act.member;
+      const isAway = cluster.members.find((each) => each.name === name)?.stopped?.isHostAway === true;
+      return {
+        title: isAway ? `End the maintenance of ${name}` : `Start PostgreSQL on ${name}`,
+        verb: "Start",
+        effects: [`PostgreSQL on ${name} starts as a standby, and catches up.`],
+        words: isAway ? ["maintenance", "off", name] : ["member", "start", name],
+        write: { route: "POST /v1/members/:name/start", parts: { params: { name } } },
+      };
+    }
+    case "backup":
+      return {
+        title: "Make a backup",
+        verb: "Back up",
+        effects: [
+          "A full backup is made with the tool that the hosts' files name, and then checked.",
+          "PostgreSQL goes on as it is. The host that copies has more load.",
+        ],
+        words: ["backup", "create"],
+        write: { route: "POST /v1/backups", parts: {} },
+      };
+    case "operation": {
+      const { verb, id } = act;
+      const { label, effect } = OPERATION_VERBS[verb];
+      return {
+        title: `${label} the operation`,
+        verb: `${label} the operation`,
+        effects: [effect],
+        words: ["operation", verb, id],
+        write: { route: `POST /v1/operations/:id/${verb}`, parts: { params: { id } } },
+      };
+    }
+  }
+}
+
+const OPERATION_VERBS = {
+  pause: { label: "Pause", effect: "The member that is restarting comes back. No further one is restarted." },
+  resume: { label: "Resume", effect: "The next member is restarted." },
+  cancel: { label: "Cancel", effect: "No further step begins. The steps that are done stay done." },
+} as const;
+
+function planSwitchover(cluster: ClusterDocument, to: string | undefined, interrupt: boolean): Plan {
+  const from = cluster.reign?.primary;
+  const isFit = candidatesOf(cluster).some(({ name }) => name === to);
+  return {
+    title: "Switch over",
+    verb: to === undefined ? "Switch over" : `Switch over to ${to}`,
+    effects: [
+      `${from} shuts down cleanly, ${to ?? "a standby"} becomes primary, and ${from} comes back as a standby.`,
+      "Writes wait for a moment. No acknowledged commit is lost.",
+      sessionsEnd(cluster, from ?? "the primary"),
+    ],
+    successor: to ?? null,
+    objection: isFit
+      ? undefined
+      : to === undefined
+        ? "No standby can take over now."
+        : `${to} cannot take over now.`,
+    words: ["switchover", ...(to === undefined ? [] : [to]), ...(interrupt ? ["--interrupt"] : [])],
+    write: { route: "POST /v1/switchover", parts: { body: { to, interrupt: interrupt || undefined } } },
+  };
+}
+
+function planRestart(cluster: ClusterDocument, onlyIfPending: boolean): Plan {
+  const restarted = cluster.members.filter(
+    ({ kind, stopped, pendingRestart }) =>
+      kind === "data" && stopped === null && (!onlyIfPending || pendingRestart.length > 0),
+  );
+  const primary = restarted.find(({ role }) => role === "primary")?.name;
+  const names = listed(restarted.map(({ name }) => name)) || "no member";
+  return {
+    title: "Rolling restart",
+    verb: "Restart",
+    effects: [
+      `PostgreSQL restarts on ${names}, one after another. It stops at a member that does not come back.`,
+      ...(primary === undefined
+        ? []
+        : [
+            `${primary} hands over to a standby if it can, and otherwise restarts in place. Writes wait meanwhile.`,
+          ]),
+      sessionsEnd(cluster, "each of them"),
+    ],
+    ...(primary === undefined ? {} : { successor: null }),
+    objection: restarted.length === 0 ? "No restart is pending." : undefined,
+    words: ["restart", ...(onlyIfPending ? ["--pending-only"] : [])],
+    write: {
+      route: "POST /v1/restart",
+      parts: { body: { strategy: "auto", onlyIfPending: onlyIfPending || undefined } },
+    },
+  };
+}
+
+/** The request names the role that was shown, so a failover in the last second does not make it the primary's restart. */
+function planMemberRestart(cluster: ClusterDocument, name: string): Plan {
+  const ifRole = cluster.reign?.primary === name ? "primary" : "standby";
+  return {
+    title: `Restart PostgreSQL on ${name}`,
+    verb: `Restart ${name}`,
+    effects: [
+      ifRole === "primary"
+        ? `${name} shuts down cleanly and comes back as primary. No write is accepted meanwhile; after half a minute a failover may follow.`
+        : `${name} shuts down and comes back as a standby. If commits would have to wait for it, nothing is done.`,
+      sessionsEnd(cluster, name),
+    ],
+    words: ["member", "restart", name, "--if-role", ifRole],
+    write: { route: "POST /v1/members/:name/restart", parts: { params: { name }, body: { ifRole } } },
+  };
+}
+
+function planMaintenance(cluster: ClusterDocument, name: string, reason: string): Plan {
+  const isPrimary = cluster.reign?.primary === name;
+  return {
+    title: `Take ${name} out of service`,
+    verb: "Begin maintenance",
+    effects: [
+      ...(isPrimary ? [`${name} hands over to a standby first. Writes wait for a moment.`] : []),
+      `PostgreSQL on ${name} stops once no commit relies on it. It stays stopped, also across reboots, until the maintenance is ended.`,
+      sessionsEnd(cluster, name),
+    ],
+    ...(isPrimary ? { successor: null } : {}),
+    words: ["maintenance", "on", name, ...(reason === "" ? [] : ["--reason", reason])],
+    write: {
+      route: "POST /v1/members/:name/stop",
+      parts: { params: { name }, body: { isHostAway: true, reason: reason || undefined } },
+    },
+  };
+}
+
+function sessionsEnd({ members }: ClusterDocument, where: string): string {
+  const hasPooler = members.some(({ pooler }) => pooler !== undefined);
+  return `Sessions on ${where} end${hasPooler ? ", unless a pooler keeps them" : ""}.`;
+}

@@ -1,0 +1,135 @@
+import type { BackupsDocument } from "../../api/backup/backup-documents.ts";
+import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import { renderBytes } from "../../base/byte-size.ts";
+import { ActButton } from "../acting/act-button.tsx";
+import { useRead } from "../client/use-read.ts";
+import { Bar, Card, Loaded, Note, Status, Tile } from "../parts/blocks.tsx";
+import { Advice, Command } from "../parts/command.tsx";
+import { Icon } from "../parts/icon.tsx";
+import { Table } from "../parts/table.tsx";
+import { Moment, Since } from "../parts/time.tsx";
+import { counted, listed } from "../parts/words.ts";
+import { JobTile } from "./job-tile.tsx";
+
+/** What can be restored, and whether that was tried. */
+export function BackupsScreen({ cluster }: { readonly cluster: ClusterDocument }) {
+  const { runningOperations, archive } = cluster;
+  // Each read has every host list its backups.
+  const rhythm = {
+    everyMs: runningOperations.length > 0 ? 3_000 : 30_000,
+    version: runningOperations.join(),
+  };
+  const read = useRead("GET /v1/backups", {}, rhythm);
+  return (
+    <>
+      <Loaded read={read}>{(backups) => <Restorable backups={backups} />}</Loaded>
+      <dl class="tiles">
+        <JobTile label="Last backup" job={cluster.backup} />
+        <JobTile label="Last rehearsal of a restore" job={cluster.rehearsal} />
+        {archive === null ? (
+          <Tile label="WAL archive" value="None reported" />
+        ) : (
+          <Tile
+            label="WAL archive"
+            value={
+              !cluster.members.some(({ state }) => state === "running")
+                ? "No primary reports"
+                : archive.waitingFiles === 0
+                  ? "No file waits"
+                  : `${counted(archive.waitingFiles, "file")} waiting`
+            }
+          >
+            {archive.archivedAt === null ? (
+              "No file is known to be archived yet."
+            ) : (
+              <>
+                It took the last one <Since at={archive.archivedAt} /> ago.
+              </>
+            )}
+          </Tile>
+        )}
+      </dl>
+      <Card
+        title="Backups"
+        tools={cluster.reign !== null && <ActButton act={{ kind: "backup" }}>Back up now</ActButton>}
+      >
+        <Loaded read={read}>{(backups) => <List backups={backups} />}</Loaded>
+        <p class="quiet">
+          Restores are made in the terminal: <Command text="guacamole restore --help" />
+        </p>
+      </Card>
+    </>
+  );
+}
+
+function Restorable({ backups: { restorable, restorableNote } }: { readonly backups: BackupsDocument }) {
+  const tone = restorable === null ? "warn" : "good";
+  return (
+    <section class={`verdict ${tone}`} aria-labelledby="restorable">
+      <Icon name={tone} />
+      <div>
+        <h2 id="restorable">
+          {restorable === null ? (
+            "No span of time is known to be restorable"
+          ) : (
+            <>
+              Restorable from <Moment at={restorable.from} /> to <Moment at={restorable.until} />
+            </>
+          )}
+        </h2>
+        <p>
+          <Advice text={restorableNote} />
+        </p>
+      </div>
+    </section>
+  );
+}
+
+function List({ backups: { backups, running, problems } }: { readonly backups: BackupsDocument }) {
+  return (
+    <>
+      {running.map(({ member, name, doneBytes, totalBytes, percent }) => {
+        const share =
+          percent !== undefined
+            ? percent / 100
+            : doneBytes !== null && totalBytes
+              ? Math.min(1, doneBytes / totalBytes)
+              : null;
+        return (
+          <Note key={name} tone="busy">
+            <p>
+              {member} is making {name}
+              {share === null ? "." : `: ${Math.floor(100 * share)} %`}
+            </p>
+            {share !== null && <Bar share={share} tone="busy" />}
+          </Note>
+        );
+      })}
+      {problems.map(({ member, problem }) => (
+        <Note key={`${member} ${problem}`} tone="warn">
+          {member}: {problem}
+        </Note>
+      ))}
+      <Table
+        rows={backups.toReversed()}
+        empty="No host that has answered has a backup."
+        columns={[
+          ["Backup", ({ name, path }) => <span title={path}>{name}</span>],
+          ["Type", ({ type = "full" }) => type],
+          ["Ended", ({ endedAt }) => <Moment at={endedAt} />],
+          ["Size", ({ bytes }) => renderBytes(bytes)],
+          [
+            "Checked",
+            ({ isVerified, failedRehearsal }) =>
+              failedRehearsal != null ? (
+                <Status tone="bad">rehearsal failed</Status>
+              ) : (
+                <Status tone={isVerified ? "good" : "warn"}>{isVerified ? "yes" : "no"}</Status>
+              ),
+          ],
+          ["Seen by", ({ seenBy }) => listed(seenBy)],
+        ]}
+      />
+    </>
+  );
+}

@@ -1,0 +1,33 @@
+/**
+ * Goes on with a session at another member, when this one is gone. The ticket travels from window to window: in the address it would
+ * stay in the browser's history.
+ */
+
+const READY = "guacamole-console-ready";
+
+/** Opens the console of the member at this address, and gives it the ticket when it asks. */
+export function openAt(apiAddress: string, ticket: string): void {
+  const { origin } = new URL(`https://${apiAddress}`);
+  const opened = open(`${origin}/console`, "_blank");
+  const done = new AbortController();
+  const answer = (event: MessageEvent) => {
+    if (event.source !== opened || event.origin !== origin || event.data !== READY) return;
+    opened?.postMessage(ticket, origin);
+    done.abort();
+  };
+  addEventListener("message", answer, { signal: done.signal });
+}
+
+/** Asks the window that has opened this one, if there is one. */
+export function receiveTicket(use: (ticket: string) => void): void {
+  const from: Window | null = window.opener;
+  if (from === null) return;
+  const done = new AbortController();
+  const receive = ({ source, data }: MessageEvent) => {
+    if (source !== from || typeof data !== "string") return;
+    done.abort();
+    use(data);
+  };
+  addEventListener("message", receive, { signal: done.signal });
+  from.postMessage(READY, "*");
+}

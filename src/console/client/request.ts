@@ -1,0 +1,71 @@
+/** Requests to the member that has served the page, typed by the endpoints' declarations. */
+import type { ConsoleWrite } from "../../api/console/console-writes.ts";
+import type { ProblemDocument } from "../../api/http/problem.ts";
+import type { Contracts } from "../../api/server/endpoints.ts";
+import { type AnyParts, type RequestParts, targetOf } from "../../api/server/typed-request.ts";
+import { parseJson } from "../../base/nesting.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import { learnTime } from "./clock.ts";
+
+type SignInRoute = "POST /v1/console/sessions" | "POST /v1/console/links/redeem";
+
+/** The routes that a ticket opens, and those that give one. */
+export type Route = Extract<keyof Contracts, `GET ${string}` | ConsoleWrite | SignInRoute>;
+
+export type Answer<R extends Route> = Contracts[R]["answer"];
+export type Parts<R extends Route> = R extends Route ? RequestParts<Contracts[R]> : never;
+
+/** Why there is no answer. */
+export interface Failure {
+  /** Null: the member itself has not answered, so a write may have been made. */
+  readonly problem: ProblemDocument | null;
+  readonly text: string;
+}
+
+export interface Sending {
+  readonly bearer?: string | undefined;
+  /** The Idempotency-Key of a write. */
+  readonly key?: string;
+  readonly deadlineMs?: number;
+}
+
+/** Some reads ask every host, and wait for one that hangs. */
+const DEADLINE_MS = 30_000;
+
+/** Never rejects. */
+export async function request<R extends Route>(
+  route: R,
+  parts: Parts<R>,
+  { bearer, key, deadlineMs = DEADLINE_MS }: Sending,
+): Promise<Result<Answer<R>, Failure>> {
+  const [method = "", path = ""] = route.split(" ");
+  const sent = parts as AnyParts;
+  const headers = {
+    ...(bearer === undefined ? {} : { authorization: `Bearer ${bearer}` }),
+    ...(key === undefined ? {} : { "idempotency-key": key }),
+    ...(method === "POST" ? { "content-type": "application/json" } : {}),
+  };
+  const body = method === "POST" ? JSON.stringify(sent.body ?? {}) : null;
+  const signal = AbortSignal.timeout(deadlineMs);
+  try {
+    const response = await fetch(targetOf(path, sent), { method, headers, body, signal });
+    const text = await response.text();
+    const type = response.headers.get("content-type") ?? "";
+    if (type.startsWith("application/problem+json")) {
+      const problem = parseJson(text) as ProblemDocument;
+      return err({ problem, text: problem.detail });
+    }
+    // A proxy, or the supervisor in place of its member.
+    if (!response.ok || !type.startsWith("application/json"))
+      return err({
+        problem: null,
+        text: `Something other than the member has answered (HTTP ${response.status}).`,
+      });
+    learnTime(response.headers.get("date"));
+    return ok(parseJson(text) as Answer<R>);
+  } catch {
+    // Browsers do not tell a page why a connection has failed.
+    const text = signal.aborted ? "The member has not answered in time." : "The member cannot be reached.";
+    return err({ problem: null, text });
+  }
+}

@@ -1,0 +1,137 @@
+import { useEffect, useRef } from "preact/hooks";
+import type { SessionDocument } from "../../api/console/session-documents.ts";
+import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import { Acting } from "../acting/act-button.tsx";
+import { ActDialog } from "../acting/act-dialog.tsx";
+import { whyNoAction } from "../acting/plans.ts";
+import type { Stamp } from "../client/clock.ts";
+import { openAt } from "../client/hand-over.ts";
+import { signOut } from "../client/session.ts";
+import { useRead } from "../client/use-read.ts";
+import { verdictOf } from "../now/verdict.ts";
+import { Loaded, Note, Status } from "../parts/blocks.tsx";
+import { Icon } from "../parts/icon.tsx";
+import { Moment, Since } from "../parts/time.tsx";
+import { counted } from "../parts/words.ts";
+import { SCREENS, screen } from "./screens.ts";
+import { ThemeButton } from "./theme.tsx";
+
+/** All that stands around a screen. It reads the cluster for all of them. */
+export function Frame({ session }: { readonly session: SessionDocument }) {
+  const read = useRead("GET /v1/cluster", {}, { everyMs: 1_000, deadlineMs: 4_000 });
+  const { value: cluster, asked, isStale } = read;
+  const { id, title, View } = screen.value;
+  const verdict = cluster === null ? null : verdictOf(cluster, isStale);
+  const heading = useRef<HTMLHeadingElement>(null);
+  const shownId = useRef(id);
+
+  useEffect(() => {
+    const trouble = verdict === null || verdict.tone === "good" ? [] : [verdict.headline];
+    document.title = [...trouble, title, cluster?.name ?? "guacamole"].join(" · ");
+    // As after a link to another page.
+    if (shownId.current !== id) heading.current?.focus();
+    shownId.current = id;
+  }, [id, verdict?.headline, cluster?.name]);
+
+  const acting = {
+    mayAct: session.scope === "operator",
+    whyNot: cluster === null ? null : whyNoAction(cluster, isStale),
+  };
+  return (
+    <Acting value={acting}>
+      <div class="frame">
+        <header>
+          <button type="button" class="button skip" onClick={() => heading.current?.focus()}>
+            Skip to the content
+          </button>
+          <p class="brand">
+            <img src="/swagger/icon.svg" alt="" />
+            guacamole
+          </p>
+          <div class="cluster">
+            <strong>{cluster?.name}</strong>
+            <span role="status">
+              {verdict !== null && <Status tone={verdict.tone}>{verdict.headline}</Status>}
+            </span>
+            {!isStale && Boolean(cluster?.warnings.length) && (
+              <a href="#/now">
+                <Status tone="warn">{counted(cluster?.warnings.length ?? 0, "warning")}</Status>
+              </a>
+            )}
+          </div>
+          <nav aria-label="Screens">
+            {SCREENS.map((each) => (
+              <a key={each.id} href={`#/${each.id}`} aria-current={each.id === id ? "page" : undefined}>
+                <Icon name={each.id} />
+                {each.title}
+              </a>
+            ))}
+          </nav>
+        </header>
+        <main>
+          <div class="screen-head">
+            <h1 ref={heading} tabIndex={-1}>
+              {title}
+            </h1>
+            {cluster !== null && !isStale && (
+              <p class="quiet live">Live, as {cluster.freshness.answeredBy} sees it</p>
+            )}
+          </div>
+          {cluster === null || asked === null ? (
+            <Loaded read={read}>{() => null}</Loaded>
+          ) : (
+            <>
+              {isStale && <Silence cluster={cluster} asked={asked} ticket={session.ticket} />}
+              <div class={isStale ? "stack screen stale" : "stack screen"}>
+                <View cluster={cluster} isStale={isStale} />
+              </div>
+              <ActDialog cluster={cluster} />
+            </>
+          )}
+        </main>
+        <footer>
+          <p>
+            <bdi>{session.name ?? session.by}</bdi>
+            <span class="quiet">{acting.mayAct ? "may operate" : "may only read"}</span>
+          </p>
+          <ThemeButton />
+          <button type="button" class="button bare" onClick={() => void signOut()}>
+            Sign out
+          </button>
+        </footer>
+      </div>
+    </Acting>
+  );
+}
+
+interface SilenceProps {
+  readonly cluster: ClusterDocument;
+  readonly asked: Stamp;
+  readonly ticket: string;
+}
+
+/** Says that the screen shows the past, and leads to the members that may know the present. */
+function Silence({ cluster, asked, ticket }: SilenceProps) {
+  const { answeredBy } = cluster.freshness;
+  return (
+    <div class="silence">
+      <Note tone="warn">
+        <p>
+          <strong>
+            {answeredBy} has not answered for <Since at={asked.at} />.
+          </strong>{" "}
+          This is how it was at <Moment at={asked.at} />. Another member may know more.
+        </p>
+        <div class="tools">
+          {cluster.members
+            .filter(({ name }) => name !== answeredBy)
+            .map(({ name, apiAddress }) => (
+              <button key={name} type="button" class="button" onClick={() => openAt(apiAddress, ticket)}>
+                Open on {name}
+              </button>
+            ))}
+        </div>
+      </Note>
+    </div>
+  );
+}

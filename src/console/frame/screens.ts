@@ -1,0 +1,25 @@
+/** The screens, in the order of the night, and the one that the address names. */
+import { signal } from "@preact/signals";
+import { BackupsScreen } from "../backup/backups-screen.tsx";
+import { HistoryScreen } from "../history/history-screen.tsx";
+import { NowScreen } from "../now/now-screen.tsx";
+import { ParametersScreen } from "../parameters/parameters-screen.tsx";
+import { ReplicationScreen } from "../replication/replication-screen.tsx";
+import { WhatIfScreen } from "../what-if/what-if-screen.tsx";
+
+export const SCREENS = [
+  { id: "now", title: "Now", View: NowScreen },
+  { id: "history", title: "What happened", View: HistoryScreen },
+  { id: "what-if", title: "What if", View: WhatIfScreen },
+  { id: "backups", title: "Backups", View: BackupsScreen },
+  { id: "replication", title: "Replication", View: ReplicationScreen },
+  { id: "parameters", title: "Parameters", View: ParametersScreen },
+] as const;
+
+const named = () => SCREENS.find(({ id }) => location.hash === `#/${id}`) ?? SCREENS[0];
+
+export const screen = signal(named());
+
+addEventListener("hashchange", () => {
+  screen.value = named();
+});

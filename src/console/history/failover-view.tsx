@@ -1,0 +1,60 @@
+import type { FailoverDocument } from "../../api/failover/failover-documents.ts";
+import { renderMs, stepsOf } from "../../api/failover/failover-steps.ts";
+import { Bar } from "../parts/blocks.tsx";
+import { Table } from "../parts/table.tsx";
+
+/** One change of the primary: why, how long each phase took, and how far each member was. */
+export function FailoverView({ failover }: { readonly failover: FailoverDocument }) {
+  const { reasonText, evidence, positions, passedOver, to } = failover;
+  const steps = stepsOf(failover);
+  // A slow rejoin would flatten the steps that clients have waited for.
+  const scaleMs = Math.max(1, ...steps.filter(({ isLate }) => !isLate).map(({ toMs }) => toMs));
+  return (
+    <>
+      <p>{reasonText}</p>
+      {evidence.length > 0 && (
+        <>
+          <h3>Evidence</h3>
+          <ul class="points">
+            {evidence.map((each) => (
+              <li>{each}</li>
+            ))}
+          </ul>
+        </>
+      )}
+      {steps.length > 0 && (
+        <>
+          <h3>Phases</h3>
+          <ol class="phases">
+            {steps.map(({ label, fromMs, toMs, isLate }) => (
+              <li key={label}>
+                <span>{label}</span>
+                {isLate ? (
+                  <span class="quiet">after writes went on</span>
+                ) : (
+                  <Bar from={fromMs / scaleMs} share={(toMs - fromMs) / scaleMs} tone="busy" />
+                )}
+                <span>{renderMs(toMs - fromMs)}</span>
+              </li>
+            ))}
+          </ol>
+        </>
+      )}
+      <Table
+        rows={positions}
+        columns={[
+          ["Member", ({ member }) => member],
+          ["Its WAL reached", ({ position }) => (position === null ? "unknown" : <code>{position}</code>)],
+          ["Left the old primary", ({ hasPledged }) => (hasPledged ? "yes" : "no")],
+          [
+            "Choice",
+            ({ member }) =>
+              member === to
+                ? "appointed"
+                : (passedOver.find((each) => each.member === member)?.reason ?? "–"),
+          ],
+        ]}
+      />
+    </>
+  );
+}

@@ -1,0 +1,188 @@
+import { useSignal } from "@preact/signals";
+import type { ComponentChildren } from "preact";
+import type { FailoverDocument } from "../../api/failover/failover-documents.ts";
+import { renderPause, sinceFirstSign } from "../../api/failover/failover-steps.ts";
+import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import { useRead } from "../client/use-read.ts";
+import { Card, Loaded } from "../parts/blocks.tsx";
+import { Command } from "../parts/command.tsx";
+import { Icon, type IconName } from "../parts/icon.tsx";
+import { Clock, dayOf, ZONE } from "../parts/time.tsx";
+import { sentence, type Tone } from "../parts/words.ts";
+import { FailoverView } from "./failover-view.tsx";
+import { type Entry, lineOfTime } from "./line-of-time.ts";
+import { OPERATION_TONES, OperationLog, OperationProgress, titleOf } from "./operation-view.tsx";
+import { SpecDifference } from "./spec-difference.tsx";
+
+const FILTERS = [
+  ["all", "All"],
+  ["failover", "Changes of primary"],
+  ["operation", "Operations"],
+  ["spec", "Settings"],
+] as const;
+
+/** Failovers, operations and changes of the spec, on one line of time. */
+export function HistoryScreen({ cluster }: { readonly cluster: ClusterDocument }) {
+  const filter = useSignal<(typeof FILTERS)[number][0]>("all");
+  const rhythm = { everyMs: 30_000, version: cluster.freshness.index };
+  const failovers = useRead("GET /v1/history", {}, rhythm);
+  const operations = useRead(
+    "GET /v1/operations",
+    {},
+    cluster.runningOperations.length > 0 ? { ...rhythm, everyMs: 1_000 } : rhythm,
+  );
+  const spec = useRead("GET /v1/spec/history", {}, { ...rhythm, version: cluster.generation });
+  const entries = lineOfTime(
+    failovers.value ?? [],
+    operations.value ?? [],
+    spec.value?.versions ?? [],
+  ).filter(
+    (entry) =>
+      filter.value === "all" ||
+      filter.value === entry.kind ||
+      (filter.value === "operation" && "operation" in entry && entry.operation !== null),
+  );
+  const missing = [failovers, operations, spec].find(
+    ({ value, failure, isStale }) => value === null || failure !== null || isStale,
+  );
+  const days = [...new Set(entries.map(({ at }) => dayOf(at)))];
+  return (
+    <>
+      <fieldset class="choices">
+        <legend class="unseen">Show</legend>
+        {FILTERS.map(([id, label]) => (
+          <label key={id}>
+            <input
+              type="radio"
+              name="filter"
+              checked={filter.value === id}
+              onChange={() => (filter.value = id)}
+            />
+            {label}
+          </label>
+        ))}
+      </fieldset>
+      {missing !== undefined && <Loaded<unknown> read={missing}>{() => null}</Loaded>}
+      {missing === undefined && entries.length === 0 && (
+        <p class="quiet">Nothing of this kind is recorded.</p>
+      )}
+      {days.map((day) => (
+        <Card key={day} title={day}>
+          <ol class="line-of-time">
+            {entries
+              .filter(({ at }) => dayOf(at) === day)
+              .map((entry) => (
+                <EntryView key={entry.key} entry={entry} />
+              ))}
+          </ol>
+        </Card>
+      ))}
+      <p class="quiet">
+        Times are in {ZONE}. Of each kind the latest are shown; <Command text="guacamole audit" /> reaches
+        further back.
+      </p>
+    </>
+  );
+}
+
+interface Told {
+  readonly tone: Tone;
+  readonly icon: IconName;
+  readonly title: string;
+  readonly summary: ComponentChildren;
+  readonly details: ComponentChildren;
+}
+
+function EntryView({ entry }: { readonly entry: Entry }) {
+  const { tone, icon, title, summary, details } = tell(entry);
+  // Work that runs is open at first. From then on the reader decides.
+  const isOpen = useSignal(tone === "busy");
+  return (
+    <li>
+      <details open={isOpen.value} onToggle={({ currentTarget }) => (isOpen.value = currentTarget.open)}>
+        <summary>
+          <Clock at={entry.at} />
+          <span class={`mark ${tone}`}>
+            <Icon name={icon} />
+          </span>
+          <span class="told">
+            <strong>{title}</strong>
+            <span class="quiet">{summary}</span>
+          </span>
+          <Icon name="open" />
+        </summary>
+        {isOpen.value && <div class="stack details">{details}</div>}
+      </details>
+    </li>
+  );
+}
+
+function tell(entry: Entry): Told {
+  switch (entry.kind) {
+    case "failover": {
+      const { failover, operation } = entry;
+      const details = (
+        <>
+          <FailoverView failover={failover} />
+          {operation !== null && <OperationLog operation={operation} />}
+        </>
+      );
+      return { ...tellFailover(failover), details };
+    }
+    case "operation": {
+      const { operation } = entry;
+      const { status, by, byName = by, log } = operation;
+      const tone = OPERATION_TONES[status];
+      const summary = (
+        <>
+          {sentence(status)} By <bdi>{byName}</bdi>
+          {log.length > 0 && `: ${log.at(status === "failed" ? -1 : 0)?.message}`}
+        </>
+      );
+      const details = (
+        <>
+          {status === "running" && <OperationProgress operation={operation} hasControls />}
+          <OperationLog operation={operation} />
+        </>
+      );
+      return { tone, icon: tone, title: titleOf(operation), summary, details };
+    }
+    case "spec": {
+      const { generation, changes, by, byName, reason } = entry.version;
+      const summary = (
+        <>
+          {changes.length === 0 ? "The first that is stored" : changes[0]?.path}
+          {changes.length > 1 && `, and ${changes.length - 1} more`}. By <bdi>{byName ?? by}</bdi>
+          {reason === null ? "." : ": "}
+          <bdi>{reason}</bdi>
+        </>
+      );
+      return {
+        tone: "plain",
+        icon: "parameters",
+        title: `Settings, version ${generation}`,
+        summary,
+        details: <SpecDifference changes={changes} />,
+      };
+    }
+  }
+}
+
+function tellFailover(failover: FailoverDocument): Omit<Told, "details"> {
+  const { kind, from, to, loss, by, byName = by } = failover;
+  const isOver = sinceFirstSign(failover, "writable") !== null;
+  const name = { automatic: "Failover", manual: "Failover by hand", switchover: "Switchover" }[kind];
+  const tone = loss !== null ? "bad" : isOver && kind === "switchover" ? "good" : "warn";
+  const summary = (
+    <>
+      {isOver ? `Writes paused for ${renderPause(failover)}. ` : "No commit was seen after it. "}
+      {loss !== null ? `Possible loss: ${loss}. ` : to !== null && "No acknowledged commit was lost. "}
+      {by !== "leader" && (
+        <>
+          By <bdi>{byName}</bdi>.
+        </>
+      )}
+    </>
+  );
+  return { tone, icon: tone, title: `${name} from ${from}${to === null ? "" : ` to ${to}`}`, summary };
+}

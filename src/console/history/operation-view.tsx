@@ -1,0 +1,85 @@
+/** A long operation: its title, its progress and its log. */
+import { nameOfOperation, renderProgress } from "../../api/history/operation-words.ts";
+import type { OperationDocument } from "../../api/http/operation-document.ts";
+import { ActButton } from "../acting/act-button.tsx";
+import { Bar, Status } from "../parts/blocks.tsx";
+import { Clock } from "../parts/time.tsx";
+import type { Tone } from "../parts/words.ts";
+
+interface Props {
+  readonly operation: OperationDocument;
+}
+
+export const OPERATION_TONES: Readonly<Record<OperationDocument["status"], Tone>> = {
+  running: "busy",
+  succeeded: "good",
+  failed: "bad",
+};
+
+const RESTART_TONES = { waiting: "plain", restarting: "busy", restarted: "good" } as const;
+/** The member of these is only one of several, or the one that has begun them. */
+const OF_CLUSTER: readonly string[] = ["restart", "authority-change", "initialize"];
+
+/** `Switchover to m2`, `Backup on m3` */
+export function titleOf(operation: OperationDocument): string {
+  const { kind, member } = operation;
+  const name = nameOfOperation(operation).replace(/^./, (first) => first.toUpperCase());
+  if (OF_CLUSTER.includes(kind)) return name;
+  return `${name} ${kind === "switchover" ? "to" : kind === "backup" || kind === "rehearsal" ? "on" : "of"} ${member}`;
+}
+
+/** How far it is. `hasControls`: with the buttons that pause and cancel it. */
+export function OperationProgress({
+  operation,
+  hasControls = false,
+}: Props & { readonly hasControls?: boolean }) {
+  const { id, kind, phase, work, restart } = operation;
+  return (
+    <>
+      <p class="quiet">Phase: {phase}</p>
+      {restart !== undefined && (
+        <p class="tools">
+          {restart.members.map(({ member, state }) => (
+            <Status key={member} tone={RESTART_TONES[state]}>
+              {member} {state}
+            </Status>
+          ))}
+        </p>
+      )}
+      {work.map(({ member, work: each }) => (
+        <p key={member}>
+          {member}: {each.kind} {each.phase} {renderProgress(each)}
+          {each.doneBytes !== null && Boolean(each.totalBytes) && (
+            <Bar share={each.doneBytes / (each.totalBytes ?? 1)} tone="busy" />
+          )}
+        </p>
+      ))}
+      {hasControls && (kind === "restart" || kind === "backup") && (
+        <div class="tools">
+          {restart !== undefined && (
+            <ActButton act={{ kind: "operation", verb: restart.isPaused ? "resume" : "pause", id }} isSmall>
+              {restart.isPaused ? "Resume it" : "Pause it"}
+            </ActButton>
+          )}
+          <ActButton act={{ kind: "operation", verb: "cancel", id }} isSmall>
+            Cancel it
+          </ActButton>
+        </div>
+      )}
+    </>
+  );
+}
+
+/** Its log, oldest first. */
+export function OperationLog({ operation }: Props) {
+  return (
+    <ol class="log">
+      {operation.log.map(({ at, message }) => (
+        <li>
+          <Clock at={at} />
+          <span>{message}</span>
+        </li>
+      ))}
+    </ol>
+  );
+}

@@ -1,0 +1,53 @@
+import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import { ActButton } from "../acting/act-button.tsx";
+import { useRead } from "../client/use-read.ts";
+import { OperationProgress, titleOf } from "../history/operation-view.tsx";
+import { Note } from "../parts/blocks.tsx";
+import { Moment } from "../parts/time.tsx";
+
+/** Pauses, and work that runs or is scheduled. Nothing while all is calm. */
+export function Attention({ cluster }: { readonly cluster: ClusterDocument }) {
+  const { pauses, runningOperations, scheduledSwitchover: scheduled } = cluster;
+  if (pauses.length + runningOperations.length === 0 && scheduled === null) return null;
+  return (
+    <section class="attention" aria-label="Needs attention">
+      {pauses.map((reason) => (
+        <Note key={reason} tone="warn">
+          <p>
+            <strong>Automatic failover is paused:</strong> <bdi>{reason}</bdi>
+          </p>
+          <ActButton act={{ kind: "resume", reason }} isSmall>
+            Resume
+          </ActButton>
+        </Note>
+      ))}
+      {scheduled !== null && (
+        <Note tone="busy">
+          <p>
+            A switchover from {scheduled.from} to {scheduled.to ?? "the best standby"} is scheduled for{" "}
+            <Moment at={scheduled.at} />.
+          </p>
+          <ActButton act={{ kind: "unschedule" }} isSmall>
+            Cancel it
+          </ActButton>
+        </Note>
+      )}
+      {runningOperations.map((id) => (
+        <Running key={id} id={id} />
+      ))}
+    </section>
+  );
+}
+
+function Running({ id }: { readonly id: string }) {
+  const { value: operation } = useRead("GET /v1/operations/:id", { params: { id } }, { everyMs: 1_000 });
+  if (operation?.status !== "running") return null;
+  return (
+    <Note tone="busy">
+      <p>
+        <strong>{titleOf(operation)}</strong>
+      </p>
+      <OperationProgress operation={operation} hasControls />
+    </Note>
+  );
+}

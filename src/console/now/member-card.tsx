@@ -1,0 +1,147 @@
+import type { ComponentChildren } from "preact";
+import { renderProgress } from "../../api/history/operation-words.ts";
+import type { MemberDocument } from "../../api/members/member-documents.ts";
+import type { HostDocument } from "../../api/status/host-documents.ts";
+import { renderBytes } from "../../base/byte-size.ts";
+import { ActButton } from "../acting/act-button.tsx";
+import { Bar, Status } from "../parts/blocks.tsx";
+import { MemberState, PoolerState, renderLag, toneOf } from "../parts/member-state.tsx";
+import { counted, listed, renderSpan } from "../parts/words.ts";
+
+interface Props {
+  readonly member: MemberDocument;
+  /** The member that it streams from. */
+  readonly source: string | null;
+  readonly disks: HostDocument["disks"];
+}
+
+/** One member in the picture. */
+export function MemberCard({ member, source, disks }: Props) {
+  const {
+    name,
+    role,
+    state,
+    tags,
+    stopped,
+    work,
+    pooler,
+    pendingRestart,
+    lagBytes,
+    replayLagBytes,
+    seenAgoMs,
+  } = member;
+  const isHeard = state !== "unreachable" && state !== "unknown";
+  return (
+    <div class={`member ${role} is-${toneOf(member)}`}>
+      <div class="member-head">
+        <h3>{name}</h3>
+        {role !== "none" && <span class="tag role">{role}</span>}
+        {tags.zone !== null && <span class="tag">zone {tags.zone}</span>}
+        <MemberState member={member} />
+      </div>
+      <dl class="facts">
+        {member.kind === "data" && <Fact label="Address">{member.postgresAddress}</Fact>}
+        {source !== null && (
+          <Fact label="Follows">
+            {source}, {member.isInCohort ? "synchronously" : "asynchronously"}
+          </Fact>
+        )}
+        {role === "standby" && isHeard && stopped === null && (
+          <Fact label="Behind">
+            {renderLag(lagBytes)}
+            {replayLagBytes !== lagBytes && `, ${renderLag(replayLagBytes)} to replay`}
+          </Fact>
+        )}
+        {!isHeard && (
+          <Fact label="Heard">{seenAgoMs === null ? "not yet" : `${renderSpan(seenAgoMs)} ago`}</Fact>
+        )}
+        {isHeard &&
+          toneOf(member) !== "good" &&
+          stopped === null &&
+          work === null &&
+          member.reason !== null && (
+            <Fact label="Reason">{[member.reason, member.detail].filter(Boolean).join(": ")}</Fact>
+          )}
+        {isHeard && work !== null && (
+          <Fact label="Work">
+            {work.kind} {work.phase} {renderProgress(work)}
+          </Fact>
+        )}
+        {stopped !== null && (
+          <Fact label={stopped.isHostAway ? "Maintenance" : "Stopped"}>
+            by <bdi>{stopped.by}</bdi>
+            {stopped.reason !== null && (
+              <>
+                : <bdi>{stopped.reason}</bdi>
+              </>
+            )}
+          </Fact>
+        )}
+        {isHeard && pendingRestart.length > 0 && (
+          <Fact label="Restart">
+            <Status tone="warn">pending for {counted(pendingRestart.length, "parameter")}</Status>
+          </Fact>
+        )}
+        {pooler !== undefined && (
+          <Fact label="Pooler">
+            <PoolerState state={pooler.state} />
+            {pooler.clients !== null && `, ${counted(pooler.clients, "client")}`}
+          </Fact>
+        )}
+        {disks.map((disk) => (
+          <Fact key={disk.path} label="Disk">
+            <Disk disk={disk} isAlone={disks.length === 1} />
+          </Fact>
+        ))}
+      </dl>
+      {member.kind === "data" && role !== "none" && (
+        <div class="tools">
+          {stopped === null ? (
+            <>
+              <ActButton act={{ kind: "restart-member", member: name }} of={name} isSmall>
+                Restart
+              </ActButton>
+              <ActButton act={{ kind: "maintenance", member: name, reason: "" }} of={name} isSmall>
+                Maintenance
+              </ActButton>
+            </>
+          ) : (
+            <ActButton act={{ kind: "start", member: name }} of={name} isSmall>
+              {stopped.isHostAway ? "End maintenance" : "Start"}
+            </ActButton>
+          )}
+        </div>
+      )}
+    </div>
+  );
+}
+
+function Fact({ label, children }: { readonly label: string; readonly children: ComponentChildren }) {
+  return (
+    <div>
+      <dt>{label}</dt>
+      <dd>{children}</dd>
+    </div>
+  );
+}
+
+const PLACES: Readonly<Record<string, string>> = { wal: "WAL", state: "guacamole", member: "guacamole" };
+
+function Disk({
+  disk,
+  isAlone,
+}: {
+  readonly disk: HostDocument["disks"][number];
+  readonly isAlone: boolean;
+}) {
+  const { path, places, freeBytes, usedBytes, room } = disk;
+  const tone = room === "enough" ? "plain" : room === "low" ? "warn" : "bad";
+  const free = `${renderBytes(freeBytes)} free`;
+  const use = isAlone ? "" : ` for ${listed([...new Set(places.map((place) => PLACES[place] ?? place))])}`;
+  return (
+    <span class="disk" title={path}>
+      <Bar share={usedBytes / (usedBytes + freeBytes)} tone={tone} />
+      {room === "enough" ? `${free}${use}` : <Status tone={tone}>{`${room}: ${free}${use}`}</Status>}
+    </span>
+  );
+}

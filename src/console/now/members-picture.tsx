@@ -1,0 +1,111 @@
+import { useSignal } from "@preact/signals";
+import { useLayoutEffect, useRef } from "preact/hooks";
+import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import type { HostDocument } from "../../api/status/host-documents.ts";
+import { MemberCard } from "./member-card.tsx";
+import { placeMembers } from "./place-members.ts";
+
+interface Box {
+  readonly left: number;
+  readonly top: number;
+  readonly width: number;
+  readonly height: number;
+}
+
+interface Measures {
+  readonly width: number;
+  /** By the member's name. */
+  readonly boxes: Readonly<Record<string, Box>>;
+}
+
+/** A card and the gap before it. With less room for each column, the tree becomes an indented list. */
+const COLUMN_PX_MIN = 330;
+const MOVE = { duration: 500, easing: "ease-in-out" } as const;
+
+/** Who follows whom. The browser lays the cards out; the lines are drawn where they have come to stand. */
+export function MembersPicture({
+  cluster,
+  hosts,
+}: {
+  readonly cluster: ClusterDocument;
+  readonly hosts: readonly HostDocument[];
+}) {
+  const places = placeMembers(cluster.members);
+  const list = useRef<HTMLUListElement>(null);
+  const measures = useSignal<Measures>({ width: 0, boxes: {} });
+  const order = JSON.stringify(places.map(({ member, column, row }) => [member.name, column, row]));
+  const shownOrder = useRef(order);
+
+  const measure = () => {
+    const cards = [...(list.current?.querySelectorAll<HTMLElement>("[data-member]") ?? [])];
+    const boxes = Object.fromEntries(cards.map((card) => [card.dataset["member"], boxOf(card)]));
+    if (shownOrder.current !== order)
+      for (const card of cards) move(card, measures.peek().boxes[card.dataset["member"] ?? ""]);
+    shownOrder.current = order;
+    const found = { width: list.current?.offsetWidth ?? 0, boxes };
+    if (JSON.stringify(found) !== JSON.stringify(measures.peek())) measures.value = found;
+  };
+  useLayoutEffect(() => {
+    measure();
+    addEventListener("resize", measure);
+    return () => removeEventListener("resize", measure);
+  });
+
+  const { width, boxes } = measures.value;
+  const columns = 1 + Math.max(0, ...places.map(({ column }) => column));
+  const isTree = width >= columns * COLUMN_PX_MIN;
+  return (
+    <div class={isTree ? "picture tree" : "picture"} style={{ "--columns": String(columns) }}>
+      <svg key={order} class="lines" aria-hidden="true">
+        {places.map(({ member: { name, isInCohort }, source }) => {
+          const [from, to] = [boxes[source ?? ""], boxes[name]];
+          if (source === null || from === undefined || to === undefined) return null;
+          const { line, arrow } = connect(from, to, isTree);
+          return (
+            <g key={name}>
+              <path class={isInCohort ? "" : "dashed"} d={line} />
+              <path d={arrow} />
+            </g>
+          );
+        })}
+      </svg>
+      <ul ref={list}>
+        {places.map(({ member, source, column, row, rows }) => (
+          <li
+            key={member.name}
+            data-member={member.name}
+            style={{ "--column": String(column), "--row": String(row), "--rows": String(rows) }}
+          >
+            <MemberCard
+              member={member}
+              source={source}
+              disks={hosts.find((host) => host.member === member.name)?.disks ?? []}
+            />
+          </li>
+        ))}
+      </ul>
+    </div>
+  );
+}
+
+/** Offsets, because they do not count a movement that is under way. */
+function boxOf({ offsetLeft, offsetTop, offsetWidth, offsetHeight }: HTMLElement): Box {
+  return { left: offsetLeft, top: offsetTop, width: offsetWidth, height: offsetHeight };
+}
+
+function move(card: HTMLElement, from: Box | undefined): void {
+  if (from === undefined || matchMedia("(prefers-reduced-motion: reduce)").matches) return;
+  card.animate(
+    { translate: [`${from.left - card.offsetLeft}px ${from.top - card.offsetTop}px`, "0 0"] },
+    MOVE,
+  );
+}
+
+function connect(from: Box, to: Box, isTree: boolean): { readonly line: string; readonly arrow: string } {
+  const [x, y] = [to.left - 2, to.top + (isTree ? to.height / 2 : 28)];
+  const arrow = `M${x - 6} ${y - 5}l6 5-6 5`;
+  if (!isTree) return { line: `M${from.left + 12} ${from.top + from.height}V${y - 8}q0 8 8 8H${x}`, arrow };
+  const [fromX, fromY] = [from.left + from.width, from.top + from.height / 2];
+  const middle = (fromX + x) / 2;
+  return { line: `M${fromX} ${fromY}C${middle} ${fromY} ${middle} ${y} ${x - 8} ${y}h8`, arrow };
+}

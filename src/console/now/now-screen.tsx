@@ -1,0 +1,121 @@
+import { useContext, useRef } from "preact/hooks";
+import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import { ActButton, Acting } from "../acting/act-button.tsx";
+import { wallMs } from "../client/clock.ts";
+import { shapeOf } from "../client/shape.ts";
+import { useRead } from "../client/use-read.ts";
+import { Card, Loaded, Note, Status } from "../parts/blocks.tsx";
+import { Advice } from "../parts/command.tsx";
+import { Icon } from "../parts/icon.tsx";
+import { Moment, Since } from "../parts/time.tsx";
+import { counted } from "../parts/words.ts";
+import { Attention } from "./attention.tsx";
+import { Hearing } from "./hearing.tsx";
+import { MembersPicture } from "./members-picture.tsx";
+import { Safety } from "./safety.tsx";
+import { verdictOf } from "./verdict.ts";
+
+/** Are writes accepted, and if not: since when, why, and what helps. Then the members. */
+export function NowScreen({
+  cluster,
+  isStale,
+}: {
+  readonly cluster: ClusterDocument;
+  readonly isStale: boolean;
+}) {
+  const hosts = useRead("GET /v1/hosts", {}, { everyMs: 3_000, version: shapeOf(cluster) });
+  const { mayAct, whyNot } = useContext(Acting);
+  const { tone, headline, reason, since } = verdictOf(cluster, isStale);
+  const warnings = useRef<HTMLElement>(null);
+  const tools = cluster.reign !== null && (
+    <>
+      <ActButton act={{ kind: "switchover", to: null, interrupt: false }}>Switch over</ActButton>
+      <ActButton act={{ kind: "restart", onlyIfPending: false }}>Rolling restart</ActButton>
+      <ActButton act={{ kind: "pause", reason: "" }}>Pause failover</ActButton>
+    </>
+  );
+  return (
+    <>
+      <section class={`verdict ${tone}`} aria-labelledby="verdict">
+        <Icon name={tone} />
+        <div>
+          <h2 id="verdict">{headline}</h2>
+          {since !== null && (
+            <p class="since">
+              {cluster.isCutOff ? "It has seen none since" : since.isExact ? "Since" : "At least since"}{" "}
+              <Moment at={since.at} />, for <Since at={since.at} />
+            </p>
+          )}
+          <p>
+            <Advice text={reason} />
+          </p>
+          {!cluster.isWritable && !isStale && <WayOut cluster={cluster} />}
+        </div>
+        {cluster.warnings.length > 0 && (
+          <button type="button" class="button" onClick={() => warnings.current?.focus()}>
+            <Status tone="warn">{counted(cluster.warnings.length, "warning")}</Status>
+          </button>
+        )}
+      </section>
+      <Attention cluster={cluster} />
+      {cluster.reign !== null && <Safety cluster={cluster} primary={cluster.reign.primary} />}
+      <Card title="Members" tools={tools}>
+        {mayAct && whyNot !== null && <p class="quiet">{whyNot}</p>}
+        <MembersPicture cluster={cluster} hosts={(hosts.isStale && !isStale ? null : hosts.value) ?? []} />
+      </Card>
+      {cluster.warnings.length > 0 && (
+        <section class="attention" aria-label="Warnings" ref={warnings} tabIndex={-1}>
+          {cluster.warnings.map(({ code, text, hint }) => (
+            <Note key={text} tone="warn">
+              <p>{text}</p>
+              <p class="quiet">
+                <Advice text={hint} /> <a href={`/remedies#${code}`}>More on {code}</a>
+              </p>
+            </Note>
+          ))}
+        </section>
+      )}
+      <Card title="Who hears whom">
+        <Loaded read={hosts}>{(value) => <Hearing cluster={cluster} hosts={value} />}</Loaded>
+      </Card>
+      {cluster.advice.length > 0 && (
+        <Card title="Could be safer">
+          {cluster.advice.map(({ text, hint }) => (
+            <p key={text}>
+              {text}{" "}
+              <span class="quiet">
+                <Advice text={hint} />
+              </span>
+            </p>
+          ))}
+        </Card>
+      )}
+    </>
+  );
+}
+
+/** An ordinary failover is over by then, and advice would only get in its way. */
+const ADVICE_AFTER_MS = 5_000;
+
+/** What the leader waits for, and what a person can do. Without a leader this member explains it by itself. */
+function WayOut({ cluster }: { readonly cluster: ClusterDocument }) {
+  const { decision } = cluster;
+  const { value: explained } = useRead("GET /v1/explain", {}, { everyMs: 10_000, version: shapeOf(cluster) });
+  const { at, isExact = false } = cluster.unwritableSince ?? {};
+  const isYoung = isExact && wallMs.value - Date.parse(at ?? "") < ADVICE_AFTER_MS;
+  const wayOut = decision?.wayOut ?? (isYoung ? null : explained?.wayOut) ?? null;
+  const waitsFor = decision !== null && decision.reason !== "steady" ? decision.text : explained?.reasonText;
+  return (
+    <>
+      {waitsFor != null && <p>{waitsFor}</p>}
+      {wayOut !== null && (
+        <div class="way-out">
+          <h3>What helps</h3>
+          <p>
+            <Advice text={wayOut} />
+          </p>
+        </div>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,73 @@
+import { renderPause, sinceFirstSign } from "../../api/failover/failover-steps.ts";
+import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import { JobTile } from "../backup/job-tile.tsx";
+import { shapeOf } from "../client/shape.ts";
+import { useRead } from "../client/use-read.ts";
+import { Status, Tile } from "../parts/blocks.tsx";
+import { durabilityOf } from "../parts/durability.ts";
+import { Since } from "../parts/time.tsx";
+import { sentence } from "../parts/words.ts";
+import { outcomeOf } from "../what-if/outcomes.ts";
+
+interface Props {
+  readonly cluster: ClusterDocument;
+  readonly primary: string;
+}
+
+/** How well the cluster would bear the next failure. */
+export function Safety({ cluster, primary }: Props) {
+  const { short, long } = durabilityOf(cluster);
+  return (
+    <dl class="tiles">
+      {cluster.isWritable && <IfLost cluster={cluster} primary={primary} />}
+      <Tile label="Commits" value={short}>
+        {long}
+      </Tile>
+      <LastChange version={cluster.freshness.index} />
+      <JobTile label="Last backup" job={cluster.backup} />
+    </dl>
+  );
+}
+
+function IfLost({ cluster, primary }: Props) {
+  const read = useRead(
+    "GET /v1/explain",
+    { query: { lost: primary } },
+    { everyMs: 60_000, version: shapeOf(cluster) },
+  );
+  const label = `If ${primary} is lost`;
+  if (read.failure !== null) return <Tile label={label} value={<Status tone="unknown">Unknown</Status>} />;
+  if (read.value === null) return <Tile label={label} value="…" />;
+  const { outcome, writableAfterMs, loss, reasonText } = read.value;
+  const { tone, words } = outcomeOf(read.value);
+  return (
+    <Tile label={label} value={<Status tone={tone}>{words}</Status>}>
+      {outcome === "failover"
+        ? `In about ${((writableAfterMs ?? 0) / 1_000).toFixed(1)} s. ${sentence(loss ?? "no acknowledged commit is lost")}`
+        : reasonText}
+    </Tile>
+  );
+}
+
+function LastChange({ version }: { readonly version: number }) {
+  const { value, failure } = useRead("GET /v1/history", {}, { everyMs: 60_000, version });
+  const label = "Last change of primary";
+  if (value === null) return <Tile label={label} value={failure === null ? "…" : "Unknown"} />;
+  const [last] = value;
+  if (last === undefined) return <Tile label={label} value="None yet" />;
+  const isOver = sinceFirstSign(last, "writable") !== null;
+  return (
+    <Tile
+      label={label}
+      value={
+        <a href="#/history">
+          <Since at={last.at} /> ago
+        </a>
+      }
+    >
+      {last.kind === "switchover" ? "Switchover" : "Failover"} from {last.from}
+      {last.to === null ? "" : ` to ${last.to}`}.{" "}
+      {isOver ? `Writes paused for ${renderPause(last)}.` : "It has not ended."}
+    </Tile>
+  );
+}

@@ -1,0 +1,49 @@
+import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import { sentence, type Tone } from "../parts/words.ts";
+
+/** The answer to the first question of the night. */
+export interface Verdict {
+  readonly tone: Tone;
+  readonly headline: string;
+  readonly reason: string;
+  /** Since when no write is accepted. Null: they are, or that is not known. */
+  readonly since: { readonly at: string; readonly isExact: boolean } | null;
+}
+
+/** Whether writes are accepted. It says neither yes nor no where the answering member cannot know. */
+export function verdictOf(cluster: ClusterDocument, isStale: boolean): Verdict {
+  const { isWritable, members, freshness, raft, reign } = cluster;
+  const member = freshness.answeredBy;
+  const reason = sentence(
+    cluster.writableReason,
+    members.map(({ name }) => name),
+  );
+  const since = null;
+  if (isStale) {
+    const last = `Writes were ${isWritable ? "" : "not "}accepted when ${member} last answered.`;
+    return { tone: "unknown", headline: `No answer from ${member}`, reason: last, since };
+  }
+  if (isWritable) {
+    const headline = "Writes are accepted";
+    if (raft.leader === null)
+      return {
+        tone: "warn",
+        headline,
+        reason: `${reason} ${member} hears no Raft leader, and without one there is no failover.`,
+        since,
+      };
+    const isAtRisk = cluster.pauses.length > 0 || members.some(({ state }) => state === "unreachable");
+    return { tone: isAtRisk ? "warn" : "good", headline, reason, since };
+  }
+  if (cluster.isCutOff) {
+    const doubt = `${member} reaches no majority. If the others run and hear each other, they may have a primary that takes writes.`;
+    return {
+      tone: "warn",
+      headline: `${member} cannot tell whether writes are accepted`,
+      reason: `${reason} ${doubt}`,
+      since: cluster.unwritableSince ?? null,
+    };
+  }
+  if (reign === null) return { tone: "busy", headline: "There is no primary yet", reason, since };
+  return { tone: "bad", headline: "Writes are not accepted", reason, since: cluster.unwritableSince ?? null };
+}

@@ -1,0 +1,165 @@
+import { useSignal } from "@preact/signals";
+import type { ParametersDocument } from "../../api/parameters/parameter-documents.ts";
+import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import { ActButton } from "../acting/act-button.tsx";
+import { useRead } from "../client/use-read.ts";
+import { Card, Loaded, Note, Status } from "../parts/blocks.tsx";
+import { Command } from "../parts/command.tsx";
+import { Table } from "../parts/table.tsx";
+import { counted, listed } from "../parts/words.ts";
+
+type Parameter = ParametersDocument["parameters"][number];
+
+/** PostgreSQL's parameters as the servers report them, with those that wait for a restart first. */
+export function ParametersScreen({ cluster }: { readonly cluster: ClusterDocument }) {
+  const version = JSON.stringify([
+    cluster.generation,
+    cluster.members.map(({ state, pendingRestart }) => [state, pendingRestart]),
+  ]);
+  const read = useRead("GET /v1/parameters", {}, { everyMs: 15_000, version });
+  return (
+    <Loaded read={read}>
+      {(value) => (
+        <>
+          <Troubles document={value} />
+          <List parameters={value.parameters} />
+        </>
+      )}
+    </Loaded>
+  );
+}
+
+function Troubles({ document }: { readonly document: ParametersDocument }) {
+  const { pendingRestart, restartWindow, unseen, unapplied = [], fileErrors } = document;
+  const names = [...new Set(pendingRestart.flatMap((each) => each.names))];
+  const sentences = [
+    ...fileErrors.map(
+      ({ member, file, line, error }) => `PostgreSQL on ${member} rejects line ${line} of ${file}: ${error}`,
+    ),
+    ...unapplied.map(({ member, why }) => `${member} has not applied the latest settings: ${why}`),
+  ];
+  return (
+    <div class="attention">
+      {names.length > 0 && (
+        <Note tone="warn">
+          <p>
+            <strong>A restart is pending</strong> on {listed(pendingRestart.map(({ member }) => member))}, for{" "}
+            {listed(names)}. {restartWindow?.text}
+          </p>
+          <ActButton act={{ kind: "restart", onlyIfPending: true }} isSmall>
+            Restart these members
+          </ActButton>
+        </Note>
+      )}
+      {names.length === 0 && unseen.length + sentences.length === 0 && (
+        <Note tone="good">No restart is pending.</Note>
+      )}
+      {sentences.map((each) => (
+        <Note key={each} tone="warn">
+          {each}
+        </Note>
+      ))}
+      {unseen.map(({ member, why }) => (
+        <Note key={member} tone="unknown">
+          The values on {member} are not known: {why}
+        </Note>
+      ))}
+    </div>
+  );
+}
+
+function List({ parameters }: { readonly parameters: readonly Parameter[] }) {
+  const sought = useSignal("");
+  const showsAll = useSignal(false);
+  const words = sought.value.trim().toLowerCase();
+  const rank = ({ members }: Parameter) =>
+    members.some(({ pendingRestart, isDrifting }) => pendingRestart || isDrifting)
+      ? 0
+      : members.some(({ desired, source }) => desired !== null || source === "alter-system")
+        ? 1
+        : 2;
+  const isWhole = showsAll.value || words !== "";
+  const rows = parameters
+    .filter((each) =>
+      isWhole ? `${each.name} ${each.description}`.toLowerCase().includes(words) : rank(each) < 2,
+    )
+    .toSorted((one, other) => rank(one) - rank(other));
+  const search = (
+    <input
+      type="search"
+      aria-label="Find a parameter"
+      placeholder="Find a parameter"
+      maxLength={100}
+      value={sought.value}
+      onInput={({ currentTarget }) => (sought.value = currentTarget.value)}
+    />
+  );
+  return (
+    <Card title={isWhole ? "Configured, or other than the default" : "Configured"} tools={search}>
+      <Table
+        rows={rows}
+        empty={
+          parameters.length === 0
+            ? "No server has reported a parameter."
+            : isWhole
+              ? "None of them matches."
+              : "None is configured."
+        }
+        columns={[
+          [
+            "Parameter",
+            ({ name, description }) => (
+              <>
+                <code>{name}</code>
+                <p class="quiet">{description}</p>
+              </>
+            ),
+          ],
+          ["In force", (parameter) => <Values parameter={parameter} />],
+          [
+            "Set by",
+            ({ members }) =>
+              listed([...new Set(members.flatMap(({ source }) => source?.replaceAll("-", " ") ?? []))]),
+          ],
+        ]}
+      />
+      <label class="check">
+        <input type="checkbox" checked={showsAll.value} onChange={() => (showsAll.value = !showsAll.value)} />
+        Show all that differ from PostgreSQL's defaults
+      </label>
+      <p class="quiet">
+        Parameters are changed in the terminal: <Command text="guacamole config set NAME=VALUE" />
+      </p>
+    </Card>
+  );
+}
+
+/** Members that agree stand on one line. */
+function Values({ parameter: { members, overrides } }: { readonly parameter: Parameter }) {
+  const keyOf = ({ effective, desired, pendingRestart, isDrifting }: Parameter["members"][number]) =>
+    JSON.stringify([effective, pendingRestart, isDrifting, pendingRestart || isDrifting ? desired : null]);
+  const kinds = members.filter((one, at) => members.findIndex((other) => keyOf(other) === keyOf(one)) === at);
+  return (
+    <>
+      {kinds.map((kind) => {
+        const { effective, desired, pendingRestart, isDrifting } = kind;
+        const names = members.filter((each) => keyOf(each) === keyOf(kind)).map(({ member }) => member);
+        return (
+          <p key={keyOf(kind)}>
+            {effective === null || effective === "" ? (
+              <span class="quiet">{effective === null ? "unknown" : "empty"}</span>
+            ) : (
+              <code>{effective}</code>
+            )}
+            {kinds.length > 1 && <span class="quiet"> on {listed(names)}</span>}{" "}
+            {pendingRestart && <Status tone="warn">{desired ?? "another value"} after a restart</Status>}
+            {isDrifting && <Status tone="warn">not the configured {desired}</Status>}
+          </p>
+        );
+      })}
+      {overrides.count > 0 && (
+        <p class="quiet">{counted(overrides.count, "other value")} for roles or databases</p>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,113 @@
+/** The blocks that every screen is made of. */
+import type { ComponentChildren } from "preact";
+import { useId } from "preact/hooks";
+import type { Read } from "../client/use-read.ts";
+import { Icon } from "./icon.tsx";
+import { Moment } from "./time.tsx";
+import type { Tone } from "./words.ts";
+
+interface Holding {
+  readonly children: ComponentChildren;
+}
+
+/** A state in a word, with its shape and its colour. */
+export function Status({ tone, children }: Holding & { readonly tone: Tone }) {
+  return (
+    <span class={`status ${tone}`}>
+      <Icon name={tone} />
+      <span>{children}</span>
+    </span>
+  );
+}
+
+/** A titled part of a screen. `tools` stand beside the title. */
+export function Card({
+  title,
+  tools,
+  children,
+}: Holding & { readonly title: string; readonly tools?: ComponentChildren }) {
+  const id = useId();
+  return (
+    <section class="card" aria-labelledby={id}>
+      <div class="card-head">
+        <h2 id={id}>{title}</h2>
+        {tools !== undefined && <div class="tools">{tools}</div>}
+      </div>
+      {children}
+    </section>
+  );
+}
+
+/** Something that a person should read. */
+export function Note({ tone, children }: Holding & { readonly tone: Tone }) {
+  return (
+    <div class={`note ${tone}`}>
+      <Icon name={tone} />
+      <div>{children}</div>
+    </div>
+  );
+}
+
+/** One fact in a row of `tiles`. */
+export function Tile({
+  label,
+  value,
+  children,
+}: Partial<Holding> & { readonly label: string; readonly value: ComponentChildren }) {
+  return (
+    <div class="tile">
+      <dt>{label}</dt>
+      <dd class="tile-value">{value}</dd>
+      <dd class="quiet">{children}</dd>
+    </div>
+  );
+}
+
+/** A bar beside words that say the same. @param share from 0 to 1. */
+export function Bar({
+  share,
+  from = 0,
+  tone = "plain",
+}: {
+  readonly share: number;
+  readonly from?: number;
+  readonly tone?: Tone;
+}) {
+  const percent = (part: number) => `${100 * Math.min(1, Math.max(0, part))}%`;
+  return (
+    <span class={`bar ${tone}`} aria-hidden="true">
+      <span style={{ marginLeft: percent(from), width: percent(share) }} />
+    </span>
+  );
+}
+
+/** Shows a read's value. One that is missing, or too old, never passes for the present. */
+export function Loaded<Value>({
+  read,
+  children,
+}: {
+  readonly read: Read<Value>;
+  readonly children: (value: Value) => ComponentChildren;
+}) {
+  const { value, asked, failure, isStale } = read;
+  if (value === null && failure === null) return <p class="quiet asking">Asking…</p>;
+  const isOld = failure !== null || isStale;
+  return (
+    <>
+      {isOld && (
+        <div class="overdue">
+          <Note tone="unknown">
+            {failure?.text ?? "The member has not answered yet."}
+            {asked !== null && (
+              <>
+                {" "}
+                This is how it was at <Moment at={asked.at} />.
+              </>
+            )}
+          </Note>
+        </div>
+      )}
+      {value !== null && <div class={isOld ? "stack stale" : "stack"}>{children(value)}</div>}
+    </>
+  );
+}

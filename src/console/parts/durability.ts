@@ -1,0 +1,33 @@
+import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import { counted, listed } from "./words.ts";
+
+/** Which standbys a commit waits for, by the rule in force and not by the one that is set. */
+export function durabilityOf({ reign, durability }: ClusterDocument): {
+  readonly short: string;
+  readonly long: string;
+} {
+  if (reign === null) return { short: "None yet", long: "There is no primary." };
+  const { k } = reign.cohort;
+  const changing = reign.pendingCohort === null ? "" : " That rule is changing.";
+  if (k === 0) {
+    const short = durability.mode === "async" ? "Asynchronous" : "On one host";
+    return { short, long: `A commit waits for no standby, and can be lost with the primary.${changing}` };
+  }
+  return {
+    short: `On ${counted(k + 1, "host")}`,
+    long: `Each commit waits for ${awaitedOf(reign.cohort)}.${changing}`,
+  };
+}
+
+/** `m2 or m3`, `2 of m2, m3 and m4` */
+export function awaitedOf({
+  k,
+  standbys,
+}: {
+  readonly k: number;
+  readonly standbys: readonly string[];
+}): string {
+  if (k === 0) return "no standby";
+  if (k === standbys.length) return listed(standbys);
+  return k === 1 ? listed(standbys, "disjunction") : `${k} of ${listed(standbys)}`;
+}

@@ -1,0 +1,114 @@
+import type { PublicationDocument, SubscriptionDocument } from "../../api/replication/logical-documents.ts";
+import { useRead } from "../client/use-read.ts";
+import { Card, Loaded, Status } from "../parts/blocks.tsx";
+import { renderLag } from "../parts/member-state.tsx";
+import { Table } from "../parts/table.tsx";
+import { counted } from "../parts/words.ts";
+
+/** Publications, their consumers, and subscriptions. */
+export function Logical({ version }: { readonly version: number }) {
+  // The primary asks each subscription's publisher.
+  const rhythm = { everyMs: 10_000, version };
+  const publications = useRead("GET /v1/replication/publications", {}, rhythm);
+  const consumers = useRead("GET /v1/replication/consumers", {}, rhythm);
+  const subscriptions = useRead("GET /v1/replication/subscriptions", {}, rhythm);
+  return (
+    <Card title="Logical replication">
+      <h3>Publications</h3>
+      <Loaded read={publications}>
+        {(rows) => (
+          <Table
+            rows={rows}
+            empty="None is declared."
+            columns={[
+              ["Name", ({ name }) => name],
+              ["Database", ({ database }) => database],
+              ["State", (row) => <Declared row={row} />],
+            ]}
+          />
+        )}
+      </Loaded>
+      <h3>Consumers</h3>
+      <Loaded read={consumers}>
+        {(rows) => (
+          <Table
+            rows={rows}
+            empty="None is known."
+            columns={[
+              ["Slot", ({ slot }) => slot],
+              ["Database", ({ database }) => database],
+              ["Connected", ({ isActive }) => (isActive ? "yes" : "no")],
+              [
+                "Could continue on",
+                ({ members, problem }) => (
+                  <>
+                    {members.map(({ member, canContinue }) => (
+                      <Status key={member} tone={canContinue ? "good" : "warn"}>
+                        {canContinue ? member : `not ${member}`}
+                      </Status>
+                    ))}
+                    {problem !== null && <p class="quiet">{problem}</p>}
+                  </>
+                ),
+              ],
+            ]}
+          />
+        )}
+      </Loaded>
+      <h3>Subscriptions</h3>
+      <Loaded read={subscriptions}>
+        {(rows) => (
+          <Table
+            rows={rows}
+            empty="None is declared."
+            columns={[
+              ["Name", ({ name }) => name],
+              ["Database", ({ database }) => database],
+              ["State", (row) => <Subscription row={row} />],
+              ["Behind", ({ now }) => renderLag(now?.behindBytes ?? null)],
+              ["Errors", ({ now }) => now?.errors ?? "unknown"],
+              ["Conflicts", ({ now }) => now?.conflicts ?? "unknown"],
+            ]}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+const TONES = {
+  "in-force": "good",
+  pending: "busy",
+  impossible: "bad",
+  drift: "warn",
+  unknown: "unknown",
+} as const;
+
+function Declared({
+  row: { state, reason },
+}: {
+  readonly row: Pick<PublicationDocument, "state" | "reason">;
+}) {
+  return (
+    <Status tone={TONES[state]}>
+      {state.replace("-", " ")}
+      {reason !== null && `: ${reason}`}
+    </Status>
+  );
+}
+
+/** One that is declared as it should be may still receive nothing. */
+function Subscription({ row }: { readonly row: SubscriptionDocument }) {
+  const { state, now, wish, isPausedByRestore } = row;
+  if (isPausedByRestore === true) return <Status tone="warn">paused by a restore</Status>;
+  if (state !== "in-force") return <Declared row={row} />;
+  if (now === null) return <Status tone="unknown">unknown</Status>;
+  if (wish?.isEnabled === false) return <Status tone="plain">disabled</Status>;
+  if (now.stall !== undefined) return <Status tone="bad">stalled: {now.stall}</Status>;
+  if (!now.isRunning) return <Status tone="bad">not connected</Status>;
+  return now.copying > 0 ? (
+    <Status tone="busy">copying {counted(now.copying, "table")}</Status>
+  ) : (
+    <Status tone="good">connected</Status>
+  );
+}

@@ -1,0 +1,154 @@
+import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import { useRead } from "../client/use-read.ts";
+import { Card, Loaded, Note, Status } from "../parts/blocks.tsx";
+import { Advice } from "../parts/command.tsx";
+import { durabilityOf } from "../parts/durability.ts";
+import { MemberState, PoolerState, renderLag } from "../parts/member-state.tsx";
+import { Table } from "../parts/table.tsx";
+import { listed, renderSpan } from "../parts/words.ts";
+import { Logical } from "./logical.tsx";
+
+interface Props {
+  readonly cluster: ClusterDocument;
+}
+
+/** Standbys, slots, logical replication and poolers. */
+export function ReplicationScreen({ cluster }: Props) {
+  return (
+    <>
+      <Standbys cluster={cluster} />
+      {cluster.reign !== null && (
+        <>
+          <Slots cluster={cluster} />
+          <Logical version={cluster.generation} />
+        </>
+      )}
+      {cluster.members.some(({ pooler }) => pooler !== undefined) && <Poolers />}
+    </>
+  );
+}
+
+function Standbys({ cluster }: Props) {
+  const { value: topology } = useRead(
+    "GET /v1/topology",
+    {},
+    { everyMs: 30_000, version: cluster.generation },
+  );
+  const delayOf = (name: string) => topology?.members.find((each) => each.name === name)?.delay;
+  return (
+    <Card title="Standbys">
+      <p>{durabilityOf(cluster).long}</p>
+      {topology?.notice != null && (
+        <Note tone="plain">
+          <Advice text={topology.notice} />
+        </Note>
+      )}
+      <Table
+        rows={cluster.members.filter(({ role }) => role === "standby")}
+        empty="There is no standby."
+        columns={[
+          ["Member", ({ name }) => name],
+          ["State", (member) => <MemberState member={member} />],
+          ["Follows", ({ state, follows }) => (state === "streaming" ? follows : null) ?? "–"],
+          [
+            "Part",
+            ({ name, isInCohort, tags }) => {
+              const delay = delayOf(name);
+              return [
+                isInCohort ? "synchronous" : "asynchronous",
+                ...(delay == null ? [] : [`${renderSpan(delay.ms)} late`]),
+                ...(tags.isNoFailover || delay != null ? ["never promoted"] : []),
+              ].join(", ");
+            },
+          ],
+          ["To receive", ({ lagBytes }) => renderLag(lagBytes)],
+          ["To replay", ({ replayLagBytes }) => renderLag(replayLagBytes)],
+        ]}
+      />
+    </Card>
+  );
+}
+
+function Slots({ cluster }: Props) {
+  const read = useRead("GET /v1/replication/slots", {}, { everyMs: 5_000, version: cluster.generation });
+  return (
+    <Card title="Replication slots">
+      <Loaded read={read}>
+        {(slots) => (
+          <Table
+            rows={slots}
+            empty="No slot is declared."
+            columns={[
+              ["Slot", ({ name, isDeclared }) => (isDeclared ? name : `${name} (being dropped)`)],
+              ["For", ({ owner }) => owner ?? "a client"],
+              [
+                "In use on",
+                ({ members }) =>
+                  listed(members.filter(({ isActive }) => isActive).map(({ member }) => member)) || "–",
+              ],
+              [
+                "Keeps at most",
+                ({ members }) => {
+                  const known = members.flatMap(({ keptBytes }) => keptBytes ?? []);
+                  return renderLag(known.length === 0 ? null : Math.max(...known));
+                },
+              ],
+              [
+                "Ready on",
+                ({ members }) =>
+                  members.map(({ member, isReady, problem }) => (
+                    <Status key={member} tone={isReady ? "good" : "warn"}>
+                      {isReady ? member : `not ${member}`}
+                      {problem !== null && `: ${problem}`}
+                    </Status>
+                  )),
+              ],
+            ]}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+function Poolers() {
+  const read = useRead("GET /v1/pooler", {}, { everyMs: 5_000 });
+  return (
+    <Card title="Poolers">
+      <Loaded read={read}>
+        {({ hosts, notices, unheard }) => (
+          <>
+            {notices.map((notice) => (
+              <Note key={notice} tone="warn">
+                <Advice text={notice} />
+              </Note>
+            ))}
+            <Table
+              rows={hosts}
+              columns={[
+                ["Host", ({ member }) => member],
+                [
+                  "State",
+                  ({ state, problem }) => (
+                    <>
+                      <PoolerState state={state} /> {problem}
+                    </>
+                  ),
+                ],
+                ["Address", ({ address }) => address],
+                ["Writes go to", ({ primary }) => primary ?? "unknown"],
+                ["Reads go to", ({ standby }) => standby ?? "unknown"],
+                [
+                  "Clients",
+                  ({ clients, waiting }) =>
+                    clients === null ? "unknown" : `${clients}${waiting ? `, ${waiting} waiting` : ""}`,
+                ],
+              ]}
+            />
+            {unheard.length > 0 && <p class="quiet">Nothing is known of a pooler on {listed(unheard)}.</p>}
+          </>
+        )}
+      </Loaded>
+    </Card>
+  );
+}

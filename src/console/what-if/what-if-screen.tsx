@@ -1,0 +1,116 @@
+import { useSignal } from "@preact/signals";
+import type { ExplanationDocument } from "../../api/failover/failover-documents.ts";
+import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import { shapeOf } from "../client/shape.ts";
+import { useRead } from "../client/use-read.ts";
+import { Card, Loaded } from "../parts/blocks.tsx";
+import { Advice, Command } from "../parts/command.tsx";
+import { Icon } from "../parts/icon.tsx";
+import { MemberState } from "../parts/member-state.tsx";
+import { Table } from "../parts/table.tsx";
+import { listed } from "../parts/words.ts";
+import { consequencesOf, outcomeOf } from "./outcomes.ts";
+
+/** Choose members to lose: the code that would decide says what follows. */
+export function WhatIfScreen({ cluster }: { readonly cluster: ClusterDocument }) {
+  const { members } = cluster;
+  const chosen = useSignal<readonly string[]>([]);
+  const lost = members.map(({ name }) => name).filter((name) => chosen.value.includes(name));
+  const query = { lost: lost.length === 0 ? undefined : lost.join() };
+  const read = useRead("GET /v1/explain", { query }, { everyMs: 30_000, version: shapeOf(cluster) });
+  const zones = [...new Set(members.flatMap(({ tags }) => tags.zone ?? []))].toSorted();
+  const toggle = (name: string) => {
+    chosen.value = lost.includes(name) ? lost.filter((each) => each !== name) : [...lost, name];
+  };
+  const tools = zones.map((zone) => (
+    <button
+      key={zone}
+      type="button"
+      class="button"
+      onClick={() =>
+        (chosen.value = members.filter(({ tags }) => tags.zone === zone).map(({ name }) => name))
+      }
+    >
+      Zone {zone}
+    </button>
+  ));
+  return (
+    <>
+      <Card title="Choose members to lose" tools={tools}>
+        <p class="quiet">This only asks. Nothing happens to the cluster.</p>
+        <fieldset class="losses">
+          <legend class="unseen">Lost members</legend>
+          {members.map((member) => (
+            <label key={member.name}>
+              <input
+                type="checkbox"
+                checked={lost.includes(member.name)}
+                onChange={() => toggle(member.name)}
+              />
+              <strong>{member.name}</strong>
+              <span class="quiet">
+                {member.role}
+                {member.tags.zone !== null && `, zone ${member.tags.zone}`}
+              </span>
+              <MemberState member={member} />
+            </label>
+          ))}
+        </fieldset>
+      </Card>
+      <div class="stack" aria-live="polite">
+        <Loaded read={read}>
+          {(explained) =>
+            lost.length === 0 ? <EachAlone explained={explained} /> : <Outcome explained={explained} />
+          }
+        </Loaded>
+      </div>
+    </>
+  );
+}
+
+function EachAlone({ explained }: { readonly explained: ExplanationDocument }) {
+  return (
+    <Card title="If one member is lost">
+      <Table
+        rows={explained.ifLost}
+        columns={[
+          ["Member", ({ member }) => member],
+          ["Then", ({ sentence }) => sentence],
+        ]}
+      />
+    </Card>
+  );
+}
+
+function Outcome({ explained }: { readonly explained: ExplanationDocument }) {
+  const { lost, sentence, wayOut } = explained;
+  const { tone, words } = outcomeOf(explained);
+  return (
+    <>
+      <section class={`verdict ${tone}`} aria-labelledby="outcome">
+        <Icon name={tone} />
+        <div>
+          <p class="since">Without {listed(lost)}</p>
+          <h2 id="outcome">{words}</h2>
+          {sentence !== `${words}.` && <p>{sentence}</p>}
+          <ul class="points">
+            {consequencesOf(explained).map((each) => (
+              <li key={each}>{each}</li>
+            ))}
+          </ul>
+          {wayOut !== null && (
+            <div class="way-out">
+              <h3>What would help</h3>
+              <p>
+                <Advice text={wayOut} />
+              </p>
+            </div>
+          )}
+        </div>
+      </section>
+      <p class="quiet">
+        In the terminal: <Command text={`guacamole explain --lost ${lost.join()}`} />
+      </p>
+    </>
+  );
+}

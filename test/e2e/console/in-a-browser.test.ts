@@ -1,0 +1,265 @@
+/** The console as a person meets it: Chromium on a real cluster, by day and in a bad night. */
+import { expect } from "bun:test";
+import type { Page } from "playwright-core";
+import type { LocalMember } from "../../../src/demo/local-cluster.ts";
+import { OWN_BACKUPS } from "../../support/backup/backup-tools.ts";
+import { listen, whyNoBrowser, withBrowser } from "../../support/browser.ts";
+import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
+import { furnish } from "../../support/console/furnish.ts";
+import { judgePage } from "../../support/console/judge-page.ts";
+import { linkOf, newTab, originOf, SCREENS, visit } from "../../support/console/open-console.ts";
+
+const MARKUP = `<img src=x onerror=alert(1)><b>${"long".repeat(30)}`;
+
+/** A tab that is signed in on this member. It must complain of nothing but refusals and members that are down. */
+function onConsole(
+  life: ClusterLife,
+  member: LocalMember,
+  use: (page: Page) => Promise<void>,
+): Promise<void> {
+  return withBrowser(async (browser) => {
+    const page = await newTab(browser);
+    const complaints = listen(page, originOf(member));
+    await page.goto(await linkOf(life, member));
+    await page.locator(".screen").waitFor();
+    await use(page);
+    expect(complaints.filter((each) => !each.startsWith("Failed to load resource"))).toEqual([]);
+  });
+}
+
+const headline = (page: Page, name: string | RegExp) =>
+  page.getByRole("heading", { level: 2, name }).waitFor();
+const card = (page: Page, { name }: LocalMember) => page.locator(`[data-member="${name}"]`);
+const press = (page: Page, name: string) =>
+  page.getByRole("main").getByRole("button", { name, exact: true }).click();
+
+/** Confirms the open dialog, waits for its result, and closes it. */
+async function confirm(page: Page, result: string): Promise<void> {
+  const dialog = page.getByRole("dialog");
+  await dialog.locator("button[type=submit]").click();
+  await dialog.getByText(result).first().waitFor();
+  await dialog.getByRole("button", { name: "Close" }).click();
+}
+
+async function judgeScreens(page: Page): Promise<void> {
+  for (const screen of SCREENS) {
+    await visit(page, screen);
+    if (screen === "What if") await page.getByRole("checkbox").first().check();
+    if (screen === "What if") await page.locator("#outcome").waitFor();
+    for (const kind of [/^Failover/, /^Settings/, /^Backup/]) {
+      const entry = page.locator("summary strong").filter({ hasText: kind }).first();
+      if (await entry.isVisible()) await entry.click();
+    }
+    expect({ screen, found: await judgePage(page) }).toEqual({ screen, found: [] });
+  }
+  await visit(page, "Now");
+}
+
+async function standbyOf(life: ClusterLife): Promise<LocalMember> {
+  return (await life.standbys())[0] as LocalMember;
+}
+
+describeLife(
+  "the console in a browser",
+  OWN_BACKUPS.makeCluster,
+  (part) => {
+    part("a link signs in once; a token signs in with its scope, until it is revoked", async (life) => {
+      await furnish(life);
+      await life.startWriting();
+      const member = await life.primary();
+      await withBrowser(async (browser) => {
+        const link = await linkOf(life, member);
+        const first = await newTab(browser);
+        await first.goto(link);
+        await headline(first, "Writes are accepted");
+        expect(first.url()).toBe(`${originOf(member)}/console`);
+        await first.reload();
+        await first.getByRole("button", { name: "Switch over" }).waitFor();
+        expect(await first.context().cookies()).toEqual([]);
+        await first.getByRole("button", { name: "Sign out" }).click();
+        await first.getByText("You are signed out.").waitFor();
+
+        const page = await newTab(browser);
+        await page.goto(link);
+        await page.getByRole("status").getByText("guacamole console").waitFor();
+        expect(await judgePage(page)).toEqual([]);
+        const { id, token } = JSON.parse(
+          await life.command("token", "create", "ann", "--scope", "viewer", "-o", "json"),
+        );
+        await page.getByLabel("Paste a token").fill(` ${token} `);
+        await page.keyboard.press("Enter");
+        await page.getByText("may only read").waitFor();
+        await card(page, member).waitFor();
+        expect(
+          await page.getByRole("button", { name: /Switch over|restart|Maintenance|Pause/i }).count(),
+        ).toBe(0);
+        expect(await page.evaluate("JSON.stringify([sessionStorage, localStorage])")).not.toContain(token);
+        await life.command("token", "revoke", id);
+        await page.getByRole("heading", { name: "Sign in" }).waitFor();
+        expect(await page.content()).not.toContain("orders");
+      });
+    });
+
+    part("it follows a failover, and then tells of it", async (life) => {
+      const former = await life.primary();
+      await onConsole(life, await standbyOf(life), async (page) => {
+        await card(page, former).getByText("primary", { exact: true }).waitFor();
+        await life.cluster.killEverything(former);
+        const next = await life.successorOf(former);
+        await card(page, next).getByText("primary", { exact: true }).waitFor();
+        await card(page, former).getByText("unreachable").waitFor();
+        await page
+          .getByRole("row", { name: `${next.name} hears` })
+          .getByText("no", { exact: true })
+          .waitFor();
+        await page.locator(".lines g").nth(1).waitFor({ state: "detached" });
+        const [left, right] = await Promise.all(
+          [next, former].map((each) => card(page, each).evaluate((item) => Reflect.get(item, "offsetLeft"))),
+        );
+        expect(left).toBeLessThan(right);
+        await life.cluster.start(former);
+        await card(page, former).getByText(`${next.name}, synchronously`).waitFor();
+
+        await visit(page, "What happened");
+        await page.getByText(`Failover from ${former.name} to ${next.name}`).click();
+        await page.getByRole("heading", { name: "Evidence" }).waitFor();
+        await page.getByText("commits acknowledged").waitFor();
+        await judgeScreens(page);
+      });
+    });
+
+    part("a switchover by keyboard, whose first answer is lost, happens once", async (life) => {
+      const before = await life.untilWhole();
+      const target = (await life.standbys())[1] as LocalMember;
+      await onConsole(life, await life.primary(), async (page) => {
+        await card(page, target).getByText("synchronously").waitFor();
+        await page.getByRole("button", { name: "Switch over" }).and(page.locator(":enabled")).focus();
+        await page.keyboard.press("Enter");
+        const dialog = page.getByRole("dialog");
+        await dialog.getByRole("radio", { name: target.name }).focus();
+        await page.keyboard.press("Space");
+        await dialog.getByText(`guacamole switchover ${target.name}`).waitFor();
+        expect(await judgePage(page)).toEqual([]);
+
+        await page.route(
+          "**/v1/switchover",
+          async (route) => {
+            const headers = route.request().headers();
+            await fetch(route.request().url(), {
+              method: "POST",
+              headers,
+              body: route.request().postData(),
+              tls: { rejectUnauthorized: false },
+            });
+            await route.abort();
+          },
+          { times: 1 },
+        );
+        await dialog.locator("button[type=submit]:enabled").focus();
+        await page.keyboard.press("Enter");
+        await dialog.getByText("It is not known whether this was done.").waitFor();
+        await dialog.getByRole("button", { name: "Send it again" }).press("Enter");
+        await dialog.getByText(`${target.name} is primary.`).waitFor();
+        expect(await life.sql(target, "select pg_is_in_recovery()")).toBe("f");
+        await page.keyboard.press("Escape");
+        await card(page, target).getByText("primary", { exact: true }).waitFor();
+      });
+      expect((await life.untilWhole()).switchoverCount).toBe(before.switchoverCount + 1);
+      expect((await life.trail(target)).map(({ request }) => request)).toContain(
+        "POST /v1/switchover (console)",
+      );
+      await life.expectNothingLost();
+    });
+
+    part("a pending restart, maintenance and a backup are carried through", async (life) => {
+      await life.command("config", "set", "max_connections=150");
+      await life.seen("all wait for a restart", ({ members }) =>
+        members.every(({ pendingRestart }) => pendingRestart.length > 0),
+      );
+      await onConsole(life, await life.primary(), async (page) => {
+        await visit(page, "Parameters");
+        await page.getByText("150 after a restart").first().waitFor();
+        await press(page, "Restart these members");
+        await confirm(page, "The restart succeeded.");
+        for (const member of life.cluster.members)
+          expect(await life.sql(member, "show max_connections")).toBe("150");
+        await page.getByText("No restart is pending.").waitFor();
+
+        await life.untilWhole();
+        const standby = await standbyOf(life);
+        await visit(page, "Now");
+        await press(page, `Maintenance ${standby.name}`);
+        await confirm(page, `PostgreSQL on ${standby.name} is stopped.`);
+        expect(await life.sql(standby, "select 1")).toContain("failed");
+        await press(page, `End maintenance ${standby.name}`);
+        await confirm(page, `${standby.name} runs, and follows the primary.`);
+
+        await visit(page, "Backups");
+        await press(page, "Back up now");
+        await confirm(page, "The backup succeeded.");
+        await page.getByRole("rowheader").nth(1).waitFor();
+      });
+    });
+
+    part(
+      "while writes stand still it says since when, why, and what helps; text stays text",
+      async (life) => {
+        await life.untilWhole();
+        const former = await life.primary();
+        await onConsole(life, await standbyOf(life), async (page) => {
+          await press(page, "Pause failover");
+          await page.getByLabel("Reason").fill(MARKUP);
+          await confirm(page, "Automatic failover is paused");
+          await life.cluster.killEverything(former);
+          await headline(page, "Writes are not accepted");
+          const verdict = page.locator(".verdict");
+          await verdict.getByText(/since \d\d:\d\d:\d\d/i).waitFor();
+          await verdict.locator("code", { hasText: "guacamole resume" }).waitFor();
+          expect(await page.locator(".attention bdi").textContent()).toBe(MARKUP);
+          expect(await page.locator("main img, main b").count()).toBe(0);
+          expect(await judgePage(page)).toEqual([]);
+          await press(page, "Resume");
+          await confirm(page, "Automatic failover is on.");
+          await headline(page, "Writes are accepted");
+        });
+        await life.cluster.start(former);
+        await life.untilWhole();
+      },
+    );
+
+    part(
+      "it turns grey without its member, goes on at another, and reads without a majority",
+      async (life) => {
+        const primary = await life.primary();
+        const [first, last] = (await life.standbys()) as [LocalMember, LocalMember];
+        await onConsole(life, first, async (page) => {
+          await life.cluster.killEverything(first);
+          await headline(page, `No answer from ${first.name}`);
+          expect(await page.evaluate("getComputedStyle(document.querySelector('.screen')).filter")).toBe(
+            "grayscale(1)",
+          );
+          expect(await page.getByRole("button", { name: "Switch over" }).isDisabled()).toBe(true);
+          expect(await judgePage(page)).toEqual([]);
+          const [opened] = await Promise.all([
+            page.waitForEvent("popup"),
+            press(page, `Open on ${last.name}`),
+          ]);
+          await opened.getByText(`Live, as ${last.name} sees it`).waitFor();
+          expect(opened.url()).toBe(`${originOf(last)}/console`);
+        });
+        await life.cluster.killEverything(primary);
+        await onConsole(life, last, async (page) => {
+          await headline(page, `${last.name} cannot tell whether writes are accepted`);
+          await page.getByText("so the console only reads").waitFor();
+          expect(await page.getByRole("button", { name: "Pause failover" }).isDisabled()).toBe(true);
+          await judgeScreens(page);
+          for (const member of [primary, first]) await life.cluster.start(member);
+          await headline(page, "Writes are accepted");
+        });
+        await life.untilWhole();
+        await life.expectNothingLost();
+      },
+    );
+  },
+  whyNoBrowser(),
+);

@@ -1,0 +1,32 @@
+import { expect, test } from "bun:test";
+import type { ProblemDocument } from "../../../src/api/http/problem.ts";
+import { err, ok } from "../../../src/base/result.ts";
+import { outcomeOf } from "../../../src/console/acting/outcome.ts";
+
+const RESUME = { kind: "resume", reason: "a" } as const;
+const problemOf = (status: number, over = {}): ProblemDocument => ({
+  type: "",
+  title: "",
+  code: "",
+  detail: "",
+  status,
+  ...over,
+});
+
+test.each([
+  ["no answer", null, "unknown"],
+  ["a commit that may still come", problemOf(504), "unknown"],
+  ["a fault of the member", problemOf(500), "unknown"],
+  ["a refusal after a first step", problemOf(409, { isPartlyDone: true }), "unknown"],
+  ["a refusal", problemOf(409), "refused"],
+  ["no leader", problemOf(503), "refused"],
+] as const)("X4: %s", (_what, problem, kind) => {
+  expect(outcomeOf(RESUME, err({ problem, text: "" })).kind).toBe(kind);
+});
+
+test("failover is called on only if the answer has no pause", () => {
+  expect(outcomeOf(RESUME, ok([]))).toMatchObject({ text: "Automatic failover is on." });
+  expect(outcomeOf(RESUME, ok([{ reason: "b", by: "local", since: "" }]))).toMatchObject({
+    text: "Automatic failover is paused: b",
+  });
+});

@@ -1,0 +1,93 @@
+/** X2: each button's command line goes through a real shell and the real command, and sends what the button sends. */
+import { afterAll, expect, test } from "bun:test";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { CONSOLE_WRITES } from "../../../src/api/console/console-writes.ts";
+import { type AnyParts, targetOf } from "../../../src/api/server/typed-request.ts";
+import { type Act, commandOf, planOf, whyNoAction } from "../../../src/console/acting/plans.ts";
+import { startFakeMember } from "../cli/fake-member.ts";
+import { HEALTHY, memberWith } from "./cluster-of.ts";
+
+const ODD = `--it's "$(id)" \`x\` !! ; & ü\\`;
+const ID = "00000000-0000-4000-8000-00000000000a";
+const AWAY = { by: "local", at: "2026-12-27T03:00:00.000Z", reason: null, isHostAway: true };
+const [PRIMARY = memberWith("m1")] = HEALTHY.members;
+const CLUSTER = {
+  ...HEALTHY,
+  members: [PRIMARY, memberWith("m2", { pendingRestart: ["port"] }), memberWith("m3", { stopped: AWAY })],
+};
+
+const ACTS: readonly Act[] = [
+  { kind: "switchover", to: null, interrupt: false },
+  { kind: "switchover", to: "m2", interrupt: true },
+  { kind: "unschedule" },
+  { kind: "pause", reason: ODD },
+  { kind: "resume", reason: ODD },
+  { kind: "restart", onlyIfPending: false },
+  { kind: "restart", onlyIfPending: true },
+  { kind: "restart-member", member: "m1" },
+  { kind: "restart-member", member: "m2" },
+  { kind: "maintenance", member: "m1", reason: "" },
+  { kind: "maintenance", member: "m2", reason: ODD },
+  { kind: "start", member: "m2" },
+  { kind: "start", member: "m3" },
+  { kind: "backup" },
+  ...(["pause", "resume", "cancel"] as const).map((verb) => ({
+    kind: "operation" as const,
+    verb,
+    id: ID,
+  })),
+];
+
+const directory = mkdtempSync(join(tmpdir(), "plans-"));
+const socket = join(directory, "api.sock");
+const member = await startFakeMember();
+const writes: unknown[] = [];
+const recorder = Bun.serve({
+  unix: socket,
+  async fetch(request) {
+    const { pathname, search } = new URL(request.url);
+    if (request.method === "GET")
+      return Response.json({ "/v1/cluster": CLUSTER, "/v1/members": CLUSTER.members }[pathname] ?? []);
+    writes.push([request.method, `${pathname}${search}`, JSON.parse((await request.text()) || "{}")]);
+    return Response.json({ status: 409, code: "recorded", detail: "Recorded." }, { status: 409 });
+  },
+});
+
+afterAll(async () => {
+  await recorder.stop(true);
+  await member.close();
+  rmSync(directory, { recursive: true });
+});
+
+test.each(ACTS.map((act) => [commandOf(planOf(act, CLUSTER)), act] as const))("%s", async (line, act) => {
+  const { stdout } = Bun.spawnSync(["sh", "-c", `guacamole() { printf '%s\\n' "$@"; }; ${line}`]);
+  writes.length = 0;
+  await member.guacamole([...stdout.toString().trimEnd().split("\n"), "--socket", socket]);
+  const { route, parts } = planOf(act, CLUSTER).write;
+  const [method, path = ""] = route.split(" ");
+  expect(writes).toEqual([
+    [method, targetOf(path, parts).replaceAll("'", "%27"), (parts as AnyParts).body ?? {}],
+  ]);
+});
+
+test("a ticket opens no write that has no button", () => {
+  const used = new Set([
+    ...ACTS.map((act) => planOf(act, CLUSTER).write.route),
+    "DELETE /v1/console/session",
+  ]);
+  expect(used).toEqual(new Set(CONSOLE_WRITES));
+});
+
+test("a switchover is not sent to another member than the chosen one", () => {
+  expect(planOf({ kind: "switchover", to: "m3", interrupt: false }, CLUSTER).objection).toBe(
+    "m3 cannot take over now.",
+  );
+});
+
+test("nothing is offered on an old answer, or without a leader", () => {
+  expect(whyNoAction(HEALTHY, false)).toBeNull();
+  expect(whyNoAction(HEALTHY, true)).toContain("until");
+  expect(whyNoAction({ ...HEALTHY, raft: { ...HEALTHY.raft, leader: null } }, false)).toContain("only reads");
+});

@@ -1,0 +1,53 @@
+import { expect, test } from "bun:test";
+import { verdictOf } from "../../../src/console/now/verdict.ts";
+import { HEALTHY } from "./cluster-of.ts";
+
+const SINCE = { at: "2026-12-27T03:00:00.000Z", isExact: true };
+const STOPPED = {
+  ...HEALTHY,
+  isWritable: false,
+  writableReason: "the primary m1 cannot be reached",
+  unwritableSince: SINCE,
+};
+const LEADERLESS = { ...HEALTHY.raft, leader: null };
+
+test("a healthy cluster accepts writes, and its primary's name keeps its case", () => {
+  expect(verdictOf(HEALTHY, false)).toMatchObject({
+    tone: "good",
+    headline: "Writes are accepted",
+    reason: expect.stringMatching(/^m1 accepts/),
+  });
+});
+
+test("one that does not says since when, and why", () => {
+  expect(verdictOf(STOPPED, false)).toEqual({
+    tone: "bad",
+    headline: "Writes are not accepted",
+    reason: "The primary m1 cannot be reached.",
+    since: SINCE,
+  });
+});
+
+test.each([
+  ["paused", { pauses: ["storage"] }],
+  ["without a leader", { raft: LEADERLESS }],
+])("one that is %s accepts them, and is not called well", (_what, over) => {
+  expect(verdictOf({ ...HEALTHY, ...over }, false)).toMatchObject({
+    tone: "warn",
+    headline: "Writes are accepted",
+  });
+});
+
+test("X1: an old answer is neither yes nor no", () => {
+  for (const cluster of [HEALTHY, STOPPED])
+    expect(verdictOf(cluster, true)).toMatchObject({
+      tone: "unknown",
+      headline: expect.stringMatching(/^No answer/),
+    });
+});
+
+test("X1: a member that is cut off does not speak for the others", () => {
+  expect(verdictOf({ ...STOPPED, raft: LEADERLESS, isCutOff: true }, false).headline).toContain(
+    "cannot tell",
+  );
+});
