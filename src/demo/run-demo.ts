@@ -7,6 +7,7 @@ import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { DemoOptions } from "../cli/client/ports.ts";
 import type { Terminal } from "../cli/program/terminal.ts";
+import { quoteForShell } from "../cli/status/connection-string.ts";
 import { renderStatus } from "../cli/status/render-status.ts";
 import { createLedgerDatabase, LedgerWriter } from "../postgres/ledger-writer.ts";
 import { findPgBouncer } from "../postgres/pooler/pgbouncer.ts";
@@ -333,17 +334,21 @@ class Demo {
       this.#cluster.poolerPid(member),
     ]);
     const socket = join(primary.directory, "member", "api.sock");
+    const command = (name: string) =>
+      [...this.#ports.selfCommand, name, "--socket", socket]
+        .map((word) => (/^[\w./-]+$/.test(word) ? word : quoteForShell(word)))
+        .join(" ");
     return [
       "The cluster is left running:",
       `  console    ${await this.#cluster.consoleLink(primary)} (works once, for 5 minutes)`,
-      `  new link   ${this.#ports.selfCommand.join(" ")} console --socket ${socket}`,
+      `  new link   ${command("console")}`,
       `  psql       ${join(this.#cluster.binDirectory, "psql")} -h ${primary.socketDirectory} -p ${primary.postgresPort} -U postgres${user}`,
       ...(this.#pooled === null ? [] : [`  pooler     ${this.#pooled.uri}`]),
       `  API        https://127.0.0.1:${primary.apiPort}/v1/cluster`,
       `  Swagger    https://127.0.0.1:${primary.apiPort}/swagger (the certificate is the cluster's own)`,
       `  CA         ${join(primary.directory, "member", "tls", "ca.crt")}`,
       `  token      ${this.#token}`,
-      `  status     ${this.#ports.selfCommand.join(" ")} status --socket ${socket} --watch`,
+      `  status     ${command("status")} --watch`,
       `  stop it    kill -9 ${pids.filter((pid) => pid !== null && pid !== undefined).join(" ")}; sleep 1; rm -r ${this.#cluster.root}`,
       "",
     ].join("\n");
