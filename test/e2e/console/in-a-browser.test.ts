@@ -208,7 +208,7 @@ describeLife(
         const former = await life.primary();
         await onConsole(life, await standbyOf(life), async (page) => {
           await press(page, "Pause failover");
-          await page.getByLabel("Reason").fill(MARKUP);
+          await page.getByRole("textbox", { name: "Reason" }).fill(MARKUP);
           await confirm(page, "Automatic failover is paused");
           await life.cluster.killEverything(former);
           await headline(page, "Writes are not accepted");
