@@ -4,6 +4,7 @@ import { strictPage } from "../http/page.ts";
 /** The console's own files. They are the same for every cluster, so they need no token. */
 export const consolePageRoutes = [
   file("/console", "PAGE", "text/html"),
+  file("/console/", "PAGE", "text/html"),
   file("/console/console.js", "SCRIPT", "text/javascript"),
   file("/console/console.css", "STYLE", "text/css"),
 ];

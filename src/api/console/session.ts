@@ -13,11 +13,13 @@ export interface Grant {
   readonly scope: "viewer" | "operator";
   readonly credential:
     | { readonly kind: "socket" | "token" }
-    | { readonly kind: "identity"; readonly settings: string };
+    | { readonly kind: "identity"; readonly settings: string; readonly generation: number };
   /** By the wall clock: the end of the credential, or of the session. Null: there is none. */
   readonly endsAtMs: number | null;
   /** That of the cluster state when the rights were given. */
   readonly signOutAllCount: number;
+  /** Names the CA of that time. */
+  readonly authority: string;
 }
 
 export interface Session extends Grant {
@@ -43,7 +45,24 @@ export function whyEnded(grant: Grant, state: ClusterState, wallMs: number): str
     if (token === undefined) return "its token was revoked, or this member does not know it yet";
     if (isExpired(token, wallMs)) return "its token has expired";
   }
-  if (credential.kind === "identity" && credential.settings !== hashJson(state.spec.identity ?? null))
+  if (grant.authority !== authorityOf(state)) return "the cluster's CA was replaced";
+  if (
+    credential.kind === "identity" &&
+    (credential.settings !== hashJson(state.spec.identity ?? null) ||
+      wasIdentityChanged(state, credential.generation))
+  )
     return "the settings for identity providers or client certificates have changed";
   return endsAtMs !== null && wallMs >= endsAtMs ? "its time is over" : null;
+}
+
+/** As in `Grant`. */
+export function authorityOf({ authority }: ClusterState): string {
+  return hashJson(authority.certificatePem);
+}
+
+/** A change that was undone has ended the session too. */
+function wasIdentityChanged({ specHistory = [] }: ClusterState, since: number): boolean {
+  return specHistory.some(
+    ({ generation, changes }) => generation > since && changes.some(({ path }) => path[0] === "identity"),
+  );
 }

@@ -1,6 +1,6 @@
 import { type SignedOut, withSignedOut } from "../../cluster/console/signed-out.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { type Caller, invalidToken, mayDo, unauthorized } from "../http/access.ts";
+import { type Caller, mayDo, unauthorized } from "../http/access.ts";
 import type { Endpoint } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
@@ -26,7 +26,12 @@ export class TicketGate {
   callerBy(text: string): Caller {
     const state = this.#ports.consensus()?.state;
     const ticket = state === undefined ? null : parseTicket(text, state);
-    if (state === undefined || ticket === null) throw invalidToken();
+    if (state === undefined || ticket === null)
+      throw unauthorized(
+        "token-invalid",
+        "The ticket is not valid here. A new CA or a recovery of the cluster ends all sessions.",
+        SIGN_IN_HINT,
+      );
     const { session, expiresAtMs } = ticket;
     const { by, name, scope } = session;
     const wallMs = this.#ports.clock.wallMs();

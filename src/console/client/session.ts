@@ -8,6 +8,7 @@ import { type Answer, type Failure, type Parts, type Route, request, type Sendin
 const STORED = "guacamole-ticket";
 /** Many renewals may fail before the ticket expires. */
 const RENEW_MS = 60_000;
+const RETRY_MS = 2_000;
 const SIGN_IN_MS = 10_000;
 
 /** Null: nobody is signed in. */
@@ -18,48 +19,72 @@ export const notice = signal<string | null>(null);
 
 /** Signs in with the link's code, the tab's ticket, or that of the console that has opened this one. */
 export function signIn(): void {
-  const ticket = sessionStorage.getItem(STORED);
-  if (!redeemCode() && ticket !== null) resume(ticket);
-  else if (!isSigningIn.value) receiveTicket(resume);
+  const hasCode = redeemCodeOf(location.hash);
+  if (!hasCode && sessionStorage.getItem(STORED) === null)
+    receiveTicket((ticket) => void begin(renewal(ticket)));
+  else if (!hasCode) void renew();
   // A link that is pasted into this tab loads no page.
-  addEventListener("hashchange", redeemCode);
+  addEventListener("hashchange", () => redeemCodeOf(location.hash));
   setInterval(() => void renew(), RENEW_MS);
 }
 
-function redeemCode(): boolean {
-  const code = new URLSearchParams(location.hash.slice(1)).get("code");
+function redeemCodeOf(link: string): boolean {
+  const code = new URLSearchParams(link.split("#")[1]).get("code");
   if (code === null) return false;
   history.replaceState(null, "", location.pathname);
   void begin(request("POST /v1/console/links/redeem", { body: { code } }, { deadlineMs: SIGN_IN_MS }));
   return true;
 }
 
-function resume(bearer: string): void {
-  void begin(request("GET /v1/console/session", {}, { bearer, deadlineMs: SIGN_IN_MS }));
+function renewal(bearer: string) {
+  return request("GET /v1/console/session", {}, { bearer, deadlineMs: SIGN_IN_MS });
 }
 
-/** Trades a token of the API for a ticket. */
+/** Trades a token of the API for a ticket. A link is taken too. */
 export async function signInWithToken(pasted: string): Promise<void> {
   const bearer = pasted.trim();
+  if (redeemCodeOf(bearer)) return;
   if (/^[\x21-\x7e]+$/.test(bearer))
     await begin(request("POST /v1/console/sessions", {}, { bearer, deadlineMs: SIGN_IN_MS }));
   else notice.value = "That is not a token. Paste it alone, without spaces or quotes.";
 }
 
+/** A new session takes the place of the tab's former one, which stays if there is no new one. */
 async function begin(asked: Promise<Result<SessionDocument, Failure>>): Promise<void> {
   isSigningIn.value = true;
   const answer = await asked;
   isSigningIn.value = false;
+  const former = sessionStorage.getItem(STORED);
   if (answer.ok) keep(answer.value);
-  else if (answer.error.problem?.status === 401) end(reasonOf(answer.error));
   else notice.value = reasonOf(answer.error);
+  if (former === null) return;
+  if (!answer.ok) await renew(notice.value);
+  else {
+    const ended = await request("DELETE /v1/console/session", {}, { bearer: former, deadlineMs: SIGN_IN_MS });
+    if (!ended.ok && ended.error.problem?.status !== 401)
+      notice.value = `This tab's former session was not signed out: ${ended.error.text}`;
+  }
 }
 
-async function renew(): Promise<void> {
-  const renewed = session.value;
-  if (renewed === null) return;
-  const answer = await ask("GET /v1/console/session", {});
-  if (answer.ok && session.value === renewed) keep(answer.value);
+/** Only a refusal ends the session. A tab that has lost an answer as it loaded asks again. @param told stays on the screen. */
+async function renew(told: string | null = null): Promise<void> {
+  const ticket = sessionStorage.getItem(STORED);
+  if (ticket === null) return;
+  isSigningIn.value = session.value === null;
+  const answer = await renewal(ticket);
+  isSigningIn.value = false;
+  if (sessionStorage.getItem(STORED) !== ticket) return;
+  if (answer.ok) keep(answer.value, told);
+  else if (isRefusal(answer.error)) end(reasonOf(answer.error));
+  else if (session.value === null) {
+    notice.value = `${answer.error.text} This page tries again.`;
+    setTimeout(() => session.value === null && void renew(), RETRY_MS);
+  }
+}
+
+/** After several wrong tokens from one address, a refusal has the status 429. */
+function isRefusal({ problem }: Failure): boolean {
+  return problem?.status === 401 || problem?.status === 429;
 }
 
 /** The tab forgets its ticket in any case. The notice says whether a copy of it would still work. */
@@ -80,15 +105,15 @@ export async function ask<R extends Route>(
 ): Promise<Result<Answer<R>, Failure>> {
   const bearer = session.value?.ticket;
   const answer = await request(route, parts, { ...sending, bearer });
-  const isRefused = !answer.ok && [401, 429].includes(answer.error.problem?.status ?? 0);
-  if (isRefused && bearer !== undefined && session.value?.ticket === bearer) end(reasonOf(answer.error));
+  if (!answer.ok && isRefusal(answer.error) && bearer !== undefined && session.value?.ticket === bearer)
+    end(reasonOf(answer.error));
   return answer;
 }
 
-function keep(begun: SessionDocument): void {
+function keep(begun: SessionDocument, told: string | null = null): void {
   sessionStorage.setItem(STORED, begun.ticket);
   session.value = begun;
-  notice.value = null;
+  notice.value = told;
 }
 
 function end(why: string): void {

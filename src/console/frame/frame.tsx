@@ -4,9 +4,9 @@ import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { Acting } from "../acting/act-button.tsx";
 import { ActDialog } from "../acting/act-dialog.tsx";
 import { whyNoAction } from "../acting/plans.ts";
-import type { Stamp } from "../client/clock.ts";
+import { type Stamp, wallMs } from "../client/clock.ts";
 import { openAt } from "../client/hand-over.ts";
-import { signOut } from "../client/session.ts";
+import { notice, signOut } from "../client/session.ts";
 import { useRead } from "../client/use-read.ts";
 import { verdictOf } from "../now/verdict.ts";
 import { Loaded, Note, Status } from "../parts/blocks.tsx";
@@ -77,11 +77,12 @@ export function Frame({ session }: { readonly session: SessionDocument }) {
               <p class="quiet live">Live, as {cluster.freshness.answeredBy} sees it</p>
             )}
           </div>
+          {notice.value !== null && <Note tone="plain">{notice.value}</Note>}
           {cluster === null || asked === null ? (
             <Loaded read={read}>{() => null}</Loaded>
           ) : (
             <>
-              {isStale && <Silence cluster={cluster} asked={asked} ticket={session.ticket} />}
+              {isStale && <Silence cluster={cluster} asked={asked} session={session} />}
               <div class={isStale ? "stack screen stale" : "stack screen"}>
                 <View cluster={cluster} isStale={isStale} />
               </div>
@@ -107,11 +108,11 @@ export function Frame({ session }: { readonly session: SessionDocument }) {
 interface SilenceProps {
   readonly cluster: ClusterDocument;
   readonly asked: Stamp;
-  readonly ticket: string;
+  readonly session: SessionDocument;
 }
 
 /** Says that the screen shows the past, and leads to the members that may know the present. */
-function Silence({ cluster, asked, ticket }: SilenceProps) {
+function Silence({ cluster, asked, session }: SilenceProps) {
   const { answeredBy } = cluster.freshness;
   return (
     <div class="silence">
@@ -122,11 +123,20 @@ function Silence({ cluster, asked, ticket }: SilenceProps) {
           </strong>{" "}
           This is how it was at <Moment at={asked.at} />. Another member may know more.
         </p>
+        {wallMs.value > Date.parse(session.expiresAt) && (
+          <p>The session could not be renewed meanwhile, so you have to sign in there.</p>
+        )}
         <div class="tools">
           {cluster.members
-            .filter(({ name }) => name !== answeredBy)
+            // Earlier releases have no console.
+            .filter(({ name, version }) => name !== answeredBy && !/^0\.[23]\./.test(version ?? ""))
             .map(({ name, apiAddress }) => (
-              <button key={name} type="button" class="button" onClick={() => openAt(apiAddress, ticket)}>
+              <button
+                key={name}
+                type="button"
+                class="button"
+                onClick={() => openAt(apiAddress, session.ticket)}
+              >
                 Open on {name}
               </button>
             ))}

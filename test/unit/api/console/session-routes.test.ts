@@ -126,6 +126,12 @@ const signOut = ({ ticket }: SessionDocument) =>
   made<SignOutDocument>(ask("DELETE /v1/console/session", ticket), 200);
 
 describe("a link", () => {
+  test("ends with the CA", async () => {
+    const { url } = await made<LinkDocument>(ask("POST /v1/console/links", ADMIN));
+    change({ authority: NEXT_AUTHORITY });
+    expect((await redeem(url.split("=")[1] ?? "")).status).toBe(401);
+  });
+
   test("names this member's address, and signs in once", async () => {
     const link = await made<LinkDocument>(ask("POST /v1/console/links", ADMIN));
     const expiresAt = new Date(START_MS + 5 * MINUTE_MS).toISOString();
@@ -342,6 +348,8 @@ describe("a session", () => {
       await trust(120);
       expect(await look(session)).toBe("401 session-ended");
       expect((await signIn(token)).endsAt).toBe(new Date(START_MS + 120_000).toISOString());
+      await trust(3_600);
+      expect(await look(session)).toBe("401 session-ended");
     } finally {
       await issuer.stop();
     }
