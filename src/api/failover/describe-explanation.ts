@@ -72,8 +72,9 @@ export function describeExplanation(
 }
 
 function explainOf(ports: ApiPorts, snapshot: ClusterSnapshot, lostIds: readonly MemberId[]): ExplainedLoss {
-  const explained = ports.explain(new Set(lostIds));
-  if (explained === null) throw notReadyProblem(ports);
+  const byRules = ports.explain(new Set(lostIds));
+  if (byRules === null) throw notReadyProblem(ports);
+  const explained = withUnguarded(snapshot, byRules);
   const { isWritable, reason } = writability(snapshot);
   const { reign, switchover } = snapshot.state;
   if (isWritable || reign === null || reign.fence !== null || lostIds.includes(reign.primaryId))
@@ -84,6 +85,16 @@ function explainOf(ports: ApiPorts, snapshot: ClusterSnapshot, lostIds: readonly
   if (without !== null && LASTING_HOLDS.has(without.reason)) return without;
   if (!isDown && explained.outcome === "commits-wait") return explained;
   return { ...explained, outcome: "commits-wait", reason: null, detail: reason };
+}
+
+/** The rules for a failover know nothing of commits that wait for no standby. */
+function withUnguarded(snapshot: ClusterSnapshot, explained: ExplainedLoss): ExplainedLoss {
+  const { unguarded = [] } = seenPrimary(snapshot) ?? {};
+  if (explained.outcome !== "failover" || explained.loss !== null || unguarded.length === 0) return explained;
+  return {
+    ...explained,
+    loss: `commits of ${unguarded.join(", ")} may be lost: synchronous_commit is lowered there`,
+  };
 }
 
 /** Why a primary that is down is not replaced, whatever the standbys have. */

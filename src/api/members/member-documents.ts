@@ -276,6 +276,11 @@ export const StopRequestSchema = t.Object(
         description: "The reason, shown in `status`",
       }),
     ),
+    ifRole: t.Optional(
+      t.Union([t.Literal("primary"), t.Literal("standby")], {
+        description: "Only if the member has this role. Otherwise: 409 `condition-not-met`",
+      }),
+    ),
     isHostAway: t.Optional(
       t.Boolean({
         description:

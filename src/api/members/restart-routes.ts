@@ -227,7 +227,7 @@ function requireOthers(snapshot: ClusterSnapshot, reign: Reign, member: Member):
 }
 
 /** @throws {ApiProblem} 409 `condition-not-met`. */
-function requireRole(
+export function requireRole(
   snapshot: ClusterSnapshot,
   { id, name }: Member,
   role: "primary" | "standby" | undefined,
@@ -237,6 +237,6 @@ function requireRole(
   throw new ApiProblem({
     status: 409,
     code: "condition-not-met",
-    detail: `${name} is ${present}, not ${role}: it was not restarted.`,
+    detail: `${name} is ${present}, not ${role}. Nothing was changed.`,
   });
 }

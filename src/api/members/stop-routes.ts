@@ -16,6 +16,7 @@ import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
 import { StopRequestSchema } from "./member-documents.ts";
+import { requireRole } from "./restart-routes.ts";
 
 /** Stopping PostgreSQL on one member, and starting it again (`roadmap/0017-upstreams.md`). */
 export const stopRoutes = [
@@ -28,8 +29,9 @@ export const stopRoutes = [
     params: MEMBER_PARAM,
     body: StopRequestSchema,
     repeatAs: ({ params }) => `stop ${params.name}`,
-    async change({ ports, state, params, body: { reason, isHostAway } }, operationId) {
+    async change({ ports, snapshot, state, params, body: { reason, isHostAway, ifRole } }, operationId) {
       const member = namedMember(state, params.name);
+      requireRole(snapshot, member, ifRole);
       await requireOthers(ports, member);
       return {
         kind: "stop-member",

@@ -66,6 +66,9 @@ export const ClusterSchema = t.Object(
     isWritable: t.Boolean({
       description: "The primary is out of recovery, not fenced, and k standbys stream",
     }),
+    isReadOnlyByDefault: t.Optional(
+      t.Literal(true, { description: "default_transaction_read_only is on for the whole primary" }),
+    ),
     writableReason: t.String({ description: "Why it is or is not" }),
     unwritableSince: t.Optional(
       orNull(

@@ -4,7 +4,7 @@ import type { MemberId } from "../../base/ids.ts";
 import { type ClusterState, type Cohort, memberName } from "../../cluster/state.ts";
 import { describeArchive } from "../backup/describe-archive.ts";
 import { describeJob } from "../backup/describe-jobs.ts";
-import { type ClusterSnapshot, leadingOf, writability } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, leadingOf, statusOf, writability } from "../http/cluster-snapshot.ts";
 import { firstStep } from "../http/first-step.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
@@ -33,6 +33,9 @@ export function describeCluster(
     isInitialized: state.initialization !== null,
     systemIdentifier: state.systemIdentifier,
     isWritable,
+    ...(reign !== null && statusOf(snapshot, reign.primaryId)?.readOnly?.file != null
+      ? { isReadOnlyByDefault: true as const }
+      : {}),
     writableReason: reason,
     unwritableSince: outage === null ? null : { at: toInstant(outage.sinceMs), isExact: outage.isExact },
     isCutOff: isCutOff(snapshot),

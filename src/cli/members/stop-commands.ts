@@ -8,6 +8,8 @@ import { strandedConsumers } from "../replication/warn-of-consumers.ts";
 import { windowCommand } from "./window-commands.ts";
 
 const reasonOption = () => new Option("--reason <text>", "the reason, shown in 'guacamole status'");
+const roleOption = () =>
+  new Option("--if-role <role>", "only if it has this role").choices(["primary", "standby"] as const);
 
 /** `guacamole member stop` */
 export function memberStopCommand(ports: CliPorts) {
@@ -17,7 +19,8 @@ export function memberStopCommand(ports: CliPorts) {
       "Stops a member's PostgreSQL. It stays stopped until 'guacamole member start', also if its host reboots. A primary hands over first. PostgreSQL stops once no commit relies on this member.",
     )
     .argument("<member>", "name of the member")
-    .addOption(reasonOption());
+    .addOption(reasonOption())
+    .addOption(roleOption());
   return withWait(command)
     .option(...YES)
     .addHelpText("after", '\nExample:\n  guacamole member stop m2 --reason "new disk"')
@@ -55,7 +58,8 @@ function onCommand(ports: CliPorts) {
       "Prepares a member's host for being switched off. A primary hands over, PostgreSQL stops once no commit relies on it, and another member leads the Raft group. It stays so across reboots, until 'guacamole maintenance off'.",
     )
     .argument("<member>", "name of the member")
-    .addOption(reasonOption());
+    .addOption(reasonOption())
+    .addOption(roleOption());
   return withWait(command)
     .option(...YES)
     .addHelpText("after", '\nExample:\n  guacamole maintenance on m2 --reason "more memory"')
@@ -76,7 +80,11 @@ function offCommand(ports: CliPorts) {
 async function stop(
   ports: CliPorts,
   name: string,
-  options: WaitOptions & { readonly reason?: string; readonly yes?: true },
+  options: WaitOptions & {
+    readonly reason?: string;
+    readonly ifRole?: "primary" | "standby";
+    readonly yes?: true;
+  },
   isHostAway?: true,
 ): Promise<void> {
   const client = await openClient(ports, options);
@@ -91,7 +99,7 @@ async function stop(
   );
   const begun = await client.post("/v1/members/:name/stop", {
     params: { name },
-    body: { isHostAway, reason: options.reason },
+    body: { isHostAway, reason: options.reason, ifRole: options.ifRole },
   });
   await finishOperation(ports, client, begun, options);
 }

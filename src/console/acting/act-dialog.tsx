@@ -33,6 +33,8 @@ export function ActDialog({ cluster }: { readonly cluster: ClusterDocument }) {
 
 function forget(): void {
   wish.value = null;
+  // The button that opened the dialog may be gone.
+  if (document.activeElement?.closest("main button") == null) document.querySelector("h1")?.focus();
 }
 
 function Dialog({ act, cluster }: { readonly act: Act; readonly cluster: ClusterDocument }) {
@@ -46,14 +48,21 @@ function Dialog({ act, cluster }: { readonly act: Act; readonly cluster: Cluster
   const isOpenToChoice = sent.value === null || outcome?.kind === "refused";
   // Once it is sent, the cluster changes under it.
   const plan = isOpenToChoice || sent.value === null ? planOf(act, cluster) : sent.value.plan;
-  const objection = whyNot ?? plan.objection;
+  const primary = useRef(cluster.reign?.primary);
+  const hasChanged = primary.current !== cluster.reign?.primary;
+  const objection =
+    whyNot ??
+    (hasChanged
+      ? "The primary has changed since this was opened. Close it, and look again."
+      : plan.objection);
 
   const send = async (key: string) => {
+    const sentBefore = sent.value?.key;
     sent.value = { plan, key, outcome: null };
     // The button that has the focus is about to go.
     title.current?.focus();
     const answered = await ask(plan.write.route, plan.write.parts, { key, deadlineMs: DEADLINE_MS });
-    sent.value = { plan, key, outcome: outcomeOf(act, answered) };
+    sent.value = { plan, key, outcome: outcomeOf(act, answered, key === sentBefore) };
   };
   const submit = (event: Event) => {
     event.preventDefault();

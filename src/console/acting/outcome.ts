@@ -19,13 +19,13 @@ type Answered = Result<
   { readonly problem: ProblemDocument | null; readonly text: string }
 >;
 
-/** Each sentence is read from the answer, which shows the state after the change. */
-export function outcomeOf(act: Act, answered: Answered): Outcome {
+/** Each sentence is read from the answer, which shows the state after the change. @param isRepeated its first answer was lost, and a member without a leader cannot tell how that ended. */
+export function outcomeOf(act: Act, answered: Answered, isRepeated = false): Outcome {
   if (!answered.ok) {
     const { problem, text } = answered.error;
     if (
       problem === null ||
-      (problem.status >= 500 && problem.status !== 503) ||
+      (problem.status >= 500 && (problem.status !== 503 || isRepeated)) ||
       problem.isPartlyDone === true
     )
       return { kind: "unknown", text };

@@ -120,7 +120,7 @@ export function planOf(act: Act, cluster: ClusterDocument): Plan {
       return {
         title: isAway ? `End the maintenance of ${name}` : `Start PostgreSQL on ${name}`,
         verb: "Start",
-        effects: [`PostgreSQL on ${name} starts as a standby, and catches up.`],
+        effects: [`PostgreSQL on ${name} starts as a standby.`],
         words: isAway ? ["maintenance", "off", name] : ["member", "start", name],
         write: { route: "POST /v1/members/:name/start", parts: { params: { name } } },
       };
@@ -198,7 +198,16 @@ function planRestart(cluster: ClusterDocument, onlyIfPending: boolean): Plan {
       sessionsEnd(cluster, "each of them"),
     ],
     ...(primary === undefined ? {} : { successor: null }),
-    objection: restarted.length === 0 ? "No restart is pending." : undefined,
+    objection:
+      restarted.length === 0
+        ? "No restart is pending."
+        : (whyUnheard(
+            cluster,
+            restarted.map(({ name }) => name),
+          ) ??
+          restarted
+            .map(({ name }) => (name === primary ? undefined : whyNotSpared(cluster, name)))
+            .find(Boolean)),
     words: ["restart", ...(onlyIfPending ? ["--pending-only"] : [])],
     write: {
       route: "POST /v1/restart",
@@ -216,9 +225,11 @@ function planMemberRestart(cluster: ClusterDocument, name: string): Plan {
     effects: [
       ifRole === "primary"
         ? `${name} shuts down cleanly and comes back as primary. No write is accepted meanwhile; after half a minute a failover may follow.`
-        : `${name} shuts down and comes back as a standby. If commits would have to wait for it, nothing is done.`,
+        : `${name} shuts down and comes back as a standby.`,
       sessionsEnd(cluster, name),
     ],
+    objection:
+      whyUnheard(cluster, [name]) ?? (ifRole === "primary" ? undefined : whyNotSpared(cluster, name)),
     words: ["member", "restart", name, "--if-role", ifRole],
     write: { route: "POST /v1/members/:name/restart", parts: { params: { name }, body: { ifRole } } },
   };
@@ -226,6 +237,7 @@ function planMemberRestart(cluster: ClusterDocument, name: string): Plan {
 
 function planMaintenance(cluster: ClusterDocument, name: string, reason: string): Plan {
   const isPrimary = cluster.reign?.primary === name;
+  const ifRole = isPrimary ? "primary" : "standby";
   return {
     title: `Take ${name} out of service`,
     verb: "Begin maintenance",
@@ -235,12 +247,34 @@ function planMaintenance(cluster: ClusterDocument, name: string, reason: string)
       sessionsEnd(cluster, name),
     ],
     ...(isPrimary ? { successor: null } : {}),
-    words: ["maintenance", "on", name, ...(reason === "" ? [] : ["--reason", reason])],
+    objection: whyNotSpared(cluster, name),
+    words: ["maintenance", "on", name, "--if-role", ifRole, ...(reason === "" ? [] : ["--reason", reason])],
     write: {
       route: "POST /v1/members/:name/stop",
-      parts: { params: { name }, body: { isHostAway: true, reason: reason || undefined } },
+      parts: { params: { name }, body: { isHostAway: true, ifRole, reason: reason || undefined } },
     },
   };
+}
+
+function whyUnheard({ members }: ClusterDocument, names: readonly string[]): string | undefined {
+  const unheard = members.find(
+    ({ name, state }) => names.includes(name) && ["unreachable", "unknown"].includes(state),
+  );
+  return unheard === undefined ? undefined : `${unheard.name} does not answer.`;
+}
+
+/** The API would refuse it too. */
+function whyNotSpared(cluster: ClusterDocument, name: string): string | undefined {
+  const { reign, durability, members } = cluster;
+  const isPrimary = reign?.primary === name;
+  if (isPrimary && candidatesOf(cluster).length === 0) return "No standby can take over now.";
+  if (reign === null || durability.mode === "async" || durability.onQuorumLoss === "degrade")
+    return undefined;
+  const counting = members.filter(({ isInCohort, state }) => isInCohort && state === "streaming");
+  const isCounted = isPrimary || counting.some((each) => each.name === name);
+  return isCounted && counting.length <= reign.cohort.k
+    ? `Without ${name} too few standbys are left, and commits would wait.`
+    : undefined;
 }
 
 function sessionsEnd({ members }: ClusterDocument, where: string): string {

@@ -8,6 +8,7 @@ import { Advice, Command } from "../parts/command.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { Table } from "../parts/table.tsx";
 import { Moment, Since } from "../parts/time.tsx";
+import { Warnings } from "../parts/warnings.tsx";
 import { counted, listed } from "../parts/words.ts";
 import { JobTile } from "./job-tile.tsx";
 
@@ -15,14 +16,15 @@ import { JobTile } from "./job-tile.tsx";
 export function BackupsScreen({ cluster }: { readonly cluster: ClusterDocument }) {
   const { runningOperations, archive } = cluster;
   // Each read has every host list its backups.
-  const rhythm = {
-    everyMs: runningOperations.length > 0 ? 3_000 : 30_000,
-    version: runningOperations.join(),
-  };
+  const warnings = cluster.warnings.filter(({ code }) => /^(archive|backup|rehearsal)/.test(code));
+  const version = JSON.stringify([runningOperations, warnings.map(({ code }) => code)]);
+  const rhythm = { everyMs: runningOperations.length > 0 ? 3_000 : 30_000, version };
+  const isInDoubt = warnings.length > 0 || !cluster.members.some(({ state }) => state === "running");
   const read = useRead("GET /v1/backups", {}, rhythm);
   return (
     <>
-      <Loaded read={read}>{(backups) => <Restorable backups={backups} />}</Loaded>
+      <Loaded read={read}>{(backups) => <Restorable backups={backups} isInDoubt={isInDoubt} />}</Loaded>
+      <Warnings warnings={warnings} />
       <dl class="tiles">
         <JobTile label="Last backup" job={cluster.backup} />
         <JobTile label="Last rehearsal of a restore" job={cluster.rehearsal} />
@@ -62,8 +64,14 @@ export function BackupsScreen({ cluster }: { readonly cluster: ClusterDocument }
   );
 }
 
-function Restorable({ backups: { restorable, restorableNote } }: { readonly backups: BackupsDocument }) {
-  const tone = restorable === null ? "warn" : "good";
+function Restorable({
+  backups: { restorable, restorableNote },
+  isInDoubt,
+}: {
+  readonly backups: BackupsDocument;
+  readonly isInDoubt: boolean;
+}) {
+  const tone = restorable === null || isInDoubt ? "warn" : "good";
   return (
     <section class={`verdict ${tone}`} aria-labelledby="restorable">
       <Icon name={tone} />
@@ -80,6 +88,12 @@ function Restorable({ backups: { restorable, restorableNote } }: { readonly back
         <p>
           <Advice text={restorableNote} />
         </p>
+        {restorable !== null && (
+          <p class="quiet">
+            A file that was fetched once is not fetched at every look. Only a rehearsal proves that all are
+            still there.
+          </p>
+        )}
       </div>
     </section>
   );

@@ -9,7 +9,17 @@ export function shapeOf({
   generation,
   isWritable,
   decision,
+  warnings,
 }: ClusterDocument): string {
   const states = members.map(({ name, state, vote }) => [name, state, vote]);
-  return JSON.stringify([states, reign, pauses, raft.leader, generation, isWritable, decision?.reason]);
+  return JSON.stringify([
+    states,
+    reign,
+    pauses,
+    raft.leader,
+    generation,
+    isWritable,
+    decision?.reason,
+    warnings.map(({ code }) => code),
+  ]);
 }

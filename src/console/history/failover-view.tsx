@@ -2,16 +2,22 @@ import type { FailoverDocument } from "../../api/failover/failover-documents.ts"
 import { renderMs, stepsOf } from "../../api/failover/failover-steps.ts";
 import { Bar } from "../parts/blocks.tsx";
 import { Table } from "../parts/table.tsx";
+import { whyPassedOver } from "../what-if/outcomes.ts";
 
 /** One change of the primary: why, how long each phase took, and how far each member was. */
 export function FailoverView({ failover }: { readonly failover: FailoverDocument }) {
-  const { reasonText, evidence, positions, passedOver, to } = failover;
+  const { kind, reasonText, evidence, positions, passedOver, to } = failover;
   const steps = stepsOf(failover);
   // A slow rejoin would flatten the steps that clients have waited for.
   const scaleMs = Math.max(1, ...steps.filter(({ isLate }) => !isLate).map(({ toMs }) => toMs));
   return (
     <>
       <p>{reasonText}</p>
+      {kind !== "switchover" && (
+        <p class="quiet">
+          Commits with synchronous_commit off or local wait for no standby, and can be lost in any failover.
+        </p>
+      )}
       {evidence.length > 0 && (
         <>
           <h3>Evidence</h3>
@@ -51,7 +57,7 @@ export function FailoverView({ failover }: { readonly failover: FailoverDocument
             ({ member }) =>
               member === to
                 ? "appointed"
-                : (passedOver.find((each) => each.member === member)?.reason ?? "–"),
+                : whyPassedOver(passedOver.find((each) => each.member === member)?.reason ?? "–"),
           ],
         ]}
       />

@@ -176,7 +176,7 @@ function tellFailover(failover: FailoverDocument): Omit<Told, "details"> {
   const summary = (
     <>
       {isOver ? `Writes paused for ${renderPause(failover)}. ` : "No commit was seen after it. "}
-      {loss !== null ? `Possible loss: ${loss}. ` : to !== null && "No acknowledged commit was lost. "}
+      {loss !== null ? `Possible loss: ${loss}. ` : to !== null && "No synchronous commit was lost. "}
       {by !== "leader" && (
         <>
           By <bdi>{byName}</bdi>.

@@ -5,7 +5,8 @@ import type { HostDocument } from "../../api/status/host-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { ActButton } from "../acting/act-button.tsx";
 import { Bar, Status } from "../parts/blocks.tsx";
-import { MemberState, PoolerState, renderLag, toneOf } from "../parts/member-state.tsx";
+import { MemberState, PoolerState, renderLag } from "../parts/member-state.tsx";
+import { toneOf } from "../parts/member-tone.ts";
 import { counted, listed, renderSpan } from "../parts/words.ts";
 
 interface Props {

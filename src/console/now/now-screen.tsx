@@ -4,10 +4,11 @@ import { ActButton, Acting } from "../acting/act-button.tsx";
 import { wallMs } from "../client/clock.ts";
 import { shapeOf } from "../client/shape.ts";
 import { useRead } from "../client/use-read.ts";
-import { Card, Loaded, Note, Status } from "../parts/blocks.tsx";
+import { Card, Loaded, Status } from "../parts/blocks.tsx";
 import { Advice } from "../parts/command.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { Moment, Since } from "../parts/time.tsx";
+import { Warnings } from "../parts/warnings.tsx";
 import { counted } from "../parts/words.ts";
 import { Attention } from "./attention.tsx";
 import { Hearing } from "./hearing.tsx";
@@ -49,7 +50,7 @@ export function NowScreen({
           <p>
             <Advice text={reason} />
           </p>
-          {!cluster.isWritable && !isStale && <WayOut cluster={cluster} />}
+          {!cluster.isWritable && cluster.isInitialized && !isStale && <WayOut cluster={cluster} />}
         </div>
         {cluster.warnings.length > 0 && (
           <button type="button" class="button" onClick={() => warnings.current?.focus()}>
@@ -65,19 +66,14 @@ export function NowScreen({
       </Card>
       {cluster.warnings.length > 0 && (
         <section class="attention" aria-label="Warnings" ref={warnings} tabIndex={-1}>
-          {cluster.warnings.map(({ code, text, hint }) => (
-            <Note key={text} tone="warn">
-              <p>{text}</p>
-              <p class="quiet">
-                <Advice text={hint} /> <a href={`/remedies#${code}`}>More on {code}</a>
-              </p>
-            </Note>
-          ))}
+          <Warnings warnings={cluster.warnings} />
         </section>
       )}
-      <Card title="Who hears whom">
-        <Loaded read={hosts}>{(value) => <Hearing cluster={cluster} hosts={value} />}</Loaded>
-      </Card>
+      {cluster.members.length > 1 && (
+        <Card title="Who hears whom">
+          <Loaded read={hosts}>{(value) => <Hearing cluster={cluster} hosts={value} />}</Loaded>
+        </Card>
+      )}
       {cluster.advice.length > 0 && (
         <Card title="Could be safer">
           {cluster.advice.map(({ text, hint }) => (

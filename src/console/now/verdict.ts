@@ -1,4 +1,5 @@
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import { toneOf } from "../parts/member-tone.ts";
 import { sentence, type Tone } from "../parts/words.ts";
 
 /** The answer to the first question of the night. */
@@ -9,6 +10,9 @@ export interface Verdict {
   /** Since when no write is accepted. Null: they are, or that is not known. */
   readonly since: { readonly at: string; readonly isExact: boolean } | null;
 }
+
+/** With these, some writes are refused, or not safe. */
+const AGAINST_WRITES: readonly string[] = ["read-only-by-default", "commits-unguarded", "disk-full"];
 
 /** Whether writes are accepted. It says neither yes nor no where the answering member cannot know. */
 export function verdictOf(cluster: ClusterDocument, isStale: boolean): Verdict {
@@ -24,6 +28,10 @@ export function verdictOf(cluster: ClusterDocument, isStale: boolean): Verdict {
     return { tone: "unknown", headline: `No answer from ${member}`, reason: last, since };
   }
   if (isWritable) {
+    if (cluster.isReadOnlyByDefault === true) {
+      const refused = `default_transaction_read_only is on for ${reign?.primary}: it refuses writes, unless a session turns that off.`;
+      return { tone: "bad", headline: "Writes are refused by default", reason: refused, since };
+    }
     const headline = "Writes are accepted";
     if (raft.leader === null)
       return {
@@ -32,7 +40,10 @@ export function verdictOf(cluster: ClusterDocument, isStale: boolean): Verdict {
         reason: `${reason} ${member} hears no Raft leader, and without one there is no failover.`,
         since,
       };
-    const isAtRisk = cluster.pauses.length > 0 || members.some(({ state }) => state === "unreachable");
+    const isAtRisk =
+      cluster.pauses.length > 0 ||
+      members.some((each) => toneOf(each) !== "good") ||
+      cluster.warnings.some(({ code }) => AGAINST_WRITES.includes(code));
     return { tone: isAtRisk ? "warn" : "good", headline, reason, since };
   }
   if (cluster.isCutOff) {

@@ -21,7 +21,7 @@ export function ParametersScreen({ cluster }: { readonly cluster: ClusterDocumen
     <Loaded read={read}>
       {(value) => (
         <>
-          <Troubles document={value} />
+          <Troubles document={value} members={cluster.members} />
           <List parameters={value.parameters} />
         </>
       )}
@@ -29,7 +29,10 @@ export function ParametersScreen({ cluster }: { readonly cluster: ClusterDocumen
   );
 }
 
-function Troubles({ document }: { readonly document: ParametersDocument }) {
+function Troubles({
+  document,
+  members,
+}: { readonly document: ParametersDocument } & Pick<ClusterDocument, "members">) {
   const { pendingRestart, restartWindow, unseen, unapplied = [], fileErrors } = document;
   const names = [...new Set(pendingRestart.flatMap((each) => each.names))];
   const sentences = [
@@ -61,7 +64,10 @@ function Troubles({ document }: { readonly document: ParametersDocument }) {
       ))}
       {unseen.map(({ member, why }) => (
         <Note key={member} tone="unknown">
-          The values on {member} are not known: {why}
+          The values on {member} are not known:{" "}
+          {members.some(({ name, state }) => name === member && ["stopped", "empty"].includes(state))
+            ? "its PostgreSQL does not run"
+            : why}
         </Note>
       ))}
     </div>
@@ -153,6 +159,9 @@ function Values({ parameter: { members, overrides } }: { readonly parameter: Par
             )}
             {kinds.length > 1 && <span class="quiet"> on {listed(names)}</span>}{" "}
             {pendingRestart && <Status tone="warn">{desired ?? "another value"} after a restart</Status>}
+            {kind.source === "guacamole" && desired !== null && (
+              <span class="quiet">guacamole uses the configured {desired} itself</span>
+            )}
             {isDrifting && <Status tone="warn">not the configured {desired}</Status>}
           </p>
         );

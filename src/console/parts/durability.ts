@@ -2,7 +2,7 @@ import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { counted, listed } from "./words.ts";
 
 /** Which standbys a commit waits for, by the rule in force and not by the one that is set. */
-export function durabilityOf({ reign, durability }: ClusterDocument): {
+export function durabilityOf({ reign, durability, warnings }: ClusterDocument): {
   readonly short: string;
   readonly long: string;
 } {
@@ -13,6 +13,11 @@ export function durabilityOf({ reign, durability }: ClusterDocument): {
     const short = durability.mode === "async" ? "Asynchronous" : "On one host";
     return { short, long: `A commit waits for no standby, and can be lost with the primary.${changing}` };
   }
+  if (warnings.some(({ code }) => code === "commits-unguarded"))
+    return {
+      short: "Some on one host",
+      long: `Commits wait for ${awaitedOf(reign.cohort)}, but not where synchronous_commit is lowered.${changing}`,
+    };
   return {
     short: `On ${counted(k + 1, "host")}`,
     long: `Each commit waits for ${awaitedOf(reign.cohort)}.${changing}`,

@@ -34,7 +34,7 @@ export function consequencesOf(explained: ExplanationDocument): readonly string[
     ...(successor === null || cohort === null ? [] : [`Commits then wait for ${awaitedOf(cohort)}.`]),
     ...passedOver
       .filter(({ member }) => !lost.includes(member))
-      .map(({ member, reason }) => `${member} is not chosen (${reason}).`),
+      .map(({ member, reason }) => `${member} is not chosen (${whyPassedOver(reason)}).`),
     ...(successor === null ? [] : costsOfChange(explained, successor)),
   ];
 }
@@ -64,4 +64,9 @@ export function costsOfChange(
           `${counted(unreadDatabases, "database")} could not be searched for unlogged tables, which are emptied.`,
         ]),
   ];
+}
+
+/** The record's reason why a member was not appointed, without the words of the rules. */
+export function whyPassedOver(reason: string): string {
+  return reason.replace(/^as good$/, "as much WAL").replace(/^no pledged standby \((.*)\)$/, "not ready: $1");
 }

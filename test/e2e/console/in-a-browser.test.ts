@@ -75,6 +75,12 @@ describeLife(
         expect(first.url()).toBe(`${originOf(member)}/console`);
         await first.reload();
         await first.getByRole("button", { name: "Switch over" }).waitFor();
+        // Neither a used link nor an answer that is lost ends the tab's session.
+        await first.goto(link);
+        await first.getByText("guacamole console").waitFor();
+        await first.route("**/v1/console/session", (route) => route.abort(), { times: 1 });
+        await first.reload();
+        await first.getByRole("button", { name: "Switch over" }).waitFor();
         expect(await first.context().cookies()).toEqual([]);
         await first.getByRole("button", { name: "Sign out" }).click();
         await first.getByText("You are signed out.").waitFor();
@@ -193,6 +199,10 @@ describeLife(
         expect(await life.sql(standby, "select 1")).toContain("failed");
         await press(page, `End maintenance ${standby.name}`);
         await confirm(page, `${standby.name} runs, and follows the primary.`);
+
+        await life.sql(await life.primary(), "alter database template1 set synchronous_commit = off");
+        await page.getByText("may be lost: synchronous_commit is lowered").waitFor();
+        await life.sql(await life.primary(), "alter database template1 reset synchronous_commit");
 
         await visit(page, "Backups");
         await press(page, "Back up now");

@@ -30,3 +30,7 @@ test("failover is called on only if the answer has no pause", () => {
     text: "Automatic failover is paused: b",
   });
 });
+
+test("X4: a member without a leader does not end the doubt about an earlier attempt", () => {
+  expect(outcomeOf(RESUME, err({ problem: problemOf(503), text: "" }), true).kind).toBe("unknown");
+});

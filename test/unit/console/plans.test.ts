@@ -49,7 +49,11 @@ const recorder = Bun.serve({
   async fetch(request) {
     const { pathname, search } = new URL(request.url);
     if (request.method === "GET")
-      return Response.json({ "/v1/cluster": CLUSTER, "/v1/members": CLUSTER.members }[pathname] ?? []);
+      return Response.json(
+        { "/v1/cluster": CLUSTER, "/v1/members": CLUSTER.members, "/v1/operations": [{ id: ID }] }[
+          pathname
+        ] ?? [],
+      );
     writes.push([request.method, `${pathname}${search}`, JSON.parse((await request.text()) || "{}")]);
     return Response.json({ status: 409, code: "recorded", detail: "Recorded." }, { status: 409 });
   },
@@ -90,4 +94,12 @@ test("nothing is offered on an old answer, or without a leader", () => {
   expect(whyNoAction(HEALTHY, false)).toBeNull();
   expect(whyNoAction(HEALTHY, true)).toContain("until");
   expect(whyNoAction({ ...HEALTHY, raft: { ...HEALTHY.raft, leader: null } }, false)).toContain("only reads");
+});
+
+test.each([
+  [{ kind: "maintenance", member: "m2", reason: "" }, "commits would wait"],
+  [{ kind: "restart", onlyIfPending: false }, "commits would wait"],
+  [{ kind: "restart-member", member: "m2" }, "commits would wait"],
+] as const)("with one standby left, %j is not promised", (act, objection) => {
+  expect(planOf(act, { ...CLUSTER, members: CLUSTER.members.slice(0, 2) }).objection).toContain(objection);
 });

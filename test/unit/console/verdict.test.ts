@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { verdictOf } from "../../../src/console/now/verdict.ts";
-import { HEALTHY } from "./cluster-of.ts";
+import { durabilityOf } from "../../../src/console/parts/durability.ts";
+import { HEALTHY, memberWith } from "./cluster-of.ts";
 
 const SINCE = { at: "2026-12-27T03:00:00.000Z", isExact: true };
 const STOPPED = {
@@ -50,4 +51,18 @@ test("X1: a member that is cut off does not speak for the others", () => {
   expect(verdictOf({ ...STOPPED, raft: LEADERLESS, isCutOff: true }, false).headline).toContain(
     "cannot tell",
   );
+});
+
+test("X1: a primary that is read-only by default is not said to accept writes", () => {
+  expect(verdictOf({ ...HEALTHY, isReadOnlyByDefault: true }, false)).toMatchObject({
+    tone: "bad",
+    headline: "Writes are refused by default",
+  });
+});
+
+test("a member whose state is not known, and commits that wait for nobody, are not called well", () => {
+  const warnings = [{ code: "commits-unguarded" as const, text: "", hint: "" }];
+  for (const over of [{ members: [memberWith("m2", { state: "unknown" })] }, { warnings }])
+    expect(verdictOf({ ...HEALTHY, ...over }, false).tone).toBe("warn");
+  expect(durabilityOf({ ...HEALTHY, warnings }).short).toBe("Some on one host");
 });

@@ -1,0 +1,19 @@
+import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import { Note } from "./blocks.tsx";
+import { Advice } from "./command.tsx";
+
+/** Warnings of `status`, each with its remedy. */
+export function Warnings({ warnings }: Pick<ClusterDocument, "warnings">) {
+  return (
+    <>
+      {warnings.map(({ code, text, hint }) => (
+        <Note key={text} tone="warn">
+          <p>{text}</p>
+          <p class="quiet">
+            <Advice text={hint} /> <a href={`/remedies#${code}`}>More on {code}</a>
+          </p>
+        </Note>
+      ))}
+    </>
+  );
+}
