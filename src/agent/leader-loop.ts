@@ -13,6 +13,8 @@ import type { Result } from "../base/result.ts";
 import type { Change } from "../cluster/command.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 import type { Leading } from "../cluster/observation.ts";
+import { reignFollowedBy } from "../cluster/site/followed-reign.ts";
+import { openOffer } from "../cluster/site/link.ts";
 import type { ClusterDecision } from "../decision/cluster-decision.ts";
 import {
   type ClusterView,
@@ -73,6 +75,8 @@ export class LeaderLoop {
   #writable: WritableSeen | null = null;
   #currentLeaderId: MemberId | null = null;
   #reign: ReignSeen = NO_REIGN_SEEN;
+  /** The other site's offer that is not decided yet. */
+  #offer: { readonly term: number; readonly sinceMs: number } | null = null;
   #handOver: HandOver | null = null;
   #restart: RestartSeen = NO_RESTART_SEEN;
   #waits: WaitsSeen = NO_WAITS_SEEN;
@@ -130,7 +134,11 @@ export class LeaderLoop {
   /** Also while another member leads, because this one may have to continue. */
   #noteReign(): void {
     const { consensus, clock } = this.#options;
-    this.#reign = seeReign(this.#reign, consensus.state.reign, clock.nowMs());
+    this.#reign = seeReign(this.#reign, reignFollowedBy(consensus.state), clock.nowMs());
+    const { link } = consensus.state;
+    const term = link == null ? undefined : openOffer(link)?.term;
+    if (term !== this.#offer?.term)
+      this.#offer = term === undefined ? null : { term, sinceMs: clock.nowMs() };
   }
 
   async #turn(): Promise<Pause> {
@@ -171,6 +179,7 @@ export class LeaderLoop {
       writableSeen: this.#writable,
       streamedAtMs: this.#streamedAtMs,
       handOver: this.#handOver,
+      offerSinceMs: this.#offer === null ? null : Math.max(this.#offer.sinceMs, raft.leadingSinceMs),
       restartSeen: this.#restart,
       waitsSeen: this.#waits,
       replaySeen: this.#replay,

@@ -19,6 +19,7 @@ import type {
   SpecInForce,
 } from "../cluster/observation.ts";
 import type { ProbedStatus } from "../cluster/probed-server.ts";
+import { reignFollowedBy } from "../cluster/site/followed-reign.ts";
 import { mayDegrade } from "../cluster/spec/spec.ts";
 import { type ClusterState, type CohortName, leaseMsOf, newestCohort } from "../cluster/state.ts";
 import { decideMember } from "../decision/decide-member.ts";
@@ -29,6 +30,7 @@ import type { MemberView, WalReach } from "../decision/member-view.ts";
 import type { Action, Pace, Plan } from "../decision/plan.ts";
 import { REASONS } from "../decision/reasons.ts";
 import { servedRole } from "../decision/served-role.ts";
+import { feederWal } from "../decision/site/follow-source.ts";
 import { perform, performStep, saysOfArchive } from "./execute.ts";
 import { FailedStarts } from "./failed-starts.ts";
 import { CutOffWatch } from "./failover/cut-off-watch.ts";
@@ -249,7 +251,7 @@ export class MemberLoop {
   /** The part of a view that needs no look. */
   #seeCluster(nowMs: number) {
     const { state, observations } = this.#options.consensus;
-    this.#reign = seeReign(this.#reign, state.reign, nowMs);
+    this.#reign = seeReign(this.#reign, reignFollowedBy(state), nowMs);
     const { sinceMs, fenceSinceMs } = this.#reign;
     const fenceKnownMs = fenceSinceMs === null ? null : nowMs - fenceSinceMs;
     return { state, observations, primary: this.#primary(), reignKnownMs: nowMs - sinceMs, fenceKnownMs };
@@ -262,6 +264,9 @@ export class MemberLoop {
 
   /** From where on the primary has WAL. Null: that is not known. */
   #primaryWal(): Omit<WalReach, "untilLsn"> | null {
+    const { consensus, selfId } = this.#options;
+    const { state, observations } = consensus;
+    if (state.following != null) return feederWal({ state, observations, selfId });
     const status = this.#primary()?.status;
     if (status?.postgres.kind !== "primary" || status.postgres.walFromLsn === undefined) return null;
     return { primaryFromLsn: status.postgres.walFromLsn, epoch: status.promises.walEpoch };

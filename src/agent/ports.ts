@@ -1,8 +1,8 @@
 /** What the loops ask of the world. `main` hands in the real thing, the simulator its model. */
 import type { Epoch } from "../base/ids.ts";
 import type { BackupTool } from "../cluster/backup/backup-tool.ts";
+import type { HooksStatus } from "../cluster/failover/hooks-status.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
-import type { HooksStatus } from "../cluster/observation.ts";
 import type { CheckQuestion, CheckResult, ProbedStatus } from "../cluster/probed-server.ts";
 import type { FreedReplay } from "../cluster/replication/freed-replay.ts";
 import type { ReplicationReport } from "../cluster/replication/logical-replication.ts";

@@ -1,5 +1,6 @@
 /** How a plan relates to the one that is being carried out. */
 
+import { reignFollowedBy } from "../cluster/site/followed-reign.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { Action, Plan } from "../decision/plan.ts";
 
@@ -38,7 +39,8 @@ export function mayOvertake(
 
 /** Names the step of a failover that the cluster is at. */
 export function stepOf(state: ClusterState | undefined): string {
-  return `${state?.reign?.epoch} ${state?.reign?.fence === null}`;
+  const reign = state === undefined ? null : reignFollowedBy(state);
+  return `${reign?.epoch} ${reign?.fence === null}`;
 }
 
 /** Writes wait for it: a pledge, a promotion, or following the new primary. */

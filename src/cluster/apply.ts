@@ -76,6 +76,26 @@ import {
   revokedWithRoles,
   revokeRoleCertificates,
 } from "./roles/apply-role-certificates.ts";
+import {
+  abortPromotion,
+  beginPromotion,
+  changeSource,
+  follow,
+  haltFollowing,
+  moveHead,
+  recordSource,
+} from "./site/apply-following.ts";
+import {
+  addLink,
+  beginHandover,
+  cede,
+  hearSite,
+  reclaim,
+  refuseOffer,
+  removeLink,
+  takeOffer,
+  updateLink,
+} from "./site/apply-link.ts";
 import { versioned } from "./spec/spec-history.ts";
 import type { ClusterState } from "./state.ts";
 
@@ -205,6 +225,22 @@ const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
   "end-expiry": endExpiry,
   "cancel-host-operation": cancelHostOperation,
   "begin-job": beginJob,
+  follow,
+  "change-source": changeSource,
+  "record-source": recordSource,
+  "halt-following": haltFollowing,
+  "move-head": moveHead,
+  "begin-promotion": beginPromotion,
+  "abort-promotion": abortPromotion,
+  "add-link": addLink,
+  "update-link": updateLink,
+  "remove-link": removeLink,
+  "hear-site": hearSite,
+  "begin-handover": beginHandover,
+  cede,
+  "take-offer": takeOffer,
+  "refuse-offer": refuseOffer,
+  reclaim,
   "note-request": (state) => accept(state),
   "progress-operation": progressOperation,
   "finish-operation": finishOperation,

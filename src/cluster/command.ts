@@ -1,6 +1,7 @@
 import type { ClusterId, Epoch, Generation, LogIndex, MemberId } from "../base/ids.ts";
 import type { Position } from "../base/lsn.ts";
 import type { DueRun, Job, Rehearsed } from "./backup/job-records.ts";
+import type { HookResult } from "./failover/hooks-status.ts";
 import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
 import type { HostOperationKind } from "./history/operation-kind.ts";
 import type { AuthorityAdvance, CertificateAuthority } from "./identity/authority-change.ts";
@@ -9,12 +10,13 @@ import type { CloneFrom, DataNote, Member, MemberAddresses, MemberTags, VotingCh
 import type { RestartStep, RestartStrategy } from "./members/restart.ts";
 import type { PendingRestart } from "./members/window.ts";
 import type { BegunWarning, WarningKey } from "./monitoring/open-warnings.ts";
-import type { ConfigDrift, HookResult } from "./observation.ts";
+import type { ConfigDrift } from "./observation.ts";
 import type { FreedReplay } from "./replication/freed-replay.ts";
 import type { DroppedSlot } from "./replication/replication-slots.ts";
 import type { BreakGlassEnd } from "./roles/break-glass.ts";
 import type { DeclaredChanges, PowerfulRoles } from "./roles/declared.ts";
 import type { NotedLocalAccess } from "./roles/local-access.ts";
+import type { SiteChange } from "./site/site-changes.ts";
 import type { ClusterSpec } from "./spec/spec.ts";
 import type { ApiToken, Cohort, FailoverPhase, FailoverPosition, InitdbOptions, Lineage } from "./state.ts";
 
@@ -86,6 +88,7 @@ export type Change =
   /** Ends one session of the console, which would last until `endsAtMs`. */
   | { readonly kind: "sign-out"; readonly sessionId: string; readonly endsAtMs: number }
   | { readonly kind: "sign-out-all" }
+  | SiteChange
   | { readonly kind: "add-member"; readonly member: Member; readonly joinTokenId: string }
   | { readonly kind: "set-member-voting"; readonly memberId: MemberId; readonly voting: VotingChoice }
   /** Only the given tags change. */
@@ -437,6 +440,11 @@ export type Outcome =
 /** Stable, because scripts rely on it. The API's problem documents have the same codes. */
 export type RefusalCode =
   | "already-formed"
+  | "following"
+  | "not-following"
+  | "site-linked"
+  | "link-unknown"
+  | "site-ceded"
   | "not-formed"
   | "name-taken"
   | "join-token-unknown"

@@ -1,5 +1,6 @@
 import type { ClusterId, MemberId } from "../base/ids.ts";
 import type { Parameters } from "./parameters/parameters.ts";
+import type { SourceLogin } from "./site/following.ts";
 
 /** The PostgreSQL to stream from. */
 export interface Upstream {
@@ -7,6 +8,8 @@ export interface Upstream {
   readonly port: number;
   /** As in `Member`. */
   readonly asksPassword?: true;
+  /** It is no member. `name`: the `application_name`, which no member of any cluster has. */
+  readonly outside?: SourceLogin & { readonly name: string };
 }
 
 /** Lines of `pg_hba.conf` and `pg_ident.conf` after guacamole's own. */

@@ -5,6 +5,7 @@ import type { ArchiveStatus } from "./backup/archive.ts";
 import type { BackupTool } from "./backup/backup-tool.ts";
 import type { RetentionTrouble } from "./backup/expiry.ts";
 import type { FoundRestore } from "./backup/restore.ts";
+import type { HooksStatus } from "./failover/hooks-status.ts";
 import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
 import type { AuthorityStep } from "./identity/authority-change.ts";
 import type { OwnTlsInUse } from "./identity/own-tls.ts";
@@ -17,6 +18,7 @@ import type { SlotsStatus } from "./replication/replication-slots.ts";
 import type { NamedSlot } from "./replication/slot-advice.ts";
 import type { SubscriptionTrouble } from "./replication/subscriptions.ts";
 import type { BreakGlassStatus } from "./roles/break-glass.ts";
+import type { SourceStatus } from "./site/following.ts";
 import type { CohortName } from "./state.ts";
 import type { DatabasesStatus } from "./status/database-troubles.ts";
 import type { LowDisk } from "./status/disk-room.ts";
@@ -137,6 +139,8 @@ export interface MemberStatus {
   readonly syslog?: SyslogStatus;
   /** The receivers of notifications that this host names. Absent: none. */
   readonly receivers?: readonly ReceiverStatus[];
+  /** Of a cluster that follows. Absent: this member does not look at the source now. */
+  readonly source?: SourceStatus;
   /** Absent: the host's file has no `[pooler]`. */
   readonly pooler?: PoolerStatus;
   /** The host's file has this tag. Absent: it has not, or an older release. */
@@ -282,39 +286,6 @@ export interface DeclaredStatus {
   readonly subscriptionTroubles?: readonly SubscriptionTrouble[];
 }
 
-export interface HooksStatus {
-  /** The hook `before-switchover` is configured. */
-  readonly guardsSwitchover: boolean;
-  /** The result of the hook that ran last. Null: none has run. */
-  readonly last: HookResult | null;
-  /** The configured hooks, in the order in which they run. Absent: unknown. */
-  readonly named?: readonly NamedHook[];
-  /** The last result of each hook that has run. Absent: unknown. */
-  readonly results?: readonly HookResult[];
-}
-
-export type HookName = "before-switchover" | "on-role-change" | "after-switchover" | "after-failover";
-
-export interface NamedHook {
-  readonly hook: HookName;
-  /** The program's path. */
-  readonly program: string;
-  readonly timeoutMs: number;
-  /** The maximum number of attempts. */
-  readonly attempts: number;
-}
-
-export interface HookResult {
-  readonly hook: HookName;
-  readonly isOk: boolean;
-  /** The number of attempts. */
-  readonly attempts: number;
-  /** The program's output, or the reason of the failure. */
-  readonly detail: string;
-  /** This host's wall clock. */
-  readonly atMs: number;
-}
-
 /** `stopped`: by SIGSTOP or a debugger. `uninterruptible`: waiting for a disk. */
 export type PostmasterState = "running" | "stopped" | "uninterruptible";
 
@@ -440,6 +411,8 @@ export interface Recovery {
 
 export interface StandbyStatus {
   readonly kind: "standby";
+  /** As of a primary. Only while it streams from outside the cluster. */
+  readonly walFromLsn?: Lsn;
   readonly systemIdentifier: string;
   readonly timeline: TimelineId;
   /** The WAL that a promotion would keep, unless `isReplayingOwnWal`. Without a WAL receiver it is the end of a whole record. */

@@ -18,6 +18,8 @@ import type { BreakGlassGrant } from "./roles/break-glass.ts";
 import type { PowerfulRoles } from "./roles/declared.ts";
 import type { NotedLocalAccess } from "./roles/local-access.ts";
 import type { RoleCertificate } from "./roles/role-certificate.ts";
+import type { Following } from "./site/following.ts";
+import type { Link } from "./site/link.ts";
 import type { ClusterSpec } from "./spec/spec.ts";
 import type { SpecVersion } from "./spec/spec-version.ts";
 
@@ -65,9 +67,13 @@ export interface ClusterState {
   readonly initialization: Initialization | null;
   /** PostgreSQL's `system_identifier`, known since initdb. Data with another one is never touched. */
   readonly systemIdentifier: string | null;
-  /** The present epoch with its primary. Null until the first appointment. */
+  /** The present epoch with its primary. Null until the first appointment, and while the cluster follows. */
   readonly reign: Reign | null;
   readonly switchover: Switchover | null;
+  /** The cluster follows a primary elsewhere, and has no `reign`. Absent or null: it does not. */
+  readonly following?: Following | null;
+  /** To another site. Absent or null: there is none. */
+  readonly link?: Link | null;
   /** Long operations, newest last, up to a limit. */
   readonly operations: readonly Operation[];
   /**
@@ -362,6 +368,8 @@ export interface Switchover {
   readonly operationId: string;
   readonly epoch: Epoch;
   readonly targetId: MemberId;
+  /** The other site is to take over, and the target is the primary itself, in case it does not. `mark`: of its timeline. */
+  readonly toSite?: { readonly mark: string | null };
   /** Transactions that outlast the pause of the poolers fail. Absent: the switchover does. */
   readonly interrupts?: true;
 }

@@ -38,6 +38,8 @@ export interface ClusterView extends Pick<Hosts, "lastReports"> {
   readonly streamedAtMs?: number | null;
   /** When this leader first saw the present epoch accept writes. Absent or null: it has not yet. */
   readonly writableSeen?: WritableSeen | null;
+  /** When this leader first saw the other site's offer. Absent or null: there is none to decide. */
+  readonly offerSinceMs?: number | null;
   /** The answer of the hook before-switchover. Absent or null: it was not asked. */
   readonly handOver?: HandOver | null;
   /** How long the present step of a planned restart has taken, as this leader saw it. Absent: none was seen. */

@@ -59,6 +59,8 @@ import { decideSlots } from "./replication/decide-slots.ts";
 import { awaitReplay } from "./replication/held-replay.ts";
 import { isReceivingWal } from "./replication/receives-wal.ts";
 import { decideEnd } from "./roles/decide-break-glass.ts";
+import { decideFollowing } from "./site/decide-following.ts";
+import { decideCeding } from "./site/decide-handover.ts";
 import { decideTakeoverEnd } from "./takeover/takeover-end.ts";
 
 const LACK_OF_STANDBYS: readonly Reason[] = ["quorum-lost", "cohort-settling"];
@@ -111,7 +113,10 @@ function decideBreakGlassEnd({ state, observations, nowWallMs }: ClusterView): C
 }
 
 function decideUrgent(view: ClusterView): ClusterDecision {
-  const { reign, initialization } = view.state;
+  const { reign, initialization, following } = view.state;
+  if (following != null) return decideFollowing(view, following);
+  const ceding = reign?.fence ? decideCeding(view, reign) : null;
+  if (ceding !== null) return ceding;
   if (reign?.isAbandoned) return hold("reign-abandoned", memberName(view.state, reign.primaryId));
   if (reign?.fence) return decideAfterRecovery(view, reign) ?? decideSuccession(view, reign);
   const failover = reign === null ? null : decideEndOfReign(view, reign);
@@ -276,6 +281,7 @@ function decideSwitchover(view: ClusterView, reign: Reign, switchover: Switchove
   // The primary may never learn of the switchover.
   if (judgement.kind === "suspect" && judgement.reason === "primary-silent-but-streaming")
     return giveUp(`${memberName(view.state, reign.primaryId)} is silent`, judgement.reason);
+  if (switchover.toSite !== undefined) return hold("switchover-stopping");
   const primary = view.observations.get(reign.primaryId)?.status.postgres;
   const isServing = primary?.kind === "primary";
   const target = heardStandby(view, switchover.targetId);
@@ -463,6 +469,15 @@ function decideOperation(
         ? done(`${name} accepts writes`)
         : done(`${name} accepts writes, but ${record.from} did not hand over: ${record.loss}`, "failed");
     }
+    case "promotion":
+      return isServing
+        ? done(`${memberName(state, state.reign?.primaryId ?? operation.memberId)} accepts writes`)
+        : null;
+    // This site has the primary again, and has not heard that the other one accepted writes in between.
+    case "handover":
+      return state.switchover === null
+        ? done("the other site took over, and this one after it", "failed")
+        : null;
     case "reinitialize": {
       const isReady = state.members.some(({ id, data }) => id === operation.memberId && data === "ready");
       return isReady ? done(`${name} streams`) : null;

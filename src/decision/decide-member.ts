@@ -52,11 +52,13 @@ import { cloneSource } from "./replication/clone-source.ts";
 import { decideDelayed } from "./replication/decide-delayed.ts";
 import { decideHeldReplay, isReplayHeld } from "./replication/held-replay.ts";
 import { fetchOf, type Lack, whatIsGone } from "./replication/missing-wal.ts";
+import { asFollower, decideFollower, inHandover, mayCopyFeeder, seenSource } from "./site/follow-source.ts";
 import { decideForeign, decideTakeover, isTakingOver } from "./takeover/decide-existing.ts";
 
 type StartingStatus = Extract<PostgresStatus, { kind: "starting" }>;
 
-export function decideMember(view: MemberView): Plan {
+export function decideMember(given: MemberView): Plan {
+  const view = asFollower(given);
   const { state, postgres } = view;
   if (postgres.kind === "witness") return wait("witness");
   if (postgres.kind === "unknown") return wait("supervisor-unreachable", postgres.detail);
@@ -72,7 +74,7 @@ export function decideMember(view: MemberView): Plan {
     return wait("data-directory-foreign", "its system identifier is not this cluster's");
   if (ownDoubt(view)?.kind === "without-promises" && memberById(state, view.selfId)?.data === "ready")
     return wait("promises-missing", PROMISES_LEFT_BEHIND);
-  const promise = decideGoingOn(view) ?? decidePromise(view) ?? decideGivingUp(view);
+  const promise = decideGoingOn(view) ?? decidePromise(view) ?? decideFollower(view) ?? decideGivingUp(view);
   if (promise !== null) return promise;
   if (isReleased(view)) return decideLeaving(view);
   const stopped = decideStoppedMember(view) ?? decideSickStandby(view);
@@ -217,7 +219,7 @@ function decideLeaving({ postgres }: MemberView): Plan {
 
 /** The group was recovered without its primary, so there is no server to follow or to compare with. */
 function isPrimaryLeftBehind(view: MemberView, reign: Reign): boolean {
-  return memberById(view.state, reign.primaryId) === undefined;
+  return view.state.following == null && memberById(view.state, reign.primaryId) === undefined;
 }
 
 function decideAbsent(view: MemberView): Plan {
@@ -239,7 +241,7 @@ function decideClone(view: MemberView, why: string | null): Plan {
   const kept = why === null ? null : keepData(view, reign, why);
   if (kept !== null) return kept;
   if (view.isDiskFull) return wait("disk-full", "there is not enough space for a clone");
-  if (!isPrimaryReady(view, reign)) return wait("waiting-for-primary");
+  if (!isPrimaryReady(view, reign) || !mayCopyFeeder(view)) return wait("waiting-for-primary");
   // The supervisor expects one line, but the message of PostgreSQL's programs may have several.
   const replace = why === null ? null : why.trim().replace(/\s*[\n\r\0]+\s*/g, "; ");
   const { cloneRateMax: rateMax } = view.state.spec.replication ?? {};
@@ -264,6 +266,7 @@ function decideClone(view: MemberView, why: string | null): Plan {
  * timeline.
  */
 function isPrimaryReady(view: MemberView, reign: Reign): boolean {
+  if (view.state.following != null) return seenSource(view)?.hasCheckpointed === true;
   const primary = view.primary?.status.postgres;
   if (primary?.kind !== "primary" || reign.lineage === null) return false;
   const isOfThisReign = view.primary?.status.promises.walEpoch === reign.epoch;
@@ -401,6 +404,7 @@ function decideStandby(view: MemberView, postgres: StandbyStatus): Plan {
   if (replacement !== null) return decideClone(view, replacement);
   if (isToRestart(view, "standby")) return restartStandby(view, reign);
   const plan = decideFollow(view, reign, postgres);
+  if (view.state.following != null) return inHandover(view, plan);
   const isSetUp = plan.actions.length === 0 && FOLLOWING.includes(plan.reason);
   return (isSetUp ? decideHeldReplay(view, reign, postgres) : null) ?? plan;
 }
@@ -456,10 +460,11 @@ const BEHIND: Relation = { kind: "behind" };
 
 /** Two timelines can have the same number. Their first records show whether this one is the primary's. */
 function isOnPrimarysTimeline(
-  { timelineMark, primary }: MemberView,
+  { state, timelineMark, primary }: MemberView,
   reign: Reign,
   own: StandbyStatus,
 ): boolean {
+  if (state.following != null) return timelineMark != null && timelineMark === state.following.history.mark;
   const theirs = primary?.status.postgres;
   if (timelineMark == null || theirs?.kind !== "primary") return false;
   const isOfThisReign = primary?.status.promises.walEpoch === reign.epoch;

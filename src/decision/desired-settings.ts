@@ -8,6 +8,8 @@ import { parametersOf, restoreCommandOf } from "../cluster/parameters/parameters
 import { hasPoolers } from "../cluster/pooler/pooler-access.ts";
 import { delayOf } from "../cluster/replication/delays.ts";
 import { memberSlotOf, wantsLogicalSlots } from "../cluster/replication/logical-slots.ts";
+import { SOURCE_ID, sourceOf } from "../cluster/site/followed-reign.ts";
+import type { Source } from "../cluster/site/following.ts";
 import {
   type ClusterState,
   isNamedByReign,
@@ -20,6 +22,7 @@ import { dataMembers } from "./cluster-view.ts";
 import type { MemberView } from "./member-view.ts";
 import { type DelayInForce, forkStep, lateReplay } from "./replication/decide-delayed.ts";
 import { slotsToAwait } from "./replication/slots-to-await.ts";
+import { feederId } from "./site/follow-source.ts";
 
 /** A member's PostgreSQL as a standby of `upstream` (null: it receives nothing). */
 export function standbySettings(
@@ -50,7 +53,10 @@ export function standbySettings(
  * The same for a standby that receives WAL from a member. A delayed one reads it from the archive when it needs it: what is received long
  * before may be of a timeline that was left meanwhile. Until it serves it may need WAL that is not archived yet.
  */
-export function followingSettings(view: MemberView, upstreamId: MemberId): ManagedSettings {
+export function followingSettings(view: MemberView, wantedId: MemberId): ManagedSettings {
+  const { following } = view.state;
+  if (following?.address === null) return standbySettings(view, null);
+  const upstreamId = following == null ? wantedId : feederId(following, view.selfId);
   const delay = delayInForce(view);
   const restoreCommand = delay === null ? "" : restoreCommandOf(view.state.spec);
   // While its replay is paused PostgreSQL ends no WAL receiver.
@@ -116,7 +122,9 @@ export function primarySettings(view: MemberView): ManagedSettings {
 }
 
 function keepsLogicalSlots({ state, canCopySlots, takesMembers }: MemberView): boolean {
-  return wantsLogicalSlots(state) && canCopySlots === true && takesMembers !== false;
+  return (
+    state.following == null && wantsLogicalSlots(state) && canCopySlots === true && takesMembers !== false
+  );
 }
 
 function settings(
@@ -156,17 +164,28 @@ function settings(
   };
 }
 
-/** Where a member's PostgreSQL is reached by other members. */
+/** Where a member's PostgreSQL, or the source's, is reached by members. */
 export function upstreamOf(state: ClusterState, id: MemberId): Upstream {
+  const source = id === SOURCE_ID ? sourceOf(state) : null;
+  if (source !== null) return outsideUpstream(state, source, state.following?.address ?? "");
   const member = memberById(state, id);
   assert(member !== undefined, "an upstream is a member");
-  const { postgresAddress: address, asksPassword } = member;
+  const { postgresAddress, asksPassword } = member;
+  return { ...placeOf(postgresAddress), ...(asksPassword === true ? { asksPassword } : {}) };
+}
+
+/** One of the source's hosts. Members' names begin with `guacamole:`, so no commit of another site waits for this one. */
+export function outsideUpstream(
+  { clusterId }: Pick<ClusterState, "clusterId">,
+  { hosts: _hosts, ...login }: Source,
+  address: string,
+): Upstream {
+  return { ...placeOf(address), outside: { ...login, name: `guacamole-site:${clusterId}` } };
+}
+
+function placeOf(address: string): Pick<Upstream, "host" | "port"> {
   const at = address.lastIndexOf(":");
-  return {
-    host: address.slice(0, at).replace(/^\[(.*)\]$/, "$1"),
-    port: Number(address.slice(at + 1)),
-    ...(asksPassword === true ? { asksPassword } : {}),
-  };
+  return { host: address.slice(0, at).replace(/^\[(.*)\]$/, "$1"), port: Number(address.slice(at + 1)) };
 }
 
 /** What the supervisor stores about an epoch before it accepts WAL of it. */

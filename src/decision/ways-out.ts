@@ -10,6 +10,16 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
     "It continues by itself, or is given up after its timeout. 'guacamole operation pause' or 'guacamole operation cancel' stops it.",
   "restart-under-way": "It continues by itself.",
   "stop-waiting": "It continues within seconds, or is given up. 'guacamole member start' cancels the stop.",
+  "source-away":
+    "Check the source, and the way to it. If it is lost, 'guacamole site promote' says what would be lost, and gives this site a primary.",
+  "source-set-back":
+    "If this site has the right data, 'guacamole site promote' gives it a primary. Otherwise 'guacamole site set --anew' copies the source again.",
+  "head-connecting": "It continues by itself; 'guacamole status' shows what that member waits for.",
+  "site-ceded":
+    "Restore the connection to the other site: the rest happens by itself. If that site is lost, or you are sure that it accepts no writes, 'guacamole site promote' goes on here.",
+  "offer-awaiting-wal": "It is decided within three seconds.",
+  "promotion-waiting":
+    "Start the missing members. If they are lost, 'guacamole site promote' says what would be lost without them.",
   "primary-silent": "It is decided in less than a second.",
   "primary-silent-but-streaming":
     "Start guacamole on the primary's host: 'journalctl -u guacamole' says there why it does not answer. PostgreSQL works meanwhile. Only if guacamole cannot start, replace the primary by hand: 'guacamole failover'.",

@@ -11,6 +11,29 @@ export const EVENT_SENTENCES: Sentences = {
   "cluster.feature-level": ({ level }) => `the upgrade is finished: every member uses feature level ${level}`,
   "postgres.initialize": ({ member }) => `PostgreSQL is being initialised on ${member}`,
   "postgres.initialized": ({ member }) => `initdb is done on ${member}`,
+  "site.following": ({ member, source }) => `This cluster follows ${source}; ${member} copies it first.`,
+  "site.source-set": ({ hosts, isAnew }) =>
+    `The source is ${hosts === "" ? "the other site" : hosts}${isAnew ? ", and every member copies it anew" : ""}.`,
+  "site.source-moved": ({ source, timeline }) =>
+    `The source's primary is ${source}, on timeline ${timeline}.`,
+  "site.halted": ({ why }) => `The source is not followed any further: ${why}.`,
+  "site.head-moved": ({ member }) => `${member} streams from the source, and the others from ${member}.`,
+  "site.promoting": ({ loss }) =>
+    `This site stops following, and gets a primary.${loss === null ? "" : ` Accepted loss: ${loss}.`}`,
+  "site.link-added": () => "A second site may follow this cluster.",
+  "site.linked": ({ site }) => `The site ${site} is linked.`,
+  "site.unlinked": ({ site }) => `The link${site === "" ? "" : ` to ${site}`} is removed.`,
+  "site.handing-over": ({ from, site }) => `${from} stops, for the site ${site} to take over.`,
+  "site.ceded": ({ site }) =>
+    `The primary has stopped, and none is appointed until the site ${site} has answered.`,
+  "site.refusing": ({ site, why }) => `This site does not take over from ${site}: ${why}.`,
+  "site.offer-refused": ({ site }) => `The site ${site} does not take over, so this site goes on.`,
+  "site.reclaimed": ({ site }) =>
+    `This site goes on without an answer from ${site}, which may accept writes too.`,
+  "site.gave-way": ({ site, isPlanned }) =>
+    isPlanned
+      ? `The site ${site} has taken over, and this site follows it.`
+      : `The site ${site} was promoted, and this site follows it. Commits that it lacks are kept as forks.`,
   "primary.fenced": ({ epoch, member, reason }) =>
     `${member} is being replaced as primary (epoch ${epoch}): ${reason}`,
   "primary.appointed": ({ member, epoch, position }) =>

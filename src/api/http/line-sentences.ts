@@ -22,6 +22,18 @@ export const LINE_SENTENCES: { readonly [Code in LineCode]: (fields: LineFields[
   "switchover.appointed": ({ member }) => `${member} is appointed primary`,
   "switchover.other-appointed": ({ member }) =>
     `${member} is appointed primary instead: the target was behind, or had not pledged in time`,
+  "follow.begun": ({ member, source }) => `${member} copies ${source}, and the others copy ${member}`,
+  "promotion.begun": ({ loss }) =>
+    `this site stops following, and gets a primary${loss === null ? "" : `. Accepted loss: ${loss}`}`,
+  "handover.begun": ({ from, site }) => `${from} stops, for ${site} to take over`,
+  "handover.ceded": ({ site }) =>
+    `the primary has stopped; no member is appointed until ${site} has answered`,
+  "handover.taken": ({ site }) => `${site} has the last record, and takes over; this site follows it`,
+  "handover.refused": ({ site }) =>
+    `${site} did not get the last record in time, and has refused for good; this site goes on`,
+  "handover.not-offered": ({ member }) =>
+    `the primary did not stop cleanly, so this site goes on, with ${member} as primary`,
+  "site.gave-way": ({ site }) => `${site} was promoted, so this site follows it`,
   "member.removing": ({ member }) =>
     `${member} is being removed: commits stop waiting for it first, then it leaves the Raft group`,
   "member.removed": ({ member }) => `${member} is removed`,

@@ -158,6 +158,26 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
     message: "Another token has this name.",
     hint: "Choose another name, or revoke that one with 'guacamole token revoke NAME'.",
   },
+  following: {
+    message: "This cluster follows a primary elsewhere, and has none of its own.",
+    hint: "Run the command on the site that accepts writes. 'guacamole status' names it.",
+  },
+  "not-following": {
+    message: "This cluster does not follow a primary elsewhere.",
+    hint: "'guacamole status' shows its own primary.",
+  },
+  "site-linked": {
+    message: "That does not fit the link of this cluster to another site. A cluster has one link at most.",
+    hint: "'guacamole status' shows the link.",
+  },
+  "link-unknown": {
+    message: "This cluster has no such link to another site.",
+    hint: "'guacamole status' shows the link, if there is one.",
+  },
+  "site-ceded": {
+    message: "This site has stopped for the other one, which may have taken over.",
+    hint: "'guacamole status' says what it waits for, and the way out.",
+  },
   "too-many-sign-outs": {
     message: "No more sign-outs from the console can be stored, so the session goes on.",
     hint: "Revoke the token behind it, or run 'guacamole console --sign-out-all'.",

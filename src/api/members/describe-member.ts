@@ -3,8 +3,9 @@
 import { nothingLeft, unreachable } from "../../base/assert.ts";
 import { formatPosition } from "../../base/lsn.ts";
 import { isSameAddress } from "../../base/same-address.ts";
+import type { HookResult } from "../../cluster/failover/hooks-status.ts";
 import type { Member, MemberTags } from "../../cluster/member.ts";
-import { type HookResult, type MemberStatus, positionOf } from "../../cluster/observation.ts";
+import { type MemberStatus, positionOf } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { isReigning } from "../../cluster/status/writable.ts";
 import { type ClusterSnapshot, isUnreachable, lagOf, statusOf } from "../http/cluster-snapshot.ts";

@@ -11,6 +11,7 @@ import { stayAfterAll } from "../members/apply-removal.ts";
 import { followingEpoch } from "../members/recover-group.ts";
 import { declaredSubscriptions } from "../replication/paused-subscriptions.ts";
 import { slotsAtAppointment } from "../replication/slots-before-loss.ts";
+import { afterFollowing } from "../site/apply-following.ts";
 import type { ClusterState, Cohort, Reign } from "../state.ts";
 import { memberById, memberName, newestCohort, rulesOf } from "../state.ts";
 import { endSwitchover } from "./apply-switchover.ts";
@@ -38,9 +39,12 @@ export function fence(state: ClusterState, command: Command, change: ChangeOf<"f
 /** Appoints the next primary, with a new epoch. The previous epoch must be fenced. */
 export function appoint(state: ClusterState, command: Command, change: ChangeOf<"appoint">): Applied {
   const previous = state.reign;
-  if ((previous?.epoch ?? EPOCH_ZERO) !== change.previousEpoch) return refuse(state, "stale-epoch");
-  if (previous !== null && previous.fence === null) return refuse(state, "stale-epoch");
-  if (previous === null && state.initialization?.memberId !== change.memberId) {
+  const { following = null, link } = state;
+  if (((previous ?? following)?.epoch ?? EPOCH_ZERO) !== change.previousEpoch)
+    return refuse(state, "stale-epoch");
+  if (previous?.fence === null || following?.ending === null) return refuse(state, "stale-epoch");
+  if (link?.own.offer != null) return refuse(state, "site-ceded");
+  if (previous === null && following === null && state.initialization?.memberId !== change.memberId) {
     return refuse(state, "member-unsuitable");
   }
   if (state.systemIdentifier === null) return refuse(state, "not-initialized");
@@ -63,7 +67,13 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
     reason: change.reason,
     cohort: change.cohort,
     pendingCohort: null,
-    inheritedRules: previous === null ? [] : inherit(previous),
+    // No rule of this cluster covers the source's commits, so the next primary must have all that this one begins with.
+    inheritedRules:
+      previous !== null
+        ? inherit(previous)
+        : following === null
+          ? []
+          : [{ standbyIds: [member.id], k: 1, isOfBefore: true }],
     timelines: change.timelines,
     lineage: null,
     fence: null,
@@ -86,7 +96,7 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
     ...slotsAtAppointment(state, member.id, wasPlanned),
   };
   return accept(
-    tellAppointment(appointed, command, change),
+    tellAppointment(afterFollowing(appointed, command, change), command, change),
     event(command, "primary.appointed", {
       epoch: reign.epoch,
       member: member.name,

@@ -4,7 +4,7 @@ import type { MemberId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { line } from "../history/operation-lines.ts";
-import { beginOperation, closeOperation, logOperation } from "../history/operations.ts";
+import { beginOperation, closeOperation, isRunning, logOperation } from "../history/operations.ts";
 import { type ClusterState, memberById, memberName, type ScheduledSwitchover } from "../state.ts";
 
 /** One schedule at a time. Its conditions are checked at its time; here only impossible ones are refused. */
@@ -143,6 +143,7 @@ export function abortSwitchover(
   change: ChangeOf<"abort-switchover">,
 ): Applied {
   if (state.switchover?.operationId !== change.operationId) return refuse(state, "stale-operation");
+  if (state.link?.own.offer != null) return refuse(state, "site-ceded");
   const closed = closeOperation(state, command, change.operationId, "failed", change.reason);
   return accept(
     { ...closed, switchover: null },
@@ -157,6 +158,10 @@ export function endSwitchover(state: ClusterState, command: Command, appointedId
   const ended = { ...state, switchover: null };
   const { operationId, targetId } = switchover;
   const member = memberName(state, appointedId);
+  if (switchover.toSite !== undefined)
+    return isRunning(state, operationId)
+      ? closeOperation(ended, command, operationId, "failed", line("handover.not-offered", { member }))
+      : ended;
   return appointedId === targetId
     ? logOperation(ended, command, operationId, "promoting", line("switchover.appointed", { member }))
     : closeOperation(ended, command, operationId, "failed", line("switchover.other-appointed", { member }));

@@ -25,6 +25,21 @@ export interface EventFields {
   readonly "cluster.feature-level": { level: number };
   readonly "postgres.initialize": OfMember & OfOperation;
   readonly "postgres.initialized": { systemIdentifier: string; member: string };
+  readonly "site.following": { member: string; source: string };
+  readonly "site.source-set": { hosts: string; isAnew: boolean };
+  readonly "site.source-moved": { source: string; timeline: number };
+  readonly "site.halted": { why: string };
+  readonly "site.head-moved": { member: string };
+  readonly "site.promoting": { operation: string; loss: string | null };
+  readonly "site.link-added": Record<string, never>;
+  readonly "site.linked": { site: string };
+  readonly "site.unlinked": { site: string };
+  readonly "site.handing-over": { from: string; site: string; operation: string };
+  readonly "site.ceded": { site: string; term: number };
+  readonly "site.refusing": { site: string; why: string };
+  readonly "site.offer-refused": { site: string };
+  readonly "site.reclaimed": { site: string };
+  readonly "site.gave-way": { site: string; isPlanned: boolean };
   readonly "primary.fenced": { epoch: number; member: string; reason: string };
   readonly "primary.appointed": {
     epoch: number;

@@ -2,6 +2,8 @@
 export type OperationKind =
   | "initialize"
   | "switchover"
+  | "handover"
+  | "promotion"
   | "reinitialize"
   | "remove"
   | "recover"

@@ -22,6 +22,15 @@ export interface LineFields {
   readonly "switchover.appointed": { member: string };
   /** Not the target: that one was behind, or had not pledged in time. */
   readonly "switchover.other-appointed": { member: string };
+  readonly "follow.begun": { member: string; source: string };
+  readonly "promotion.begun": { loss: string | null };
+  readonly "handover.begun": { from: string; site: string };
+  readonly "handover.ceded": { site: string };
+  readonly "handover.taken": { site: string };
+  readonly "handover.refused": { site: string };
+  /** The primary did not stop cleanly, so nothing was offered. */
+  readonly "handover.not-offered": { member: string };
+  readonly "site.gave-way": { site: string };
   readonly "member.removing": { member: string };
   readonly "member.removed": { member: string };
   /** It stays: nobody else held every acknowledged commit. */

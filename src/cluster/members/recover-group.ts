@@ -48,7 +48,7 @@ export function recoveryChanges(
   state: ClusterState,
   { wallMs, promisedEpoch, ...request }: RecoveryRequest,
 ): readonly Change[] {
-  const known = Math.max(state.epochFloor ?? 0, state.reign?.epoch ?? 0, promisedEpoch);
+  const known = Math.max(state.epochFloor ?? 0, (state.reign ?? state.following)?.epoch ?? 0, promisedEpoch);
   const nowMs = Math.floor(wallMs);
   const epoch = (nowMs > known ? nowMs : known + EPOCHS_SKIPPED + (nowMs % EPOCHS_SKIPPED)) as Epoch;
   const recovery: Change = { kind: "recover-group", ...request, epoch };
@@ -85,7 +85,8 @@ export function recoverGroup(
   const alone = withoutMembers(withoutOther(endOperations(state, command)), command, lost);
   const { isLeaving: _isLeaving, voting: _voting, stopped: _stopped, ...staying } = survivor;
   const epochFloor =
-    change.epoch ?? (((state.epochFloor ?? state.reign?.epoch ?? 0) + EPOCHS_SKIPPED) as Epoch);
+    change.epoch ??
+    (((state.epochFloor ?? (state.reign ?? state.following)?.epoch ?? 0) + EPOCHS_SKIPPED) as Epoch);
   // The operator's word counts for more than a tag or a note: nobody else is left to be primary.
   const isChosen = change.makePrimary && change.epoch !== undefined;
   const recovered: ClusterState = {

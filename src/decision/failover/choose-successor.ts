@@ -37,7 +37,7 @@ import { primaryAwaitedUntilMs, standbysAwaitedUntilMs } from "./recovering.ts";
 import { isRestartFirst } from "./restart-first.ts";
 
 /** A pledged member whose WAL is completely known and cannot grow in the old epoch. */
-interface Candidate {
+export interface Candidate {
   readonly memberId: MemberId;
   readonly position: EpochPosition;
   readonly timelines: readonly TimelineEpoch[];
@@ -282,7 +282,7 @@ function hasPrimaryStopped(view: ClusterView, reign: Reign): boolean {
  * The last checkpoint of an old primary that stopped cleanly and pledged. It has written nothing after it. So a standby on the same
  * timeline that has received anything beyond the start of that record has every commit (F1), and nobody can acknowledge any more (F5).
  */
-function cleanEnd(view: ClusterView, reign: Reign): EpochPosition | null {
+export function cleanEnd(view: ClusterView, reign: Reign): EpochPosition | null {
   const status = view.observations.get(reign.primaryId)?.status;
   // A stopped standby ends with an older checkpoint, after which there is more WAL.
   if (status?.postgres.kind !== "stopped" || status.postgres.isFinal !== true) return null;
@@ -482,7 +482,11 @@ function agree(one: readonly TimelineEpoch[], other: readonly TimelineEpoch[]): 
 }
 
 /** The pledged members whose word counts. */
-function pledgedCandidates(view: ClusterView, reign: Reign, ids: readonly MemberId[]): readonly Candidate[] {
+export function pledgedCandidates(
+  view: ClusterView,
+  reign: Reign,
+  ids: readonly MemberId[],
+): readonly Candidate[] {
   return pledgedMembers(view, reign, ids).filter(({ memberId }) => doubtOfMember(view, memberId) === null);
 }
 
@@ -534,7 +538,8 @@ function preferredOf(view: ClusterView, reign: Reign): MemberId | null {
   return reign.fence?.preferredId ?? (isToComeBack(view, reign) ? reign.primaryId : null);
 }
 
-function byMerit(a: Candidate, b: Candidate): number {
+/** The best successor first. */
+export function byMerit(a: Candidate, b: Candidate): number {
   return (
     compareWal(b.position, a.position) ||
     Number(a.isLeaving) - Number(b.isLeaving) ||

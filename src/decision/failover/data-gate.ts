@@ -51,7 +51,7 @@ export function awaitOperator(view: MemberView, reign: Reign): Plan | null {
  */
 export function forkToKeep(view: MemberView, reign: Reign): Position | null {
   const end = positionOf(view.postgres) ?? view.reach;
-  const isLossy = isLeased(view.state.spec) || mayLackCommits(reign);
+  const isLossy = view.state.following != null || isLeased(view.state.spec) || mayLackCommits(reign);
   if (!isLossy || end === undefined || ownDoubt(view) !== null || isGivenUp(view, reign)) return null;
   const relation = relate({ timeline: end.timeline, replayedLsn: end.lsn, promises: view.promises }, reign);
   if (relation.kind === "alien") return { timeline: end.timeline, lsn: LSN_ZERO };

@@ -79,6 +79,11 @@ function whyOverdue(view: ClusterView, operation: Operation, wait: Wait): string
       return isLong ? whyNotInitialized(view, memberId) : null;
     case "switchover":
       return whyNoHandOver(view, operation, obstacle());
+    // Once the primary has stopped, only the other site or an operator ends the wait.
+    case "handover":
+      return view.state.reign?.fence === null ? whyNoHandOver(view, operation, obstacle()) : null;
+    case "promotion":
+      return null;
     case "reinitialize":
       return mayWork
         ? null

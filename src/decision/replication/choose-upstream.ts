@@ -16,7 +16,13 @@ export function chooseUpstream(view: MemberView, reign: Reign): MemberId {
   const { state, selfId, avoidedUpstreamId = null } = view;
   const member = memberById(state, selfId);
   const isNew = member?.data !== "ready";
-  if (member === undefined || isNew || isNamedByReign(state, selfId) || isNeeded(view, reign))
+  if (
+    member === undefined ||
+    isNew ||
+    state.following != null ||
+    isNamedByReign(state, selfId) ||
+    isNeeded(view, reign)
+  )
     return reign.primaryId;
   const able = preferredUpstreams(state, reign.primaryId, member).find((id) => {
     const observation = view.observations.get(id);

@@ -45,7 +45,9 @@ const FOR_REPLAY: readonly string[] = [
 export function planClone(view: MemberView, reign: Reign, clone: Clone): Plan {
   const { state, selfId, backups } = view;
   const reason = clone.replace === null ? "cloning" : "recloning";
-  if (!wantsBackup(state, selfId)) return { ...act(reason, clone), detail: clone.replace };
+  // A backup catches up with a primary of this cluster.
+  if (state.following != null || !wantsBackup(state, selfId))
+    return { ...act(reason, clone), detail: clone.replace };
   const instead = (whyNoBackup: string): Plan => ({
     ...act(reason, { ...clone, whyNoBackup }),
     detail: [clone.replace ?? [], `not from a backup: ${whyNoBackup}`].flat().join("; "),

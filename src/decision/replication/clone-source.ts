@@ -1,6 +1,7 @@
 import type { MemberId } from "../../base/ids.ts";
 import type { Observation } from "../../cluster/observation.ts";
 import { type ClusterState, isNamedByReign, type Reign } from "../../cluster/state.ts";
+import { feederId } from "../site/follow-source.ts";
 import { standbyOf } from "./choose-upstream.ts";
 
 /**
@@ -16,6 +17,7 @@ export function cloneSource(
   selfId: MemberId,
   observations: ReadonlyMap<MemberId, Observation>,
 ): MemberId {
+  if (state.following != null) return feederId(state.following, selfId);
   if (isNamedByReign(state, selfId)) return reign.primaryId;
   const tagged = state.members.filter(({ id, tags, isLeaving }) => {
     return tags.isCloneSource === true && isLeaving !== true && id !== selfId && id !== reign.primaryId;

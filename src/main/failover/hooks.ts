@@ -15,7 +15,7 @@ import { lineText } from "../../api/http/line-sentences.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import type { HookName, HookResult, HooksStatus, NamedHook } from "../../cluster/observation.ts";
+import type { HookName, HookResult, HooksStatus, NamedHook } from "../../cluster/failover/hooks-status.ts";
 import type { PrimaryChange } from "../../decision/failover/primary-changes.ts";
 import type { ServedRole } from "../../decision/served-role.ts";
 import { writeWhole } from "../../disk/durable-file.ts";

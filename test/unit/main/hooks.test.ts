@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Epoch } from "../../../src/base/ids.ts";
 import type { Log } from "../../../src/base/log.ts";
-import type { HookResult } from "../../../src/cluster/observation.ts";
+import type { HookResult } from "../../../src/cluster/failover/hooks-status.ts";
 import type { PrimaryChange } from "../../../src/decision/failover/primary-changes.ts";
 import type { HooksConfig } from "../../../src/main/config/config.ts";
 import { Hooks } from "../../../src/main/failover/hooks.ts";

@@ -1,0 +1,241 @@
+/** A cluster begins to follow a primary elsewhere, keeps track of it, and is promoted. */
+import { EPOCH_ZERO, type TimelineId } from "../../base/ids.ts";
+import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import type { Command } from "../command.ts";
+import { withTimeline } from "../failover/timelines.ts";
+import { line } from "../history/operation-lines.ts";
+import { beginOperation, closeOperation, logOperation } from "../history/operations.ts";
+import { followingEpoch } from "../members/recover-group.ts";
+import { type ClusterState, memberById, memberName } from "../state.ts";
+import { type Ending, type Following, isSameHistory, sharedTimeline } from "./following.ts";
+import { NO_STANDING, nextTerm } from "./link.ts";
+
+/** Instead of `initialize`: the head copies the source, and the others copy the head. */
+export function follow(state: ClusterState, command: Command, change: ChangeOf<"follow">): Applied {
+  const { operationId, headId, systemIdentifier, address, history, from } = change;
+  if (state.initialization !== null) return refuse(state, "already-initialized");
+  const head = memberById(state, headId);
+  if (head === undefined) return refuse(state, "member-unknown");
+  if (head.kind !== "data") return refuse(state, "member-unsuitable");
+  const following: Following = {
+    epoch: followingEpoch(state, EPOCH_ZERO),
+    sinceMs: command.atMs,
+    source: "source" in from ? from.source : null,
+    headId,
+    address,
+    history,
+    timelines: [],
+    endedEpoch: EPOCH_ZERO,
+    ending: null,
+  };
+  const fields = { member: head.name, source: address };
+  const begun = beginOperation(state, command, {
+    id: operationId,
+    kind: "initialize",
+    memberId: headId,
+    phase: "cloning",
+    line: line("follow.begun", fields),
+  });
+  return accept(
+    {
+      ...begun,
+      initialization: { memberId: headId, operationId, options: { encoding: "", locale: "" } },
+      systemIdentifier,
+      following,
+      ...("link" in from ? { link: { ...from.link, isFirst: false, own: NO_STANDING } } : {}),
+    },
+    event(command, "site.following", fields),
+  );
+}
+
+/** An operator says where the source is now, or that it counts whatever its history is. */
+export function changeSource(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"change-source">,
+): Applied {
+  const { following } = state;
+  if (following == null) return refuse(state, "not-following");
+  if (following.ending !== null) return refuse(state, "operation-running");
+  if ((change.source === null) !== (state.link != null)) return refuse(state, "site-linked");
+  const { halt: _halt, ...going } = following;
+  // With no timeline in common, every member's WAL is of another history.
+  const history = { timeline: 0 as TimelineId, ancestors: [], mark: null };
+  const next =
+    change.isAnew === true
+      ? { ...anotherEpoch(state, command, going), address: null, history, timelines: [] }
+      : following;
+  const hosts = change.source?.hosts.join(", ") ?? "";
+  return accept(
+    { ...state, following: { ...next, source: change.source } },
+    event(command, "site.source-set", { hosts, isAnew: change.isAnew === true }),
+  );
+}
+
+/** Another timeline is another epoch: each member compares its WAL with it before it receives any. */
+export function recordSource(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"record-source">,
+): Applied {
+  const following = steady(state, change);
+  if (following === null || following.halt !== undefined) return refuse(state, "stale-epoch");
+  const { address, history } = change;
+  const told = event(command, "site.source-moved", { source: address, timeline: history.timeline });
+  if (following.address !== null && isSameHistory(following.history, history)) {
+    const mark = following.history.mark ?? history.mark;
+    return accept({ ...state, following: { ...following, address, history: { ...history, mark } } }, told);
+  }
+  // Two sites that begin a timeline at the same place give it the same number. The other site knows where its own ones begin.
+  const parted = following.address === null ? state.link?.theirs.tookFrom : null;
+  const shared = Math.min(
+    sharedTimeline(following.history, history),
+    parted ?? Number.POSITIVE_INFINITY,
+  ) as TimelineId;
+  const timelines =
+    shared === 0 ? [] : withTimeline({ timelines: following.timelines, walEpoch: following.epoch }, shared);
+  return accept(
+    { ...state, following: { ...anotherEpoch(state, command, following), address, history, timelines } },
+    told,
+  );
+}
+
+/** Members stop receiving, and keep what they have. */
+export function haltFollowing(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"halt-following">,
+): Applied {
+  const following = steady(state, change);
+  if (following === null || following.halt !== undefined) return refuse(state, "stale-epoch");
+  return accept(
+    { ...state, following: { ...withoutSource(state, command, following), halt: change.why } },
+    event(command, "site.halted", { why: change.why }),
+  );
+}
+
+/** No commit waits for the head, so another one needs no fence. */
+export function moveHead(state: ClusterState, command: Command, change: ChangeOf<"move-head">): Applied {
+  const following = steady(state, change);
+  if (following === null) return refuse(state, "stale-epoch");
+  const head = memberById(state, change.memberId);
+  if (head?.kind !== "data") return refuse(state, "member-unsuitable");
+  return accept(
+    { ...state, following: { ...following, headId: head.id } },
+    event(command, "site.head-moved", { member: head.name }),
+  );
+}
+
+/** With a loss it may replace a promotion that waits for WAL that no member has any more. */
+export function beginPromotion(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"begin-promotion">,
+): Applied {
+  const { following, link } = state;
+  const { operationId, position, loss } = change;
+  if (following == null) return refuse(state, "not-following");
+  if (following.epoch !== change.epoch) return refuse(state, "stale-epoch");
+  if (following.ending !== null && loss === null) return refuse(state, "operation-running");
+  // The other site starts its primary again by itself, so only its offer proves an end.
+  if (link != null && loss === null) return refuse(state, "site-linked");
+  const before =
+    following.ending === null
+      ? state
+      : closeOperation(
+          state,
+          command,
+          following.ending.operationId,
+          "failed",
+          line("member.otherwise", { by: command.by }),
+        );
+  const own =
+    link == null ? null : { ...link.own, tookAt: nextTerm(link), wasOffered: false, tookFrom: null };
+  const ending = { operationId, position, loss, ...(loss === null ? { isLast: true as const } : {}) };
+  return endFollowing(
+    link == null || own === null ? before : { ...before, link: { ...link, own } },
+    command,
+    following,
+    ending,
+  );
+}
+
+/** From here on members pledge. */
+export function endFollowing(
+  state: ClusterState,
+  command: Command,
+  following: Following,
+  ending: Omit<Ending, "atMs">,
+): Applied {
+  const { operationId, loss } = ending;
+  const begun = beginOperation(state, command, {
+    id: operationId,
+    kind: "promotion",
+    memberId: following.headId,
+    phase: "pledging",
+    line: line("promotion.begun", { loss }),
+  });
+  return accept(
+    { ...begun, following: { ...following, ending: { ...ending, atMs: command.atMs } } },
+    event(command, "site.promoting", { operation: operationId, loss }),
+  );
+}
+
+/** The state after an appointment, which ends the following if there was any. */
+export function afterFollowing(
+  state: ClusterState,
+  command: Command,
+  { memberId, position }: ChangeOf<"appoint">,
+): ClusterState {
+  const { following, link } = state;
+  if (following?.ending == null) return state;
+  const appointed = line("switchover.appointed", { member: memberName(state, memberId) });
+  return {
+    ...logOperation(state, command, following.ending.operationId, "promoting", appointed),
+    following: null,
+    ...(link == null
+      ? {}
+      : { link: { ...link, own: { ...link.own, tookFrom: position?.timeline ?? null } } }),
+  };
+}
+
+/** Never with a link: the other site may have heard of the promotion. */
+export function abortPromotion(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"abort-promotion">,
+): Applied {
+  const { following } = state;
+  if (following?.ending?.operationId !== change.operationId || state.link != null)
+    return refuse(state, "stale-operation");
+  const closed = closeOperation(state, command, change.operationId, "failed", change.reason);
+  const fields = { operation: change.operationId, kind: "promotion" as const, detail: change.reason };
+  return accept(
+    { ...closed, following: withoutSource(state, command, following) },
+    event(command, "operation.failed", fields),
+  );
+}
+
+/** A new epoch, in which nobody receives WAL until the source is recorded again. */
+export function withoutSource(state: ClusterState, command: Command, following: Following): Following {
+  const { epoch, history } = following;
+  const timelines =
+    history.timeline === 0
+      ? []
+      : withTimeline({ timelines: following.timelines, walEpoch: epoch }, history.timeline);
+  return {
+    ...anotherEpoch(state, command, following),
+    address: null,
+    timelines,
+    endedEpoch: epoch,
+    ending: null,
+  };
+}
+
+function anotherEpoch(state: ClusterState, command: Command, following: Following): Following {
+  return { ...following, epoch: followingEpoch(state, following.epoch), sinceMs: command.atMs };
+}
+
+function steady({ following }: ClusterState, { epoch }: { readonly epoch: number }): Following | null {
+  return following?.epoch === epoch && following.ending === null ? following : null;
+}

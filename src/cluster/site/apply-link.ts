@@ -1,0 +1,243 @@
+/** The link between two sites, and the handover from one to the other (`roadmap/0025-second-site.md`). */
+import type { TimelineId } from "../../base/ids.ts";
+import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import type { Command } from "../command.ts";
+import { line } from "../history/operation-lines.ts";
+import { beginOperation, closeOperation, isRunning, logOperation } from "../history/operations.ts";
+import { type ClusterState, memberName, type Reign } from "../state.ts";
+import { endFollowing, withoutSource } from "./apply-following.ts";
+import type { Following } from "./following.ts";
+import { isOutranked, type Link, NO_STANDING, nextTerm, openOffer, withReport } from "./link.ts";
+
+/** A cluster has one link, and only one with a primary makes it, so links form no circle. One that nobody has used is replaced. */
+export function addLink(state: ClusterState, command: Command, change: ChangeOf<"add-link">): Applied {
+  if (state.link?.other != null) return refuse(state, "site-linked");
+  if (state.reign === null) return refuse(state, state.following == null ? "not-initialized" : "following");
+  const link: Link = {
+    id: change.linkId,
+    secret: change.secret,
+    isFirst: true,
+    other: null,
+    own: { ...NO_STANDING, tookAt: 1 },
+    theirs: { ...NO_STANDING, servedAt: 0 },
+  };
+  return accept({ ...state, link }, event(command, "site.link-added", {}));
+}
+
+/** The link stays with the first cluster that has used it. */
+export function updateLink(
+  state: ClusterState,
+  command: Command,
+  { linkId, other }: ChangeOf<"update-link">,
+): Applied {
+  const { link } = state;
+  if (link?.id !== linkId) return refuse(state, "link-unknown");
+  const isAnother = link.other !== null && link.other.clusterId !== other.clusterId;
+  if (isAnother || other.clusterId === state.clusterId) return refuse(state, "site-linked");
+  const told = link.other === null ? [event(command, "site.linked", { site: other.name })] : [];
+  return accept({ ...state, link: { ...link, other } }, ...told);
+}
+
+/** Only a site that writes gives the link up: one that follows or has ceded would forget that the other may write. */
+export function removeLink(state: ClusterState, command: Command, change: ChangeOf<"remove-link">): Applied {
+  const { link } = state;
+  if (link?.id !== change.linkId) return refuse(state, "link-unknown");
+  if (state.reign === null) return refuse(state, "following");
+  if (state.switchover?.toSite !== undefined || link.own.offer !== null)
+    return refuse(state, "operation-running");
+  return accept({ ...state, link: null }, event(command, "site.unlinked", { site: link.other?.name ?? "" }));
+}
+
+/** Acts on what the other site has committed: gives way if it has taken over, and goes on if it has refused. */
+export function hearSite(state: ClusterState, command: Command, change: ChangeOf<"hear-site">): Applied {
+  if (state.link?.id !== change.linkId) return refuse(state, "link-unknown");
+  const link = { ...state.link, theirs: withReport(state.link.theirs, change.report) };
+  const heard = { ...state, link };
+  const mayWrite = state.reign !== null || state.following?.ending != null;
+  if (mayWrite && isOutranked(link)) return giveWay(heard, command, link);
+  const { offer } = link.own;
+  if (offer === null || link.theirs.refused < offer.term) return accept(heard);
+  const site = link.other?.name ?? "";
+  return accept(
+    withdrawn(heard, command, link, line("handover.refused", { site })),
+    event(command, "site.offer-refused", { site }),
+  );
+}
+
+/** The primary stops at once, and every member keeps the WAL that the other site lacks. */
+function giveWay(state: ClusterState, command: Command, link: Link): Applied {
+  const { own, theirs } = link;
+  const site = link.other?.name ?? "";
+  const isPlanned = theirs.wasOffered && theirs.tookAt === own.offer?.term;
+  const handoverId = isPlanned ? state.switchover?.operationId : undefined;
+  const ended = state.operations
+    .filter(({ id, kind }) => isRunning(state, id) && id !== handoverId && NEED_PRIMARY.includes(kind))
+    .reduce(
+      (at, { id }) => closeOperation(at, command, id, "failed", line("site.gave-way", { site })),
+      state,
+    );
+  const told =
+    handoverId === undefined
+      ? ended
+      : logOperation(ended, command, handoverId, "taken", line("handover.taken", { site }));
+  const before = state.following ?? (state.reign === null ? null : asFollowed(state.reign, command));
+  if (before === null) return accept(state);
+  return accept(
+    {
+      ...told,
+      reign: null,
+      switchover: null,
+      scheduledSwitchover: null,
+      restart: null,
+      acceptedLoss: null,
+      following: withoutSource(state, command, before),
+      link: { ...link, own: { ...own, offer: null } },
+    },
+    event(command, "site.gave-way", { site, isPlanned }),
+  );
+}
+
+const NEED_PRIMARY: readonly string[] = ["switchover", "handover", "promotion", "restart"];
+
+/** The site's own last history, to be compared with the other's. */
+function asFollowed(
+  { epoch, primaryId, lineage, appointedAt, timelines }: Reign,
+  { atMs }: Command,
+): Following {
+  const history = lineage ?? { timeline: appointedAt?.timeline ?? (0 as TimelineId), ancestors: [] };
+  return {
+    epoch,
+    sinceMs: atMs,
+    source: null,
+    headId: primaryId,
+    address: null,
+    history: { ...history, mark: null },
+    timelines,
+    endedEpoch: epoch,
+    ending: null,
+  };
+}
+
+/** The primary stops as for a switchover to itself. Until `cede`, any obstacle ends the handover here, and the other site knows nothing. */
+export function beginHandover(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"begin-handover">,
+): Applied {
+  const { reign, link } = state;
+  const { operationId, epoch, mark, interrupts } = change;
+  if (link?.other == null) return refuse(state, "link-unknown");
+  if (reign === null) return refuse(state, "following");
+  if (reign.epoch !== epoch || reign.fence !== null || reign.lineage === null)
+    return refuse(state, "stale-epoch");
+  if (state.switchover !== null || state.restart != null) return refuse(state, "operation-running");
+  const fields = { from: memberName(state, reign.primaryId), site: link.other.name };
+  const begun = beginOperation(state, command, {
+    id: operationId,
+    kind: "handover",
+    memberId: reign.primaryId,
+    phase: "stopping",
+    line: line("handover.begun", fields),
+  });
+  const switchover = {
+    operationId,
+    epoch,
+    targetId: reign.primaryId,
+    toSite: { mark },
+    ...(interrupts === undefined ? {} : { interrupts }),
+  };
+  return accept(
+    { ...begun, switchover },
+    event(command, "site.handing-over", { ...fields, operation: operationId }),
+  );
+}
+
+/** Makes the offer. */
+export function cede(state: ClusterState, command: Command, { epoch, lsn }: ChangeOf<"cede">): Applied {
+  const { reign, link, switchover } = state;
+  if (reign?.epoch !== epoch || reign.fence === null || reign.lineage === null)
+    return refuse(state, "stale-epoch");
+  if (
+    link == null ||
+    link.own.offer !== null ||
+    switchover?.toSite === undefined ||
+    !isRunning(state, switchover.operationId)
+  )
+    return refuse(state, "stale-operation");
+  const offer = { term: nextTerm(link), history: { ...reign.lineage, mark: switchover.toSite.mark }, lsn };
+  const site = link.other?.name ?? "";
+  const told = logOperation(
+    state,
+    command,
+    switchover.operationId,
+    "ceded",
+    line("handover.ceded", { site }),
+  );
+  return accept(
+    { ...told, link: { ...link, own: { ...link.own, offer } } },
+    event(command, "site.ceded", { site, term: offer.term }),
+  );
+}
+
+/** Enough members have the other site's last record. */
+export function takeOffer(
+  state: ClusterState,
+  command: Command,
+  { term, epoch }: ChangeOf<"take-offer">,
+): Applied {
+  const { link, following } = state;
+  const offer = link == null ? null : openOffer(link);
+  if (link == null || offer?.term !== term) return refuse(state, "stale-operation");
+  if (following?.epoch !== epoch || following.ending !== null) return refuse(state, "stale-epoch");
+  const own = { ...link.own, tookAt: term, wasOffered: true, tookFrom: null };
+  const position = { epoch, timeline: offer.history.timeline, lsn: offer.lsn };
+  return endFollowing({ ...state, link: { ...link, own } }, command, following, {
+    operationId: command.id,
+    position,
+    loss: null,
+  });
+}
+
+/** The other site may go on. */
+export function refuseOffer(
+  state: ClusterState,
+  command: Command,
+  { term, why }: ChangeOf<"refuse-offer">,
+): Applied {
+  const { link } = state;
+  if (link == null || openOffer(link)?.term !== term) return refuse(state, "stale-operation");
+  return accept(
+    { ...state, link: { ...link, own: { ...link.own, refused: term } } },
+    event(command, "site.refusing", { site: link.other?.name ?? "", why }),
+  );
+}
+
+/** The term is above the offer's, so a site that has taken it gives way when it hears of this. */
+export function reclaim(state: ClusterState, command: Command, { term }: ChangeOf<"reclaim">): Applied {
+  const { link } = state;
+  if (link?.own.offer?.term !== term) return refuse(state, "stale-operation");
+  const own = {
+    ...link.own,
+    tookAt: nextTerm(link),
+    wasOffered: false,
+    tookFrom: link.own.offer.history.timeline,
+  };
+  const site = link.other?.name ?? "";
+  return accept(
+    withdrawn(state, command, { ...link, own }, line("member.otherwise", { by: command.by })),
+    event(command, "site.reclaimed", { site }),
+  );
+}
+
+/** The epoch is fenced, so the leader appoints its next primary. */
+function withdrawn(
+  state: ClusterState,
+  command: Command,
+  link: Link,
+  why: ReturnType<typeof line>,
+): ClusterState {
+  const id = state.switchover?.operationId;
+  const closed =
+    id !== undefined && isRunning(state, id) ? closeOperation(state, command, id, "failed", why) : state;
+  return { ...closed, link: { ...link, own: { ...link.own, offer: null } } };
+}

@@ -1,0 +1,131 @@
+/** A cluster that has no primary of its own, and follows one elsewhere (`roadmap/0025-second-site.md`). */
+import type { Epoch, MemberId, TimelineId } from "../../base/ids.ts";
+import type { Lsn } from "../../base/lsn.ts";
+import type { Ancestor, EpochPosition, TimelineEpoch } from "../failover/timelines.ts";
+
+/** How members log in to the primary elsewhere. */
+export interface SourceLogin {
+  readonly user: string;
+  /** Null: the source asks for none. */
+  readonly password: string | null;
+  /** As libpq's `sslmode`. `bound`: SCRAM with channel binding, by which the server proves that it knows the password's verifier. */
+  readonly tls: "disable" | "require" | "verify-ca" | "verify-full" | "bound";
+  /** PEM, for `verify-ca` and `verify-full`. */
+  readonly caPem?: string;
+  /** A physical replication slot that exists there. Absent: none is used. */
+  readonly slot?: string;
+}
+
+/** The servers of which one is the primary to follow. */
+export interface Source extends SourceLogin {
+  /** host:port */
+  readonly hosts: readonly string[];
+}
+
+/** A timeline, and the way to it. */
+export interface SourceHistory {
+  readonly timeline: TimelineId;
+  readonly ancestors: readonly Ancestor[];
+  /** Tells it from another timeline of the same number (`postgres/wal/timeline-mark.ts`). Null: its first WAL could not be read. */
+  readonly mark: string | null;
+}
+
+/** Each timeline of the source is an epoch here, so members compare their WAL with it as they do after a failover. */
+export interface Following {
+  readonly epoch: Epoch;
+  readonly sinceMs: number;
+  /** Null: the other site of the link. */
+  readonly source: Source | null;
+  /** The member that streams from the source. The others stream from it. */
+  readonly headId: MemberId;
+  /** host:port of the source's primary. Null: it is not known yet, and nobody receives WAL. */
+  readonly address: string | null;
+  /** The source's; while `address` is null, the last one that this cluster had. */
+  readonly history: SourceHistory;
+  /** As in `Reign`. */
+  readonly timelines: readonly TimelineEpoch[];
+  /** Members pledge for this epoch before anything else. */
+  readonly endedEpoch: Epoch;
+  /** Why the source is not followed until an operator says so. Absent: it is. */
+  readonly halt?: string;
+  /** Set when this cluster is to get a primary. */
+  readonly ending: Ending | null;
+}
+
+/** The fence of a cluster that follows: members pledge, and the one with the most WAL is appointed. */
+export interface Ending {
+  readonly operationId: string;
+  /** Nobody with less is appointed. */
+  readonly position: EpochPosition;
+  /** The source has ended there, as far as was seen. If a member has more, it has not, and the promotion is given up. */
+  readonly isLast?: true;
+  /** What an operator has accepted to lose. Null: nothing. */
+  readonly loss: string | null;
+  readonly atMs: number;
+}
+
+/** The server among the source's hosts that accepts writes. */
+export interface SourcePrimary extends SourceHistory {
+  readonly address: string;
+  readonly systemIdentifier: string;
+  /** How far it has flushed WAL. */
+  readonly lsn: Lsn;
+  /** The start of its oldest WAL. Null: the login may not list it. */
+  readonly walFromLsn: Lsn | null;
+  /** It has written a checkpoint on this timeline, which a rewind needs. */
+  readonly hasCheckpointed: boolean;
+}
+
+/** One of the source's hosts. `refused`: the host answers, and nothing listens. `silent`: no answer. `failed`: any other error. */
+export interface SourceHost {
+  readonly address: string;
+  readonly state: "primary" | "standby" | "refused" | "silent" | "failed";
+  readonly problem: string | null;
+}
+
+/** A member's last look at the source. The head looks, and all others while it does not stream. */
+export interface SourceStatus {
+  /** The epoch that the member knew when the look began. */
+  readonly epoch: Epoch;
+  /** Of several the one with the newest timeline. Null: none was reached. */
+  readonly primary: SourcePrimary | null;
+  readonly hosts: readonly SourceHost[];
+  /** By the member's wall clock. */
+  readonly lookedAtMs: number;
+  /** What this member had received on that timeline before the look began. Absent: it is on another, or does not run. */
+  readonly receivedLsn?: Lsn;
+  /** The last look that found a primary. Absent: none since the member started. */
+  readonly lastFound?: { readonly atMs: number; readonly timeline: TimelineId; readonly lsn: Lsn };
+}
+
+/** Whether two histories can be the same. An unknown mark speaks for neither. */
+export function isSameHistory(one: SourceHistory, other: SourceHistory): boolean {
+  const isMarkEqual = one.mark === null || other.mark === null || one.mark === other.mark;
+  return (
+    one.timeline === other.timeline &&
+    isMarkEqual &&
+    sharedAncestors(one, other) === Math.max(one.ancestors.length, other.ancestors.length)
+  );
+}
+
+/** The newest timeline of `ours` that `theirs` has too. */
+export function sharedTimeline(ours: SourceHistory, theirs: SourceHistory): TimelineId {
+  const chainOf = ({ ancestors, timeline }: SourceHistory) => [
+    ...ancestors.map((each) => each.timeline),
+    timeline,
+  ];
+  const [own, other] = [chainOf(ours), chainOf(theirs)];
+  const count = sharedAncestors(ours, theirs);
+  // Timelines that begin at the same place are the same, unless their numbers or their first records differ.
+  const isLastOfBoth = count === ours.ancestors.length && count === theirs.ancestors.length;
+  const isShared = own[count] === other[count] && (!isLastOfBoth || isSameHistory(ours, theirs));
+  return own[isShared ? count : count - 1] ?? (0 as TimelineId);
+}
+
+function sharedAncestors(one: SourceHistory, other: SourceHistory): number {
+  const at = one.ancestors.findIndex(({ timeline, endLsn }, index) => {
+    const theirs = other.ancestors[index];
+    return theirs?.timeline !== timeline || theirs.endLsn !== endLsn;
+  });
+  return at < 0 ? one.ancestors.length : at;
+}

@@ -1,0 +1,103 @@
+/**
+ * Two clusters of which one follows the other (`roadmap/0025-second-site.md`). Each change of the writing site has a number, its term.
+ * A site tells the other only what it has committed and never takes back, so a report may be late, repeated or lost.
+ */
+import type { ClusterId, TimelineId } from "../../base/ids.ts";
+import type { Lsn } from "../../base/lsn.ts";
+import type { SourceHistory } from "./following.ts";
+
+/** The role with which the following site streams. It is in the data, so both sites have it. */
+export const LINK_ROLE = "guacamole_link";
+
+/** The writing site has stopped for good in this term, unless the other refuses it. */
+export interface Offer {
+  readonly term: number;
+  readonly history: SourceHistory;
+  /** WAL that reaches this position has the shutdown checkpoint. */
+  readonly lsn: Lsn;
+}
+
+/** What a site has decided. */
+export interface Standing {
+  /** The last term in which it became the writing site. 0: never. */
+  readonly tookAt: number;
+  /** In that term it took an offer, so nothing was lost. */
+  readonly wasOffered: boolean;
+  /** The timeline from which its own ones have grown since. Null: it has not appointed a primary in that term, or began with the data. */
+  readonly tookFrom: TimelineId | null;
+  /** It will never take an offer up to this term. */
+  readonly refused: number;
+  readonly offer: Offer | null;
+}
+
+/** What one site tells the other. */
+export interface SiteReport extends Standing {
+  /** The last term in which it was seen to accept writes. */
+  readonly servedAt: number;
+}
+
+/** How the other site is reached. */
+export interface OtherSite {
+  readonly clusterId: ClusterId;
+  readonly name: string;
+  /** host:port */
+  readonly apiAddresses: readonly string[];
+  readonly postgresAddresses: readonly string[];
+  /** The CAs of its API. They are never given to PostgreSQL. */
+  readonly trustedPem: string;
+}
+
+export interface Link {
+  readonly id: string;
+  /** Both sites have it. The password of `LINK_ROLE` and the credential for the other's API are derived from it. */
+  readonly secret: string;
+  /** This site made the link. It wins if operators have promoted both in the same term. */
+  readonly isFirst: boolean;
+  /** Null: no site has used the link yet. */
+  readonly other: OtherSite | null;
+  readonly own: Standing;
+  /** The newest that is known of the other site. */
+  readonly theirs: SiteReport;
+}
+
+/** Of a site that has never written. */
+export const NO_STANDING: Standing = {
+  tookAt: 0,
+  wasOffered: false,
+  tookFrom: null,
+  refused: 0,
+  offer: null,
+};
+
+/** A term that neither site has used, as far as this one knows. */
+export function nextTerm({ own, theirs }: Link): number {
+  return (
+    1 +
+    Math.max(...[own, theirs].flatMap(({ tookAt, refused, offer }) => [tookAt, refused, offer?.term ?? 0]))
+  );
+}
+
+/** The other site became the writing one after this one did. */
+export function isOutranked({ own, theirs, isFirst }: Link): boolean {
+  return theirs.tookAt > own.tookAt || (theirs.tookAt === own.tookAt && !isFirst);
+}
+
+/** The other site's offer, if this site has neither taken nor refused it. */
+export function openOffer({ own, theirs }: Link): Offer | null {
+  const { offer } = theirs;
+  return offer !== null && offer.term > Math.max(own.tookAt, own.refused, theirs.tookAt) ? offer : null;
+}
+
+/** What is known after another report, which may be older than the last. */
+export function withReport(known: SiteReport, heard: SiteReport): SiteReport {
+  const isNewer = heard.tookAt > known.tookAt || (heard.tookAt === known.tookAt && heard.tookFrom !== null);
+  const { tookAt, wasOffered, tookFrom } = isNewer ? heard : known;
+  return {
+    tookAt,
+    wasOffered,
+    tookFrom,
+    refused: Math.max(known.refused, heard.refused),
+    offer: (heard.offer?.term ?? 0) > (known.offer?.term ?? 0) ? heard.offer : known.offer,
+    servedAt: Math.max(known.servedAt, heard.servedAt),
+  };
+}

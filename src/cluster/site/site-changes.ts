@@ -1,0 +1,74 @@
+import type { Epoch, MemberId } from "../../base/ids.ts";
+import type { Lsn } from "../../base/lsn.ts";
+import type { EpochPosition } from "../failover/timelines.ts";
+import type { Source, SourceHistory } from "./following.ts";
+import type { OtherSite, SiteReport } from "./link.ts";
+
+/** The changes of a cluster that follows a primary elsewhere, or has a link to another site. */
+export type SiteChange =
+  /** Initializes the cluster as a copy of the source, which the head has seen just now. */
+  | {
+      readonly kind: "follow";
+      readonly operationId: string;
+      readonly headId: MemberId;
+      readonly systemIdentifier: string;
+      readonly address: string;
+      readonly history: SourceHistory;
+      readonly from:
+        | { readonly source: Source }
+        | {
+            readonly link: {
+              readonly id: string;
+              readonly secret: string;
+              readonly other: OtherSite;
+              readonly theirs: SiteReport;
+            };
+          };
+    }
+  /** Other hosts or another login; null for a link. With `isAnew` the source is followed whatever its history, and every member is cloned. */
+  | { readonly kind: "change-source"; readonly source: Source | null; readonly isAnew?: true }
+  /** The source's primary is at this address, with this history. */
+  | {
+      readonly kind: "record-source";
+      readonly epoch: Epoch;
+      readonly address: string;
+      readonly history: SourceHistory;
+    }
+  | { readonly kind: "halt-following"; readonly epoch: Epoch; readonly why: string }
+  | { readonly kind: "move-head"; readonly epoch: Epoch; readonly memberId: MemberId }
+  /** An operator ends the following. Without `loss`, the source was seen to have ended at `position`. */
+  | {
+      readonly kind: "begin-promotion";
+      readonly operationId: string;
+      readonly epoch: Epoch;
+      readonly position: EpochPosition;
+      readonly loss: string | null;
+    }
+  | { readonly kind: "abort-promotion"; readonly operationId: string; readonly reason: string }
+  | { readonly kind: "add-link"; readonly linkId: string; readonly secret: string }
+  /** The first site to use the link, or new addresses and CAs of that site. */
+  | { readonly kind: "update-link"; readonly linkId: string; readonly other: OtherSite }
+  | { readonly kind: "remove-link"; readonly linkId: string }
+  | { readonly kind: "hear-site"; readonly linkId: string; readonly report: SiteReport }
+  /** The primary stops, for the other site. `mark`: of its timeline. */
+  | {
+      readonly kind: "begin-handover";
+      readonly operationId: string;
+      readonly epoch: Epoch;
+      readonly mark: string | null;
+      readonly interrupts?: true;
+    }
+  /** The primary has stopped cleanly, and its last record begins before `lsn`. From here on nobody is appointed. */
+  | { readonly kind: "cede"; readonly epoch: Epoch; readonly lsn: Lsn }
+  /** Of these two only the first counts. */
+  | { readonly kind: "take-offer"; readonly term: number; readonly epoch: Epoch }
+  | { readonly kind: "refuse-offer"; readonly term: number; readonly why: string }
+  /** An operator ends the wait for an answer to the offer, although the other site may have taken it. */
+  | { readonly kind: "reclaim"; readonly term: number };
+
+/** All of them are of feature level 6. */
+export const SITE_CHANGES = [
+  ...(["follow", "change-source", "record-source", "halt-following", "move-head"] as const),
+  ...(["begin-promotion", "abort-promotion", "add-link", "update-link", "remove-link", "hear-site"] as const),
+  ...(["begin-handover", "cede", "take-offer", "refuse-offer", "reclaim"] as const),
+] satisfies readonly SiteChange["kind"][];

@@ -1,0 +1,162 @@
+/** What the leader of a cluster does that follows a primary elsewhere. */
+import { formatLsn } from "../../base/lsn.ts";
+import { compareWal, epochOfTimeline } from "../../cluster/failover/timelines.ts";
+import { type Member, shouldRun } from "../../cluster/member.ts";
+import { delayOf } from "../../cluster/replication/delays.ts";
+import { followedReign } from "../../cluster/site/followed-reign.ts";
+import {
+  type Following,
+  isSameHistory,
+  type SourcePrimary,
+  type SourceStatus,
+} from "../../cluster/site/following.ts";
+import { memberById, memberName, type Operation } from "../../cluster/state.ts";
+import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
+import {
+  type ClusterView,
+  dataMembers,
+  heardStandby,
+  isAboutToBeReplaced,
+  isHeard,
+  runningDataMembers,
+} from "../cluster-view.ts";
+import { standbyOf } from "../replication/choose-upstream.ts";
+import { decideOffer } from "./decide-handover.ts";
+import { decideSitePromotion } from "./decide-site-promotion.ts";
+import { streamingHead } from "./follow-source.ts";
+
+export function decideFollowing(view: ClusterView, following: Following): ClusterDecision {
+  if (following.ending !== null) return decideSitePromotion(view, following, following.ending);
+  return (
+    decideOffer(view, following) ??
+    decideSource(view, following) ??
+    decideHead(view, following) ??
+    decideData(view, following) ??
+    decideOperations(view) ??
+    whyWaiting(view, following)
+  );
+}
+
+/** Only looks that began in this epoch count: an older one may have seen a primary that has been replaced since. */
+function lookOf(view: ClusterView, { epoch }: Following, { id }: Pick<Member, "id">): SourceStatus | null {
+  const look = view.observations.get(id)?.status.source;
+  return isHeard(view, id) && look?.epoch === epoch ? look : null;
+}
+
+function decideSource(view: ClusterView, following: Following): ClusterDecision | null {
+  const { epoch, address, history, halt } = following;
+  const { link, systemIdentifier } = view.state;
+  // Until the other site has said where its timelines begin, they cannot be told from this site's.
+  const isUntold = address === null && link != null && link.theirs.tookFrom === null && link.own.tookAt > 0;
+  if (halt !== undefined || isUntold) return null;
+  const looks = dataMembers(view.state).flatMap((member) => lookOf(view, following, member) ?? []);
+  const found = looks.flatMap(({ primary }) =>
+    primary?.systemIdentifier === systemIdentifier ? [primary] : [],
+  );
+  const isRecorded = (primary: SourcePrimary) =>
+    primary.address === address && isSameHistory(primary, history);
+  // An old primary that does not know of its end accepts writes, too.
+  const [newest] = found
+    .filter(({ timeline }) => address === null || timeline >= history.timeline)
+    .toSorted(
+      (one, other) => other.timeline - one.timeline || Number(isRecorded(other)) - Number(isRecorded(one)),
+    );
+  if (newest === undefined) return null;
+  const { timeline, ancestors, mark } = newest;
+  if (!isRecorded(newest) || (history.mark === null && mark !== null))
+    return propose(
+      { kind: "record-source", epoch, address: newest.address, history: { timeline, ancestors, mark } },
+      "source-moved",
+    );
+  for (const { primary, receivedLsn } of looks) {
+    if (primary === null || !isRecorded(primary) || receivedLsn === undefined || receivedLsn <= primary.lsn)
+      continue;
+    const why = `${address} has WAL up to ${formatLsn(primary.lsn)}, and this site has received up to ${formatLsn(receivedLsn)} from it: it was set back`;
+    return propose({ kind: "halt-following", epoch, why }, "source-set-back");
+  }
+  return null;
+}
+
+/** The head stays while it can stream, or nobody else could. Then the member with the most WAL takes over, so that it can feed the others. */
+function decideHead(view: ClusterView, following: Following): ClusterDecision | null {
+  const { state } = view;
+  const able = runningDataMembers(state).filter(
+    ({ id, name }) => isHeard(view, id) && delayOf(state.spec, name) === null,
+  );
+  const head = able.find(({ id }) => id === following.headId);
+  const isRunning = head !== undefined && heardStandby(view, head.id) !== null;
+  const isCut = isRunning && streamingHead(view) === null && lookOf(view, following, head)?.primary === null;
+  if (isRunning && !isCut) return null;
+  const reaches = (member: Member) => lookOf(view, following, member)?.primary != null;
+  const [best] = able
+    .flatMap((member) => {
+      const standby = member.data === "ready" ? heardStandby(view, member.id) : null;
+      const promises = view.observations.get(member.id)?.status.promises;
+      if (standby === null || promises === undefined || (isCut && !reaches(member))) return [];
+      const { timeline, receivedLsn: lsn } = standby;
+      return [{ member, position: { epoch: epochOfTimeline(promises, timeline), timeline, lsn } }];
+    })
+    .toSorted((one, other) => compareWal(other.position, one.position));
+  const next = best?.member ?? (head === undefined ? able[0] : undefined);
+  return next === undefined
+    ? null
+    : propose({ kind: "move-head", epoch: following.epoch, memberId: next.id }, "head-moved");
+}
+
+/** Whether this member receives the source's present timeline. */
+export function isFed(
+  view: Pick<ClusterView, "state" | "observations">,
+  following: Following,
+  { id }: Pick<Member, "id">,
+): boolean {
+  const observation = view.observations.get(id);
+  return observation !== undefined && standbyOf(observation, followedReign(view.state, following)) !== null;
+}
+
+function decideData(view: ClusterView, following: Following): ClusterDecision | null {
+  const ready = dataMembers(view.state).find(
+    (member) =>
+      member.data !== "ready" &&
+      heardStandby(view, member.id) !== null &&
+      isFed(view, following, member) &&
+      !isAboutToBeReplaced(view, member.id),
+  );
+  return ready === undefined ? null : propose({ kind: "mark-data-ready", memberId: ready.id }, "data-ready");
+}
+
+function decideOperations(view: ClusterView): ClusterDecision | null {
+  for (const operation of view.state.operations) {
+    const message = operation.status === "running" ? resultOf(view, operation) : null;
+    if (message !== null)
+      return propose(
+        { kind: "finish-operation", operationId: operation.id, status: "succeeded", message },
+        "operation-done",
+      );
+  }
+  return null;
+}
+
+/** Null: it goes on, or is not finished here. */
+function resultOf({ state }: ClusterView, { kind, memberId }: Operation): string | null {
+  const { link, following } = state;
+  const members = dataMembers(state).filter(shouldRun);
+  if (kind === "initialize" && members.every(({ data }) => data === "ready"))
+    return `${members.map(({ name }) => name).join(", ")} follow ${following?.address}`;
+  if (kind === "reinitialize" && memberById(state, memberId)?.data === "ready")
+    return `${memberName(state, memberId)} streams`;
+  if (kind === "handover" && link != null && link.theirs.servedAt > link.own.tookAt)
+    return `${link.other?.name} accepts writes, and has every acknowledged commit`;
+  return null;
+}
+
+function whyWaiting(view: ClusterView, following: Following): ClusterDecision {
+  if (following.halt !== undefined) return hold("source-set-back", following.halt);
+  if (streamingHead(view) !== null) return hold("steady");
+  const look = lookOf(view, following, { id: following.headId });
+  if (look === null || look.primary !== null)
+    return hold("head-connecting", memberName(view.state, following.headId));
+  return hold(
+    "source-away",
+    look.hosts.map(({ address, state, problem }) => `${address}: ${problem ?? state}`).join("; "),
+  );
+}

@@ -1,0 +1,80 @@
+import { formatPosition } from "../../base/lsn.ts";
+import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
+import { compareWal } from "../../cluster/failover/timelines.ts";
+import { followedReign } from "../../cluster/site/followed-reign.ts";
+import type { Ending, Following } from "../../cluster/site/following.ts";
+import { isLeased, mayDegrade, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
+import { memberName } from "../../cluster/state.ts";
+import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
+import { type ClusterView, heardStandby, runningDataMembers } from "../cluster-view.ts";
+import { byMerit, LEASED_COHORT, pledgedCandidates } from "../failover/choose-successor.ts";
+
+/** How long a standby that is heard is waited for where it may have more WAL than the others. */
+const PLEDGE_MS_MAX = 4_000;
+/** The same where it is only wanted in the first cohort. */
+const COHORT_PLEDGE_MS_MAX = 150;
+
+/** Appoints the first primary of a cluster that has followed: of the members that have pledged, the one with the most WAL. */
+export function decideSitePromotion(
+  view: ClusterView,
+  following: Following,
+  ending: Ending,
+): ClusterDecision {
+  const { state, nowMs } = view;
+  const { spec } = state;
+  const members = runningDataMembers(state);
+  const pledged = pledgedCandidates(
+    view,
+    followedReign(state, following),
+    members.map(({ id }) => id),
+  ).toSorted(byMerit);
+  const [furthest] = pledged;
+  if (
+    ending.isLast === true &&
+    furthest !== undefined &&
+    compareWal(furthest.position, ending.position) > 0
+  ) {
+    const reason = `the source has written again after ${formatPosition(ending.position)}, so this site goes on following it`;
+    return propose({ kind: "abort-promotion", operationId: ending.operationId, reason }, "source-moved");
+  }
+  const chosen = pledged.find(
+    ({ position, isEligible, whyUnfit }) =>
+      compareWal(position, ending.position) >= 0 && isEligible && (whyUnfit === null || ending.loss !== null),
+  );
+  const missing = members.filter(({ id }) => !pledged.some(({ memberId }) => memberId === id));
+  if (chosen === undefined)
+    return hold(
+      "promotion-waiting",
+      `for WAL up to ${formatPosition(ending.position)}; missing: ${missing.map(({ name }) => name).join(", ") || "nobody"}`,
+    );
+
+  const others = members.filter(
+    (member) => member.id !== chosen.memberId && !isNeverSynchronous(state, member),
+  );
+  const standbyIds = others
+    .filter((member) => !missing.includes(member))
+    .map(({ id }) => id)
+    .sort();
+  const k = Math.min(synchronousStandbysOf(spec), others.length);
+  const patienceMs = ending.loss !== null ? PLEDGE_MS_MAX : standbyIds.length < k ? COHORT_PLEDGE_MS_MAX : 0;
+  const untilMs = (view.fenceSinceMs ?? nowMs) + patienceMs;
+  if (nowMs < untilMs && missing.some(({ id }) => heardStandby(view, id) !== null))
+    return hold("standbys-pledging", memberName(state, chosen.memberId), untilMs);
+
+  const { memberId, position, timelines } = chosen;
+  return propose(
+    {
+      kind: "appoint",
+      memberId,
+      previousEpoch: following.epoch,
+      cohort: isLeased(spec)
+        ? LEASED_COHORT
+        : { standbyIds, k: mayDegrade(spec) ? Math.min(k, standbyIds.length) : k },
+      position: { timeline: position.timeline, lsn: position.lsn },
+      timelines,
+      reason: "site-promoted",
+      passedOver: [],
+    },
+    "site-promoted",
+  );
+}

@@ -1,0 +1,99 @@
+/** What differs for a member of a cluster that follows a primary elsewhere. All else it does as any standby. */
+
+import type { MemberId } from "../../base/ids.ts";
+import type { Lsn } from "../../base/lsn.ts";
+import type { Observation, StandbyStatus } from "../../cluster/observation.ts";
+import { followedReign, SOURCE_ID } from "../../cluster/site/followed-reign.ts";
+import { type Following, isSameHistory, type SourcePrimary } from "../../cluster/site/following.ts";
+import { openOffer } from "../../cluster/site/link.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import type { MemberView, WalReach } from "../member-view.ts";
+import { act, type Plan } from "../plan.ts";
+import { standbyOf } from "../replication/choose-upstream.ts";
+
+interface Seen {
+  readonly state: ClusterState;
+  readonly selfId: MemberId;
+  readonly observations: ReadonlyMap<MemberId, Observation>;
+}
+
+/** The view with the source as the primary. */
+export function asFollower(view: MemberView): MemberView {
+  const { state, postgres } = view;
+  if (state.following == null) return view;
+  // An upstream that is behind this member refuses it too, and only has to catch up.
+  const ownLsn = postgres.kind === "standby" ? postgres.receivedLsn : 0;
+  const isRefusedWal = view.isRefusedWal === true && (feederOf(view)?.lsn ?? 0) > ownLsn;
+  return {
+    ...view,
+    state: { ...state, reign: followedReign(state, state.following) },
+    primary: null,
+    isRefusedWal,
+  };
+}
+
+/** A former primary has stopped by now. Its standbys, too, take no more WAL of an epoch that has ended. Null: there is nothing to do. */
+export function decideFollower({ state: { following }, promises }: MemberView): Plan | null {
+  if (
+    following == null ||
+    promises.pledgedEpoch >= following.endedEpoch ||
+    promises.walEpoch > following.endedEpoch
+  )
+    return null;
+  return act("pledging", { kind: "pledge", epoch: following.endedEpoch });
+}
+
+/** While the other site waits for an answer, the leader must soon learn who has its last record. */
+export function inHandover({ state: { link } }: MemberView, plan: Plan): Plan {
+  return link != null && openOffer(link) !== null ? { ...plan, pace: "urgent" } : plan;
+}
+
+/** Only the head copies the source: the way there may be slow, and paid for. */
+export function mayCopyFeeder(view: MemberView): boolean {
+  const { following } = view.state;
+  return following == null || following.headId === view.selfId || streamingHead(view) !== null;
+}
+
+/** The source for the head, and the head for all others. */
+export function feederId({ headId }: Following, selfId: MemberId): MemberId {
+  return headId === selfId ? SOURCE_ID : headId;
+}
+
+/** The recorded primary, as a member has seen it in this epoch. Null: none has, at its last look. */
+export function seenSource({
+  state,
+  observations,
+}: Pick<Seen, "state" | "observations">): SourcePrimary | null {
+  const { following } = state;
+  if (following?.address == null) return null;
+  const seen = [...observations.values()].flatMap(({ status: { source }, isConnected }) => {
+    const primary = isConnected && source?.epoch === following.epoch ? source.primary : null;
+    return primary?.address === following.address && isSameHistory(primary, following.history)
+      ? [primary]
+      : [];
+  });
+  return seen.toSorted((one, other) => other.lsn - one.lsn)[0] ?? null;
+}
+
+/** The head, if it streams on the source's present timeline. */
+export function streamingHead({
+  state,
+  observations,
+}: Pick<Seen, "state" | "observations">): StandbyStatus | null {
+  const { following } = state;
+  const head = following == null ? undefined : observations.get(following.headId);
+  return following == null || head === undefined ? null : standbyOf(head, followedReign(state, following));
+}
+
+/** From where on this member's upstream has WAL. Null: that is not known. */
+export function feederWal(seen: Seen): Omit<WalReach, "untilLsn"> | null {
+  const { following } = seen.state;
+  const primaryFromLsn = feederOf(seen)?.walFromLsn ?? null;
+  return following == null || primaryFromLsn === null ? null : { primaryFromLsn, epoch: following.epoch };
+}
+
+function feederOf(seen: Seen): { readonly lsn: Lsn; readonly walFromLsn: Lsn | null } | null {
+  if (seen.state.following?.headId === seen.selfId) return seenSource(seen);
+  const head = streamingHead(seen);
+  return head === null ? null : { lsn: head.receivedLsn, walFromLsn: head.walFromLsn ?? null };
+}
