@@ -19,6 +19,7 @@ import type { NamedSlot } from "./replication/slot-advice.ts";
 import type { SubscriptionTrouble } from "./replication/subscriptions.ts";
 import type { BreakGlassStatus } from "./roles/break-glass.ts";
 import type { SourceStatus } from "./site/following.ts";
+import type { LinkStatus } from "./site/link.ts";
 import type { CohortName } from "./state.ts";
 import type { DatabasesStatus } from "./status/database-troubles.ts";
 import type { LowDisk } from "./status/disk-room.ts";
@@ -141,6 +142,8 @@ export interface MemberStatus {
   readonly receivers?: readonly ReceiverStatus[];
   /** Of a cluster that follows. Absent: this member does not look at the source now. */
   readonly source?: SourceStatus;
+  /** Of the leader of a cluster that is linked to another site. */
+  readonly link?: LinkStatus;
   /** Absent: the host's file has no `[pooler]`. */
   readonly pooler?: PoolerStatus;
   /** The host's file has this tag. Absent: it has not, or an older release. */

@@ -60,6 +60,16 @@ export interface Link {
   readonly theirs: SiteReport;
 }
 
+/** The leader's exchange with the other site. */
+export interface LinkStatus {
+  /** Since its last answer. Null: it has not answered this leader yet. */
+  readonly heardAgoMs: number | null;
+  /** Why it does not answer, or does not stream, as a clause. Null: nothing is known to be wrong. */
+  readonly problem: string | null;
+  /** The WAL that the following site has not received. Null: that is not known. */
+  readonly lagBytes: number | null;
+}
+
 /** Of a site that has never written. */
 export const NO_STANDING: Standing = {
   tookAt: 0,
