@@ -26,6 +26,7 @@ const SUBJECTS: readonly string[] = [
   "history",
   "monitoring",
   "pooler",
+  "site",
   "console",
 ];
 const KEBAB = /^[a-z0-9]+(?:-[a-z0-9]+)*(?:\.[a-z0-9-]+)*$/;

@@ -28,6 +28,12 @@ export function nameOfOperation({ kind }: OperationDocument): string {
 
 /** The result of an operation that has succeeded. */
 export function resultOfOperation(operation: OperationDocument): string {
+  // The last line of these names the site or the member that accepts writes.
+  const last = operation.log.at(-1)?.message;
+  const isOfSites =
+    ["handover", "promotion"].includes(operation.kind) ||
+    (operation.kind === "initialize" && last?.includes(" follow "));
+  if (isOfSites && last !== undefined) return `${last}.`;
   const result = RESULTS.get(operation.kind);
   return result === undefined ? `The ${nameOfOperation(operation)} succeeded.` : result(operation.member);
 }

@@ -1,4 +1,5 @@
 import type { MemberId } from "../../base/ids.ts";
+import type { Lsn } from "../../base/lsn.ts";
 import type { Consensus, RaftStatus } from "../../cluster/consensus.ts";
 import { whyOutside } from "../../cluster/failover/outside-cohort.ts";
 import type { Member } from "../../cluster/member.ts";
@@ -138,6 +139,14 @@ export function writability(snapshot: ClusterSnapshot): {
   const { state } = snapshot;
   const { reign } = state;
   if (state.initialization === null) return no(`not initialized: ${firstStep(snapshot)}`);
+  const other = state.link?.other?.name;
+  if (state.following != null)
+    return no(
+      state.following.ending === null
+        ? `this site follows ${other ?? "a primary elsewhere"}, and serves reads`
+        : "this site is getting a primary",
+    );
+  if (state.link?.own.offer != null) return no(`this site has stopped for ${other}`);
   if (reign === null) return no("being initialized: no primary has been appointed yet");
   const name = memberName(state, reign.primaryId);
   if (reign.fence !== null) return no(`a failover is running: ${name} is being replaced`);
@@ -181,16 +190,27 @@ export function writability(snapshot: ClusterSnapshot): {
   };
 }
 
+/** How far the primary has written; of a cluster that follows, as its head has last seen it. Null: it is not seen. */
+export function newestLsnOf(snapshot: ClusterSnapshot): Lsn | null {
+  const { following } = snapshot.state;
+  if (following == null) return seenPrimary(snapshot)?.writtenLsn ?? null;
+  const head = isUnreachable(snapshot, following.headId) ? null : statusOf(snapshot, following.headId);
+  const seenLsn = head?.source?.primary?.lsn ?? null;
+  return seenLsn === null || head?.postgres.kind !== "standby"
+    ? seenLsn
+    : (Math.max(seenLsn, head.postgres.receivedLsn) as Lsn);
+}
+
 /** How many bytes of the primary's WAL a standby is missing; null if one position is unknown. */
 export function lagOf(
   snapshot: ClusterSnapshot,
   status: MemberStatus | null,
 ): { readonly receivedBytes: number; readonly replayedBytes: number } | null {
-  const primary = seenPrimary(snapshot);
-  if (primary === null || status === null || status.postgres.kind !== "standby") return null;
+  const newestLsn = newestLsnOf(snapshot);
+  if (newestLsn === null || status === null || status.postgres.kind !== "standby") return null;
   return {
-    receivedBytes: Math.max(0, primary.writtenLsn - status.postgres.receivedLsn),
-    replayedBytes: Math.max(0, primary.writtenLsn - status.postgres.replayedLsn),
+    receivedBytes: Math.max(0, newestLsn - status.postgres.receivedLsn),
+    replayedBytes: Math.max(0, newestLsn - status.postgres.replayedLsn),
   };
 }
 

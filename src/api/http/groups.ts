@@ -8,6 +8,7 @@ export const GROUPS = {
   pooler: "PgBouncer on the members' hosts, which holds clients while the primary changes",
   replication:
     "Logical replication: publications for other servers, subscriptions to them, and where consumers continue after a failover",
+  site: "A second site: a cluster that follows a primary elsewhere, the handover to it, and its promotion",
   backups: "Back up PostgreSQL's data, and restore it to an earlier time",
   spec: "All settings of the cluster in one document, with versions, authors, reasons and rollback",
   connections:

@@ -24,7 +24,7 @@ export const LINE_SENTENCES: { readonly [Code in LineCode]: (fields: LineFields[
     `${member} is appointed primary instead: the target was behind, or had not pledged in time`,
   "follow.begun": ({ member, source }) => `${member} copies ${source}, and the others copy ${member}`,
   "promotion.begun": ({ loss }) =>
-    `this site stops following, and gets a primary${loss === null ? "" : `. Accepted loss: ${loss}`}`,
+    `this site gets a primary${loss === null ? "" : `. Accepted loss: ${loss}`}`,
   "handover.begun": ({ from, site }) => `${from} stops, for ${site} to take over`,
   "handover.ceded": ({ site }) =>
     `the primary has stopped; no member is appointed until ${site} has answered`,

@@ -9,6 +9,8 @@ export const PROBLEM_MEANINGS = {
   "backup-key-unknown": "The spec has no key for backups with this id.",
   "backup-refused": "The member makes no backup now.",
   "backup-unknown": "No backup fits the request.",
+  "loss-not-accepted": "A promotion could lose commits, and the request does not accept that.",
+  "source-unfit": "The primary elsewhere cannot be reached, or cannot be followed.",
   "bad-json": "The body is not valid JSON.",
   "body-too-deep": "The body has too many lists and objects inside each other.",
   "body-too-large": "The body has too many bytes, or too many lists and objects.",

@@ -2,7 +2,7 @@
 import { createHmac, timingSafeEqual } from "node:crypto";
 
 /** It is signed too, so a text for one purpose is useless for another. */
-type Purpose = "loss-offer" | "console-ticket";
+type Purpose = "loss-offer" | "site-loss" | "console-ticket";
 
 /**
  * 32 hexadecimal digits.

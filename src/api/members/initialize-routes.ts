@@ -45,7 +45,7 @@ export const initializeRoutes = [
 ];
 
 /** The member that got the request, or, if that is a witness, the first member with PostgreSQL. */
-function firstPrimary(state: ClusterState, selfId: Member["id"]): Member {
+export function firstPrimary(state: ClusterState, selfId: Member["id"]): Member {
   const data = state.members.filter(({ kind }) => kind === "data");
   const member = data.find(({ id }) => id === selfId) ?? data[0];
   if (member !== undefined) return member;

@@ -19,6 +19,7 @@ import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { stateOf } from "../members/describe-member.ts";
 import { describeMemberPooler, poolerStatusOf } from "../pooler/describe-pooler.ts";
+import { describeSite } from "../site/describe-site.ts";
 import { describeWarnings } from "../status/warnings.ts";
 import { failoverReadiness } from "./failover-readiness.ts";
 import { type Family, renderFamily, type Sample } from "./prometheus-text.ts";
@@ -107,6 +108,8 @@ function reigning(seen: Seen): MemberStatus | null {
   return reign === null ? null : statusOf(seen, reign.primaryId);
 }
 
+const siteOf = (seen: Seen) => describeSite(seen, seen.ports.clock.wallMs());
+
 const seconds = (ms: number | null | undefined): Value => (ms == null ? null : Math.floor(ms / 1000));
 
 const BUILD_INFO: Family = {
@@ -142,6 +145,21 @@ const OF_CLUSTER: readonly Metric[] = [
     "cluster_writable",
     "1 if the primary accepts writes and they are acknowledged, as this member sees it. default_transaction_read_only is a warning instead.",
     (seen) => writability(seen).isWritable,
+  ),
+  single(
+    "site_following",
+    "1 if the cluster follows a primary elsewhere, and so is not meant to accept writes.",
+    ({ state }) => state.following?.ending === null,
+  ),
+  single(
+    "site_streaming",
+    "1 if the site that follows receives WAL. Absent without a second site or a source.",
+    (seen) => siteOf(seen)?.isStreaming,
+  ),
+  single(
+    "site_lag_bytes",
+    "WAL that the site that follows has not received.",
+    (seen) => siteOf(seen)?.lagBytes,
   ),
   single(
     "failover_possible",

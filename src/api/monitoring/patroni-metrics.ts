@@ -30,7 +30,12 @@ export function renderPatroniMetrics(
     ["patroni_primary", "gauge", "1 if this member is the primary.", count(isPrimary)],
     ["patroni_master", "gauge", "1 if this member is the primary.", count(isPrimary)],
     ["patroni_replica", "gauge", "1 if this member is a standby.", count(isReplica)],
-    ["patroni_standby_leader", "gauge", "Always 0: there are no standby clusters.", 0],
+    [
+      "patroni_standby_leader",
+      "gauge",
+      "1 if this member streams from a primary elsewhere.",
+      count(status["role"] === "standby_leader"),
+    ],
     ["patroni_sync_standby", "gauge", "Always 0: synchronous standbys are a quorum.", 0],
     [
       "patroni_quorum_standby",

@@ -33,6 +33,10 @@ export const STATUS_WARNINGS = {
     "A disk has no room left.",
     "Enlarge it, or free space: `guacamole status` names the disk and its largest contents. Never delete files in `pg_wal`. PostgreSQL starts again by itself.",
   ),
+  "site-not-streaming": warning(
+    "The site that is to follow receives no WAL, or is not heard. If the writing site were lost, so would be all commits since.",
+    "`guacamole site show` on both sites says why. If the writing site is lost, `guacamole site promote` on the other says what would be lost.",
+  ),
   "disk-low": warning(
     "A disk is nearly full.",
     "Enlarge it, or free space: `guacamole status` names the disk and its largest contents. If that is WAL, look at `guacamole slot list` and at the archive.",

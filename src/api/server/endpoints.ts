@@ -44,6 +44,8 @@ import { databaseRoutes } from "../roles/database-routes.ts";
 import { roleCertificateRoutes } from "../roles/role-certificate-routes.ts";
 import { roleRoutes } from "../roles/role-routes.ts";
 import { rotationRoutes } from "../roles/rotation-routes.ts";
+import { promotionRoutes } from "../site/promotion-routes.ts";
+import { sourceRoutes } from "../site/source-routes.ts";
 import { specRoutes } from "../spec/spec-routes.ts";
 import { clusterRoutes } from "../status/cluster-routes.ts";
 import type { HealthObserver } from "../status/health-observer.ts";
@@ -87,6 +89,8 @@ export function endpointsOf({ tokenUse, watch, gate, tickets, observer }: Servic
     publicationRoutes,
     subscriptionRoutes,
     consumerRoutes,
+    sourceRoutes,
+    promotionRoutes,
     backupRoutes,
     expiryRoutes,
     rehearsalRoutes,

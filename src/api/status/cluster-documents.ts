@@ -9,6 +9,7 @@ import { closed, instant, memberName, orNull } from "../http/schema.ts";
 import { MemberSchema } from "../members/member-documents.ts";
 import { RestartWindowSchema } from "../members/window-documents.ts";
 import { STATUS_WARNING_CODES } from "../monitoring/warning-codes.ts";
+import { SiteSchema } from "../site/site-documents.ts";
 
 export const FreshnessSchema = t.Object(
   {
@@ -83,6 +84,7 @@ export const ClusterSchema = t.Object(
         "The answering member hears no Raft leader, and the voters that it does not hear are a majority: they may have another primary",
     }),
     reign: orNull(ReignSchema),
+    site: t.Optional(SiteSchema),
     durability: DurabilitySchema,
     raft: t.Object(
       {

@@ -1,6 +1,7 @@
 import type { MemberId } from "../../base/ids.ts";
 import { formatLsn } from "../../base/lsn.ts";
 import type { Member } from "../../cluster/member.ts";
+import { reignFollowedBy } from "../../cluster/site/followed-reign.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, lagOf, statusOf } from "../http/cluster-snapshot.ts";
 import { stateOf } from "../members/describe-member.ts";
@@ -26,8 +27,13 @@ export function describeForMonitoring(
   const startedAtMs = "startedAtMs" in postgres ? postgres.startedAtMs : undefined;
   const common = {
     state: postgres.kind === "primary" || postgres.kind === "standby" ? "running" : postgres.kind,
-    role: postgres.kind === "primary" ? "primary" : "replica",
-    cluster_unlocked: snapshot.state.reign === null || snapshot.state.reign.fence !== null,
+    role:
+      postgres.kind === "primary"
+        ? "primary"
+        : snapshot.state.following?.headId === snapshot.selfId
+          ? "standby_leader"
+          : "replica",
+    cluster_unlocked: reignFollowedBy(snapshot.state)?.fence !== null,
     database_system_identifier: snapshot.state.systemIdentifier,
     tags: compatibleTags(snapshot.state.members.find(({ id }) => id === snapshot.selfId)),
     ...(startedAtMs === undefined ? {} : { postmaster_start_time: compatibleTime(startedAtMs) }),
@@ -109,7 +115,13 @@ function compatibleMember(snapshot: ClusterSnapshot, member: Member): Record<str
   const isPrimary = snapshot.state.reign?.primaryId === member.id;
   return {
     name: member.name,
-    role: isPrimary ? "leader" : isInCohort(snapshot, member.id) ? "quorum_standby" : "replica",
+    role: isPrimary
+      ? "leader"
+      : snapshot.state.following?.headId === member.id
+        ? "standby_leader"
+        : isInCohort(snapshot, member.id)
+          ? "quorum_standby"
+          : "replica",
     state: stateOf(snapshot, member, status),
     api_url: `https://${member.apiAddress}/patroni`,
     host: member.postgresAddress.slice(0, split),

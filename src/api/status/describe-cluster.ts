@@ -11,6 +11,7 @@ import type { ApiPorts } from "../http/ports.ts";
 import { describeMember } from "../members/describe-member.ts";
 import { upgradeOf } from "../members/describe-releases.ts";
 import { describeRestartWindow } from "../members/describe-window.ts";
+import { describeSite } from "../site/describe-site.ts";
 import type { ClusterDocument, ScheduledSwitchoverDocument } from "./cluster-documents.ts";
 import { wayPastObstacles } from "./describe-obstacles.ts";
 import { describeAdvice, describeWarnings } from "./warnings.ts";
@@ -26,6 +27,7 @@ export function describeCluster(
   const { isWritable, reason } = writability(snapshot);
   const outage = isWritable ? null : ports.outage();
   const upgrade = upgradeOf(snapshot);
+  const site = describeSite(snapshot, clock.wallMs());
   return {
     clusterId: state.clusterId,
     name: state.name,
@@ -56,6 +58,7 @@ export function describeCluster(
                 ? null
                 : { reason: reign.fence.reason, since: toInstant(reign.fence.fencedAtWallMs) },
           },
+    ...(site === null ? {} : { site }),
     durability: { ...state.spec.durability },
     raft: {
       leader: raft.leaderId === null ? null : memberName(state, raft.leaderId),

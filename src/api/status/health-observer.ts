@@ -5,7 +5,7 @@ import { balancingOf } from "../../cluster/status/balancing.ts";
 import { whyUnfit } from "../../cluster/status/fitness.ts";
 import { type HealthView, healthStateOf } from "../../cluster/status/health.ts";
 import { keepsAllOut } from "../../cluster/status/refusal.ts";
-import { seenPrimary, tryReadSnapshot } from "../http/cluster-snapshot.ts";
+import { newestLsnOf, tryReadSnapshot } from "../http/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
 
 /**
@@ -24,8 +24,8 @@ export class HealthObserver {
   view(): HealthView | null {
     const snapshot = tryReadSnapshot(this.#ports);
     if (snapshot === null) return null;
-    const primary = seenPrimary(snapshot);
-    if (primary !== null) this.#primaryLsn = primary.writtenLsn;
+    const newestLsn = newestLsnOf(snapshot);
+    this.#primaryLsn = newestLsn ?? this.#primaryLsn;
     const { selfId, selfStatus, state } = snapshot;
     const self =
       selfStatus === null
@@ -37,7 +37,8 @@ export class HealthObserver {
       self,
       state: healthStateOf(state),
       primaryLsn: this.#primaryLsn,
-      isPrimarySeen: primary !== null,
+      isPrimarySeen: newestLsn !== null,
+      ...(state.following?.headId === selfId && state.following.ending === null ? { isHead: true } : {}),
       ...(selfStatus?.reason === "cut-off" ? { isCutOff: true } : {}),
       ...(selfStatus !== null && doubtOf(snapshot, selfStatus) !== null ? { isUnknown: true } : {}),
       ...(keepsAllOut(selfStatus?.checks?.refusal) ? { isRefusing: true } : {}),

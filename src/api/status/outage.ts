@@ -26,7 +26,7 @@ export function seeWrites(before: WritesSeen | null, snapshot: ClusterSnapshot, 
   const { state, nowMs } = snapshot;
   const completed = state.failovers?.findLast((each) => hasPhase(each, "writable"))?.number ?? 0;
   const seen = { lookedAtMs: nowMs, writableEpoch: before?.writableEpoch ?? null, completed, outage: null };
-  if (state.initialization === null) return seen;
+  if (state.initialization === null || state.following?.ending === null) return seen;
   if (writability(snapshot).isWritable) return { ...seen, writableEpoch: state.reign?.epoch ?? null };
   const { sinceMs, isExact } = observed(before, seen, wallMs);
   const proofs = [byRecord(snapshot, seen.writableEpoch), byReport(snapshot, wallMs)];

@@ -29,6 +29,7 @@ import { describePausedSubscriptions } from "../replication/describe-paused.ts";
 import { describeHeldReplay } from "../replication/describe-replay.ts";
 import { describeSlots } from "../replication/describe-slots.ts";
 import { describeSubscriptionTroubles } from "../replication/describe-subscriptions.ts";
+import { describeSiteTroubles } from "../site/describe-site.ts";
 import type { ClusterDocument } from "./cluster-documents.ts";
 import { describeDisks, goneWithLowDisk, lacksRoomToStart } from "./describe-disks.ts";
 import { describeDatabaseTroubles, describeRefusals } from "./describe-fitness.ts";
@@ -47,6 +48,7 @@ export function findWarnings(snapshot: ClusterSnapshot, now: string): Warning[] 
   return [
     ...describeLostMajority(snapshot),
     ...describeDisks(snapshot),
+    ...describeSiteTroubles(snapshot, Date.parse(now)),
     ...describeUnguarded(snapshot),
     ...describeReadOnly(snapshot),
     ...describeObstacles(snapshot),

@@ -32,6 +32,7 @@ import { subscriptionCommand } from "../replication/subscription-commands.ts";
 import { breakGlassCommand } from "../roles/break-glass-commands.ts";
 import { databaseCommand } from "../roles/database-commands.ts";
 import { roleCommand } from "../roles/role-commands.ts";
+import { siteCommand } from "../site/site-commands.ts";
 import { applyCommand } from "../spec/apply-command.ts";
 import { specCommand } from "../spec/spec-commands.ts";
 import { initCommand, statusCommand } from "../status/cluster-commands.ts";
@@ -106,6 +107,7 @@ export function createProgram(
     .commandsGroup("Change the primary, restart PostgreSQL")
     .addCommand(switchoverCommand(ports))
     .addCommand(failoverCommand(ports))
+    .addCommand(siteCommand(ports))
     .addCommand(restartCommand(ports))
     .addCommand(maintenanceCommand(ports))
     .addCommand(pauseCommand(ports))

@@ -1,3 +1,4 @@
+import { Option } from "@commander-js/extra-typings";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import {
   clientCommand,
@@ -13,6 +14,7 @@ import type { CliPorts } from "../client/ports.ts";
 import { checkedByServer, TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
 import { pause, untilNobodyReads, withWait } from "../client/wait.ts";
 import { renderConsensus } from "../members/render-members.ts";
+import { passwordFileOption, readSource, SURVEY_DEADLINE_MS, slotOption } from "../site/read-source.ts";
 import { readSpecFile } from "../spec/read-spec.ts";
 import { renderApplied } from "../spec/render-spec.ts";
 import { colorStatus } from "./color-status.ts";
@@ -38,13 +40,33 @@ export function initCommand(ports: CliPorts) {
       Number,
       4,
     )
-    .option("-f, --file <file>", "apply this YAML spec as soon as PostgreSQL runs; '-' reads standard input");
+    .option("-f, --file <file>", "apply this YAML spec as soon as PostgreSQL runs; '-' reads standard input")
+    .addOption(
+      new Option(
+        "--follow <conninfo>",
+        "copy a primary elsewhere, and follow it: its hosts, user and sslmode, as for psql",
+      ).conflicts(["encoding", "locale", "walSegmentMb", "file"]),
+    )
+    .addOption(slotOption())
+    .addOption(passwordFileOption());
   return withWait(command)
     .addHelpText(
       "after",
-      "\nExamples:\n  guacamole init\n  guacamole init --file spec.yaml\n  guacamole init --primary m1 --locale en_US.UTF-8",
+      "\nExamples:\n  guacamole init\n  guacamole init --file spec.yaml\n  guacamole init --primary m1 --locale en_US.UTF-8\n  guacamole init --follow host=10.1.0.1,10.1.0.2 --password-file source.password",
     )
     .action(async (options) => {
+      if (options.follow !== undefined) {
+        const body = { source: await readSource(options.follow, options), head: options.primary };
+        const client = await openClient(ports, options);
+        return finishOperation(
+          ports,
+          client,
+          await client.post("/v1/site/source", { body, deadlineMs: SURVEY_DEADLINE_MS }),
+          options,
+        );
+      }
+      if (options.slot !== undefined || options.passwordFile !== undefined)
+        throw new CliError(EXIT.usage, "--slot and --password-file are for --follow");
       if (options.file !== undefined && !options.wait)
         throw new CliError(
           EXIT.usage,

@@ -12,12 +12,16 @@ export function renderStatus(cluster: ClusterDocument): string {
 }
 
 function headline(cluster: ClusterDocument): string {
-  const { reign } = cluster;
+  const { reign, site } = cluster;
   const parts = [
     `cluster ${cluster.name}`,
-    reign === null ? "no primary yet" : `primary ${reign.primary}`,
-    renderWritable(cluster),
-    renderDurability(cluster),
+    ...(site?.role === "standby"
+      ? [`follows ${site.other ?? site.source ?? "a primary elsewhere"}`, "read-only"]
+      : [
+          reign === null ? "no primary yet" : `primary ${reign.primary}`,
+          renderWritable(cluster),
+          renderDurability(cluster),
+        ]),
     ...cluster.pauses.map((reason) => `automatic failover PAUSED: ${reason}`),
     ...(cluster.raft.leader === null ? ["NO failover: too few members reach each other"] : []),
   ];
@@ -74,7 +78,12 @@ function footnotes(cluster: ClusterDocument): string {
   const { decision } = cluster;
   const notes = [
     cluster.pauses.length === 0 ? null : "'guacamole resume' turns automatic failover on again",
-    cluster.isWritable ? null : `not writable${renderSince(cluster)}: ${cluster.writableReason}`,
+    cluster.site === undefined || cluster.warnings.some(({ text }) => text === cluster.site?.text)
+      ? null
+      : cluster.site.text,
+    cluster.isWritable || cluster.site?.role === "standby"
+      ? null
+      : `not writable${renderSince(cluster)}: ${cluster.writableReason}`,
     cluster.isCutOff === true
       ? `${cluster.freshness.answeredBy} is cut off from a majority. If those members run, they may have another primary: run 'guacamole status' on their hosts`
       : null,

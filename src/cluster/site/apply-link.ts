@@ -213,20 +213,28 @@ export function refuseOffer(
 }
 
 /** The term is above the offer's, so a site that has taken it gives way when it hears of this. */
-export function reclaim(state: ClusterState, command: Command, { term }: ChangeOf<"reclaim">): Applied {
-  const { link } = state;
-  if (link?.own.offer?.term !== term) return refuse(state, "stale-operation");
+export function reclaim(
+  state: ClusterState,
+  command: Command,
+  { operationId, term, loss }: ChangeOf<"reclaim">,
+): Applied {
+  const { link, reign } = state;
+  if (link?.own.offer?.term !== term || reign === null) return refuse(state, "stale-operation");
   const own = {
     ...link.own,
     tookAt: nextTerm(link),
     wasOffered: false,
     tookFrom: link.own.offer.history.timeline,
   };
-  const site = link.other?.name ?? "";
-  return accept(
-    withdrawn(state, command, { ...link, own }, line("member.otherwise", { by: command.by })),
-    event(command, "site.reclaimed", { site }),
-  );
+  const ended = withdrawn(state, command, { ...link, own }, line("member.otherwise", { by: command.by }));
+  const begun = beginOperation(ended, command, {
+    id: operationId,
+    kind: "promotion",
+    memberId: reign.primaryId,
+    phase: "pledging",
+    line: line("promotion.begun", { loss }),
+  });
+  return accept(begun, event(command, "site.reclaimed", { site: link.other?.name ?? "" }));
 }
 
 /** The epoch is fenced, so the leader appoints its next primary. */

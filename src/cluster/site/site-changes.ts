@@ -64,7 +64,12 @@ export type SiteChange =
   | { readonly kind: "take-offer"; readonly term: number; readonly epoch: Epoch }
   | { readonly kind: "refuse-offer"; readonly term: number; readonly why: string }
   /** An operator ends the wait for an answer to the offer, although the other site may have taken it. */
-  | { readonly kind: "reclaim"; readonly term: number };
+  | {
+      readonly kind: "reclaim";
+      readonly operationId: string;
+      readonly term: number;
+      readonly loss: string | null;
+    };
 
 /** All of them are of feature level 6. */
 export const SITE_CHANGES = [

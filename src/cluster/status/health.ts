@@ -46,6 +46,8 @@ export interface HealthView {
   readonly isRefusing?: true;
   /** A database cannot be used here that can on the primary (`fitness.ts`). Absent: not so. */
   readonly isUnfit?: true;
+  /** The cluster follows a primary elsewhere, and this member is to stream from it. Absent: not so. */
+  readonly isHead?: true;
   /** Absent: the host has none. */
   readonly pooler?: PoolerState;
   readonly balancing: Balancing;
@@ -136,6 +138,14 @@ function leader(view: HealthView | null): Verdict {
   if (view.mayBeOver === true)
     return no("the member does not answer, and no standby shows that it is still primary");
   return yes("appointed for the current epoch");
+}
+
+/** As with Patroni it passes also while the source is away: readers stay. */
+function standbyLeader(view: HealthView | null): Verdict {
+  if (view?.isHead !== true) return no("this member is not the head of a cluster that follows");
+  return postgresOf(view)?.kind === "standby"
+    ? yes("the head of a cluster that follows")
+    : no("no running standby");
 }
 
 function replica(view: HealthView | null, query: URLSearchParams): Verdict {
@@ -303,8 +313,8 @@ export const HEALTH_CHECKS: Readonly<Record<string, HealthCheck>> = {
   "/read-write": primary,
   "/master": primary,
   "/leader": leader,
-  "/standby-leader": () => no("this is no standby cluster"),
-  "/standby_leader": () => no("this is no standby cluster"),
+  "/standby-leader": standbyLeader,
+  "/standby_leader": standbyLeader,
   "/replica": replica,
   "/read-only": tagged(readOnly),
   "/sync": syncCheck,
@@ -328,7 +338,8 @@ export const HEALTH_MEANINGS: Readonly<Record<string, string>> = {
   "/read-write": "200: PostgreSQL here accepts writes",
   "/master": "Another spelling of /primary",
   "/leader": "200: this member is appointed primary (it may not accept writes yet)",
-  "/standby-leader": "200 in a standby cluster only, so never here",
+  "/standby-leader":
+    "200: the cluster follows a primary elsewhere, and this standby is the one that streams from it",
   "/standby_leader": "Another spelling of /standby-leader",
   "/replica": "200: a running standby (?lag=10MB: which has at most that much left to replay)",
   "/read-only": "200: a running standby, or the primary",

@@ -15,6 +15,10 @@ import { answers, checkedApi, createFake, DOCUMENT, SCOPES, SECRET, stateOf } fr
 const NEEDS: Readonly<Record<string, Need>> = {
   "get /metrics": "health",
   "get /v1/audit": "admin",
+  "post /v1/site/source": "admin",
+  "patch /v1/site/source": "admin",
+  "get /v1/site/promotion": "operator",
+  "post /v1/site/promotion": "operator",
   "get /v1/access/hba": "viewer",
   "put /v1/access/hba": "access",
   "delete /v1/access/hba": "access",

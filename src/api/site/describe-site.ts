@@ -1,0 +1,113 @@
+/** How a cluster stands to the primary that it follows, or to its second site. */
+import { renderBytes } from "../../base/byte-size.ts";
+import { sourceOf } from "../../cluster/site/followed-reign.ts";
+import type { Following } from "../../cluster/site/following.ts";
+import type { Link } from "../../cluster/site/link.ts";
+import { memberName } from "../../cluster/state.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import type { Warning } from "../status/warning.ts";
+import type { SiteDocument } from "./site-documents.ts";
+
+/** Null: the cluster follows nobody, and has no link. */
+export function describeSite(snapshot: ClusterSnapshot, wallMs: number): SiteDocument | null {
+  const { following, link } = snapshot.state;
+  if (following != null) return describeFollowing(snapshot, following, wallMs);
+  return link == null ? null : describeWriting(snapshot, link);
+}
+
+function describeFollowing(snapshot: ClusterSnapshot, following: Following, wallMs: number): SiteDocument {
+  const { state } = snapshot;
+  const { headId, address, history, halt, ending } = following;
+  const head = memberName(state, headId);
+  const other = state.link?.other?.name ?? null;
+  const status = isUnreachable(snapshot, headId) ? null : statusOf(snapshot, headId);
+  const standby = status?.postgres.kind === "standby" ? status.postgres : null;
+  const look = status?.source;
+  const isStreaming = status === null ? null : standby?.walReceiver?.status === "streaming";
+  const found = look?.primary ?? null;
+  // The look is some seconds old, so it is compared with what had arrived by then.
+  const receivedLsn = found?.timeline === history.timeline ? look?.receivedLsn : undefined;
+  const lagBytes = found === null || receivedLsn === undefined ? null : Math.max(0, found.lsn - receivedLsn);
+  const hosts = look?.hosts.map((each) => `${each.address}: ${each.problem ?? `a ${each.state}`}`).join("; ");
+  const why =
+    status === null
+      ? `${head} does not answer`
+      : look !== undefined && found === null
+        ? `no host of the source accepts writes, as far as ${head} can see (${hosts})`
+        : found !== null && found.timeline < history.timeline
+          ? `${found.address} is on timeline ${found.timeline}, and this site has timeline ${history.timeline} already`
+          : found !== null && found.systemIdentifier !== state.systemIdentifier
+            ? `${found.address} has other data: its system identifier is ${found.systemIdentifier}`
+            : `${head} does not stream: ${status.detail ?? status.reason}`;
+  const problem = halt ?? (isStreaming === true || ending !== null ? null : why);
+  const whom =
+    other === null
+      ? (address ?? "its source")
+      : `the site ${other}${address === null ? "" : ` (${address})`}`;
+  const how = problem ?? `${head} streams${lagBytes === null ? "" : `, ${renderBytes(lagBytes)} behind`}`;
+  return {
+    role: ending === null ? "standby" : "promoting",
+    other,
+    hosts: [...(sourceOf(state)?.hosts ?? [])],
+    source: address,
+    head,
+    isStreaming,
+    lagBytes,
+    heardAgoMs: look?.lastFound === undefined ? null : Math.max(0, wallMs - look.lastFound.atMs),
+    problem,
+    text:
+      ending === null
+        ? `This site follows ${whom}: ${how}.`
+        : `This site has stopped following ${whom}, and is getting a primary.`,
+  };
+}
+
+function describeWriting(snapshot: ClusterSnapshot, link: Link): SiteDocument {
+  const { leaderId } = snapshot.raft;
+  const seen = leaderId === null ? undefined : statusOf(snapshot, leaderId)?.link;
+  const other = link.other?.name ?? null;
+  const lagBytes = seen?.lagBytes ?? null;
+  const problem =
+    other === null ? null : seen === undefined ? "no member has reported on the link" : seen.problem;
+  const how =
+    problem ?? (lagBytes === null ? "it does not stream" : `it streams, ${renderBytes(lagBytes)} behind`);
+  const isCeded = link.own.offer !== null;
+  return {
+    role: isCeded ? "ceded" : "primary",
+    other,
+    hosts: [...(link.other?.postgresAddresses ?? [])],
+    source: null,
+    head: null,
+    isStreaming: other === null || problem !== null ? null : lagBytes !== null,
+    lagBytes,
+    heardAgoMs: seen?.heardAgoMs ?? null,
+    problem,
+    text:
+      other === null
+        ? "A link for a second site is made, and no site has used it."
+        : isCeded
+          ? `This site has stopped for the site ${other}, and waits for its answer${problem === null ? "" : `: ${problem}`}.`
+          : `The site ${other} is to follow this one: ${how}.`,
+  };
+}
+
+/** A site that receives no WAL is no copy that one could rely on. */
+export function describeSiteTroubles(snapshot: ClusterSnapshot, wallMs: number): Warning[] {
+  const site = describeSite(snapshot, wallMs);
+  const { operations, link } = snapshot.state;
+  const isChanging = operations.some(
+    ({ kind, status }) => status === "running" && ["initialize", "handover", "promotion"].includes(kind),
+  );
+  if (
+    site === null ||
+    (site.isStreaming === true && site.problem === null) ||
+    link?.other === null ||
+    isChanging
+  )
+    return [];
+  const hint =
+    site.role === "standby"
+      ? "Check the source, and the way to it. If it is lost, 'guacamole site promote' says what would be lost."
+      : `Run 'guacamole status' on ${site.other}. If that site is gone for good: 'guacamole site unlink'.`;
+  return [{ code: "site-not-streaming", reporters: [], text: site.text, hint }];
+}

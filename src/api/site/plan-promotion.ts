@@ -1,0 +1,160 @@
+/** What a site would lose if it got a primary now, by what its members see when they are asked. */
+
+import { renderBytes } from "../../base/byte-size.ts";
+import type { Epoch, TimelineId } from "../../base/ids.ts";
+import { formatPosition, type Lsn } from "../../base/lsn.ts";
+import { doubtOfMember } from "../../cluster/failover/known-data.ts";
+import { compareWal, type EpochPosition, epochOfTimeline } from "../../cluster/failover/timelines.ts";
+import { shouldRun } from "../../cluster/member.ts";
+import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
+import { SURVEY_SOURCE, WAL_END } from "../../cluster/site/calls.ts";
+import { sourceOf } from "../../cluster/site/followed-reign.ts";
+import type { Following, SourceHost } from "../../cluster/site/following.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import { toInstant } from "../http/instant.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { ApiProblem, invalidField, outcomeProblem } from "../http/problem.ts";
+import { hasSeal, sealOf } from "../http/seal.ts";
+
+export interface PromotionPlan {
+  /** The epoch that would end, or the term of the offer that would be taken back. */
+  readonly number: number;
+  readonly position: EpochPosition;
+  readonly findings: readonly string[];
+  /** Null: nothing that the source has acknowledged so far. */
+  readonly loss: string | null;
+}
+
+/** @throws {ApiProblem} 409 if the site has a primary of its own, or no member could become one. */
+export async function planPromotion(ports: ApiPorts, snapshot: ClusterSnapshot): Promise<PromotionPlan> {
+  const { following, link, reign } = snapshot.state;
+  if (following != null) return planEnd(ports, snapshot, following);
+  const offer = link?.own.offer;
+  if (offer == null || reign === null) throw outcomeProblem({ ok: false, code: "not-following" });
+  const other = link?.other?.name;
+  return {
+    number: offer.term,
+    position: { epoch: reign.epoch, timeline: offer.history.timeline, lsn: offer.lsn },
+    findings: [`This site has stopped for ${other}, and has not heard whether that has taken over.`],
+    loss: `if ${other} has taken over, both sites accept writes until they hear each other, and then every commit is lost that ${other} has acknowledged`,
+  };
+}
+
+async function planEnd(
+  ports: ApiPorts,
+  snapshot: ClusterSnapshot,
+  following: Following,
+): Promise<PromotionPlan> {
+  const { state } = snapshot;
+  const [best] = await endsOf(ports, snapshot);
+  const source = sourceOf(state);
+  if (best === undefined || source === null)
+    throw new ApiProblem({
+      status: 409,
+      code: "member-unsuitable",
+      detail: "No member that may become primary runs with a copy of the data.",
+      hint: "'guacamole status' shows what each one waits for.",
+    });
+  const { member, position, isShutdown } = best;
+  const survey = await ports.ask(member.id, SURVEY_SOURCE, { source });
+  const { hosts = [], primary = null } = survey.ok ? survey.value : {};
+  const isStopped =
+    survey.ok &&
+    hosts.length > 0 &&
+    hosts.every((host) => host.state === "refused" || host.state === "standby");
+  const at = formatPosition(position);
+  const last = statusOf(snapshot, following.headId)?.source?.lastFound;
+  const lackBytes =
+    (primary ?? last)?.timeline === position.timeline ? ((primary ?? last)?.lsn ?? 0) - position.lsn : 0;
+  const findings = [
+    `${member.name} has the most WAL, up to ${at}. Its last record is ${isShutdown ? "" : "not "}the checkpoint of a clean shutdown.`,
+    ...(survey.ok ? hosts.map(describeHost) : [`${member.name} could not ask the source: ${survey.error}.`]),
+    ...(primary === null && last !== undefined
+      ? [`The source's primary was last seen at ${toInstant(last.atMs)}.`]
+      : []),
+  ];
+  const plan = { number: following.epoch, position, findings };
+  const other = state.link?.other?.name;
+  if (other === undefined && isShutdown && isStopped && following.ending === null)
+    return { ...plan, loss: null };
+  const lost = `every commit that ${other ?? "the source"} has acknowledged after ${at}, or still will${lackBytes > 0 ? ` (at least ${renderBytes(lackBytes)} of WAL)` : ""}`;
+  const alive =
+    other === undefined
+      ? `Nothing stops the source${primary === null ? " if it comes back" : ", which accepts writes"}: keep clients away from it`
+      : primary === null
+        ? `${other} stops and follows as soon as it hears this site`
+        : `${other} accepts writes now: 'guacamole site handover' there loses nothing`;
+  return { ...plan, loss: `${lost}. ${alive}` };
+}
+
+/** Of the members that may become primary, the furthest first. */
+async function endsOf(ports: ApiPorts, snapshot: ClusterSnapshot) {
+  const { state } = snapshot;
+  const able = state.members.filter(
+    (member) =>
+      member.kind === "data" &&
+      shouldRun(member) &&
+      whyNeverPrimary(state.spec, member) === null &&
+      !isUnreachable(snapshot, member.id) &&
+      doubtOfMember(snapshot, member.id) === null,
+  );
+  const ends = await Promise.all(
+    able.map(async (member) => {
+      const end = await ports.ask(member.id, WAL_END, null);
+      const promises = statusOf(snapshot, member.id)?.promises;
+      if (!end.ok || end.value === null || promises === undefined) return [];
+      const { timeline, lsn, isShutdown } = end.value;
+      return [
+        { member, isShutdown, position: { epoch: epochOfTimeline(promises, timeline), timeline, lsn } },
+      ];
+    }),
+  );
+  return ends.flat().toSorted((one, other) => compareWal(other.position, one.position));
+}
+
+function describeHost({ address, state, problem }: SourceHost): string {
+  const words = {
+    primary: "accepts writes",
+    standby: "is a standby",
+    refused: "has no server listening",
+    silent: "does not answer",
+    failed: `cannot be asked: ${problem}`,
+  };
+  return `${address} ${words[state]}.`;
+}
+
+/** How long a person may accept a loss after it was shown. */
+export const LOSS_TOKEN_MS = 300_000;
+
+/** Names the plan and an expiry, so nobody accepts a loss that was not shown. */
+export function lossToken(
+  { authority }: ClusterState,
+  { number, position }: PromotionPlan,
+  expiresAtMs: number,
+): string {
+  const fields = [number, position.epoch, position.timeline, position.lsn, expiresAtMs].join(":");
+  return `${fields}:${sealOf("site-loss", fields, authority.privateKeyPem)}`;
+}
+
+/** @throws {ApiProblem} 422 if it is not genuine; 409 if it is too old, or the site has less than was shown. */
+export function requireAccepted(
+  { authority }: ClusterState,
+  plan: PromotionPlan,
+  token: string,
+  wallMs: number,
+): void {
+  const [, fields = "", seal = ""] = /^((?:\d{1,16}:){4}\d{1,16}):([0-9a-f]{32})$/.exec(token) ?? [];
+  if (!hasSeal(seal, "site-loss", fields, authority.privateKeyPem))
+    throw invalidField("acceptLoss", "is no token from 'guacamole site promote' of this cluster");
+  const [number, epoch, timeline, lsn, expiresAtMs = 0] = fields.split(":").map(Number);
+  const shown = { epoch: epoch as Epoch, timeline: timeline as TimelineId, lsn: lsn as Lsn };
+  if (number === plan.number && wallMs <= expiresAtMs && compareWal(plan.position, shown) >= 0) return;
+  throw new ApiProblem({
+    status: 409,
+    code: "stale-epoch",
+    detail:
+      "The accepted loss is older than five minutes, or no longer the one that this site would have. Nothing was changed.",
+    hint: "Run 'guacamole site promote' again.",
+  });
+}

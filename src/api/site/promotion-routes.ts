@@ -1,0 +1,50 @@
+import { formatPosition } from "../../base/lsn.ts";
+import { operation, read } from "../http/endpoint.ts";
+import { toInstant } from "../http/instant.ts";
+import { ApiProblem } from "../http/problem.ts";
+import { LOSS_TOKEN_MS, lossToken, planPromotion, requireAccepted } from "./plan-promotion.ts";
+import { PromotionRequestSchema, PromotionSchema } from "./site-documents.ts";
+
+/** Gives a site a primary without the other site's help. */
+export const promotionRoutes = [
+  read("GET /v1/site/promotion", {
+    scope: "operator",
+    group: "site",
+    summary: "Show what would be lost if this site got a primary now",
+    answers: { 200: PromotionSchema },
+    async show({ ports, snapshot, state }) {
+      const plan = await planPromotion(ports, snapshot);
+      const expiresAtMs = ports.clock.wallMs() + LOSS_TOKEN_MS;
+      return {
+        position: formatPosition(plan.position),
+        findings: [...plan.findings],
+        wouldLose: plan.loss,
+        token: plan.loss === null ? null : lossToken(state, plan, expiresAtMs),
+        expiresAt: plan.loss === null ? null : toInstant(expiresAtMs),
+      };
+    },
+  }),
+  operation("POST /v1/site/promotion", {
+    scope: "operator",
+    group: "site",
+    summary: "Stop following, and give this site a primary",
+    description:
+      "Without `acceptLoss` only if this site has the source's shutdown checkpoint as its last record, and no host of the source can accept writes. With it, also on a site that waits for the answer to a handover.",
+    body: PromotionRequestSchema,
+    async change({ ports, snapshot, state, body: { acceptLoss } }, operationId) {
+      const plan = await planPromotion(ports, snapshot);
+      const { position, loss } = plan;
+      if (loss !== null && acceptLoss === undefined)
+        throw new ApiProblem({
+          status: 409,
+          code: "loss-not-accepted",
+          detail: `This would be lost: ${loss}. Nothing was changed.`,
+          hint: "'guacamole site promote --accept-loss' accepts that.",
+        });
+      if (loss !== null && acceptLoss !== undefined)
+        requireAccepted(state, plan, acceptLoss, ports.clock.wallMs());
+      if (state.following == null) return { kind: "reclaim", operationId, term: plan.number, loss };
+      return { kind: "begin-promotion", operationId, epoch: state.following.epoch, position, loss };
+    },
+  }),
+];

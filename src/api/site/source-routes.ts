@@ -1,0 +1,138 @@
+/** A cluster that follows a primary of Patroni's, or a plain server. */
+import type { MemberId } from "../../base/ids.ts";
+import { certificatesIn } from "../../base/pem.ts";
+import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
+import { splitHost } from "../../cluster/replication/logical-replication.ts";
+import { SURVEY_SOURCE } from "../../cluster/site/calls.ts";
+import type { Source, SourcePrimary } from "../../cluster/site/following.ts";
+import { memberName } from "../../cluster/state.ts";
+import { type ClusterSnapshot, isUnreachable, namedMember } from "../http/cluster-snapshot.ts";
+import { command, operation } from "../http/endpoint.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { ApiProblem, invalidField, outcomeProblem } from "../http/problem.ts";
+import { firstPrimary } from "../members/initialize-routes.ts";
+import { awaitRoom } from "../takeover/await-room.ts";
+import { describeSite } from "./describe-site.ts";
+import { FollowRequestSchema, SiteSchema, type SourceBody, SourceChangeSchema } from "./site-documents.ts";
+
+export const sourceRoutes = [
+  operation("POST /v1/site/source", {
+    scope: "admin",
+    group: "site",
+    summary: "Create the PostgreSQL cluster as a copy of a primary elsewhere, and follow that",
+    description:
+      "Instead of `POST /v1/cluster/initialize`. Every member that answers tries the source first.",
+    body: FollowRequestSchema,
+    async change({ ports, snapshot, state, body }, operationId) {
+      if (state.initialization !== null) throw outcomeProblem({ ok: false, code: "already-initialized" });
+      const source = sourceIn(body.source);
+      const head =
+        body.head === undefined ? firstPrimary(state, snapshot.selfId) : namedMember(state, body.head);
+      if (head.kind !== "data") throw outcomeProblem({ ok: false, code: "member-unsuitable" });
+      await awaitRoom(ports, head.id);
+      const { address, systemIdentifier, timeline, ancestors, mark } = await requireFollowable(
+        ports,
+        snapshot,
+        head.id,
+        source,
+      );
+      return {
+        kind: "follow",
+        operationId,
+        headId: head.id,
+        systemIdentifier,
+        address,
+        history: { timeline, ancestors, mark },
+        from: { source },
+      };
+    },
+  }),
+  command("PATCH /v1/site/source", {
+    scope: "admin",
+    group: "site",
+    summary: "Change the hosts or the login of the source, or copy it anew",
+    body: SourceChangeSchema,
+    answers: { 200: SiteSchema },
+    async change({ ports, snapshot, state: { following }, body }) {
+      if (following == null) throw outcomeProblem({ ok: false, code: "not-following" });
+      if (following.source === null && body.source !== undefined)
+        throw outcomeProblem({ ok: false, code: "site-linked" });
+      const source = body.source === undefined ? following.source : sourceIn(body.source);
+      if (source !== null) await requireFollowable(ports, snapshot, following.headId, source);
+      return { kind: "change-source", source, ...(body.anew === true ? { isAnew: true } : {}) };
+    },
+    show({ ports, snapshot }) {
+      const site = describeSite(snapshot, ports.clock.wallMs());
+      if (site === null) throw outcomeProblem({ ok: false, code: "not-following" });
+      return site;
+    },
+  }),
+];
+
+/** @throws {ApiProblem} 422 */
+function sourceIn({
+  hosts,
+  user = REPLICATION_ROLE,
+  password,
+  tls = "require",
+  caCertificate,
+  slot,
+}: SourceBody): Source {
+  const places = hosts.map(splitHost);
+  if (places.some(({ port }) => port < 1 || port > 65_535))
+    throw invalidField("source.hosts", "a port is from 1 to 65535");
+  if (tls.startsWith("verify") !== (caCertificate !== undefined))
+    throw invalidField("source.caCertificate", "is needed with verify-ca and verify-full, and only then");
+  const certificates = caCertificate === undefined ? null : certificatesIn(caCertificate);
+  if (certificates?.ok === false) throw invalidField("source.caCertificate", certificates.error);
+  return {
+    hosts: [...new Set(places.map(({ host, port }) => `${host.includes(":") ? `[${host}]` : host}:${port}`))],
+    user,
+    password: password ?? null,
+    tls,
+    ...(certificates === null ? {} : { caPem: certificates.value.join("") }),
+    ...(slot === undefined ? {} : { slot }),
+  };
+}
+
+/**
+ * Any member may become the head, so each one that answers tries the source.
+ *
+ * @returns the primary, as the head finds it.
+ * @throws {ApiProblem} 409 `source-unfit`, with every reason.
+ */
+export async function requireFollowable(
+  ports: ApiPorts,
+  snapshot: ClusterSnapshot,
+  headId: MemberId,
+  source: Source,
+): Promise<SourcePrimary> {
+  const asked = snapshot.state.members.filter(
+    ({ id, kind }) => kind === "data" && (id === headId || !isUnreachable(snapshot, id)),
+  );
+  const surveys = await Promise.all(
+    asked.map(async ({ id }) => ({ id, survey: await ports.ask(id, SURVEY_SOURCE, { source }) })),
+  );
+  const flaws = surveys.flatMap(({ id, survey }) => {
+    const name = memberName(snapshot.state, id);
+    if (!survey.ok) return [{ name, flaw: `It could not try the source: ${survey.error}.` }];
+    const { primary, hosts, objections } = survey.value;
+    const seen = hosts
+      .map(({ address, state, problem }) => `${address}: ${problem ?? `a ${state}`}`)
+      .join("; ");
+    return (primary === null ? [`No host of the source accepts writes (${seen}).`] : objections).map(
+      (flaw) => ({ name, flaw }),
+    );
+  });
+  const found = surveys.find(({ id }) => id === headId)?.survey;
+  if (flaws.length === 0 && found?.ok === true && found.value.primary !== null) return found.value.primary;
+  const sentences = [...Map.groupBy(flaws, ({ flaw }) => flaw)].map(([flaw, all]) =>
+    all.length === asked.length ? flaw : `On ${all.map(({ name }) => name).join(", ")}: ${flaw}`,
+  );
+  throw new ApiProblem({
+    status: 409,
+    code: "source-unfit",
+    detail: `The source cannot be followed. ${sentences.join(" ")}`,
+    hint: "Nothing was changed. Every member's host must reach the source, and its pg_hba.conf must let them in: see docs/second-site.md.",
+  });
+}

@@ -1,0 +1,99 @@
+/** The source of a cluster that follows, from libpq's connection string. */
+import { Option } from "@commander-js/extra-typings";
+import type { SourceBody } from "../../api/site/site-documents.ts";
+import { plainValue } from "../../base/plain-text.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import { readCertificates, readText } from "../client/read-text.ts";
+import { checkedByServer } from "../client/typed-client.ts";
+
+/** Every member asks every host of the source. */
+export const SURVEY_DEADLINE_MS = 40_000;
+
+/** `--slot` */
+export const slotOption = () =>
+  new Option("--slot <name>", "a physical replication slot that exists on the source, and keeps WAL there");
+/** `--password-file` */
+export const passwordFileOption = () =>
+  new Option("--password-file <file>", "has the password for the source; '-' reads standard input");
+
+/** These are guacamole's business, so a string that was copied from elsewhere may have them. */
+const IGNORED: readonly string[] = ["dbname", "application_name", "target_session_attrs", "connect_timeout"];
+const TAKEN: readonly string[] = ["host", "port", "user", "password", "sslmode", "sslrootcert"];
+
+/** @throws {CliError} that does not repeat the text, which may have a password. */
+export async function readSource(
+  conninfo: string,
+  options: { readonly slot?: string; readonly passwordFile?: string },
+): Promise<SourceBody> {
+  const parsed = /^postgres(ql)?:\/\//.test(conninfo) ? parseUri(conninfo) : parsePairs(conninfo);
+  if (!parsed.ok) throw usage(parsed.error);
+  const fields = parsed.value;
+  const unknown = [...fields.keys()].find((key) => !TAKEN.includes(key) && !IGNORED.includes(key));
+  if (unknown !== undefined) throw usage(`has '${unknown}', and only these are used: ${TAKEN.join(", ")}`);
+  const names = (fields.get("host") ?? "").split(",");
+  const ports = (fields.get("port") ?? "").split(",");
+  if (names.includes("")) throw usage("lacks a host");
+  if (ports.length > 1 && ports.length !== names.length) throw usage("needs one port, or one for each host");
+  if (fields.has("password") && options.passwordFile !== undefined)
+    throw usage("has a password, and so has --password-file");
+  const password =
+    options.passwordFile === undefined
+      ? fields.get("password")
+      : plainValue(await readText(options.passwordFile));
+  const [user, tls, caFile] = ["user", "sslmode", "sslrootcert"].map((key) => fields.get(key));
+  return {
+    hosts: names.map(
+      (name, at) => `${name.includes(":") ? `[${name}]` : name}:${(ports[at] ?? ports[0]) || 5432}`,
+    ),
+    ...(user === undefined ? {} : { user }),
+    ...(password === undefined ? {} : { password }),
+    ...(tls === undefined ? {} : { tls: checkedByServer(tls) }),
+    ...(caFile === undefined ? {} : { caCertificate: await readCertificates(caFile) }),
+    ...(options.slot === undefined ? {} : { slot: options.slot }),
+  };
+}
+
+function usage(flaw: string): CliError {
+  return new CliError(
+    EXIT.usage,
+    `The source's connection string ${flaw}.`,
+    'It looks like "host=10.1.0.1,10.1.0.2 user=replicator sslmode=require".',
+  );
+}
+
+type Fields = Result<ReadonlyMap<string, string>, string>;
+
+function parsePairs(text: string): Fields {
+  const pairs = [...text.matchAll(/\s*([a-z_]+)\s*=\s*(?:'((?:[^'\\]|\\.)*)'|((?:[^\s'\\]|\\.)*))\s*/gy)];
+  if (pairs.map(([pair]) => pair).join("") !== text)
+    return err("is neither key=value pairs nor a postgresql:// address");
+  return ok(
+    new Map(
+      pairs.map(([, key = "", quoted, plain = ""]) => [key, (quoted ?? plain).replace(/\\(.)/g, "$1")]),
+    ),
+  );
+}
+
+/** `URL` takes no list of hosts. */
+function parseUri(text: string): Fields {
+  const [, user, password, places = "", query = ""] =
+    /^\w+:\/\/(?:([^:@/]*)(?::([^@/]*))?@)?([^/?]*)(?:\/[^?]*)?(?:\?(.*))?$/.exec(text) ?? [];
+  const hosts = places.split(",").map((place) => /^(?:\[(.*)\]|([^:]*))(?::(.*))?$/.exec(place) ?? []);
+  const given = [
+    ["host", hosts.map(([, bracketed, name]) => bracketed ?? name).join()],
+    ["port", hosts.map(([, , , port = "5432"]) => port).join()],
+    ["user", user],
+    ["password", password],
+    ...query.split("&").map((pair) => pair.split(/=(.*)/)),
+  ];
+  try {
+    return ok(
+      new Map(
+        given.flatMap(([key, value]) => (key && value ? [[key, decodeURIComponent(value)] as const] : [])),
+      ),
+    );
+  } catch {
+    return err("has a % that begins no percent-encoded character");
+  }
+}

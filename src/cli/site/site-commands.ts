@@ -1,0 +1,148 @@
+import { Command } from "@commander-js/extra-typings";
+import type { PromotionDocument, SiteDocument } from "../../api/site/site-documents.ts";
+import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import { finishOperation } from "../client/follow-operation.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { renderLines } from "../client/render-table.ts";
+import { withWait } from "../client/wait.ts";
+import { warnFirst, YES } from "../client/warn-first.ts";
+import { passwordFileOption, readSource, SURVEY_DEADLINE_MS, slotOption } from "./read-source.ts";
+
+/** `guacamole site` */
+export function siteCommand(ports: CliPorts) {
+  return new Command("site")
+    .summary("a second site: follow a primary elsewhere, hand over, promote")
+    .description(
+      "A cluster can follow a primary elsewhere: another cluster of guacamole's, Patroni's, or a plain server ('guacamole init --follow'). It serves reads until it is promoted.",
+    )
+    .addCommand(showCommand(ports), { isDefault: true })
+    .addCommand(promoteCommand(ports))
+    .addCommand(setCommand(ports));
+}
+
+function showCommand(ports: CliPorts) {
+  return clientCommand("show")
+    .summary("show whom this cluster follows or feeds, and the lag")
+    .description("Shows whom this cluster follows, or which site follows it, and how far behind that is.")
+    .addHelpText("after", "\nExample:\n  guacamole site show")
+    .action((options) =>
+      askAndPrint(
+        ports,
+        options,
+        async (client) => (await client.get("/v1/cluster")).site ?? null,
+        renderSite,
+      ),
+    );
+}
+
+function renderSite(site: SiteDocument | null): string {
+  if (site === null) return "This cluster follows nobody, and has no second site.\n";
+  return renderLines([
+    site.text,
+    ...(site.hosts.length === 0 ? [] : [`Servers there: ${site.hosts.join(", ")}`]),
+  ]);
+}
+
+function promoteCommand(ports: CliPorts) {
+  const command = clientCommand("promote")
+    .summary("stop following, and give this site a primary")
+    .description(
+      "Gives a cluster that follows a primary of its own. If the source was stopped cleanly, and this site has its last record, nothing is lost. Otherwise it says what would be lost, and asks. Between two linked sites that both run, 'guacamole site handover' loses nothing.",
+    )
+    .option(
+      "--accept-loss [token]",
+      "accept lost commits: asks on a terminal, or takes the token that a refusal has printed",
+    )
+    .option("--dry-run", "only say what would be lost");
+  return withWait(command)
+    .option(...YES)
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole site promote --dry-run\n  guacamole site promote\n  guacamole site promote --accept-loss",
+    )
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const deadlineMs = SURVEY_DEADLINE_MS;
+      let acceptLoss = options.acceptLoss === true ? undefined : options.acceptLoss;
+      if (acceptLoss === undefined || options.dryRun === true) {
+        const plan = await client.get("/v1/site/promotion", { deadlineMs });
+        if (options.dryRun === true) return printResult(ports, options.output, plan, renderPlan);
+        ports.terminal.err(renderPlan(plan));
+        if (plan.token === null) await warnFirst(ports, options, "This site stops following for good.");
+        else acceptLoss = await confirmed(ports, plan, (await client.get("/v1/cluster")).name);
+      }
+      await finishOperation(
+        ports,
+        client,
+        await client.post("/v1/site/promotion", { body: { acceptLoss }, deadlineMs }),
+        options,
+      );
+    });
+}
+
+function renderPlan({ findings, wouldLose }: PromotionDocument): string {
+  const safe =
+    "This site has all that the source was seen to write. Keep the source stopped: nothing here keeps it from starting again.";
+  return renderLines([...findings, wouldLose === null ? safe : `This would be lost: ${wouldLose}.`]);
+}
+
+/** @throws {CliError} unless a person types the cluster's name. */
+async function confirmed(
+  ports: CliPorts,
+  { token, expiresAt }: PromotionDocument,
+  name: string,
+): Promise<string | undefined> {
+  if (!ports.terminal.isInteractive)
+    throw new CliError(
+      EXIT.refused,
+      "Nothing was changed.",
+      `To accept that loss: 'guacamole site promote --accept-loss ${token}' (until ${expiresAt}).`,
+    );
+  if ((await ports.readLine(`To accept that, type this cluster's name, ${name}: `)) !== name)
+    throw new CliError(EXIT.refused, "Nothing was changed.");
+  return token ?? undefined;
+}
+
+function setCommand(ports: CliPorts) {
+  return clientCommand("set")
+    .summary("change the source's hosts or login, or copy it anew")
+    .description(
+      "Changes where a cluster that follows finds its source. The connection string, password and slot replace the former ones, and are tried first.",
+    )
+    .argument("[conninfo]", "as for 'guacamole init --follow'")
+    .addOption(slotOption())
+    .addOption(passwordFileOption())
+    .option(
+      "--anew",
+      "follow the source whatever its history is: every member's data is replaced by a new copy",
+    )
+    .option(...YES)
+    .addHelpText(
+      "after",
+      '\nExamples:\n  guacamole site set "host=10.1.0.1,10.1.0.4" --password-file source.password\n  guacamole site set --anew',
+    )
+    .action(async (conninfo, options) => {
+      const { anew, slot, passwordFile } = options;
+      if (conninfo === undefined && (anew === undefined || slot !== undefined || passwordFile !== undefined))
+        throw new CliError(
+          EXIT.usage,
+          "The source's connection string is missing.",
+          "See 'guacamole site set --help'.",
+        );
+      const source = conninfo === undefined ? undefined : await readSource(conninfo, options);
+      if (anew === true)
+        await warnFirst(
+          ports,
+          options,
+          "This replaces the data of every member by a new copy of the source.",
+        );
+      await askAndPrint(
+        ports,
+        options,
+        (client) =>
+          client.patch("/v1/site/source", { body: { source, anew }, deadlineMs: SURVEY_DEADLINE_MS }),
+        renderSite,
+      );
+    });
+}
