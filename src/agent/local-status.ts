@@ -45,6 +45,7 @@ export interface LocalStatus {
   /** As in `MemberView`. */
   readonly takesMembers?: boolean;
   readonly takesPassword?: boolean;
+  readonly takesSites?: boolean;
   /** What the test of its data needs besides. Absent: nothing. */
   readonly data?: Pick<MemberStatus, "isRestored" | "foundRestore" | "reach" | "presence">;
   /** As in `SupervisorReport`. */
@@ -124,6 +125,7 @@ export async function readLocalStatus(
     access: supervisor.access,
     takesMembers: supervisor.supervisor !== undefined,
     takesPassword: supervisor.ownTls !== undefined,
+    takesSites: supervisor.knowsSites === true,
     data: {
       ...(supervisor.isRestored === true ? { isRestored: true } : {}),
       ...(supervisor.foundRestore === undefined ? {} : { foundRestore: supervisor.foundRestore }),
@@ -249,6 +251,8 @@ async function complete(
 ): Promise<Seen> {
   if (look.kind === "standby" && supervisor.postmaster?.isPromoted === true)
     return { postgres: { ...look, isPromoting: true }, supervisor };
+  if (look.kind === "standby" && supervisor.walFromLsn !== undefined)
+    return { postgres: { ...look, walFromLsn: supervisor.walFromLsn }, supervisor };
   if (look.kind === "starting" && supervisor.hasStandbySignal === true)
     return { postgres: { ...look, ...(await recoveryOf(local)) }, supervisor };
   if (look.kind !== "primary") return { postgres: look, supervisor };

@@ -204,6 +204,11 @@ export class MemberLoop {
     if (this.#awaited.reason === "waiting-for-lease") this.#loop.wake();
   }
 
+  /** Another loop has news for the status. */
+  wake(): void {
+    this.#loop.wake();
+  }
+
   start(): void {
     const { consensus, local } = this.#options;
     this.#unsubscribe.push(consensus.onChange(() => this.#onConsensus()));
@@ -340,6 +345,7 @@ export class MemberLoop {
       takesAccess: status.access !== undefined,
       takesMembers: status.takesMembers !== false,
       takesPassword: status.takesPassword !== false,
+      takesSites: status.takesSites !== false,
       hashSettings: local.hashSettings,
       local: local.settings,
       avoidedUpstreamId: this.#upstream.avoidedId(nowMs),

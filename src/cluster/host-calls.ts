@@ -12,6 +12,7 @@ import * as parameters from "./parameters/calls.ts";
 import * as pooler from "./pooler/calls.ts";
 import * as replication from "./replication/calls.ts";
 import * as roles from "./roles/calls.ts";
+import * as site from "./site/calls.ts";
 import * as status from "./status/calls.ts";
 import * as takeover from "./takeover/calls.ts";
 
@@ -25,6 +26,7 @@ export const HOST_CALLS = [
   ...Object.values(pooler),
   ...Object.values(replication),
   ...Object.values(roles),
+  ...Object.values(site),
   ...Object.values(status),
   ...Object.values(takeover),
 ];

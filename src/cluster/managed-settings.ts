@@ -2,6 +2,9 @@ import type { ClusterId, MemberId } from "../base/ids.ts";
 import type { Parameters } from "./parameters/parameters.ts";
 import type { SourceLogin } from "./site/following.ts";
 
+/** Begins the `application_name` of a member's connections to a server that is no member. */
+export const SITE_NAME_PREFIX = "guacamole-site:";
+
 /** The PostgreSQL to stream from. */
 export interface Upstream {
   readonly host: string;
@@ -59,6 +62,8 @@ export interface ManagedSettings {
   readonly asksPassword?: true;
   /** The cluster has poolers, whose role has rules of its own. */
   readonly admitsPoolers?: true;
+  /** The cluster has a link to another site, whose role has rules of its own. */
+  readonly admitsLink?: true;
   /** Who may connect besides members. Absent: applications by password. */
   readonly access?: AccessLines;
   /** Absent: WAL is replayed at once. */

@@ -2,7 +2,7 @@ import { assert } from "../base/assert.ts";
 import type { MemberId } from "../base/ids.ts";
 import { accessLinesFor, givenAccess } from "../cluster/hba/hba-own.ts";
 import type { HbaRole } from "../cluster/hba/hba-rule.ts";
-import type { ManagedSettings, Upstream } from "../cluster/managed-settings.ts";
+import { type ManagedSettings, SITE_NAME_PREFIX, type Upstream } from "../cluster/managed-settings.ts";
 import type { PostgresStatus } from "../cluster/observation.ts";
 import { parametersOf, restoreCommandOf } from "../cluster/parameters/parameters.ts";
 import { hasPoolers } from "../cluster/pooler/pooler-access.ts";
@@ -151,6 +151,7 @@ function settings(
     ...(asksPassword ? { asksPassword } : {}),
     // Supervisors know both since the same release.
     ...(takesPassword && hasPoolers(view.state) ? { admitsPoolers: true } : {}),
+    ...(view.takesSites !== false && view.state.link != null ? { admitsLink: true } : {}),
     ...(parameters === null ? {} : { parameters }),
     ...(spec.postgres?.drift === "report" ? { toleratesAlterSystem: true } : {}),
     ...(view.takesMembers === false
@@ -180,7 +181,7 @@ export function outsideUpstream(
   { hosts: _hosts, ...login }: Source,
   address: string,
 ): Upstream {
-  return { ...placeOf(address), outside: { ...login, name: `guacamole-site:${clusterId}` } };
+  return { ...placeOf(address), outside: { ...login, name: `${SITE_NAME_PREFIX}${clusterId}` } };
 }
 
 function placeOf(address: string): Pick<Upstream, "host" | "port"> {

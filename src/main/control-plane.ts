@@ -221,6 +221,7 @@ async function startLoops(
   });
   const called: CalledMember = {
     memberId,
+    state: () => consensus.state,
     memberName: config.name,
     backupTool: local?.backupTool ?? null,
     rehearsalDir: config.postgres?.rehearsalDir ?? null,

@@ -12,6 +12,7 @@ import { PoolerRole } from "../postgres/pooler/pooler-role.ts";
 import { Probe, type ProbeOptions } from "../postgres/probe.ts";
 import { BreakGlassRoles } from "../postgres/roles/break-glass-roles.ts";
 import { Catalog } from "../postgres/roles/catalog.ts";
+import { LinkRole } from "../postgres/site/link-role.ts";
 import { readIdAges } from "../postgres/status/id-ages.ts";
 import { ownSettingsOf } from "../postgres/takeover/own-settings.ts";
 import { usualPlaces } from "../postgres/takeover/released-config.ts";
@@ -83,6 +84,7 @@ export interface OwnPostgres extends LocalPostgres {
   readonly newCatalog: () => Catalog;
   readonly breakGlassRoles: BreakGlassRoles;
   readonly poolerRole: PoolerRole;
+  readonly linkRole: LinkRole;
   readonly idAges: () => Promise<IdAges>;
   readonly backupTool: BackupTool | null;
 }
@@ -103,6 +105,7 @@ export function ownPostgres(
     newCatalog: () => new Catalog({ ...place, home }),
     breakGlassRoles: new BreakGlassRoles({ ...settings, home }),
     poolerRole: new PoolerRole({ ...place, home }),
+    linkRole: new LinkRole({ ...place, home }),
     idAges: () => readIdAges(place, probe.home),
     settings,
     hashSettings,

@@ -15,6 +15,7 @@ import { SubscriptionWatch } from "../agent/replication/subscription-watch.ts";
 import { BreakGlassLoop } from "../agent/roles/break-glass-loop.ts";
 import { CatalogLoop } from "../agent/roles/catalog-loop.ts";
 import { PowerfulRolesLoop } from "../agent/roles/powerful-roles-loop.ts";
+import { SourceWatch } from "../agent/site/source-watch.ts";
 import { DatabaseWatch } from "../agent/status/database-watch.ts";
 import { ObstacleWatch } from "../agent/status/obstacle-watch.ts";
 import type { MemberId } from "../base/ids.ts";
@@ -32,6 +33,7 @@ import { WarningWatch } from "./monitoring/warning-watch.ts";
 import { AccessKeeper } from "./pooler/access-keeper.ts";
 import { PoolerRoleLoop } from "./pooler/role-loop.ts";
 import { newId } from "./process/system-random.ts";
+import { LinkRoleLoop } from "./site/link-role-loop.ts";
 import { OutageWatch } from "./status/outage-watch.ts";
 
 export interface Loop {
@@ -109,6 +111,8 @@ export function declareLoops(
     ...ofEveryMember,
     pooler === null ? endLeftPooler(supervisor, clock) : reporting("pooler", pooler),
     new PoolerRoleLoop({ ...common, hasPooler: host !== null, role: local.poolerRole, isPrimary, propose }),
+    new LinkRoleLoop({ ...common, role: local.linkRole, isPrimary }),
+    reporting("source", new SourceWatch({ ...common, supervisor, onNews: () => memberLoop.wake() })),
     reporting("breakGlass", new BreakGlassLoop({ ...common, supervisor, roles: local.breakGlassRoles })),
     reporting(
       "archive",

@@ -4,6 +4,7 @@ import type { RetentionHost } from "../agent/backup/retention-host.ts";
 import type { RetentionLoop } from "../agent/backup/retention-loop.ts";
 import type { PoolerLoop } from "../agent/pooler/pooler-loop.ts";
 import type { CatalogLoop } from "../agent/roles/catalog-loop.ts";
+import { sourceQuestion } from "../agent/site/source-watch.ts";
 import type { MemberId } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok } from "../base/result.ts";
@@ -20,6 +21,8 @@ import {
   type RequestOf,
 } from "../cluster/host-calls.ts";
 import type { SupportFile, SupportFileName } from "../cluster/monitoring/support-files.ts";
+import { judgeSource } from "../cluster/site/judge-source.ts";
+import type { ClusterState } from "../cluster/state.ts";
 import type { HostSurvey } from "../cluster/status/host-survey.ts";
 import type { OwnSettings } from "../cluster/takeover/host.ts";
 import type { Probe } from "../postgres/probe.ts";
@@ -31,6 +34,7 @@ import type { SupervisorLink } from "./supervisor-link.ts";
 /** What a member answers from. Null: it has none. */
 export interface CalledMember {
   readonly memberId: MemberId;
+  readonly state: () => ClusterState;
   readonly supervisor: SupervisorLink | null;
   readonly probe: Probe | null;
   readonly unloggedTables: ((deadlineMs: number) => Promise<UnloggedTables>) | null;
@@ -119,6 +123,22 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
   "resume-pooler": async ({ pooler }, { id }) => {
     pooler?.resume(id);
     return {};
+  },
+
+  "survey-source": async (called, { source }, deadlineMs) => {
+    const state = called.state();
+    const question = { ...sourceQuestion(state, source), wantsFacts: true } as const;
+    const { sourceLook, sourceFacts } = await askSupervisor(called, question, deadlineMs - WAY_BACK_MS);
+    const look = requireField(sourceLook);
+    if (look.primary === null || sourceFacts === undefined) return { ...look, objections: [], notices: [] };
+    return { ...look, ...judgeSource(state, source, look.primary, sourceFacts) };
+  },
+  "wal-end": async (called, _request, deadlineMs) => {
+    const seen = await called.probe?.look(deadlineMs / 2);
+    if (seen?.kind !== "standby" || seen.isReplayingOwnWal === true) return null;
+    const end = { timeline: seen.timeline, lsn: seen.receivedLsn };
+    const { isShutdown } = await askSupervisor(called, { kind: "read-last-record", ...end }, deadlineMs / 2);
+    return { ...end, isShutdown: requireField(isShutdown) };
   },
 
   "test-receivers": async ({ notifier }) => (await notifier?.test()) ?? [],

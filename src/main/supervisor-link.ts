@@ -48,6 +48,13 @@ const START_DEADLINE_MS = 10_000;
 const REPLACE_DEADLINE_MS = 30_000;
 const CERTIFICATES_DEADLINE_MS = 5_000;
 const HELLO_DEADLINE_MS = 5_000;
+const KNOWS_NO_SITES =
+  "its supervisor runs an older release, which cannot follow a server outside the cluster: 'guacamole status' says how it is replaced";
+
+function isAboutOutside(request: SupervisorRequest): boolean {
+  if (request.kind === "configure") return request.settings.upstream?.outside !== undefined;
+  return request.kind === "look-at-source" || ("source" in request && request.source.outside !== undefined);
+}
 
 export class SupervisorLink implements SupervisorPort {
   readonly #options: SupervisorLinkOptions;
@@ -56,6 +63,7 @@ export class SupervisorLink implements SupervisorPort {
   #installed: MemberTls | null = null;
   #own: OwnTls = {};
   #takenOwn = "{}";
+  #knowsSites = false;
   #ownInUse: OwnTlsInUse | null | undefined = null;
   /** What the supervisor was last asked to answer for. */
   #shared: { readonly client: SupervisorClient; readonly key: string; isTaken: boolean } | null = null;
@@ -72,6 +80,9 @@ export class SupervisorLink implements SupervisorPort {
 
   async request(request: SupervisorRequest, deadlineMs: number): Promise<SupervisorResponse> {
     const client = this.#client ?? (await this.#connected());
+    // It would take the server for a member.
+    if (!this.#knowsSites && isAboutOutside(request))
+      return { ok: false, code: "unavailable", message: KNOWS_NO_SITES };
     const response = await client.request(request, deadlineMs);
     if (!response.ok) return response;
     this.#release.saw(response.look);
@@ -174,6 +185,7 @@ export class SupervisorLink implements SupervisorPort {
       this.#client = null;
     });
     const installed = await this.#install(client);
+    this.#knowsSites = installed.look.knowsSites === true;
     await this.#sayHello(client);
     // Before anything can start PostgreSQL. On a full disk the member must reach its supervisor without them: they are offered again.
     this.#takenOwn = "{}";

@@ -1,6 +1,7 @@
 import { quoteConninfoValue } from "../cluster/conninfo-value.ts";
 import { REPLICATION_ROLE } from "../cluster/hba/hba-own.ts";
 import type { Upstream } from "../cluster/managed-settings.ts";
+import type { SourceLogin } from "../cluster/site/following.ts";
 
 /** What a member connects to others with. */
 export interface MemberFiles {
@@ -11,7 +12,12 @@ export interface MemberFiles {
   readonly passwordFile: string;
 }
 
-/** How PostgreSQL's programs connect to another member's server. */
+/** What a member connects to a server with that is no member: its CAs and its password. It is shown no certificate. */
+export function outsideFiles(caFile: string, passwordFile: string): MemberFiles {
+  return { caFile, passwordFile, certificateFile: NO_FILE, keyFile: NO_FILE };
+}
+
+/** How PostgreSQL's programs connect to another server. */
 export interface ReplicationConnection extends Upstream, MemberFiles {
   readonly applicationName: string;
   /** For `pg_rewind`, which uses SQL. Null: for the replication protocol. */
@@ -20,25 +26,39 @@ export interface ReplicationConnection extends Upstream, MemberFiles {
 
 /** libpq's `key='value' …`. */
 export function renderConninfo(connection: ReplicationConnection): string {
+  const { outside } = connection;
   const fields: readonly (readonly [string, string])[] = [
     ["host", connection.host],
     ["port", String(connection.port)],
-    ["user", REPLICATION_ROLE],
+    ["user", outside?.user ?? REPLICATION_ROLE],
     ...(connection.database === null ? [] : [["dbname", connection.database] as const]),
-    ["application_name", connection.applicationName],
-    ...proofOfServer(connection),
+    ["application_name", outside?.name ?? connection.applicationName],
+    ...(outside === undefined ? proofOfServer(connection) : proofOfOutside(outside, connection)),
     ["sslcert", connection.certificateFile],
     ["sslkey", connection.keyFile],
     ["gssencmode", "disable"],
-    // A peer that has disappeared is noticed within seconds, not after hours as by the kernel's default.
-    ["connect_timeout", "3"],
-    ["keepalives_idle", "2"],
-    ["keepalives_interval", "1"],
-    ["keepalives_count", "3"],
-    ["tcp_user_timeout", "5000"],
+    ...(outside === undefined ? NEAR_LIMITS : FAR_LIMITS),
   ];
   return fields.map(([key, value]) => `${key}=${quoteConninfoValue(value)}`).join(" ");
 }
+
+/** A peer that has disappeared is noticed within seconds, not after hours as by the kernel's default. */
+const NEAR_LIMITS = [
+  ["connect_timeout", "3"],
+  ["keepalives_idle", "2"],
+  ["keepalives_interval", "1"],
+  ["keepalives_count", "3"],
+  ["tcp_user_timeout", "5000"],
+] as const;
+
+/** The way to another site loses packets for seconds, and a clone that breaks begins again. */
+const FAR_LIMITS = [
+  ["connect_timeout", "5"],
+  ["keepalives_idle", "10"],
+  ["keepalives_interval", "5"],
+  ["keepalives_count", "4"],
+  ["tcp_user_timeout", "30000"],
+] as const;
 
 /** With a root file, also the one in the home directory, `require` would verify the server by it. Nobody can create this one. */
 const NO_FILE = "/dev/null/none";
@@ -58,5 +78,17 @@ function proofOfServer(connection: ReplicationConnection): readonly (readonly [s
     ["sslrootcert", NO_FILE],
     ["channel_binding", "require"],
     ["passfile", connection.passwordFile],
+  ];
+}
+
+function proofOfOutside(
+  { tls, caPem, password }: SourceLogin,
+  { caFile, passwordFile }: MemberFiles,
+): readonly (readonly [string, string])[] {
+  return [
+    ["sslmode", tls === "bound" ? "require" : tls],
+    ["sslrootcert", tls.startsWith("verify") && caPem !== undefined ? caFile : NO_FILE],
+    ...(tls === "bound" ? [["channel_binding", "require"] as const] : []),
+    ["passfile", password === null ? NO_FILE : passwordFile],
   ];
 }

@@ -1,7 +1,7 @@
 import { existsSync, lstatSync, readdirSync, readFileSync, readlinkSync, rmSync, symlinkSync } from "node:fs";
 import { rename, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
-import type { Epoch } from "../base/ids.ts";
+import { EPOCH_ZERO, type Epoch } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import type { OwnTlsInUse } from "../cluster/identity/own-tls.ts";
 import {
@@ -40,6 +40,7 @@ import type { AccessRules } from "./hba/access-rules.ts";
 import { TlsFiles } from "./identity/tls-files.ts";
 import { readJson } from "./json-file.ts";
 import { OwnFiles } from "./own-files.ts";
+import { SourceLogins, withoutPassword } from "./site/source-logins.ts";
 import type { SupervisorReport, SupervisorRequest } from "./socket/protocol.ts";
 import { RequestRefused, refuseIf } from "./socket/refused.ts";
 import type { StatePaths } from "./state-directory.ts";
@@ -69,6 +70,7 @@ export interface ConfigurationOptions {
 /** PostgreSQL's configuration files and TLS files, made from the member's settings and the pledges. */
 export class Configuration {
   readonly guard: GuardKeeper;
+  readonly logins: SourceLogins;
   readonly #options: ConfigurationOptions;
   readonly #paths: StatePaths;
   readonly #fencing: FencingStore;
@@ -91,6 +93,7 @@ export class Configuration {
     this.#paths = options.paths;
     this.#fencing = options.fencing;
     this.guard = new GuardKeeper(options.paths, options.log);
+    this.logins = new SourceLogins(options.paths.stateDirectory);
     this.#tls = new TlsFiles(options.paths, options.log);
     const kept = readJson(options.paths.settingsFile);
     if (!kept.ok) {
@@ -98,7 +101,9 @@ export class Configuration {
       options.log.warn("supervisor.file.damaged", { message: kept.error, taken });
     }
     // Written atomically by guacamole. The next `configure` replaces a file of another version.
-    this.#kept = kept.ok ? (kept.value as KeptSettings | null) : null;
+    const read = kept.ok ? (kept.value as KeptSettings | null) : null;
+    this.#kept =
+      read === null ? null : { ...read, settings: this.logins.withPassword(read.settings, read.epoch) };
   }
 
   /** @returns whether anything has changed. */
@@ -137,7 +142,8 @@ export class Configuration {
     this.#fencing.keep(isFollower ? withWal(state, request) : withNewest(state, epoch));
     this.#isWritten = false;
     this.#kept = { settings, epoch };
-    writeDurably(this.#paths.settingsFile, `${JSON.stringify(this.#kept)}\n`);
+    const stored: KeptSettings = { settings: withoutPassword(settings), epoch };
+    writeDurably(this.#paths.settingsFile, `${JSON.stringify(stored)}\n`);
     this.apply();
   }
 
@@ -266,6 +272,7 @@ export class Configuration {
       this.#options.breakGlassRules(),
       this.effective?.asksPassword,
       this.effective?.admitsPoolers,
+      this.effective?.admitsLink,
     );
   }
 
@@ -334,8 +341,10 @@ export class Configuration {
     if (!tried.ok) throw new RequestRefused("program-failed", tried.error);
   }
 
+  /** To a server that is no member it works only within `logins.during`. */
   connection(source: Upstream, applicationName: string, database: string | null): ReplicationConnection {
-    return { ...source, ...this.#tls.ofMember, applicationName, database };
+    const files = source.outside === undefined ? this.#tls.ofMember : this.logins.ofProgram(source.outside);
+    return { ...source, ...files, applicationName, database };
   }
 
   /**
@@ -343,11 +352,13 @@ export class Configuration {
    * starts a moment later with the old connection string cannot log in.
    */
   #arrangeUpstreamKeys(settings: ManagedSettings): void {
-    const wanted = settings.upstream === null ? null : this.#upstreamKeyFile();
+    const outside = settings.upstream?.outside;
+    const wanted = settings.upstream === null || outside !== undefined ? null : this.#upstreamKeyFile();
     for (const name of readdirSync(this.#paths.stateDirectory)) {
       const file = join(this.#paths.stateDirectory, name);
       if (/^upstream-\d+\.key$/.test(name) && file !== wanted) rmSync(file, { force: true });
     }
+    this.logins.arrangeReceiver(outside, this.#kept?.epoch ?? EPOCH_ZERO);
     const key = basename(this.#tls.ofMember.keyFile);
     if (wanted === null || targetOf(wanted) === key) return;
     rmSync(wanted, { force: true });
@@ -362,7 +373,10 @@ export class Configuration {
     return {
       ...this.#paths,
       revocationsFile: this.#tls.refusesRevoked ? this.#paths.revocationsFile : null,
-      upstreamFiles: { ...this.#tls.ofMember, keyFile: this.#upstreamKeyFile() },
+      upstreamFiles:
+        this.#kept?.settings.upstream?.outside === undefined
+          ? { ...this.#tls.ofMember, keyFile: this.#upstreamKeyFile() }
+          : this.logins.ofReceiver(this.#kept.epoch),
       major: this.#options.major(),
       keepsOldWal: this.#options.keepsOldWal(),
       superuserSystemUsers: this.#options.superuserSystemUsers,

@@ -227,7 +227,8 @@ export class Supervisor {
     const logFiles = [paths.postgresLogFile, paths.supervisorLogFile, paths.poolerLogFile];
     this.#logs = new LogRotation(logFiles, LOG_BYTES_MAX, log);
     const { dataDirectory } = paths;
-    this.#walReach = new WalReach({ dataDirectory, data: this.#data, nowMs: () => clock.nowMs() });
+    const isHead = () => this.#configuration.effective?.upstream?.outside !== undefined;
+    this.#walReach = new WalReach({ dataDirectory, data: this.#data, isHead, nowMs: () => clock.nowMs() });
     this.#task.endLeftOverProgram();
     this.#backups.recover();
     this.#cloning.recover();
@@ -369,10 +370,12 @@ export class Supervisor {
         return this.#task.enqueue(async () => {
           // Without room beside the old data, a clone removes that first.
           await this.#rehearsing.stop("it has given way: this member is being cloned");
-          await this.#cloning.clone(request);
+          await this.#configuration.logins.during(request.source, () => this.#cloning.clone(request));
         });
       case "rewind":
-        return this.#task.enqueue(() => this.#rewinding.rewind(request));
+        return this.#task.enqueue(() =>
+          this.#configuration.logins.during(request.source, () => this.#rewinding.rewind(request)),
+        );
       case "fetch-wal":
         return this.#task.enqueue(() => this.#fetching.fetch(request));
       case "start":
@@ -593,6 +596,7 @@ export class Supervisor {
       ...(lacksWalRoom ? { lacksWalRoom } : {}),
       supervisor: { pid: process.pid, release: this.#options.release },
       clonesFromBackups: true,
+      knowsSites: true,
       postgresVersion: this.#installation.version,
       dataDirectory,
       postmaster: reportPostmaster(this.#postmaster, this.#promotion, this.#configuration.effective, asked),

@@ -1,3 +1,4 @@
+import { SITE_NAME_PREFIX } from "../../cluster/managed-settings.ts";
 import type { PostgresStatus } from "../../cluster/observation.ts";
 import { MUTE_MS } from "../../cluster/status/writable.ts";
 import type { MemberView } from "../../decision/member-view.ts";
@@ -48,6 +49,8 @@ export class CutOffWatch {
 /** For how long the liveliest standby of a primary has been mute. Infinite if none streams; 0 if this is no primary. */
 function leastMuteMs(postgres: PostgresStatus): number {
   if (postgres.kind !== "primary") return 0;
-  const streaming = postgres.standbys.filter(({ state }) => state === "streaming");
+  const streaming = postgres.standbys.filter(
+    ({ state, name }) => state === "streaming" && !name.startsWith(SITE_NAME_PREFIX),
+  );
   return Math.min(...streaming.map(({ stuckMs = 0 }) => stuckMs));
 }

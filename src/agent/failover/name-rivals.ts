@@ -2,7 +2,9 @@
  * Finds connections with another standby's name. PostgreSQL accepts the acknowledgement of any connection with a synchronous standby's
  * name: a copied host, a subscription, a backup tool.
  */
+
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
+import { SITE_NAME_PREFIX } from "../../cluster/managed-settings.ts";
 import type { WalSender } from "../../cluster/observation.ts";
 
 /** How long the last message of a dead standby can be on its way. */
@@ -35,6 +37,7 @@ export class NameRivals {
       senders.flatMap((sender) => {
         // PostgreSQL ignores case.
         const name = sender.name.toLowerCase();
+        if (name.startsWith(SITE_NAME_PREFIX)) return [];
         const rivals = this.#rivalsOf(senders.filter((each) => each.name.toLowerCase() === name));
         return rivals.length === 0
           ? []

@@ -25,7 +25,7 @@ export function describeHba(snapshot: ClusterSnapshot, caller: Caller): HbaDocum
   return {
     generation: state.generation,
     isDefault: access === undefined,
-    ownRules: numbered(ownRules(isPasswordAsked(state), hasPoolers(state))),
+    ownRules: numbered(ownRules(isPasswordAsked(state), hasPoolers(state), state.link != null)),
     rules: numbered(rules),
     identMaps: (access?.identMaps ?? []).map((entry, index) => ({
       number: index + 1,

@@ -38,6 +38,7 @@ export function explainHba(
   const own = ownRules(
     snapshot.state.members.some(({ name, asksPassword }) => name === member && asksPassword === true),
     hasPoolers(snapshot.state),
+    snapshot.state.link != null,
   );
   const placed: readonly Placed[] = [
     ...own.map((rule, index) => place(rule, index + 1, "guacamole")),

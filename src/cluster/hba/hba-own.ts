@@ -3,6 +3,7 @@
 import type { AccessLines } from "../managed-settings.ts";
 import { POOLER_DATABASE, POOLER_ROLE } from "../pooler/pooler-access.ts";
 import type { PowerfulRoles } from "../roles/declared.ts";
+import { LINK_ROLE } from "../site/link.ts";
 import type { ClusterState } from "../state.ts";
 import { entriesInForce, type RuleInForce, rulesInForce } from "./access-trust.ts";
 import type { AccessSpec, HbaRole, HbaRule } from "./hba-rule.ts";
@@ -60,9 +61,26 @@ const POOLER_RULES: readonly HbaRule[] = [
   rule("local", "all", POOLER_ROLE, "reject"),
 ];
 
+/** The other site has no certificate of this one. It binds the password's proof to the channel, which takes TLS. */
+const LINK_RULES: readonly HbaRule[] = [
+  rule("hostssl", "replication", LINK_ROLE, "scram-sha-256"),
+  rule("hostssl", MEMBER_DATABASES, LINK_ROLE, "scram-sha-256"),
+  ...(["host", "local"] as const).flatMap((type) =>
+    ["all", "replication"].map((databases) => rule(type, databases, LINK_ROLE, "reject")),
+  ),
+];
+
 /** The same connections match them on every server. */
-export function ownRules(asksPassword: boolean, admitsPoolers: boolean): readonly HbaRule[] {
-  return [...(asksPassword ? PASSWORD_RULES : OWN_RULES), ...(admitsPoolers ? POOLER_RULES : [])];
+export function ownRules(
+  asksPassword: boolean,
+  admitsPoolers: boolean,
+  admitsLink: boolean,
+): readonly HbaRule[] {
+  return [
+    ...(asksPassword ? PASSWORD_RULES : OWN_RULES),
+    ...(admitsPoolers ? POOLER_RULES : []),
+    ...(admitsLink ? LINK_RULES : []),
+  ];
 }
 
 /** Applications by password, and nobody else replicates. */

@@ -74,6 +74,8 @@ export interface SourcePrimary extends SourceHistory {
   readonly walFromLsn: Lsn | null;
   /** It has written a checkpoint on this timeline, which a rewind needs. */
   readonly hasCheckpointed: boolean;
+  /** The login's slot is not there, or has lost its WAL. Absent: it is there, or that is not known. */
+  readonly lacksSlot?: true;
 }
 
 /** One of the source's hosts. `refused`: the host answers, and nothing listens. `silent`: no answer. `failed`: any other error. */

@@ -1,9 +1,11 @@
 /** The rules and maps in a host's files, in the cluster's form. */
+
 import { err, ok, type Result } from "../../base/result.ts";
 import { REPLICATION_ROLE } from "../hba/hba-own.ts";
 import { type HbaRule, type IdentMap, SECRET_OPTIONS } from "../hba/hba-rule.ts";
 import { type LineFault, parseHba, parseIdent, renderRuleLine } from "../hba/hba-text.ts";
 import { POOLER_ROLE } from "../pooler/pooler-access.ts";
+import { LINK_ROLE } from "../site/link.ts";
 import { MASK } from "../spec/secrets.ts";
 import type { AccessFacts, RuleFile, RuleFileLine } from "./access-facts.ts";
 
@@ -24,7 +26,8 @@ export function readRules({ hba, ident }: AccessFacts): Result<FoundRules, reado
   if (!rules.ok || !maps.ok) return err([...(rules.ok ? [] : rules.error), ...(maps.ok ? [] : maps.error)]);
   const isOwn = (rule: HbaRule) =>
     isForMembers(rule) ||
-    (wasOurs && (rule.users.join() === POOLER_ROLE || OWN_MAP.test(rule.options?.["map"] ?? "")));
+    (wasOurs &&
+      ([POOLER_ROLE, LINK_ROLE].includes(rule.users.join()) || OWN_MAP.test(rule.options?.["map"] ?? "")));
   return ok({ hba: rules.value.filter((rule) => !isOwn(rule)), maps: maps.value });
 }
 

@@ -8,6 +8,7 @@ import {
   type PowerfulRoles,
 } from "../../cluster/roles/declared.ts";
 import { loginName } from "../../cluster/roles/login-pair.ts";
+import { LINK_ROLE } from "../../cluster/site/link.ts";
 
 /** Those that can do what a superuser can, or are to, by themselves or by what they are members of. */
 export function powerfulRoles(
@@ -52,7 +53,8 @@ export function powerfulWithGroups(
   observed: ObservedCatalog,
   declared: DeclaredSpec["roles"] = {},
 ): PowerfulRoles {
-  const isOwn = (name: string) => name === REPLICATION_ROLE || name.startsWith(BREAK_GLASS_PREFIX);
+  const isOwn = (name: string) =>
+    name === REPLICATION_ROLE || name === LINK_ROLE || name.startsWith(BREAK_GLASS_PREFIX);
   const names = [...powerfulRoles(observed, declared)].filter((name) => !isOwn(name)).sort();
   const told = names.map((name) => [name, groupsOf(name, observed)] as const);
   const count = told.reduce((sum, [, groups]) => sum + 1 + groups.length, 0);

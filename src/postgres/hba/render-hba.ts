@@ -14,10 +14,11 @@ export function renderHba(
   breakGlassRules: readonly string[] = [],
   asksPassword = false,
   admitsPoolers = false,
+  admitsLink = false,
 ): string {
   return [
     "# Written by guacamole. Changes made here are lost.",
-    ...ownRules(asksPassword, admitsPoolers).map(renderRuleLine),
+    ...ownRules(asksPassword, admitsPoolers, admitsLink).map(renderRuleLine),
     ...(breakGlassRules.length === 0 ? [] : ["# Break-glass access.", ...breakGlassRules]),
     "",
     ...(access === null ? DEFAULT_RULES.map(renderRuleLine) : access.hba),

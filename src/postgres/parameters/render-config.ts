@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { renderSynchronousStandbyNames } from "../../cluster/failover/synchronous-standby-names.ts";
 import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
-import type { AccessLines, LateReplay, ManagedSettings } from "../../cluster/managed-settings.ts";
+import type { AccessLines, LateReplay, ManagedSettings, Upstream } from "../../cluster/managed-settings.ts";
 import { type MemberFiles, renderConninfo } from "../conninfo.ts";
 
 /**
@@ -55,6 +55,8 @@ export function hashSettings(settings: ManagedSettings): string {
     ...(settings.memberIds === undefined ? [] : [["members", settings.memberIds]]),
     ...(settings.asksPassword === true ? ["asks-password"] : []),
     ...(settings.admitsPoolers === true ? ["admits-poolers"] : []),
+    ...(settings.admitsLink === true ? ["admits-link"] : []),
+    ...(upstream?.outside === undefined ? [] : [["outside", outsideText(upstream.outside)]]),
     ...(upstream?.asksPassword === true ? ["upstream-asks-password"] : []),
     ...(settings.late === undefined ? [] : [["late", lateText(settings.late)]]),
     ...(settings.logical === undefined
@@ -64,6 +66,10 @@ export function hashSettings(settings: ManagedSettings): string {
   // Absent in releases that knew no rules: the same settings keep the same name.
   const canonical = access === undefined ? others : `${others.slice(0, -1)},${accessText(access)}]`;
   return createHash("sha256").update(canonical).digest("hex").slice(0, 16);
+}
+
+function outsideText({ name, user, password, tls, caPem, slot }: NonNullable<Upstream["outside"]>): string {
+  return JSON.stringify([name, user, password, tls, caPem ?? null, slot ?? null]);
 }
 
 function lateText({ ms, restoreCommand, untilMs }: LateReplay): string {
@@ -94,6 +100,8 @@ function reloadableSettings(
   places: ConfigPlaces,
 ): readonly (readonly [string, string])[] {
   const slotName = settings.logical?.slotName ?? "";
+  const outside = settings.upstream?.outside;
+  const pace = settings.upstream === null ? "alone" : outside === undefined ? "near" : "far";
   const conninfo =
     settings.upstream === null
       ? ""
@@ -106,7 +114,7 @@ function reloadableSettings(
         })} options='-c wal_sender_timeout=10s'`;
   return [
     ["primary_conninfo", conninfo],
-    ["primary_slot_name", slotName],
+    ["primary_slot_name", outside?.slot ?? slotName],
     ["restore_command", settings.late?.restoreCommand ?? ""],
     ["recovery_target_timeline", "latest"],
     ["recovery_min_apply_delay", String(settings.late?.ms ?? 0)],
@@ -122,12 +130,12 @@ function reloadableSettings(
     ["wal_receiver_status_interval", "1s"],
     // After half of it the receiver asks for a sign of life: a stream that is silent for longer has no living upstream.
     // It also ends the workers of subscriptions, whose publisher is silent while it passes over a large transaction.
-    ["wal_receiver_timeout", settings.upstream === null ? "60s" : "1500ms"],
+    ["wal_receiver_timeout", { alone: "60s", near: "1500ms", far: "10s" }[pace]],
     ["wal_receiver_create_temp_slot", "off"],
     // For other consumers, which may be slow. A standby asks for a shorter one when it connects.
     ["wal_sender_timeout", "60s"],
     // Each try is a line in the log. With nobody to ask there is no hurry; a reload wakes it at once.
-    ["wal_retrieve_retry_interval", settings.upstream === null ? "5s" : "100ms"],
+    ["wal_retrieve_retry_interval", { alone: "5s", near: "100ms", far: "500ms" }[pace]],
     ...(places.keepsOldWal === true ? ([["wal_recycle", "off"]] as const) : []),
     ...(places.major < 16 ? ([["promote_trigger_file", ""]] as const) : []),
     // Also without logical replication: a slot that the base file names, and that no standby uses, would stop every consumer.

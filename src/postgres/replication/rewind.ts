@@ -57,6 +57,11 @@ export function failedBeforeTouching(stderr: string): boolean {
   );
 }
 
+/** True if the source answered, and its rules or grants keep the login out of the database. */
+export function isKeptOutOfSql(stderr: string): boolean {
+  return /pg_hba\.conf|permission denied for database/.test(stderr);
+}
+
 /** True if it may go better in another database of the source: it was not let into this one, or not at files there. */
 export function mayGoElsewhere(stderr: string): boolean {
   const lacksFiles = !stderr.includes("servers diverged") && stderr.includes("could not fetch remote file");

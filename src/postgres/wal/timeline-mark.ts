@@ -3,7 +3,7 @@ import { closeSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
-import { kindOf, lengthOf, RECORD_HEADER_BYTES, readRecordBytes } from "./wal-records.ts";
+import { kindOf, lengthOf, RECORD_HEADER_BYTES, readRecordBytes, type SegmentPart } from "./wal-records.ts";
 import { openIfThere, segmentName, type WalForm } from "./wal-segments.ts";
 
 const RECORD_BYTES_MAX = 1_024;
@@ -26,15 +26,22 @@ export function readTimelineMark(
   const file = openIfThere(join(walDirectory, segmentName(timeline, beganAt, form.segmentBytes)));
   if (file === null) return null;
   try {
-    const read = (at: number, count: number) => readRecordBytes(file, at, count, form);
-    const at = beganAt % form.segmentBytes;
-    const header = read(at, RECORD_HEADER_BYTES);
-    if (header === null || !mayBeFirst(header)) return null;
-    const record = read(at, lengthOf(header));
-    return record === null ? null : createHash("sha256").update(record).digest("hex").slice(0, 32);
+    return markIn(file, beganAt, form);
   } finally {
     closeSync(file);
   }
+}
+
+/** So many bytes from the beginning of a timeline have its first record, and the headers of the pages that it lies on. */
+export const MARK_BYTES = 2 * RECORD_BYTES_MAX;
+
+/** The same mark, of the segment that has `beganAt`. */
+export function markIn(file: number | SegmentPart, beganAt: Lsn, form: WalForm): string | null {
+  const at = beganAt % form.segmentBytes;
+  const header = readRecordBytes(file, at, RECORD_HEADER_BYTES, form);
+  if (header === null || !mayBeFirst(header)) return null;
+  const record = readRecordBytes(file, at, lengthOf(header), form);
+  return record === null ? null : createHash("sha256").update(record).digest("hex").slice(0, 32);
 }
 
 /** A segment that is used again has, until it is written anew, what stood there before. */

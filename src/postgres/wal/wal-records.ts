@@ -32,8 +32,24 @@ export function lengthOf(header: Buffer): number {
   return endianness() === "LE" ? header.readUInt32LE(0) : header.readUInt32BE(0);
 }
 
+/** Some bytes of a segment, and where in it they begin. */
+export interface SegmentPart {
+  readonly at: number;
+  readonly bytes: Buffer;
+}
+
+function readInto(target: Buffer, file: number | SegmentPart, at: number): number {
+  if (typeof file === "number") return readSync(file, target, 0, target.length, at);
+  return file.bytes.subarray(at - file.at).copy(target);
+}
+
 /** Bytes of a record, without the headers of the pages that it lies on. Null: it is not whole in this segment. */
-export function readRecordBytes(file: number, start: number, count: number, form: WalForm): Buffer | null {
+export function readRecordBytes(
+  file: number | SegmentPart,
+  start: number,
+  count: number,
+  form: WalForm,
+): Buffer | null {
   const { segmentBytes, pageBytes } = form;
   const parts: Buffer[] = [];
   let at = start;
@@ -42,7 +58,7 @@ export function readRecordBytes(file: number, start: number, count: number, form
     if (at >= segmentBytes) return null;
     at = afterPageHeader(at, form);
     const part = Buffer.alloc(Math.min(missing, pageBytes - (at % pageBytes)));
-    if (readSync(file, part, 0, part.length, at) !== part.length) return null;
+    if (readInto(part, file, at) !== part.length) return null;
     parts.push(part);
     at += part.length;
     missing -= part.length;
@@ -101,7 +117,7 @@ function lastRecordStart(file: number, startLsn: number, form: WalForm): number 
 }
 
 /** After the end of the record that began on an earlier page: beyond this page, if that fills it. */
-function firstRecordStart(file: number, pageAt: number, form: WalForm): number {
+export function firstRecordStart(file: number, pageAt: number, form: WalForm): number {
   const header = Buffer.alloc(PAGE_HEADER_BYTES);
   readSync(file, header, 0, header.length, pageAt);
   const continued =
@@ -146,12 +162,13 @@ function afterRecord(start: number, length: number, form: WalForm): number | nul
 }
 
 /** Where a page begins, what is written goes on behind its header. */
-function afterPageHeader(at: number, { pageBytes }: WalForm): number {
+export function afterPageHeader(at: number, { pageBytes }: WalForm): number {
   if (at % pageBytes !== 0) return at;
   return at + (at === 0 ? FIRST_PAGE_HEADER_BYTES : PAGE_HEADER_BYTES);
 }
 
-function aligned(bytes: number): number {
+/** Records begin at multiples of eight. */
+export function aligned(bytes: number): number {
   return Math.ceil(bytes / ALIGNMENT) * ALIGNMENT;
 }
 

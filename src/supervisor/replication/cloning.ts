@@ -14,6 +14,7 @@ import { initdbWorkDirectory, runInitdb } from "../../postgres/initdb.ts";
 import { askPrimary, type PrimaryFacts } from "../../postgres/replication/ask-primary.ts";
 import { askSource } from "../../postgres/replication/ask-source.ts";
 import { type CloneRun, runBaseBackup, tryBaseBackup } from "../../postgres/replication/clone.ts";
+import { replaceSourceFiles } from "../../postgres/site/source-files.ts";
 import { homeOf, placesForCopies, removeCopies, tablespacesOf } from "../../postgres/tablespaces.ts";
 import type { Configuration } from "../configuration.ts";
 import { type CurrentTask, requireSuccess } from "../current-task.ts";
@@ -176,6 +177,7 @@ export class Cloning {
       if (mustRemoveFirst) await this.#removeFirst(request, requireWanted);
       if ("backup" in run) await this.#backupCopies.copy(run);
       else requireSuccess(await runBaseBackup(run));
+      if (!("backup" in run) && request.source.outside !== undefined) await replaceSourceFiles(run, log);
       dropCopiedLogs(this.#paths.cloneWorkDirectory, log);
       await this.discardAside();
       // A pledge or a stop may have come while the old copy was removed.

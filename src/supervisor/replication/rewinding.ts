@@ -3,7 +3,13 @@ import { messageOf } from "../../base/message-of.ts";
 import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
 import { ensureStandbySignal, markDataDirectory } from "../../postgres/data-directory.ts";
 import { forgetCommonWal, keepCommonWal, putCommonWalBack } from "../../postgres/replication/common-wal.ts";
-import { failedBeforeTouching, mayGoElsewhere, runRewind } from "../../postgres/replication/rewind.ts";
+import {
+  failedBeforeTouching,
+  isKeptOutOfSql,
+  mayGoElsewhere,
+  runRewind,
+} from "../../postgres/replication/rewind.ts";
+import { keepOwnFiles } from "../../postgres/site/source-files.ts";
 import type { Installation } from "../../postgres/versions.ts";
 import type { Configuration } from "../configuration.ts";
 import { type CurrentTask, requireSuccess } from "../current-task.ts";
@@ -63,6 +69,8 @@ export class Rewinding {
       const directory = await data.inspect();
       data.distrust("a rewind was interrupted, so the data directory is inconsistent", directory);
       const areLogsAside = putLogsAside(this.#paths.dataDirectory, this.#paths.keptLogsDirectory, log);
+      const isOutside = request.source.outside !== undefined;
+      const putOwnFilesBack = isOutside ? keepOwnFiles(this.#paths.dataDirectory) : null;
       task.progressed("rewind", "comparing", null);
       const rewindBy = (database: string) =>
         runRewind({
@@ -78,10 +86,14 @@ export class Rewinding {
       let rewound = await rewindBy(first);
       if (!rewound.ok && mayGoElsewhere(rewound.error.stderr)) rewound = await rewindBy(second);
       data.forgetControl();
-      if (!rewound.ok && !failedBeforeTouching(rewound.error.stderr)) {
+      // A source may let its login replicate and nothing else. Then only a clone helps.
+      const isHopeless = (stderr: string) =>
+        !failedBeforeTouching(stderr) || (isOutside && isKeptOutOfSql(stderr));
+      if (!rewound.ok && isHopeless(rewound.error.stderr)) {
         data.giveUpOn(`a rewind failed: ${rewound.error.message}`, directory);
         requireSuccess(rewound);
       }
+      if (rewound.ok) putOwnFilesBack?.();
       if (rewound.ok && keptDirectory !== null) this.#putCommonBack(keptDirectory);
       if (rewound.ok && areLogsAside) dropCopiedLogs(this.#paths.dataDirectory, log);
       ensureStandbySignal(this.#paths.dataDirectory);

@@ -1,9 +1,12 @@
 /** The handler of each question in `questions.ts`. They run beside all other work, unless they join the queue of `task`. */
 
+import { join } from "node:path";
 import { toolIn } from "../../cluster/backup/backup-tool.ts";
+import { formOf } from "../../postgres/control-data.ts";
 import { listForks } from "../../postgres/failover/forks.ts";
 import { tryOwnTls } from "../../postgres/hba/access-trial.ts";
 import { tryUpstream } from "../../postgres/replication/try-upstream.ts";
+import { endsWithShutdown } from "../../postgres/wal/last-record.ts";
 import type { Backups } from "../backup/backups.ts";
 import type { Expiring } from "../backup/expiring.ts";
 import type { InheritedWal } from "../backup/inherited-wal.ts";
@@ -13,11 +16,13 @@ import type { Configuration } from "../configuration.ts";
 import type { CurrentTask } from "../current-task.ts";
 import type { DataWatch } from "../failover/data-watch.ts";
 import type { AccessRules } from "../hba/access-rules.ts";
+import type { LocalData } from "../local-data.ts";
 import { machineFacts } from "../parameters/machine.ts";
 import type { PoolerKeeper } from "../pooler/pooler-keeper.ts";
 import type { Postmaster } from "../postmaster.ts";
 import type { Programs } from "../programs.ts";
 import { moveTold, readTrace } from "../roles/local-trace.ts";
+import { askAboutSource } from "../site/ask-about-source.ts";
 import type { StatePaths } from "../state-directory.ts";
 import type { ExistingData } from "../takeover/existing-data.ts";
 import { readHostFacts } from "../takeover/host-facts.ts";
@@ -29,6 +34,7 @@ export interface AnsweringParts {
   readonly paths: StatePaths;
   readonly installation: Programs;
   readonly configuration: Configuration;
+  readonly data: LocalData;
   readonly postmaster: Postmaster;
   readonly task: CurrentTask;
   readonly watch: DataWatch;
@@ -59,8 +65,17 @@ const HANDLERS: Handlers = {
   },
   "try-upstream": async ({ configuration, installation }, { source }) => {
     const connection = configuration.connection(source, "guacamole", null);
-    const upstreamProblem = await tryUpstream(installation.binDirectory, connection);
+    const upstreamProblem = await configuration.logins.during(source, () =>
+      tryUpstream(installation.binDirectory, connection),
+    );
     return upstreamProblem === null ? {} : { upstreamProblem };
+  },
+  "look-at-source": askAboutSource,
+  "read-last-record": async ({ paths, data }, end) => {
+    const control = await data.readControl();
+    if (control === null)
+      throw new RequestRefused("unavailable", "pg_controldata cannot read the data directory");
+    return { isShutdown: endsWithShutdown(join(paths.dataDirectory, "pg_wal"), end, formOf(control)) };
   },
   "describe-machine": async ({ paths }) => ({ machine: machineFacts(paths.dataDirectory) }),
   "describe-existing": async ({ existing }) => ({ existing: await existing.describe() }),

@@ -1,4 +1,5 @@
 /** Readers for the fields of a request. Each returns the checked value, or throws an error that names the field. */
+
 import { type ClusterId, type Epoch, parseClusterId, type TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { WAL_FILE } from "../../cluster/backup/archive.ts";
@@ -6,6 +7,7 @@ import type { Ancestor } from "../../cluster/failover/timelines.ts";
 import type { OwnTls } from "../../cluster/identity/own-tls.ts";
 import type { AccessLines, Upstream } from "../../cluster/managed-settings.ts";
 import { type Parameters, parseParameterName } from "../../cluster/parameters/parameters.ts";
+import { SLOT_NAME } from "../../cluster/replication/replication-slots.ts";
 
 export type Fields = Readonly<Record<string, unknown>>;
 
@@ -130,8 +132,41 @@ export function upstream(value: unknown, name: string): Upstream {
     host: text(fields["host"], `${name}.host`),
     port: whole(fields["port"], `${name}.port`),
     ...(fields["asksPassword"] === true ? { asksPassword: true } : {}),
+    ...(fields["outside"] === undefined
+      ? {}
+      : { outside: outsideLogin(fields["outside"], `${name}.outside`) }),
   };
 }
+
+/** A list of `upstream`. */
+export function upstreams(value: unknown, name: string): readonly Upstream[] {
+  if (!Array.isArray(value)) throw new Error(`${name} must be a list`);
+  return value.map((each) => upstream(each, name));
+}
+
+/** It may stand in a statement. */
+export function slot(value: unknown, name: string): string {
+  const read = text(value, name);
+  if (!SLOT_NAME.test(read)) throw new Error(`${name}: '${read}' is no name of a replication slot`);
+  return read;
+}
+
+const TLS_MODES = ["disable", "require", "verify-ca", "verify-full", "bound"] as const;
+
+function tlsMode(value: unknown, name: string): (typeof TLS_MODES)[number] {
+  const mode = TLS_MODES.find((each) => each === value);
+  if (mode === undefined) throw new Error(`${name} must be one of ${TLS_MODES.join(", ")}`);
+  return mode;
+}
+
+const outsideLogin = object({
+  name: text,
+  user: text,
+  password: nullable(text),
+  tls: tlsMode,
+  caPem: optional(text),
+  slot: optional(slot),
+});
 
 /** Names and values become lines of a configuration file. */
 export function parameters(value: unknown): Parameters {

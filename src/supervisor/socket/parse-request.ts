@@ -6,7 +6,6 @@ import { parseJson } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { TimelineEpoch } from "../../cluster/failover/timelines.ts";
 import type { LateReplay, LogicalSettings, ManagedSettings } from "../../cluster/managed-settings.ts";
-import { SLOT_NAME } from "../../cluster/replication/replication-slots.ts";
 import { BREAK_GLASS_PREFIX, type GuardedGrant } from "../../cluster/roles/break-glass.ts";
 import type { HealthPlace, PortCertificate } from "../../cluster/status/health-notice.ts";
 import type { StandbyToBe } from "../../cluster/takeover/existing-data.ts";
@@ -21,6 +20,7 @@ import {
   ownTls,
   parameters,
   record,
+  slot,
   text,
   texts,
   timelineId,
@@ -278,6 +278,7 @@ function settings(fields: Fields): ManagedSettings {
     ...(fields["memberIds"] === undefined ? {} : { memberIds: memberIds(fields["memberIds"]) }),
     ...(fields["asksPassword"] === true ? { asksPassword: true } : {}),
     ...(fields["admitsPoolers"] === true ? { admitsPoolers: true } : {}),
+    ...(fields["admitsLink"] === true ? { admitsLink: true } : {}),
     ...(fields["access"] === undefined ? {} : { access: accessLines(fields["access"], "access") }),
     ...(fields["late"] === undefined ? {} : { late: lateReplay(record(fields["late"], "late")) }),
     ...(fields["logical"] === undefined
@@ -293,12 +294,6 @@ function logicalSettings({ slotName, awaitedSlots }: Fields): LogicalSettings {
       slot(name, "logical.awaitedSlots"),
     ),
   };
-}
-
-function slot(value: unknown, name: string): string {
-  const read = text(value, name);
-  if (!SLOT_NAME.test(read)) throw new Error(`${name}: '${read}' is no name of a replication slot`);
-  return read;
 }
 
 function lateReplay({ ms, restoreCommand, untilMs }: Fields): LateReplay {

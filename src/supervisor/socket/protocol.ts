@@ -96,6 +96,8 @@ export interface SupervisorReport {
   readonly supervisor?: { readonly pid: number; readonly release: string };
   /** It reads the `backup` of a clone. Absent in older releases, which ignore that field. */
   readonly clonesFromBackups?: true;
+  /** It reads `outside` of an upstream, and `admitsLink`. Absent in older releases, which ignore these fields. */
+  readonly knowsSites?: true;
   readonly postgresVersion: string;
   readonly dataDirectory: DataDirectory;
   readonly postmaster: {
@@ -111,7 +113,7 @@ export interface SupervisorReport {
     /** By its processes; null: it has none. Only with `isStarting`. Absent: not asked for, or an older release. */
     readonly walReceiver?: WalReceiver | null;
   } | null;
-  /** Where the oldest WAL begins that a running primary has. Absent: it is none, or that is not known. */
+  /** Where the oldest WAL begins that a running primary has, or a standby of a server outside. Absent: it is neither, or that is not known. */
   readonly walFromLsn?: Lsn;
   /** Where the first WAL segment begins that this standby cannot replay from what it has. Absent: not asked for, or not known. */
   readonly walUntilLsn?: Lsn;

@@ -21,6 +21,7 @@ import type { AccessTrial } from "../../cluster/hba/access-trial.ts";
 import type { MachineFacts } from "../../cluster/parameters/machine-facts.ts";
 import type { PooledTransaction, PoolerReport } from "../../cluster/pooler/pooler.ts";
 import type { LocalAccess } from "../../cluster/roles/local-access.ts";
+import type { SourceFacts, SourceLook } from "../../cluster/site/source-facts.ts";
 import type { ExistingServer } from "../../cluster/takeover/existing-server.ts";
 import type { HostFacts } from "../../cluster/takeover/host.ts";
 import { pooledServer, poolerPause, poolerSettings } from "../pooler/pooler-fields.ts";
@@ -45,6 +46,7 @@ import {
   texts,
   timelineId,
   upstream,
+  upstreams,
   walFile,
   whole,
 } from "./fields.ts";
@@ -59,6 +61,10 @@ const ABOUT_HOST = {
   "try-own-tls": { own: ownTls },
   /** Connects to a server as a WAL receiver does, and receives nothing: the answer has `upstreamProblem` if that fails. */
   "try-upstream": { source: upstream },
+  /** Asks servers outside the cluster which of them accepts writes: the answer has `sourceLook`, and `sourceFacts` if they are wanted. */
+  "look-at-source": { hosts: upstreams, wantsFacts: flag },
+  /** Whether the record that ends at this position is the checkpoint of a shutdown: the answer has `isShutdown`. */
+  "read-last-record": { timeline: timelineId, lsn },
   /** The hardware: the answer has `machine`. */
   "describe-machine": {},
   /** The PostgreSQL that ran here before guacamole: the answer has `existing`. */
@@ -193,6 +199,10 @@ export interface Answers {
   readonly forks?: readonly Fork[];
   readonly trial?: AccessTrial;
   readonly upstreamProblem?: string;
+  readonly sourceLook?: SourceLook;
+  /** Absent: no host accepts writes. */
+  readonly sourceFacts?: SourceFacts;
+  readonly isShutdown?: boolean;
   readonly machine?: MachineFacts;
   readonly existing?: ExistingServer;
   readonly host?: HostFacts;

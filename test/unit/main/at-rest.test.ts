@@ -186,6 +186,7 @@ function postgresOf(name: string, clock: CountingClock): OwnPostgres {
     newCatalog: () => counted(clock, "SQL", { keepPaused: [], sampleSubscriptions: [] }),
     breakGlassRoles: counted(clock, "SQL", { look: [] }),
     poolerRole: counted(clock, "SQL", { keep: false, close: undefined }),
+    linkRole: counted(clock, "SQL", { drop: false }),
     idAges: async () => {
       clock.count("SQL idAges");
       return { transaction: young, multixact: young, holder: null };

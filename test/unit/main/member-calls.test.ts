@@ -19,6 +19,9 @@ const witness: CalledMember = {
   backupTool: null,
   retention: null,
   rehearsalDir: null,
+  state: () => {
+    throw new Error("a witness answers these calls without the state");
+  },
   sealState: async () => ({}),
   supportFile: async (name) => ({ name, state: "none", text: "", note: null }),
   survey: async () => ({ disks: [], heardIds: [] }),

@@ -1,0 +1,153 @@
+/** Looks at the source of a cluster that follows, for the member's status. The head always does, the others only while a stream is missing. */
+import type { Clock } from "../../base/clock.ts";
+import type { MemberId } from "../../base/ids.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type { Consensus } from "../../cluster/consensus.ts";
+import type { MemberStatus } from "../../cluster/observation.ts";
+import { sourceOf } from "../../cluster/site/followed-reign.ts";
+import type { Following, Source, SourceStatus } from "../../cluster/site/following.ts";
+import { SOURCE_LOOK_MS_MAX, type SourceLook } from "../../cluster/site/source-facts.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { outsideUpstream } from "../../decision/desired-settings.ts";
+import { streamingHead } from "../../decision/site/follow-source.ts";
+import type { Question } from "../../supervisor/socket/questions.ts";
+import type { SupervisorPort } from "../ports.ts";
+import { type Pause, WakeableLoop } from "../wakeable-loop.ts";
+
+export interface SourceWatchOptions {
+  readonly selfId: MemberId;
+  readonly consensus: Pick<Consensus, "state" | "observations" | "onChange">;
+  readonly status: () => MemberStatus | null;
+  readonly supervisor: Pick<SupervisorPort, "request">;
+  /** The result has changed in more than positions. */
+  readonly onNews: () => void;
+  readonly clock: Clock;
+}
+
+/** `calm`: the head, while it streams or copies. `searching`: the head, while it does not. `helping`: another member. */
+const PAUSES_MS = { calm: 5_000, searching: 500, helping: 1_000 } as const;
+const DEADLINE_MS = SOURCE_LOOK_MS_MAX + 2_000;
+
+/** The supervisor's question for all hosts of a source. */
+export function sourceQuestion(
+  state: Pick<ClusterState, "clusterId">,
+  source: Source,
+): Question<"look-at-source"> {
+  return {
+    kind: "look-at-source",
+    hosts: source.hosts.map((address) => outsideUpstream(state, source, address)),
+  };
+}
+
+export class SourceWatch {
+  readonly #options: SourceWatchOptions;
+  readonly #loop: WakeableLoop;
+  #status: SourceStatus | null = null;
+  #lastFound: SourceStatus["lastFound"];
+
+  constructor(options: SourceWatchOptions) {
+    this.#options = options;
+    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
+  }
+
+  /** Null: this member does not look now. */
+  get status(): SourceStatus | null {
+    return this.#options.consensus.state.following == null ? null : this.#status;
+  }
+
+  start(): void {
+    const { consensus } = this.#options;
+    this.#loop.startWith(consensus, () => {
+      const { state } = consensus;
+      return state.following == null
+        ? ""
+        : JSON.stringify([state.following.epoch, this.#duty(), sourceOf(state)]);
+    });
+  }
+
+  /** Does not wait for a look that is under way: it changes nothing, and a silent host takes seconds. */
+  stop(): void {
+    void this.#loop.stop();
+  }
+
+  /** Null: it need not look. */
+  #duty(): keyof typeof PAUSES_MS | null {
+    const { consensus, selfId, status } = this.#options;
+    const { following } = consensus.state;
+    if (following == null) return null;
+    const own = status();
+    const isStreaming = own?.postgres.kind === "standby" && own.postgres.walReceiver?.status === "streaming";
+    const isFed = isStreaming && own.promises.walEpoch === following.epoch;
+    // A copy takes hours, and a halt lasts until a person comes.
+    const canWait = own?.work?.kind === "clone" || following.halt !== undefined;
+    if (following.headId === selfId) return isFed || canWait ? "calm" : "searching";
+    if (isFed && streamingHead(consensus) !== null) return null;
+    const isHeadCopying = consensus.observations.get(following.headId)?.status.work?.kind === "clone";
+    return canWait || isHeadCopying ? "calm" : "helping";
+  }
+
+  async #turn(): Promise<Pause> {
+    const { state } = this.#options.consensus;
+    const source = sourceOf(state);
+    if (state.following == null || source === null || this.#duty() === null) {
+      if (state.following == null) this.#lastFound = undefined;
+      this.#tell(null);
+      return { until: () => this.#duty() !== null };
+    }
+    this.#tell(await this.#look(state, state.following, source));
+    return PAUSES_MS[this.#duty() ?? "helping"];
+  }
+
+  async #look(state: ClusterState, { epoch }: Following, source: Source): Promise<SourceStatus> {
+    const { status, clock } = this.#options;
+    // Before the look: the primary's position is then no older, so a lower one means that it was set back.
+    const own = status();
+    const lookedAtMs = clock.wallMs();
+    const { primary, hosts } = await this.#ask(state, source);
+    if (primary !== null)
+      this.#lastFound = { atMs: lookedAtMs, timeline: primary.timeline, lsn: primary.lsn };
+    const standby = own?.postgres.kind === "standby" && own.promises.walEpoch === epoch ? own.postgres : null;
+    return {
+      epoch,
+      primary,
+      hosts,
+      lookedAtMs,
+      ...(standby !== null && standby.timeline === primary?.timeline
+        ? { receivedLsn: standby.receivedLsn }
+        : {}),
+      ...(this.#lastFound === undefined ? {} : { lastFound: this.#lastFound }),
+    };
+  }
+
+  async #ask(state: ClusterState, source: Source): Promise<SourceLook> {
+    const notAsked = (why: string): SourceLook => ({
+      primary: null,
+      hosts: source.hosts.map((address) => ({
+        address,
+        state: "failed",
+        problem: `it was not asked: ${why}`,
+      })),
+    });
+    try {
+      const answer = await this.#options.supervisor.request(sourceQuestion(state, source), DEADLINE_MS);
+      return answer.ok
+        ? (answer.sourceLook ?? notAsked("the supervisor has no answer"))
+        : notAsked(answer.message);
+    } catch (error) {
+      return notAsked(messageOf(error));
+    }
+  }
+
+  #tell(status: SourceStatus | null): void {
+    const isNews = gistOf(status) !== gistOf(this.#status);
+    this.#status = status;
+    if (isNews) this.#options.onNews();
+  }
+}
+
+function gistOf(status: SourceStatus | null): string {
+  if (status === null) return "";
+  const { epoch, primary, hosts, receivedLsn = 0 } = status;
+  const found = primary === null ? null : { ...primary, lsn: receivedLsn > primary.lsn, walFromLsn: null };
+  return JSON.stringify([epoch, found, hosts.map(({ state }) => state)]);
+}

@@ -1,0 +1,86 @@
+/** Whether this cluster can follow a source, and what would work less well. */
+import { REPLICATION_ROLE } from "../hba/hba-own.ts";
+import { ownerOf, STANDBY_LIMITS } from "../parameters/parameter-rules.ts";
+import { desiredParameters, restoreCommandOf } from "../parameters/parameters.ts";
+import type { ClusterState } from "../state.ts";
+import type { Source, SourcePrimary } from "./following.ts";
+import { LINK_ROLE } from "./link.ts";
+import { CARRIED_SETTINGS, REWIND_FUNCTIONS, type SourceFacts } from "./source-facts.ts";
+
+type Cluster = Pick<ClusterState, "spec" | "members" | "systemIdentifier">;
+
+const CREATE_REPLICATOR = `CREATE ROLE ${REPLICATION_ROLE} LOGIN REPLICATION;`;
+const CREATE_SUPERUSER = "CREATE ROLE postgres LOGIN SUPERUSER;";
+/** Each server has its own, or they must not be the same on two sites. */
+const NOT_TO_COPY =
+  /^(?:archive_|ssl_|lc_messages$|dynamic_shared_memory_type$|external_pid_file$|restore_command$)/;
+
+/** Each is a sentence with its way out. */
+export function judgeSource(
+  cluster: Cluster,
+  source: Source,
+  primary: SourcePrimary,
+  facts: SourceFacts,
+): { readonly objections: readonly string[]; readonly notices: readonly string[] } {
+  return {
+    objections: [...objections(cluster, source, primary, facts)],
+    notices: [...notices(cluster, source, facts)],
+  };
+}
+
+function* objections(cluster: Cluster, { user, slot }: Source, primary: SourcePrimary, facts: SourceFacts) {
+  const { address, systemIdentifier } = primary;
+  const { major, catalog } = facts;
+  if (!facts.hasPrograms)
+    yield `${address} runs PostgreSQL ${major}, and this host has no programs of that major. Install PostgreSQL ${major}, or set postgres.bin-dir to where it is.`;
+  if (cluster.systemIdentifier !== null && cluster.systemIdentifier !== systemIdentifier)
+    yield `${address} has the system identifier ${systemIdentifier}, and this cluster's data has ${cluster.systemIdentifier}. Name the servers that it was copied from, or follow this one with a new cluster.`;
+  for (const name of STANDBY_LIMITS) {
+    const needed = facts.limits[name];
+    const least = Math.min(...valuesOf(cluster, name).map(Number));
+    if (least < needed)
+      yield `${name} is ${least} in this cluster and ${needed} on ${address}, and a standby needs at least as much. Run 'guacamole config set ${name}=${needed}'.`;
+  }
+  if (catalog?.hasReplicator === false)
+    yield `The source has no role ${REPLICATION_ROLE} with LOGIN and REPLICATION, as which members stream from each other. It needs no password there. Run on ${address}, in the database postgres: ${CREATE_REPLICATOR}${catalog.mayRewind ? "" : ` ${grantsFor(user)}`}`;
+  if (catalog?.hasSuperuser === false)
+    yield `The source has no superuser postgres that may log in, as which members manage their servers. It needs no password there. Run on ${address}: ${CREATE_SUPERUSER}`;
+  if (facts.hasSlot === false)
+    yield `${address} has no physical replication slot ${slot}. Run there: SELECT pg_create_physical_replication_slot('${slot}', true);`;
+  const asking = cluster.members.filter(({ asksPassword }) => asksPassword === true).map(({ name }) => name);
+  if (asking.length > 0)
+    yield `With your own certificates for PostgreSQL (${asking.join(", ")}) members ask each other for a password, which the source's data does not have. Take these certificates out of guacamole.toml until this cluster has a primary.`;
+}
+
+function* notices(cluster: Cluster, { user, slot }: Source, { catalog, logsHints }: SourceFacts) {
+  const copiesAnew = "a member that is ahead after a failover of the source copies all data again";
+  if (catalog === null)
+    yield `${user} gets into neither the database postgres nor template1 of the source, so ${copiesAnew}, and the roles there were not checked. Let it in by pg_hba.conf, or make sure that these roles exist: ${CREATE_REPLICATOR} ${CREATE_SUPERUSER}`;
+  if (catalog?.mayRewind === false)
+    yield `${user} may not run pg_rewind on the source, so ${copiesAnew}. Run there, in the database postgres: ${grantsFor(user)}`;
+  if (!logsHints)
+    yield `The source has neither data checksums nor wal_log_hints, so ${copiesAnew}. Set wal_log_hints = on there.`;
+  if (slot === undefined && user !== LINK_ROLE && restoreCommandOf(cluster.spec) === "")
+    yield "There is neither a slot on the source nor a restore_command here, so after a long cut all data is copied again. Name a slot, or set restore_command to read the source's archive.";
+  const carried: readonly string[] = CARRIED_SETTINGS;
+  const left = (catalog?.settings ?? []).filter(
+    (name) =>
+      ownerOf(name) === null &&
+      !carried.includes(name) &&
+      !NOT_TO_COPY.test(name) &&
+      valuesOf(cluster, name).length === 0,
+  );
+  if (left.length > 0 && user !== LINK_ROLE)
+    yield `These settings of the source are not copied: ${left.join(", ")}. Set those that you need with 'guacamole config set'.`;
+}
+
+/** What the spec gives its members as standbys. */
+function valuesOf({ spec, members }: Cluster, name: string): readonly string[] {
+  const layers = spec.postgres?.parameters ?? {};
+  return members.flatMap(({ id }) => desiredParameters(layers, id, "standby").get(name)?.value ?? []);
+}
+
+function grantsFor(user: string): string {
+  const role = /^[a-z_][a-z0-9_]*$/.test(user) ? user : `"${user.replaceAll('"', '""')}"`;
+  return `GRANT EXECUTE ON FUNCTION ${REWIND_FUNCTIONS.join(", ")} TO ${role};`;
+}

@@ -1,0 +1,135 @@
+/** Asks all hosts of a source at once which of them accepts writes, and on which timeline. */
+import type { TimelineId } from "../../base/ids.ts";
+import { type Lsn, parseLsn } from "../../base/lsn.ts";
+import type { Ancestor } from "../../cluster/failover/timelines.ts";
+import type { SourceHost, SourcePrimary } from "../../cluster/site/following.ts";
+import { SOURCE_LOOK_MS_MAX, type SourceLook } from "../../cluster/site/source-facts.ts";
+import type { ReplicationConnection } from "../conninfo.ts";
+import { parseTimelineHistory } from "../wal/timeline-history.ts";
+import { MARK_BYTES, markIn } from "../wal/timeline-mark.ts";
+import { parseWalSegment, segmentName, type WalForm } from "../wal/wal-segments.ts";
+import { askAsStandby, askBySql, type Guest, type GuestFailure } from "./guest-psql.ts";
+
+/** Once a primary is found, the others get this long. After a failover the old one is often silent, and must not hold up the news. */
+const OTHERS_MS = 1_000;
+const MAJOR_MIN = 15;
+
+/** In this order: a server that is out of recovery stays so, and then names the timeline that it writes. */
+const IDENTIFY = ["SHOW in_hot_standby", "IDENTIFY_SYSTEM", "SHOW wal_segment_size", "SHOW wal_block_size"];
+
+interface Found {
+  readonly host: SourceHost;
+  readonly primary?: SourcePrimary;
+}
+
+/** Never rejects. */
+export async function lookAtSource(
+  binDirectory: string,
+  servers: readonly ReplicationConnection[],
+): Promise<SourceLook> {
+  const enough = new AbortController();
+  const timers = [setTimeout(() => enough.abort(), SOURCE_LOOK_MS_MAX)];
+  const found = await Promise.all(
+    servers.map(async (server) => {
+      const each = await lookAtHost({ binDirectory, server, signal: enough.signal });
+      if (each.primary !== undefined) timers.push(setTimeout(() => enough.abort(), OTHERS_MS));
+      return each;
+    }),
+  );
+  for (const timer of timers) clearTimeout(timer);
+  const [primary = null] = found
+    .flatMap((each) => each.primary ?? [])
+    .sort((one, other) => other.timeline - one.timeline);
+  return { primary, hosts: found.map(({ host }) => host) };
+}
+
+async function lookAtHost(guest: Guest): Promise<Found> {
+  const { host, port } = guest.server;
+  const address = `${host.includes(":") ? `[${host}]` : host}:${port}`;
+  const asked = await askAsStandby(guest, IDENTIFY);
+  if (!asked.ok) return { host: { address, ...troubleOf(asked.error) } };
+  const [, isInRecovery, system = "", segmentSize = "", pageSize = ""] = asked.value;
+  if (isInRecovery !== "off") return { host: { address, state: "standby", problem: null } };
+  const [systemIdentifier = "", timelineText = "", position = ""] = system.split("|");
+  const timeline = Number(timelineText) as TimelineId;
+  const lsn = parseLsn(position);
+  if (!lsn.ok || !/^\d{1,20}$/.test(systemIdentifier) || !/^[1-9]\d{0,9}$/.test(timelineText))
+    return { host: { address, state: "failed", problem: "its answer to IDENTIFY_SYSTEM cannot be read" } };
+  const history = timeline === 1 ? null : await askAsStandby(guest, [`TIMELINE_HISTORY ${timeline}`]);
+  if (history?.ok === false) return { host: { address, ...troubleOf(history.error) } };
+  const text = history?.value.slice(1).join("\n") ?? "";
+  const ancestors = parseTimelineHistory(text.slice(text.indexOf("|") + 1));
+  const segmentBytes = Number.parseInt(segmentSize, 10) * (segmentSize.endsWith("GB") ? 2 ** 30 : 2 ** 20);
+  const wal = await askAboutWal(guest, timeline, ancestors, { segmentBytes, pageBytes: Number(pageSize) });
+  return {
+    host: { address, state: "primary", problem: null },
+    primary: { address, systemIdentifier, timeline, ancestors, lsn: lsn.value, ...wal },
+  };
+}
+
+function troubleOf({ why, lines, wasCancelled }: GuestFailure): Omit<SourceHost, "address"> {
+  if (wasCancelled) return { state: "silent", problem: "no answer in time" };
+  const major = Math.floor(Number(lines[0]) / 10_000);
+  if (major < MAJOR_MIN)
+    return {
+      state: "failed",
+      problem: `it runs PostgreSQL ${major}, and guacamole needs ${MAJOR_MIN} or later`,
+    };
+  // A name may have several addresses, and libpq tells of each.
+  const causes = why.split(/connection to server /).slice(1);
+  const all = (cause: RegExp) => causes.length > 0 && causes.every((each) => cause.test(each));
+  if (all(/failed: Connection refused/)) return { state: "refused", problem: "connection refused" };
+  const isSilent = all(/timeout expired|timed out|No route to host|Network is unreachable/);
+  return { state: isSilent ? "silent" : "failed", problem: why };
+}
+
+/** What takes SQL, and grants. Without them nothing can be rewound, so no checkpoint is waited for. */
+async function askAboutWal(
+  guest: Guest,
+  timeline: TimelineId,
+  ancestors: readonly Ancestor[],
+  form: WalForm,
+): Promise<Pick<SourcePrimary, "mark" | "walFromLsn" | "hasCheckpointed" | "lacksSlot">> {
+  const beganAt = ancestors.at(-1)?.endLsn;
+  const asked = await askBySql(guest, walScript(timeline, beganAt, form, guest.server.outside?.slot));
+  const lines = asked.ok ? asked.value : asked.error.lines;
+  const said = (name: string) => lines.find((line) => line.startsWith(`${name}|`))?.slice(name.length + 1);
+  const bytes = Buffer.from(said("first") ?? "", "hex");
+  const checkpointed = said("checkpoint");
+  return {
+    mark: beganAt === undefined ? null : markIn({ at: beganAt % form.segmentBytes, bytes }, beganAt, form),
+    walFromLsn: parseWalSegment(said("oldest") ?? "", form.segmentBytes)?.startLsn ?? null,
+    hasCheckpointed: checkpointed === undefined || Number(checkpointed) === timeline,
+    ...(said("slots") === "0" ? { lacksSlot: true } : {}),
+  };
+}
+
+/** Privileges are asked first: a refusal would be a line in the source's log at each look. */
+function walScript(
+  timeline: TimelineId,
+  beganAt: Lsn | undefined,
+  { segmentBytes }: WalForm,
+  slot?: string,
+): string {
+  const may = (signature: string) => `has_function_privilege('${signature}', 'execute')`;
+  const oldest = (files: string) =>
+    `SELECT 'oldest', name FROM ${files} WHERE name ~ '^[0-9A-F]{24}$' ORDER BY substr(name, 9) LIMIT 1;`;
+  const first = (at: Lsn) =>
+    `SELECT 'first', encode(pg_read_binary_file('pg_wal/${segmentName(timeline, at, segmentBytes)}', ${at % segmentBytes}, ${MARK_BYTES}, true), 'hex');`;
+  const slots = `SELECT 'slots', count(*) FROM pg_replication_slots
+    WHERE slot_name = '${slot}' AND wal_status IS DISTINCT FROM 'lost';`;
+  return `SELECT ${may("pg_ls_waldir()")} AS lists_wal, ${may("pg_ls_dir(text, boolean, boolean)")} AS lists,
+      ${may("pg_read_binary_file(text, bigint, bigint, boolean)")} AS reads, ${may("pg_control_checkpoint()")} AS controls \\gset
+    ${slot === undefined ? "" : slots}
+    \\if :controls
+      SELECT 'checkpoint', timeline_id FROM pg_control_checkpoint();
+    \\endif
+    \\if :lists_wal
+      ${oldest("pg_ls_waldir()")}
+    \\elif :lists
+      ${oldest("pg_ls_dir('pg_wal', true, false) AS name")}
+    \\endif
+    \\if :reads
+      ${beganAt === undefined ? "" : first(beganAt)}
+    \\endif`;
+}

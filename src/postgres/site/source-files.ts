@@ -1,0 +1,82 @@
+/**
+ * A clone or a rewind brings the configuration files of its source. Those of a server outside the cluster are not for this host: they name
+ * its files, libraries and memory, and an `archive_command` that would write into its archive.
+ */
+import { existsSync, readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import type { Log } from "../../base/log.ts";
+import { CARRIED_SETTINGS } from "../../cluster/site/source-facts.ts";
+import { writeDataFile } from "../data-files.ts";
+import { quoteSetting } from "../parameters/render-config.ts";
+import { runProgram } from "../program.ts";
+import type { CloneRun } from "../replication/clone.ts";
+import { replaceKeeping } from "../takeover/base-file.ts";
+import { askAsStandby } from "./guest-psql.ts";
+
+const BASE_FILE = "postgresql.conf";
+const AUTO_FILE = "postgresql.auto.conf";
+const ASK_MS_MAX = 30_000;
+const HEAD = `# Settings of the server that this data was copied from.
+# Those of the cluster count more: 'guacamole config show'.
+`;
+
+/** Gives a clone a base file with `CARRIED_SETTINGS`, as far as this host knows their locales and time zones. The source's files stay beside it. */
+export async function replaceSourceFiles(
+  { binDirectory, workDirectory, source, signal }: CloneRun,
+  log: Log,
+): Promise<void> {
+  const baseFile = join(workDirectory, BASE_FILE);
+  removeManagersFiles(workDirectory);
+  replaceKeeping(join(workDirectory, AUTO_FILE), "");
+  replaceKeeping(baseFile, HEAD);
+  const guest = {
+    binDirectory,
+    server: source,
+    signal: AbortSignal.any([signal, AbortSignal.timeout(ASK_MS_MAX)]),
+  };
+  // The sign keeps the line of an empty value.
+  const asked = await askAsStandby(
+    guest,
+    CARRIED_SETTINGS.map((name) => `\\echo -n =\nSHOW ${name}`),
+  );
+  // Hours of copying are not given up for it: each start raises the limits to what the data needs.
+  if (!asked.ok)
+    return log.warn("supervisor.clone.settings-not-copied", {
+      names: CARRIED_SETTINGS.join(", "),
+      why: asked.error.why,
+    });
+  const lines: string[] = [];
+  for (const [at, name] of CARRIED_SETTINGS.entries()) {
+    const value = asked.value[at + 1]?.slice(1) ?? "";
+    const command = [
+      join(binDirectory, "postgres"),
+      "-C",
+      name,
+      "-D",
+      workDirectory,
+      "-c",
+      `${name}=${value}`,
+    ];
+    const tried = await runProgram({ command });
+    if (tried.ok) lines.push(`${name} = ${quoteSetting(value)}\n`);
+    else log.warn("supervisor.clone.settings-not-copied", { names: name, why: tried.error.message });
+  }
+  writeDataFile(baseFile, `${HEAD}${lines.join("")}`);
+}
+
+/** Call it before a rewind. @returns what puts this member's files back after it. */
+export function keepOwnFiles(dataDirectory: string): () => void {
+  const own = [BASE_FILE, AUTO_FILE].map((name) => {
+    const file = join(dataDirectory, name);
+    return { file, contents: existsSync(file) ? readFileSync(file) : Buffer.alloc(0) };
+  });
+  return () => {
+    removeManagersFiles(dataDirectory);
+    for (const { file, contents } of own) writeDataFile(file, (put) => put(contents), file);
+  };
+}
+
+/** With it the data would look like Patroni's. */
+function removeManagersFiles(dataDirectory: string): void {
+  rmSync(join(dataDirectory, "patroni.dynamic.json"), { force: true });
+}

@@ -1,0 +1,53 @@
+import { err, ok, type Result } from "../../base/result.ts";
+import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
+import { STANDBY_LIMITS } from "../../cluster/parameters/parameter-rules.ts";
+import { REWIND_FUNCTIONS, type SourceFacts } from "../../cluster/site/source-facts.ts";
+import type { ReplicationConnection } from "../conninfo.ts";
+import { askAsStandby, askBySql } from "./guest-psql.ts";
+
+const SURVEY_MS_MAX = 4_000;
+const SETTINGS_MAX = 100;
+
+const CATALOG_SCRIPT = `
+  SELECT EXISTS (SELECT FROM pg_roles WHERE rolname = '${REPLICATION_ROLE}' AND rolcanlogin AND rolreplication);
+  SELECT EXISTS (SELECT FROM pg_roles WHERE rolname = 'postgres' AND rolcanlogin AND rolsuper);
+  SELECT ${REWIND_FUNCTIONS.map((signature) => `has_function_privilege('${signature}', 'execute')`).join(" AND ")};
+  SELECT lower(name) FROM pg_settings WHERE source IN ('configuration file', 'command line') AND setting <> boot_val
+    ORDER BY 1 LIMIT ${SETTINGS_MAX};`;
+
+/** Asks a source's primary what decides whether it can be followed. The error is for people. */
+export async function surveyPrimary(
+  binDirectory: string,
+  server: ReplicationConnection,
+): Promise<Result<Omit<SourceFacts, "hasPrograms">, string>> {
+  const guest = { binDirectory, server, signal: AbortSignal.timeout(SURVEY_MS_MAX) };
+  const slot = server.outside?.slot;
+  const shown = ["data_checksums", "wal_log_hints", ...STANDBY_LIMITS].map((name) => `SHOW ${name}`);
+  const [asked, bySql] = await Promise.all([
+    askAsStandby(guest, [...shown, ...(slot === undefined ? [] : [`READ_REPLICATION_SLOT "${slot}"`])]),
+    askBySql(guest, CATALOG_SCRIPT),
+  ]);
+  const failed = !asked.ok ? asked.error : !bySql.ok && bySql.error.wasCancelled ? bySql.error : null;
+  if (failed !== null || !asked.ok)
+    return err(
+      `${server.host}:${server.port} cannot be asked: ${failed?.wasCancelled === true ? "no answer in time" : failed?.why}`,
+    );
+  const [version, checksums, hints, ...rest] = asked.value;
+  const [replicator, superuser, rewind, ...settings] = bySql.ok ? bySql.value : [];
+  return ok({
+    major: Math.floor(Number(version) / 10_000),
+    limits: Object.fromEntries(
+      STANDBY_LIMITS.map((name, at) => [name, Number(rest[at])]),
+    ) as SourceFacts["limits"],
+    logsHints: checksums === "on" || hints === "on",
+    hasSlot: slot === undefined ? null : rest.at(-1)?.startsWith("physical|") === true,
+    catalog: bySql.ok
+      ? {
+          hasReplicator: replicator === "t",
+          hasSuperuser: superuser === "t",
+          mayRewind: rewind === "t",
+          settings,
+        }
+      : null,
+  });
+}
