@@ -117,7 +117,8 @@ export function MemberCard({ member, source, disks }: Props) {
   );
 }
 
-function Fact({ label, children }: { readonly label: string; readonly children: ComponentChildren }) {
+/** One line of a card. */
+export function Fact({ label, children }: { readonly label: string; readonly children: ComponentChildren }) {
   return (
     <div>
       <dt>{label}</dt>

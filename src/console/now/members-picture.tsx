@@ -2,6 +2,8 @@ import { useSignal } from "@preact/signals";
 import { useLayoutEffect, useRef } from "preact/hooks";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import type { HostDocument } from "../../api/status/host-documents.ts";
+import { SiteCard } from "../site/site-card.tsx";
+import { OTHER_SITE, withSite } from "../site/with-site.ts";
 import { MemberCard } from "./member-card.tsx";
 import { placeMembers } from "./place-members.ts";
 
@@ -19,7 +21,7 @@ interface Measures {
 }
 
 /** A card and the gap before it. With less room for each column, the tree becomes an indented list. */
-const COLUMN_PX_MIN = 330;
+const COLUMN_PX_MIN = 310;
 const MOVE = { duration: 500, easing: "ease-in-out" } as const;
 
 /** Who follows whom. The browser lays the cards out; the lines are drawn where they have come to stand. */
@@ -30,7 +32,7 @@ export function MembersPicture({
   readonly cluster: ClusterDocument;
   readonly hosts: readonly HostDocument[];
 }) {
-  const places = placeMembers(cluster.members);
+  const places = placeMembers(withSite(cluster));
   const list = useRef<HTMLUListElement>(null);
   const measures = useSignal<Measures>({ width: 0, boxes: {} });
   const order = JSON.stringify(places.map(({ member, column, row }) => [member.name, column, row]));
@@ -76,11 +78,15 @@ export function MembersPicture({
             data-member={member.name}
             style={{ "--column": String(column), "--row": String(row), "--rows": String(rows) }}
           >
-            <MemberCard
-              member={member}
-              source={source}
-              disks={hosts.find((host) => host.member === member.name)?.disks ?? []}
-            />
+            {member.name === OTHER_SITE && cluster.site !== undefined ? (
+              <SiteCard site={cluster.site} />
+            ) : (
+              <MemberCard
+                member={member}
+                source={source === OTHER_SITE ? (cluster.site?.other ?? "the source") : source}
+                disks={hosts.find((host) => host.member === member.name)?.disks ?? []}
+              />
+            )}
           </li>
         ))}
       </ul>

@@ -28,11 +28,13 @@ export function NowScreen({
   const { mayAct, whyNot } = useContext(Acting);
   const { tone, headline, reason, since } = verdictOf(cluster, isStale);
   const warnings = useRef<HTMLElement>(null);
-  const tools = cluster.reign !== null && (
+  const tools = cluster.isInitialized && (
     <>
-      <ActButton act={{ kind: "switchover", to: null, interrupt: false }}>Switch over</ActButton>
+      {cluster.reign !== null && (
+        <ActButton act={{ kind: "switchover", to: null, interrupt: false }}>Switch over</ActButton>
+      )}
       <ActButton act={{ kind: "restart", onlyIfPending: false }}>Rolling restart</ActButton>
-      <ActButton act={{ kind: "pause", reason: "" }}>Pause failover</ActButton>
+      {cluster.reign !== null && <ActButton act={{ kind: "pause", reason: "" }}>Pause failover</ActButton>}
     </>
   );
   return (
@@ -50,7 +52,9 @@ export function NowScreen({
           <p>
             <Advice text={reason} />
           </p>
-          {!cluster.isWritable && cluster.isInitialized && !isStale && <WayOut cluster={cluster} />}
+          {!cluster.isWritable && cluster.isInitialized && tone !== "good" && !isStale && (
+            <WayOut cluster={cluster} />
+          )}
         </div>
         {cluster.warnings.length > 0 && (
           <button type="button" class="button" onClick={() => warnings.current?.focus()}>

@@ -27,6 +27,16 @@ export function verdictOf(cluster: ClusterDocument, isStale: boolean): Verdict {
     const last = `Writes were ${isWritable ? "" : "not "}accepted when ${member} last answered.`;
     return { tone: "unknown", headline: `No answer from ${member}`, reason: last, since };
   }
+  const { site } = cluster;
+  if (site?.role === "standby" && !cluster.isCutOff) {
+    const isWell = site.problem === null && members.every((each) => toneOf(each) === "good");
+    return {
+      tone: isWell ? "good" : "warn",
+      headline: `Read-only: this site follows ${site.other ?? "a primary elsewhere"}`,
+      reason: site.text,
+      since,
+    };
+  }
   if (isWritable) {
     if (cluster.isReadOnlyByDefault === true) {
       const refused = `default_transaction_read_only is on for ${reign?.primary}: it refuses writes, unless a session turns that off.`;
@@ -55,6 +65,7 @@ export function verdictOf(cluster: ClusterDocument, isStale: boolean): Verdict {
       since: cluster.unwritableSince ?? null,
     };
   }
-  if (reign === null) return { tone: "busy", headline: "There is no primary yet", reason, since };
+  if (reign === null && site === undefined)
+    return { tone: "busy", headline: "There is no primary yet", reason, since };
   return { tone: "bad", headline: "Writes are not accepted", reason, since: cluster.unwritableSince ?? null };
 }

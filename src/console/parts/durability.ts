@@ -6,7 +6,7 @@ export function durabilityOf({ reign, durability, warnings }: ClusterDocument): 
   readonly short: string;
   readonly long: string;
 } {
-  if (reign === null) return { short: "None yet", long: "There is no primary." };
+  if (reign === null) return { short: "None yet", long: "This cluster has no primary." };
   const { k } = reign.cohort;
   const changing = reign.pendingCohort === null ? "" : " That rule is changing.";
   if (k === 0) {

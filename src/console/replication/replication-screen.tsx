@@ -37,7 +37,9 @@ function Standbys({ cluster }: Props) {
   const delayOf = (name: string) => topology?.members.find((each) => each.name === name)?.delay;
   return (
     <Card title="Standbys">
-      <p>{durabilityOf(cluster).long}</p>
+      <p>
+        {durabilityOf(cluster).long} {cluster.site?.text}
+      </p>
       {topology?.notice != null && (
         <Note tone="plain">
           <Advice text={topology.notice} />

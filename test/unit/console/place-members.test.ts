@@ -1,7 +1,9 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
+import type { ClusterDocument } from "../../../src/api/status/cluster-documents.ts";
 import { placeMembers } from "../../../src/console/now/place-members.ts";
-import { memberWith } from "./cluster-of.ts";
+import { OTHER_SITE, withSite } from "../../../src/console/site/with-site.ts";
+import { HEALTHY, memberWith } from "./cluster-of.ts";
 
 const PRIMARY = memberWith("m1", { role: "primary", state: "running", follows: null });
 
@@ -44,4 +46,30 @@ test("whoever follows whom, also in a circle, each member has one place of its o
       expect(new Set(cells).size).toBe(cells.length);
     }),
   );
+});
+
+test("a source stands before the head, and the site that follows behind the primary", () => {
+  const site = {
+    other: "b",
+    hosts: [],
+    source: null,
+    isStreaming: true,
+    lagBytes: 0,
+    heardAgoMs: 0,
+    problem: null,
+    text: "",
+  };
+  const sourcesOf = (cluster: ClusterDocument) =>
+    placeMembers(withSite(cluster)).map(({ member, source }) => [member.name, source]);
+  const following = [memberWith("m1", { follows: null }), memberWith("m2")];
+  expect(
+    sourcesOf({ ...HEALTHY, members: following, site: { ...site, role: "standby", head: "m1" } }),
+  ).toEqual([
+    [OTHER_SITE, null],
+    ["m1", OTHER_SITE],
+    ["m2", "m1"],
+  ]);
+  expect(
+    sourcesOf({ ...HEALTHY, members: [PRIMARY], site: { ...site, role: "primary", head: null } }).at(-1),
+  ).toEqual([OTHER_SITE, "m1"]);
 });

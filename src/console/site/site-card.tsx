@@ -1,0 +1,28 @@
+import type { SiteDocument } from "../../api/site/site-documents.ts";
+import { Fact } from "../now/member-card.tsx";
+import { Status } from "../parts/blocks.tsx";
+import { renderLag } from "../parts/member-state.tsx";
+import { renderSpan } from "../parts/words.ts";
+
+/** The other site, or the source, in the picture of the members. */
+export function SiteCard({ site }: { readonly site: SiteDocument }) {
+  const { other, source, head, hosts, isStreaming, lagBytes, heardAgoMs, problem } = site;
+  const tone = isStreaming === true ? "good" : isStreaming === null ? "unknown" : "bad";
+  return (
+    <div class={`member is-${tone}`}>
+      <div class="member-head">
+        <h3>{other ?? "Source"}</h3>
+        <span class="tag">{head === null ? "follows this site" : "primary elsewhere"}</span>
+        <Status tone={tone}>
+          {isStreaming === null ? "unknown" : isStreaming ? "streaming" : "not streaming"}
+        </Status>
+      </div>
+      <dl class="facts">
+        <Fact label={source === null ? "Servers" : "Address"}>{source ?? hosts.join(", ")}</Fact>
+        <Fact label="Lag">{renderLag(lagBytes)}</Fact>
+        {problem !== null && heardAgoMs !== null && <Fact label="Heard">{renderSpan(heardAgoMs)} ago</Fact>}
+        {problem !== null && <Fact label="Problem">{problem}</Fact>}
+      </dl>
+    </div>
+  );
+}
