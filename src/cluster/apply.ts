@@ -96,6 +96,7 @@ import {
   takeOffer,
   updateLink,
 } from "./site/apply-link.ts";
+import { mirrorSite, unlessMirrored } from "./site/apply-mirror.ts";
 import { versioned } from "./spec/spec-history.ts";
 import type { ClusterState } from "./state.ts";
 
@@ -182,8 +183,8 @@ const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
   "change-cohort": changeCohort,
   "settle-cohort": settleCohort,
   "record-phase": recordPhase,
-  "change-spec": changeSpec,
-  declare,
+  "change-spec": (state, ...asked) => unlessMirrored(state, changeSpec(state, ...asked)),
+  declare: (state, ...asked) => unlessMirrored(state, declare(state, ...asked)),
   "note-declared": noteDeclared,
   "forget-slots": forgetSlots,
   pause,
@@ -241,6 +242,7 @@ const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
   "take-offer": takeOffer,
   "refuse-offer": refuseOffer,
   reclaim,
+  "mirror-site": mirrorSite,
   "note-request": (state) => accept(state),
   "progress-operation": progressOperation,
   "finish-operation": finishOperation,

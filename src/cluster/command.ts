@@ -445,6 +445,7 @@ export type RefusalCode =
   | "site-linked"
   | "link-unknown"
   | "site-ceded"
+  | "site-mirrored"
   | "not-formed"
   | "name-taken"
   | "join-token-unknown"

@@ -103,6 +103,8 @@ export interface ClusterState {
   readonly acceptedLoss?: AcceptedLoss | null;
   /** All declarations up to this revision were in effect on a primary once. Absent: not needed. */
   readonly declaredInForce?: number;
+  /** When this site was last promoted with a loss: its declarations may have been older than its data then. Absent: never. */
+  readonly declaredUnsureAtMs?: number;
   /**
    * Roles on the server with the rights of a superuser, each with the roles that it is a member of. Null: there are
    * too many. Absent: not recorded since feature level 5.

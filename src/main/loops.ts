@@ -15,9 +15,11 @@ import { SubscriptionWatch } from "../agent/replication/subscription-watch.ts";
 import { BreakGlassLoop } from "../agent/roles/break-glass-loop.ts";
 import { CatalogLoop } from "../agent/roles/catalog-loop.ts";
 import { PowerfulRolesLoop } from "../agent/roles/powerful-roles-loop.ts";
+import { LinkLoop } from "../agent/site/link-loop.ts";
 import { SourceWatch } from "../agent/site/source-watch.ts";
 import { DatabaseWatch } from "../agent/status/database-watch.ts";
 import { ObstacleWatch } from "../agent/status/obstacle-watch.ts";
+import { exchangeWith } from "../api/site/link-client.ts";
 import type { MemberId } from "../base/ids.ts";
 import type { Change } from "../cluster/command.ts";
 import type { Consensus } from "../cluster/consensus.ts";
@@ -77,6 +79,7 @@ export function declareLoops(
     reporting("retention", retention.loop),
     new JobLoop({ ...common, planJob, newId }),
     new WarningWatch(common),
+    reporting("link", new LinkLoop({ ...common, exchange: exchangeWith, newId })),
     ...(notifier === null ? [] : [reporting("receivers", notifier)]),
   ];
   if (local === null) {

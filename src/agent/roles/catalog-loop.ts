@@ -289,8 +289,9 @@ export class CatalogLoop {
 
   /** Time or a publisher made it due since the last look that found nothing to do: it was as it should be then. */
   #isNewlyDue({ dueAt, isUpkeep }: CatalogStep): boolean {
-    // A recovery's epoch is its time. The data may have had later rotations than the recovered state knows.
-    const recoveredAt = new Date(this.#options.consensus.state.epochFloor ?? 0).toISOString();
+    // A recovery's epoch is its time. The data may have had later rotations than the recovered state knows, or a mirrored one.
+    const { epochFloor = 0, declaredUnsureAtMs = 0 } = this.#options.consensus.state;
+    const recoveredAt = new Date(Math.max(epochFloor, declaredUnsureAtMs)).toISOString();
     return isUpkeep === true || (dueAt !== undefined && dueAt > (this.#settled?.now ?? recoveredAt));
   }
 

@@ -1,5 +1,4 @@
 import { t } from "elysia";
-import type { MemberId } from "../../base/ids.ts";
 import type { Change } from "../../cluster/command.ts";
 import { BEFORE_SWITCHOVER } from "../../cluster/failover/calls.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
@@ -141,22 +140,23 @@ async function beginNow(
   interrupt: boolean,
 ): Promise<Change> {
   const { snapshot, reign, targetId } = await awaitTarget(ports, to);
-  if (snapshot.state.switchover === null) await askHook(ports, snapshot, reign, targetId);
+  if (snapshot.state.switchover === null && targetId !== reign.primaryId)
+    await askHook(ports, snapshot, reign, memberName(snapshot.state, targetId));
   // Below that level no pooler runs.
   const interrupts = interrupt && snapshot.state.featureLevel >= 6 ? ({ interrupts: true } as const) : {};
   return { kind: "begin-switchover", targetId, operationId, epoch: reign.epoch, ...interrupts };
 }
 
 /** The hook on the primary's host can refuse before anything starts. @throws {ApiProblem} 409 `hook-refused`. */
-async function askHook(
+export async function askHook(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
   { primaryId }: Reign,
-  targetId: MemberId,
+  to: string,
 ): Promise<void> {
   const guards = statusOf(snapshot, primaryId)?.hooks?.guardsSwitchover ?? false;
-  if (!guards || targetId === primaryId) return;
-  const asked = await ports.ask(primaryId, BEFORE_SWITCHOVER, { to: memberName(snapshot.state, targetId) });
+  if (!guards) return;
+  const asked = await ports.ask(primaryId, BEFORE_SWITCHOVER, { to });
   const why = asked.ok ? asked.value : asked.error;
   if (why === null) return;
   throw new ApiProblem({

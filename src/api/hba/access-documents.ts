@@ -18,6 +18,11 @@ const itemName = t.String({
   pattern: ITEM_NAME.source,
   description: "An optional name, with which the entry can be changed, moved and removed",
 });
+const ruleMember = t.String({
+  pattern: "^(other-site:)?[a-z][a-z0-9_-]{0,39}$",
+  description: "Name of a member. After `other-site:`: of a member of the linked site",
+});
+
 const ruleFields = {
   name: t.Optional(itemName),
   type: t.Union(
@@ -50,7 +55,7 @@ const ruleFields = {
     }),
   ),
   members: t.Optional(
-    t.Array(memberName, {
+    t.Array(ruleMember, {
       minItems: 1,
       maxItems: 100,
       description: "The rule applies only on these members. Absent: all",
@@ -166,7 +171,7 @@ export const HbaRuleChangeSchema = t.Object(
     roles: orRemoved(
       t.Array(t.Union([t.Literal("primary"), t.Literal("standby")]), { minItems: 1, maxItems: 2 }),
     ),
-    members: orRemoved(t.Array(memberName, { minItems: 1, maxItems: 100 })),
+    members: orRemoved(t.Array(ruleMember, { minItems: 1, maxItems: 100 })),
     ...placeFields,
   },
   {

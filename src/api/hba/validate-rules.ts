@@ -7,6 +7,7 @@ import {
   type HbaRule,
   IDENT_MAPS_MAX,
   type IdentMap,
+  OTHER_SITE_PREFIX,
   RULES_MAX,
 } from "../../cluster/hba/hba-rule.ts";
 import { renderIdentLine, renderRuleLine } from "../../cluster/hba/hba-text.ts";
@@ -32,7 +33,7 @@ export function accessOf(
   const known = new Set(state.members.map(({ name }) => name));
   const unknownMembers = hba.flatMap((rule, index) =>
     (rule.members ?? [])
-      .filter((name) => !known.has(name))
+      .filter((name) => !known.has(name) && !name.startsWith(OTHER_SITE_PREFIX))
       .map((name) => ({ field: `rules.${index + 1}`, message: `there is no member '${name}'` })),
   );
   if (unknownMembers.length > 0) throw invalidRules(unknownMembers);

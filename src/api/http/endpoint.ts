@@ -66,6 +66,11 @@ interface Declaration<P extends Fields = Fields, Q extends Fields = Fields, B ex
   readonly needsBody?: true;
   /** `text`: the body may also be plain text, which becomes the field `text`. `spec`: it may be as large as a whole spec. */
   readonly takes?: "text" | "spec";
+  /**
+   * For the scope `none`: checks a credential that is no API token, before the body is read. Such requests come each second, so only
+   * their refusals are logged. @throws {ApiProblem} 401
+   */
+  authenticate?(ports: ApiPorts, request: Request): void;
   /** Headers that the endpoint itself reads, in lower case. */
   readonly headers?: Fields;
   /** The media type of an answer that is not JSON. With `answers`, the request's `Accept` chooses. */

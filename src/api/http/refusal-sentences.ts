@@ -174,6 +174,11 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
     message: "This cluster has no such link to another site.",
     hint: "'guacamole status' shows the link, if there is one.",
   },
+  "site-mirrored": {
+    message:
+      "Declared roles and databases and the rules for connections come from the site that accepts writes, and this one follows or hands over.",
+    hint: "Change them there: this site copies them within seconds. 'guacamole site show' names it.",
+  },
   "site-ceded": {
     message: "This site has stopped for the other one, which may have taken over.",
     hint: "'guacamole status' says what it waits for, and the way out.",

@@ -85,13 +85,16 @@ export async function requestAdmission(
     return refuse(
       504,
       "unknown-outcome",
-      `The result is unknown: the member at ${address} may have admitted this one (${describe(error)}).`,
+      `The result is unknown: the member at ${address} may have admitted this one (${describeFailure(error)}).`,
       "Check with 'guacamole member list' there. If this member is missing, join again; if the token is used, create a new one.",
     );
   }
 }
 
-async function fetchCa(address: string): Promise<Result<{ caPem: string; clusterName: string }, Refusal>> {
+/** The CA that a member shows, which is not verified. */
+export async function fetchCa(
+  address: string,
+): Promise<Result<{ caPem: string; clusterName: string }, Refusal>> {
   try {
     const ask = () =>
       fetch(`https://${address}/v1/ca`, {
@@ -109,7 +112,7 @@ async function fetchCa(address: string): Promise<Result<{ caPem: string; cluster
     return refuse(
       502,
       "peer-unreachable",
-      `Nothing answers at ${address} (${describe(error)}); nothing was changed.`,
+      `Nothing answers at ${address} (${describeFailure(error)}); nothing was changed.`,
       "Give the host and port of a member's API. The default port is 8008.",
     );
   }
@@ -146,7 +149,7 @@ function refuse(
 }
 
 /** The CA also signs certificates for roles. Only a member's certificate counts here. */
-function whyNoMember(
+export function whyNoMember(
   _host: string,
   { subject }: { readonly subject?: { readonly CN?: unknown } },
 ): Error | undefined {
@@ -157,12 +160,12 @@ function whyNoMember(
 const UNTRUSTED = /^(DEPTH_ZERO|UNABLE_TO|SELF_SIGNED|CERT_|ERR_TLS)/;
 
 /** The TLS handshake failed because of the certificate, so the request was never sent. */
-function isUntrusted(error: unknown): boolean {
+export function isUntrusted(error: unknown): boolean {
   return error instanceof Error && "code" in error && UNTRUSTED.test(String(error.code));
 }
 
 /** The code of the error if it has one, because the runtime's messages talk about URLs. */
-function describe(error: unknown): string {
+export function describeFailure(error: unknown): string {
   if (error instanceof Error && "code" in error && typeof error.code === "string") return error.code;
   return messageOf(error);
 }

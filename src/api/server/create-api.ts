@@ -100,13 +100,15 @@ export function createApi(ports: ApiPorts): Api {
     const address = mayBeRecorded ? attempt.learnAddress() : null;
     const known = vouched === null ? ticketed : await vouched;
     const caller = authorize(need, origin, authorization, tokens, ports.clock.wallMs(), known);
+    endpoint.authenticate?.(ports, request);
+    attempt.isRoutine = endpoint.authenticate !== undefined;
     attempt.by = caller === NOBODY ? null : caller.by;
     attempt.byName = caller.name ?? null;
     if (ticketed === null) tokenUse.note(caller.by);
     if (attempt.isWrite) refuseUnknownDryRun(endpoint, attempt.target);
     const headers = new Headers(request.headers);
     const body = attempt.isWrite
-      ? await readInTime(ports, request, { takes, isFromStranger: need === "none" })
+      ? await readInTime(ports, request, { takes, isFromStranger: need === "none" && !attempt.isRoutine })
       : null;
     attempt.body = body?.text ?? null;
     if (body !== null) checkBody?.(body.value);

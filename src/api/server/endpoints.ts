@@ -44,6 +44,9 @@ import { databaseRoutes } from "../roles/database-routes.ts";
 import { roleCertificateRoutes } from "../roles/role-certificate-routes.ts";
 import { roleRoutes } from "../roles/role-routes.ts";
 import { rotationRoutes } from "../roles/rotation-routes.ts";
+import { handoverRoutes } from "../site/handover-routes.ts";
+import { linkExchangeRoutes } from "../site/link-exchange.ts";
+import { linkRoutes } from "../site/link-routes.ts";
 import { promotionRoutes } from "../site/promotion-routes.ts";
 import { sourceRoutes } from "../site/source-routes.ts";
 import { specRoutes } from "../spec/spec-routes.ts";
@@ -74,6 +77,9 @@ export function endpointsOf({ tokenUse, watch, gate, tickets, observer }: Servic
     initializeRoutes,
     switchoverRoutes,
     failoverRoutes(),
+    linkRoutes,
+    handoverRoutes,
+    linkExchangeRoutes,
     memberRoutes,
     hostRoutes(),
     existingServerRoutes,

@@ -19,6 +19,8 @@ export class Attempt {
   readonly isWrite: boolean;
   /** See `Endpoint.isSecret`. */
   isSecret = false;
+  /** See `Endpoint.authenticate`. */
+  isRoutine = false;
   /** See `Caller.by`. Null: not known yet, or unknown. */
   by: string | null = null;
   /** The name from the identity provider. Null: use the token's name, if it has one. */
@@ -90,7 +92,7 @@ export class RequestWatch {
   async see(attempt: Attempt, answer: Response): Promise<Response> {
     const { status } = answer;
     if (status < 400) {
-      if (attempt.isWrite) this.#log("audit.change", attempt, status, null);
+      if (attempt.isWrite && !attempt.isRoutine) this.#log("audit.change", attempt, status, null);
       else if (attempt.isSecret) this.#remember("audit.read", attempt, status, null);
       return answer;
     }

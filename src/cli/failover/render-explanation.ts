@@ -36,7 +36,8 @@ export function renderExplanation(explanation: ExplanationDocument): string {
   return `${text}\n${renderTable(["if lost", "then"], rows)}`;
 }
 
-function renderUnlogged({ unlogged }: ExplanationDocument): readonly string[] {
+/** What a change of the primary does to unlogged tables, a sentence each. */
+export function renderUnlogged({ unlogged }: ExplanationDocument): readonly string[] {
   if (unlogged === undefined) return [];
   if (unlogged === null)
     return ["A change of the primary empties unlogged tables. It is not known whether there are any."];

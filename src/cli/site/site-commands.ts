@@ -7,11 +7,12 @@ import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
 import { withWait } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
+import { linkCommands } from "./link-commands.ts";
 import { passwordFileOption, readSource, SURVEY_DEADLINE_MS, slotOption } from "./read-source.ts";
 
 /** `guacamole site` */
 export function siteCommand(ports: CliPorts) {
-  return new Command("site")
+  const site = new Command("site")
     .summary("a second site: follow a primary elsewhere, hand over, promote")
     .description(
       "A cluster can follow a primary elsewhere: another cluster of guacamole's, Patroni's, or a plain server ('guacamole init --follow'). It serves reads until it is promoted.",
@@ -19,6 +20,8 @@ export function siteCommand(ports: CliPorts) {
     .addCommand(showCommand(ports), { isDefault: true })
     .addCommand(promoteCommand(ports))
     .addCommand(setCommand(ports));
+  for (const command of linkCommands(ports)) site.addCommand(command);
+  return site;
 }
 
 function showCommand(ports: CliPorts) {

@@ -12,6 +12,7 @@ import { followingEpoch } from "../members/recover-group.ts";
 import { declaredSubscriptions } from "../replication/paused-subscriptions.ts";
 import { slotsAtAppointment } from "../replication/slots-before-loss.ts";
 import { afterFollowing } from "../site/apply-following.ts";
+import { afterForcedPromotion } from "../site/apply-mirror.ts";
 import type { ClusterState, Cohort, Reign } from "../state.ts";
 import { memberById, memberName, newestCohort, rulesOf } from "../state.ts";
 import { endSwitchover } from "./apply-switchover.ts";
@@ -94,6 +95,7 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
       ? { restorePause: { epoch, declared: declaredSubscriptions(state.spec.declared) } }
       : {}),
     ...slotsAtAppointment(state, member.id, wasPlanned),
+    ...afterForcedPromotion(state, command, epoch),
   };
   return accept(
     tellAppointment(afterFollowing(appointed, command, change), command, change),

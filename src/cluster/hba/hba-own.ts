@@ -6,7 +6,7 @@ import type { PowerfulRoles } from "../roles/declared.ts";
 import { LINK_ROLE } from "../site/link.ts";
 import type { ClusterState } from "../state.ts";
 import { entriesInForce, type RuleInForce, rulesInForce } from "./access-trust.ts";
-import type { AccessSpec, HbaRole, HbaRule } from "./hba-rule.ts";
+import { type AccessSpec, type HbaRole, type HbaRule, isForMember } from "./hba-rule.ts";
 import { renderIdentLine, renderRule } from "./hba-text.ts";
 
 /** The role members use among themselves, by their certificates. */
@@ -122,9 +122,8 @@ export function rulesFor(
   powerful: PowerfulRoles,
 ): readonly RuleInForce[] {
   return rulesInForce(access, powerful).filter(
-    ({ rule: { roles, members } }) =>
-      (roles === undefined || roles.includes(member.role)) &&
-      (members === undefined || members.includes(member.name)),
+    ({ rule }) =>
+      (rule.roles === undefined || rule.roles.includes(member.role)) && isForMember(rule, member.name),
   );
 }
 

@@ -24,6 +24,15 @@ export interface HbaRule {
   readonly members?: readonly string[];
 }
 
+/** In `members`, before the name of a member of the other site of a link. No member's own name has a colon. */
+export const OTHER_SITE_PREFIX = "other-site:";
+
+/** Whether a rule's `members` include this one. What is rejected on a member of the other site is rejected on all of this one. */
+export function isForMember({ members, method }: HbaRule, name: string): boolean {
+  if (members === undefined || members.includes(name)) return true;
+  return method === "reject" && members.some((each) => each.startsWith(OTHER_SITE_PREFIX));
+}
+
 export const HBA_TYPES = ["local", "host", "hostssl", "hostnossl", "hostgssenc", "hostnogssenc"] as const;
 export type HbaType = (typeof HBA_TYPES)[number];
 

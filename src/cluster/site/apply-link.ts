@@ -16,6 +16,7 @@ export function addLink(state: ClusterState, command: Command, change: ChangeOf<
   const link: Link = {
     id: change.linkId,
     secret: change.secret,
+    ...(change.expiresAtMs === undefined ? {} : { expiresAtMs: change.expiresAtMs }),
     isFirst: true,
     other: null,
     own: { ...NO_STANDING, tookAt: 1 },
@@ -28,20 +29,22 @@ export function addLink(state: ClusterState, command: Command, change: ChangeOf<
 export function updateLink(
   state: ClusterState,
   command: Command,
-  { linkId, other }: ChangeOf<"update-link">,
+  { linkId, other, secret }: ChangeOf<"update-link">,
 ): Applied {
   const { link } = state;
   if (link?.id !== linkId) return refuse(state, "link-unknown");
-  const isAnother = link.other !== null && link.other.clusterId !== other.clusterId;
+  const isAnother = link.other !== null && (link.other.clusterId !== other.clusterId || secret !== undefined);
   if (isAnother || other.clusterId === state.clusterId) return refuse(state, "site-linked");
   const told = link.other === null ? [event(command, "site.linked", { site: other.name })] : [];
-  return accept({ ...state, link: { ...link, other } }, ...told);
+  const { expiresAtMs: _, ...used } = link;
+  return accept({ ...state, link: { ...used, other, secret: secret ?? link.secret } }, ...told);
 }
 
 /** Only a site that writes gives the link up: one that follows or has ceded would forget that the other may write. */
 export function removeLink(state: ClusterState, command: Command, change: ChangeOf<"remove-link">): Applied {
   const { link } = state;
   if (link?.id !== change.linkId) return refuse(state, "link-unknown");
+  if (change.isUnused === true && link.other !== null) return refuse(state, "site-linked");
   if (state.reign === null) return refuse(state, "following");
   if (state.switchover?.toSite !== undefined || link.own.offer !== null)
     return refuse(state, "operation-running");
@@ -131,6 +134,7 @@ export function beginHandover(
   if (reign.epoch !== epoch || reign.fence !== null || reign.lineage === null)
     return refuse(state, "stale-epoch");
   if (state.switchover !== null || state.restart != null) return refuse(state, "operation-running");
+  if ((change.generation ?? state.generation) !== state.generation) return refuse(state, "stale-generation");
   const fields = { from: memberName(state, reign.primaryId), site: link.other.name };
   const begun = beginOperation(state, command, {
     id: operationId,

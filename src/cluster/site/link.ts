@@ -51,6 +51,8 @@ export interface Link {
   readonly id: string;
   /** Both sites have it. The password of `LINK_ROLE` and the credential for the other's API are derived from it. */
   readonly secret: string;
+  /** Until a site uses the link, `secret` is that of the token, and ends at this time. Absent: it is used. */
+  readonly expiresAtMs?: number;
   /** This site made the link. It wins if operators have promoted both in the same term. */
   readonly isFirst: boolean;
   /** Null: no site has used the link yet. */

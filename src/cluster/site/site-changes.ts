@@ -1,8 +1,9 @@
-import type { Epoch, MemberId } from "../../base/ids.ts";
+import type { Epoch, Generation, MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import type { EpochPosition } from "../failover/timelines.ts";
 import type { Source, SourceHistory } from "./following.ts";
 import type { OtherSite, SiteReport } from "./link.ts";
+import type { MirrorStep } from "./mirror.ts";
 
 /** The changes of a cluster that follows a primary elsewhere, or has a link to another site. */
 export type SiteChange =
@@ -45,10 +46,27 @@ export type SiteChange =
       readonly loss: string | null;
     }
   | { readonly kind: "abort-promotion"; readonly operationId: string; readonly reason: string }
-  | { readonly kind: "add-link"; readonly linkId: string; readonly secret: string }
-  /** The first site to use the link, or new addresses and CAs of that site. */
-  | { readonly kind: "update-link"; readonly linkId: string; readonly other: OtherSite }
-  | { readonly kind: "remove-link"; readonly linkId: string }
+  | {
+      readonly kind: "add-link";
+      readonly linkId: string;
+      readonly secret: string;
+      readonly expiresAtMs?: number;
+    }
+  /** New addresses and CAs of the other site. With `secret`, which replaces the token's: the first site to use the link. */
+  | {
+      readonly kind: "update-link";
+      readonly linkId: string;
+      readonly other: OtherSite;
+      readonly secret?: string;
+    }
+  /** `isUnused`: only if no site has used it. */
+  | { readonly kind: "remove-link"; readonly linkId: string; readonly isUnused?: true }
+  | {
+      readonly kind: "mirror-site";
+      readonly linkId: string;
+      readonly generation: Generation;
+      readonly step: MirrorStep;
+    }
   | { readonly kind: "hear-site"; readonly linkId: string; readonly report: SiteReport }
   /** The primary stops, for the other site. `mark`: of its timeline. */
   | {
@@ -56,6 +74,8 @@ export type SiteChange =
       readonly operationId: string;
       readonly epoch: Epoch;
       readonly mark: string | null;
+      /** Of the spec whose roles and rules the other site was seen to have. */
+      readonly generation?: Generation;
       readonly interrupts?: true;
     }
   /** The primary has stopped cleanly, and its last record begins before `lsn`. From here on nobody is appointed. */
@@ -75,5 +95,5 @@ export type SiteChange =
 export const SITE_CHANGES = [
   ...(["follow", "change-source", "record-source", "halt-following", "move-head"] as const),
   ...(["begin-promotion", "abort-promotion", "add-link", "update-link", "remove-link", "hear-site"] as const),
-  ...(["begin-handover", "cede", "take-offer", "refuse-offer", "reclaim"] as const),
+  ...(["begin-handover", "cede", "take-offer", "refuse-offer", "reclaim", "mirror-site"] as const),
 ] satisfies readonly SiteChange["kind"][];

@@ -76,6 +76,8 @@ export const STATE_PLACE: Place = fields({
   tokens: names(fields({ secretHash: SECRET })),
   joinTokens: names(fields({ secretHash: SECRET })),
   breakGlass: names(fields({ verifier: SECRET })),
+  link: fields({ secret: SECRET }),
+  following: fields({ source: fields({ password: SECRET }) }),
 });
 
 const SECRET_WORD = /secret|passw(?!ord_encryption)|passphrase|verifier|privatekey|hash$/i;

@@ -1,0 +1,278 @@
+/**
+ * The leader's side of the exchange with the other site: it says what this site has committed, commits what the other has, and copies the
+ * writing site's roles and rules. Without a link it sets no timer.
+ */
+import type { Clock } from "../../base/clock.ts";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { err, type Result } from "../../base/result.ts";
+import type { Change } from "../../cluster/command.ts";
+import type { Consensus } from "../../cluster/consensus.ts";
+import {
+  authorOf,
+  hasHeard,
+  newsIn,
+  type SiteAnswer,
+  type SiteFailure,
+  type SiteRequest,
+  type SiteWord,
+  walOf,
+  wordOf,
+} from "../../cluster/site/exchange.ts";
+import { reportOf } from "../../cluster/site/followed-reign.ts";
+import type { Link, LinkStatus } from "../../cluster/site/link.ts";
+import { mirrorHashOf, nextMirrorStep } from "../../cluster/site/mirror.ts";
+import { type Pause, WakeableLoop } from "../wakeable-loop.ts";
+
+/** Asks the member of the other site at this address, and gives up after the deadline. */
+export type Exchange = (
+  link: Link,
+  address: string,
+  request: SiteRequest,
+  deadlineMs: number,
+) => Promise<Result<SiteAnswer, SiteFailure>>;
+
+export interface LinkLoopOptions {
+  readonly consensus: Pick<Consensus, "state" | "raft" | "observations" | "onChange" | "propose">;
+  readonly exchange: Exchange;
+  readonly newId: () => string;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+const CALM_MS = 1_000;
+/** While the other site lacks this one's report. The pause grows with a tenth of the wait, up to `CALM_MS`. */
+const URGENT_MS = 5;
+/** With news to tell, all members are asked if the usual one has not answered by then. */
+const ALONE_MS = 50;
+/** While every member refuses the link: each refusal goes into its audit trail. */
+const REFUSED_MS = 30_000;
+const EXCHANGE_MS = 2_000;
+const MIRROR_MS = 60_000;
+const PROPOSAL_MS = 5_000;
+/** One lost request is no problem. */
+const SILENT_MS = 3_000;
+
+/** What a leader knows of the other site. */
+interface Contact {
+  readonly linkId: string;
+  readonly sinceMs: number;
+  /** By address: since when a request is under way. */
+  readonly asking: Map<string, number>;
+  readonly failures: Map<string, SiteFailure>;
+  /** The other site's leader, while it answers. */
+  favourite: string | null;
+  last: { readonly word: SiteWord; readonly atMs: number } | null;
+  /** Since when the other site is not known to have this one's report. */
+  untoldSinceMs: number | null;
+  isMirroring: boolean;
+  whyNotMirrored: string | null;
+  complaint: string | null;
+}
+
+export class LinkLoop {
+  readonly #options: LinkLoopOptions;
+  readonly #loop: WakeableLoop;
+  /** Null: this member does not lead, or no site is linked. */
+  #contact: Contact | null = null;
+  #isStopped = false;
+
+  constructor(options: LinkLoopOptions) {
+    this.#options = options;
+    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
+  }
+
+  start(): void {
+    const { consensus } = this.#options;
+    // The text changes when this member begins to lead. A loop that rests would wait for half a second first.
+    this.#loop.startWith(consensus, () => {
+      const link = this.#link;
+      if (link === null) return "";
+      const { state } = consensus;
+      return JSON.stringify([link.id, link.other?.clusterId, reportOf(state), state.generation]);
+    });
+  }
+
+  /** Requests that are under way end by their deadlines, and their answers are dropped. */
+  stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#contact = null;
+    return this.#loop.stop();
+  }
+
+  /** Null: this member does not lead, or no site is linked. */
+  get status(): LinkStatus | null {
+    const contact = this.#contact;
+    if (contact === null) return null;
+    const nowMs = this.#options.clock.nowMs();
+    const { last, sinceMs, failures, whyNotMirrored } = contact;
+    const heardAgoMs = last === null ? null : Math.round(nowMs - last.atMs);
+    if (nowMs - (last?.atMs ?? sinceMs) >= SILENT_MS) {
+      const whys = [...failures].map(([address, { why }]) => `${address}: ${why}`).sort();
+      return {
+        heardAgoMs,
+        lagBytes: null,
+        problem: whys.join("; ") || "no member of the other site answers",
+      };
+    }
+    if (last === null) return { heardAgoMs, lagBytes: null, problem: null };
+    const [own, theirs] = [walOf(this.#options.consensus), last.word.wal];
+    const [writer, follower] = own?.role === "writes" ? [own, theirs] : [theirs, own];
+    if (writer?.role !== "writes") return { heardAgoMs, lagBytes: null, problem: whyNotMirrored };
+    const isComparable =
+      follower !== null && follower.role !== "writes" && follower.timeline === writer.timeline;
+    return {
+      heardAgoMs,
+      lagBytes: isComparable ? Math.max(0, writer.lsn - follower.lsn) : null,
+      problem: follower?.role === "streams" ? whyNotMirrored : "the following site does not stream",
+    };
+  }
+
+  /** Null: there is none, or this member does not lead. */
+  get #link(): Link | null {
+    const { state, raft } = this.#options.consensus;
+    return raft.role === "leader" && raft.isReady && !this.#isStopped ? (state.link ?? null) : null;
+  }
+
+  async #turn(): Promise<Pause> {
+    const { consensus, clock } = this.#options;
+    const link = this.#link;
+    const word = link === null ? null : wordOf(consensus);
+    if (link?.other == null || word === null) {
+      this.#contact = null;
+      if (link !== null) return this.#awaitUse(link);
+      // A new leader may have a handover to go on with, so a member of a linked site does not rest.
+      return consensus.state.link == null ? { until: () => consensus.state.link != null } : REFUSED_MS;
+    }
+    const nowMs = clock.nowMs();
+    const contact = this.#contact?.linkId === link.id ? this.#contact : newContact(link.id, nowMs);
+    this.#contact = contact;
+    const { apiAddresses } = link.other;
+    for (const address of contact.failures.keys())
+      if (!apiAddresses.includes(address)) contact.failures.delete(address);
+    const isTold = contact.last !== null && hasHeard(contact.last.word.heard, word.report);
+    contact.untoldSinceMs = isTold ? null : (contact.untoldSinceMs ?? nowMs);
+    const { favourite, asking } = contact;
+    const isUsual =
+      favourite !== null &&
+      apiAddresses.includes(favourite) &&
+      nowMs - (asking.get(favourite) ?? nowMs) < ALONE_MS;
+    for (const address of isUsual ? [favourite] : apiAddresses)
+      if (!asking.has(address)) void this.#ask(contact, link, address, word);
+    this.#complain(contact);
+    if (
+      apiAddresses.every((address) => contact.failures.get(address)?.isRefusal === true) &&
+      nowMs - contact.sinceMs > REFUSED_MS
+    )
+      return REFUSED_MS;
+    if (contact.untoldSinceMs === null) return CALM_MS;
+    return Math.min(CALM_MS, Math.max(URGENT_MS, (nowMs - contact.untoldSinceMs) / 10));
+  }
+
+  /** The token is the password of the link's role until a site has used it, so an unused link goes when its token expires. */
+  async #awaitUse({ id: linkId, expiresAtMs }: Link): Promise<Pause> {
+    const leftMs = (expiresAtMs ?? Number.POSITIVE_INFINITY) - this.#options.clock.wallMs();
+    if (leftMs <= 0) await this.#commit("leader", { kind: "remove-link", linkId, isUnused: true });
+    return Math.min(REFUSED_MS, Math.max(CALM_MS, leftMs));
+  }
+
+  /** Never rejects. */
+  async #ask(contact: Contact, link: Link, address: string, word: SiteWord): Promise<void> {
+    const { clock } = this.#options;
+    contact.asking.set(address, clock.nowMs());
+    const answer = await this.#exchange(link, address, word, EXCHANGE_MS);
+    if (contact !== this.#contact) return;
+    const isLeader = answer.ok && answer.value.isLeader;
+    if (isLeader) contact.favourite = address;
+    else if (contact.favourite === address) {
+      contact.favourite = null;
+      this.#loop.wake();
+    }
+    if (answer.ok) {
+      contact.failures.delete(address);
+      // A member that is cut off from its leader answers too, with old news.
+      if (isLeader || contact.favourite === null) contact.last = { word: answer.value, atMs: clock.nowMs() };
+      for (const change of newsIn(this.#link ?? link, answer.value))
+        await this.#commit(authorOf(link), change);
+      if (isLeader) void this.#mirror(contact, address, answer.value.mirrorHash);
+    } else contact.failures.set(address, answer.error);
+    contact.asking.delete(address);
+  }
+
+  /** Never rejects. */
+  async #mirror(contact: Contact, address: string, hash: string | null): Promise<void> {
+    const { consensus } = this.#options;
+    const link = this.#link;
+    const word = wordOf(consensus);
+    if (contact.isMirroring || link === null || word === null) return;
+    if (
+      hash === null ||
+      consensus.state.following?.ending !== null ||
+      hash === mirrorHashOf(consensus.state)
+    ) {
+      contact.whyNotMirrored = null;
+      return;
+    }
+    contact.isMirroring = true;
+    const answer = await this.#exchange(link, address, { ...word, wantsMirror: true }, MIRROR_MS);
+    const mirror = answer.ok ? answer.value.mirror : undefined;
+    let why = answer.ok ? null : answer.error.why;
+    while (mirror !== undefined && why === null && contact === this.#contact) {
+      const { state } = consensus;
+      const step = nextMirrorStep(state, mirror);
+      if (step === null) break;
+      why = await this.#commit(authorOf(link), {
+        kind: "mirror-site",
+        linkId: link.id,
+        generation: state.generation,
+        step,
+      });
+    }
+    contact.whyNotMirrored =
+      why === null ? null : `roles and rules are not copied from the writing site: ${why}`;
+    contact.isMirroring = false;
+  }
+
+  #exchange(...asked: Parameters<Exchange>): ReturnType<Exchange> {
+    return this.#options
+      .exchange(...asked)
+      .catch((error: unknown) => err({ why: messageOf(error), isRefusal: false }));
+  }
+
+  /** @returns why it is not known to be committed. Null: it is. The next exchange brings the same news again. */
+  async #commit(by: string, change: Change): Promise<string | null> {
+    const { consensus, newId, clock, log } = this.#options;
+    try {
+      const result = await consensus.propose({ id: newId(), atMs: clock.wallMs(), by, change }, PROPOSAL_MS);
+      if (result.kind !== "applied") return result.reason;
+      return result.outcome.ok ? null : result.outcome.code;
+    } catch (error) {
+      log.warn("member.not-recorded", { what: change.kind, why: messageOf(error) });
+      return messageOf(error);
+    }
+  }
+
+  #complain(contact: Contact): void {
+    const { log } = this.#options;
+    const problem = this.status?.problem ?? null;
+    if (problem === contact.complaint) return;
+    if (problem === null) log.info("link.well", {});
+    else log.warn("link.troubled", { problem });
+    contact.complaint = problem;
+  }
+}
+
+function newContact(linkId: string, sinceMs: number): Contact {
+  return {
+    linkId,
+    sinceMs,
+    asking: new Map(),
+    failures: new Map(),
+    favourite: null,
+    last: null,
+    untoldSinceMs: null,
+    isMirroring: false,
+    whyNotMirrored: null,
+    complaint: null,
+  };
+}

@@ -1,0 +1,178 @@
+/** A planned handover to the other site of the link. */
+import { parseMemberName } from "../../base/ids.ts";
+import { OTHER_SITE_PREFIX } from "../../cluster/hba/hba-rule.ts";
+import { declaredLogicalSlots } from "../../cluster/roles/declared.ts";
+import { wordOf } from "../../cluster/site/exchange.ts";
+import type { Link, OtherSite } from "../../cluster/site/link.ts";
+import { mirrorHashOf } from "../../cluster/site/mirror.ts";
+import { type HandoverNeeds, troubleKey } from "../../cluster/site/readiness.ts";
+import type { ClusterState, Reign } from "../../cluster/state.ts";
+import { askHook } from "../failover/switchover-routes.ts";
+import {
+  type ClusterSnapshot,
+  readSnapshot,
+  requireConsensus,
+  requireReign,
+  seenPrimary,
+  statusOf,
+  writability,
+} from "../http/cluster-snapshot.ts";
+import { operation, read } from "../http/endpoint.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { ApiProblem, outcomeProblem } from "../http/problem.ts";
+import { exchangeWith, plain } from "./link-client.ts";
+import { HandoverCheckSchema, HandoverRequestSchema } from "./link-documents.ts";
+import { librariesOf } from "./link-libraries.ts";
+
+/** For obstacles that end by themselves: the other site has only just begun to follow, or has not copied the latest role yet. */
+const PATIENCE_MS = 5_000;
+const POLL_MS = 200;
+const ANSWER_MS = 8_000;
+
+export const handoverRoutes = [
+  read("GET /v1/site/handover", {
+    scope: "operator",
+    group: "site",
+    summary: "Ask the other site whether it could take over now",
+    answers: { 200: HandoverCheckSchema },
+    async show({ ports }) {
+      const { snapshot, other, objections } = await check(ports);
+      return { site: other.name, objections: [...objections], notices: noticesOf(snapshot.state) };
+    },
+  }),
+  operation("POST /v1/site/handover", {
+    scope: "operator",
+    group: "site",
+    summary: "Have the other site accept writes, and follow it",
+    description:
+      "On the site that accepts writes. No acknowledged commit is lost. The other site is asked first whether it is ready, and the hook `before-switchover` can refuse. Returns an operation, which ends when the other site accepts writes.",
+    body: HandoverRequestSchema,
+    async change({ ports, body: { interrupt = false } }, operationId) {
+      const untilMs = ports.clock.nowMs() + PATIENCE_MS;
+      let checked = await check(ports);
+      while (checked.objections.length > 0 && ports.clock.nowMs() < untilMs) {
+        await ports.clock.sleep(POLL_MS);
+        checked = await check(ports);
+      }
+      const { snapshot, reign, other, objections, mark } = checked;
+      if (objections.length > 0)
+        throw new ApiProblem({
+          status: 409,
+          code: "site-not-ready",
+          detail: `The site ${other.name} cannot take over now: ${objections.join("; ")}.`,
+          hint: "Nothing was changed. 'guacamole status' on both sites shows what they wait for.",
+        });
+      await askHook(ports, snapshot, reign, parseMemberName(other.name).ok ? other.name : "other-site");
+      const { generation } = snapshot.state;
+      const interrupts = interrupt ? ({ interrupts: true } as const) : {};
+      return { kind: "begin-handover", operationId, epoch: reign.epoch, mark, generation, ...interrupts };
+    },
+  }),
+];
+
+interface Checked {
+  readonly snapshot: ClusterSnapshot;
+  readonly reign: Reign;
+  readonly other: OtherSite;
+  readonly mark: string | null;
+  readonly objections: readonly string[];
+}
+
+/** @throws {ApiProblem} 409 unless this is the writing site of a link. */
+async function check(ports: ApiPorts): Promise<Checked> {
+  // A role may have been changed through another member just now. Without a leader, the commit reports that.
+  await requireConsensus(ports).barrier(ANSWER_MS / 4);
+  const snapshot = readSnapshot(ports);
+  const { link, following, switchover, restart } = snapshot.state;
+  if (link?.other == null)
+    throw new ApiProblem({
+      status: 409,
+      code: "link-unknown",
+      detail: "No other site is linked to this cluster.",
+      hint:
+        following == null
+          ? "'guacamole site link' links one."
+          : "To leave a source that is no site of a link, stop it and run 'guacamole site promote' here.",
+    });
+  const { other } = link;
+  if (following != null)
+    throw new ApiProblem({
+      status: 409,
+      code: "following",
+      detail: `This site follows ${other.name}, and a handover begins on the site that accepts writes.`,
+      hint: `Run 'guacamole site handover' there (${other.apiAddresses.join(", ")}). If that site is lost, run 'guacamole site promote' here.`,
+    });
+  const reign = requireReign(snapshot, "to hand over");
+  if (link.own.offer !== null) throw outcomeProblem({ ok: false, code: "site-ceded" });
+  if (switchover !== null || restart != null) throw outcomeProblem({ ok: false, code: "operation-running" });
+  const needs = await needsOf(ports, snapshot, reign);
+  const objections = typeof needs === "string" ? [needs] : await askOtherSite(ports, link, other, needs);
+  return { snapshot, reign, other, objections, mark: typeof needs === "string" ? null : needs.history.mark };
+}
+
+/** A text: why this site cannot say them. */
+async function needsOf(
+  ports: ApiPorts,
+  snapshot: ClusterSnapshot,
+  { primaryId, lineage }: Reign,
+): Promise<HandoverNeeds | string> {
+  const [primary, status] = [seenPrimary(snapshot), statusOf(snapshot, primaryId)];
+  if (primary === null || status === null || lineage === null)
+    return `this site has no primary that runs (${writability(snapshot).reason})`;
+  const libraries = await librariesOf(ports, primaryId);
+  if (libraries === null) return "this site's primary does not say which libraries it preloads";
+  return {
+    systemIdentifier: primary.systemIdentifier,
+    major: status.postgresMajor ?? null,
+    history: { timeline: lineage.timeline, ancestors: lineage.ancestors, mark: primary.timelineMark ?? null },
+    lsn: primary.writtenLsn,
+    limits: Object.fromEntries(
+      Object.entries(status.limits ?? {}).map(([name, { running }]) => [name, running]),
+    ),
+    libraries,
+    troubles: (status.databases?.troubles ?? []).map(troubleKey),
+    mirrorHash: mirrorHashOf(snapshot.state),
+  };
+}
+
+/** The first member that answers speaks for its site: it has asked its leader. */
+async function askOtherSite(
+  ports: ApiPorts,
+  link: Link,
+  other: OtherSite,
+  needs: HandoverNeeds,
+): Promise<readonly string[]> {
+  const word = wordOf(requireConsensus(ports));
+  if (word === null) return ["the link was removed"];
+  const failures: string[] = [];
+  const first = Promise.withResolvers<readonly string[]>();
+  const asked = other.apiAddresses.map(async (address) => {
+    const answer = await exchangeWith(link, address, { ...word, needs }, ANSWER_MS);
+    if (answer.ok)
+      first.resolve((answer.value.objections ?? ["it does not say whether it is ready"]).map(plain));
+    else failures.push(`${address}: ${answer.error.why}`);
+  });
+  const none = Promise.all(asked).then(() => [`none of its members answers (${failures.sort().join("; ")})`]);
+  return Promise.race([first.promise, none]);
+}
+
+function noticesOf({ spec }: ClusterState): string[] {
+  const isOwn = (name: string) => !name.startsWith(OTHER_SITE_PREFIX);
+  const rules = (spec.access?.hba ?? []).flatMap(({ members }, index) =>
+    members?.some(isOwn) === true ? [index + 1] : [],
+  );
+  const slots = [
+    ...(spec.replication?.slots ?? []),
+    ...declaredLogicalSlots(spec.declared).map(({ name }) => name),
+  ];
+  return [
+    ...(rules.length === 0
+      ? []
+      : [
+          `These rules for connections name members of this site: ${rules.join(", ")}. On the other site those that reject apply to every member, and the others to none.`,
+        ]),
+    ...(slots.length === 0
+      ? []
+      : [`These replication slots do not reach the other site: ${slots.join(", ")}.`]),
+  ];
+}

@@ -1,0 +1,117 @@
+/** Requests to a member of the other site. Nothing is sent before its certificate is verified, and its answer is checked like a request. */
+import type { TSchema } from "@sinclair/typebox";
+import { Value } from "@sinclair/typebox/value";
+import { parseJson } from "../../base/nesting.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import { checkIdentMap, checkRule } from "../../cluster/hba/hba-rule.ts";
+import type { SiteAnswer, SiteFailure, SiteRequest } from "../../cluster/site/exchange.ts";
+import type { Link } from "../../cluster/site/link.ts";
+import type { HandoverNeeds } from "../../cluster/site/readiness.ts";
+import { CLUSTER_SERVER_NAME } from "../http/credential.ts";
+import { SPEC_BYTES_MAX } from "../http/spec-size.ts";
+import { describeFailure, isUntrusted, whyNoMember } from "../members/request-admission.ts";
+import { credentialOf } from "./link-credential.ts";
+import { SiteAnswerSchema } from "./link-documents.ts";
+
+const ANSWER_BYTES_MAX = 2 * SPEC_BYTES_MAX;
+const SAID_LENGTH_MAX = 400;
+
+/** A request to the other site. */
+export interface SiteCall {
+  readonly address: string;
+  readonly path: string;
+  readonly trustedPem: string;
+  readonly credential: string;
+  readonly body: object;
+  readonly answer: TSchema;
+  readonly deadlineMs: number;
+}
+
+/** `hint` is the other member's, if it has refused. */
+type CallFailure = SiteFailure & { readonly hint?: string };
+
+/** @returns the answer, which matches its schema, without unknown fields. */
+export async function callSite<Answer>(call: SiteCall): Promise<Result<Answer, CallFailure>> {
+  const failure = (why: string) => err({ why, isRefusal: false });
+  try {
+    const response = await fetch(`https://${call.address}${call.path}`, {
+      method: "POST",
+      headers: { "content-type": "application/json", authorization: `Bearer ${call.credential}` },
+      body: JSON.stringify(call.body),
+      tls: { ca: call.trustedPem, serverName: CLUSTER_SERVER_NAME, checkServerIdentity: whyNoMember },
+      redirect: "error",
+      signal: AbortSignal.timeout(call.deadlineMs),
+    });
+    const text = await textOf(response);
+    if (text === null) return failure("its answer is too large");
+    const value: unknown = parseJson(text);
+    if (!response.ok) return err(refusalIn(value, response.status));
+    const wrong = Value.Errors(call.answer, value).First();
+    if (wrong !== undefined) return failure(`its answer is not understood here (${plain(wrong.path)})`);
+    return ok(Value.Clean(call.answer, value) as Answer);
+  } catch (error) {
+    if (isUntrusted(error)) return failure("it cannot prove that it belongs to the other site");
+    return failure(
+      error instanceof Error && error.name === "TimeoutError" ? "no answer in time" : describeFailure(error),
+    );
+  }
+}
+
+/** The `Exchange` of the link's loop. With `needs` the answer has `objections`. */
+export async function exchangeWith(
+  link: Link,
+  address: string,
+  body: SiteRequest & { readonly needs?: HandoverNeeds },
+  deadlineMs: number,
+): Promise<Result<SiteAnswer & { readonly objections?: readonly string[] }, SiteFailure>> {
+  const answer = await callSite<SiteAnswer>({
+    address,
+    path: "/v1/site/exchange",
+    trustedPem: link.other?.trustedPem ?? "",
+    credential: credentialOf(link, link.isFirst),
+    body,
+    answer: SiteAnswerSchema,
+    deadlineMs,
+  });
+  if (!answer.ok) return answer;
+  const { site, mirror } = answer.value;
+  if (site.clusterId !== link.other?.clusterId)
+    return err({ why: "it belongs to another cluster", isRefusal: true });
+  const { hba = [], identMaps = [] } = mirror?.access ?? {};
+  const wrong = [...hba.map(checkRule), ...identMaps.map(checkIdentMap)].find((each) => !each.ok);
+  return wrong?.ok === false
+    ? err({ why: `one of its rules is not valid here: ${plain(wrong.error)}`, isRefusal: false })
+    : answer;
+}
+
+/** Null: it is too large. */
+async function textOf({ body }: Response): Promise<string | null> {
+  const chunks: Uint8Array[] = [];
+  let length = 0;
+  for await (const chunk of body ?? []) {
+    length += chunk.byteLength;
+    if (length > ANSWER_BYTES_MAX) return null;
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks).toString();
+}
+
+function refusalIn(problem: unknown, status: number): CallFailure {
+  const { detail, hint } = (problem ?? {}) as { readonly detail?: unknown; readonly hint?: unknown };
+  return {
+    // The answer to a guess changes to 429 after some.
+    why:
+      status === 429
+        ? "it refuses this credential, and has seen too many wrong ones"
+        : typeof detail === "string"
+          ? plain(detail).replace(/\.$/, "")
+          : `HTTP ${status}`,
+    isRefusal: status === 401 || status === 429,
+    ...(typeof hint === "string" ? { hint: plain(hint) } : {}),
+  };
+}
+
+/** The other site's words go into logs and terminals here. */
+export function plain(text: string): string {
+  return text.slice(0, SAID_LENGTH_MAX).replaceAll(/\p{Cc}/gu, " ");
+}

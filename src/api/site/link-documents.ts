@@ -1,0 +1,189 @@
+/** The bodies of the link's routes. Those between sites allow unknown fields, which are dropped: the other site may run a later release. */
+import { t } from "elysia";
+import { IDENT_MAPS_MAX, NAMES_MAX, RULES_MAX } from "../../cluster/hba/hba-rule.ts";
+import { DECLARED_MAX } from "../../cluster/roles/declared.ts";
+import { closed, instant, ONE_LINE, orNull } from "../http/schema.ts";
+
+const count = t.Number({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER, multipleOf: 1 });
+const line = (maxLength: number) => t.String({ maxLength, pattern: ONE_LINE });
+const word = t.String({ pattern: "^[A-Za-z0-9-]{1,128}$" });
+const address = t.String({
+  pattern: "^([A-Za-z0-9_.-]{1,253}|\\[[0-9A-Fa-f:.]{2,45}\\]):[0-9]{1,5}$",
+  description: "host:port",
+});
+
+export const LinkRequestSchema = t.Object(
+  {
+    ttlSeconds: t.Optional(
+      t.Integer({
+        minimum: 60,
+        maximum: 7 * 24 * 3600,
+        default: 3600,
+        description: "How long the token is valid",
+      }),
+    ),
+  },
+  { ...closed, title: "LinkRequest", examples: [{ ttlSeconds: 600 }] },
+);
+
+export const LinkTokenSchema = t.Object(
+  {
+    token: t.String({ description: "For one cluster. It is shown only now" }),
+    address: t.String({ description: "host:port of the API of the member that answered" }),
+    expiresAt: instant,
+  },
+  { title: "LinkToken" },
+);
+
+export const UnlinkedSchema = t.Object(
+  { isLinked: t.Boolean({ description: "Whether the cluster has a link now" }) },
+  { title: "Unlinked" },
+);
+
+export const FollowSiteRequestSchema = t.Object(
+  {
+    address,
+    token: t.String({ maxLength: 400, description: "From `POST /v1/site/link` on the first site" }),
+  },
+  {
+    ...closed,
+    title: "FollowSiteRequest",
+    examples: [{ address: "10.0.0.1:8008", token: "gcm_link.ID.SECRET.FINGERPRINT" }],
+  },
+);
+
+export const HandoverRequestSchema = t.Object(
+  {
+    interrupt: t.Optional(
+      t.Boolean({
+        default: false,
+        description: "Go on if transactions outlast the poolers' pause: they fail",
+      }),
+    ),
+  },
+  { ...closed, title: "HandoverRequest", examples: [{}] },
+);
+
+const notices = t.Array(t.String(), { description: "What would work less well, a sentence each" });
+
+export const HandoverCheckSchema = t.Object(
+  {
+    site: t.String({ description: "The name of the site that would take over" }),
+    objections: t.Array(t.String(), {
+      description: "Why it could not now, a clause each. Empty: it is ready",
+    }),
+    notices,
+  },
+  { title: "HandoverCheck" },
+);
+
+const history = t.Object({
+  timeline: count,
+  ancestors: t.Array(t.Object({ timeline: count, endLsn: count }), { maxItems: 10_000 }),
+  mark: orNull(line(200)),
+});
+
+const report = t.Object({
+  tookAt: count,
+  wasOffered: t.Boolean(),
+  tookFrom: orNull(count),
+  refused: count,
+  offer: orNull(t.Object({ term: count, history, lsn: count })),
+  servedAt: count,
+});
+
+const site = t.Object({
+  clusterId: word,
+  name: line(63),
+  apiAddresses: t.Array(address, { minItems: 1, maxItems: 200 }),
+  postgresAddresses: t.Array(address, { maxItems: 200 }),
+  trustedPem: t.String({ maxLength: 16_000, pattern: "^-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\\s-]+$" }),
+});
+
+export const IntroductionSchema = t.Object({
+  site,
+  /** Nothing is stored, and the token stays valid. */
+  isTrial: t.Boolean(),
+});
+
+export const WelcomeSchema = t.Object({ site, report, secret: word });
+
+const wordFields = {
+  report,
+  heard: report,
+  site,
+  isLeader: t.Boolean(),
+  wal: orNull(
+    t.Object({
+      timeline: count,
+      lsn: count,
+      role: t.Union([t.Literal("writes"), t.Literal("streams"), t.Literal("waits")]),
+    }),
+  ),
+  mirrorHash: orNull(word),
+};
+
+const needs = t.Object({
+  systemIdentifier: word,
+  major: orNull(count),
+  history,
+  lsn: count,
+  limits: t.Record(t.String(), count, { maxProperties: 20 }),
+  libraries: t.Array(line(1_000), { maxItems: 200 }),
+  troubles: t.Array(t.String({ maxLength: 2_000 }), { maxItems: 100 }),
+  mirrorHash: word,
+});
+
+export const SiteRequestSchema = t.Object({
+  ...wordFields,
+  wantsMirror: t.Optional(t.Literal(true)),
+  /** Asks whether the site could take over. */
+  needs: t.Optional(needs),
+});
+
+const names = t.Array(line(1_000), { minItems: 1, maxItems: NAMES_MAX });
+const places = t.Array(count, { maxItems: RULES_MAX });
+/** The catalog loop quotes all that it sends, and checks each declaration against the server. */
+const declarations = t.Record(t.String(), t.Record(t.String(), t.Unknown()), { maxProperties: DECLARED_MAX });
+
+const rule = t.Object({
+  name: t.Optional(line(40)),
+  type: line(20),
+  databases: names,
+  users: names,
+  address: t.Optional(line(300)),
+  method: line(40),
+  options: t.Optional(t.Record(t.String(), t.String())),
+  comment: t.Optional(t.String()),
+  roles: t.Optional(names),
+  members: t.Optional(names),
+});
+
+const identMap = t.Object({
+  name: t.Optional(line(40)),
+  map: t.String(),
+  systemUser: t.String(),
+  databaseUser: t.String(),
+});
+
+const mirror = t.Object({
+  roles: declarations,
+  databases: declarations,
+  drift: t.Union([t.Literal("correct"), t.Literal("report")]),
+  access: orNull(
+    t.Object({
+      hba: t.Array(rule, { maxItems: RULES_MAX }),
+      identMaps: t.Optional(t.Array(identMap, { maxItems: IDENT_MAPS_MAX })),
+      untrusted: t.Optional(t.Object({ hba: places, identMaps: places })),
+    }),
+  ),
+  requiresTls: t.Boolean(),
+  powerfulRoles: orNull(t.Record(t.String(), t.Array(t.String()), { maxProperties: DECLARED_MAX })),
+});
+
+export const SiteAnswerSchema = t.Object({
+  ...wordFields,
+  mirror: t.Optional(mirror),
+  /** The answer to `needs`. */
+  objections: t.Optional(t.Array(t.String({ maxLength: 1_000 }), { maxItems: 50 })),
+});

@@ -1,0 +1,104 @@
+/** The two routes that the other site calls. They take no API token, and the link opens no other route. */
+import { Value } from "@sinclair/typebox/value";
+import type { TSchema } from "elysia";
+import type { MemberId } from "../../base/ids.ts";
+import { authorOf, newsIn, type SiteRequest, siteOf, wordOf } from "../../cluster/site/exchange.ts";
+import { reportOf } from "../../cluster/site/followed-reign.ts";
+import type { Link, OtherSite } from "../../cluster/site/link.ts";
+import { mirrorOf } from "../../cluster/site/mirror.ts";
+import { type HandoverNeeds, type Host, objectionsToHandover } from "../../cluster/site/readiness.ts";
+import { isUnreachable, readSnapshot, requireConsensus, statusOf } from "../http/cluster-snapshot.ts";
+import { action } from "../http/endpoint.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { ApiProblem, outcomeProblem } from "../http/problem.ts";
+import { plain } from "./link-client.ts";
+import { requireInvited, requireOtherSite } from "./link-credential.ts";
+import { IntroductionSchema, SiteRequestSchema } from "./link-documents.ts";
+import { librariesOf } from "./link-libraries.ts";
+
+/** Shorter than the other site waits. */
+const COMMIT_MS = 1_000;
+const OBJECTIONS_MAX = 20;
+
+export const linkExchangeRoutes = [
+  action("POST /v1/site/introduction", {
+    scope: "none",
+    group: null,
+    summary: "Let a second site use the link, once",
+    body: IntroductionSchema,
+    answers: {},
+    takesKey: false,
+    async run({ ports, request, body }, commit) {
+      // The token may have been made through another member just now.
+      await requireConsensus(ports).barrier(COMMIT_MS);
+      const link = requireInvited(ports, request);
+      const { site: other, isTrial } = known<{ site: OtherSite; isTrial: boolean }>(IntroductionSchema, body);
+      // The token's secret ends here. Only this answer has the next one.
+      const secret = isTrial ? link.secret : ports.newSecret();
+      if (!isTrial) await commit({ kind: "update-link", linkId: link.id, other, secret });
+      const { state } = readSnapshot(ports);
+      return Response.json({ site: siteOf(state), report: reportOf(state), secret }) as never;
+    },
+  }),
+  action("POST /v1/site/exchange", {
+    scope: "none",
+    group: null,
+    summary: "Hear what the other site has committed, and say what this one has",
+    authenticate: requireOtherSite,
+    body: SiteRequestSchema,
+    answers: {},
+    takesKey: false,
+    async run({ ports, request, body }) {
+      const consensus = requireConsensus(ports);
+      const link = requireOtherSite(ports, request);
+      const { needs, wantsMirror, ...word } = known<SiteRequest & { needs?: HandoverNeeds }>(
+        SiteRequestSchema,
+        body,
+      );
+      if (word.site.clusterId !== link.other?.clusterId)
+        throw outcomeProblem({ ok: false, code: "link-unknown" });
+      await hear(ports, link, word);
+      const isAsked = needs !== undefined || wantsMirror === true;
+      const isCurrent = isAsked && (await consensus.barrier(COMMIT_MS)).kind === "reached";
+      if (isAsked && !isCurrent)
+        throw new ApiProblem({
+          status: 503,
+          code: "no-leader",
+          detail: "This member reaches no Raft leader.",
+        });
+      const objections = needs === undefined ? {} : { objections: await objectionsTo(ports, needs) };
+      const { state } = consensus;
+      const mirror = wantsMirror === true && state.reign !== null ? { mirror: mirrorOf(state) } : {};
+      return Response.json({ ...wordOf(consensus), ...objections, ...mirror }) as never;
+    },
+  }),
+];
+
+/** A checked body without the fields that only a later release knows. */
+function known<Body>(schema: TSchema, body: unknown): Body {
+  return Value.Clean(schema, body) as Body;
+}
+
+/** The answer's `heard` tells the other site whether this has worked, and it asks again if not. */
+async function hear(ports: ApiPorts, link: Link, word: SiteRequest): Promise<void> {
+  const consensus = requireConsensus(ports);
+  for (const change of newsIn(link, word))
+    await consensus.propose(
+      { id: ports.newId(), atMs: ports.clock.wallMs(), by: authorOf(link), change },
+      COMMIT_MS,
+    );
+}
+
+async function objectionsTo(ports: ApiPorts, needs: HandoverNeeds): Promise<readonly string[]> {
+  const snapshot = readSnapshot(ports);
+  const hosts = new Map<MemberId, Host>();
+  await Promise.all(
+    snapshot.state.members.map(async ({ id }) => {
+      const status = isUnreachable(snapshot, id) ? null : statusOf(snapshot, id);
+      if (status === null) return;
+      const isAsked = needs.libraries.length > 0 && status.postgres.kind === "standby";
+      hosts.set(id, { status, libraries: isAsked ? await librariesOf(ports, id) : null });
+    }),
+  );
+  return objectionsToHandover(snapshot.state, hosts, needs).slice(0, OBJECTIONS_MAX).map(plain);
+}

@@ -1,0 +1,177 @@
+/** The second site's side of a new link. All is checked with the token first, so a refusal leaves nothing on either site. */
+import type { MemberId } from "../../base/ids.ts";
+import type { Change } from "../../cluster/command.ts";
+import { SURVEY_SOURCE } from "../../cluster/site/calls.ts";
+import { siteOf } from "../../cluster/site/exchange.ts";
+import type { SourcePrimary } from "../../cluster/site/following.ts";
+import { LINK_ROLE, type OtherSite, type SiteReport } from "../../cluster/site/link.ts";
+import { memberName } from "../../cluster/state.ts";
+import { readSnapshot, requireConsensus } from "../http/cluster-snapshot.ts";
+import { certificateFingerprint, type JoinTokenParts } from "../http/credential.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { ApiProblem, invalidField, outcomeProblem, refusalProblem } from "../http/problem.ts";
+import { requireUnderstood } from "../http/submit.ts";
+import { fetchCa } from "../members/request-admission.ts";
+import { awaitRoom } from "../takeover/await-room.ts";
+import { callSite } from "./link-client.ts";
+import { credentialOf, parseLinkToken } from "./link-credential.ts";
+import { WelcomeSchema } from "./link-documents.ts";
+
+const INTRODUCTION_MS = 15_000;
+/** The first site's primary makes the link's role, and gives it a new password, a moment after the commit. */
+const ROLE_MS_MAX = 10_000;
+const ROLE_POLL_MS = 250;
+const BARRIER_MS = 2_000;
+
+interface Welcome {
+  readonly site: OtherSite;
+  readonly report: SiteReport;
+  readonly secret: string;
+}
+
+/** @param onChange is called once the token is used. @throws {ApiProblem} */
+export async function followSite(
+  ports: ApiPorts,
+  { address, token: text }: { readonly address: string; readonly token: string },
+  operationId: string,
+  onChange: () => void,
+): Promise<Change> {
+  const token = parseLinkToken(text);
+  if (!token.ok) throw invalidField("token", token.error);
+  const headId = await requireNew(ports, token.value);
+  const caPem = await pinnedCa(address, token.value);
+  const introduce = (isTrial: boolean) =>
+    introduction(ports, { address, caPem, token: token.value, isTrial });
+  const primary = await requireSource(ports, headId, await introduce(true));
+  await requireNew(ports, token.value);
+  const { site: other, report: theirs, secret } = await introduce(false);
+  onChange();
+  // Without this the head's first copy would be refused. It tries again by itself, so the result does not matter.
+  await survey(ports, headId, { site: other, report: theirs, secret });
+  const { systemIdentifier, timeline, ancestors, mark } = primary;
+  return {
+    kind: "follow",
+    operationId,
+    headId,
+    systemIdentifier,
+    address: primary.address,
+    history: { timeline, ancestors, mark },
+    from: { link: { id: token.value.id, secret, other, theirs } },
+  };
+}
+
+/** @returns the member that will copy the first site. */
+async function requireNew(ports: ApiPorts, token: JoinTokenParts): Promise<MemberId> {
+  if ((await requireConsensus(ports).barrier(BARRIER_MS)).kind !== "reached")
+    throw new ApiProblem({
+      status: 503,
+      code: "no-leader",
+      detail: "Nothing was changed: this cluster has no Raft leader.",
+      hint: "A majority of members must be up and reach each other.",
+    });
+  const { state, selfId } = readSnapshot(ports);
+  if (certificateFingerprint(state.authority.certificatePem) === token.caFingerprint)
+    throw new ApiProblem({
+      status: 409,
+      code: "site-linked",
+      detail: "This cluster has made the token itself, and cannot follow itself.",
+      hint: "Run the command on a host of the second site: a cluster that is formed, and not initialized.",
+    });
+  if (state.initialization !== null)
+    throw new ApiProblem({
+      ...outcomeProblem({ ok: false, code: "already-initialized" }).parts,
+      detail: "This cluster has data already, so it cannot become a copy of another one.",
+      hint: "A second site begins as a cluster that is formed, and not initialized.",
+    });
+  requireUnderstood(state, { kind: "remove-link", linkId: token.id });
+  const data = state.members.filter(({ kind }) => kind === "data");
+  const head = data.find(({ id }) => id === selfId) ?? data[0];
+  if (head === undefined)
+    throw new ApiProblem({
+      status: 409,
+      code: "member-unsuitable",
+      detail: "No member has a PostgreSQL: all are witnesses.",
+      hint: "Add a member without the tag witness.",
+    });
+  await awaitRoom(ports, head.id);
+  return head.id;
+}
+
+async function pinnedCa(address: string, { caFingerprint }: JoinTokenParts): Promise<string> {
+  const ca = await fetchCa(address);
+  if (!ca.ok) throw refusalProblem(ca.error);
+  if (certificateFingerprint(ca.value.caPem) === caFingerprint) return ca.value.caPem;
+  throw new ApiProblem({
+    status: 409,
+    code: "ca-fingerprint-mismatch",
+    detail: `The member at ${address} does not belong to the link token's cluster; nothing was sent to it.`,
+    hint: "Check the address. If that cluster's certificate authority was replaced since, create another token with 'guacamole site link'. Otherwise somebody may intercept the connection.",
+  });
+}
+
+interface Introduction {
+  readonly address: string;
+  readonly caPem: string;
+  readonly token: JoinTokenParts;
+  readonly isTrial: boolean;
+}
+
+async function introduction(
+  ports: ApiPorts,
+  { address, caPem, token, isTrial }: Introduction,
+): Promise<Welcome> {
+  const answer = await callSite<Welcome>({
+    address,
+    path: "/v1/site/introduction",
+    trustedPem: caPem,
+    credential: credentialOf(token, false),
+    body: { site: siteOf(readSnapshot(ports).state), isTrial },
+    answer: WelcomeSchema,
+    deadlineMs: INTRODUCTION_MS,
+  });
+  if (answer.ok) return answer.value;
+  const { why, isRefusal, hint } = answer.error;
+  throw new ApiProblem({
+    status: isRefusal ? 409 : 502,
+    code: "link-refused",
+    detail: `The member at ${address} has not linked this cluster: ${why}. Nothing was changed here.`,
+    hint:
+      hint ??
+      (isTrial
+        ? "Try again."
+        : "The token may be used now. If 'guacamole site show' there names this cluster, run 'guacamole site unlink' and 'guacamole site link' there."),
+  });
+}
+
+async function requireSource(ports: ApiPorts, headId: MemberId, welcome: Welcome): Promise<SourcePrimary> {
+  const head = memberName(readSnapshot(ports).state, headId);
+  const found = await survey(ports, headId, welcome);
+  const refusal = (why: string, hint: string) =>
+    new ApiProblem({
+      status: 409,
+      code: "link-refused",
+      detail: `${head} cannot follow the site ${welcome.site.name}: ${why}`,
+      hint: `Nothing was changed, and the token is still valid. ${hint}`,
+    });
+  if (!found.ok) throw refusal(`it does not answer (${found.error}).`, "Try again.");
+  const { primary, hosts, objections } = found.value;
+  if (primary === null) {
+    const tried = hosts.map(({ address, state, problem }) => `${address}: ${problem ?? state}`).join("; ");
+    throw refusal(
+      `it reaches no primary there (${tried}).`,
+      "Each host must reach the API and PostgreSQL of each host of the other site.",
+    );
+  }
+  if (objections.length > 0) throw refusal(objections.join(" "), "Run the same command again afterwards.");
+  return primary;
+}
+
+async function survey(ports: ApiPorts, headId: MemberId, { site, secret }: Welcome) {
+  const source = { hosts: site.postgresAddresses, user: LINK_ROLE, password: secret, tls: "bound" } as const;
+  const untilMs = ports.clock.nowMs() + ROLE_MS_MAX;
+  for (;;) {
+    const found = await ports.ask(headId, SURVEY_SOURCE, { source });
+    if (!found.ok || found.value.primary !== null || ports.clock.nowMs() >= untilMs) return found;
+    await ports.clock.sleep(ROLE_POLL_MS);
+  }
+}

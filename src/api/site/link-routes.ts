@@ -1,0 +1,74 @@
+/** Links a second site to this cluster, and ends the link. */
+import { memberById } from "../../cluster/state.ts";
+import { readSnapshot } from "../http/cluster-snapshot.ts";
+import { certificateFingerprint } from "../http/credential.ts";
+import { action, command, operation } from "../http/endpoint.ts";
+import { toInstant } from "../http/instant.ts";
+import { ApiProblem } from "../http/problem.ts";
+import { formatLinkToken } from "./link-credential.ts";
+import {
+  FollowSiteRequestSchema,
+  LinkRequestSchema,
+  LinkTokenSchema,
+  UnlinkedSchema,
+} from "./link-documents.ts";
+import { followSite } from "./link-follow.ts";
+
+export const linkRoutes = [
+  action("POST /v1/site/link", {
+    scope: "admin",
+    group: "site",
+    summary: "Create a token with which a second cluster follows this one",
+    description:
+      "The token works once, and replaces an unused one. Whoever has it can copy all data. A cluster has one link, and only one with a primary of its own makes it.",
+    body: LinkRequestSchema,
+    answers: { 201: LinkTokenSchema },
+    takesKey: false,
+    async run({ ports, body }, commit) {
+      const { state, selfId } = readSnapshot(ports);
+      if (state.following != null)
+        throw new ApiProblem({
+          status: 409,
+          code: "following",
+          detail:
+            "This cluster follows a primary elsewhere, so no site can follow it: links form no chain and no circle.",
+          hint: "Link the new site to the one that accepts writes, or promote this one first.",
+        });
+      if (state.link?.other != null)
+        throw new ApiProblem({
+          status: 409,
+          code: "site-linked",
+          detail: `This cluster is linked to the site ${state.link.other.name}, and a cluster has one link.`,
+          hint: "'guacamole site unlink' removes it.",
+        });
+      const [id, secret] = [ports.newId(), ports.newSecret()];
+      const expiresAtMs = ports.clock.wallMs() + (body.ttlSeconds ?? 3600) * 1000;
+      await commit({ kind: "add-link", linkId: id, secret, expiresAtMs });
+      const caFingerprint = certificateFingerprint(state.authority.certificatePem);
+      return {
+        token: formatLinkToken({ id, secret, caFingerprint }),
+        address: memberById(state, selfId)?.apiAddress ?? "ADDRESS",
+        expiresAt: toInstant(expiresAtMs),
+      };
+    },
+  }),
+  command("DELETE /v1/site/link", {
+    scope: "admin",
+    group: "site",
+    summary: "Remove the link to the other site",
+    description:
+      "Only on the site that accepts writes. The other one receives no more WAL, keeps its data, and is not told: if it is promoted, both accept writes for good.",
+    answers: { 200: UnlinkedSchema },
+    change: ({ state }) => ({ kind: "remove-link", linkId: state.link?.id ?? "" }),
+    show: ({ state }) => ({ isLinked: state.link != null }),
+  }),
+  operation("POST /v1/site/follow", {
+    scope: "admin",
+    group: "site",
+    summary: "Make this new cluster the second site of another one",
+    description:
+      "Instead of `POST /v1/cluster/initialize`. Refused if the cluster has data, or a member could not follow the first site; the token stays valid then. Returns an operation.",
+    body: FollowSiteRequestSchema,
+    change: ({ ports, body, onChange }, operationId) => followSite(ports, body, operationId, onChange),
+  }),
+];

@@ -1,0 +1,66 @@
+/** Declarations and rules on a site that has them from the other one (`mirror.ts`). */
+import type { Epoch, Generation } from "../../base/ids.ts";
+import { isSameJson } from "../../base/json-hash.ts";
+import { type Applied, accept, type ChangeOf, refuse } from "../applied.ts";
+import type { Command } from "../command.ts";
+import { changeSpec } from "../failover/apply-policy.ts";
+import { declaredSubscriptions } from "../replication/paused-subscriptions.ts";
+import { declaredLogicalSlots } from "../roles/declared.ts";
+import type { ClusterState } from "../state.ts";
+import { mirrorHashOf, mirrorOf } from "./mirror.ts";
+
+/** One step towards what the writing site has, as a version of this site's spec. */
+export function mirrorSite(state: ClusterState, command: Command, change: ChangeOf<"mirror-site">): Applied {
+  const { linkId, generation, step } = change;
+  if (state.link?.id !== linkId) return refuse(state, "link-unknown");
+  if (state.following?.ending !== null) return refuse(state, "not-following");
+  if (generation !== state.generation) return refuse(state, "stale-generation");
+  const same = { kind: "change-spec", generation, keepsDeclared: true } as const;
+  if ("declares" in step) {
+    const applied = changeSpec(state, command, { ...same, spec: state.spec, declares: step.declares });
+    if (!applied.outcome.ok || applied.state === null) return applied;
+    // The writing site has put them into effect. What differs in the data was changed by hand, and `drift` decides about that.
+    return { ...applied, state: { ...applied.state, declaredInForce: applied.state.generation } };
+  }
+  const { access, requiresTls, powerfulRoles } = step.rules;
+  const { requiresTls: _, ...rest } = state;
+  const next: ClusterState = { ...rest, powerfulRoles, ...(requiresTls ? { requiresTls } : {}) };
+  if (isSameJson(access, mirrorOf(state).access)) return accept(next);
+  const { access: _access, ...spec } = state.spec;
+  const given = access === null ? {} : { access: { ...access, revision: generation + 1 } };
+  const applied = changeSpec(next, command, { ...same, spec: { ...spec, ...given } });
+  return applied.outcome.ok ? applied : { ...applied, state };
+}
+
+/** Refuses a change of what is mirrored: on a site that follows, and on one that hands over, whose successor would not learn of it. */
+export function unlessMirrored(before: ClusterState, applied: Applied): Applied {
+  const isMirroring =
+    before.link != null && (before.following != null || before.switchover?.toSite !== undefined);
+  if (!isMirroring || applied.state === null || mirrorHashOf(before) === mirrorHashOf(applied.state))
+    return applied;
+  return refuse(before, "site-mirrored");
+}
+
+/**
+ * The part of the state after a promotion with a loss. The data may be newer than the mirrored declarations, or older: a password that was
+ * just replaced must not come back, so differences are only reported. Subscriptions would miss what the other site has consumed, so they pause.
+ */
+export function afterForcedPromotion(
+  state: ClusterState,
+  command: Command,
+  epoch: Epoch,
+): Partial<ClusterState> {
+  const { declared } = state.spec;
+  if (state.link == null || state.following?.ending?.loss == null) return {};
+  const restorePause = { epoch, declared: declaredSubscriptions(declared) };
+  if (declared === undefined) return { restorePause };
+  const generation = (state.generation + 1) as Generation;
+  return {
+    restorePause,
+    slotsBeforeLoss: declaredLogicalSlots(declared).map(({ name }) => name),
+    generation,
+    spec: { ...state.spec, declared: { ...declared, revision: generation, drift: "report" } },
+    declaredInForce: generation,
+    declaredUnsureAtMs: command.atMs,
+  };
+}

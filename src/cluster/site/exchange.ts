@@ -1,0 +1,121 @@
+/** What two linked sites say to each other (`roadmap/0025-second-site.md`). Request and answer have the same form. */
+import type { MemberId, TimelineId } from "../../base/ids.ts";
+import { isSameJson } from "../../base/json-hash.ts";
+import type { Lsn } from "../../base/lsn.ts";
+import type { Change } from "../command.ts";
+import { trustedAuthorities } from "../identity/trusted-authorities.ts";
+import type { Observation } from "../observation.ts";
+import type { ClusterState } from "../state.ts";
+import { reportOf } from "./followed-reign.ts";
+import { type Link, type OtherSite, type SiteReport, withReport } from "./link.ts";
+import { type Mirror, mirrorHashOf } from "./mirror.ts";
+
+export interface SiteWord {
+  readonly report: SiteReport;
+  /** What the speaker has committed of the listener's reports. */
+  readonly heard: SiteReport;
+  readonly site: OtherSite;
+  /** The speaker leads its cluster. Any other member may be behind. */
+  readonly isLeader: boolean;
+  /** Of its primary, or of its head. Null: that does not run, or is not heard. */
+  readonly wal: SiteWal | null;
+  /** Of the speaker's `Mirror`. Null: it follows, so it has none to give. */
+  readonly mirrorHash: string | null;
+}
+
+/** How far a site has WAL. */
+export interface SiteWal {
+  readonly timeline: TimelineId;
+  readonly lsn: Lsn;
+  readonly role: "writes" | "streams" | "waits";
+}
+
+export interface SiteRequest extends SiteWord {
+  readonly wantsMirror?: true;
+}
+
+export interface SiteAnswer extends SiteWord {
+  /** If it was asked for, and the speaker has one to give. */
+  readonly mirror?: Mirror;
+}
+
+/** Why a member of the other site gave no answer. */
+export interface SiteFailure {
+  /** A clause. */
+  readonly why: string;
+  /** It has answered, and does not know the link. */
+  readonly isRefusal: boolean;
+}
+
+/** The parts of `Consensus` that a word is made of. */
+export interface Speaker {
+  readonly state: ClusterState;
+  readonly observations: ReadonlyMap<MemberId, Observation>;
+  readonly raft: { readonly role: string; readonly isReady: boolean };
+}
+
+/** How the other site reaches this one. */
+export function siteOf(state: ClusterState): OtherSite {
+  const { clusterId, name, members } = state;
+  return {
+    clusterId,
+    name,
+    apiAddresses: members.map(({ apiAddress }) => apiAddress),
+    postgresAddresses: members.flatMap(({ kind, postgresAddress }) =>
+      kind === "data" ? [postgresAddress] : [],
+    ),
+    trustedPem: trustedAuthorities(state)
+      .map(({ certificatePem }) => `${certificatePem.trim()}\n`)
+      .join(""),
+  };
+}
+
+/** Null: there is no link. */
+export function wordOf(speaker: Speaker): SiteWord | null {
+  const { state, raft } = speaker;
+  const report = reportOf(state);
+  if (report === null || state.link == null) return null;
+  return {
+    report,
+    heard: state.link.theirs,
+    site: siteOf(state),
+    isLeader: raft.role === "leader" && raft.isReady,
+    wal: walOf(speaker),
+    mirrorHash: state.reign === null ? null : mirrorHashOf(state),
+  };
+}
+
+/** Of this site's primary, or of its head. */
+export function walOf({ state, observations }: Pick<Speaker, "state" | "observations">): SiteWal | null {
+  const id = state.reign?.primaryId ?? state.following?.headId;
+  const seen = id === undefined ? undefined : observations.get(id);
+  const postgres = seen?.isConnected === true ? seen.status.postgres : null;
+  if (postgres?.kind === "primary")
+    return { timeline: postgres.timeline, lsn: postgres.writtenLsn, role: "writes" };
+  if (postgres?.kind !== "standby") return null;
+  const { timeline, receivedLsn: lsn, walReceiver } = postgres;
+  const isStreaming = walReceiver?.status === "streaming" && walReceiver.silentMs === undefined;
+  return { timeline, lsn, role: isStreaming ? "streams" : "waits" };
+}
+
+/** Whether `known` has all that the report says. */
+export function hasHeard(known: SiteReport, report: SiteReport): boolean {
+  return isSameJson(withReport(known, report), known);
+}
+
+/** What is to be committed of the other site's word, the most urgent first. At rest there is nothing. */
+export function newsIn(
+  { id: linkId, theirs, other }: Link,
+  { report, site, isLeader }: SiteWord,
+): readonly Change[] {
+  return [
+    ...(hasHeard(theirs, report) ? [] : [{ kind: "hear-site", linkId, report } as const]),
+    // Addresses and CAs have no order by which old ones could be told from new ones.
+    ...(!isLeader || isSameJson(other, site) ? [] : [{ kind: "update-link", linkId, other: site } as const]),
+  ];
+}
+
+/** The author of the changes that the other site causes here. */
+export function authorOf({ other }: Link): string {
+  return `site:${other?.name}`;
+}
