@@ -175,6 +175,8 @@ export type Change =
       readonly epoch: Epoch;
       readonly timeline: Lineage["timeline"];
       readonly ancestors: readonly Ancestor[];
+      /** Of that timeline. Only with a link to another site. */
+      readonly mark?: string;
       readonly sinceFenceMs?: number | null;
     }
   /** The progress of a failover, recorded once per phase. */

@@ -354,6 +354,7 @@ function decideReign(view: ClusterView, reign: Reign): ClusterDecision {
         epoch: reign.epoch,
         timeline: primary.timeline,
         ancestors: primary.ancestors,
+        ...(view.state.link == null || primary.timelineMark == null ? {} : { mark: primary.timelineMark }),
         sinceFenceMs: since(view, view.lastFenceSinceMs),
       },
       "promotion-seen",

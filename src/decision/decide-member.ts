@@ -52,7 +52,14 @@ import { cloneSource } from "./replication/clone-source.ts";
 import { decideDelayed } from "./replication/decide-delayed.ts";
 import { decideHeldReplay, isReplayHeld } from "./replication/held-replay.ts";
 import { fetchOf, type Lack, whatIsGone } from "./replication/missing-wal.ts";
-import { asFollower, decideFollower, inHandover, mayCopyFeeder, seenSource } from "./site/follow-source.ts";
+import {
+  asFollower,
+  decideFollower,
+  inHandover,
+  mayCopyFeeder,
+  seenSource,
+  whyOtherTimeline,
+} from "./site/follow-source.ts";
 import { decideForeign, decideTakeover, isTakingOver } from "./takeover/decide-existing.ts";
 
 type StartingStatus = Extract<PostgresStatus, { kind: "starting" }>;
@@ -473,6 +480,8 @@ function isOnPrimarysTimeline(
 
 /** The ways back to streaming, the cheapest first: follow the primary as it is, rewind, clone. */
 function decideFollow(view: MemberView, reign: Reign, postgres: StandbyStatus): Plan {
+  const other = whyOtherTimeline(view, postgres.timeline);
+  if (other !== null) return decideClone(view, other);
   const own = { timeline: postgres.timeline, replayedLsn: postgres.replayedLsn, promises: view.promises };
   const byBooks = relate(own, reign);
   const hasFollowedAlone = mayHaveFollowedAlone(own, reign) && isOnPrimarysTimeline(view, reign, postgres);

@@ -22,7 +22,7 @@ import { dataMembers } from "./cluster-view.ts";
 import type { MemberView } from "./member-view.ts";
 import { type DelayInForce, forkStep, lateReplay } from "./replication/decide-delayed.ts";
 import { slotsToAwait } from "./replication/slots-to-await.ts";
-import { feederId } from "./site/follow-source.ts";
+import { feederId, mayFollowFeeder } from "./site/follow-source.ts";
 
 /** A member's PostgreSQL as a standby of `upstream` (null: it receives nothing). */
 export function standbySettings(
@@ -55,7 +55,7 @@ export function standbySettings(
  */
 export function followingSettings(view: MemberView, wantedId: MemberId): ManagedSettings {
   const { following } = view.state;
-  if (following?.address === null) return standbySettings(view, null);
+  if (following != null && !mayFollowFeeder(view, following)) return standbySettings(view, null);
   const upstreamId = following == null ? wantedId : feederId(following, view.selfId);
   const delay = delayInForce(view);
   const restoreCommand = delay === null ? "" : restoreCommandOf(view.state.spec);

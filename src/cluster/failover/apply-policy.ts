@@ -115,6 +115,7 @@ export function acceptLoss(state: ClusterState, command: Command, change: Change
   const { reign } = state;
   const member = memberById(state, change.memberId);
   if (reign === null || reign.epoch !== change.epoch) return refuse(state, "stale-epoch");
+  if (state.link?.own.offer != null) return refuse(state, "site-ceded");
   if (member === undefined) return refuse(state, "member-unknown");
   const isPrimary = member.id === reign.primaryId && change.isRestored !== true;
   if (member.kind !== "data" || isPrimary) return refuse(state, "member-unsuitable");

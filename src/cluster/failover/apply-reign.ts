@@ -8,15 +8,15 @@ import { withReplaced } from "../backup/histories.ts";
 import type { Command } from "../command.ts";
 import type { CohortFields } from "../history/event-fields.ts";
 import { stayAfterAll } from "../members/apply-removal.ts";
-import { followingEpoch } from "../members/recover-group.ts";
 import { declaredSubscriptions } from "../replication/paused-subscriptions.ts";
 import { slotsAtAppointment } from "../replication/slots-before-loss.ts";
-import { afterFollowing } from "../site/apply-following.ts";
+import { afterFollowing, withOwnMark } from "../site/apply-following.ts";
 import { afterForcedPromotion } from "../site/apply-mirror.ts";
 import type { ClusterState, Cohort, Reign } from "../state.ts";
 import { memberById, memberName, newestCohort, rulesOf } from "../state.ts";
 import { endSwitchover } from "./apply-switchover.ts";
 import { beginFailover, recordOf, tellAppointment, tellPhase } from "./failover-history.ts";
+import { followingEpoch } from "./following-epoch.ts";
 
 /** From here on the epoch is ending, and standbys acknowledge nothing more in it. */
 export function fence(state: ClusterState, command: Command, change: ChangeOf<"fence">): Applied {
@@ -128,7 +128,7 @@ export function recordLineage(
     return refuse(state, "stale-epoch");
   }
   const { epoch, sinceFenceMs = null } = change;
-  const told = tellPhase(state, command, { epoch, phase: "promoted", sinceFenceMs });
+  const told = tellPhase(withOwnMark(state, change), command, { epoch, phase: "promoted", sinceFenceMs });
   return accept(
     { ...told, reign: { ...reign, lineage: { timeline: change.timeline, ancestors: change.ancestors } } },
     event(command, "primary.promoted", {

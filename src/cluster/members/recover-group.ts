@@ -13,13 +13,14 @@
  *   stays a standby. It does not matter that the survivor alone could satisfy the rules that it knows, because those may be old too.
  */
 
-import { type ClusterId, type Epoch, type MemberId, nextEpoch } from "../../base/ids.ts";
+import type { ClusterId, Epoch, MemberId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Change, Command } from "../command.ts";
 import { line } from "../history/operation-lines.ts";
 import { beginOperation, closeOperation, logOperation } from "../history/operations.ts";
 import { withoutOther } from "../identity/trusted-authorities.ts";
 import { type Member, withoutNote } from "../member.ts";
+import { recoverFollowing } from "../site/apply-following.ts";
 import { type ClusterState, memberById, type Reign } from "../state.ts";
 import { withStandbyName } from "./apply-members.ts";
 import { withoutMembers } from "./apply-removal.ts";
@@ -63,12 +64,6 @@ export function endsFor({ fence, isAbandoned }: Reign, memberId: MemberId): bool
   return fence?.reason === RECOVERED && fence.preferredId === memberId && isAbandoned !== true;
 }
 
-/** The next epoch: never one that a lost part of the cluster can have used. */
-export function followingEpoch(state: ClusterState, previous: Epoch): Epoch {
-  const next = nextEpoch(previous);
-  return state.epochFloor !== undefined && state.epochFloor > next ? state.epochFloor : next;
-}
-
 export function recoverGroup(
   state: ClusterState,
   command: Command,
@@ -80,6 +75,9 @@ export function recoverGroup(
   if (survivor === undefined) return refuse(state, "member-unknown");
   const canReign = state.systemIdentifier !== null && survivor.kind === "data";
   if (change.makePrimary && !canReign) return refuse(state, "member-unsuitable");
+  // A site that follows is promoted by a command that says what the source has more.
+  if (change.makePrimary && state.following != null) return refuse(state, "following");
+  if (change.makePrimary && state.link?.own.offer != null) return refuse(state, "site-ceded");
   const lost = state.members.filter(({ id }) => id !== survivor.id);
   // Members that still had to trust the other CA are left behind.
   const alone = withoutMembers(withoutOther(endOperations(state, command)), command, lost);
@@ -99,11 +97,11 @@ export function recoverGroup(
     switchover: null,
     ...(alone.restart == null ? {} : { restart: null }),
     initialization: keepInitialization(state, survivor.id),
-    reign: state.reign === null ? null : recoverReign(state.reign, command, change),
+    reign: state.reign === null ? null : recoverReign(endangered(state, state.reign), command, change),
     epochFloor,
   };
   return accept(
-    tell(recovered, command, survivor, lost, state.clusterId),
+    tell(recoverFollowing(recovered, command), command, survivor, lost, state.clusterId),
     event(command, "cluster.recovered", {
       member: survivor.name,
       lost: lost.map(({ name }) => name).join(", "),
@@ -112,6 +110,13 @@ export function recoverGroup(
       makePrimary: change.makePrimary,
     }),
   );
+}
+
+/** The lost members may have made the offer of a handover, and the other site may have taken it. */
+function endangered({ switchover, link }: ClusterState, reign: Reign): Reign {
+  return switchover?.toSite === undefined || link?.own.offer != null
+    ? reign
+    : { ...reign, isAbandoned: true };
 }
 
 function recoverReign(reign: Reign, command: Command, change: ChangeOf<"recover-group">): Reign {

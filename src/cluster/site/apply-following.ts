@@ -1,14 +1,22 @@
 /** A cluster begins to follow a primary elsewhere, keeps track of it, and is promoted. */
-import { EPOCH_ZERO, type TimelineId } from "../../base/ids.ts";
+import { EPOCH_ZERO, type Epoch, type TimelineId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
+import { followingEpoch } from "../failover/following-epoch.ts";
 import { withTimeline } from "../failover/timelines.ts";
 import { line } from "../history/operation-lines.ts";
 import { beginOperation, closeOperation, logOperation } from "../history/operations.ts";
-import { followingEpoch } from "../members/recover-group.ts";
 import { type ClusterState, memberById, memberName } from "../state.ts";
-import { type Ending, type Following, isSameHistory, sharedTimeline } from "./following.ts";
-import { NO_STANDING, nextTerm } from "./link.ts";
+import {
+  type Ending,
+  type Following,
+  isSameHistory,
+  MARKS_MAX,
+  marksOf,
+  sharedTimeline,
+  withMarks,
+} from "./following.ts";
+import { NO_STANDING, nextTerm, openOffer } from "./link.ts";
 
 /** Instead of `initialize`: the head copies the source, and the others copy the head. */
 export function follow(state: ClusterState, command: Command, change: ChangeOf<"follow">): Applied {
@@ -83,8 +91,8 @@ export function recordSource(
   const { address, history } = change;
   const told = event(command, "site.source-moved", { source: address, timeline: history.timeline });
   if (following.address !== null && isSameHistory(following.history, history)) {
-    const mark = following.history.mark ?? history.mark;
-    return accept({ ...state, following: { ...following, address, history: { ...history, mark } } }, told);
+    const marked = withMarks(history, marksOf(following.history));
+    return accept({ ...state, following: { ...following, address, history: marked } }, told);
   }
   // Two sites that begin a timeline at the same place give it the same number. The other site knows where its own ones begin.
   const parted = following.address === null ? state.link?.theirs.tookFrom : null;
@@ -94,10 +102,9 @@ export function recordSource(
   ) as TimelineId;
   const timelines =
     shared === 0 ? [] : withTimeline({ timelines: following.timelines, walEpoch: following.epoch }, shared);
-  return accept(
-    { ...state, following: { ...anotherEpoch(state, command, following), address, history, timelines } },
-    told,
-  );
+  const known = marksOf(following.history).filter(({ timeline }) => timeline <= shared);
+  const next = { ...anotherEpoch(state, command, following), address, timelines };
+  return accept({ ...state, following: { ...next, history: withMarks(history, known) } }, told);
 }
 
 /** Members stop receiving, and keep what they have. */
@@ -187,8 +194,12 @@ export function afterFollowing(
   command: Command,
   { memberId, position }: ChangeOf<"appoint">,
 ): ClusterState {
-  const { following, link } = state;
-  if (following?.ending == null) return state;
+  const { following } = state;
+  const marks = (following == null ? (state.link?.marks ?? []) : marksOf(following.history)).filter(
+    ({ timeline }) => timeline <= (position?.timeline ?? 0),
+  );
+  const link = state.link == null ? null : { ...state.link, marks };
+  if (following?.ending == null) return link === null ? state : { ...state, link };
   const appointed = line("switchover.appointed", { member: memberName(state, memberId) });
   return {
     ...logOperation(state, command, following.ending.operationId, "promoting", appointed),
@@ -196,6 +207,31 @@ export function afterFollowing(
     ...(link == null
       ? {}
       : { link: { ...link, own: { ...link.own, tookFrom: position?.timeline ?? null } } }),
+  };
+}
+
+/** A site that gives way compares the marks of its timelines with the other's. */
+export function withOwnMark(
+  state: ClusterState,
+  { timeline, mark }: ChangeOf<"record-lineage">,
+): ClusterState {
+  const { link } = state;
+  if (link == null || mark === undefined) return state;
+  const earlier = (link.marks ?? []).filter((each) => each.timeline < timeline);
+  return { ...state, link: { ...link, marks: [...earlier, { timeline, mark }].slice(-MARKS_MAX) } };
+}
+
+/** The survivor's supervisor may know later epochs than its state, so the source is recorded again in one above them all. */
+export function recoverFollowing(state: ClusterState, command: Command): ClusterState {
+  const { following, link } = state;
+  if (following == null) return state;
+  // The lost members may have refused it, and then the other site has gone on.
+  const refused = Math.max(link?.own.refused ?? 0, link?.theirs.offer?.term ?? 0);
+  const next = withoutSource(state, command, following);
+  return {
+    ...state,
+    following: { ...next, endedEpoch: (next.epoch - 1) as Epoch, ending: following.ending },
+    ...(link == null || openOffer(link) === null ? {} : { link: { ...link, own: { ...link.own, refused } } }),
   };
 }
 

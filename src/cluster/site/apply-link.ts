@@ -2,11 +2,12 @@
 import type { TimelineId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
+import { epochOfTimeline } from "../failover/timelines.ts";
 import { line } from "../history/operation-lines.ts";
 import { beginOperation, closeOperation, isRunning, logOperation } from "../history/operations.ts";
 import { type ClusterState, memberName, type Reign } from "../state.ts";
 import { endFollowing, withoutSource } from "./apply-following.ts";
-import type { Following } from "./following.ts";
+import { type Following, withMarks } from "./following.ts";
 import { isOutranked, type Link, NO_STANDING, nextTerm, openOffer, withReport } from "./link.ts";
 
 /** A cluster has one link, and only one with a primary makes it, so links form no circle. One that nobody has used is replaced. */
@@ -83,7 +84,7 @@ function giveWay(state: ClusterState, command: Command, link: Link): Applied {
     handoverId === undefined
       ? ended
       : logOperation(ended, command, handoverId, "taken", line("handover.taken", { site }));
-  const before = state.following ?? (state.reign === null ? null : asFollowed(state.reign, command));
+  const before = state.following ?? (state.reign === null ? null : asFollowed(state.reign, link, command));
   if (before === null) return accept(state);
   return accept(
     {
@@ -105,6 +106,7 @@ const NEED_PRIMARY: readonly string[] = ["switchover", "handover", "promotion", 
 /** The site's own last history, to be compared with the other's. */
 function asFollowed(
   { epoch, primaryId, lineage, appointedAt, timelines }: Reign,
+  { marks = [] }: Link,
   { atMs }: Command,
 ): Following {
   const history = lineage ?? { timeline: appointedAt?.timeline ?? (0 as TimelineId), ancestors: [] };
@@ -114,7 +116,7 @@ function asFollowed(
     source: null,
     headId: primaryId,
     address: null,
-    history: { ...history, mark: null },
+    history: withMarks({ ...history, mark: null }, marks),
     timelines,
     endedEpoch: epoch,
     ending: null,
@@ -194,7 +196,9 @@ export function takeOffer(
   if (link == null || offer?.term !== term) return refuse(state, "stale-operation");
   if (following?.epoch !== epoch || following.ending !== null) return refuse(state, "stale-epoch");
   const own = { ...link.own, tookAt: term, wasOffered: true, tookFrom: null };
-  const position = { epoch, timeline: offer.history.timeline, lsn: offer.lsn };
+  const { timeline } = offer.history;
+  const written = epochOfTimeline({ timelines: following.timelines, walEpoch: epoch }, timeline);
+  const position = { epoch: written, timeline, lsn: offer.lsn };
   return endFollowing({ ...state, link: { ...link, own } }, command, following, {
     operationId: command.id,
     position,

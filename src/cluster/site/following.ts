@@ -28,7 +28,17 @@ export interface SourceHistory {
   readonly ancestors: readonly Ancestor[];
   /** Tells it from another timeline of the same number (`postgres/wal/timeline-mark.ts`). Null: its first WAL could not be read. */
   readonly mark: string | null;
+  /** The same for its last ancestors, as far as they are known. */
+  readonly earlierMarks?: readonly TimelineMark[];
 }
+
+export interface TimelineMark {
+  readonly timeline: TimelineId;
+  readonly mark: string;
+}
+
+/** Of so many timelines the marks are read and kept. */
+export const MARKS_MAX = 8;
 
 /** Each timeline of the source is an epoch here, so members compare their WAL with it as they do after a failover. */
 export interface Following {
@@ -100,34 +110,52 @@ export interface SourceStatus {
   readonly lastFound?: { readonly atMs: number; readonly timeline: TimelineId; readonly lsn: Lsn };
 }
 
+/** The known marks of a history, oldest first. */
+export function marksOf({ timeline, mark, earlierMarks = [] }: SourceHistory): readonly TimelineMark[] {
+  return mark === null ? earlierMarks : [...earlierMarks, { timeline, mark }];
+}
+
+/** The history, with the marks that only `known` has: WAL is removed, and its mark cannot be read any more. */
+export function withMarks(history: SourceHistory, known: readonly TimelineMark[]): SourceHistory {
+  const { timeline, ancestors } = history;
+  const all = [...marksOf(history), ...known];
+  const markOf = (wanted: TimelineId) => all.find((each) => each.timeline === wanted);
+  const earlierMarks = ancestors.flatMap((each) => markOf(each.timeline) ?? []).slice(-MARKS_MAX);
+  return {
+    timeline,
+    ancestors,
+    mark: markOf(timeline)?.mark ?? null,
+    ...(earlierMarks.length === 0 ? {} : { earlierMarks }),
+  };
+}
+
+/** Whether the history has a timeline of this number that is known to be another one. */
+export function hasOtherMark(history: SourceHistory, { timeline, mark }: TimelineMark): boolean {
+  return marksOf(history).some((each) => each.timeline === timeline && each.mark !== mark);
+}
+
 /** Whether two histories can be the same. An unknown mark speaks for neither. */
 export function isSameHistory(one: SourceHistory, other: SourceHistory): boolean {
-  const isMarkEqual = one.mark === null || other.mark === null || one.mark === other.mark;
-  return (
-    one.timeline === other.timeline &&
-    isMarkEqual &&
-    sharedAncestors(one, other) === Math.max(one.ancestors.length, other.ancestors.length)
-  );
+  return one.timeline === other.timeline && sharedTimeline(one, other) === one.timeline;
 }
 
-/** The newest timeline of `ours` that `theirs` has too. */
+/** The newest timeline of `ours` that `theirs` has too. 0: none. */
 export function sharedTimeline(ours: SourceHistory, theirs: SourceHistory): TimelineId {
-  const chainOf = ({ ancestors, timeline }: SourceHistory) => [
-    ...ancestors.map((each) => each.timeline),
-    timeline,
-  ];
-  const [own, other] = [chainOf(ours), chainOf(theirs)];
-  const count = sharedAncestors(ours, theirs);
+  const other = chainOf(theirs);
+  const own = chainOf(ours);
   // Timelines that begin at the same place are the same, unless their numbers or their first records differ.
-  const isLastOfBoth = count === ours.ancestors.length && count === theirs.ancestors.length;
-  const isShared = own[count] === other[count] && (!isLastOfBoth || isSameHistory(ours, theirs));
-  return own[isShared ? count : count - 1] ?? (0 as TimelineId);
+  const partedAt = own.findIndex(
+    ({ timeline, fromLsn }, index) =>
+      other[index]?.timeline !== timeline ||
+      other[index].fromLsn !== fromLsn ||
+      marksOf(ours).some((each) => each.timeline === timeline && hasOtherMark(theirs, each)),
+  );
+  return partedAt < 0 ? ours.timeline : (own[partedAt - 1]?.timeline ?? (0 as TimelineId));
 }
 
-function sharedAncestors(one: SourceHistory, other: SourceHistory): number {
-  const at = one.ancestors.findIndex(({ timeline, endLsn }, index) => {
-    const theirs = other.ancestors[index];
-    return theirs?.timeline !== timeline || theirs.endLsn !== endLsn;
-  });
-  return at < 0 ? one.ancestors.length : at;
+function chainOf({ ancestors, timeline }: SourceHistory) {
+  return [...ancestors.map((each) => each.timeline), timeline].map((each, index) => ({
+    timeline: each,
+    fromLsn: ancestors[index - 1]?.endLsn ?? 0,
+  }));
 }

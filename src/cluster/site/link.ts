@@ -4,7 +4,7 @@
  */
 import type { ClusterId, TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
-import type { SourceHistory } from "./following.ts";
+import type { SourceHistory, TimelineMark } from "./following.ts";
 
 /** The role with which the following site streams. It is in the data, so both sites have it. */
 export const LINK_ROLE = "guacamole_link";
@@ -60,6 +60,8 @@ export interface Link {
   readonly own: Standing;
   /** The newest that is known of the other site. */
   readonly theirs: SiteReport;
+  /** Of the last timelines of this site's primary. */
+  readonly marks?: readonly TimelineMark[];
 }
 
 /** The leader's exchange with the other site. */

@@ -9,6 +9,7 @@ import type { MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { RESTORED_LOSS } from "../../cluster/backup/restore.ts";
 import { isLossAccepted } from "../../cluster/failover/apply-policy.ts";
+import { followingEpoch } from "../../cluster/failover/following-epoch.ts";
 import { doubtOfMember } from "../../cluster/failover/known-data.ts";
 import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
 import type { TimelineEpoch } from "../../cluster/failover/timelines.ts";
@@ -20,7 +21,6 @@ import {
   withTimeline,
 } from "../../cluster/failover/timelines.ts";
 import { shouldRun } from "../../cluster/member.ts";
-import { followingEpoch } from "../../cluster/members/recover-group.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import {
   failoverOf,

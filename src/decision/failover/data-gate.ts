@@ -11,6 +11,7 @@ import { memberById, type Reign } from "../../cluster/state.ts";
 import { delayInForce } from "../desired-settings.ts";
 import type { MemberView } from "../member-view.ts";
 import { type Plan, wait } from "../plan.ts";
+import { whyOtherTimeline } from "../site/follow-source.ts";
 import { beganWithRestored, relate } from "./lineage.ts";
 import { mayLackCommits } from "./quorum.ts";
 
@@ -54,7 +55,8 @@ export function forkToKeep(view: MemberView, reign: Reign): Position | null {
   const isLossy = view.state.following != null || isLeased(view.state.spec) || mayLackCommits(reign);
   if (!isLossy || end === undefined || ownDoubt(view) !== null || isGivenUp(view, reign)) return null;
   const relation = relate({ timeline: end.timeline, replayedLsn: end.lsn, promises: view.promises }, reign);
-  if (relation.kind === "alien") return { timeline: end.timeline, lsn: LSN_ZERO };
+  if (relation.kind === "alien" || whyOtherTimeline(view, end.timeline) !== null)
+    return { timeline: end.timeline, lsn: LSN_ZERO };
   return relation.kind === "forked" ? { timeline: relation.timeline, lsn: relation.atLsn } : null;
 }
 

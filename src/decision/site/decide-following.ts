@@ -1,5 +1,6 @@
 /** What the leader of a cluster does that follows a primary elsewhere. */
 import { formatLsn } from "../../base/lsn.ts";
+import { doubtOfMember } from "../../cluster/failover/known-data.ts";
 import { compareWal, epochOfTimeline } from "../../cluster/failover/timelines.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
@@ -9,6 +10,8 @@ import {
   isSameHistory,
   type SourcePrimary,
   type SourceStatus,
+  sharedTimeline,
+  withMarks,
 } from "../../cluster/site/following.ts";
 import { memberById, memberName, type Operation } from "../../cluster/state.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
@@ -55,17 +58,15 @@ function decideSource(view: ClusterView, following: Following): ClusterDecision 
   );
   const isRecorded = (primary: SourcePrimary) =>
     primary.address === address && isSameHistory(primary, history);
-  // An old primary that does not know of its end accepts writes, too.
   const [newest] = found
-    .filter(({ timeline }) => address === null || timeline >= history.timeline)
+    .filter((primary) => !isFormer(view, following, primary))
     .toSorted(
       (one, other) => other.timeline - one.timeline || Number(isRecorded(other)) - Number(isRecorded(one)),
     );
   if (newest === undefined) return null;
-  const { timeline, ancestors, mark } = newest;
-  if (!isRecorded(newest) || (history.mark === null && mark !== null))
+  if (!isRecorded(newest) || (history.mark === null && newest.mark !== null))
     return propose(
-      { kind: "record-source", epoch, address: newest.address, history: { timeline, ancestors, mark } },
+      { kind: "record-source", epoch, address: newest.address, history: withMarks(newest, []) },
       "source-moved",
     );
   for (const { primary, receivedLsn } of looks) {
@@ -77,11 +78,26 @@ function decideSource(view: ClusterView, following: Following): ClusterDecision 
   return null;
 }
 
+/**
+ * An old primary that does not know of its end accepts writes, too: on a timeline that the source has left. A lower number alone proves
+ * nothing, since a successor counts on from the timelines that it has received.
+ */
+function isFormer(
+  { state: { link } }: ClusterView,
+  { address, history }: Following,
+  primary: SourcePrimary,
+): boolean {
+  // The history is this site's own.
+  if (address === null && link != null) return primary.timeline <= (link.theirs.tookFrom ?? 0);
+  return primary.timeline < history.timeline && sharedTimeline(primary, history) === primary.timeline;
+}
+
 /** The head stays while it can stream, or nobody else could. Then the member with the most WAL takes over, so that it can feed the others. */
 function decideHead(view: ClusterView, following: Following): ClusterDecision | null {
   const { state } = view;
   const able = runningDataMembers(state).filter(
-    ({ id, name }) => isHeard(view, id) && delayOf(state.spec, name) === null,
+    ({ id, name }) =>
+      isHeard(view, id) && delayOf(state.spec, name) === null && doubtOfMember(view, id) === null,
   );
   const head = able.find(({ id }) => id === following.headId);
   const isRunning = head !== undefined && heardStandby(view, head.id) !== null;
@@ -153,6 +169,13 @@ function whyWaiting(view: ClusterView, following: Following): ClusterDecision {
   if (following.halt !== undefined) return hold("source-set-back", following.halt);
   if (streamingHead(view) !== null) return hold("steady");
   const look = lookOf(view, following, { id: following.headId });
+  if (look?.primary != null && look.primary.systemIdentifier !== view.state.systemIdentifier)
+    return hold("source-away", `${look.primary.address} has another system identifier`);
+  if (look?.primary != null && isFormer(view, following, look.primary))
+    return hold(
+      "source-set-back",
+      `${look.primary.address} writes on timeline ${look.primary.timeline}, which the source had left`,
+    );
   if (look === null || look.primary !== null)
     return hold("head-connecting", memberName(view.state, following.headId));
   return hold(

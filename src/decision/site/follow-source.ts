@@ -1,10 +1,15 @@
 /** What differs for a member of a cluster that follows a primary elsewhere. All else it does as any standby. */
 
-import type { MemberId } from "../../base/ids.ts";
+import type { MemberId, TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import type { Observation, StandbyStatus } from "../../cluster/observation.ts";
 import { followedReign, SOURCE_ID } from "../../cluster/site/followed-reign.ts";
-import { type Following, isSameHistory, type SourcePrimary } from "../../cluster/site/following.ts";
+import {
+  type Following,
+  hasOtherMark,
+  isSameHistory,
+  type SourcePrimary,
+} from "../../cluster/site/following.ts";
 import { openOffer } from "../../cluster/site/link.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { MemberView, WalReach } from "../member-view.ts";
@@ -57,6 +62,30 @@ export function mayCopyFeeder(view: MemberView): boolean {
 /** The source for the head, and the head for all others. */
 export function feederId({ headId }: Following, selfId: MemberId): MemberId {
   return headId === selfId ? SOURCE_ID : headId;
+}
+
+/**
+ * What a member receives counts as WAL of this epoch. A head that has not compared its own with the epoch may have another timeline of the
+ * same number. A member that follows already goes on while it knows nothing of the head.
+ */
+export function mayFollowFeeder(
+  { selfId, observations, promises }: MemberView,
+  following: Following,
+): boolean {
+  if (following.address === null) return false;
+  const head = observations.get(following.headId)?.status.promises ?? promises;
+  return following.headId === selfId || head.walEpoch === following.epoch;
+}
+
+/** Why this member's timeline is not the source's of that number, whatever its record says. Null: nothing shows that. */
+export function whyOtherTimeline(
+  { state, timelineMark: mark }: MemberView,
+  timeline: TimelineId,
+): string | null {
+  const { following } = state;
+  return following?.address != null && mark != null && hasOtherMark(following.history, { timeline, mark })
+    ? `timeline ${timeline} begins with another record here than at the source`
+    : null;
 }
 
 /** The recorded primary, as a member has seen it in this epoch. Null: none has, at its last look. */
