@@ -12,11 +12,13 @@ import type { Lsn } from "../base/lsn.ts";
 import type { Result } from "../base/result.ts";
 import type { Change } from "../cluster/command.ts";
 import type { Consensus } from "../cluster/consensus.ts";
+import type { ReturnWait } from "../cluster/failover/placement.ts";
 import type { Leading } from "../cluster/observation.ts";
 import { reignFollowedBy } from "../cluster/site/followed-reign.ts";
 import { openOffer } from "../cluster/site/link.ts";
 import type { ClusterDecision } from "../decision/cluster-decision.ts";
 import {
+  type AbleSeen,
   type ClusterView,
   type HandOver,
   type HandOverQuestion,
@@ -25,6 +27,7 @@ import {
   type WritableSeen,
 } from "../decision/cluster-view.ts";
 import { decideCluster } from "../decision/decide-cluster.ts";
+import { seeAble, whyNoReturn } from "../decision/failover/decide-return.ts";
 import { seeWritable } from "../decision/failover/paused-before.ts";
 import { NO_REIGN_SEEN, type ReignSeen, seeReign } from "../decision/failover/reign-seen.ts";
 import { type ReplaySeen, seeReplay } from "../decision/failover/replay-seen.ts";
@@ -81,6 +84,8 @@ export class LeaderLoop {
   #restart: RestartSeen = NO_RESTART_SEEN;
   #waits: WaitsSeen = NO_WAITS_SEEN;
   #replay: ReplaySeen | null = null;
+  #able: readonly AbleSeen[] = [];
+  #returnWaits: ReturnWait | null = null;
   readonly #rest = new LeaderRest();
   readonly #grants: LeaseGrants;
   #decision: { readonly reason: Reason; readonly detail: string | null; readonly sinceMs: number } | null =
@@ -96,7 +101,8 @@ export class LeaderLoop {
   get decision(): Leading | null {
     if (this.#decision === null) return null;
     const heldMs = Math.round(this.#options.clock.nowMs() - this.#decision.sinceMs);
-    const leading = { ...told(this.#decision), heldMs };
+    const returning = this.#returnWaits === null ? {} : { returnWaits: this.#returnWaits };
+    const leading = { ...told(this.#decision), heldMs, ...returning };
     return this.#config === null ? leading : { ...leading, voters: told(this.#config) };
   }
 
@@ -154,6 +160,7 @@ export class LeaderLoop {
       this.#restart = NO_RESTART_SEEN;
       this.#waits = NO_WAITS_SEEN;
       this.#replay = null;
+      this.#able = [];
       this.#grants.forget();
       return { until: () => this.#isLeading() };
     }
@@ -183,7 +190,9 @@ export class LeaderLoop {
       restartSeen: this.#restart,
       waitsSeen: this.#waits,
       replaySeen: this.#replay,
+      ableSeen: this.#able,
     };
+    this.#able = seeAble(view);
     if (outlivesMember(view)) this.#streamedAtMs = nowMs;
     const group: GroupView = {
       state,
@@ -195,6 +204,7 @@ export class LeaderLoop {
     const isInformed = this.#isInformed();
     if (isInformed) this.#changeGroup(group, nowMs);
     const urgent = decideCluster(view);
+    this.#returnWaits = whyNoReturn(view, urgent);
     const decision =
       urgent.kind === "hold" && isInformed ? (decideMembership(view, group) ?? urgent) : urgent;
     // It comes every minute, and says nothing of the cluster.

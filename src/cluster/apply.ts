@@ -28,6 +28,7 @@ import {
   abortSwitchover,
   beginSwitchover,
   cancelSwitchover,
+  planReturn,
   scheduleSwitchover,
 } from "./failover/apply-switchover.ts";
 import { FEATURE_LEVEL, isUnderstoodByAll } from "./feature-level.ts";
@@ -217,6 +218,7 @@ const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
   "steer-restart": steerRestart,
   "begin-window-restart": beginWindowRestart,
   "note-window": noteWindow,
+  "plan-return": planReturn,
   "replace-authority": replaceAuthority,
   "advance-authority": advanceAuthority,
   "steer-authority": steerAuthority,

@@ -337,6 +337,15 @@ export type Change =
       readonly timeoutMs: number;
       readonly targets: readonly { readonly memberId: MemberId; readonly instance: string }[];
     }
+  /** Schedules the primary's return to its preferred zone for now. `lastId`: the return before it, as the leader knew. */
+  | {
+      readonly kind: "plan-return";
+      readonly scheduleId: string;
+      readonly primaryId: MemberId;
+      readonly targetId: MemberId;
+      readonly generation: Generation;
+      readonly lastId: string | null;
+    }
   /** What the leader knows of a restart that waits for a window. Null: none does. */
   | { readonly kind: "note-window"; readonly generation: Generation; readonly pending: PendingRestart | null }
   | ({ readonly kind: "begin-restart-step"; readonly operationId: string } & RestartStep)

@@ -75,6 +75,8 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "change-spec", field: ["spec", "maintenance"], level: 6 },
   { kind: "begin-window-restart", level: 6 },
   { kind: "note-window", level: 6 },
+  { kind: "change-spec", field: ["spec", "placement"], level: 6 },
+  { kind: "plan-return", level: 6 },
   { kind: "initialize", field: ["options", "formerSlots"], level: 6 },
   { kind: "change-spec", field: ["spec", "backups"], level: 6 },
   { kind: "change-spec", field: ["spec", "pooler"], level: 6 },

@@ -6,6 +6,7 @@ import type { BackupTool } from "./backup/backup-tool.ts";
 import type { RetentionTrouble } from "./backup/expiry.ts";
 import type { FoundRestore } from "./backup/restore.ts";
 import type { HooksStatus } from "./failover/hooks-status.ts";
+import type { ReturnWait } from "./failover/placement.ts";
 import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
 import type { AuthorityStep } from "./identity/authority-change.ts";
 import type { OwnTlsInUse } from "./identity/own-tls.ts";
@@ -333,6 +334,8 @@ export interface Leading {
   readonly heldMs?: number;
   /** Absent: the leader has not decided about the voters yet. */
   readonly voters?: { readonly reason: string; readonly text: string };
+  /** What the primary's return to its preferred zone waits for. Absent: for nothing. */
+  readonly returnWaits?: ReturnWait;
 }
 
 /** The epochs that the supervisor has written to disk, and never goes back behind (F3). Its field and its file are named `promises`. */

@@ -2,6 +2,7 @@ import type { ClusterId, Epoch, Generation, MemberId, TimelineId } from "../base
 import type { Position } from "../base/lsn.ts";
 import type { JobRecords } from "./backup/job-records.ts";
 import type { SignedOut } from "./console/signed-out.ts";
+import type { ZoneReturn } from "./failover/placement.ts";
 import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
 import type { OperationKind } from "./history/operation-kind.ts";
 import type { OperationLine } from "./history/operation-lines.ts";
@@ -112,6 +113,8 @@ export interface ClusterState {
   readonly powerfulRoles?: PowerfulRoles;
   /** The scheduled switchover. Absent or null: there is none. */
   readonly scheduledSwitchover?: ScheduledSwitchover | null;
+  /** Absent: the primary has not begun to return to its preferred zone since that was set. */
+  readonly zoneReturn?: ZoneReturn;
   /** Open and recent break-glass access, oldest first. Absent: there was none. */
   readonly breakGlass?: readonly BreakGlassGrant[];
   /** Replication slots that are no longer declared, and that some member may still have. Absent: none were dropped. */

@@ -48,6 +48,18 @@ export interface ClusterView extends Pick<Hosts, "lastReports"> {
   readonly waitsSeen?: WaitsSeen;
   /** The replay of the appointed member before it opens. Absent or null: none was seen. */
   readonly replaySeen?: ReplaySeen | null;
+  /** The members of the preferred zone to which the primary could return. Absent: none was seen. */
+  readonly ableSeen?: readonly AbleSeen[];
+}
+
+/** Since when this leader has seen that a member could take over. */
+export interface AbleSeen {
+  readonly memberId: MemberId;
+  /** The epoch, and the member's server instance. */
+  readonly stage: string;
+  readonly sinceMs: number;
+  /** The same moment, for people. */
+  readonly sinceWallMs: number;
 }
 
 export interface WritableSeen {

@@ -37,6 +37,7 @@ import {
 import { chooseSuccessor } from "./failover/choose-successor.ts";
 import { crashLoop } from "./failover/crash-loop.ts";
 import { decideCohort } from "./failover/decide-cohort.ts";
+import { decideReturn } from "./failover/decide-return.ts";
 import { decideSchedule } from "./failover/decide-schedule.ts";
 import { pausedBeforeMs } from "./failover/paused-before.ts";
 import { isLeasedReign } from "./failover/quorum.ts";
@@ -78,6 +79,7 @@ export function decideCluster(view: ClusterView): ClusterDecision {
     decideRestart(view, urgent) ??
     decideAuthority(view, urgent) ??
     decideSlots(view) ??
+    decideReturn(view, urgent) ??
     (LACK_OF_STANDBYS.includes(urgent.reason) ? awaitReplay(view) : null) ??
     urgent
   );

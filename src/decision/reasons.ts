@@ -70,6 +70,7 @@ export const REASONS = {
   "restart-by-switchover":
     "The rolling restart reaches the primary: a switchover interrupts clients less than its restart.",
   "restart-ended": "The rolling restart has ended.",
+  "zone-return": "The primary returns to its preferred zone.",
   "window-awaited": "A restart is pending, and waits for the maintenance window.",
   "window-open": "The maintenance window is open: the pending restart begins.",
   "window-waiting": "The maintenance window is open, but something is in the way of the pending restart.",

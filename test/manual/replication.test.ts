@@ -35,6 +35,13 @@ describeManual(import.meta.path, { members: 5, shared: ["/backup"] }, (part) => 
     );
   });
 
+  part("a preferred zone is set, and removed", async (story) => {
+    const m1 = story.host("m1");
+    await page.run("zone", m1);
+    expect(await page.inline("guacamole topology show", m1)).toContain("the primary should be in a");
+    expect(await page.inline("guacamole topology set --preferred-zone ''", m1)).not.toContain("should be in");
+  });
+
   part("a dropped table comes back from the delayed standby", async (story) => {
     const [m1, m4] = [story.host("m1"), story.host("m4")];
     await page.run("delay", m1);

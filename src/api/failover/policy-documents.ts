@@ -2,6 +2,8 @@
 
 import type { Static, TSchema } from "@sinclair/typebox";
 import { t } from "elysia";
+import type { PlacementSpec } from "../../cluster/failover/placement.ts";
+import { ZONE } from "../../cluster/member.ts";
 import { DELAY_MS_MAX } from "../../cluster/replication/delays.ts";
 import type { AsyncDurability, FailoverSpec, QuorumDurability, Timing } from "../../cluster/spec/spec.ts";
 import { closed, instant, ONE_LINE, orNull } from "../http/schema.ts";
@@ -115,6 +117,25 @@ export const FailoverPolicySchema = t.Object(
   { ...closed, title: "FailoverPolicy", description: "When a failover happens by itself" },
 );
 
+export const zoneName = (description: string) => t.String({ pattern: ZONE.source, description });
+
+const placementFields = {
+  preferredZone: zoneName(
+    "Of the members that have every acknowledged commit, one with this tag `zone` becomes primary. It counts before `failover-priority`",
+  ),
+  returnAfterMs: t.Integer({
+    minimum: 1_000,
+    maximum: 7 * 86_400_000,
+    description:
+      "The primary returns by a switchover once a member of that zone has been able to take over for so long; only inside the maintenance window, if there is one. Absent: only on request",
+  }),
+} satisfies Record<keyof PlacementSpec, TSchema>;
+
+export const PlacementSchema = t.Object(
+  { ...placementFields, returnAfterMs: t.Optional(placementFields.returnAfterMs) },
+  { ...closed, title: "Placement", description: "The zone in which the primary should be" },
+);
+
 export const TimingSchema = t.Object(
   {
     heartbeatMs: t.Integer({
@@ -185,6 +206,7 @@ export const TopologySchema = t.Object(
     generation: t.Number({ description: "Send it as If-Match to change only this version" }),
     durability: DurabilitySchema,
     failover: FailoverPolicySchema,
+    placement: t.Optional(PlacementSchema),
     timing: TimingSchema,
     cloneRateMax: orNull(cloneRateMax),
     memberSlots,
@@ -236,6 +258,8 @@ export const TopologyChangeSchema = t.Object(
     delays: t.Optional(delaysOf(orNull(DelaySchema))),
     cloneRateMax: t.Optional(orNull(cloneRateMax)),
     memberSlots: t.Optional(memberSlots),
+    preferredZone: t.Optional(orNull(placementFields.preferredZone)),
+    returnAfterMs: t.Optional(orNull(placementFields.returnAfterMs)),
     durability: t.Optional(DurabilityChangeSchema),
     failover: t.Optional(
       t.Partial(FailoverPolicySchema, { ...closed, minProperties: 1, title: "FailoverPolicyChange" }),
@@ -263,6 +287,7 @@ export const TopologyChangeSchema = t.Object(
       { durability: { mode: "quorum", acrossZones: true } },
       { durability: { mode: "async" }, timing: { profile: "lan-fast" } },
       { durability: { mode: "async", maxLagBytes: 16_777_216 } },
+      { preferredZone: "a", returnAfterMs: 300_000 },
       { upstreams: { m4: "m3", m5: "nearest", m6: null } },
       { delays: { m4: { ms: 14_400_000 } } },
     ],

@@ -18,7 +18,7 @@ import { command, read, specChange } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import { describeMember, describeTags, roleOf } from "../members/describe-member.ts";
 import { changedReplication, describeDelays } from "../replication/replication-section.ts";
-import type { SectionValues } from "../spec/section.ts";
+import { contradiction, type SectionValues } from "../spec/section.ts";
 import { changeSections } from "../spec/validate-spec.ts";
 import { describeCohort } from "../status/describe-cluster.ts";
 import {
@@ -89,9 +89,21 @@ function changedTopology(state: ClusterState, change: TopologyChange): SectionVa
   return {
     durability: changedDurability(spec.durability, change.durability),
     failover: failover === undefined ? spec.failover : { ...failoverOf(spec), ...failover },
+    placement: changedPlacement(spec, change),
     timing: "profile" in timing ? TIMING_PROFILES[timing.profile] : { ...spec.timing, ...timing },
     replication: replicationWithoutDefaults(changedReplication(state, change)),
   };
+}
+
+/** Without a zone there is no return either. @throws {ApiProblem} 422 */
+function changedPlacement({ placement }: ClusterSpec, change: TopologyChange): ClusterSpec["placement"] {
+  const { preferredZone = placement?.preferredZone, returnAfterMs = placement?.returnAfterMs } = change;
+  if (preferredZone != null) return { preferredZone, ...(returnAfterMs == null ? {} : { returnAfterMs }) };
+  if (change.returnAfterMs == null) return undefined;
+  throw contradiction(
+    "returnAfterMs",
+    "there is no preferred zone to return to ('--preferred-zone' sets one)",
+  );
 }
 
 /** Fields that are not sent keep their value. A change of the mode starts from that mode's defaults. */
@@ -107,6 +119,7 @@ function describeTopology(snapshot: ClusterSnapshot): TopologyDocument {
     generation,
     durability: { ...spec.durability },
     failover: { ...failoverOf(spec) },
+    ...(spec.placement && { placement: spec.placement }),
     timing: effectiveTiming(snapshot.state),
     cloneRateMax: spec.replication?.cloneRateMax ?? null,
     memberSlots: spec.replication?.memberSlots ?? false,

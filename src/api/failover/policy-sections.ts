@@ -1,5 +1,7 @@
-/** The spec's sections `durability`, `failover` and `timing`. */
+/** The spec's sections `durability`, `failover`, `placement` and `timing`. */
+
 import { t } from "elysia";
+import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import {
   DEFAULT_FAILOVER,
   type Durability,
@@ -10,7 +12,7 @@ import { type ClusterState, leaseMsOf } from "../../cluster/state.ts";
 import { closed, orNull } from "../http/schema.ts";
 import { requireRaisedQuorum } from "../replication/replication-section.ts";
 import { contradiction, section } from "../spec/section.ts";
-import { DurabilitySchema, FailoverPolicySchema, TimingSchema } from "./policy-documents.ts";
+import { DurabilitySchema, FailoverPolicySchema, PlacementSchema, TimingSchema } from "./policy-documents.ts";
 
 export const durability = section("durability", {
   scope: "operator",
@@ -30,6 +32,33 @@ export const failover = section("failover", {
   show: (stored) => stored,
   read: (sent) => sent,
 });
+
+export const placement = section("placement", {
+  scope: "operator",
+  schema: orNull(PlacementSchema),
+  show: (stored) => stored,
+  read: (sent) => sent,
+  check(spec, { state }) {
+    const why =
+      spec.placement === undefined ? null : whyNoPrimaryIn({ ...state, spec }, spec.placement.preferredZone);
+    if (why !== null)
+      throw contradiction(
+        "placement.preferredZone",
+        `${why} ('guacamole member set NAME --zone ZONE' sets a member's zone)`,
+      );
+  },
+});
+
+/** Why no member of this zone can ever be primary, as a clause. Null: one can. */
+export function whyNoPrimaryIn({ members, spec }: ClusterState, zone: string): string | null {
+  const staying = members.filter(({ kind, isLeaving }) => kind === "data" && !isLeaving);
+  const inside = staying.filter(({ tags }) => tags.zone === zone);
+  if (inside.some((member) => whyNeverPrimary(spec, member) === null)) return null;
+  if (inside.length > 0)
+    return `in zone ${zone}, ${inside.map((member) => `${member.name} ${whyNeverPrimary(spec, member)}`).join(", and ")}`;
+  const zones = [...new Set(staying.flatMap(({ tags }) => tags.zone ?? []))].sort();
+  return `no member with PostgreSQL is in zone ${zone}${zones.length === 0 ? "" : `, only in ${zones.join(", ")}`}`;
+}
 
 export const timing = section("timing", {
   scope: "operator",

@@ -31,8 +31,15 @@ export const switchoverRoutes = [
     body: SwitchoverRequestSchema,
     answers: { 201: ScheduledSwitchoverSchema, 202: OperationSchema },
     repeatAs: "switchover",
-    change: ({ ports, snapshot, body: { to, at, interrupt = false } }, id) => {
-      if (at === undefined) return beginNow(ports, id, to, interrupt);
+    change: ({ ports, snapshot, body: { to, zone, at, interrupt = false } }, id) => {
+      if (zone !== undefined && to !== undefined)
+        throw contradiction("zone", "name a member or a zone, not both");
+      if (at === undefined) return beginNow(ports, id, { to, zone }, interrupt);
+      if (zone !== undefined)
+        throw contradiction(
+          "zone",
+          "a scheduled switchover goes to a named member, or else to the preferred zone if it can",
+        );
       if (interrupt) throw contradiction("interrupt", "a scheduled switchover interrupts no transaction");
       return schedule(ports, snapshot, id, { to, at });
     },
@@ -136,10 +143,10 @@ function timePassed(): ApiProblem {
 async function beginNow(
   ports: ApiPorts,
   operationId: string,
-  to: string | undefined,
+  { to, zone }: { readonly to: string | undefined; readonly zone: string | undefined },
   interrupt: boolean,
 ): Promise<Change> {
-  const { snapshot, reign, targetId } = await awaitTarget(ports, to);
+  const { snapshot, reign, targetId } = await awaitTarget(ports, to, zone);
   if (snapshot.state.switchover === null && targetId !== reign.primaryId)
     await askHook(ports, snapshot, reign, memberName(snapshot.state, targetId));
   // Below that level no pooler runs.

@@ -2,11 +2,13 @@ import type { MemberId } from "../../base/ids.ts";
 import { comparePositions } from "../../base/lsn.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { whyOutside } from "../../cluster/failover/outside-cohort.ts";
+import { byPreference, preferenceByTags, preferenceOf } from "../../cluster/failover/preference.ts";
 import type { Member } from "../../cluster/member.ts";
 import { positionOf, replayObjection } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import type { Reign } from "../../cluster/state.ts";
-import { sortsOtherwise, whyUnfit } from "../../cluster/status/fitness.ts";
+import { memberById } from "../../cluster/state.ts";
+import { whyUnfit } from "../../cluster/status/fitness.ts";
 import {
   type ClusterSnapshot,
   isUnreachable,
@@ -17,6 +19,7 @@ import {
 } from "../http/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
+import { whyNoPrimaryIn } from "./policy-sections.ts";
 
 /** How long to wait for obstacles that end by themselves, for example a standby that is just coming back. */
 export const PATIENCE_MS = 2_000;
@@ -30,20 +33,22 @@ export interface Target {
 }
 
 /**
- * The member that takes over now: the named one, or the best standby.
+ * The member that takes over now: the named one, or the best standby, of `zone` if that is given.
  *
  * @throws {ApiProblem} 404 `member-unknown`; 409 `not-initialized`, or `member-unsuitable` with the reason.
  */
-export async function awaitTarget(ports: ApiPorts, name: string | undefined): Promise<Target> {
+export async function awaitTarget(ports: ApiPorts, name: string | undefined, zone?: string): Promise<Target> {
   const untilMs = ports.clock.nowMs() + PATIENCE_MS;
   // A tag may have been set through another member just now. Without a leader, the next step reports that.
   await ports.consensus()?.barrier(PATIENCE_MS);
   for (;;) {
     const snapshot = readSnapshot(ports);
     const reign = requireReign(snapshot, "to change");
-    const found = name === undefined ? bestTarget(snapshot, reign) : namedTarget(snapshot, reign, name);
+    const standbys = standbysIn(snapshot, reign, zone);
+    const found =
+      name === undefined ? bestTarget(snapshot, reign, standbys) : namedTarget(snapshot, reign, name);
     const mayImprove = found.ok
-      ? name === undefined && isPreferredComing(snapshot, reign, found.value)
+      ? name === undefined && isPreferredComing(snapshot, reign, standbys, found.value)
       : found.error.mayPass;
     if (!mayImprove || ports.clock.nowMs() >= untilMs) {
       if (!found.ok) throw found.error.problem;
@@ -119,21 +124,47 @@ function namedTarget(snapshot: ClusterSnapshot, reign: Reign, name: string): Res
   return err({ problem: unsuitable(member, why), mayPass });
 }
 
-/** A standby with a higher priority cannot take over now, but may in a moment: for example, it has just come back. */
-function isPreferredComing(snapshot: ClusterSnapshot, reign: Reign, { tags }: Member): boolean {
-  return snapshot.state.members.some(
+/** The other members with PostgreSQL. @throws {ApiProblem} 409 if no switchover leads to this zone. */
+function standbysIn({ state }: ClusterSnapshot, { primaryId }: Reign, zone?: string): readonly Member[] {
+  const others = state.members.filter(({ id, kind }) => kind !== "witness" && id !== primaryId);
+  if (zone === undefined) return others;
+  const primary = memberById(state, primaryId);
+  const why =
+    primary?.tags.zone === zone
+      ? `the primary ${primary.name} is there already`
+      : whyNoPrimaryIn(state, zone);
+  if (why === null) return others.filter(({ tags }) => tags.zone === zone);
+  throw new ApiProblem({
+    status: 409,
+    code: "member-unsuitable",
+    detail: `There is no switchover to zone ${zone}: ${why}. Nothing was changed.`,
+    hint: "'guacamole topology show' shows each member's zone.",
+  });
+}
+
+/** A standby that operators prefer cannot take over now, but may in a moment: for example, it has just come back. */
+function isPreferredComing(
+  snapshot: ClusterSnapshot,
+  reign: Reign,
+  standbys: readonly Member[],
+  best: Member,
+): boolean {
+  const { state } = snapshot;
+  const wished = ({ tags }: Member) => preferenceByTags(state.spec.placement?.preferredZone, tags);
+  return standbys.some(
     (member) =>
-      member.tags.failoverPriority > tags.failoverPriority &&
-      neverTarget(member, reign) === null &&
+      byPreference(wished(member), wished(best)) < 0 &&
+      whyOutside(state, reign.primaryId, member) === null &&
       objectionTo(snapshot, reign, member)?.mayPass === true,
   );
 }
 
-/** The best standby: highest priority, then most WAL. The error lists why each one is unsuitable. */
-function bestTarget(snapshot: ClusterSnapshot, reign: Reign): Result<Member, NoTarget> {
-  const others = snapshot.state.members.filter(
-    ({ id, kind }) => kind !== "witness" && id !== reign.primaryId,
-  );
+/** The best of these standbys: the preferred one, then the one with the most WAL. The error lists why each one is unsuitable. */
+function bestTarget(
+  snapshot: ClusterSnapshot,
+  reign: Reign,
+  others: readonly Member[],
+): Result<Member, NoTarget> {
   const looked = others.map((member) => {
     const postgres = statusOf(snapshot, member.id)?.postgres;
     return {
@@ -142,15 +173,13 @@ function bestTarget(snapshot: ClusterSnapshot, reign: Reign): Result<Member, NoT
       objection: objectionTo(snapshot, reign, member),
     };
   });
-  const isLast = ({ id }: Member) => Number(sortsOtherwise(snapshot, statusOf(snapshot, id)));
   const [best] = looked
     .flatMap(({ member, position, objection }) =>
       objection === null && position !== null ? [{ member, position }] : [],
     )
     .toSorted(
       (a, b) =>
-        isLast(a.member) - isLast(b.member) ||
-        b.member.tags.failoverPriority - a.member.tags.failoverPriority ||
+        byPreference(preferenceOf(snapshot, a.member), preferenceOf(snapshot, b.member)) ||
         comparePositions(b.position, a.position),
     );
   if (best !== undefined) return ok(best.member);

@@ -97,6 +97,14 @@ export const STATUS_WARNINGS = {
     "PostgreSQL does not start on a member.",
     "`guacamole status` has its message. Correct the parameter (`guacamole config show`) or free space, then run `guacamole restart --pending-only`.",
   ),
+  "outside-preferred-zone": info(
+    "The primary is not in its preferred zone.",
+    "`guacamole status` says whether it returns by itself, and what that waits for. `guacamole switchover --preferred-zone` moves it now.",
+  ),
+  "preferred-zone-empty": warning(
+    "No member of the preferred zone can become primary.",
+    "Put a member there with `guacamole member set NAME --zone ZONE`, or choose another zone with `guacamole topology set --preferred-zone ZONE`.",
+  ),
   "window-missed": warning(
     "A maintenance window has passed, and a restart is still pending.",
     "`guacamole status` says why. The next window tries again; `guacamole restart --pending-only` restarts now.",

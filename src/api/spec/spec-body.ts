@@ -6,7 +6,7 @@ import type { Hides } from "../../cluster/spec/secrets.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { backups } from "../backup/backups-section.ts";
-import { durability, failover, timing } from "../failover/policy-sections.ts";
+import { durability, failover, placement, timing } from "../failover/policy-sections.ts";
 import { access } from "../hba/access-section.ts";
 import { closed } from "../http/schema.ts";
 import { identity } from "../identity/identity-section.ts";
@@ -24,6 +24,7 @@ import { type Section, type SectionKey, type SpecCall, withSections } from "./se
 const BY_KEY = {
   durability,
   failover,
+  placement,
   timing,
   consensus,
   postgres,

@@ -4,7 +4,7 @@ import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
 import { ArchiveSchema } from "../backup/archive-documents.ts";
 import { JobSchema } from "../backup/job-documents.ts";
-import { CohortSchema, DurabilitySchema } from "../failover/policy-documents.ts";
+import { CohortSchema, DurabilitySchema, zoneName } from "../failover/policy-documents.ts";
 import { closed, instant, memberName, orNull } from "../http/schema.ts";
 import { MemberSchema } from "../members/member-documents.ts";
 import { RestartWindowSchema } from "../members/window-documents.ts";
@@ -86,6 +86,7 @@ export const ClusterSchema = t.Object(
     reign: orNull(ReignSchema),
     site: t.Optional(SiteSchema),
     durability: DurabilitySchema,
+    preferredZone: t.Optional(t.String({ description: "Where the primary should be. Absent: anywhere" })),
     raft: t.Object(
       {
         leader: orNull(t.String()),
@@ -182,6 +183,7 @@ export const InitializeRequestSchema = t.Object(
 export const SwitchoverRequestSchema = t.Object(
   {
     to: t.Optional(memberName),
+    zone: t.Optional(zoneName("The best standby of this zone takes over. Not with `to` or `at`")),
     at: t.Optional(
       t.String({
         maxLength: 60,
@@ -198,6 +200,6 @@ export const SwitchoverRequestSchema = t.Object(
   {
     ...closed,
     title: "SwitchoverRequest",
-    examples: [{ to: "m2" }, { to: "m2", at: "2027-01-31T03:00:00+01:00" }],
+    examples: [{ to: "m2" }, { zone: "a" }, { to: "m2", at: "2027-01-31T03:00:00+01:00" }],
   },
 );

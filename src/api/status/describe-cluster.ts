@@ -60,6 +60,7 @@ export function describeCluster(
           },
     ...(site === null ? {} : { site }),
     durability: { ...state.spec.durability },
+    ...(state.spec.placement && { preferredZone: state.spec.placement.preferredZone }),
     raft: {
       leader: raft.leaderId === null ? null : memberName(state, raft.leaderId),
       role: raft.role,
@@ -126,7 +127,7 @@ function describeDecision(
   const { leaderId } = snapshot.raft;
   const leading = leadingOf(snapshot);
   if (leaderId === null || leading === null) return null;
-  const { heldMs = Number.POSITIVE_INFINITY, ...said } = leading;
+  const { heldMs = Number.POSITIVE_INFINITY, returnWaits: _inWarning, ...said } = leading;
   const wayOut = heldMs < ADVICE_AFTER_MS ? null : presentWayOut(ports, snapshot, leading.reason);
   return { by: memberName(snapshot.state, leaderId), ...said, wayOut };
 }

@@ -12,6 +12,7 @@ import { describeJobTroubles } from "../backup/describe-jobs.ts";
 import { describeUnreturnedWal } from "../backup/describe-restorable.ts";
 import { describeRetentionTroubles } from "../backup/describe-retention.ts";
 import { describeMissingKey } from "../backup/describe-state-keys.ts";
+import { describePlacement } from "../failover/describe-placement.ts";
 import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
 import { toInstant } from "../http/instant.ts";
 import { describeAuthorityChange } from "../identity/describe-authority.ts";
@@ -60,6 +61,7 @@ export function findWarnings(snapshot: ClusterSnapshot, now: string): Warning[] 
     ...describeBreakGlass(snapshot.state),
     ...describeStartProblems(snapshot),
     ...describeMissedWindow(snapshot, now),
+    ...describePlacement(snapshot),
     ...describeEntryProblems(snapshot),
     ...describeRefusals(snapshot),
     ...describeDatabaseTroubles(snapshot),

@@ -12,7 +12,7 @@ import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { bytes, isEmpty, milliseconds, requireChange } from "../client/typed-values.ts";
+import { bytes, emptyAsNull, isEmpty, milliseconds, requireChange } from "../client/typed-values.ts";
 import { waitUntil } from "../client/wait.ts";
 import { renderTags } from "../members/render-members.ts";
 
@@ -62,6 +62,12 @@ function setOptions() {
     )
     .addOption(
       yesOrNo("--across-zones <yes|no>", "quorum: prefer standbys in other zones than the primary's"),
+    )
+    .option("--preferred-zone <zone>", "the zone in which the primary should be; '' removes it")
+    .option(
+      "--return-after <duration>",
+      "the primary returns to that zone once a member there has been healthy for so long: 5m; or never",
+      returnAfter,
     )
     .option("--max-lag <size>", "async: a standby that is further behind is not promoted: 16MB, 1GB", bytes)
     .addOption(
@@ -132,7 +138,7 @@ function setOptions() {
     .option("--yes", "do not ask for confirmation")
     .addHelpText(
       "after",
-      "\nExamples:\n  guacamole topology set --synchronous-standbys 2\n  guacamole topology set --on-quorum-loss degrade\n  guacamole topology set --durability async --max-lag 16MB\n  guacamole topology set --on-crash restart --restart-max 20s\n  guacamole topology set --crash-loop-count 3 --crash-loop 10s\n  guacamole topology set --upstream m4=m3 --upstream m5=nearest\n  guacamole topology set --apply-delay m4=4h\n\nDurations: 500ms, 10s, 2m; a number without a unit is in milliseconds. 'guacamole topology show' shows the current settings.",
+      "\nExamples:\n  guacamole topology set --synchronous-standbys 2\n  guacamole topology set --on-quorum-loss degrade\n  guacamole topology set --durability async --max-lag 16MB\n  guacamole topology set --on-crash restart --restart-max 20s\n  guacamole topology set --crash-loop-count 3 --crash-loop 10s\n  guacamole topology set --preferred-zone a --return-after 5m\n  guacamole topology set --upstream m4=m3 --upstream m5=nearest\n  guacamole topology set --apply-delay m4=4h\n\nDurations: 500ms, 10s, 2m; a number without a unit is in milliseconds. 'guacamole topology show' shows the current settings.",
     );
 }
 
@@ -198,6 +204,14 @@ function applyDelay(text: string, before: Delays = {}): Delays {
   return { ...before, [standby]: { ms: ms.value } };
 }
 
+/** Commander takes no null from a parser. */
+function returnAfter(text: string): number | "never" {
+  if (text === "never") return text;
+  const ms = parseDuration(text);
+  if (!ms.ok) throw new InvalidArgumentError(`${ms.error}; or 'never'.`);
+  return ms.value;
+}
+
 /** `m4=m3`, added to those before it. */
 function upstream(text: string, before: Record<string, string | null> = {}): Record<string, string | null> {
   const [, standby, followed] = /^([^=]+)=([^=]+)$/.exec(text) ?? [];
@@ -245,6 +259,8 @@ function changeOf(wanted: SetOptions, { durability }: TopologyDocument): Sent<To
     failover: isEmpty(failover) ? undefined : failover,
     timing:
       wanted.lease === undefined ? wanted.timing && { profile: wanted.timing } : { leaseMs: wanted.lease },
+    preferredZone: emptyAsNull(wanted.preferredZone),
+    returnAfterMs: wanted.returnAfter === "never" ? null : wanted.returnAfter,
     upstreams: wanted.upstream,
     delays: wanted.applyDelay,
     cloneRateMax: wanted.cloneRateMax === 0 ? null : wanted.cloneRateMax,
@@ -264,7 +280,7 @@ async function confirmLoss(ports: CliPorts): Promise<void> {
 }
 
 function renderTopology(topology: TopologyDocument): string {
-  const { durability, failover, timing, notice } = topology;
+  const { durability, failover, placement, timing, notice } = topology;
   const commits =
     durability.mode === "async"
       ? `asynchronous; a standby that is more than ${renderBytes(durability.maxLagBytes)} behind is not promoted`
@@ -285,6 +301,7 @@ function renderTopology(topology: TopologyDocument): string {
     `commits    ${commits}`,
     `on crash   ${onCrash} (${failover.onCrash})`,
     `failovers  for ${renderDuration(failover.calmMs)} after one, the next waits twice as long; none if ${failover.crashLoopCount} primaries in a row crash within ${renderDuration(failover.crashLoopMs)}`,
+    ...(placement === undefined ? [] : [`zone       ${renderPlacement(placement)}`]),
     `disks      stalled if a small sync takes ${renderDuration(failover.diskStallMs)}`,
     `timing     heartbeat ${timing.heartbeatMs} ms, suspicion ${timing.suspectMs} ms, election ${timing.electionMsMin} to ${timing.electionMsMax} ms, lease ${timing.leaseMs} ms`,
     // Absent in the answer of an older release.
@@ -308,6 +325,17 @@ function renderTopology(topology: TopologyDocument): string {
     ]),
   );
   return `${lines.map(withoutControls).join("\n")}\n\n${table}`;
+}
+
+function renderPlacement({
+  preferredZone,
+  returnAfterMs,
+}: NonNullable<TopologyDocument["placement"]>): string {
+  const back =
+    returnAfterMs === undefined
+      ? "only on request"
+      : `once a member there has been healthy for ${formatDuration(returnAfterMs)}`;
+  return `the primary should be in ${preferredZone}; it returns ${back}`;
 }
 
 type ShownMember = TopologyDocument["members"][number];

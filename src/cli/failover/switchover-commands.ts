@@ -5,6 +5,7 @@ import { CliError, EXIT } from "../client/exit-code.ts";
 import { finishOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
+import type { Client } from "../client/typed-client.ts";
 import { withWait } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
 import { strandedConsumers } from "../replication/warn-of-consumers.ts";
@@ -21,7 +22,9 @@ export function switchoverCommand(ports: CliPorts) {
       "Makes another member primary. The old primary shuts down cleanly and comes back as a standby. Clients wait for a moment, and no acknowledged commit is lost.\n\nWith --at the switchover is scheduled. At that time it is checked again, and run once. If it is impossible then (the primary has changed, automatic failover is paused, the target does not stream, the cluster has had no Raft leader for five minutes) it is cancelled, and 'guacamole operation list' says why.",
     )
     .argument("[member]", "the new primary, the same as --to")
-    .option("--to <member>", "the new primary (default: the standby with the highest priority)")
+    .option("--to <member>", "the new primary (default: a standby in the preferred zone, then by priority)")
+    .option("--zone <zone>", "the best standby of this zone; nothing happens if the primary is there")
+    .option("--preferred-zone", "the same for the zone that 'guacamole topology show' prints")
     .option("--at <time>", "time with a zone: 2027-01-31T03:00:00+01:00 (default: now)")
     .option("--if-here", "only if the member that answers is the primary; for scripts that stop its host")
     .option("--interrupt", "go on if transactions outlast the poolers' pause: they fail (--if-here does so)")
@@ -31,7 +34,7 @@ export function switchoverCommand(ports: CliPorts) {
     .option(...YES)
     .addHelpText(
       "after",
-      "\nExamples:\n  guacamole switchover m2\n  guacamole switchover --to m2 --at 2027-01-31T03:00:00+01:00\n  guacamole switchover --cancel",
+      "\nExamples:\n  guacamole switchover m2\n  guacamole switchover --preferred-zone\n  guacamole switchover --to m2 --at 2027-01-31T03:00:00+01:00\n  guacamole switchover --cancel",
     )
     .action(async (member, options) => {
       const to = oneName(member, options.to);
@@ -56,17 +59,51 @@ export function switchoverCommand(ports: CliPorts) {
         }
       }
       const { at } = options;
+      const { zone, primaryThere } = await wantedZone(client, options);
+      if (primaryThere !== undefined && at === undefined) {
+        const text = `${withoutControls(`The primary ${primaryThere} is in zone ${zone} already.`)} Nothing was changed.\n`;
+        printResult(ports, options.output, { primary: primaryThere }, () => text);
+        return;
+      }
       if (at === undefined)
         await warnFirst(
           ports,
           options,
-          `This makes ${to ?? "another member"} primary. Sessions on the old primary end, unless a pooler keeps them, and writes wait for a moment.`,
+          `This makes ${to ?? (zone === undefined ? "another member" : `a member in zone ${zone}`)} primary. Sessions on the old primary end, unless a pooler keeps them, and writes wait for a moment.`,
           await strandedConsumers(client, to),
         );
-      const answer = await client.post(path, { body: { to, at, interrupt }, deadlineMs: HOOKED_DEADLINE_MS });
+      const answer = await client.post(path, {
+        body: { to, zone, at, interrupt },
+        deadlineMs: HOOKED_DEADLINE_MS,
+      });
       if ("status" in answer) await finishOperation(ports, client, answer, options);
       else printResult(ports, options.output, answer, (scheduled) => renderSchedule([scheduled]));
     });
+}
+
+interface ZoneOptions {
+  readonly zone?: string | undefined;
+  readonly preferredZone?: true | undefined;
+}
+
+/** The zone that is asked for, and the primary's name if it is there. @throws {CliError} if there is no preferred zone. */
+async function wantedZone(
+  client: Client,
+  wanted: ZoneOptions,
+): Promise<{ readonly zone?: string; readonly primaryThere?: string }> {
+  if (wanted.zone === undefined && wanted.preferredZone !== true) return {};
+  const { reign, members, preferredZone } = await client.get("/v1/cluster", {
+    query: { consistency: "linearizable" },
+  });
+  const zone = wanted.zone ?? preferredZone;
+  if (zone === undefined)
+    throw new CliError(
+      EXIT.refused,
+      "The cluster has no preferred zone. Nothing was changed.",
+      "Name one with --zone, or set it with 'guacamole topology set --preferred-zone ZONE'.",
+    );
+  const primary = members.find(({ name }) => name === reign?.primary && reign.fence === null);
+  return primary?.tags.zone === zone ? { zone, primaryThere: primary.name } : { zone };
 }
 
 /** The new primary, from the argument or the option. @throws {CliError} if they name two. */
@@ -77,14 +114,19 @@ export function oneName(argument: string | undefined, option: string | undefined
 }
 
 /** @throws {CliError} if the options contradict each other. */
-function requireOneAction(wanted: {
-  readonly to?: string | undefined;
-  readonly at?: string | undefined;
-  readonly ifHere?: true | undefined;
-  readonly list?: true | undefined;
-  readonly cancel?: true | undefined;
-}): void {
-  const isNamed = wanted.to !== undefined || wanted.at !== undefined || wanted.ifHere === true;
+function requireOneAction(
+  wanted: ZoneOptions & {
+    readonly to?: string | undefined;
+    readonly at?: string | undefined;
+    readonly ifHere?: true | undefined;
+    readonly list?: true | undefined;
+    readonly cancel?: true | undefined;
+  },
+): void {
+  const targets = [wanted.to, wanted.zone, wanted.preferredZone].filter((each) => each !== undefined).length;
+  if (targets > 1)
+    throw new CliError(EXIT.usage, "A member, --zone and --preferred-zone exclude each other. Give one.");
+  const isNamed = targets > 0 || wanted.at !== undefined || wanted.ifHere === true;
   const wishes = [isNamed, wanted.list === true, wanted.cancel === true].filter(Boolean).length;
   if (wishes <= 1) return;
   throw new CliError(

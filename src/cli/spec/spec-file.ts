@@ -15,6 +15,7 @@ const HEAD = ` What is wanted of the cluster. 'guacamole apply -f FILE' wants al
 const SECTIONS: Readonly<Record<Section, string>> = {
   durability: " How commits are kept ('guacamole topology').",
   failover: " When a failover happens by itself.",
+  placement: " The zone in which the primary should be, and whether it returns there by itself.",
   timing: " How fast it is seen that somebody is gone.",
   consensus: " How many members vote at most.",
   postgres:

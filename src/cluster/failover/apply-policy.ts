@@ -1,6 +1,7 @@
 /** Operators' settings for failovers, pauses, and accepted losses. */
 
 import type { Generation } from "../../base/ids.ts";
+import { isSameJson } from "../../base/json-hash.ts";
 import { comparePositions, formatPosition } from "../../base/lsn.ts";
 import { type Applied, accept, type ChangeOf, event, refuse, withMember } from "../applied.ts";
 import type { Command } from "../command.ts";
@@ -33,7 +34,7 @@ export function changeSpec(state: ClusterState, command: Command, change: Change
   if (countDeclared(spec.declared ?? null) > DECLARED_MAX) return refuse(state, "too-many-declared");
   return accept(
     {
-      ...withWindowsUnder(state, spec, command.atMs),
+      ...withWindowsUnder(withReturnsUnder(state, spec), spec, command.atMs),
       generation,
       spec,
       reign: reignUnder(state, spec),
@@ -47,6 +48,15 @@ export function changeSpec(state: ClusterState, command: Command, change: Change
       ...changedKeys(state.spec, spec),
     }),
   );
+}
+
+/** Another placement forgets the returns so far, and calls off one that has not begun. */
+function withReturnsUnder(state: ClusterState, spec: ClusterSpec): ClusterState {
+  const { zoneReturn, ...rest } = state;
+  if (zoneReturn === undefined || isSameJson(state.spec.placement, spec.placement)) return state;
+  return rest.scheduledSwitchover?.id === zoneReturn.operationId
+    ? { ...rest, scheduledSwitchover: null }
+    : rest;
 }
 
 /** The spec after a change. */

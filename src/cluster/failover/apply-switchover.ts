@@ -6,6 +6,7 @@ import type { Command } from "../command.ts";
 import { line } from "../history/operation-lines.ts";
 import { beginOperation, closeOperation, isRunning, logOperation } from "../history/operations.ts";
 import { type ClusterState, memberById, memberName, type ScheduledSwitchover } from "../state.ts";
+import { BY_PREFERRED_ZONE, withReturn } from "./placement.ts";
 
 /** One schedule at a time. Its conditions are checked at its time; here only impossible ones are refused. */
 export function scheduleSwitchover(
@@ -33,6 +34,21 @@ export function scheduleSwitchover(
     { ...state, scheduledSwitchover },
     event(command, "switchover.scheduled", { from, to, dueAtMs, operation: scheduleId }),
   );
+}
+
+/** The record counts the return before it begins, so no leader tries again at once, however it ends. */
+export function planReturn(state: ClusterState, command: Command, change: ChangeOf<"plan-return">): Applied {
+  const { scheduleId, primaryId, targetId, generation, lastId } = change;
+  if (generation !== state.generation) return refuse(state, "stale-generation");
+  if (lastId !== (state.zoneReturn?.operationId ?? null)) return refuse(state, "stale-operation");
+  const planned = scheduleSwitchover(
+    state,
+    { ...command, by: BY_PREFERRED_ZONE },
+    { kind: "schedule-switchover", scheduleId, primaryId, targetId, dueAtMs: command.atMs + 1 },
+  );
+  if (!planned.outcome.ok || planned.state === null) return planned;
+  const zoneReturn = withReturn(state.zoneReturn, scheduleId, command.atMs);
+  return { ...planned, state: { ...planned.state, zoneReturn } };
 }
 
 /** Removes the schedule, and the primary stays. If the switchover was not possible, it is recorded as a failed operation. */

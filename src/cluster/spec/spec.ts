@@ -1,5 +1,6 @@
 import { err, ok, type Result } from "../../base/result.ts";
 import type { BackupsSpec } from "../backup/backups-spec.ts";
+import type { PlacementSpec } from "../failover/placement.ts";
 import type { AccessSpec } from "../hba/hba-rule.ts";
 import type { IdentitySpec } from "../identity/identity.ts";
 import type { MaintenanceSpec } from "../members/window.ts";
@@ -19,6 +20,8 @@ export interface ClusterSpec {
   readonly consensus?: ConsensusSpec;
   /** Absent: `DEFAULT_FAILOVER`. */
   readonly failover?: FailoverSpec;
+  /** Absent: the primary may be in any zone. */
+  readonly placement?: PlacementSpec;
   /**
    * Rules for connections. Absent: the default rules, by which applications log in with a password (`hba-own.ts`).
    */

@@ -5,6 +5,7 @@ import type { MemberDocument } from "../../api/members/member-documents.ts";
 import type { Contracts } from "../../api/server/endpoints.ts";
 import type { RequestParts } from "../../api/server/typed-request.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import { byPreference, preferenceByTags } from "../../cluster/failover/preference.ts";
 import { shellWord } from "../../cluster/replication/slot-advice.ts";
 import { listed } from "../parts/words.ts";
 
@@ -55,14 +56,15 @@ export function commandOf({ words }: Plan): string {
 }
 
 /** The standbys that may take over, the likeliest first. The member that gets the request has the last word. */
-export function candidatesOf({ members, reign }: ClusterDocument): readonly MemberDocument[] {
+export function candidatesOf({ members, reign, preferredZone }: ClusterDocument): readonly MemberDocument[] {
+  const wished = ({ tags }: MemberDocument) => preferenceByTags(preferredZone, tags);
   return members
     .filter(
       ({ role, state, tags, stopped, isLeaving }) =>
         role === "standby" && state === "streaming" && !tags.isNoFailover && stopped === null && !isLeaving,
     )
     .filter(({ isInCohort }) => isInCohort || reign?.cohort.k === 0)
-    .toSorted((one, other) => other.tags.failoverPriority - one.tags.failoverPriority);
+    .toSorted((one, other) => byPreference(wished(one), wished(other)));
 }
 
 /** The plan for a wish, by the cluster as it is now. */

@@ -1,7 +1,7 @@
 /**
  * Chooses the next primary: the most advanced of the pledged members. Among equals: one that is not being removed, then the named
- * target, then another than the primary that an operator wants replaced, then one that sorts text as the primary did, then the highest
- * `failover-priority`, then the one with the least WAL left to replay.
+ * target, then another than the primary that an operator wants replaced, then by the operators' preference
+ * (`preference.ts`), then the one with the least WAL left to replay.
  */
 
 import { assert } from "../../base/assert.ts";
@@ -12,6 +12,7 @@ import { isLossAccepted } from "../../cluster/failover/apply-policy.ts";
 import { followingEpoch } from "../../cluster/failover/following-epoch.ts";
 import { doubtOfMember } from "../../cluster/failover/known-data.ts";
 import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
+import { byPreference, preferenceOf } from "../../cluster/failover/preference.ts";
 import type { TimelineEpoch } from "../../cluster/failover/timelines.ts";
 import {
   compareWal,
@@ -29,31 +30,13 @@ import {
   synchronousStandbysOf,
 } from "../../cluster/spec/spec.ts";
 import { type Cohort, isNamedByReign, memberById, type Reign, rulesOf } from "../../cluster/state.ts";
-import { sortsOtherwise, whyUnfit } from "../../cluster/status/fitness.ts";
-import { type ClusterView, dataMembers, heardStandby, isHeard, stayingDataMembers } from "../cluster-view.ts";
+import { whyUnfit } from "../../cluster/status/fitness.ts";
+import { type ClusterView, heardStandby, isHeard, stayingDataMembers } from "../cluster-view.ts";
+import { type Candidate, whyNot, ZONE_REPLAY_BYTES_MAX } from "./candidate.ts";
 import { type Relation, relate } from "./lineage.ts";
 import { areEnoughPledged, isLeasedReign, mayLackCommits, needsLease } from "./quorum.ts";
 import { primaryAwaitedUntilMs, standbysAwaitedUntilMs } from "./recovering.ts";
 import { isRestartFirst } from "./restart-first.ts";
-
-/** A pledged member whose WAL is completely known and cannot grow in the old epoch. */
-export interface Candidate {
-  readonly memberId: MemberId;
-  readonly position: EpochPosition;
-  readonly timelines: readonly TimelineEpoch[];
-  readonly replayLeftBytes: number;
-  readonly priority: number;
-  readonly isEligible: boolean;
-  /** Its pledge counts, but only an operator can have it appointed. Null: nothing is known against it. */
-  readonly whyUnfit: string | null;
-  readonly sortsOtherwise: boolean;
-  readonly lacksSocket: boolean;
-  readonly isPreferred: boolean;
-  /** The old primary, after an operator has ended its epoch: among equals another member is chosen. */
-  readonly isUnwanted: boolean;
-  /** The member is being removed or stopped. */
-  readonly isLeaving: boolean;
-}
 
 export type Succession =
   /** There are not enough pledges, or not every commit can be found yet. Pledges of `missing` could help. */
@@ -114,7 +97,8 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   const pledged = new Set(inside.map(({ memberId }) => memberId));
   const last = cleanEnd(view, reign);
   const hasEnd = (candidate: Candidate) => last !== null && covers(candidate, last);
-  const outsider = namedOutsider(view, reign);
+  const outsider =
+    preferredOf(view, reign) === null ? outsiderInZone(view, reign, inside) : namedOutsider(view, reign);
   const isCounted = outsider === null || pledged.has(outsider.memberId);
   const mayWin = !isCounted && (hasEnd(outsider) || hasAllOf(outsider, inside));
   const candidates = mayWin ? [...inside, outsider] : inside;
@@ -421,6 +405,21 @@ function namedOutsider(view: ClusterView, reign: Reign): Candidate | null {
   return candidate?.isEligible === true && !candidate.isLeaving ? candidate : null;
 }
 
+/** The same for the preferred zone, which `acrossZones` keeps out of the cohort while the primary is there. Nobody waits for its pledge. */
+function outsiderInZone(view: ClusterView, reign: Reign, inside: readonly Candidate[]): Candidate | null {
+  const ids = stayingDataMembers(view.state)
+    .filter(
+      (member) => !isNeverSynchronous(view.state, member) && isFollowingOutsider(view, reign, member.id),
+    )
+    .map(({ id }) => id);
+  // It may win by its WAL alone, so nothing may speak against it.
+  const [best = null] = pledgedCandidates(view, reign, ids)
+    .filter((each) => each.isInPreferredZone && each.isEligible && !each.isLeaving && each.whyUnfit === null)
+    .filter((each) => !each.sortsOtherwise && !each.lacksSocket && hasAllOf(each, inside))
+    .toSorted(byMerit);
+  return best;
+}
+
 function isFollowingOutsider(view: ClusterView, reign: Reign, id: MemberId): boolean {
   // WAL that a member receives with the settings of an earlier epoch counts as older than it is, so it says nothing.
   const isFollowing = view.observations.get(id)?.status.promises.walEpoch === reign.epoch;
@@ -505,8 +504,12 @@ function pledgedMembers(
     // after the pledge.
     if (postgres.kind !== "standby" || postgres.walReceiver !== null || postgres.isReplayingOwnWal) return [];
     if (postgres.systemIdentifier !== view.state.systemIdentifier) return [];
+    const replayLeftBytes = postgres.receivedLsn - postgres.replayedLsn;
+    const preference = preferenceOf(view, member);
     return [
       {
+        ...preference,
+        isInPreferredZone: preference.isInPreferredZone && replayLeftBytes <= ZONE_REPLAY_BYTES_MAX,
         memberId,
         position: {
           epoch: epochOfTimeline(promises, postgres.timeline),
@@ -514,8 +517,7 @@ function pledgedMembers(
           lsn: postgres.receivedLsn,
         },
         timelines: withTimeline(promises, postgres.timeline),
-        replayLeftBytes: postgres.receivedLsn - postgres.replayedLsn,
-        priority: member.tags.failoverPriority,
+        replayLeftBytes,
         isEligible:
           whyNeverPrimary(view.state.spec, member) === null ||
           // A switchover that would lose commits is undone, whatever tags the primary has.
@@ -523,8 +525,6 @@ function pledgedMembers(
           // Its delay is not in force yet: a commit may rest on it.
           (!member.tags.isNoFailover && isNamedByReign(view.state, memberId)),
         whyUnfit: whyUnfit(view, observation.status),
-        sortsOtherwise: sortsOtherwise(view, observation.status),
-        lacksSocket: observation.status.checks?.refusal?.cause.startsWith("socket") === true,
         isPreferred: preferredOf(view, reign) === memberId,
         isUnwanted: reign.fence?.reason === "operator" && memberId === reign.primaryId,
         isLeaving: !shouldRun(member),
@@ -545,9 +545,7 @@ export function byMerit(a: Candidate, b: Candidate): number {
     Number(a.isLeaving) - Number(b.isLeaving) ||
     Number(b.isPreferred) - Number(a.isPreferred) ||
     Number(a.isUnwanted) - Number(b.isUnwanted) ||
-    Number(a.sortsOtherwise) - Number(b.sortsOtherwise) ||
-    Number(a.lacksSocket) - Number(b.lacksSocket) ||
-    b.priority - a.priority ||
+    byPreference(a, b) ||
     a.replayLeftBytes - b.replayLeftBytes ||
     (a.memberId < b.memberId ? -1 : 1)
   );
@@ -600,38 +598,4 @@ function followers(view: ClusterView, reign: Reign, chosen: Candidate): readonly
   return pledgedCandidates(view, reign, able)
     .filter(({ memberId, isLeaving }) => memberId !== chosen.memberId && !isLeaving)
     .map(({ memberId }) => memberId);
-}
-
-function whyNot(view: ClusterView, chosen: Candidate, candidates: readonly Candidate[]) {
-  const others = dataMembers(view.state).filter(({ id }) => id !== chosen.memberId);
-  return others.map(({ id }) => {
-    const candidate = candidates.find(({ memberId }) => memberId === id);
-    return {
-      memberId: id,
-      reason: candidate === undefined ? whyAbsent(view, id) : whyLess(chosen, candidate),
-    };
-  });
-}
-
-function whyAbsent(view: ClusterView, id: MemberId): string {
-  if (!isHeard(view, id)) return "silent";
-  const doubt = doubtOfMember(view, id);
-  if (doubt !== null) return `its data is unknown: ${doubt.why}`;
-  if (heardStandby(view, id)?.isReplayingOwnWal === true) return "still replaying the WAL that it has";
-  const kind = view.observations.get(id)?.status.postgres.kind ?? "unknown";
-  return `no pledged standby (${kind})`;
-}
-
-function whyLess(chosen: Candidate, other: Candidate): string {
-  const behind = compareWal(chosen.position, other.position);
-  if (other.whyUnfit !== null) return other.whyUnfit;
-  if (chosen.position.epoch > other.position.epoch) return `its WAL is of epoch ${other.position.epoch}`;
-  if (behind > 0) return `behind by ${chosen.position.lsn - other.position.lsn} bytes`;
-  if (!other.isEligible) return "tagged no-failover";
-  if (other.isLeaving) return "being removed or stopped";
-  if (chosen.isPreferred) return "not the switchover's target";
-  if (other.sortsOtherwise && !chosen.sortsOtherwise) return "has another version of a collation";
-  if (other.lacksSocket && !chosen.lacksSocket) return "has lost its Unix socket";
-  if (other.priority < chosen.priority) return `priority ${other.priority} is lower`;
-  return "as good";
 }

@@ -1,12 +1,14 @@
 /** The target of a planned switchover, and the hook before-switchover on the primary's host. */
+
 import type { MemberId } from "../../base/ids.ts";
 import { comparePositions } from "../../base/lsn.ts";
 import { whyOutside } from "../../cluster/failover/outside-cohort.ts";
+import { byPreference, preferenceOf } from "../../cluster/failover/preference.ts";
 import type { Member } from "../../cluster/member.ts";
 import { positionOf, replayObjection } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import { type ClusterState, memberName } from "../../cluster/state.ts";
-import { sortsOtherwise, whyUnfit } from "../../cluster/status/fitness.ts";
+import { whyUnfit } from "../../cluster/status/fitness.ts";
 import { type ClusterDecision, hold } from "../cluster-decision.ts";
 import { type ClusterView, heardStandby, stayingDataMembers } from "../cluster-view.ts";
 
@@ -28,20 +30,20 @@ export function chooseTarget(
   const asked = view.handOver?.question.scheduleId === id ? view.handOver.question.targetId : null;
   const wanted = others.filter((member) => targetId === null || member.id === targetId);
   const able = wanted.filter((member) => objectionTo(view, member) === null);
-  const isLast = ({ id }: Member) => Number(sortsOtherwise(view, view.observations.get(id)?.status));
-  const best = able.toSorted(
-    (a, b) =>
-      // The member that the hook was asked about stays the target.
-      Number(b.id === asked) - Number(a.id === asked) ||
-      isLast(a) - isLast(b) ||
-      b.tags.failoverPriority - a.tags.failoverPriority ||
-      compareProgress(view, b.id, a.id),
-  )[0];
+  // The member that the hook was asked about stays the target.
+  const best = able.find((member) => member.id === asked) ?? bestOf(view, able);
   if (best !== undefined) return { id: best.id };
   const objections = wanted.map((member) => `${member.name} ${objectionTo(view, member)}`);
   return {
     why: objections.length === 0 ? "there is no other member with PostgreSQL" : objections.join("; "),
   };
+}
+
+/** Of standbys that could all take over: the preferred one, then the one with the most WAL. */
+export function bestOf(view: ClusterView, able: readonly Member[]): Member | undefined {
+  return able.toSorted(
+    (a, b) => byPreference(preferenceOf(view, a), preferenceOf(view, b)) || compareProgress(view, b.id, a.id),
+  )[0];
 }
 
 function compareProgress(view: ClusterView, a: MemberId, b: MemberId): number {
@@ -52,8 +54,8 @@ function compareProgress(view: ClusterView, a: MemberId, b: MemberId): number {
   return one == null || other == null ? 0 : comparePositions(one, other);
 }
 
-/** Continues a sentence that begins with the member's name. */
-function objectionTo(view: ClusterView, member: Member): string | null {
+/** Why a standby cannot take over now, as the end of a sentence that begins with its name. Null: it can. */
+export function objectionTo(view: ClusterView, member: Member): string | null {
   const agreed =
     agreedObjection(view.state, member) ?? whyUnfit(view, view.observations.get(member.id)?.status);
   if (agreed !== null) return agreed;

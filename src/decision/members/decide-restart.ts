@@ -9,6 +9,7 @@
 
 import type { MemberId } from "../../base/ids.ts";
 import { whyOutside } from "../../cluster/failover/outside-cohort.ts";
+import { byPreference, preferenceOf } from "../../cluster/failover/preference.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { PlannedRestart, RestartStep, RestartTarget } from "../../cluster/members/restart.ts";
 import type { MemberStatus, PrimaryStatus, ServerLimits } from "../../cluster/observation.ts";
@@ -433,12 +434,13 @@ function standbyWithLess(view: ClusterView, reign: Reign): string | null {
 
 /** The most likely successor comes last. */
 function inOrder(view: ClusterView, targets: readonly RestartTarget[]): readonly RestartTarget[] {
-  const rank = ({ memberId }: RestartTarget) => memberById(view.state, memberId)?.tags.failoverPriority ?? 0;
-  return targets.toSorted(
-    (a, b) =>
-      rank(a) - rank(b) ||
-      memberName(view.state, a.memberId).localeCompare(memberName(view.state, b.memberId), "en"),
-  );
+  return targets
+    .flatMap((target) => {
+      const member = memberById(view.state, target.memberId);
+      return member === undefined ? [] : [{ target, name: member.name, ...preferenceOf(view, member) }];
+    })
+    .toSorted((a, b) => byPreference(b, a) || a.name.localeCompare(b.name, "en"))
+    .map(({ target }) => target);
 }
 
 function restartStandby(

@@ -165,6 +165,15 @@ export class Simulation {
     return [...new Set(this.#world.states.flatMap(({ windows }) => windows?.operationId ?? []))];
   }
 
+  preferZone(zone: string, isAcrossZones: boolean): void {
+    this.#people.preferZone(zone, isAcrossZones);
+  }
+
+  /** Each state that was agreed on, oldest first. */
+  get agreed(): World["states"] {
+    return this.#world.states;
+  }
+
   /** Everything works again. */
   heal(): void {
     this.#faults.end();

@@ -41,6 +41,7 @@ export function livesOfLevel6(): Readonly<Record<string, Life>> {
     restore: restoreLife(),
     schedule: scheduleLife(),
     window: windowLife(),
+    return: returnLife(),
     expiry: expiryLife(),
   };
 }
@@ -124,6 +125,21 @@ function windowLife(): Life {
       { kind: "note-window", generation: generation(2), pending: { sinceMs: 1 } },
       { kind: "begin-window-restart", startMs: FOR_EVER_MS, ...plan },
     );
+}
+
+function returnLife(): Life {
+  const placement = { preferredZone: "a", returnAfterMs: 300_000 };
+  return threeMembers()
+    .leader(promoted(1), { kind: "raise-feature-level", level: 6 })
+    .ann({ kind: "change-spec", generation: generation(1), spec: { ...DEFAULT_SPEC, placement } })
+    .leader({
+      kind: "plan-return",
+      scheduleId: "op-return",
+      primaryId: id(1),
+      targetId: id(2),
+      generation: generation(2),
+      lastId: null,
+    });
 }
 
 function expiryLife(): Life {

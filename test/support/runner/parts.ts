@@ -122,6 +122,7 @@ export const TEST: Lanes = [
     ...paths("test/simulation/founding", "test/simulation/backup"),
     ...paths(
       "test/simulation/control-plane/windows.test.ts",
+      "test/simulation/control-plane/preferred-zone.test.ts",
       "test/simulation/control-plane/poolers.test.ts",
     ),
     { path: RAFT_BUGS, environment: { SEEDS: "20" } },
@@ -166,7 +167,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   operations: lives(
     ...["load-balancer", "spec", "said-and-done", "planned-restarts", "parameters", "new-addresses"],
     ...["membership", "automatic-initialization", "side-by-side", "stale-reads", "hooks"],
-    ...["patroni-scenarios", "maintenance-window"],
+    ...["patroni-scenarios", "maintenance-window", "preferred-zone"],
   ),
   recovery: lives(
     ...["archive", "restore-ledger", "restores", "tablespace-restore", "restored-by-hand"],

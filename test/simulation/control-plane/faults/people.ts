@@ -6,7 +6,7 @@ import type { MemberId, TimelineId } from "../../../../src/base/ids.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";
 import { whyNotDelays } from "../../../../src/cluster/replication/delays.ts";
 import { whyNotUpstreams } from "../../../../src/cluster/replication/upstreams.ts";
-import type { Durability } from "../../../../src/cluster/spec/spec.ts";
+import { DEFAULT_QUORUM, type Durability } from "../../../../src/cluster/spec/spec.ts";
 import { isNamedByReign, type Reign } from "../../../../src/cluster/state.ts";
 import { member } from "../../../support/situation.ts";
 import type { Group } from "../group.ts";
@@ -167,6 +167,14 @@ export class People {
     };
     if (this.#group.isLed)
       this.#group.agree({ kind: "change-spec", generation: latest.generation, spec }, ASKED);
+  }
+
+  /** Somebody wants the primary in this zone, and back there after two seconds. */
+  preferZone(preferredZone: string, isAcrossZones: boolean): void {
+    const { spec, generation } = this.#world.latest;
+    const durability = { ...DEFAULT_QUORUM, ...(isAcrossZones ? { acrossZones: true as const } : {}) };
+    const wanted = { ...spec, durability, placement: { preferredZone, returnAfterMs: 2_000 } };
+    if (this.#group.isLed) this.#group.agree({ kind: "change-spec", generation, spec: wanted }, ASKED);
   }
 
   /** Somebody ends the reign in favour of a member that stands outside every rule. */

@@ -17,6 +17,8 @@ import {
   M3,
   memberOf,
   OPERATOR,
+  PRIMARY,
+  reignOf,
   stateOf,
   VIEWER,
 } from "../fixture.ts";
@@ -173,4 +175,62 @@ test("a time is read with its zone, to the millisecond, and never guessed", () =
   expect(msOf("12.01.2026")).toBe("could be 12 January or 1 December 2026");
   expect(msOf("13.01.2026")).toBe("is not a time");
   expect(msOf("2027-01-31T03:00:00")).toStartWith("has no time zone");
+});
+
+describe("a preferred zone", () => {
+  const inZone = (zone: string) => ({ tags: { ...DEFAULT_TAGS, zone } });
+  const zoned = (featureLevel = 6) =>
+    living({
+      featureLevel,
+      reign: reignOf({ lineage: { timeline: PRIMARY.timeline, ancestors: [] } }),
+      members: [
+        memberOf(M1, "m1", inZone("b")),
+        memberOf(M2, "m2", inZone("b")),
+        memberOf(M3, "m3", inZone("a")),
+      ],
+    });
+  const set = (fake: Fake, body: unknown) => ask(fake, "PATCH", body, OPERATOR, undefined, "/v1/topology");
+  const detailOf = async (answer: Promise<Response>) => (await read<ProblemDocument>(answer)).detail;
+  const warningsOf = async (fake: Fake) =>
+    (await read<ClusterDocument>(ask(fake, "GET", undefined, VIEWER, undefined, "/v1/cluster"))).warnings;
+
+  test("is set and removed with its return, and needs a member there and feature level 6", async () => {
+    const fake = zoned();
+    expect(await detailOf(set(fake, { returnAfterMs: 5_000 }))).toContain("no preferred zone");
+    expect(await detailOf(set(fake, { preferredZone: "c" }))).toContain("in zone c, only in a, b");
+    expect((await set(fake, { preferredZone: "a b" })).status).toBe(422);
+    expect((await set(zoned(5), { preferredZone: "a" })).status).toBe(409);
+    await set(fake, { preferredZone: "b", returnAfterMs: 5_000 });
+    await set(fake, { preferredZone: "a" });
+    expect(fake.state?.spec.placement).toEqual({ preferredZone: "a", returnAfterMs: 5_000 });
+    await set(fake, { preferredZone: null });
+    expect(fake.state?.spec).not.toContainKey("placement");
+  });
+
+  test("is warned of while the primary is elsewhere, or nobody is left there", async () => {
+    const fake = zoned();
+    await set(fake, { preferredZone: "a" });
+    expect(await warningsOf(fake)).toMatchObject([{ code: "outside-preferred-zone" }]);
+    await ask(fake, "PATCH", { isNoFailover: true }, ADMIN, undefined, "/v1/members/m3");
+    expect(await warningsOf(fake)).toMatchObject([{ code: "preferred-zone-empty" }]);
+  });
+
+  test.each([
+    [{}, M3],
+    [{ zone: "a" }, M3],
+  ])("gets the primary at a switchover with %j", async (body, targetId) => {
+    const fake = zoned();
+    if (!("zone" in body)) await set(fake, { preferredZone: "a" });
+    expect((await ask(fake, "POST", body)).status).toBe(202);
+    expect(fake.state?.switchover?.targetId).toBe(targetId);
+  });
+
+  test.each([
+    [{ zone: "b" }, "the primary m1 is there already"],
+    [{ zone: "c" }, "no member with PostgreSQL is in zone c"],
+    [{ zone: "a", to: "m2" }, "not both"],
+    [{ zone: "a", at: SOON }, "a scheduled switchover goes to a named member"],
+  ])("refuses a switchover with %j", async (body, why) => {
+    expect(await detailOf(ask(zoned(), "POST", body))).toContain(why);
+  });
 });

@@ -1,0 +1,60 @@
+/** The warnings about the primary's preferred zone. */
+
+import { formatDuration } from "../../base/duration.ts";
+import type { PlacementSpec } from "../../cluster/failover/placement.ts";
+import { memberById } from "../../cluster/state.ts";
+import { type ClusterSnapshot, leadingOf } from "../http/cluster-snapshot.ts";
+import { toInstant } from "../http/instant.ts";
+import { lineText } from "../http/line-sentences.ts";
+import type { Warning } from "../status/warning.ts";
+import { whyNoPrimaryIn } from "./policy-sections.ts";
+
+export function describePlacement(snapshot: ClusterSnapshot): Warning[] {
+  const { state } = snapshot;
+  const { placement } = state.spec;
+  if (placement === undefined) return [];
+  const zone = placement.preferredZone;
+  const primary = state.reign === null ? undefined : memberById(state, state.reign.primaryId);
+  if (primary?.tags.zone === zone) return [];
+  const never = whyNoPrimaryIn(state, zone);
+  if (never !== null)
+    return [
+      {
+        code: "preferred-zone-empty",
+        reporters: [],
+        text: `The preferred zone has no effect: ${never}.`,
+        hint: `'guacamole member set NAME --zone ${zone}' puts a member there. "guacamole topology set --preferred-zone ''" removes the preference.`,
+      },
+    ];
+  if (primary === undefined) return [];
+  const where = primary.tags.zone === undefined ? "has no zone" : `is in zone ${primary.tags.zone}`;
+  return [
+    {
+      code: "outside-preferred-zone",
+      reporters: [],
+      text: `The primary ${primary.name} ${where}, and the preferred zone is ${zone}. ${whatNext(snapshot, placement)}`,
+      hint:
+        placement.returnAfterMs === undefined
+          ? "'guacamole switchover --preferred-zone' moves it there. With 'guacamole topology set --return-after 5m' it returns by itself."
+          : "'guacamole switchover --preferred-zone' moves it there now. 'guacamole topology set --return-after never' keeps it where it is.",
+    },
+  ];
+}
+
+function whatNext(snapshot: ClusterSnapshot, { returnAfterMs }: PlacementSpec): string {
+  if (returnAfterMs === undefined) return "It does not return by itself.";
+  const { zoneReturn, operations, scheduledSwitchover } = snapshot.state;
+  const last = operations.find(({ id }) => id === zoneReturn?.operationId);
+  const isDue = zoneReturn !== undefined && scheduledSwitchover?.id === zoneReturn.operationId;
+  if (isDue || last?.status === "running") return "It is returning now.";
+  const { why, untilMs } = leadingOf(snapshot)?.returnWaits ?? {};
+  const when = untilMs === undefined ? "yet" : `before ${toInstant(untilMs)}`;
+  const next =
+    why === undefined
+      ? `It returns by itself once a member there has been healthy for ${formatDuration(returnAfterMs)}.`
+      : `It returns by itself, but not ${when}: ${why.replace(/\.$/, "")}.`;
+  const failure = last?.status === "failed" ? last.log.at(-1) : undefined;
+  return failure === undefined
+    ? next
+    : `${next} The last return failed: ${lineText(failure).replace(/\.$/, "")}.`;
+}

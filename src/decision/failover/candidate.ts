@@ -1,0 +1,66 @@
+/** A member that could succeed the primary, and why it did not. */
+import type { MemberId } from "../../base/ids.ts";
+import { doubtOfMember } from "../../cluster/failover/known-data.ts";
+import type { Preference } from "../../cluster/failover/preference.ts";
+import { compareWal, type EpochPosition, type TimelineEpoch } from "../../cluster/failover/timelines.ts";
+import { type ClusterView, dataMembers, heardStandby, isHeard } from "../cluster-view.ts";
+
+/** A pledged member whose WAL is completely known and cannot grow in the old epoch. */
+export interface Candidate extends Preference {
+  readonly memberId: MemberId;
+  readonly position: EpochPosition;
+  readonly timelines: readonly TimelineEpoch[];
+  readonly replayLeftBytes: number;
+  readonly isEligible: boolean;
+  /** Its pledge counts, but only an operator can have it appointed. Null: nothing is known against it. */
+  readonly whyUnfit: string | null;
+  readonly isPreferred: boolean;
+  /** The old primary, after an operator has ended its epoch: among equals another member is chosen. */
+  readonly isUnwanted: boolean;
+  /** The member is being removed or stopped. */
+  readonly isLeaving: boolean;
+}
+
+/** With more left to replay a member's zone does not count, because writes would wait for that. */
+export const ZONE_REPLAY_BYTES_MAX = 16 * 1024 * 1024;
+
+/** For each other member with PostgreSQL, why it was passed over. */
+export function whyNot(view: ClusterView, chosen: Candidate, candidates: readonly Candidate[]) {
+  const others = dataMembers(view.state).filter(({ id }) => id !== chosen.memberId);
+  return others.map(({ id }) => {
+    const candidate = candidates.find(({ memberId }) => memberId === id);
+    return {
+      memberId: id,
+      reason: candidate === undefined ? whyAbsent(view, id) : whyLess(chosen, candidate),
+    };
+  });
+}
+
+function whyAbsent(view: ClusterView, id: MemberId): string {
+  if (!isHeard(view, id)) return "silent";
+  const doubt = doubtOfMember(view, id);
+  if (doubt !== null) return `its data is unknown: ${doubt.why}`;
+  if (heardStandby(view, id)?.isReplayingOwnWal === true) return "still replaying the WAL that it has";
+  const kind = view.observations.get(id)?.status.postgres.kind ?? "unknown";
+  return `no pledged standby (${kind})`;
+}
+
+function whyLess(chosen: Candidate, other: Candidate): string {
+  const behind = compareWal(chosen.position, other.position);
+  if (other.whyUnfit !== null) return other.whyUnfit;
+  if (chosen.position.epoch > other.position.epoch) return `its WAL is of epoch ${other.position.epoch}`;
+  if (behind > 0) return `behind by ${chosen.position.lsn - other.position.lsn} bytes`;
+  if (!other.isEligible) return "tagged no-failover";
+  if (other.isLeaving) return "being removed or stopped";
+  if (chosen.isPreferred) return "not the switchover's target";
+  if (other.sortsOtherwise && !chosen.sortsOtherwise) return "has another version of a collation";
+  if (other.lacksSocket && !chosen.lacksSocket) return "has lost its Unix socket";
+  if (
+    other.replayLeftBytes > Math.max(ZONE_REPLAY_BYTES_MAX, chosen.replayLeftBytes) &&
+    other.priority >= chosen.priority
+  )
+    return `has ${other.replayLeftBytes} bytes left to replay`;
+  if (chosen.isInPreferredZone && !other.isInPreferredZone) return "not in the preferred zone";
+  if (other.priority < chosen.priority) return `priority ${other.priority} is lower`;
+  return "as good";
+}

@@ -1,0 +1,127 @@
+/**
+ * Decides whether the primary returns to its preferred zone by itself. The return is a scheduled switchover that is due at once, so it asks
+ * the hook, pauses the poolers, and fails like any other (`decide-schedule.ts`).
+ */
+
+import { formatDuration } from "../../base/duration.ts";
+import type { MemberId } from "../../base/ids.ts";
+import type { ReturnWait } from "../../cluster/failover/placement.ts";
+import { pausedUntilMs } from "../../cluster/failover/placement.ts";
+import { preferenceOf } from "../../cluster/failover/preference.ts";
+import type { Member } from "../../cluster/member.ts";
+import { nextStart, openStart } from "../../cluster/members/window.ts";
+import { type ClusterState, memberById, type Reign } from "../../cluster/state.ts";
+import { type ClusterDecision, propose } from "../cluster-decision.ts";
+import { type AbleSeen, type ClusterView, stayingDataMembers } from "../cluster-view.ts";
+import { whyNotNow } from "../members/decide-restart.ts";
+import { whyNotUnattended, wouldStrandConsumers } from "../members/unattended.ts";
+import { bestOf, objectionTo } from "./hand-over.ts";
+
+interface Wish {
+  readonly reign: Reign;
+  readonly afterMs: number;
+  /** The members of the zone. */
+  readonly members: readonly Member[];
+}
+
+/** Null: the primary is where it should be, or is not to return by itself. */
+function wishOf(state: ClusterState): Wish | null {
+  const { reign, spec } = state;
+  const { preferredZone, returnAfterMs: afterMs } = spec.placement ?? {};
+  if (reign === null || reign.fence !== null || afterMs === undefined) return null;
+  if (memberById(state, reign.primaryId)?.tags.zone === preferredZone) return null;
+  const members = stayingDataMembers(state).filter(({ tags }) => tags.zone === preferredZone);
+  return { reign, afterMs, members };
+}
+
+function whyUnable(view: ClusterView, member: Member): string | null {
+  const { sortsOtherwise, lacksSocket } = preferenceOf(view, member);
+  if (sortsOtherwise) return "has another version of a collation";
+  return lacksSocket ? "has lost its Unix socket" : objectionTo(view, member);
+}
+
+/** Updates the record. Any gap, a restart and a new primary begin a member's time again. */
+export function seeAble(view: ClusterView): readonly AbleSeen[] {
+  const wish = wishOf(view.state);
+  if (wish === null) return [];
+  return wish.members
+    .filter((member) => whyUnable(view, member) === null)
+    .map(({ id: memberId }) => {
+      const stage = stageOf(view, memberId);
+      return seenOf(view, memberId) ?? { memberId, stage, sinceMs: view.nowMs, sinceWallMs: view.nowWallMs };
+    });
+}
+
+function stageOf({ state, observations }: ClusterView, id: MemberId): string {
+  return `${state.reign?.epoch} ${observations.get(id)?.status.instance}`;
+}
+
+function seenOf(view: ClusterView, id: MemberId): AbleSeen | undefined {
+  return view.ableSeen?.find(({ memberId, stage }) => memberId === id && stage === stageOf(view, id));
+}
+
+/**
+ * @param otherwise the leader's decision without the return.
+ * @returns null if none begins now. It never holds, so the leader rests while a return waits.
+ */
+export function decideReturn(view: ClusterView, otherwise: ClusterDecision): ClusterDecision | null {
+  const wish = wishOf(view.state);
+  const next = wish === null ? null : judge(view, wish, otherwise);
+  if (wish === null || next === null || "why" in next) return null;
+  const { primaryId, epoch } = wish.reign;
+  const { generation, zoneReturn } = view.state;
+  return propose(
+    {
+      kind: "plan-return",
+      scheduleId: `return-${epoch}-${view.nowWallMs}`,
+      primaryId,
+      targetId: next.targetId,
+      generation,
+      lastId: zoneReturn?.operationId ?? null,
+    },
+    "zone-return",
+  );
+}
+
+/** What the return waits for, for `status`. Null: for nothing, or none is wanted. */
+export function whyNoReturn(view: ClusterView, otherwise: ClusterDecision): ReturnWait | null {
+  const wish = wishOf(view.state);
+  const next = wish === null ? null : judge(view, wish, otherwise);
+  return next !== null && "why" in next ? next : null;
+}
+
+/** Obstacles that need a person come first, then those that time removes. */
+function judge(
+  view: ClusterView,
+  { reign, afterMs, members }: Wish,
+  otherwise: ClusterDecision,
+): { readonly targetId: MemberId } | ReturnWait {
+  const { state, nowMs, nowWallMs } = view;
+  const unattended = whyNotUnattended(view, null);
+  if (unattended !== null) return { why: unattended };
+  const able = members.flatMap((member) => {
+    const seen = seenOf(view, member.id);
+    return seen === undefined || whyUnable(view, member) !== null ? [] : [{ ...seen, member }];
+  });
+  const [longest] = able.toSorted((one, other) => one.sinceMs - other.sinceMs);
+  if (longest === undefined) {
+    const whys = members.map((member) => `${member.name} ${whyUnable(view, member) ?? "was not seen yet"}`);
+    return { why: whys.join("; ") || "no member with PostgreSQL is there" };
+  }
+  if (wouldStrandConsumers(view, reign))
+    return { why: "a consumer of logical replication would lose its slot ('guacamole slot list')" };
+  const pauseEndMs = pausedUntilMs(state.zoneReturn, afterMs, nowWallMs);
+  if (pauseEndMs !== null) return { why: "the last return is too recent", untilMs: pauseEndMs };
+  const proven = able.filter(({ sinceMs }) => nowMs - sinceMs >= afterMs).map(({ member }) => member);
+  const target = bestOf(view, proven);
+  if (target === undefined)
+    return {
+      why: `${longest.member.name} must stay healthy for ${formatDuration(afterMs)}`,
+      untilMs: longest.sinceWallMs + afterMs,
+    };
+  const { maintenance } = state.spec;
+  if (maintenance !== undefined && openStart(maintenance, nowWallMs) === null)
+    return { why: "the maintenance window is closed", untilMs: nextStart(maintenance, nowWallMs) };
+  const trouble = whyNotNow(view, reign, otherwise);
+  return trouble === null ? { targetId: target.id } : { why: trouble };
+}

@@ -1,0 +1,199 @@
+import { describe, expect, test } from "bun:test";
+import { apply } from "../../../../src/cluster/apply.ts";
+import type { Change } from "../../../../src/cluster/command.ts";
+import { pausedUntilMs, withReturn } from "../../../../src/cluster/failover/placement.ts";
+import { isUnderstoodByAll } from "../../../../src/cluster/feature-level.ts";
+import { DEFAULT_TAGS, type MemberTags } from "../../../../src/cluster/member.ts";
+import type { ServerLimits } from "../../../../src/cluster/observation.ts";
+import { STANDBY_LIMITS } from "../../../../src/cluster/parameters/parameter-rules.ts";
+import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { type ClusterState, memberName } from "../../../../src/cluster/state.ts";
+import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
+import { chooseSuccessor } from "../../../../src/decision/failover/choose-successor.ts";
+import { seeAble, whyNoReturn } from "../../../../src/decision/failover/decide-return.ts";
+import { explainLoss } from "../../../../src/decision/failover/explain.ts";
+import { chooseTarget } from "../../../../src/decision/failover/hand-over.ts";
+import {
+  clusterState,
+  clusterView,
+  cohort,
+  epoch,
+  id,
+  lsn,
+  member,
+  NOW_MS,
+  pledgedStandby,
+  primary,
+  reign,
+  type Seen,
+  standby,
+} from "../../../support/situation.ts";
+
+type Servers = Readonly<Record<string, Seen>>;
+
+const AFTER_MS = 30_000;
+const SPEC = { ...DEFAULT_SPEC, placement: { preferredZone: "a", returnAfterMs: AFTER_MS } };
+const tagged = (name: string, tags: Partial<MemberTags>) =>
+  member(name, { tags: { ...DEFAULT_TAGS, ...tags } });
+/** Only m3 is in the zone, and m2 would win without it. */
+const members = (ofM3: Partial<MemberTags> = {}) => [
+  tagged("m1", { zone: "b" }),
+  tagged("m2", { zone: "b", failoverPriority: 9 }),
+  tagged("m3", { zone: "a", ...ofM3 }),
+];
+const stateOf = (over: Partial<ClusterState> = {}) =>
+  clusterState({ spec: SPEC, members: members(), ...over });
+
+const limits = Object.fromEntries(
+  STANDBY_LIMITS.map((name) => [name, { running: 10, wanted: 10 }]),
+) as ServerLimits;
+const running = (postgres: Seen["postgres"], instance = "1"): Seen => ({
+  postgres,
+  more: { limits, instance },
+});
+const HEALTHY: Servers = {
+  m1: running(primary(1, ["m2", "m3"])),
+  m2: running(standby()),
+  m3: running(standby()),
+};
+
+describe("a failover", () => {
+  const pledged = (at: number, replayed = at): Seen => ({
+    postgres: pledgedStandby(at, { replayedLsn: lsn(replayed) }),
+    promises: { pledgedEpoch: epoch(1) },
+  });
+  function successor(seen: Servers, rule = cohort(1, "m2", "m3"), over: Partial<ClusterState> = {}): string {
+    const fenced = reign({
+      cohort: rule,
+      fence: { reason: "member-lost", preferredId: null, fencedAtWallMs: 0 },
+    });
+    const state = stateOf({ reign: fenced, ...over });
+    const found = chooseSuccessor(clusterView(state, seen, { fenceSinceMs: NOW_MS - 200 }), fenced);
+    return found.kind === "chosen" ? `${memberName(state, found.memberId)}${found.loss ?? ""}` : found.kind;
+  }
+
+  test("prefers the zone to a priority, and more WAL to the zone", () => {
+    expect(successor({ m2: pledged(100), m3: pledged(100) })).toBe("m3");
+    expect(successor({ m2: pledged(100), m3: pledged(100) }, undefined, { spec: DEFAULT_SPEC })).toBe("m2");
+    expect(successor({ m2: pledged(101), m3: pledged(100) })).toBe("m2");
+  });
+
+  test("waits neither for a pledge from the zone, nor for a long replay there", () => {
+    expect(successor({ m2: pledged(100), m3: { postgres: standby() } }, cohort(2, "m2", "m3"))).toBe("m2");
+    expect(successor({ m2: pledged(99_000_000), m3: pledged(99_000_000, 100) })).toBe("m2");
+  });
+
+  test("takes a member of the zone outside the cohort only if it has all that the cohort has", () => {
+    const outside = (seen: Servers, tags: Partial<MemberTags> = {}) =>
+      successor(seen, cohort(1, "m2"), { members: members(tags) });
+    expect(outside({ m2: pledged(100), m3: pledged(100) })).toBe("m3");
+    expect(outside({ m2: pledged(100), m3: pledged(99) })).toBe("m2");
+    expect(outside({ m2: pledged(100), m3: { postgres: standby() } })).toBe("m2");
+    expect(outside({ m3: pledged(200) })).toBe("waiting");
+    expect(outside({ m2: pledged(100), m3: pledged(200) }, { isNoFailover: true })).toBe("m2");
+  });
+
+  test("is explained with the zone", () => {
+    const explained = explainLoss(clusterView(stateOf(), HEALTHY), new Set([id("m1")]), id("m2"));
+    expect(explained.successorId).toBe(id("m3"));
+    expect(explained.passedOver).toContainEqual({ memberId: id("m2"), reason: "not in the preferred zone" });
+  });
+});
+
+test("a planned handover goes to the zone if it can", () => {
+  const target = (seen: Servers) => chooseTarget(clusterView(stateOf(), seen), { id: "s", targetId: null });
+  expect(target(HEALTHY)).toEqual({ id: id("m3") });
+  expect(target({ ...HEALTHY, m3: running(standby({ walReceiver: null })) })).toEqual({ id: id("m2") });
+});
+
+describe("the return", () => {
+  /** The leader saw `before` so long ago, and sees `now`. */
+  function look(state = stateOf(), now = HEALTHY, agoMs = AFTER_MS, before = HEALTHY) {
+    const then = { nowMs: NOW_MS - agoMs, nowWallMs: NOW_MS - agoMs };
+    const view = clusterView(state, now, { ableSeen: seeAble(clusterView(state, before, then)) });
+    const decision = decideCluster(view);
+    return { decision, wait: whyNoReturn(view, decideCluster({ ...view, ableSeen: [] })) };
+  }
+  function said(...given: Parameters<typeof look>): string {
+    const { decision, wait } = look(...given);
+    if (decision.kind === "propose" && decision.change.kind === "plan-return")
+      return `to ${memberName(stateOf(), decision.change.targetId)}`;
+    return wait === null
+      ? "nothing"
+      : `${wait.why}${wait.untilMs === undefined ? "" : ` (${wait.untilMs - NOW_MS})`}`;
+  }
+  function applied(state: ClusterState, change: Change) {
+    const result = apply(state, { id: "c", atMs: NOW_MS, by: "leader", change });
+    return { state: result.state ?? state, outcome: result.outcome };
+  }
+  function planned() {
+    const { decision } = look();
+    if (decision.kind !== "propose") throw new Error(`no return: ${decision.reason}`);
+    return { change: decision.change, ...applied(stateOf({ featureLevel: 6 }), decision.change) };
+  }
+
+  test("begins once a member there has been able to take over for the time", () => {
+    expect(said()).toBe("to m3");
+    expect(said(stateOf(), HEALTHY, AFTER_MS - 1)).toBe("m3 must stay healthy for 30s (1)");
+    const broken = { ...HEALTHY, m3: running(standby({ walReceiver: null })) };
+    expect(said(stateOf(), broken)).toBe("m3 does not stream");
+    expect(said(stateOf(), HEALTHY, AFTER_MS, broken)).toBe("m3 was not seen yet");
+    expect(said(stateOf(), { ...HEALTHY, m3: running(standby(), "2") })).toBe("m3 was not seen yet");
+  });
+
+  test("is not wanted without its setting, or with the primary in the zone", () => {
+    expect(said(stateOf({ spec: { ...SPEC, placement: { preferredZone: "a" } } }))).toBe("nothing");
+    expect(said(stateOf({ spec: { ...SPEC, placement: { ...SPEC.placement, preferredZone: "b" } } }))).toBe(
+      "nothing",
+    );
+  });
+
+  test("waits while failover is paused, a member is away, or the window is closed", () => {
+    expect(said(stateOf({ pauses: [{ reason: "work", by: "ann", atMs: 0 }] }))).toBe(
+      "automatic failover is paused",
+    );
+    expect(
+      said(stateOf(), { ...HEALTHY, m1: { ...running(primary(1, ["m2", "m3"])), silentMs: 5_000 } }),
+    ).toBe("m1 does not answer");
+    const within = (durationMs: number) =>
+      stateOf({
+        spec: { ...SPEC, maintenance: { schedule: "0 * * * *", durationMs, restartPending: false } },
+      });
+    expect(said(within(60_000))).toBe(`the maintenance window is closed (${3_600_000 - NOW_MS})`);
+    expect(said(within(600_000))).toBe("to m3");
+  });
+
+  test("is a scheduled switchover, planned once, and needs feature level 6", () => {
+    const { state, change } = planned();
+    expect(state.scheduledSwitchover).toMatchObject({ targetId: id("m3"), by: "preferred zone" });
+    expect(applied({ ...state, scheduledSwitchover: null }, change).outcome).toMatchObject({
+      code: "stale-operation",
+    });
+    const setting: Change = { kind: "change-spec", generation: state.generation, spec: SPEC };
+    expect([change, setting].map((each) => isUnderstoodByAll({ featureLevel: 5 }, each))).toEqual([
+      false,
+      false,
+    ]);
+  });
+
+  test("is called off and forgotten by another placement", () => {
+    const { state } = planned();
+    const changed = applied(state, {
+      kind: "change-spec",
+      generation: state.generation,
+      spec: DEFAULT_SPEC,
+    }).state;
+    expect([changed.scheduledSwitchover, changed.zoneReturn]).toEqual([null, undefined]);
+  });
+
+  test("is not tried again at once, and later each time", () => {
+    const first = withReturn(undefined, "r1", NOW_MS);
+    expect(said(stateOf({ zoneReturn: first }))).toBe("the last return is too recent (60000)");
+    expect(said(stateOf({ zoneReturn: withReturn(first, "r2", NOW_MS) }))).toBe(
+      "the last return is too recent (120000)",
+    );
+    expect(pausedUntilMs({ ...first, count: 5_000 }, AFTER_MS, NOW_MS)).toBe(NOW_MS + 6 * 3_600_000);
+    expect(pausedUntilMs(first, AFTER_MS, NOW_MS + 60_000)).toBeNull();
+    expect(withReturn(first, "r2", NOW_MS + 12 * 3_600_000).count).toBe(1);
+  });
+});
