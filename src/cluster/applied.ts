@@ -34,7 +34,8 @@ export function accept(state: ClusterState, ...events: readonly ClusterEvent[]):
   return { state, outcome: { ok: true }, events };
 }
 
-/** The command changes nothing, and `state` is returned unchanged. */
-export function refuse(state: ClusterState | null, code: RefusalCode): Applied {
+/** The command changes nothing, and `state` is returned unchanged. A cluster that follows lacks a primary for another reason than a new one. */
+export function refuse(state: ClusterState | null, why: RefusalCode): Applied {
+  const code = why === "not-initialized" && state?.following != null ? "following" : why;
   return { state, outcome: { ok: false, code }, events: [] };
 }

@@ -481,6 +481,7 @@ export type RefusalCode =
   | "operation-running"
   | "feature-level-low"
   | "feature-level-reached"
+  | "last-head"
   | "last-member"
   | "last-voter"
   | "member-is-primary"

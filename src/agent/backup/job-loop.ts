@@ -78,7 +78,7 @@ export class JobLoop {
     const { raft, state } = this.#options.consensus;
     const { backups } = state.spec;
     const isScheduled = backups !== undefined && JOBS.some((job) => schedulesOf(backups, job).length > 0);
-    return isScheduled && raft.role === "leader" && raft.isReady;
+    return isScheduled && state.following == null && raft.role === "leader" && raft.isReady;
   }
 
   #turn(): Pause {

@@ -9,6 +9,7 @@ import {
   isUnreachable,
   namedMember,
   readSnapshot,
+  refuseWhileFollowing,
   statusOf,
 } from "../http/cluster-snapshot.ts";
 import type { HostWork } from "../http/host-operation.ts";
@@ -17,6 +18,7 @@ import { ApiProblem } from "../http/problem.ts";
 
 const REPLAYED_MS_MAX = 20_000;
 const POLL_MS = 100;
+const FOR_PGBACKREST = "for pgBackRest to back up";
 
 export interface BackupChoice {
   readonly type?: BackupType;
@@ -32,6 +34,8 @@ export function planBackup(ports: ApiPorts, request: BackupChoice): HostWork<str
   const snapshot = readSnapshot(ports);
   const member =
     request.member === undefined ? sourceOf(snapshot, request) : namedMember(snapshot.state, request.member);
+  if (statusOf(snapshot, member.id)?.backupTool === "pgbackrest")
+    refuseWhileFollowing(snapshot, FOR_PGBACKREST);
   return {
     member,
     async run(operation) {
@@ -119,6 +123,7 @@ export function sourceOf(snapshot: ClusterSnapshot, { avoid, prefersPrimary }: B
       hint: "Set one of them on each host, and restart guacamole there.",
     });
   const hasPgBackRest = heard.some(({ backupTool }) => backupTool === "pgbackrest");
+  if (hasPgBackRest) refuseWhileFollowing(snapshot, FOR_PGBACKREST);
   throw new ApiProblem({
     status: 409,
     code: "member-unsuitable",

@@ -93,6 +93,7 @@ export async function planRehearsal(
       detail: "Some members run a release that knows no rehearsals.",
       hint: "'guacamole upgrade' shows which.",
     });
+  const { primaryId } = requireReign(snapshot, "that could make a restore point");
   const restoreCommand = restoreCommandOf(state.spec);
   if (restoreCommand === "")
     throw new ApiProblem({
@@ -101,7 +102,6 @@ export async function planRehearsal(
       detail: "guacamole does not know how to get WAL from the archive.",
       hint: "Set the command, for instance: guacamole config set restore_command='cp /backup/wal/%f %p'",
     });
-  const { primaryId } = requireReign(snapshot, "that could make a restore point");
   if (statusOf(snapshot, primaryId)?.postgres.kind !== "primary")
     throw refused("No primary runs that could make a restore point.", "'guacamole status' shows why.");
   const hosts = request.member === undefined ? hostsOf(snapshot) : [namedMember(state, request.member)];

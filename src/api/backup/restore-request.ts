@@ -15,6 +15,7 @@ import {
   type ClusterSnapshot,
   namedMember,
   readSnapshot,
+  refuseWhileFollowing,
   requireReign,
   statusOf,
 } from "../http/cluster-snapshot.ts";
@@ -35,6 +36,7 @@ export async function planRestore(
   body: Body,
 ): Promise<{ readonly member: Member; readonly restore: RestoreRequest }> {
   const snapshot = readSnapshot(ports);
+  refuseWhileFollowing(snapshot, "whose data could go back");
   const aim = aimOf(body, ports.clock.wallMs());
   const restoreCommand = restoreCommandOf(snapshot.state.spec);
   if (restoreCommand === "")

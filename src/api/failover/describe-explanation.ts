@@ -106,7 +106,9 @@ function sentenceOf(ports: ApiPorts, snapshot: ClusterSnapshot, explained: Expla
   const why = reason === null ? "" : `${ports.reasonOf(reason)?.text ?? reason}${because}`;
   switch (outcome) {
     case "no-primary":
-      return "There is no primary yet.";
+      return snapshot.state.following == null
+        ? "There is no primary yet."
+        : "This cluster follows a primary elsewhere, so it has no failover.";
     case "goes-on":
       return `Writes continue${because}.`;
     case "commits-weaker":

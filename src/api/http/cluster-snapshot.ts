@@ -9,6 +9,7 @@ import {
   type PrimaryStatus,
   servedAs,
 } from "../../cluster/observation.ts";
+import { reignFollowedBy } from "../../cluster/site/followed-reign.ts";
 import { type ClusterState, memberByName, memberName, type Reign } from "../../cluster/state.ts";
 import { whyUnfit } from "../../cluster/status/fitness.ts";
 import { stopsWrites } from "../../cluster/status/obstacles.ts";
@@ -69,16 +70,33 @@ export function requireConsensus(ports: ApiPorts): Consensus {
   return consensus;
 }
 
-/** @throws {ApiProblem} 409 `not-initialized`; `purpose` ends the sentence. */
+/** @throws {ApiProblem} 409 `not-initialized` or `following`; `purpose` ends the sentence. */
 export function requireReign(snapshot: ClusterSnapshot, purpose: string): Reign {
   const { reign } = snapshot.state;
   if (reign !== null) return reign;
+  refuseWhileFollowing(snapshot, purpose);
   throw new ApiProblem({
     status: 409,
     code: "not-initialized",
     detail: `There is no primary ${purpose}: PostgreSQL is not initialized.`,
     hint: `${firstStep(snapshot)}.`,
   });
+}
+
+/** For what a new cluster may ask for before it has a primary. @throws {ApiProblem} 409 `following`; `purpose` ends the sentence. */
+export function refuseWhileFollowing(snapshot: ClusterSnapshot, purpose: string): void {
+  if (snapshot.state.following == null) return;
+  throw new ApiProblem({
+    status: 409,
+    code: "following",
+    detail: `There is no primary ${purpose}: this cluster follows one elsewhere. Nothing was changed.`,
+    hint: `${firstStep(snapshot)}.`,
+  });
+}
+
+/** The reign whose WAL standbys receive, for what a cluster that follows can do too. @throws {ApiProblem} 409 `not-initialized` */
+export function requireFollowedReign(snapshot: ClusterSnapshot, purpose: string): Reign {
+  return reignFollowedBy(snapshot.state) ?? requireReign(snapshot, purpose);
 }
 
 /** The latest status of a member; for this member its own. */

@@ -1,4 +1,4 @@
-/** The advice for a cluster that has no PostgreSQL yet. `guacamole init` is right only if it would work, and nobody else runs it. */
+/** The advice for a cluster that has no primary yet. `guacamole init` is right only if it would work, and nobody else runs it. */
 
 import type { MemberId } from "../../base/ids.ts";
 import type { MemberStatus, Observation } from "../../cluster/observation.ts";
@@ -16,6 +16,10 @@ interface Seen {
 
 /** Without a full stop. */
 export function firstStep({ state, selfId, selfStatus, observations, founding }: Seen): string {
+  if (state.following != null)
+    return state.link == null
+      ? "Ask the source, which 'guacamole site show' names. 'guacamole site promote' gives this cluster a primary"
+      : "Ask the other site, which 'guacamole site show' names. 'guacamole site handover' moves the primary here";
   if (state.initialization !== null) return "'guacamole status' shows how far the initialization is";
   const occupied = state.members.flatMap(({ id, name }) => {
     const postgres = ((id === selfId ? selfStatus : null) ?? observations.get(id)?.status)?.postgres;

@@ -110,6 +110,10 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
     message: "The cluster has this feature level already.",
     hint: null,
   },
+  "last-head": {
+    message: "This is the last member that can stream from the source. Nothing was changed.",
+    hint: "Add or start another member first. 'guacamole member restart' and 'guacamole member replace' work on this one.",
+  },
   "last-member": {
     message: "This is the last member.",
     hint: "Add another member first, with 'guacamole member add'.",

@@ -14,7 +14,7 @@ import {
   isUnreachable,
   namedMember,
   readSnapshot,
-  requireReign,
+  requireFollowedReign,
   seenPrimary,
   statusOf,
 } from "../http/cluster-snapshot.ts";
@@ -142,7 +142,7 @@ interface Planned {
 
 /** Checks everything that can be known before the restart starts. */
 function planRestart(snapshot: ClusterSnapshot, operationId: string, planned: Planned): Change {
-  const reign = requireReign(snapshot, "to restart");
+  const reign = requireFollowedReign(snapshot, "to restart");
   const { strategy, onlyIfPending = false, allowStall = false, timeoutSeconds = TIMEOUT_SECONDS } = planned;
   const { members } = planned;
   const waiting = onlyIfPending ? members.filter((each) => isWaiting(snapshot, each)) : members;

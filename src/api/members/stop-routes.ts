@@ -8,7 +8,7 @@ import {
   type ClusterSnapshot,
   namedMember,
   readSnapshot,
-  requireReign,
+  requireFollowedReign,
   seenPrimary,
 } from "../http/cluster-snapshot.ts";
 import { operation } from "../http/endpoint.ts";
@@ -72,7 +72,7 @@ async function requireOthers(ports: ApiPorts, member: Member): Promise<void> {
       code: "member-unsuitable",
       detail: `${name} has no PostgreSQL. Its host can be switched off while most members run.`,
     });
-  const reign = requireReign(readSnapshot(ports), "to stop");
+  const reign = requireFollowedReign(readSnapshot(ports), "to stop");
   if (reign.primaryId === id && stopped === undefined) await awaitTarget(ports, undefined);
   const untilMs = ports.clock.nowMs() + PATIENCE_MS;
   let lack = lackWithout(readSnapshot(ports), id);

@@ -124,8 +124,8 @@ async function machinesOf(ports: ApiPorts, members: readonly Member[]) {
 }
 
 function primaryOf(snapshot: ClusterSnapshot): readonly Member[] {
-  const { primaryId } = requireReign(snapshot, "to compare with");
-  return snapshot.state.members.filter(({ id }) => id === primaryId);
+  const firstId = snapshot.state.following?.headId ?? requireReign(snapshot, "to compare with").primaryId;
+  return snapshot.state.members.filter(({ id }) => id === firstId);
 }
 
 function beside(

@@ -51,7 +51,8 @@ export async function validateParameters(
   refuseUnlessAllowed(caller, change);
   refuseIssues(checkNames(change));
   // A change of `drift` alone needs no PostgreSQL.
-  if (state.reign === null && namesOf(change).length > 0) throw notInitialized(snapshot);
+  if (state.reign === null && state.following == null && namesOf(change).length > 0)
+    throw notInitialized(snapshot);
   const ids = state.members.map(({ id }) => id);
   const after = changedLayers(state.spec.postgres?.parameters ?? {}, change, ids);
   const answers = await askAll(ports, snapshot, [...namesOf(change), "shared_preload_libraries"]);
@@ -172,7 +173,7 @@ function serversThatAnswered(state: ClusterState, answers: Answers): readonly Se
 }
 
 /**
- * A change needs the answer of each server concerned: for the cluster the primary's, for a member its own.
+ * A change needs the answer of each server concerned: for the cluster the primary's (or the head's), for a member its own.
  *
  * @throws {ApiProblem} 503
  */
@@ -184,7 +185,8 @@ function requireServers(
 ): void {
   const isForAll = cluster !== undefined || primary !== undefined || standby !== undefined;
   const needed = dataMembers(state).filter(
-    ({ id }) => (isForAll && state.reign?.primaryId === id) || members?.[id] !== undefined,
+    ({ id }) =>
+      (isForAll && (state.reign?.primaryId ?? state.following?.headId) === id) || members?.[id] !== undefined,
   );
   const missing = needed.find(({ id }) => !servers.some(({ memberId }) => memberId === id));
   if (missing === undefined) return;

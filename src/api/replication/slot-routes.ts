@@ -1,5 +1,6 @@
 import { declaredSlots, SLOTS_MAX } from "../../cluster/replication/replication-slots.ts";
 import { replicationWithoutDefaults } from "../../cluster/spec/spec.ts";
+import { refuseWhileFollowing } from "../http/cluster-snapshot.ts";
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import { ApiProblem } from "../http/problem.ts";
 import { EmptyRequestSchema } from "../http/schema.ts";
@@ -30,6 +31,7 @@ export const slotRoutes = [
       const { name } = call.params;
       const slots = declaredSlots(call.state.spec);
       if (slots.includes(name)) return { change: null };
+      refuseWhileFollowing(call.snapshot, "to make a slot");
       if (slots.length >= SLOTS_MAX) throw tooMany();
       return changeSlots(call, [...slots, name]);
     },

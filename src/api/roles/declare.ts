@@ -13,7 +13,7 @@ import { newSessionSettings, validateSessionSetting } from "../../cluster/roles/
 import type { ClusterState } from "../../cluster/state.ts";
 import { type Caller, scopesText } from "../http/access.ts";
 import type { Prepared } from "../http/change-spec.ts";
-import { type ClusterSnapshot, isUnreachable } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, refuseWhileFollowing } from "../http/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
 
@@ -23,6 +23,7 @@ export async function declare(
   snapshot: ClusterSnapshot,
   changes: DeclaredChanges,
 ): Promise<Prepared> {
+  refuseWhileFollowing(snapshot, "to put that into effect");
   requireUniqueNames(snapshot.state, changes);
   await requireSettings(ports, snapshot, changes);
   return { change: { kind: "declare", generation: snapshot.state.generation, changes } };

@@ -58,6 +58,7 @@ const CAUSES: Readonly<Record<Cause, readonly string[]>> = {
   first: ["the first"],
   rehearsal: ["after a failed rehearsal"],
   restore: ["after a restore"],
+  promotion: ["after the promotion of this site"],
   gap: ["after a gap in the archive"],
   tablespace: ["after a new tablespace"],
 };

@@ -23,7 +23,7 @@ export interface JobRecord {
   readonly succeeded?: JobResult;
   /** Absent: none has failed since the last success. */
   readonly failed?: JobResult;
-  /** A restore or a recovery has come since the last backup began. The list has the operations that began before it, and do not count. */
+  /** A restore, a recovery or the promotion of a site has come since the last backup began. The list has the operations that began before it, and do not count. */
   readonly outdatedBut?: readonly string[];
   /** Of rehearsals, oldest first. */
   readonly faults?: readonly Fault[];
@@ -32,7 +32,7 @@ export interface JobRecord {
 }
 
 /** Why a run is due. `first`: there is no backup. `gap`, `tablespace`, `rehearsal`: the newest backup cannot be recovered to the present. */
-export type Cause = "schedule" | "first" | "restore" | "gap" | "tablespace" | "rehearsal";
+export type Cause = "schedule" | "first" | "restore" | "promotion" | "gap" | "tablespace" | "rehearsal";
 
 /** A run as the leader proposes it. */
 export interface DueRun {

@@ -81,6 +81,8 @@ function withSince(
   job: Job,
   atMs: number,
 ): JobRecord {
+  // The times that passed while the cluster followed were not missed.
+  if (isPromoted(before, after) && record.sinceMs !== undefined) return { ...record, sinceMs: atMs };
   if (before.spec.backups === after.spec.backups) return record;
   const schedules = schedulesOf(after.spec.backups, job);
   if (isSameJson(schedulesOf(before.spec.backups, job), schedules)) return record;
@@ -88,10 +90,15 @@ function withSince(
   return schedules.length === 0 ? rest : { ...rest, sinceMs: atMs };
 }
 
+/** The archive of a site has nothing of the time in which it followed, so no earlier backup reaches the present. */
+function isPromoted(before: ClusterState, after: ClusterState): boolean {
+  return before.following != null && after.reign !== null;
+}
+
 function withOutdated(record: JobRecord, before: ClusterState, after: ClusterState): JobRecord {
   const isReplaced =
     before.replacedHistories !== after.replacedHistories || before.epochFloor !== after.epochFloor;
-  if (!isReplaced || after.spec.backups?.schedule === undefined) return record;
+  if (!(isReplaced || isPromoted(before, after)) || after.spec.backups?.schedule === undefined) return record;
   const last = record.turn === undefined ? [] : [record.turn.operationId];
   return { ...record, outdatedBut: [...last, ...running(after, "backup")] };
 }

@@ -7,6 +7,7 @@ import { line } from "../history/operation-lines.ts";
 import { beginOperation, closeOperation, isBusy } from "../history/operations.ts";
 import { DEFAULT_TAGS, type Member, type MemberTags } from "../member.ts";
 import { wantsBackup } from "../replication/backup-clone.ts";
+import { reignFollowedBy } from "../site/followed-reign.ts";
 import { votersMaxOf } from "../spec/spec.ts";
 import { type ClusterState, type JoinToken, memberById } from "../state.ts";
 import { startRemoval, whyNotRemovable } from "./apply-removal.ts";
@@ -264,9 +265,9 @@ export function reinitializeMember(
 ): Applied {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
-  if (state.reign === null) return refuse(state, "not-initialized");
+  if (reignFollowedBy(state) === null) return refuse(state, "not-initialized");
   if (member.isLeaving) return refuse(state, "member-leaving");
-  const isPrimary = state.reign.primaryId === member.id;
+  const isPrimary = state.reign?.primaryId === member.id;
   if (member.kind !== "data" || isPrimary) return refuse(state, "member-unsuitable");
   if (member.stopped !== undefined) return refuse(state, "member-stopped");
   const freed = change.from === "primary" ? withoutBackupClone(state, command, member.id) : state;

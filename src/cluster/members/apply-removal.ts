@@ -2,12 +2,14 @@
  * Removes a member in steps: `remove-member` marks it, the leader takes it out of the cohort and out of the voters, and `forget-member`
  * deletes it. Only its id is kept, which can never take part again.
  */
+
 import type { MemberId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse, withMember } from "../applied.ts";
 import type { Command, RefusalCode } from "../command.ts";
 import { line } from "../history/operation-lines.ts";
 import { beginOperation, closeForRemoval, closeOperation, holdsBackRemoval } from "../history/operations.ts";
 import { type Member, shouldRun } from "../member.ts";
+import { isOnlyHead } from "../site/heads.ts";
 import { type ClusterState, isNamedByReign, memberById, type RemovedMember } from "../state.ts";
 
 /** How many removed members are remembered. The oldest are forgotten. */
@@ -21,6 +23,7 @@ export function removeMember(
 ): Applied {
   const objection = whyNotRemovable(state, change.memberId);
   if (objection !== null) return refuse(state, objection);
+  if (isOnlyHead(state, change.memberId)) return refuse(state, "last-head");
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
   return accept(
@@ -69,7 +72,8 @@ export function forgetMember(
 ): Applied {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
-  if (!member.isLeaving || isNamedByReign(state, member.id)) return refuse(state, "member-needed");
+  const isNeeded = isNamedByReign(state, member.id) || state.following?.headId === member.id;
+  if (!member.isLeaving || isNeeded) return refuse(state, "member-needed");
   const operation = state.operations.find(
     ({ kind, status, memberId }) => kind === "remove" && status === "running" && memberId === member.id,
   );

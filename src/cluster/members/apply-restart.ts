@@ -1,9 +1,11 @@
 /** Planned restarts: requested, advanced by the leader, and controlled by operators. */
+
 import type { MemberId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command, RefusalCode } from "../command.ts";
 import { line } from "../history/operation-lines.ts";
 import { beginOperation, closeOperation, isRunning, logOperation } from "../history/operations.ts";
+import { reignFollowedBy } from "../site/followed-reign.ts";
 import { type ClusterState, memberById, memberName, type Reign } from "../state.ts";
 import type { PlannedRestart, RestartTarget } from "./restart.ts";
 
@@ -13,7 +15,7 @@ export function planRestart(
   command: Command,
   change: ChangeOf<"plan-restart">,
 ): Applied {
-  if (state.reign === null) return refuse(state, "not-initialized");
+  if (reignFollowedBy(state) === null) return refuse(state, "not-initialized");
   if (state.restart != null) return refuse(state, "operation-running");
   const refusal = change.targets.map(({ memberId }) => whyNot(state, memberId)).find((why) => why !== null);
   const [first] = change.targets;
@@ -50,7 +52,7 @@ export function beginRestartStep(
   command: Command,
   change: ChangeOf<"begin-restart-step">,
 ): Applied {
-  const { reign, restart } = state;
+  const [reign, { restart }] = [reignFollowedBy(state), state];
   if (restart?.operationId !== change.operationId) return refuse(state, "stale-operation");
   const isHeld = restart.step !== null || restart.isPaused === true || restart.cancelledBy !== undefined;
   if (isHeld || state.switchover !== null) return refuse(state, "operation-running");

@@ -2,11 +2,14 @@
  * Operators stop PostgreSQL on one member, and start it again. The mark stays in the cluster state, so the member stays stopped after a
  * reboot. The leader takes the member out of the cohort first (`roadmap/0017-upstreams.md`).
  */
+
 import { type Applied, accept, type ChangeOf, event, refuse, withMember } from "../applied.ts";
 import type { Command, RefusalCode } from "../command.ts";
 import { line } from "../history/operation-lines.ts";
 import { beginOperation, closeOperation, isBusy } from "../history/operations.ts";
 import { type Member, shouldRun } from "../member.ts";
+import { reignFollowedBy } from "../site/followed-reign.ts";
+import { isOnlyHead } from "../site/heads.ts";
 import { mayDegrade } from "../spec/spec.ts";
 import { type ClusterState, memberById, type Reign } from "../state.ts";
 
@@ -42,7 +45,7 @@ export function stopMember(state: ClusterState, command: Command, change: Change
 }
 
 function whyNotStop(state: ClusterState, id: Member["id"]): RefusalCode | null {
-  const { reign, restart, switchover } = state;
+  const [reign, { restart, switchover }] = [reignFollowedBy(state), state];
   const member = memberById(state, id);
   if (member === undefined) return "member-unknown";
   if (reign === null) return "not-initialized";
@@ -50,6 +53,7 @@ function whyNotStop(state: ClusterState, id: Member["id"]): RefusalCode | null {
   if (member.isLeaving) return "member-leaving";
   if (member.stopped !== undefined) return "member-stopped";
   if (isBusy(state, id) || restart != null || switchover !== null) return "operation-running";
+  if (state.following != null) return isOnlyHead(state, id) ? "last-head" : null;
   return wouldBlock(state, reign, id) ? "stop-would-block" : null;
 }
 

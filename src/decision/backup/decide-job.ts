@@ -111,7 +111,7 @@ function causeBesideSchedule(
 ): Pick<Due, "cause" | "gap" | "tablespaceMark" | "rehearsalId"> | null {
   const { turn, outdatedBut } = record;
   if (outdatedBut !== undefined && (turn === undefined || outdatedBut.includes(turn.operationId)))
-    return { cause: "restore" };
+    return { cause: view.state.reign?.reason === "site-promoted" ? "promotion" : "restore" };
   if (turn === undefined && !hasBackup(view)) return { cause: "first" };
   const gap = view.lastingGap;
   if (gap !== null && gap !== turn?.gap) return { cause: "gap", gap };

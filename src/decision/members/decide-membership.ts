@@ -56,6 +56,8 @@ function decideRemoval(
   if (isNamedByReign(view.state, id)) {
     return tell(view, member, "cohort", `${name} is being removed from the synchronous standbys`);
   }
+  if (view.state.following?.headId === id)
+    return tell(view, member, "head", `waiting for another member than ${name} to stream from the source`);
   if (isStopping(view, member)) return tell(view, member, "postgres", `PostgreSQL of ${name} is stopping`);
   const { voters, outgoing, learners, learnersNext } = raft.config;
   const isInGroup = [...voters, ...outgoing, ...learners, ...learnersNext].includes(id);

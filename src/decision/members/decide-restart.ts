@@ -16,14 +16,17 @@ import type { MemberStatus, PrimaryStatus, ServerLimits } from "../../cluster/ob
 import { isStandbyLimit, STANDBY_LIMITS } from "../../cluster/parameters/parameter-rules.ts";
 import { whyInVain, whyNotAtNextStart } from "../../cluster/parameters/values-in-force.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
+import { reignFollowedBy } from "../../cluster/site/followed-reign.ts";
+import { openOffer } from "../../cluster/site/link.ts";
 import { inPlaceStep, memberById, memberName, type Reign, standbyNameOf } from "../../cluster/state.ts";
 import { isWritable, streamingOf } from "../../cluster/status/writable.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import { type ClusterView, heardStandby, isHeard, runningDataMembers } from "../cluster-view.ts";
 import { askFirst, chooseTarget } from "../failover/hand-over.ts";
 import { judgePrimary } from "../failover/suspicion.ts";
-import { REASONS } from "../reasons.ts";
+import { REASONS, type Reason } from "../reasons.ts";
 import { isReceivingWal } from "../replication/receives-wal.ts";
+import { whyNotFollowing } from "../site/back-in-service.ts";
 import { PRIMARY_CHECKPOINT_MS_MAX } from "./planned-stops.ts";
 import { NO_RESTART_SEEN } from "./restart-seen.ts";
 import { isWindowOpen, whyNotUnattended } from "./unattended.ts";
@@ -48,7 +51,8 @@ const RESTARTS_MAX = 2;
  * @returns null if no restart is planned, or if `otherwise` is the better answer.
  */
 export function decideRestart(view: ClusterView, otherwise: ClusterDecision): ClusterDecision | null {
-  const { restart, reign } = view.state;
+  const { restart } = view.state;
+  const reign = restart == null ? null : reignFollowedBy(view.state);
   if (restart == null || reign === null) return null;
   if (restart.step !== null) return decideStep(view, reign, restart, restart.step, otherwise);
   if (restart.cancelledBy !== undefined)
@@ -263,15 +267,9 @@ export function whyNotNow(
 ): string | null {
   const { state } = view;
   if (otherwise.kind !== "hold") return "another change is being committed";
-  if (otherwise.reason !== "steady") return REASONS[otherwise.reason];
-  if (reign.fence !== null || reign.lineage === null) return "the primary is changing";
-  if (reign.pendingCohort !== null || reign.inheritedRules.length > 0)
-    return "the synchronous standbys are changing";
-  const primary = view.observations.get(reign.primaryId)?.status;
-  if (primary?.postgres.kind !== "primary" || !isWritable(state, reign.primaryId, primary.postgres))
-    return "the primary does not accept writes";
-  if (primary.limits === undefined)
-    return `${memberName(state, reign.primaryId)} has not reported its limits yet`;
+  const trouble =
+    state.following == null ? whyNotServing(view, reign, otherwise.reason) : whyTakingOver(view, reign);
+  if (trouble !== null) return trouble;
   for (const member of runningDataMembers(state)) {
     if (member.id === reign.primaryId || member.id === exceptId) continue;
     const why = whyNotBack(view, reign, member);
@@ -280,11 +278,35 @@ export function whyNotNow(
   return null;
 }
 
+/** In a cluster that follows no commit waits for a member, so a source that is away holds nothing up. */
+function whyTakingOver({ state: { link } }: ClusterView, { fence }: Reign): string | null {
+  return fence !== null || (link != null && openOffer(link) !== null) ? "this site is taking over" : null;
+}
+
+function whyNotServing(view: ClusterView, reign: Reign, reason: Reason): string | null {
+  const { state } = view;
+  if (reason !== "steady") return REASONS[reason];
+  if (reign.fence !== null || reign.lineage === null) return "the primary is changing";
+  if (reign.pendingCohort !== null || reign.inheritedRules.length > 0)
+    return "the synchronous standbys are changing";
+  const primary = view.observations.get(reign.primaryId)?.status;
+  if (primary?.postgres.kind !== "primary" || !isWritable(state, reign.primaryId, primary.postgres))
+    return "the primary does not accept writes";
+  if (primary.limits === undefined)
+    return `${memberName(state, reign.primaryId)} has not reported its limits yet`;
+  return null;
+}
+
 /** Why a member is not completely back, as the end of a sentence. Null: it is. */
 function whyNotBack(view: ClusterView, reign: Reign, member: Member): string | null {
   const { state } = view;
   const status = view.observations.get(member.id)?.status;
   if (status === undefined || !isHeard(view, member.id)) return "does not answer";
+  if (state.following != null)
+    return (
+      whyNotFollowing(view, state.following, member) ??
+      (status.limits === undefined ? "has not reported its limits yet" : null)
+    );
   if (member.id === reign.primaryId) {
     const { postgres } = status;
     const serves = postgres.kind === "primary" && isWritable(state, member.id, postgres);
@@ -321,14 +343,18 @@ function decideRemedy(
   restart: PlannedRestart,
   otherwise: ClusterDecision,
 ): ClusterDecision | null {
-  if (reign.fence !== null || reign.lineage === null || !isHeard(view, reign.primaryId)) return null;
+  const isFollowing = view.state.following != null;
+  const isCalm = isFollowing
+    ? whyTakingOver(view, reign) === null
+    : reign.fence === null && reign.lineage !== null && isHeard(view, reign.primaryId);
+  if (!isCalm) return null;
   const due = restart.targets.filter((target) => {
     const status = isHeard(view, target.memberId)
       ? view.observations.get(target.memberId)?.status
       : undefined;
     return status?.instance !== undefined && status.work === null && isDue(view, reign, restart, target);
   });
-  const judgement = judgePrimary(view, reign);
+  const judgement = isFollowing ? ({ kind: "healthy" } as const) : judgePrimary(view, reign);
   const status = view.observations.get(reign.primaryId)?.status;
   // Commits also stall because of the standbys.
   const isFailing = judgement.kind !== "healthy" && judgement.reason !== "commits-stalled";
@@ -391,7 +417,9 @@ function isDue(
   if (member === undefined || member.isLeaving || status === undefined) return false;
   if (status.instance === instance && !isPendingOnly) return true;
   const pending = restarts === 0 ? (status.pendingRestart ?? []) : limitsIn(status);
-  return restarts < RESTARTS_MAX && wouldHelp(view, reign, memberId, { ...status, pendingRestart: pending });
+  // No restart here lowers the limits of a source.
+  const restartsMax = view.state.following == null ? RESTARTS_MAX : 1;
+  return restarts < restartsMax && wouldHelp(view, reign, memberId, { ...status, pendingRestart: pending });
 }
 
 /** After its restart only these can still be pending, because of the primary's value. */
@@ -432,14 +460,18 @@ function standbyWithLess(view: ClusterView, reign: Reign): string | null {
   return null;
 }
 
-/** The most likely successor comes last. */
+/** The most likely successor comes last. So does the head, whose restart interrupts the stream of all others. */
 function inOrder(view: ClusterView, targets: readonly RestartTarget[]): readonly RestartTarget[] {
+  const isHead = ({ memberId }: RestartTarget) => Number(memberId === view.state.following?.headId);
   return targets
     .flatMap((target) => {
       const member = memberById(view.state, target.memberId);
       return member === undefined ? [] : [{ target, name: member.name, ...preferenceOf(view, member) }];
     })
-    .toSorted((a, b) => byPreference(b, a) || a.name.localeCompare(b.name, "en"))
+    .toSorted(
+      (a, b) =>
+        isHead(a.target) - isHead(b.target) || byPreference(b, a) || a.name.localeCompare(b.name, "en"),
+    )
     .map(({ target }) => target);
 }
 

@@ -2,7 +2,9 @@
  * Decides about members whose PostgreSQL operators stop or start: the switchover before a primary stops, and the end of each operation.
  * The cohort lets go of the member by `decide-cohort.ts`, and the member itself stops its server (`decide-member.ts`).
  */
+
 import type { Member } from "../../cluster/member.ts";
+import { reignFollowedBy } from "../../cluster/site/followed-reign.ts";
 import { isNamedByReign, memberById, memberName, type Operation, type Reign } from "../../cluster/state.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
@@ -11,6 +13,7 @@ import { PATIENCE_MS, whyNoSwitchover } from "../failover/decide-schedule.ts";
 import { askFirst, chooseTarget } from "../failover/hand-over.ts";
 import { REASONS, type Reason } from "../reasons.ts";
 import { isReceivingWal } from "../replication/receives-wal.ts";
+import { whyNotFollowing } from "../site/back-in-service.ts";
 
 /** A member that says nothing for so long stops its PostgreSQL when it is back. */
 const SILENT_MS_MAX = 10_000;
@@ -22,7 +25,8 @@ const START_MS_MAX = 120_000;
  * @returns null if nothing is due, or if `otherwise` is the better answer.
  */
 export function decideStop(view: ClusterView, otherwise: ClusterDecision): ClusterDecision | null {
-  const { operations, reign } = view.state;
+  const { operations } = view.state;
+  const reign = reignFollowedBy(view.state);
   if (reign === null || reign.fence !== null) return null;
   for (const operation of operations) {
     const member = operation.status === "running" ? memberById(view.state, operation.memberId) : undefined;
@@ -100,11 +104,14 @@ function decideStarting(
 ): ClusterDecision | null {
   const { id, name } = member;
   const primary = view.observations.get(reign.primaryId)?.status.postgres;
+  const { following } = view.state;
   const isBack =
-    primary?.kind === "primary" &&
-    (id === reign.primaryId
-      ? isWritable(view.state, id, primary)
-      : isReceivingWal(view, reign, primary, member));
+    following != null
+      ? whyNotFollowing(view, following, member) === null
+      : primary?.kind === "primary" &&
+        (id === reign.primaryId
+          ? isWritable(view.state, id, primary)
+          : isReceivingWal(view, reign, primary, member));
   if (isBack) return end(operation, "succeeded", `${name} runs`);
   const status = isHeard(view, id) ? view.observations.get(id)?.status : undefined;
   const isLate = view.nowWallMs - operation.startedAtMs >= START_MS_MAX;

@@ -4,6 +4,7 @@
  * Windows go by the leader's wall clock, because people set them by such a clock. Only an open window counts, so one that passed without
  * a leader, or that the clock jumped over, is not made up.
  */
+
 import type { Member } from "../../cluster/member.ts";
 import { RESTART_TIMEOUT_MS } from "../../cluster/members/restart.ts";
 import { whyStall } from "../../cluster/members/restart-stall.ts";
@@ -15,6 +16,7 @@ import {
   type WindowRecord,
 } from "../../cluster/members/window.ts";
 import { whyInVain } from "../../cluster/parameters/values-in-force.ts";
+import { reignFollowedBy } from "../../cluster/site/followed-reign.ts";
 import type { Reign } from "../../cluster/state.ts";
 import { type ClusterDecision, propose } from "../cluster-decision.ts";
 import { type ClusterView, isHeard, runningDataMembers } from "../cluster-view.ts";
@@ -33,9 +35,11 @@ const WHY_MAX = 1_000;
  * @returns null if there is nothing to begin or to note. It never holds, so the leader rests while a restart waits.
  */
 export function decideWindow(view: ClusterView, otherwise: ClusterDecision): ClusterDecision | null {
-  const { spec, windows, reign, restart } = view.state;
+  const { spec, windows, restart } = view.state;
   const { maintenance } = spec;
-  if (maintenance?.restartPending !== true || windows === undefined || reign === null) return null;
+  if (maintenance?.restartPending !== true || windows === undefined) return null;
+  const reign = reignFollowedBy(view.state);
+  if (reign === null) return null;
   // A failover has the log to itself.
   const isFailingOver = view.fenceSinceMs !== null && view.nowMs - view.fenceSinceMs < SICK_MS_MIN;
   if (isFailingOver || otherwise.kind !== "hold" || restart?.isOfWindow === true) return null;

@@ -26,7 +26,7 @@ import {
 import { standbyOf } from "../replication/choose-upstream.ts";
 import { decideOffer } from "./decide-handover.ts";
 import { decideSitePromotion } from "./decide-site-promotion.ts";
-import { streamingHead } from "./follow-source.ts";
+import { isHeadToMove, streamingHead } from "./follow-source.ts";
 
 export function decideFollowing(view: ClusterView, following: Following): ClusterDecision {
   if (following.ending !== null) return decideSitePromotion(view, following, following.ending);
@@ -102,7 +102,7 @@ function decideHead(view: ClusterView, following: Following): ClusterDecision | 
   const head = able.find(({ id }) => id === following.headId);
   const isRunning = head !== undefined && heardStandby(view, head.id) !== null;
   const isCut = isRunning && streamingHead(view) === null && lookOf(view, following, head)?.primary === null;
-  if (isRunning && !isCut) return null;
+  if (isRunning && !isCut && !isHeadToMove(view)) return null;
   const reaches = (member: Member) => lookOf(view, following, member)?.primary != null;
   const [best] = able
     .flatMap((member) => {

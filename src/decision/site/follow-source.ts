@@ -2,7 +2,9 @@
 
 import type { MemberId, TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
+import { shouldRun } from "../../cluster/member.ts";
 import type { Observation, StandbyStatus } from "../../cluster/observation.ts";
+import { delayOf } from "../../cluster/replication/delays.ts";
 import { followedReign, SOURCE_ID } from "../../cluster/site/followed-reign.ts";
 import {
   type Following,
@@ -11,7 +13,7 @@ import {
   type SourcePrimary,
 } from "../../cluster/site/following.ts";
 import { openOffer } from "../../cluster/site/link.ts";
-import type { ClusterState } from "../../cluster/state.ts";
+import { type ClusterState, memberById } from "../../cluster/state.ts";
 import type { MemberView, WalReach } from "../member-view.ts";
 import { act, type Plan } from "../plan.ts";
 import { standbyOf } from "../replication/choose-upstream.ts";
@@ -56,7 +58,22 @@ export function inHandover({ state: { link } }: MemberView, plan: Plan): Plan {
 /** Only the head copies the source: the way there may be slow, and paid for. */
 export function mayCopyFeeder(view: MemberView): boolean {
   const { following } = view.state;
-  return following == null || following.headId === view.selfId || streamingHead(view) !== null;
+  if (following == null) return true;
+  return following.headId === view.selfId ? !isHeadToMove(view) : streamingHead(view) !== null;
+}
+
+/** The head is to be cloned anew, and another member streams: that one becomes the head first, and is copied instead of the source. */
+export function isHeadToMove(seen: Pick<Seen, "state" | "observations">): boolean {
+  const { state, observations } = seen;
+  const { following } = state;
+  if (following == null || memberById(state, following.headId)?.data !== "replace") return false;
+  const reign = followedReign(state, following);
+  const isHeir = state.members.some((member) => {
+    const observation = observations.get(member.id);
+    const isAble = member.data === "ready" && shouldRun(member) && delayOf(state.spec, member.name) === null;
+    return isAble && observation !== undefined && standbyOf(observation, reign) !== null;
+  });
+  return isHeir && streamingHead(seen) !== null;
 }
 
 /** The source for the head, and the head for all others. */

@@ -1,0 +1,17 @@
+/** When a member of a cluster that follows is back after a restart or a stop. */
+import type { Member } from "../../cluster/member.ts";
+import { delayOf } from "../../cluster/replication/delays.ts";
+import type { Following } from "../../cluster/site/following.ts";
+import { type ClusterView, heardStandby } from "../cluster-view.ts";
+import { isFed } from "./decide-following.ts";
+import { seenSource } from "./follow-source.ts";
+
+/**
+ * Why a member is not back, as the end of a sentence. Null: it serves reads, and streams if there is a source to stream from. Its replay may
+ * be behind: a source with higher limits pauses that on all members, until each is restarted.
+ */
+export function whyNotFollowing(view: ClusterView, following: Following, member: Member): string | null {
+  if (heardStandby(view, member.id) === null) return "does not run as a standby";
+  const mayStream = seenSource(view) !== null && delayOf(view.state.spec, member.name) === null;
+  return mayStream && !isFed(view, following, member) ? "does not stream" : null;
+}
