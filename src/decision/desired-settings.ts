@@ -146,7 +146,7 @@ function settings(
     memberName: standbyNameOf(view.state, view.selfId),
     clusterId: view.state.clusterId,
     ...view.local,
-    upstream: takesPassword || upstream === null ? upstream : { host: upstream.host, port: upstream.port },
+    upstream: upstream === null ? null : upstreamTaken(view, upstream),
     synchronousStandbyNames,
     ...(asksPassword ? { asksPassword } : {}),
     // Supervisors know both since the same release.
@@ -163,6 +163,12 @@ function settings(
         }),
     ...(access === null ? {} : { access }),
   };
+}
+
+/** An older supervisor would connect to the source under this member's name, which a commit there may wait for. */
+function upstreamTaken({ takesSites, takesPassword }: MemberView, upstream: Upstream): Upstream | null {
+  if (upstream.outside !== undefined) return takesSites === false ? null : upstream;
+  return takesPassword === false ? { host: upstream.host, port: upstream.port } : upstream;
 }
 
 /** Where a member's PostgreSQL, or the source's, is reached by members. */

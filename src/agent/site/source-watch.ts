@@ -77,7 +77,11 @@ export class SourceWatch {
     if (following == null) return null;
     const own = status();
     const isStreaming = own?.postgres.kind === "standby" && own.postgres.walReceiver?.status === "streaming";
-    const isFed = isStreaming && own.promises.walEpoch === following.epoch;
+    // A stream goes on through a failover of the source, on a timeline that is not recorded yet.
+    const isFed =
+      isStreaming &&
+      own.promises.walEpoch === following.epoch &&
+      own.postgres.timeline === following.history.timeline;
     // A copy takes hours, and a halt lasts until a person comes.
     const canWait = own?.work?.kind === "clone" || following.halt !== undefined;
     if (following.headId === selfId) return isFed || canWait ? "calm" : "searching";

@@ -21,6 +21,7 @@ import { beginOperation, closeOperation, logOperation } from "../history/operati
 import { withoutOther } from "../identity/trusted-authorities.ts";
 import { type Member, withoutNote } from "../member.ts";
 import { recoverFollowing } from "../site/apply-following.ts";
+import type { Link } from "../site/link.ts";
 import { type ClusterState, memberById, type Reign } from "../state.ts";
 import { withStandbyName } from "./apply-members.ts";
 import { withoutMembers } from "./apply-removal.ts";
@@ -99,6 +100,7 @@ export function recoverGroup(
     initialization: keepInitialization(state, survivor.id),
     reign: state.reign === null ? null : recoverReign(endangered(state, state.reign), command, change),
     epochFloor,
+    ...(state.link == null ? {} : { link: recoverLink(state, state.link, change) }),
   };
   return accept(
     tell(recoverFollowing(recovered, command), command, survivor, lost, state.clusterId),
@@ -110,6 +112,15 @@ export function recoverGroup(
       makePrimary: change.makePrimary,
     }),
   );
+}
+
+/** A cluster from a backup may run beside the one that made it, so the other site does not take its word. */
+function recoverLink(
+  { clusterId }: ClusterState,
+  { knownAs = clusterId, ...link }: Link,
+  { newcomer }: ChangeOf<"recover-group">,
+): Link {
+  return newcomer === undefined ? { ...link, knownAs } : link;
 }
 
 /** The lost members may have made the offer of a handover, and the other site may have taken it. */

@@ -56,9 +56,9 @@ export interface Speaker {
 
 /** How the other site reaches this one. */
 export function siteOf(state: ClusterState): OtherSite {
-  const { clusterId, name, members } = state;
+  const { clusterId, link, name, members } = state;
   return {
-    clusterId,
+    clusterId: link?.knownAs ?? clusterId,
     name,
     apiAddresses: members.map(({ apiAddress }) => apiAddress),
     postgresAddresses: members.flatMap(({ kind, postgresAddress }) =>

@@ -60,6 +60,8 @@ export interface Link {
   readonly own: Standing;
   /** The newest that is known of the other site. */
   readonly theirs: SiteReport;
+  /** The other site knows this one by the cluster id that it had before a recovery. Absent: by its own. */
+  readonly knownAs?: ClusterId;
   /** Of the last timelines of this site's primary. */
   readonly marks?: readonly TimelineMark[];
 }

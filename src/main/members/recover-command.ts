@@ -194,6 +194,10 @@ function recoveryOf(
   for (const command of commands) {
     const { state: after, outcome, error } = apply(state, command);
     if (error !== undefined) throw error;
+    if (!outcome.ok && (outcome.code === "following" || outcome.code === "site-ceded"))
+      return err(
+        "a primary elsewhere may accept writes. Nothing was changed. Recover without --make-primary, start guacamole, and run 'guacamole site promote', which says what would be lost",
+      );
     if (!outcome.ok || after === null)
       return err("this member cannot become primary: it has no PostgreSQL, or there was no primary yet");
     state = after;

@@ -36,6 +36,11 @@ export function planOf({ before, after, data, memberId, last, adoptedCount }: Re
       `the cluster state up to entry ${last.index} of term ${last.term}${adopted}`,
       "the certificate authority, the API tokens, the settings",
       postgresOf(after, data, name),
+      ...(after.link?.other == null
+        ? []
+        : [
+            `the link to the site ${after.link.other.name}. If that site has taken over since this state, this one gives way when it hears of that`,
+          ]),
     ],
     dropped: [
       ...lost.map((each) => `${each} is removed, and its id can never be used again`),
@@ -61,7 +66,17 @@ export function planOf({ before, after, data, memberId, last, adoptedCount }: Re
   };
 }
 
-function postgresOf({ reign }: ClusterState, data: SurvivingData | null, name: string): string {
+function postgresOf(
+  { reign, following, link }: ClusterState,
+  data: SurvivingData | null,
+  name: string,
+): string {
+  if (following?.ending === null)
+    return `PostgreSQL of ${name}, as a standby of the source. 'guacamole site promote' makes it primary`;
+  if (following != null)
+    return `PostgreSQL of ${name} as primary, if it has the WAL that the running promotion needs`;
+  if (link?.own.offer != null)
+    return `PostgreSQL of ${name}, as a standby until the other site has answered the handover. 'guacamole site promote' goes on without that`;
   if (reign === null) return "PostgreSQL has no primary yet";
   if (data?.problem != null)
     return `no usable PostgreSQL on ${name}, so there will be no primary: ${data.problem}`;

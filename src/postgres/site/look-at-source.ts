@@ -2,7 +2,7 @@
 import type { TimelineId } from "../../base/ids.ts";
 import { type Lsn, parseLsn } from "../../base/lsn.ts";
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
-import type { SourceHost, SourcePrimary } from "../../cluster/site/following.ts";
+import { MARKS_MAX, type SourceHost, type SourcePrimary } from "../../cluster/site/following.ts";
 import { SOURCE_LOOK_MS_MAX, type SourceLook } from "../../cluster/site/source-facts.ts";
 import type { ReplicationConnection } from "../conninfo.ts";
 import { parseTimelineHistory } from "../wal/timeline-history.ts";
@@ -16,6 +16,11 @@ const MAJOR_MIN = 15;
 
 /** In this order: a server that is out of recovery stays so, and then names the timeline that it writes. */
 const IDENTIFY = ["SHOW in_hot_standby", "IDENTIFY_SYSTEM", "SHOW wal_segment_size", "SHOW wal_block_size"];
+
+interface Beginning {
+  readonly timeline: TimelineId;
+  readonly beganAt: Lsn;
+}
 
 interface Found {
   readonly host: SourceHost;
@@ -89,15 +94,23 @@ async function askAboutWal(
   timeline: TimelineId,
   ancestors: readonly Ancestor[],
   form: WalForm,
-): Promise<Pick<SourcePrimary, "mark" | "walFromLsn" | "hasCheckpointed" | "lacksSlot">> {
-  const beganAt = ancestors.at(-1)?.endLsn;
-  const asked = await askBySql(guest, walScript(timeline, beganAt, form, guest.server.outside?.slot));
+): Promise<Pick<SourcePrimary, "mark" | "earlierMarks" | "walFromLsn" | "hasCheckpointed" | "lacksSlot">> {
+  const beginnings = ancestors
+    .map(({ endLsn }, at) => ({ timeline: ancestors[at + 1]?.timeline ?? timeline, beganAt: endLsn }))
+    .slice(-MARKS_MAX - 1);
+  const asked = await askBySql(guest, walScript(beginnings, form, guest.server.outside?.slot));
   const lines = asked.ok ? asked.value : asked.error.lines;
   const said = (name: string) => lines.find((line) => line.startsWith(`${name}|`))?.slice(name.length + 1);
-  const bytes = Buffer.from(said("first") ?? "", "hex");
+  const marks = beginnings.flatMap(({ timeline, beganAt }) => {
+    const bytes = Buffer.from(said(`first ${timeline}`) ?? "", "hex");
+    const mark = markIn({ at: beganAt % form.segmentBytes, bytes }, beganAt, form);
+    return mark === null ? [] : [{ timeline, mark }];
+  });
+  const earlierMarks = marks.filter((each) => each.timeline !== timeline);
   const checkpointed = said("checkpoint");
   return {
-    mark: beganAt === undefined ? null : markIn({ at: beganAt % form.segmentBytes, bytes }, beganAt, form),
+    mark: marks.find((each) => each.timeline === timeline)?.mark ?? null,
+    ...(earlierMarks.length === 0 ? {} : { earlierMarks }),
     walFromLsn: parseWalSegment(said("oldest") ?? "", form.segmentBytes)?.startLsn ?? null,
     hasCheckpointed: checkpointed === undefined || Number(checkpointed) === timeline,
     ...(said("slots") === "0" ? { lacksSlot: true } : {}),
@@ -105,17 +118,12 @@ async function askAboutWal(
 }
 
 /** Privileges are asked first: a refusal would be a line in the source's log at each look. */
-function walScript(
-  timeline: TimelineId,
-  beganAt: Lsn | undefined,
-  { segmentBytes }: WalForm,
-  slot?: string,
-): string {
+function walScript(beginnings: readonly Beginning[], { segmentBytes }: WalForm, slot?: string): string {
   const may = (signature: string) => `has_function_privilege('${signature}', 'execute')`;
   const oldest = (files: string) =>
     `SELECT 'oldest', name FROM ${files} WHERE name ~ '^[0-9A-F]{24}$' ORDER BY substr(name, 9) LIMIT 1;`;
-  const first = (at: Lsn) =>
-    `SELECT 'first', encode(pg_read_binary_file('pg_wal/${segmentName(timeline, at, segmentBytes)}', ${at % segmentBytes}, ${MARK_BYTES}, true), 'hex');`;
+  const first = ({ timeline, beganAt: at }: Beginning) =>
+    `SELECT 'first ${timeline}', encode(pg_read_binary_file('pg_wal/${segmentName(timeline, at, segmentBytes)}', ${at % segmentBytes}, ${MARK_BYTES}, true), 'hex');`;
   const slots = `SELECT 'slots', count(*) FROM pg_replication_slots
     WHERE slot_name = '${slot}' AND wal_status IS DISTINCT FROM 'lost';`;
   return `SELECT ${may("pg_ls_waldir()")} AS lists_wal, ${may("pg_ls_dir(text, boolean, boolean)")} AS lists,
@@ -130,6 +138,6 @@ function walScript(
       ${oldest("pg_ls_dir('pg_wal', true, false) AS name")}
     \\endif
     \\if :reads
-      ${beganAt === undefined ? "" : first(beganAt)}
+      ${beginnings.map(first).join("\n")}
     \\endif`;
 }

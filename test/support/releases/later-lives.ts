@@ -1,13 +1,16 @@
 /** Lives with what the first release does not know (`first-release/lives.ts`), and any life at another feature level. */
 import type { ClusterId, LogIndex } from "../../../src/base/ids.ts";
+import type { ChangeOf } from "../../../src/cluster/applied.ts";
 import type { Change } from "../../../src/cluster/command.ts";
 import { DEFAULT_POOLER } from "../../../src/cluster/pooler/pooler-spec.ts";
+import { NO_STANDING, type SiteReport } from "../../../src/cluster/site/link.ts";
 import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import {
   appointed,
   type EntryRequest,
   epoch,
   FOR_EVER_MS,
+  fenced,
   formed,
   generation,
   id,
@@ -43,7 +46,90 @@ export function livesOfLevel6(): Readonly<Record<string, Life>> {
     window: windowLife(),
     return: returnLife(),
     expiry: expiryLife(),
+    following: followingLife(),
+    "first-site": firstSiteLife(),
+    "second-site": secondSiteLife(),
   };
+}
+
+const SOURCE = { hosts: ["10.1.0.1:5432"], user: "reader", password: "never shown", tls: "require" } as const;
+const FOUND = { address: "10.1.0.1:5432", history: { timeline: timeline(1), ancestors: [], mark: null } };
+const LINK = { id: "link-1", secret: "never shown" };
+const WEST = {
+  clusterId: "44444444-4444-4444-8444-444444444444" as ClusterId,
+  name: "west",
+  apiAddresses: ["10.1.0.1:8008"],
+  postgresAddresses: [FOUND.address],
+  trustedPem: "other authority",
+};
+
+function follows(from: ChangeOf<"follow">["from"]): Life {
+  const begun = { operationId: "op-follow", headId: id(1), systemIdentifier: "7300000000000000002" };
+  return new Life()
+    .leader(formed(5), ...joined(member(2)), { kind: "raise-feature-level", level: 6 })
+    .ann({ kind: "follow", ...begun, ...FOUND, from });
+}
+
+function heard(report: Partial<SiteReport>): Change {
+  return { kind: "hear-site", linkId: LINK.id, report: { ...NO_STANDING, servedAt: 0, ...report } };
+}
+
+function followingLife(): Life {
+  const promotion = (number: number, loss: string | null): Change => ({
+    kind: "begin-promotion",
+    operationId: `op-promotion-${number}`,
+    epoch: epoch(number),
+    position: { ...position(1, 4_096), epoch: epoch(1) },
+    loss,
+  });
+  return follows({ source: SOURCE })
+    .leader({ kind: "move-head", epoch: epoch(1), memberId: id(2) })
+    .ann(promotion(1, null))
+    .leader(
+      { kind: "abort-promotion", operationId: "op-promotion-1", reason: "the source has written again" },
+      { kind: "record-source", epoch: epoch(2), ...FOUND },
+      { kind: "halt-following", epoch: epoch(3), why: "it was set back" },
+    )
+    .ann({ kind: "change-source", source: SOURCE, isAnew: true }, promotion(5, "what the source has more"))
+    .leader(appointed(2, 5, [1]));
+}
+
+/** Its handovers end without an offer, with a refusal, by an operator, and with the other site's promotion. */
+function firstSiteLife(): Life {
+  const stopped = (number: number): readonly Change[] => [
+    { kind: "begin-handover", operationId: `op-handover-${number}`, epoch: epoch(number), mark: null },
+    fenced(number, "switchover", 1),
+  ];
+  const ceded = (number: number): readonly Change[] => [
+    ...stopped(number),
+    { kind: "cede", epoch: epoch(number), lsn: position(number, 4_096).lsn },
+  ];
+  const goesOn = (number: number) => [appointed(1, number, [2, 3]), promoted(number + 1)];
+  const added: Change = { kind: "add-link", linkId: LINK.id, secret: LINK.secret };
+  return threeMembers()
+    .leader(promoted(1), { kind: "raise-feature-level", level: 6 })
+    .ann(added, { kind: "remove-link", linkId: LINK.id }, added)
+    .leader({ kind: "update-link", linkId: LINK.id, other: WEST }, ...stopped(1), ...goesOn(1))
+    .leader(...ceded(2), heard({ refused: 2 }), ...goesOn(2), ...ceded(3))
+    .ann({ kind: "reclaim", operationId: "op-reclaim", term: 3, loss: "what west has acknowledged" })
+    .leader(...goesOn(3), ...ceded(4), heard({ tookAt: 5, wasOffered: true }));
+}
+
+function secondSiteLife(): Life {
+  const theirs = { ...NO_STANDING, tookAt: 1, servedAt: 1 };
+  const offered = (term: number) =>
+    heard({ ...theirs, offer: { term, history: FOUND.history, lsn: position(1, 4_096).lsn } });
+  const step = { declares: { roles: { shop: {} } } };
+  return follows({ link: { ...LINK, other: WEST, theirs } }).leader(
+    { kind: "mirror-site", linkId: LINK.id, generation: generation(1), step },
+    offered(2),
+    { kind: "refuse-offer", term: 2, why: "too few members have the last record" },
+    offered(3),
+    { kind: "take-offer", term: 3, epoch: epoch(1) },
+    appointed(1, 1, [2]),
+    { kind: "record-lineage", epoch: epoch(2), timeline: timeline(2), ancestors: [], mark: "first record" },
+    heard({ tookAt: 4 }),
+  );
 }
 
 function scheduleLife(): Life {

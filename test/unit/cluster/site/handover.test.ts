@@ -1,0 +1,177 @@
+import { describe, expect, test } from "bun:test";
+import type { ClusterId } from "../../../../src/base/ids.ts";
+import type { ChangeOf } from "../../../../src/cluster/applied.ts";
+import type { Change } from "../../../../src/cluster/command.ts";
+import { siteOf } from "../../../../src/cluster/site/exchange.ts";
+import { openOffer } from "../../../../src/cluster/site/link.ts";
+import type { ClusterState } from "../../../../src/cluster/state.ts";
+import {
+  appointment,
+  BEGIN_HANDOVER,
+  cededSite,
+  changed,
+  fencedSite,
+  firstSite,
+  followingState,
+  HISTORY,
+  hear,
+  history,
+  OFFER,
+  refusalOf,
+  secondSite,
+} from "../../../support/site/site-situation.ts";
+import { epoch, id, lsn, member, timeline } from "../../../support/situation.ts";
+
+const TAKE: Change = { kind: "take-offer", term: 2, epoch: epoch(1) };
+const REFUSE: Change = { kind: "refuse-offer", term: 2, why: "late" };
+const RECLAIM: Change = { kind: "reclaim", operationId: "op-reclaim", term: 2, loss: "all" };
+const END = { timeline: timeline(2), lsn: lsn(100) };
+const FORCE: Change = {
+  kind: "begin-promotion",
+  operationId: "op-force",
+  epoch: epoch(1),
+  position: { ...END, epoch: epoch(1) },
+  loss: "all",
+};
+
+describe("a site that has ceded", () => {
+  test.each<[string, Change]>([
+    ["an appointment", appointment(1)],
+    [
+      "an accepted loss",
+      { kind: "accept-loss", epoch: epoch(1), memberId: id("m2"), position: END, expiresAtMs: 1e12 },
+    ],
+    ["the end of the handover", { kind: "abort-switchover", operationId: "op-over", reason: "tired" }],
+  ])("refuses %s", (_, change) => {
+    expect(refusalOf(fencedSite(), change)).toBeNull();
+    expect(refusalOf(cededSite(), change)).toBe("site-ceded");
+  });
+
+  test("keeps its link", () => {
+    expect(refusalOf(cededSite(), { kind: "remove-link", linkId: "link" })).toBe("operation-running");
+  });
+
+  test("goes on after the refusal of this offer, and not of an earlier one", () => {
+    expect(refusalOf(changed(cededSite(), hear({ refused: 1 })), appointment(1))).toBe("site-ceded");
+    expect(changed(cededSite(), hear({ refused: 2 }), appointment(1)).reign?.epoch).toBe(epoch(2));
+  });
+
+  test("follows the site that has taken the offer, and its members pledge", () => {
+    const state = changed(cededSite(), hear({ tookAt: 2, wasOffered: true }));
+    expect(state).toMatchObject({ reign: null, switchover: null, link: { own: { offer: null } } });
+    expect(state.following).toMatchObject({ epoch: 2, endedEpoch: 1, address: null });
+    expect(state.operations.at(-1)).toMatchObject({ kind: "handover", status: "running", phase: "taken" });
+  });
+
+  test("outranks a site that has taken the offer once an operator reclaims it", () => {
+    const reclaimed = changed(cededSite(), RECLAIM, hear({ tookAt: 2, wasOffered: true }), appointment(1));
+    expect(reclaimed.reign?.epoch).toBe(epoch(2));
+    expect(changed(secondSite(OFFER), TAKE, appointment(1), hear({ tookAt: 3 })).reign).toBeNull();
+  });
+});
+
+describe("a site with an offer", () => {
+  test("decides once", () => {
+    expect(refusalOf(changed(secondSite(OFFER), REFUSE), TAKE)).toBe("stale-operation");
+    expect(refusalOf(changed(secondSite(OFFER), TAKE), REFUSE)).toBe("stale-operation");
+  });
+
+  test("counts the last record as WAL of the epoch that first followed its timeline", () => {
+    const timelines = [{ timeline: timeline(2), epoch: epoch(1) }];
+    const state = changed(secondSite(OFFER, { epoch: epoch(3), timelines }), { ...TAKE, epoch: epoch(3) });
+    expect(state.following?.ending?.position).toEqual({ ...END, epoch: epoch(1) });
+  });
+
+  test("lets no successor lack what its first primary begins with", () => {
+    expect(changed(secondSite(OFFER), TAKE, appointment(1)).reign?.inheritedRules).toEqual([
+      { standbyIds: [id("m2")], k: 1, isOfBefore: true },
+    ]);
+  });
+});
+
+test("of two sites that were promoted in the same term the first one goes on", () => {
+  expect(changed(cededSite(), RECLAIM, hear({ tookAt: 3 })).reign).not.toBeNull();
+  expect(changed(secondSite(OFFER), FORCE, appointment(1), hear({ tookAt: 3 })).reign).toBeNull();
+});
+
+test("a linked site is promoted only by an offer, or with a loss", () => {
+  expect(refusalOf(secondSite(), { ...FORCE, loss: null })).toBe("site-linked");
+});
+
+test("a site that gives way does not take the other's timeline for its own of the same number and place", () => {
+  const { ancestors } = history([50, 100]);
+  const own: Change = {
+    kind: "record-lineage",
+    epoch: epoch(2),
+    timeline: timeline(3),
+    ancestors,
+    mark: "ours",
+  };
+  const gaveWay = changed(
+    secondSite(),
+    FORCE,
+    appointment(1),
+    own,
+    hear({ tookAt: 3, tookFrom: timeline(3) }),
+  );
+  const sharedWith = (mark: string) => {
+    const theirs = { ...history([50, 100, 120]), earlierMarks: [{ timeline: timeline(3), mark }] };
+    const state = changed(gaveWay, {
+      kind: "record-source",
+      epoch: epoch(3),
+      address: "s1:5432",
+      history: theirs,
+    });
+    return state.following?.timelines.at(-1)?.timeline;
+  };
+  expect([sharedWith("ours"), sharedWith("theirs")]).toEqual([timeline(3), HISTORY.timeline]);
+});
+
+describe("a recovery", () => {
+  const clusterId = "22222222-2222-4222-8222-222222222222" as ClusterId;
+  const recovery = (extra: Partial<ChangeOf<"recover-group">> = {}): Change => ({
+    kind: "recover-group",
+    clusterId,
+    memberId: id("m1"),
+    makePrimary: false,
+    epoch: epoch(5_000),
+    ...extra,
+  });
+
+  test("appoints nobody past an offer", () => {
+    expect(refusalOf(cededSite(), recovery({ makePrimary: true }))).toBe("site-ceded");
+    const state = changed(cededSite(), recovery());
+    expect(refusalOf(state, appointment(4_999))).toBe("site-ceded");
+    expect(changed(state, hear({ tookAt: 2, wasOffered: true })).following?.epoch).toBe(epoch(5_000));
+  });
+
+  test("does not go on unasked with a primary that was handing over", () => {
+    expect(changed(firstSite(), recovery()).reign?.isAbandoned).toBeUndefined();
+    expect(changed(firstSite(), BEGIN_HANDOVER, recovery()).reign?.isAbandoned).toBe(true);
+  });
+
+  test("of a cluster that follows goes on following, above every epoch that a host can know", () => {
+    expect(refusalOf(followingState(), recovery({ makePrimary: true }))).toBe("following");
+    expect(changed(followingState(), recovery()).following).toMatchObject({
+      epoch: 5_000,
+      endedEpoch: 4_999,
+      address: null,
+    });
+  });
+
+  test("refuses an open offer, as the lost members may have done", () => {
+    const isOpen = ({ link }: ClusterState) => link != null && openOffer(link) !== null;
+    expect([secondSite(OFFER), changed(secondSite(OFFER), recovery())].map(isOpen)).toEqual([true, false]);
+  });
+
+  test("leaves the site known to the other one, unless it comes from a backup", () => {
+    const again = recovery({
+      clusterId: "33333333-3333-4333-8333-333333333333" as ClusterId,
+      epoch: epoch(9_000),
+    });
+    expect(siteOf(changed(firstSite(), recovery(), again)).clusterId).toBe(firstSite().clusterId);
+    const newcomer = { member: member("m4"), history: HISTORY };
+    const restored = changed(firstSite(), recovery({ memberId: id("m4"), makePrimary: true, newcomer }));
+    expect(siteOf(restored).clusterId).toBe(clusterId);
+  });
+});
