@@ -131,7 +131,7 @@ class Episode {
 
   async #judgeRows(): Promise<void> {
     const world = this.#world;
-    const { entries } = world.writers;
+    const entries = world.writers.entries.filter(({ id }) => !world.givenUp.has(id));
     judgeOneWriter(entries);
     world.isLossTold = world.shape.durability === "async" && (await this.#isLossTold());
     const ids = await world.onPrimary(["select id from ledger"]);
@@ -143,6 +143,7 @@ class Episode {
       comparedMs: this.#comparedMs,
     });
     if (!isRestored) world.setBack = null;
+    world.isLossTold ||= world.answers.some(({ told }) => told.includes("site promote --accept-loss"));
     if (gone.length > 0) world.say(`${gone.length} rows are gone, as was said`);
     for (const { id } of gone) this.#gone.add(id);
   }

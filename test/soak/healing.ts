@@ -9,10 +9,10 @@ import { PATIENCE_MS, type World } from "./world.ts";
 const ADVICE_AFTER_MS = 25_000;
 /**
  * Commands that only show something, that need a word filled in, or that give up commits: no disk with the only copy is ever lost. Nor is a
- * slot declared that has no consumer in the books.
+ * slot declared that has no consumer in the books, or a second site given up.
  */
 const NOT_FOLLOWED =
-  /\b(list|show|status|explain|events|diff|doctor|run|supervise|consensus|forks|recover|adopt|accept-loss|[A-Z]{2,})\b|…|^(upgrade|certificates)$|^slot add /;
+  /\b(list|show|status|explain|events|diff|doctor|run|supervise|consensus|forks|recover|adopt|accept-loss|[A-Z]{2,})\b|…|^(upgrade|certificates)$|^(slot add|site) /;
 
 const SQL_ADVICE = /(SELECT \w+\([^)]*\)) on (m\d)/g;
 

@@ -34,7 +34,7 @@ export async function prepareHost(world: World, host: Host): Promise<void> {
 }
 
 /** Runs the command that `member add` or `member replace` has printed. @returns whether it succeeded. */
-async function joinAsPrinted(world: World, host: Host, printed: string): Promise<boolean> {
+export async function joinAsPrinted(world: World, host: Host, printed: string): Promise<boolean> {
   const [, token, address] = /GUACAMOLE_JOIN_TOKEN=(\S+) guacamole join (\S+)/.exec(printed) ?? [];
   if (token === undefined || address === undefined) throw new Error(`no command to join is in: ${printed}`);
   await world.comesTrue("guacamole starts on an empty host", async () =>
@@ -67,7 +67,7 @@ export async function letIn(
 
 /** If a host is left. */
 export async function addMember(world: World, troubles?: Promise<unknown>): Promise<void> {
-  const spare = world.hosts.find((host) => host.name !== "outside" && !world.members.has(host));
+  const spare = world.hosts.find((host) => host.name.startsWith("m") && !world.members.has(host));
   if (spare !== undefined) await letIn(world, spare, ["member", "add"], troubles);
 }
 

@@ -29,7 +29,7 @@ export const PATIENCE_MS = 180_000;
 export const STORAGE_BYTES = 8 * 2 ** 30;
 const LOOK_MS = 700;
 const TELL_MS = 20_000;
-const NAMES = ["m1", "m2", "m3", "m4", "m5", "outside"];
+const NAMES = ["m1", "m2", "m3", "m4", "m5", "outside", "s1", "s2"];
 
 /** A restore, or a new cluster from a backup, that may have replaced the data. */
 export interface SetBack {
@@ -61,8 +61,10 @@ export class World {
   readonly expectedWarnings = new Set<string>();
   /** Of the present round. The ledger's judge takes it back if the restore has not happened. */
   setBack: SetBack | null = null;
-  /** Of the present round: the cluster is `async`, and its history says that a failover may have lost commits. */
+  /** Of the present round: the history of an `async` cluster says that a failover may have lost commits, or rows were given up. */
   isLossTold = false;
+  /** Rows that the first site has acknowledged, and that an operator has given up by promoting the second. */
+  readonly givenUp = new Set<number>();
   /** The program that members have, and new hosts get. */
   binary: string;
   /** Of every command in the present round. */

@@ -8,16 +8,15 @@ const DIGESTS = `select format('select %L, count(*), sum(hashtext(t::text)) from
   from pg_class where relkind = 'r' and relnamespace = 'public'::regnamespace order by relname`;
 
 /** @throws {Finding} */
-export async function judgeCopies(world: World): Promise<void> {
+export async function judgeCopies(world: World, hosts = world.promptServers): Promise<void> {
   const queries = (await world.onPrimary([DIGESTS])).split("\n");
   // Compared again until they are equal: a standby needs a moment, and a query of it may be cancelled.
   await world.comesTrue("every member has the same rows", async () => {
-    const hosts = world.promptServers;
     const digests = await Promise.all(hosts.map((host) => host.psql(queries)));
     if (digests.every(({ exitCode, stdout }) => exitCode === 0 && stdout === digests[0]?.stdout)) return null;
     return digests.map(({ stdout, stderr }, at) => `${hosts[at]?.name}: ${stdout}${stderr}`).join("; ");
   });
-  await Promise.all(world.promptServers.map((host) => checkFiles(world, host)));
+  await Promise.all(hosts.map((host) => checkFiles(world, host)));
 }
 
 function checkFiles(world: World, host: Host): Promise<void> {
