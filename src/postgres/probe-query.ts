@@ -64,6 +64,7 @@ export const LOOK_QUERY = `
     CASE WHEN NOT is_standby THEN pg_current_wal_flush_lsn()::text END AS written_lsn,
     (SELECT status FROM receiver) AS receiver_status,
     (SELECT silent_ms FROM receiver) AS receiver_silent_ms,
+    (SELECT current_setting('wal_receiver_timeout') FROM receiver) AS receiver_timeout,
     (SELECT CASE WHEN sender_host LIKE '%:%' THEN '[' || sender_host || ']' ELSE sender_host END || ':' || sender_port
       FROM receiver) AS receiver_upstream,
     is_standby AND EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'walreceiver') AS has_receiver,
@@ -249,6 +250,7 @@ export interface ProbeRow {
   readonly receiver_status: string | null;
   readonly receiver_upstream: string | null;
   readonly receiver_silent_ms: number | null;
+  readonly receiver_timeout?: string | null;
   readonly has_receiver: boolean;
   readonly is_held_up: boolean;
   readonly is_paused: boolean;

@@ -12,6 +12,9 @@ import { type MemberFiles, renderConninfo } from "../conninfo.ts";
  * restart anyway goes on the command line; what must be changeable by a reload is taken out of `postgresql.auto.conf`.
  */
 
+/** `wal_receiver_timeout` of a standby that streams from outside the cluster, as PostgreSQL shows it. */
+export const FAR_RECEIVER_TIMEOUT = "10s";
+
 /** Where the files are that the configuration names. */
 export interface ConfigPlaces {
   readonly dataDirectory: string;
@@ -130,7 +133,7 @@ function reloadableSettings(
     ["wal_receiver_status_interval", "1s"],
     // After half of it the receiver asks for a sign of life: a stream that is silent for longer has no living upstream.
     // It also ends the workers of subscriptions, whose publisher is silent while it passes over a large transaction.
-    ["wal_receiver_timeout", { alone: "60s", near: "1500ms", far: "10s" }[pace]],
+    ["wal_receiver_timeout", { alone: "60s", near: "1500ms", far: FAR_RECEIVER_TIMEOUT }[pace]],
     ["wal_receiver_create_temp_slot", "off"],
     // For other consumers, which may be slow. A standby asks for a shorter one when it connects.
     ["wal_sender_timeout", "60s"],
