@@ -61,7 +61,7 @@ import { awaitReplay } from "./replication/held-replay.ts";
 import { isReceivingWal } from "./replication/receives-wal.ts";
 import { decideEnd } from "./roles/decide-break-glass.ts";
 import { decideFollowing } from "./site/decide-following.ts";
-import { decideCeding } from "./site/decide-handover.ts";
+import { decideCeding, unrecordedMark } from "./site/decide-handover.ts";
 import { decideTakeoverEnd } from "./takeover/takeover-end.ts";
 
 const LACK_OF_STANDBYS: readonly Reason[] = ["quorum-lost", "cohort-settling"];
@@ -349,14 +349,15 @@ function decideReign(view: ClusterView, reign: Reign): ClusterDecision {
   ) {
     return decidePromotion(view, reign);
   }
-  if (reign.lineage === null) {
+  const mark = unrecordedMark(view.state, reign, primary);
+  if (reign.lineage === null || mark !== null) {
     return propose(
       {
         kind: "record-lineage",
         epoch: reign.epoch,
         timeline: primary.timeline,
         ancestors: primary.ancestors,
-        ...(view.state.link == null || primary.timelineMark == null ? {} : { mark: primary.timelineMark }),
+        ...(mark === null ? {} : { mark }),
         sinceFenceMs: since(view, view.lastFenceSinceMs),
       },
       "promotion-seen",

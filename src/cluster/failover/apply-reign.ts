@@ -124,9 +124,12 @@ export function recordLineage(
   change: ChangeOf<"record-lineage">,
 ): Applied {
   const { reign } = state;
-  if (reign === null || reign.epoch !== change.epoch || reign.fence !== null || reign.lineage !== null) {
+  if (reign === null || reign.epoch !== change.epoch || reign.fence !== null)
     return refuse(state, "stale-epoch");
-  }
+  // The first look at a new primary may come before its first record.
+  if (change.mark !== undefined && reign.lineage?.timeline === change.timeline)
+    return accept(withOwnMark(state, change));
+  if (reign.lineage !== null) return refuse(state, "stale-epoch");
   const { epoch, sinceFenceMs = null } = change;
   const told = tellPhase(withOwnMark(state, change), command, { epoch, phase: "promoted", sinceFenceMs });
   return accept(

@@ -5,7 +5,8 @@ import type { Command } from "../command.ts";
 import { epochOfTimeline } from "../failover/timelines.ts";
 import { line } from "../history/operation-lines.ts";
 import { beginOperation, closeOperation, isRunning, logOperation } from "../history/operations.ts";
-import { type ClusterState, memberName, type Reign } from "../state.ts";
+import { refusesStaleReads } from "../spec/spec.ts";
+import { type ClusterState, memberName, type Reign, rulesOf } from "../state.ts";
 import { endFollowing, withoutSource } from "./apply-following.ts";
 import { type Following, withMarks } from "./following.ts";
 import { isOutranked, type Link, NO_STANDING, nextTerm, openOffer, withReport } from "./link.ts";
@@ -86,6 +87,11 @@ function giveWay(state: ClusterState, command: Command, link: Link): Applied {
       : logOperation(ended, command, handoverId, "taken", line("handover.taken", { site }));
   const before = state.following ?? (state.reign === null ? null : asFollowed(state.reign, link, command));
   if (before === null) return accept(state);
+  const mayHoldLease =
+    state.reign !== null &&
+    own.offer === null &&
+    (refusesStaleReads(state.spec) || rulesOf(state.reign).some(({ isLeased }) => isLeased === true));
+  const leased = mayHoldLease ? { leasedId: before.headId } : {};
   return accept(
     {
       ...told,
@@ -94,7 +100,7 @@ function giveWay(state: ClusterState, command: Command, link: Link): Applied {
       scheduledSwitchover: null,
       restart: null,
       acceptedLoss: null,
-      following: withoutSource(state, command, before),
+      following: { ...withoutSource(state, command, before), ...leased },
       link: { ...link, own: { ...own, offer: null } },
     },
     event(command, "site.gave-way", { site, isPlanned }),

@@ -56,6 +56,8 @@ export interface Following {
   readonly timelines: readonly TimelineEpoch[];
   /** Members pledge for this epoch before anything else. */
   readonly endedEpoch: Epoch;
+  /** This site's last primary, if it had a lease and was not seen to stop when the site gave way. */
+  readonly leasedId?: MemberId;
   /** Why the source is not followed until an operator says so. Absent: it is. */
   readonly halt?: string;
   /** Set when this cluster is to get a primary. */

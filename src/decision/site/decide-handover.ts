@@ -2,11 +2,12 @@
 import { formatLsn } from "../../base/lsn.ts";
 import { isRunning } from "../../cluster/history/operations.ts";
 import type { Member } from "../../cluster/member.ts";
+import type { PrimaryStatus } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import { type Following, isSameHistory } from "../../cluster/site/following.ts";
 import { type Offer, openOffer } from "../../cluster/site/link.ts";
 import { isLeased, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
-import type { Reign } from "../../cluster/state.ts";
+import type { ClusterState, Reign } from "../../cluster/state.ts";
 import { whyUnfit } from "../../cluster/status/fitness.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import { type ClusterView, heardStandby, isHeard, runningDataMembers } from "../cluster-view.ts";
@@ -16,6 +17,17 @@ import { cleanEnd } from "../failover/choose-successor.ts";
 const STOP_MS_MAX = 4_000;
 /** How long the members get to receive the last record. The other site accepts no writes meanwhile. */
 const OFFER_MS_MAX = 3_000;
+
+/** The mark of the primary's timeline, if the link lacks it. */
+export function unrecordedMark(
+  { link }: ClusterState,
+  { lineage }: Reign,
+  { timeline, timelineMark }: PrimaryStatus,
+): string | null {
+  const isWanted =
+    link != null && link.marks?.at(-1)?.timeline !== timeline && (lineage?.timeline ?? timeline) === timeline;
+  return isWanted ? (timelineMark ?? null) : null;
+}
 
 /** For an epoch that is fenced. Null: its successor is appointed as usual. */
 export function decideCeding(view: ClusterView, reign: Reign): ClusterDecision | null {

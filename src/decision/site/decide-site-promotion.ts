@@ -48,6 +48,14 @@ export function decideSitePromotion(
       `for WAL up to ${formatPosition(ending.position)}; missing: ${missing.map(({ name }) => name).join(", ") || "nobody"}`,
     );
 
+  const { leasedId } = following;
+  if (
+    leasedId !== undefined &&
+    nowMs < view.leaseUntilMs &&
+    !pledged.some(({ memberId }) => memberId === leasedId)
+  )
+    return hold("waiting-for-lease-end", memberName(state, leasedId), view.leaseUntilMs);
+
   const others = members.filter(
     (member) => member.id !== chosen.memberId && !isNeverSynchronous(state, member),
   );
