@@ -12,6 +12,8 @@ import { downForMs } from "../cluster/failover/write-pause.ts";
 import { isHostOperation } from "../cluster/history/operation-kind.ts";
 import { type Member, shouldRun } from "../cluster/member.ts";
 import { type PrimaryStatus, positionOf, replayObjection } from "../cluster/observation.ts";
+import { followedReign } from "../cluster/site/followed-reign.ts";
+import type { Following } from "../cluster/site/following.ts";
 import { isLeased, synchronousStandbysOf } from "../cluster/spec/spec.ts";
 import {
   type ClusterState,
@@ -116,7 +118,7 @@ function decideBreakGlassEnd({ state, observations, nowWallMs }: ClusterView): C
 
 function decideUrgent(view: ClusterView): ClusterDecision {
   const { reign, initialization, following } = view.state;
-  if (following != null) return decideFollowing(view, following);
+  if (following != null) return withLeaderMove(view, following, decideFollowing(view, following));
   const ceding = reign?.fence ? decideCeding(view, reign) : null;
   if (ceding !== null) return ceding;
   if (reign?.isAbandoned) return hold("reign-abandoned", memberName(view.state, reign.primaryId));
@@ -517,6 +519,17 @@ function isCohortComplete(state: ClusterState): boolean {
     awaited.every(({ id }) => standbyIds.includes(id)) &&
     k === Math.min(synchronousStandbysOf(spec), standbyIds.length)
   );
+}
+
+/** Also the leader of a cluster that follows leaves a host under maintenance, whether the source is there or not. */
+function withLeaderMove(
+  view: ClusterView,
+  following: Following,
+  otherwise: ClusterDecision,
+): ClusterDecision {
+  if (otherwise.kind !== "hold" || following.ending !== null) return otherwise;
+  const move = decideLeaderMove(view, followedReign(view.state, following));
+  return move?.kind === "transfer-leadership" ? move : otherwise;
 }
 
 /** How long a new leader waits before it moves away from the primary's host. */

@@ -8,7 +8,7 @@ import { seenSource } from "./follow-source.ts";
 
 /**
  * Why a member is not back, as the end of a sentence. Null: it serves reads, and streams if there is a source to stream from. Its replay may
- * be behind: a source with higher limits pauses that on all members, until each is restarted.
+ * be behind, since no commit waits for it.
  */
 export function whyNotFollowing(view: ClusterView, following: Following, member: Member): string | null {
   if (heardStandby(view, member.id) === null) return "does not run as a standby";

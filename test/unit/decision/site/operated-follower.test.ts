@@ -143,6 +143,14 @@ test("members stop whatever the quorum is, the head hands its stream on, and the
     expect(outcomeOf(alone, { kind, ...about("m2") }).outcome).toMatchObject({ code: "last-head" });
 });
 
+test("the leader leaves a host under maintenance", () => {
+  const away = accepted(STATE, { kind: "stop-member", ...about("m2"), isHostAway: true });
+  expect(decideCluster(clusterView(away, HEALTHY))).toMatchObject({
+    kind: "transfer-leadership",
+    to: id("m1"),
+  });
+});
+
 test("a start ends when the member streams", () => {
   const stopped = accepted(STATE, { kind: "stop-member", ...about("m3") });
   const started = accepted(stopped, { kind: "start-member", memberId: id("m3"), operationId: "start" });
