@@ -2,6 +2,7 @@
 import { createHmac } from "node:crypto";
 import { SCRAM_SALT_BYTES, scramVerifier } from "../base/scram.ts";
 import { REPLICATION_ROLE } from "../cluster/hba/hba-own.ts";
+import { POOLER_ROLE } from "../cluster/pooler/pooler-access.ts";
 import type { ClusterState } from "../cluster/state.ts";
 
 /**
@@ -16,6 +17,17 @@ export function memberPasswordOf(
 ): string {
   const purpose = `password of ${role} in ${clusterId} without ${removed?.at(-1)?.id ?? "nobody"}`;
   return createHmac("sha256", authority.privateKeyPem).update(purpose).digest("hex");
+}
+
+/**
+ * Linked sites share the role with their data, so they need the same password. Each still asks for a certificate of its own CA in that
+ * role's name, so the poolers of one do not get into the other.
+ */
+export function poolerPasswordOf(
+  state: Pick<ClusterState, "authority" | "clusterId" | "removed" | "link">,
+): string {
+  if (state.link?.other == null) return memberPasswordOf(state, POOLER_ROLE);
+  return createHmac("sha256", state.link.secret).update(`password of ${POOLER_ROLE}`).digest("hex");
 }
 
 /** The same text on every member, so that a new primary sees that its role has the right one. */

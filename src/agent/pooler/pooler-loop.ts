@@ -166,6 +166,7 @@ export class PoolerLoop {
       spec: poolerOf(state.spec),
       primary: this.#serverOf(primaryId),
       standby: this.#serverOf(standbyId),
+      ...(state.following == null ? {} : { isReadOnly: true }),
       servers: isAlike ? dataMembers(state).map(({ id }) => this.#serverOf(id)) : [],
       access,
       rulesRevision: givenAccess(state)?.revision ?? null,

@@ -68,7 +68,7 @@ interface Declaration<P extends Fields = Fields, Q extends Fields = Fields, B ex
   readonly takes?: "text" | "spec";
   /**
    * For the scope `none`: checks a credential that is no API token, before the body is read. Such requests come each second, so only
-   * their refusals are logged. @throws {ApiProblem} 401
+   * wrong credentials are logged. @throws {ApiProblem} 401
    */
   authenticate?(ports: ApiPorts, request: Request): void;
   /** Headers that the endpoint itself reads, in lower case. */

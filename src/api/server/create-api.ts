@@ -100,8 +100,8 @@ export function createApi(ports: ApiPorts): Api {
     const address = mayBeRecorded ? attempt.learnAddress() : null;
     const known = vouched === null ? ticketed : await vouched;
     const caller = authorize(need, origin, authorization, tokens, ports.clock.wallMs(), known);
-    endpoint.authenticate?.(ports, request);
     attempt.isRoutine = endpoint.authenticate !== undefined;
+    endpoint.authenticate?.(ports, request);
     attempt.by = caller === NOBODY ? null : caller.by;
     attempt.byName = caller.name ?? null;
     if (ticketed === null) tokenUse.note(caller.by);

@@ -96,7 +96,7 @@ export class RequestWatch {
       else if (attempt.isSecret) this.#remember("audit.read", attempt, status, null);
       return answer;
     }
-    if (!attempt.isWrite && status !== 401 && status !== 403) return answer;
+    if ((!attempt.isWrite || attempt.isRoutine) && status !== 401 && status !== 403) return answer;
     const code = await codeOf(answer);
     if (code === null || MEANT_FOR_NOBODY.has(code)) return answer;
     const limited = this.#limit(attempt, code);

@@ -6,6 +6,7 @@ import { bearerIn, expiredToken, unauthorized } from "../http/access.ts";
 import { readSnapshot } from "../http/cluster-snapshot.ts";
 import { hashSecret, type JoinTokenParts, secretMatches } from "../http/credential.ts";
 import type { ApiPorts } from "../http/ports.ts";
+import { outcomeProblem } from "../http/problem.ts";
 
 const LINK_TOKEN = /^gcm_link\.([A-Za-z0-9-]{1,64})\.([A-Za-z0-9-]{16,128})\.([0-9a-f]{64})$/;
 
@@ -33,7 +34,9 @@ export function credentialOf({ secret }: Pick<Link, "secret">, isOfFirst: boolea
 
 /** @throws {ApiProblem} 401 unless the request is from the linked site. */
 export function requireOtherSite(ports: ApiPorts, request: Request): Link {
-  const { link } = readSnapshot(ports).state;
+  const { link, initialization } = readSnapshot(ports).state;
+  // The first site knows of the link a moment before the second has stored it. That is no guess.
+  if (initialization === null) throw outcomeProblem({ ok: false, code: "not-initialized" });
   if (link?.other != null && hasCredential(request, link)) return link;
   throw unauthorized(
     "token-invalid",

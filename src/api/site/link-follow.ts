@@ -3,7 +3,7 @@ import type { MemberId } from "../../base/ids.ts";
 import type { Change } from "../../cluster/command.ts";
 import { SURVEY_SOURCE } from "../../cluster/site/calls.ts";
 import { siteOf } from "../../cluster/site/exchange.ts";
-import type { SourcePrimary } from "../../cluster/site/following.ts";
+import { type SourcePrimary, withMarks } from "../../cluster/site/following.ts";
 import { LINK_ROLE, type OtherSite, type SiteReport } from "../../cluster/site/link.ts";
 import { memberName } from "../../cluster/state.ts";
 import { readSnapshot, requireConsensus } from "../http/cluster-snapshot.ts";
@@ -48,14 +48,14 @@ export async function followSite(
   onChange();
   // Without this the head's first copy would be refused. It tries again by itself, so the result does not matter.
   await survey(ports, headId, { site: other, report: theirs, secret });
-  const { systemIdentifier, timeline, ancestors, mark } = primary;
+  const { systemIdentifier } = primary;
   return {
     kind: "follow",
     operationId,
     headId,
     systemIdentifier,
     address: primary.address,
-    history: { timeline, ancestors, mark },
+    history: withMarks(primary, []),
     from: { link: { id: token.value.id, secret, other, theirs } },
   };
 }

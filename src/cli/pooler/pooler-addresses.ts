@@ -12,7 +12,7 @@ export function poolerAddresses(
   const [first] = all;
   if (first === undefined) throw new CliError(EXIT.refused, "No host is known to have a pooler.", NO_POOLER);
   if (address !== undefined) return { poolers: [address], notes: [] };
-  const working = all.filter(({ state }) => state === "serving" || state === "paused");
+  const working = all.filter(({ state }) => ["serving", "read-only", "paused"].includes(state));
   const one = working.find(({ name }) => name === freshness.answeredBy) ?? working[0] ?? first;
   const named = format === "node-postgres" ? [one] : all;
   const notes = [

@@ -45,3 +45,8 @@ export interface PoolerAccess {
 export function hasPoolers({ members }: Pick<ClusterState, "members">): boolean {
   return members.some(({ hasPooler }) => hasPooler === true);
 }
+
+/** A site that follows cannot make the role itself. */
+export function needsPoolerRole(state: Pick<ClusterState, "members" | "link">): boolean {
+  return hasPoolers(state) || state.link?.other?.hasPoolers === true;
+}

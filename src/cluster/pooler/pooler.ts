@@ -37,6 +37,8 @@ export interface PoolerSettings {
   readonly primary: PooledServer;
   /** For readers. It is the primary while no standby can serve them. */
   readonly standby: PooledServer;
+  /** The cluster follows a primary elsewhere, so `primary` is a standby too. Absent: it does not. */
+  readonly isReadOnly?: true;
   /** Where a supervisor without its member looks for the primary. */
   readonly servers: readonly PooledServer[];
   readonly access: PoolerAccess;
@@ -54,9 +56,9 @@ export interface PoolerPause {
 
 /**
  * `serving`: a query through it has reached a primary that is not read-only. `paused`: clients wait for a primary. `failing`: it runs, and that has not worked for some seconds.
- * `down`: it does not run. `unknown`: the supervisor has not said, or not for some seconds.
+ * `read-only`: the same query has reached a standby of a cluster that follows. `down`: it does not run. `unknown`: the supervisor has not said, or not for some seconds.
  */
-export type PoolerState = "starting" | "serving" | "paused" | "failing" | "down" | "unknown";
+export type PoolerState = "starting" | "serving" | "read-only" | "paused" | "failing" | "down" | "unknown";
 
 /** Part of a member's status. */
 export interface PoolerStatus {

@@ -5,6 +5,7 @@ import type { Lsn } from "../../base/lsn.ts";
 import type { Change } from "../command.ts";
 import { trustedAuthorities } from "../identity/trusted-authorities.ts";
 import type { Observation } from "../observation.ts";
+import { hasPoolers } from "../pooler/pooler-access.ts";
 import type { ClusterState } from "../state.ts";
 import { reportOf } from "./followed-reign.ts";
 import { type Link, type OtherSite, type SiteReport, withReport } from "./link.ts";
@@ -67,6 +68,7 @@ export function siteOf(state: ClusterState): OtherSite {
     trustedPem: trustedAuthorities(state)
       .map(({ certificatePem }) => `${certificatePem.trim()}\n`)
       .join(""),
+    ...(hasPoolers(state) ? { hasPoolers: true } : {}),
   };
 }
 

@@ -45,6 +45,8 @@ export interface OtherSite {
   readonly postgresAddresses: readonly string[];
   /** The CAs of its API. They are never given to PostgreSQL. */
   readonly trustedPem: string;
+  /** They need their role in the data. Absent: it has none. */
+  readonly hasPoolers?: true;
 }
 
 export interface Link {

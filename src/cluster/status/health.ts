@@ -275,6 +275,8 @@ function pooling(view: HealthView | null, query: URLSearchParams): Verdict {
   if (view === null) return NOT_FORMED;
   const { pooler } = view;
   if (pooler === undefined) return no("this member knows of no pooler on its host");
+  if (pooler === "read-only")
+    return no("this cluster follows a primary elsewhere, so its poolers serve only reads");
   if (pooler !== "serving" && pooler !== "paused")
     return no(`the pooler's state is ${pooler}: 'guacamole pooler show' says why`);
   if (memberOf(view)?.stopped?.isHostAway !== true) return yes(`the pooler is ${pooler}`);

@@ -7,6 +7,7 @@ import type { PauseRequest } from "../../cluster/pooler/calls.ts";
 import { PAUSE_MS_MAX, type PoolerPause } from "../../cluster/pooler/pooler.ts";
 import { poolerOf } from "../../cluster/pooler/pooler-spec.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
+import type { Following } from "../../cluster/site/following.ts";
 import {
   type ClusterState,
   inPlaceStep,
@@ -32,13 +33,14 @@ export interface PoolerView {
 }
 
 export interface PoolerDecision {
+  /** In a cluster that follows: the same as `standbyId`. */
   readonly primaryId: MemberId;
   /** The primary, if no standby can serve readers. */
   readonly standbyId: MemberId;
   readonly pause: PoolerPause | null;
   /** The primary is silent or does not run, so no pooler can reach one. */
   readonly isPrimaryAway: boolean;
-  readonly reason: "steady" | "primary-asks" | "primary-stopped" | "primary-changes";
+  readonly reason: "steady" | "primary-asks" | "primary-stopped" | "primary-changes" | "following";
 }
 
 /** A follower hears of the others twice a second. */
@@ -46,13 +48,23 @@ const SILENT_MS_MAX = 3_000;
 
 /** Null: there is no primary to lead to. */
 export function decidePooler(view: PoolerView): PoolerDecision | null {
-  const { reign } = view.state;
+  const { reign, following } = view.state;
+  if (following != null) return decideFollowingPooler(view, following);
   if (reign === null || memberById(view.state, reign.primaryId) === undefined) return null;
   const paused = decidePause(view, reign);
-  const standbyId = chooseStandby(view, reign, paused.pause !== null) ?? reign.primaryId;
+  const standbyId = chooseStandby(view, reign.primaryId, paused.pause !== null) ?? reign.primaryId;
   const primary = view.observations.get(reign.primaryId)?.status.postgres;
   const isPrimaryAway = isSilent(view, reign.primaryId) || primary?.kind !== "primary";
   return { primaryId: reign.primaryId, standbyId, isPrimaryAway, ...paused };
+}
+
+/** Every name leads to a standby, which serves reads and refuses writes. Clients are held only while this site gets a primary. */
+function decideFollowingPooler(view: PoolerView, { headId, ending }: Following): PoolerDecision | null {
+  if (memberById(view.state, headId) === undefined) return null;
+  const standbyId = chooseStandby(view, null, ending !== null) ?? headId;
+  const route = { primaryId: standbyId, standbyId, isPrimaryAway: false };
+  if (ending === null) return { ...route, pause: null, reason: "following" };
+  return { ...route, pause: { id: ending.operationId, ms: PAUSE_MS_MAX }, reason: "primary-changes" };
 }
 
 function decidePause(view: PoolerView, reign: Reign): Pick<PoolerDecision, "pause" | "reason"> {
@@ -65,6 +77,11 @@ function decidePause(view: PoolerView, reign: Reign): Pick<PoolerDecision, "paus
     primary?.promises.walEpoch === reign.epoch && isWritable(state, reign.primaryId, primary.postgres);
   const record = recordOf(state, reign.epoch);
   if (record !== undefined && !hasPhase(record, "writable") && !serves) return after(record.epoch);
+  const promotion = serves
+    ? undefined
+    : state.operations.find(({ kind, status }) => kind === "promotion" && status === "running");
+  if (promotion !== undefined)
+    return { pause: { id: promotion.id, ms: PAUSE_MS_MAX }, reason: "primary-changes" };
 
   const step = inPlaceStep(state);
   const isBack = step !== null && serves && primary.instance !== step.instance;
@@ -83,9 +100,9 @@ function decidePause(view: PoolerView, reign: Reign): Pick<PoolerDecision, "paus
 }
 
 /** This host's own standby, so that readers spread as clients do. Otherwise readers stay where they are. */
-function chooseStandby(view: PoolerView, reign: Reign, isPaused: boolean): MemberId | null {
+function chooseStandby(view: PoolerView, primaryId: MemberId | null, isPaused: boolean): MemberId | null {
   const able = view.state.members
-    .filter((member) => member.id !== reign.primaryId && servesReaders(view, member, isPaused))
+    .filter((member) => member.id !== primaryId && servesReaders(view, member, isPaused))
     .map(({ id }) => id);
   const place = view.state.members.findIndex(({ id }) => id === view.selfId);
   return (

@@ -15,8 +15,8 @@ import { isPasswordAsked } from "../../cluster/identity/own-tls.ts";
 import { trustedAuthorities } from "../../cluster/identity/trusted-authorities.ts";
 import { parametersOf } from "../../cluster/parameters/parameters.ts";
 import { type HostRanges, pooledRules, rulesOfServer } from "../../cluster/pooler/pooled-rules.ts";
-import { POOLER_ROLE, type PoolerAccess } from "../../cluster/pooler/pooler-access.ts";
-import { memberPasswordOf } from "../../postgres/member-password.ts";
+import type { PoolerAccess } from "../../cluster/pooler/pooler-access.ts";
+import { poolerPasswordOf } from "../../postgres/member-password.ts";
 import type { SupervisorLink } from "../supervisor-link.ts";
 import { PoolerCertificate } from "./pooler-certificate.ts";
 
@@ -51,7 +51,7 @@ export class AccessKeeper {
     const { selfId, consensus, supervisor, clock } = this.#options;
     const { state } = consensus;
     const { installed, ownTls } = supervisor;
-    const roleOf = (id: MemberId) => (id === primaryId ? "primary" : "standby");
+    const roleOf = (id: MemberId) => (id === primaryId && state.following == null ? "primary" : "standby");
     const needsRanges = accessInForce(state).hba.some(({ address }) => address?.startsWith("same"));
     const ranges = needsRanges ? hostRanges() : null;
     const rulesOf = (id: MemberId) =>
@@ -63,7 +63,7 @@ export class AccessKeeper {
     const needsTls13 = parameters?.["ssl_min_protocol_version"]?.toLowerCase() === "tlsv1.3";
     const authorities = trustedAuthorities(state).map(({ certificatePem }) => certificatePem);
     return {
-      password: memberPasswordOf(state, POOLER_ROLE),
+      password: poolerPasswordOf(state),
       ...(await this.#certificate.signedBy(state.authority, clock.wallMs())),
       caPem: isPasswordAsked(state) ? null : authorities.sort().join(""),
       shownId: hashJson([installed?.certificatePem ?? null, installed?.caPem ?? null, ownTls ?? null]),

@@ -10,9 +10,9 @@ import { messageOf } from "../../base/message-of.ts";
 import type { Change } from "../../cluster/command.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
-import { hasPoolers, POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
+import { needsPoolerRole } from "../../cluster/pooler/pooler-access.ts";
 import { memberById } from "../../cluster/state.ts";
-import { memberPasswordOf, memberVerifierOf } from "../../postgres/member-password.ts";
+import { memberVerifierOf, poolerPasswordOf } from "../../postgres/member-password.ts";
 import type { PoolerRole } from "../../postgres/pooler/pooler-role.ts";
 
 export interface PoolerRoleLoopOptions {
@@ -49,8 +49,10 @@ export class PoolerRoleLoop {
     const { consensus } = this.#options;
     this.#loop.startWith(consensus, () => {
       const { state } = consensus;
-      const { clusterId, removed, authority } = state;
-      return hasPoolers(state) ? [clusterId, removed?.at(-1)?.id, authority.certificatePem].join() : "";
+      const { clusterId, removed, authority, link } = state;
+      return needsPoolerRole(state)
+        ? [clusterId, removed?.at(-1)?.id, authority.certificatePem, link?.other?.clusterId].join()
+        : "";
     });
   }
 
@@ -79,9 +81,9 @@ export class PoolerRoleLoop {
   async #turn(): Promise<Pause> {
     const { consensus, role, propose, log } = this.#options;
     // Also before the note, which may be of the last pooler.
-    this.#mayExist ||= hasPoolers(consensus.state);
+    this.#mayExist ||= needsPoolerRole(consensus.state);
     if (this.#isNoteOwed) await propose(this.#change);
-    this.#mayExist ||= hasPoolers(consensus.state);
+    this.#mayExist ||= needsPoolerRole(consensus.state);
     try {
       if (this.#isKeeper) await this.#keep();
       else if (this.#mayExist) await role.close();
@@ -97,12 +99,12 @@ export class PoolerRoleLoop {
 
   async #keep(): Promise<void> {
     const { consensus, role, log } = this.#options;
-    if (!hasPoolers(consensus.state)) {
+    if (!needsPoolerRole(consensus.state)) {
       await role.drop();
       this.#mayExist = false;
       return;
     }
-    const password = memberPasswordOf(consensus.state, POOLER_ROLE);
+    const password = poolerPasswordOf(consensus.state);
     if (password !== this.#known?.password)
       this.#known = { password, verifier: await memberVerifierOf(password) };
     if (await role.keep(this.#known.verifier)) log.info("pooler.role-made", {});

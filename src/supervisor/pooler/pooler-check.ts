@@ -22,7 +22,7 @@ const CHECK = `SELECT datname, oid, datallowconn, ${IS_WRITABLE} AS writable FRO
 export class PoolerCheck {
   readonly #session: PoolerSession;
   readonly #clock: Clock;
-  #hasWorked = false;
+  #found: "starting" | "serving" | "read-only" = "starting";
   #failure: { readonly why: string; readonly sinceMs: number } | null = null;
   /** Changes when the result of a check that is under way says nothing any more. */
   #round = 0;
@@ -38,17 +38,20 @@ export class PoolerCheck {
     return this.#failure !== null;
   }
 
-  get verdict(): { readonly state: "starting" | "serving" | "failing"; readonly problem?: string } {
+  get verdict(): {
+    readonly state: "starting" | "serving" | "read-only" | "failing";
+    readonly problem?: string;
+  } {
     const failure = this.#failure;
     if (failure !== null && this.#clock.nowMs() - failure.sinceMs >= FAILING_MS)
       return { state: "failing", problem: failure.why };
-    return { state: this.#hasWorked ? "serving" : "starting" };
+    return { state: this.#found };
   }
 
   /** The pooler pauses, or leads to another server: earlier failures say nothing of the time after that. */
   beginAnew(): void {
     this.#round += 1;
-    if (this.verdict.state === "failing") this.#hasWorked = false;
+    if (this.verdict.state === "failing") this.#found = "starting";
     this.#failure = null;
   }
 
@@ -56,15 +59,21 @@ export class PoolerCheck {
     this.#session.close();
   }
 
-  /** Never rejects. @returns the primary's databases. Null: there is no answer now. */
-  async run(): Promise<readonly PooledDatabase[] | null> {
+  /**
+   * Never rejects.
+   *
+   * @param isReadOnly as in `PoolerSettings`.
+   * @returns the primary's databases. Null: there is no answer now.
+   */
+  async run(isReadOnly = false): Promise<readonly PooledDatabase[] | null> {
     if (this.#isUnderWay) return null;
     const [round, beganAtMs] = [this.#round, this.#clock.nowMs()];
     this.#isUnderWay = true;
     try {
       const rows = await this.#session.query(CHECK, ANSWER_MS);
-      if (rows[0]?.["writable"] !== "t") throw new Error("the server that it leads to is read-only");
-      this.#hasWorked = true;
+      if (!isReadOnly && rows[0]?.["writable"] !== "t")
+        throw new Error("the server that it leads to is read-only");
+      this.#found = isReadOnly ? "read-only" : "serving";
       this.#failure = null;
       return rows.map(({ datname: name = "", oid, datallowconn }) => ({
         name,

@@ -105,11 +105,11 @@ export class PoolerConsole {
     });
   }
 
-  /** The ids of these roles' clients. */
-  async clientsOf(roles: ReadonlySet<string>): Promise<readonly string[]> {
+  /** The ids of some clients. */
+  async clientsWhere(isMeant: (role: string, database: string) => boolean): Promise<readonly string[]> {
     const rows = await this.#ask("SHOW CLIENTS");
     return rows
-      .filter(({ user = "", database }) => roles.has(user) && database !== "pgbouncer")
+      .filter(({ user = "", database = "" }) => isMeant(user, database) && database !== "pgbouncer")
       .map(({ id = "" }) => id);
   }
 

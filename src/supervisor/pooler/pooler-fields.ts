@@ -31,6 +31,7 @@ export const poolerSettings: (value: unknown, name: string) => PoolerSettings = 
   spec: object({ mode: oneOf(POOL_MODES), poolSize: whole, maxClients: whole, pauseTimeoutMs: whole }),
   primary: pooledServer,
   standby: pooledServer,
+  isReadOnly: flag,
   servers: listOf(pooledServer),
   rulesRevision: nullable(whole),
   access: object({

@@ -242,6 +242,14 @@ export class PoolerSteering {
     const { primary, standby } = this.leads ?? {};
     if (primary?.member !== settings.primary.member || standby?.member !== settings.standby.member)
       this.strandedAtMs = clock.nowMs() + STRANDED_MS;
+    // Writers would get errors here for as long as they stay, and find the other site when they connect again.
+    if (this.leads !== null && this.leads.isReadOnly !== true && settings.isReadOnly === true) {
+      const readers = readersOf(names);
+      const writers = await this.#console.clientsWhere(
+        (role, name) => role !== POOLER_ROLE && !readers.has(name),
+      );
+      await this.#endClients(writers, "this site has no primary any more");
+    }
     this.leads = settings;
     this.#names = names;
   }
@@ -250,12 +258,15 @@ export class PoolerSteering {
   async #runCheck(): Promise<void> {
     const { files, wake } = this.#options;
     const { names } = files;
-    const databases = await this.check.run();
+    const databases = await this.check.run(this.leads?.isReadOnly);
     if (databases === null) return;
     if (names === this.#names && names === files.names && files.noteDatabases(databases)) wake();
     const outdated = this.#logins.note(await this.check.logins(this.#logins.rolesOf(this.pools)));
     if (outdated.size > 0)
-      await this.#endClients(await this.#console.clientsOf(outdated), "their role may not log in");
+      await this.#endClients(
+        await this.#console.clientsWhere((role) => outdated.has(role)),
+        "their role may not log in",
+      );
   }
 
   /**

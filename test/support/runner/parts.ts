@@ -254,6 +254,8 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
 
   monitoring: lives("prometheus", "drivers", "notifications", "support-bundle"),
 
+  sites: lives("handover", "pooled-sites"),
+
   console: lives("tickets"),
 
   // The random operator.

@@ -1,7 +1,10 @@
 import { describe, expect, test } from "bun:test";
+import { defined } from "../../../../src/base/assert.ts";
 import type { LogIndex } from "../../../../src/base/ids.ts";
+import type { Lsn } from "../../../../src/base/lsn.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decidePooler, type PoolerView } from "../../../../src/decision/pooler/decide-pooler.ts";
+import { linkedStates } from "../../../support/site/linked-states.ts";
 import {
   clusterState,
   epoch,
@@ -88,5 +91,21 @@ describe("a pooler's readers", () => {
     const orphans = { m2: NOT_STREAMING, m3: NOT_STREAMING };
     expect(decide({}, orphans)?.standbyId).toBe(id("m2"));
     expect(decide({}, { ...orphans, m1: { postgres: { kind: "absent" } } })?.standbyId).toBe(id("m2"));
+  });
+});
+
+describe("in a cluster that follows", () => {
+  const following = { ...defined(linkedStates().second.following, "it follows"), headId: id("m1") };
+  const standbys = { m1: { postgres: standby() } };
+
+  test("every name leads to this host's standby, and nobody is held", () => {
+    const route = { primaryId: id("m2"), standbyId: id("m2"), pause: null };
+    expect(decide({ reign: null, following }, standbys)).toMatchObject(route);
+  });
+
+  test("clients are held from the begin of its promotion", () => {
+    const position = { epoch: following.epoch, timeline: following.history.timeline, lsn: 1 as Lsn };
+    const ending = { operationId: "op", position, loss: null, atMs: 0 };
+    expect(decide({ reign: null, following: { ...following, ending } }, standbys)?.pause?.id).toBe("op");
   });
 });

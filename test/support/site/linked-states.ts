@@ -1,0 +1,51 @@
+/** The states of two linked sites, made by the commands that link them. */
+
+import { defined } from "../../../src/base/assert.ts";
+import type { ClusterId, TimelineId } from "../../../src/base/ids.ts";
+import type { Change } from "../../../src/cluster/command.ts";
+import { siteOf } from "../../../src/cluster/site/exchange.ts";
+import { reportOf } from "../../../src/cluster/site/followed-reign.ts";
+import type { ClusterState } from "../../../src/cluster/state.ts";
+import { M1, reignOf, stateOf } from "../../unit/api/fixture.ts";
+import { commandOf, stateAfter } from "../applied-commands.ts";
+
+export const LINK_ID = "link-1";
+export const LINK_SECRET = "the-lasting-secret-of-the-link";
+export const HISTORY = { timeline: 3 as TimelineId, ancestors: [], mark: "mark" } as const;
+
+/** Each must be accepted. */
+export function after(state: ClusterState, ...changes: readonly Change[]): ClusterState {
+  return changes.reduce((at, change) => stateAfter(at, commandOf(change)), state);
+}
+
+/** The first writes, and the second follows it. */
+export function linkedStates(): { readonly first: ClusterState; readonly second: ClusterState } {
+  const formed = stateOf({
+    clusterId: "00000000-0000-4000-8000-0000000000bb" as ClusterId,
+    name: "west",
+    featureLevel: 6,
+    initialization: null,
+    systemIdentifier: null,
+    reign: null,
+  });
+  const first = after(
+    stateOf({
+      name: "east",
+      featureLevel: 6,
+      reign: reignOf({ lineage: { timeline: HISTORY.timeline, ancestors: [] } }),
+    }),
+    { kind: "add-link", linkId: LINK_ID, secret: "of-the-token", expiresAtMs: 5_000 },
+    { kind: "update-link", linkId: LINK_ID, other: siteOf(formed), secret: LINK_SECRET },
+  );
+  const theirs = defined(reportOf(first), "it has a link");
+  const second = after(formed, {
+    kind: "follow",
+    operationId: "follow",
+    headId: M1,
+    systemIdentifier: first.systemIdentifier ?? "",
+    address: "m1.test:5432",
+    history: HISTORY,
+    from: { link: { id: LINK_ID, secret: LINK_SECRET, other: siteOf(first), theirs } },
+  });
+  return { first, second };
+}

@@ -1,0 +1,71 @@
+/** What the following site says when it is asked whether it could take over. */
+import { expect, test } from "bun:test";
+import type { Epoch } from "../../../../src/base/ids.ts";
+import type { Lsn } from "../../../../src/base/lsn.ts";
+import type { MemberStatus } from "../../../../src/cluster/observation.ts";
+import { mirrorHashOf } from "../../../../src/cluster/site/mirror.ts";
+import {
+  type HandoverNeeds,
+  objectionsToHandover,
+  troubleKey,
+} from "../../../../src/cluster/site/readiness.ts";
+import { HISTORY, linkedStates } from "../../../support/site/linked-states.ts";
+import { M1, M2, STANDBY, statusOf } from "../../api/fixture.ts";
+
+const { first, second } = linkedStates();
+const epoch = second.following?.epoch as Epoch;
+const NEEDS: HandoverNeeds = {
+  systemIdentifier: STANDBY.systemIdentifier,
+  major: 17,
+  history: HISTORY,
+  lsn: STANDBY.receivedLsn,
+  limits: { max_connections: 100 },
+  libraries: ["auto_explain"],
+  troubles: [],
+  mirrorHash: mirrorHashOf(first),
+};
+const trouble = { database: "shop", kind: "library", name: "postgis", why: "no such file" } as const;
+const troubled = { databases: { troubles: [trouble] } };
+const limit = { running: 100, wanted: 100 };
+const limits = {
+  max_connections: limit,
+  max_locks_per_transaction: limit,
+  max_prepared_transactions: limit,
+  max_wal_senders: limit,
+  max_worker_processes: limit,
+};
+
+/** m3 is not heard. */
+function objections(needs: Partial<HandoverNeeds>, status: Partial<MemberStatus> = {}): string {
+  const promises = { newestEpoch: epoch, pledgedEpoch: 0 as Epoch, walEpoch: epoch, timelines: [] };
+  const hosts = [M1, M2].map(
+    (id) =>
+      [
+        id,
+        {
+          status: statusOf(id, STANDBY, { promises, postgresMajor: 17, limits, ...status }),
+          libraries: ["auto_explain"],
+        },
+      ] as const,
+  );
+  return objectionsToHandover(second, new Map(hosts), { ...NEEDS, ...needs }).join("; ");
+}
+
+test("it is ready with as many members as a commit needs, also with a trouble that the primary has too", () => {
+  expect(objections({})).toBe("");
+  expect(objections({ troubles: [troubleKey(trouble)] }, troubled)).toBe("");
+});
+
+test.each<[string, Partial<HandoverNeeds>, Partial<MemberStatus>]>([
+  ["another system identifier", { systemIdentifier: "1" }, {}],
+  ["does not follow the primary's timeline", { history: { ...HISTORY, mark: "other" } }, {}],
+  ["m1 has PostgreSQL 17, not 18", { major: 18 }, {}],
+  ["m2 lacks 59 MB of WAL; m3 cannot be reached", { lsn: (2 ** 26) as Lsn }, {}],
+  ["m1 does not stream", {}, { postgres: { ...STANDBY, walReceiver: null } }],
+  ["m1 cannot use the database shop", {}, troubled],
+  ["max_connections = 100, and the primary 200", { limits: { max_connections: 200 } }, {}],
+  ["m2 lacks timescaledb in shared_preload_libraries", { libraries: ["timescaledb"] }, {}],
+  ["latest roles and rules", { mirrorHash: "other" }, {}],
+])("it objects: %s", (said, needs, status) => {
+  expect(objections(needs, status)).toContain(said);
+});
