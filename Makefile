@@ -124,7 +124,7 @@ soak: build ## A random operator and random troubles on real servers, judged aft
 	@$(RUN_ENCLOSED) --in-memory test/soak/run-soak.ts $(ARGS)
 
 record: build $(if $(TESTS),,record-pages) ## Write generated tables, transcripts, scenarios and the sabotages' seeds anew, or the samples of a page: TESTS=test/manual/first-day.test.ts (read the diff)
-	@RECORD=1 $(RUN_TESTS) $(or $(TESTS),test/transcripts test/scenarios test/simulation/control-plane/sabotages.test.ts)
+	@RECORD=1 $(RUN_TESTS) $(or $(TESTS),test/transcripts test/scenarios test/simulation/control-plane/sabotages.test.ts test/simulation/sites)
 
 record-pages: setup ## Write only the tables of the manual that are generated from the code
 	@RECORD=1 $(RUN_TESTS) $$(grep -rl --include='*.test.ts' 'expectGenerated(' test)

@@ -10,6 +10,7 @@ import { LeaderLoop } from "../../../src/agent/leader-loop.ts";
 import { MemberLoop } from "../../../src/agent/member-loop.ts";
 import { LogicalSlotLoop } from "../../../src/agent/replication/logical-slot-loop.ts";
 import { SlotLoop } from "../../../src/agent/replication/slot-loop.ts";
+import { SourceWatch } from "../../../src/agent/site/source-watch.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 import type { Epoch, MemberId } from "../../../src/base/ids.ts";
 import type { Log, LogFields } from "../../../src/base/log.ts";
@@ -45,6 +46,7 @@ export class MemberProcess {
   readonly #supervisor: ModelSupervisorPort;
   readonly #slots: SlotLoop | null;
   readonly #logicalSlots: LogicalSlotLoop | null;
+  readonly #source: SourceWatch | null;
   #isFrozen = false;
   #isDead = false;
   /** What came in while it was frozen. */
@@ -95,6 +97,7 @@ export class MemberProcess {
           logical: this.#logicalSlots?.status,
           certificates: certificates.status,
           pooler: pooling?.loop.status,
+          source: this.#source?.status,
         },
         {
           databases: {
@@ -129,7 +132,12 @@ export class MemberProcess {
             log,
           })
         : null;
+    this.#source =
+      world.theme === "sites"
+        ? new SourceWatch({ ...parts, status: () => this.#member.status, onNews: () => this.#member.wake() })
+        : null;
     this.enter(() => {
+      this.#source?.start();
       this.#slots?.start();
       this.#logicalSlots?.start();
       certificates.start();

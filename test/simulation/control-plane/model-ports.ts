@@ -135,6 +135,12 @@ export class ModelSupervisorPort implements SupervisorPort {
       respond({ ok: true, look: this.#look() });
       return;
     }
+    if (asked.kind === "look-at-source") {
+      this.#world.lookAtSource(this.#host, (sourceLook) =>
+        respond({ ok: true, sourceLook, look: this.#look() }),
+      );
+      return;
+    }
     if (asked.kind === "list-backups") {
       respond({
         ok: true,
@@ -191,7 +197,8 @@ export class ModelSupervisorPort implements SupervisorPort {
 
   #look(isStarting?: true): SupervisorReport {
     this.#sabotage.beforeALook(this.#invariants, this.#process);
-    return this.#host.supervisor.look(isStarting);
+    const look = this.#host.supervisor.look(isStarting);
+    return this.#world.theme === "sites" ? { ...look, knowsSites: true } : look;
   }
 }
 

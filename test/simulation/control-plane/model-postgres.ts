@@ -170,7 +170,11 @@ export class ModelPostgres {
 
   /** Names its timeline by the first record on it; null: there is none yet, or no more. */
   get timelineMark(): string | null {
-    const beganAt = this.ancestors.at(-1)?.endLsn ?? 0;
+    return this.markAt(this.ancestors.at(-1)?.endLsn ?? 0);
+  }
+
+  /** The same for the timeline that began there. */
+  markAt(beganAt: number): string | null {
     const first = beganAt < this.walFrom ? undefined : this.wal[beganAt];
     return first === undefined ? null : markOf(first);
   }
@@ -448,7 +452,7 @@ export class ModelPostgres {
 
   /** `application_name`, as its upstream sees it. */
   get standbyName(): string {
-    return this.effective?.memberName ?? this.name;
+    return this.effective?.upstream?.outside?.name ?? this.effective?.memberName ?? this.name;
   }
 
   /** `primary_slot_name`. */

@@ -10,6 +10,7 @@ import type { Command } from "../../../src/cluster/command.ts";
 import type { ConfigTarget } from "../../../src/cluster/consensus.ts";
 import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import { DEFAULT_TAGS } from "../../../src/cluster/member.ts";
+import type { SourceLook } from "../../../src/cluster/site/source-facts.ts";
 import type { Upstreams } from "../../../src/cluster/spec/spec.ts";
 import { type ClusterState, memberById } from "../../../src/cluster/state.ts";
 import { peersOf } from "../../../src/consensus/peer-list.ts";
@@ -50,7 +51,7 @@ const REPLAY_PACE = 6;
  * somebody restores a backup on them by hand. `slots`: a backup tool receives WAL through a declared slot, and little else is kept.
  * `consumers`: somebody receives all changes by logical replication. `cascades`: some members follow another one instead of the primary, or replay late. `losses`: some hosts never come back, and somebody does what the
  * leader prints. `recoveries`: the cluster is recovered on one host, and the others join again. `volumes`: data volumes come late, or from a
- * snapshot. `backups`: members are cloned from backups. `poolers`: each host has one, with clients.
+ * snapshot. `backups`: members are cloned from backups. `poolers`: each host has one, with clients. `sites`: it is one of two (`test/simulation/sites`).
  */
 export type Theme =
   | "all"
@@ -75,6 +76,7 @@ export type Theme =
   | "cascades"
   | "backups"
   | "poolers"
+  | "sites"
   | "losses";
 
 /** Whom members follow instead of the primary. */
@@ -147,12 +149,24 @@ export interface Observer {
   regrouped(): void;
 }
 
+/** What a world shares with others, each with a cluster of its own. */
+export interface Neighbourhood {
+  readonly chance: Chance;
+  readonly network: Network;
+  readonly trace: string[];
+  /** Of all worlds. */
+  hosts(): readonly Host[];
+  lookAtSource(from: Host, found: (look: SourceLook) => void): void;
+  /** The names of this world's hosts begin with it. */
+  readonly prefix: string;
+}
+
 const WORK_MS = 50;
 const LONG_WORK_MS = 4_000;
 const TRACE_TOLD = 80;
 
 export class World {
-  readonly trace: string[] = [];
+  readonly trace: string[];
   /** Members that were started again as planned. */
   restarts = 0;
   /** Members that operators stopped, and whose PostgreSQL then stood still. */
@@ -183,6 +197,7 @@ export class World {
   hasMoves = false;
   /** Pairs of which one does not let the other in. */
   strangers: readonly (readonly [Host, Host])[] = [];
+  readonly #neighbourhood: Neighbourhood | null;
   #broken: InvariantBroken | null = null;
   #systems = 0;
   #directories = 0;
@@ -191,10 +206,18 @@ export class World {
   #commands = 0;
 
   /** @param state what is agreed at the beginning. Each of its members gets a host. */
-  constructor(seed: number | null, state: ClusterState, sabotage: Sabotage | "none", theme: Theme) {
+  constructor(
+    seed: number | null,
+    state: ClusterState,
+    sabotage: Sabotage | "none",
+    theme: Theme,
+    neighbourhood: Neighbourhood | null = null,
+  ) {
     this.theme = theme;
-    this.chance = new Chance(seed);
-    this.network = new Network(this.chance);
+    this.#neighbourhood = neighbourhood;
+    this.trace = neighbourhood?.trace ?? [];
+    this.chance = neighbourhood?.chance ?? new Chance(seed);
+    this.network = neighbourhood?.network ?? new Network(this.chance);
     this.sabotage = sabotage;
     const hosts = state.members.map(() => this.addHost());
     this.states = [state];
@@ -203,7 +226,10 @@ export class World {
   }
 
   /** A new machine, with nothing on it. */
-  addHost(name = `m${this.#machines + 1}`, memberId: MemberId = id(name)): Host {
+  addHost(
+    name = `${this.#neighbourhood?.prefix ?? "m"}${this.#machines + 1}`,
+    memberId: MemberId = id(name),
+  ): Host {
     this.#machines += 1;
     // Up to 0.9 % fast or slow, which is a hundred times what clocks do, and two of them just within what is reckoned with.
     const clock = { offsetMs: this.chance.share() * 1e6, rate: 0.991 + this.chance.share() * 0.018 };
@@ -285,6 +311,12 @@ export class World {
     };
   }
 
+  /** A supervisor asks the servers of the other site. */
+  lookAtSource(from: Host, found: (look: SourceLook) => void): void {
+    if (this.#neighbourhood === null) throw new Error("a cluster that is alone has no source");
+    this.#neighbourhood.lookAtSource(from, found);
+  }
+
   /** Servers remove WAL soon. */
   get keepsLittle(): boolean {
     return this.theme === "short-wal" || this.theme === "slots";
@@ -313,7 +345,7 @@ export class World {
   }
 
   #powered(address: string): ModelPostgres | null {
-    const host = this.hosts.find((each) => each.address === address);
+    const host = (this.#neighbourhood?.hosts() ?? this.hosts).find((each) => each.address === address);
     return host?.isUp === true ? host.postgres : null;
   }
 
@@ -430,7 +462,8 @@ export class World {
   }
 
   note(what: string): void {
-    this.trace.push(`${this.nowMs.toFixed(0).padStart(7)} ${what}`);
+    const where = this.#neighbourhood === null ? "" : `${this.#neighbourhood.prefix}: `;
+    this.trace.push(`${this.nowMs.toFixed(0).padStart(7)} ${where}${what}`);
   }
 
   broken(invariant: string, what: string): never {

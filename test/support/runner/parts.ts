@@ -27,6 +27,7 @@ const HISTORIES = "test/simulation/control-plane/control-plane.test.ts";
 const GENERAL = "F1 to F10: |same seed";
 /** About half of the work. */
 const HALF_OF_HISTORIES = "F1 to F10: |with a theme";
+const SITE_HISTORIES = "test/simulation/sites/sites.test.ts";
 const RAFT_BUGS = "test/simulation/raft/known-bugs.test.ts";
 const FAULTS = "test/faults/faults.test.ts";
 /** On hosts that are made before, because tests have no network. */
@@ -127,7 +128,7 @@ export const TEST: Lanes = [
     ),
     { path: RAFT_BUGS, environment: { SEEDS: "20" } },
     { path: HISTORIES, environment: { CLUSTER_SEEDS: "16" } },
-    ...paths("test/simulation/control-plane/sabotages.test.ts"),
+    ...paths("test/simulation/control-plane/sabotages.test.ts", SITE_HISTORIES),
     { path: FAULTS, only: ONE_OF_EACH_KIND },
     ...HEAVY_UNITS,
     ...units("api", "main", "peer"),
@@ -149,6 +150,9 @@ function onHosts(folder: string, ...names: readonly string[]): Lanes {
 export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   histories: [HALF_OF_HISTORIES, allBut(HALF_OF_HISTORIES)].map((only) => [
     { path: HISTORIES, only, environment: { CLUSTER_SEEDS: "672" } },
+  ]),
+  "site-histories": ["troubles|lagging|troubled", "forced"].map((only) => [
+    { path: SITE_HISTORIES, only, environment: { SITE_SEEDS: "150" } },
   ]),
   raft: [
     [{ path: RAFT_BUGS, environment: { SEEDS: "500" } }],
