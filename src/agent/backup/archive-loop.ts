@@ -172,6 +172,8 @@ export class ArchiveLoop {
       this.#lastWal = archive.lastWal;
       this.#fromWal = archive.fromWal ?? null;
     }
+    // No primary here says that the archive is new. The supervisor must know, to keep the source's last WAL for it at a promotion.
+    if (consensus.state.following != null && this.#told === JSON.stringify(null)) this.#lastWal = null;
     if (this.#lastWal === undefined) return;
     const isFilled = before !== null && laterWal(before, this.#fromWal) !== this.#fromWal;
     await this.#tell({
