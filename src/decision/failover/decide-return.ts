@@ -17,7 +17,7 @@ import { whyNotNow } from "../members/decide-restart.ts";
 import { whyNotUnattended, wouldStrandConsumers } from "../members/unattended.ts";
 import { bestOf, objectionTo } from "./hand-over.ts";
 
-interface Wish {
+interface WantedReturn {
   readonly reign: Reign;
   readonly afterMs: number;
   /** The members of the zone. */
@@ -25,7 +25,7 @@ interface Wish {
 }
 
 /** Null: the primary is where it should be, or is not to return by itself. */
-function wishOf(state: ClusterState): Wish | null {
+function wantedReturn(state: ClusterState): WantedReturn | null {
   const { reign, spec } = state;
   const { preferredZone, returnAfterMs: afterMs } = spec.placement ?? {};
   if (reign === null || reign.fence !== null || afterMs === undefined) return null;
@@ -42,9 +42,9 @@ function whyUnable(view: ClusterView, member: Member): string | null {
 
 /** Updates the record. Any gap, a restart and a new primary begin a member's time again. */
 export function seeAble(view: ClusterView): readonly AbleSeen[] {
-  const wish = wishOf(view.state);
-  if (wish === null) return [];
-  return wish.members
+  const wanted = wantedReturn(view.state);
+  if (wanted === null) return [];
+  return wanted.members
     .filter((member) => whyUnable(view, member) === null)
     .map(({ id: memberId }) => {
       const stage = stageOf(view, memberId);
@@ -65,10 +65,10 @@ function seenOf(view: ClusterView, id: MemberId): AbleSeen | undefined {
  * @returns null if none begins now. It never holds, so the leader rests while a return waits.
  */
 export function decideReturn(view: ClusterView, otherwise: ClusterDecision): ClusterDecision | null {
-  const wish = wishOf(view.state);
-  const next = wish === null ? null : judge(view, wish, otherwise);
-  if (wish === null || next === null || "why" in next) return null;
-  const { primaryId, epoch } = wish.reign;
+  const wanted = wantedReturn(view.state);
+  const next = wanted === null ? null : judge(view, wanted, otherwise);
+  if (wanted === null || next === null || "why" in next) return null;
+  const { primaryId, epoch } = wanted.reign;
   const { generation, zoneReturn } = view.state;
   return propose(
     {
@@ -85,15 +85,15 @@ export function decideReturn(view: ClusterView, otherwise: ClusterDecision): Clu
 
 /** What the return waits for, for `status`. Null: for nothing, or none is wanted. */
 export function whyNoReturn(view: ClusterView, otherwise: ClusterDecision): ReturnWait | null {
-  const wish = wishOf(view.state);
-  const next = wish === null ? null : judge(view, wish, otherwise);
+  const wanted = wantedReturn(view.state);
+  const next = wanted === null ? null : judge(view, wanted, otherwise);
   return next !== null && "why" in next ? next : null;
 }
 
 /** Obstacles that need a person come first, then those that time removes. */
 function judge(
   view: ClusterView,
-  { reign, afterMs, members }: Wish,
+  { reign, afterMs, members }: WantedReturn,
   otherwise: ClusterDecision,
 ): { readonly targetId: MemberId } | ReturnWait {
   const { state, nowMs, nowWallMs } = view;

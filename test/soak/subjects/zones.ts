@@ -30,8 +30,8 @@ const prefer = action({
     }
     if (goes === "by-itself") await Bun.sleep(RETURN_MS);
     await scene.troubles;
-    // A return in a later round would undo what that round's commands have done.
-    if (goes === "by-itself") await insist(world, ["topology", "set", "--return-after", "never"]);
+    // A return in a later round would undo what its commands do, and the warning would stay.
+    await insist(world, ["topology", "set", "--preferred-zone="]);
   },
 });
 
