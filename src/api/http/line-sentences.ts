@@ -22,7 +22,7 @@ export const LINE_SENTENCES: { readonly [Code in LineCode]: (fields: LineFields[
   "switchover.appointed": ({ member }) => `${member} is appointed primary`,
   "switchover.other-appointed": ({ member }) =>
     `${member} is appointed primary instead: the target was behind, or had not pledged in time`,
-  "follow.begun": ({ member, source }) => `${member} copies ${source}, and the others copy ${member}`,
+  "follow.begun": ({ member, source }) => `${member} copies ${source}, and any other members copy ${member}`,
   "promotion.begun": ({ loss }) =>
     `this site gets a primary${loss === null ? "" : `. Accepted loss: ${loss}`}`,
   "handover.begun": ({ from, site }) => `${from} stops, for ${site} to take over`,

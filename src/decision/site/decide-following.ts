@@ -157,7 +157,7 @@ function resultOf({ state }: ClusterView, { kind, memberId }: Operation): string
   const { link, following } = state;
   const members = dataMembers(state).filter(shouldRun);
   if (kind === "initialize" && members.every(({ data }) => data === "ready"))
-    return `${members.map(({ name }) => name).join(", ")} follow ${following?.address}`;
+    return `${members.map(({ name }) => name).join(", ")} follow${members.length === 1 ? "s" : ""} ${following?.address}`;
   if (kind === "reinitialize" && memberById(state, memberId)?.data === "ready")
     return `${memberName(state, memberId)} streams`;
   if (kind === "handover" && link != null && link.theirs.servedAt > link.own.tookAt)

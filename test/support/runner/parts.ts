@@ -253,6 +253,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     "major-version",
     "upgrade-guacamole",
     "copy-data",
+    "second-site",
     "patroni-counterparts",
   ),
 

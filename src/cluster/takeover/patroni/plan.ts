@@ -24,7 +24,7 @@ const FEATURES: Readonly<Record<PatroniFeature, string>> = {
   "settings by role": "(parameters_primary, pg_hba_replica, …) do not follow a change of the primary",
   citus: "is not supported: nobody would tell the coordinator of a failover. Keep this cluster with Patroni",
   standby_cluster:
-    "has no counterpart. Promote the cluster first: remove that section with 'patronictl edit-config'",
+    "cannot be taken over. Promote the cluster first: remove that section with 'patronictl edit-config'. Or follow its source with a new cluster: 'guacamole init --follow'",
 };
 
 const IN_THE_WAY: readonly PatroniFeature[] = ["citus", "standby_cluster"];
