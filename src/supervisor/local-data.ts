@@ -267,7 +267,13 @@ export class LocalData {
     const segmentBytes = (await this.readControl())?.walSegmentBytes;
     if (segmentBytes === undefined)
       throw new RequestRefused("unavailable", "pg_controldata cannot read the data directory");
-    const forkLsn = Math.max(lsn, readAncestors(dataDirectory, timeline).at(-1)?.endLsn ?? 0) as Lsn;
+    const fromLsn = Math.max(lsn, readAncestors(dataDirectory, timeline).at(-1)?.endLsn ?? 0);
+    // This server may have left that timeline sooner than the other did.
+    const own = readAncestors(dataDirectory, newestHistory(dataDirectory) ?? timeline);
+    const forkLsn = Math.min(
+      fromLsn,
+      own.find((each) => each.timeline === timeline)?.endLsn ?? fromLsn,
+    ) as Lsn;
     return archiveFork({ dataDirectory, forkedDirectory, timeline, forkLsn, segmentBytes, keep: FORKS_KEPT });
   }
 

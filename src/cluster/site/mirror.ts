@@ -5,17 +5,11 @@
 import { hashJson } from "../../base/json-hash.ts";
 import { COMMAND_BYTES_MAX } from "../command-codec.ts";
 import { type AccessSpec, OTHER_SITE_PREFIX } from "../hba/hba-rule.ts";
-import type { DatabaseSpec, DeclaredChanges, PowerfulRoles, RoleSpec } from "../roles/declared.ts";
+import type { DatabaseSpec, RoleSpec } from "../roles/declared.ts";
 import type { ClusterState } from "../state.ts";
+import type { MirroredAccess, MirrorStep } from "./site-changes.ts";
 
 type Items<Spec> = Readonly<Record<string, Omit<Spec, "since">>>;
-
-/** Who may connect. */
-export interface MirroredAccess {
-  readonly access: Omit<AccessSpec, "revision"> | null;
-  readonly requiresTls: boolean;
-  readonly powerfulRoles: PowerfulRoles;
-}
 
 /** What is the same on both sites. It has no generations: each site counts its own. */
 export interface Mirror extends MirroredAccess {
@@ -23,9 +17,6 @@ export interface Mirror extends MirroredAccess {
   readonly databases: Items<DatabaseSpec>;
   readonly drift: "correct" | "report";
 }
-
-/** A part of the way to the other site's `Mirror`, which fits into one command. */
-export type MirrorStep = { readonly rules: MirroredAccess } | { readonly declares: DeclaredChanges };
 
 /** As this site has it. */
 export function mirrorOf({

@@ -1,9 +1,20 @@
 import type { Epoch, Generation, MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import type { EpochPosition } from "../failover/timelines.ts";
+import type { AccessSpec } from "../hba/hba-rule.ts";
+import type { DeclaredChanges, PowerfulRoles } from "../roles/declared.ts";
 import type { Source, SourceHistory } from "./following.ts";
 import type { OtherSite, SiteReport } from "./link.ts";
-import type { MirrorStep } from "./mirror.ts";
+
+/** Who may connect. */
+export interface MirroredAccess {
+  readonly access: Omit<AccessSpec, "revision"> | null;
+  readonly requiresTls: boolean;
+  readonly powerfulRoles: PowerfulRoles;
+}
+
+/** A part of the way to the other site's `Mirror`, which fits into one command. */
+export type MirrorStep = { readonly rules: MirroredAccess } | { readonly declares: DeclaredChanges };
 
 /** The changes of a cluster that follows a primary elsewhere, or has a link to another site. */
 export type SiteChange =

@@ -56,8 +56,19 @@ export function forkToKeep(view: MemberView, reign: Reign): Position | null {
   if (!isLossy || end === undefined || ownDoubt(view) !== null || isGivenUp(view, reign)) return null;
   const relation = relate({ timeline: end.timeline, replayedLsn: end.lsn, promises: view.promises }, reign);
   if (relation.kind === "alien" || whyOtherTimeline(view, end.timeline) !== null)
-    return { timeline: end.timeline, lsn: LSN_ZERO };
+    return sharedEnd(view, reign, end) ?? { timeline: end.timeline, lsn: LSN_ZERO };
   return relation.kind === "forked" ? { timeline: relation.timeline, lsn: relation.atLsn } : null;
+}
+
+/** Where the source left the last timeline that this member shares. Another site may have acknowledged commits on each one since. */
+function sharedEnd({ state, promises }: MemberView, reign: Reign, end: Position): Position | null {
+  if (state.following == null) return null;
+  const shared = reign.lineage?.ancestors.findLast(
+    ({ timeline }) =>
+      timeline < end.timeline &&
+      relate({ timeline, replayedLsn: LSN_ZERO, promises }, reign).kind !== "alien",
+  );
+  return shared === undefined ? null : { timeline: shared.timeline, lsn: shared.endLsn };
 }
 
 function isGivenUp({ state, selfId }: MemberView, reign: Reign): boolean {

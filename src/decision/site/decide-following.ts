@@ -173,8 +173,8 @@ function whyWaiting(view: ClusterView, following: Following): ClusterDecision {
     return hold("source-away", `${look.primary.address} has another system identifier`);
   if (look?.primary != null && isFormer(view, following, look.primary))
     return hold(
-      "source-set-back",
-      `${look.primary.address} writes on timeline ${look.primary.timeline}, which the source had left`,
+      "source-away",
+      `${look.primary.address} writes on timeline ${look.primary.timeline}, which the source had left. It is a former primary, or it was set back: only then 'guacamole site set --anew' helps`,
     );
   if (look === null || look.primary !== null)
     return hold("head-connecting", memberName(view.state, following.headId));

@@ -1,4 +1,4 @@
-/** What differs for a member of a cluster that follows a primary elsewhere. All else it does as any standby. */
+/** What differs for a member of a cluster that follows a primary elsewhere. All else it does like every standby. */
 
 import type { MemberId, TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";

@@ -2,9 +2,10 @@
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
-import { formatLsn, type Lsn, parseLsn } from "../../base/lsn.ts";
+import { formatLsn, type Lsn, type Position, parseLsn } from "../../base/lsn.ts";
 import type { Fork, ForkTransaction } from "../../cluster/failover/fork.ts";
 import { runProgram } from "../program.ts";
+import { parseWalSegment } from "../wal/wal-segments.ts";
 
 const TRANSACTIONS_TOLD_MAX = 1_000;
 
@@ -39,6 +40,7 @@ export function parseForkName(name: string): { readonly timeline: TimelineId; re
 
 /** pg_waldump reports the end of the WAL as an error. */
 const END_OF_WAL = /could not find file|error in WAL record|could not read from file/;
+const NO_RECORD = /could not find a valid record/;
 
 async function readTransactions(
   directory: string,
@@ -48,23 +50,43 @@ async function readTransactions(
 ): Promise<Pick<Fork, "transactions" | "transactionCount" | "problem">> {
   const transactions: ForkTransaction[] = [];
   let transactionCount = 0;
-  const dumped = await runProgram({
-    command: [
-      join(binDirectory, "pg_waldump"),
-      "--rmgr=Transaction",
-      `--path=${directory}`,
-      `--timeline=${timeline}`,
-      `--start=${formatLsn(forkLsn)}`,
-    ],
-    onOutputLine: (line) => {
-      const transaction = parseTransaction(line);
-      if (transaction === null) return;
-      transactionCount += 1;
-      if (transactions.length < TRANSACTIONS_TOLD_MAX) transactions.push(transaction);
-    },
-  });
-  const problem = dumped.ok || END_OF_WAL.test(dumped.error.stderr) ? null : dumped.error.message;
+  let problem: string | null = null;
+  const starts = [{ timeline, lsn: forkLsn }, ...laterStarts(directory, timeline, forkLsn)];
+  // The first segment of a timeline begins with its parent's records.
+  let readLsn = -1;
+  for (const start of starts) {
+    const dumped = await runProgram({
+      command: [
+        join(binDirectory, "pg_waldump"),
+        "--rmgr=Transaction",
+        `--path=${directory}`,
+        `--timeline=${start.timeline}`,
+        `--start=${formatLsn(start.lsn)}`,
+      ],
+      onOutputLine: (line) => {
+        const transaction = parseTransaction(line);
+        if (transaction === null || transaction.lsn <= readLsn) return;
+        readLsn = transaction.lsn;
+        transactionCount += 1;
+        if (transactions.length < TRANSACTIONS_TOLD_MAX) transactions.push(transaction);
+      },
+    });
+    if (dumped.ok || END_OF_WAL.test(dumped.error.stderr)) continue;
+    // A timeline may end where the fork begins.
+    if (starts.length === 1 || !NO_RECORD.test(dumped.error.stderr)) problem ??= dumped.error.message;
+  }
   return { transactions, transactionCount, problem };
+}
+
+/** From where on each timeline after the fork's own is read, oldest first. */
+function laterStarts(directory: string, timeline: TimelineId, forkLsn: Lsn): readonly Position[] {
+  const segments = readdirSync(directory)
+    .filter((name) => /^[0-9A-F]{24}$/.test(name))
+    .sort()
+    .flatMap((name) => parseWalSegment(name, statSync(join(directory, name)).size) ?? []);
+  return segments
+    .filter((segment, at) => segment.timeline > timeline && segment.timeline !== segments[at - 1]?.timeline)
+    .map((segment) => ({ timeline: segment.timeline, lsn: Math.max(forkLsn, segment.startLsn) as Lsn }));
 }
 
 const KINDS = { COMMIT: "commit", COMMIT_PREPARED: "commit", PREPARE: "prepare" } as const;

@@ -1,11 +1,20 @@
 /** A former `async` primary that only a clone can bring back has commits that nobody else has. */
 import { expect, test } from "bun:test";
-import { LSN_ZERO } from "../../../src/base/lsn.ts";
+import type { TimelineId } from "../../../src/base/ids.ts";
+import { LSN_ZERO, type Lsn, type Position } from "../../../src/base/lsn.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
 
-test("a clone keeps the WAL of the timeline that it replaces, and gets an id of its own", async () => {
+const FORKS: readonly [string, (timeline: TimelineId) => Position][] = [
+  ["of the timeline that it replaces", (timeline) => ({ timeline, lsn: LSN_ZERO })],
+  [
+    "after a timeline that the source left later",
+    () => ({ timeline: 1 as TimelineId, lsn: (2 ** 32) as Lsn }),
+  ],
+];
+
+test.each(FORKS)("a clone keeps the WAL %s, and gets an id of its own", async (_, forkOf) => {
   const [installation] = postgresMajors();
   if (installation === undefined) throw new Error("there is no PostgreSQL");
   const farm = await PostgresFarm.create(installation);
@@ -23,11 +32,12 @@ test("a clone keeps the WAL of the timeline that it replaces, and gets an id of 
       timelines: [],
       source: m1.upstream,
       replace: "its timeline is another of that number",
-      fork: { timeline, lsn: LSN_ZERO },
+      fork: forkOf(timeline),
       formerDataId: "noted",
     });
     const [fork] = await m2.forks();
-    expect(fork?.transactions.map((each) => each.transactionId)).toContain(transactionId);
+    expect(fork?.transactions.filter((each) => each.transactionId === transactionId)).toHaveLength(1);
+    expect(fork?.problem).toBeNull();
     expect(promises.formerDataIds).toEqual([before.promises.dataId ?? "", "noted"]);
     expect(promises.formerDataIds).not.toContain(promises.dataId);
   } finally {

@@ -5,11 +5,12 @@
  * - Y2: a handover loses no acknowledged commit, also with a failover right after it.
  * - Y4: WAL that a site gives up is kept as a fork.
  */
+import type { Position } from "../../../src/base/lsn.ts";
 import type { Change } from "../../../src/cluster/command.ts";
 import { isLeased, synchronousStandbysOf } from "../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import type { Host } from "../control-plane/host.ts";
-import type { WalRecord } from "../control-plane/model-postgres.ts";
+import type { ModelPostgres, WalRecord } from "../control-plane/model-postgres.ts";
 import { InvariantBroken, type MemberAction } from "../control-plane/world.ts";
 import type { Site } from "./site.ts";
 
@@ -69,9 +70,16 @@ export class Ledger {
 
   acts({ postgres }: Host, action: MemberAction): void {
     if (action.kind === "clone" && action.replace !== null) this.clones += 1;
-    const fromLsn =
-      action.kind === "rewind" ? action.forkLsn : action.kind === "clone" ? action.fork?.lsn : undefined;
-    if (fromLsn !== undefined) for (const record of postgres.wal.slice(fromLsn)) this.#kept.add(record);
+    if (action.kind === "rewind")
+      this.#keep(postgres, { timeline: action.forkTimeline, lsn: action.forkLsn });
+    if (action.kind === "clone" && action.fork !== undefined) this.#keep(postgres, action.fork);
+  }
+
+  /** As `keepFork` of `supervisor/local-data.ts`. */
+  #keep({ wal, ancestors }: ModelPostgres, { timeline, lsn }: Position): void {
+    const beganAt = ancestors.findLast((each) => each.timeline < timeline)?.endLsn ?? 0;
+    const endedAt = ancestors.find((each) => each.timeline === timeline)?.endLsn ?? wal.length;
+    for (const record of wal.slice(Math.min(Math.max(lsn, beganAt), endedAt))) this.#kept.add(record);
   }
 
   /** After every event. */

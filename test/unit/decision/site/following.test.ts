@@ -62,7 +62,7 @@ describe("the source", () => {
   test("is not an old primary that still accepts writes", () => {
     expect(decide(LATER, looking(WAITING, sourcePrimary()))).toMatchObject({
       kind: "hold",
-      reason: "source-set-back",
+      reason: "source-away",
     });
   });
 
@@ -164,7 +164,7 @@ describe("a promotion after the source has ended", () => {
 describe("an offer", () => {
   const behind: Seen = { ...STREAMING, postgres: standby({ receivedLsn: lsn(99) }) };
 
-  test("is taken with as many copies as any commit has here, and refused after a while without them", () => {
+  test("is taken with as many copies as every commit has here, and refused after a while without them", () => {
     expect(decide(secondSite(OFFER), STREAMING, STREAMING, behind)).toMatchObject({
       change: { kind: "take-offer" },
     });
@@ -228,7 +228,17 @@ describe("a member", () => {
 
   test("on another timeline of the source's number is cloned, and keeps its WAL", () => {
     expect(plan({ state: followingState(), timelineMark: "another" }).actions).toMatchObject([
-      { kind: "clone", fork: { timeline: 2, lsn: 0 } },
+      { kind: "clone", fork: { timeline: 1, lsn: 50 } },
+    ]);
+  });
+
+  test("of a site that has given way keeps its WAL from where the other site left it, over several timelines", () => {
+    const timelines = [{ timeline: timeline(2), epoch: epoch(1) }];
+    const state = followingState({ epoch: epoch(5), history: history([50, 90], "theirs"), timelines });
+    const own = promises({ timelines, walEpoch: epoch(2), pledgedEpoch: epoch(2) });
+    const postgres = pledgedStandby(300, { timeline: timeline(3) });
+    expect(plan({ state, selfId: id("m1"), promises: own, postgres }).actions).toMatchObject([
+      { kind: "clone", fork: { timeline: 2, lsn: 90 } },
     ]);
   });
 
