@@ -63,11 +63,11 @@ export function forkToKeep(view: MemberView, reign: Reign): Position | null {
 /** Where the source left the last timeline that this member shares. Another site may have acknowledged commits on each one since. */
 function sharedEnd({ state, promises }: MemberView, reign: Reign, end: Position): Position | null {
   if (state.following == null) return null;
-  const shared = reign.lineage?.ancestors.findLast(
-    ({ timeline }) =>
-      timeline < end.timeline &&
-      relate({ timeline, replayedLsn: LSN_ZERO, promises }, reign).kind !== "alien",
-  );
+  const earlier = reign.lineage?.ancestors.filter(({ timeline }) => timeline < end.timeline) ?? [];
+  const isShared = ({ timeline }: Pick<Position, "timeline">) =>
+    relate({ timeline, replayedLsn: LSN_ZERO, promises }, reign).kind !== "alien";
+  // If none is known to be shared, all WAL is kept.
+  const shared = earlier.findLast(isShared) ?? earlier[0];
   return shared === undefined ? null : { timeline: shared.timeline, lsn: shared.endLsn };
 }
 

@@ -256,7 +256,7 @@ describe("a member", () => {
       address: "s1:5432",
       history: HISTORY,
     });
-    expect(plan({ state }).actions).toMatchObject([{ kind: "clone", fork: { timeline: 2, lsn: 0 } }]);
+    expect(plan({ state }).actions).toMatchObject([{ kind: "clone", fork: { timeline: 1, lsn: 50 } }]);
   });
 
   test("that was primary stops at once when its site gives way", () => {
