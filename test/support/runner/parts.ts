@@ -259,7 +259,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
 
   monitoring: lives("prometheus", "drivers", "notifications", "support-bundle"),
 
-  sites: lives("handover", "pooled-sites"),
+  sites: lives("handover", "pooled-sites", "operated-follower"),
 
   console: lives("tickets"),
 
