@@ -169,8 +169,11 @@ const unlink = action({
 async function judge(world: World): Promise<void> {
   const site = new SecondSite(world);
   if (!site.exists) return;
-  // A cluster that comes back from a backup has no link.
-  if (world.setBack !== null && (await world.status()).site == null) return site.scrap();
+  // As the manual says: the other site does not take the word of a cluster from a backup.
+  if (world.answers.some(({ told }) => told.includes("$ guacamole recover from-backup"))) {
+    await insist(world, ["site", "unlink", "--yes"]);
+    return site.scrap();
+  }
   await site.untilFollows();
   const primary = await world.primary();
   await world.writers.paused(() => judgeCopies(world, [primary, ...site.hosts]));
