@@ -119,8 +119,7 @@ export class LinkLoop {
     const [own, theirs] = [walOf(this.#options.consensus), last.word.wal];
     const [writer, follower] = own?.role === "writes" ? [own, theirs] : [theirs, own];
     if (writer?.role !== "writes") return { heardAgoMs, lagBytes: null, problem: whyNotMirrored };
-    const isComparable =
-      follower !== null && follower.role !== "writes" && follower.timeline === writer.timeline;
+    const isComparable = follower?.role === "streams" && follower.timeline === writer.timeline;
     return {
       heardAgoMs,
       lagBytes: isComparable ? Math.max(0, writer.lsn - follower.lsn) : null,

@@ -37,7 +37,7 @@ export const PROBLEM_MEANINGS = {
   "internal-error": "A bug in guacamole. The member's log has the details.",
   "invalid-request": "A field, a parameter or a header is wrong, or contradicts other settings.",
   "link-invalid": "The link to the console is wrong, used, too old, or from another member.",
-  "link-refused": "The first site refuses the link token, or this cluster could not follow it.",
+  "link-refused": "The first site refuses the link token, or does not answer.",
   "local-only": "This request is accepted only over the member's Unix socket.",
   "member-not-ready": "The member does not report what is in its data directory.",
   "member-unreachable": "A member that the request needs does not answer, or its PostgreSQL does not.",

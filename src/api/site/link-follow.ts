@@ -3,9 +3,8 @@ import type { MemberId } from "../../base/ids.ts";
 import type { Change } from "../../cluster/command.ts";
 import { SURVEY_SOURCE } from "../../cluster/site/calls.ts";
 import { siteOf } from "../../cluster/site/exchange.ts";
-import { type SourcePrimary, withMarks } from "../../cluster/site/following.ts";
+import { type Source, withMarks } from "../../cluster/site/following.ts";
 import { LINK_ROLE, type OtherSite, type SiteReport } from "../../cluster/site/link.ts";
-import { memberName } from "../../cluster/state.ts";
 import { readSnapshot, requireConsensus } from "../http/cluster-snapshot.ts";
 import { certificateFingerprint, type JoinTokenParts } from "../http/credential.ts";
 import type { ApiPorts } from "../http/ports.ts";
@@ -16,6 +15,7 @@ import { awaitRoom } from "../takeover/await-room.ts";
 import { callSite } from "./link-client.ts";
 import { credentialOf, parseLinkToken } from "./link-credential.ts";
 import { WelcomeSchema } from "./link-documents.ts";
+import { requireFollowable } from "./source-routes.ts";
 
 const INTRODUCTION_MS = 15_000;
 /** The first site's primary makes the link's role, and gives it a new password, a moment after the commit. */
@@ -42,12 +42,13 @@ export async function followSite(
   const caPem = await pinnedCa(address, token.value);
   const introduce = (isTrial: boolean) =>
     introduction(ports, { address, caPem, token: token.value, isTrial });
-  const primary = await requireSource(ports, headId, await introduce(true));
+  const trial = await awaitLogin(ports, headId, await introduce(true));
+  const primary = await requireFollowable(ports, readSnapshot(ports), headId, trial);
   await requireNew(ports, token.value);
   const { site: other, report: theirs, secret } = await introduce(false);
   onChange();
   // Without this the head's first copy would be refused. It tries again by itself, so the result does not matter.
-  await survey(ports, headId, { site: other, report: theirs, secret });
+  await awaitLogin(ports, headId, { site: other, report: theirs, secret });
   const { systemIdentifier } = primary;
   return {
     kind: "follow",
@@ -143,35 +144,13 @@ async function introduction(
   });
 }
 
-async function requireSource(ports: ApiPorts, headId: MemberId, welcome: Welcome): Promise<SourcePrimary> {
-  const head = memberName(readSnapshot(ports).state, headId);
-  const found = await survey(ports, headId, welcome);
-  const refusal = (why: string, hint: string) =>
-    new ApiProblem({
-      status: 409,
-      code: "link-refused",
-      detail: `${head} cannot follow the site ${welcome.site.name}: ${why}`,
-      hint: `Nothing was changed, and the token is still valid. ${hint}`,
-    });
-  if (!found.ok) throw refusal(`it does not answer (${found.error}).`, "Try again.");
-  const { primary, hosts, objections } = found.value;
-  if (primary === null) {
-    const tried = hosts.map(({ address, state, problem }) => `${address}: ${problem ?? state}`).join("; ");
-    throw refusal(
-      `it reaches no primary there (${tried}).`,
-      "Each host must reach the API and PostgreSQL of each host of the other site.",
-    );
-  }
-  if (objections.length > 0) throw refusal(objections.join(" "), "Run the same command again afterwards.");
-  return primary;
-}
-
-async function survey(ports: ApiPorts, headId: MemberId, { site, secret }: Welcome) {
+/** Returns when the head can log in with this secret, or after some time. */
+async function awaitLogin(ports: ApiPorts, headId: MemberId, { site, secret }: Welcome): Promise<Source> {
   const source = { hosts: site.postgresAddresses, user: LINK_ROLE, password: secret, tls: "bound" } as const;
   const untilMs = ports.clock.nowMs() + ROLE_MS_MAX;
   for (;;) {
     const found = await ports.ask(headId, SURVEY_SOURCE, { source });
-    if (!found.ok || found.value.primary !== null || ports.clock.nowMs() >= untilMs) return found;
+    if (!found.ok || found.value.primary !== null || ports.clock.nowMs() >= untilMs) return source;
     await ports.clock.sleep(ROLE_POLL_MS);
   }
 }

@@ -92,9 +92,11 @@ function giveWay(state: ClusterState, command: Command, link: Link): Applied {
     own.offer === null &&
     (refusesStaleReads(state.spec) || rulesOf(state.reign).some(({ isLeased }) => isLeased === true));
   const leased = mayHoldLease ? { leasedId: before.headId } : {};
+  // The other site's operators decide about paused subscriptions now, and the marks in the data tell of that.
+  const { restorePause: _, ...unpaused } = told;
   return accept(
     {
-      ...told,
+      ...unpaused,
       reign: null,
       switchover: null,
       scheduledSwitchover: null,

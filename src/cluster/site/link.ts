@@ -74,7 +74,7 @@ export interface LinkStatus {
   readonly heardAgoMs: number | null;
   /** Why it does not answer, or does not stream, as a clause. Null: nothing is known to be wrong. */
   readonly problem: string | null;
-  /** The WAL that the following site has not received. Null: that is not known. */
+  /** The WAL that the following site has not received. Null: it does not stream, or that is not known. */
   readonly lagBytes: number | null;
 }
 

@@ -220,7 +220,7 @@ describeStory(
       await sites.until("the first site writes on", async () => sites.writtenOn(former) > before + 3);
       await promoteByForce(next);
       await next.until("the difference is reported", async () =>
-        (await next.command("role", "list")).includes("changed manually"),
+        (await next.command("role", "list")).includes("Not as declared: password"),
       );
       expect(await logIn(next, "the last")).toBe("app");
 

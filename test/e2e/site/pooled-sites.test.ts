@@ -63,6 +63,15 @@ describeStory(
       expect((await through(second, second.anyMember, "INSERT INTO t VALUES (2)")).stderr).toBe("");
       await expectOnlyReads(first, 2);
     });
+
+    part("the link and the poolers outlive a new CA on each site", async (sites) => {
+      const { first, second } = sites;
+      for (const site of sites.sites) await site.command("certificates", "rotate-authority");
+      await expectOnlyReads(first, 2);
+      await second.command("site", "handover");
+      expect(await sites.untilSettled()).toBe(first);
+      await untilPooled(first);
+    });
   },
   NamespaceNetwork.refusal() ?? whyNoPgBouncer(),
 );
