@@ -15,13 +15,16 @@ import type {
   PrimaryStatus,
   Reach,
   Recovery,
+  ServerLimits,
   StandbyStatus,
   WorkProgress,
 } from "../cluster/observation.ts";
+import { STANDBY_LIMITS } from "../cluster/parameters/parameter-rules.ts";
 import type { ProbedStatus, ServerStatus } from "../cluster/probed-server.ts";
 import { whyNoCopies } from "../cluster/replication/logical-slots.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { Refusal } from "../cluster/status/refusal.ts";
+import type { StandbyLimits } from "../postgres/parameters/standby-limits.ts";
 import type { DataDirectory, SupervisorReport, SupervisorRequest } from "../supervisor/socket/protocol.ts";
 import type { LocalPostgres } from "./ports.ts";
 import type { OutsideView } from "./status/outside-view.ts";
@@ -62,11 +65,15 @@ export interface LocalStatus {
   readonly refusal?: Refusal | undefined;
   /** As in `WalReach`. Absent or null: not looked at, or not known. */
   readonly walUntilLsn?: Lsn | null;
+  /** What the WAL asks of a standby whose replay is paused. Absent: not looked at, or not known. */
+  readonly neededLimits?: StandbyLimits | undefined;
 }
 
 export interface ReadOptions {
   /** Also how far a standby gets with the WAL that it has: it takes a look at many files. */
   readonly wantsWal?: boolean;
+  /** Also `neededLimits`: it takes a program. */
+  readonly wantsLimits?: boolean;
   /** What is known of a server that lets its member in nowhere. Absent: only that. */
   readonly outside?: OutsideView | null;
 }
@@ -95,7 +102,7 @@ export const INITIAL_FENCING_STATE: FencingState = {
 export async function readLocalStatus(
   local: LocalPostgres,
   watch: WatchPrimary,
-  { wantsWal = false, outside = null }: ReadOptions = {},
+  { wantsWal = false, wantsLimits = false, outside = null }: ReadOptions = {},
 ): Promise<LocalStatus> {
   const first = await askSupervisor(local);
   if (typeof first === "string") return unknown(first, await readBySql(local, watch));
@@ -107,6 +114,9 @@ export async function readLocalStatus(
   const isStandby = postgres.kind === "standby" || (postgres.kind === "starting" && supervisor.work === null);
   return {
     walUntilLsn: wantsWal && isStandby ? await walUntil(local) : null,
+    ...(wantsLimits && postgres.kind === "standby" && postgres.isPaused === true
+      ? { neededLimits: await neededLimits(local) }
+      : {}),
     postgres,
     timelineMark: "timeline" in postgres ? markOf(postgres.timeline, supervisor) : null,
     promises: supervisor.promises,
@@ -184,6 +194,19 @@ async function readBySql(
 async function walUntil(local: LocalPostgres): Promise<Lsn | null> {
   const report = await askSupervisor(local, { kind: "look", wantsWal: true });
   return typeof report === "string" ? null : (report.walUntilLsn ?? null);
+}
+
+async function neededLimits(local: LocalPostgres): Promise<StandbyLimits | undefined> {
+  const report = await askSupervisor(local, STARTING);
+  return typeof report !== "string" && report.dataDirectory.kind === "present"
+    ? report.dataDirectory.limits
+    : undefined;
+}
+
+/** PostgreSQL pauses its replay at the record that raises a limit above its own. Only a start gives it more. */
+export function lacksLimits({ neededLimits }: LocalStatus, own: ServerLimits | undefined): boolean {
+  if (neededLimits === undefined || own === undefined) return false;
+  return STANDBY_LIMITS.some((name) => own[name].running < neededLimits[name]);
 }
 
 /** Ids of processes are used again: with the moment of its start it names one server. */

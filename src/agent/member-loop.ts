@@ -42,6 +42,7 @@ import {
   accessStatus,
   INITIAL_FENCING_STATE,
   type LocalStatus,
+  lacksLimits,
   NOTHING_SEEN,
   readLocalStatus,
   type WatchPrimary,
@@ -285,8 +286,8 @@ export class MemberLoop {
     const watch: WatchPrimary = (seen) => this.#watchPrimary(seen);
     const primaryWal = this.#primaryWal();
     const wantsWal = primaryWal !== null && this.streaming.isLookDue(this.#options.clock.nowMs());
-    const seen =
-      local === null ? WITNESS : await readLocalStatus(local, watch, { wantsWal, outside: this.#outside });
+    const wanted = { wantsWal, wantsLimits: consensus.state.following != null, outside: this.#outside };
+    const seen = local === null ? WITNESS : await readLocalStatus(local, watch, wanted);
     if (seen.postgres.kind !== "unknown") this.#fencingState = seen.promises;
     this.#outside.note(seen.postgres, seen.instance);
     const postgres = this.streaming.note(seen.postgres, this.#options.clock.nowMs());
@@ -336,6 +337,7 @@ export class MemberLoop {
       isBeingStarted: this.#running?.plan.actions.some(({ kind }) => kind === "start") === true,
       isDiskFull: status.disks.some(({ isFull }) => isFull),
       lacksWalRoom: status.lacksWalRoom === true,
+      lacksLimits: lacksLimits(status, this.#checks?.told.limits),
       ...this.#failedStarts.seen,
       ...this.#backupClone.seen(this.#running !== null),
       ...this.#cutOff.look(consensus.raft.leaderId !== null, status, nowMs),

@@ -409,7 +409,7 @@ function decideStandby(view: MemberView, postgres: StandbyStatus): Plan {
   }
   const replacement = whyReplace(view);
   if (replacement !== null) return decideClone(view, replacement);
-  if (isToRestart(view, "standby")) return restartStandby(view, reign);
+  if (isToRestart(view, "standby") || view.lacksLimits === true) return restartStandby(view, reign);
   const plan = decideFollow(view, reign, postgres);
   if (view.state.following != null) return inHandover(view, plan);
   const isSetUp = plan.actions.length === 0 && FOLLOWING.includes(plan.reason);

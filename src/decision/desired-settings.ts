@@ -22,7 +22,7 @@ import { dataMembers } from "./cluster-view.ts";
 import type { MemberView } from "./member-view.ts";
 import { type DelayInForce, forkStep, lateReplay } from "./replication/decide-delayed.ts";
 import { slotsToAwait } from "./replication/slots-to-await.ts";
-import { feederId, mayFollowFeeder } from "./site/follow-source.ts";
+import { feederId, mayFollowFeeder, seenSource } from "./site/follow-source.ts";
 
 /** A member's PostgreSQL as a standby of `upstream` (null: it receives nothing). */
 export function standbySettings(
@@ -62,11 +62,18 @@ export function followingSettings(view: MemberView, wantedId: MemberId): Managed
   // While its replay is paused PostgreSQL ends no WAL receiver.
   const needsNoMember = delay?.untilMs !== undefined || isDoneStreaming(view.postgres);
   const readsArchive = restoreCommand !== "" && needsNoMember;
-  const upstream = readsArchive ? null : upstreamOf(view.state, upstreamId);
+  const upstream = readsArchive ? null : withUsableSlot(view, upstreamOf(view.state, upstreamId));
   const settings = standbySettings(view, upstream, restoreCommand);
   const { logical } = settings;
   if (logical === undefined || upstream === null || !maySlot(view, upstreamId)) return settings;
   return { ...settings, logical: { ...logical, slotName: memberSlotOf(view.selfId) } };
+}
+
+/** A source's new primary may lack the slot, and PostgreSQL would then stream nothing. */
+function withUsableSlot(view: MemberView, upstream: Upstream): Upstream {
+  if (upstream.outside === undefined || seenSource(view)?.lacksSlot !== true) return upstream;
+  const { slot: _slot, ...outside } = upstream.outside;
+  return { ...upstream, outside };
 }
 
 /**

@@ -91,6 +91,8 @@ export interface MemberView extends Omit<HeldData, "memberId"> {
   readonly takesMembers?: boolean;
   /** The supervisor knows the members' password. Absent: it does; one of release 0.3.0 does not. */
   readonly takesPassword?: boolean;
+  /** Its replay has stopped where a source has raised a limit that standbys share. Absent: it has not. */
+  readonly lacksLimits?: boolean;
   /** The supervisor knows other sites. Absent: it does; one of release 0.3.0 does not. */
   readonly takesSites?: boolean;
   /** Computes the hash of settings. It is passed in, because `postgres/` renders them. */

@@ -249,7 +249,7 @@ export class LocalData {
         detail: `pg_controldata cannot read ${this.#paths.dataDirectory}: is it damaged?`,
       };
     }
-    const { systemIdentifier, timeline, checkpointLsn, state, consistentAt } = control;
+    const { systemIdentifier, timeline, checkpointLsn, state, consistentAt, limits } = control;
     return {
       kind: "present",
       clusterId: contents.clusterId,
@@ -258,6 +258,7 @@ export class LocalData {
       checkpointLsn,
       state,
       consistentAt,
+      limits,
     };
   }
 

@@ -19,6 +19,7 @@ import type { GuardedGrant, GuardedStatus } from "../../cluster/roles/break-glas
 import type { HealthNotice, HealthPlace } from "../../cluster/status/health-notice.ts";
 import type { Refusal } from "../../cluster/status/refusal.ts";
 import type { ExistingData } from "../../cluster/takeover/existing-data.ts";
+import type { StandbyLimits } from "../../postgres/parameters/standby-limits.ts";
 import type { Answers, Question } from "./questions.ts";
 
 /**
@@ -186,6 +187,8 @@ export type DataDirectory =
       readonly state: string;
       /** As in `ControlData`. */
       readonly consistentAt?: Position | null;
+      /** As in `ControlData`. Absent in older releases. */
+      readonly limits?: StandbyLimits;
     };
 
 export type SupervisorErrorCode =
