@@ -210,6 +210,7 @@ describeStory(
           [1, 1, 1],
           [1, 1, 1],
         ]);
+        plain.sql(two, "SELECT pg_create_physical_replication_slot('second_site', true)");
         await life.succeed("site", "set", "--anew", "--yes");
         await life.untilFollows(two, "anew");
         expect(life.counts(CLONES)).toEqual([2, 2, 2]);

@@ -295,6 +295,11 @@ export function needsDebian({ path }: TestRun): boolean {
   return path.includes(PACKAGES) || path.includes(MANUAL);
 }
 
+/** Whether a run includes the test that starts Patroni on this machine. */
+export function needsPatroni({ path }: TestRun): boolean {
+  return "test/e2e/site/follow-patroni.test.ts".startsWith(path.replace(/^\.\//, ""));
+}
+
 export function startsServers({ path }: TestRun): boolean {
   return REAL_FOLDERS.some((real) => path.includes(real));
 }

@@ -6,6 +6,7 @@
  * say yes.
  */
 
+import { fetchPatroni } from "../site/patroni-programs.ts";
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
@@ -20,7 +21,7 @@ import {
   type Lanes,
   LONG_PARTS,
   lanesOf,
-  needsDebian,
+  needsDebian, needsPatroni,
   partOfCommit,
   runsOf,
   startsServers,
@@ -57,9 +58,9 @@ function prepareDebian(): void {
 }
 
 /** The same. */
-function preparePgBouncers(): void {
+function prepare(fetchPrograms: () => void): void {
   try {
-    fetchPgBouncers();
+    fetchPrograms();
   } catch (error) {
     say(messageOf(error));
   }
@@ -96,7 +97,8 @@ async function main(args: string[]): Promise<number> {
   const found = findEnclosure();
   if ("refusal" in found)
     say(`what they start is not enclosed, and outlives a runner that is killed: ${found.refusal}`);
-  if (all.flat(2).some(startsServers)) preparePgBouncers();
+  if (all.flat(2).some(startsServers)) prepare(fetchPgBouncers);
+  if (all.flat(2).some(needsPatroni)) prepare(fetchPatroni);
   const clone = all.flat(2).some(startsServers) ? openClone() : ownClone;
   if (process.env["RECORD"] === "1" && clone !== ownClone)
     throw new Error(
