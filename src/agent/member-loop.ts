@@ -329,6 +329,7 @@ export class MemberLoop {
           : { untilLsn: status.walUntilLsn, ...primaryWal },
       timelineMark: status.timelineMark ?? null,
       isRefusedWal: this.streaming.isRefused(nowMs),
+      isStarved: this.streaming.isStarved(nowMs),
       isArchiveOfNoHelp: this.#fetches >= FETCHES_MAX,
       hasStandbySignal: status.hasStandbySignal,
       lease: status.lease ?? null,

@@ -59,6 +59,7 @@ import {
   mayCopyFeeder,
   seenSource,
   whyOtherTimeline,
+  withWhyStarved,
 } from "./site/follow-source.ts";
 import { decideForeign, decideTakeover, isTakingOver } from "./takeover/decide-existing.ts";
 
@@ -411,7 +412,7 @@ function decideStandby(view: MemberView, postgres: StandbyStatus): Plan {
   if (replacement !== null) return decideClone(view, replacement);
   if (isToRestart(view, "standby") || view.lacksLimits === true) return restartStandby(view, reign);
   const plan = decideFollow(view, reign, postgres);
-  if (view.state.following != null) return inHandover(view, plan);
+  if (view.state.following != null) return inHandover(view, withWhyStarved(view, plan));
   const isSetUp = plan.actions.length === 0 && FOLLOWING.includes(plan.reason);
   return (isSetUp ? decideHeldReplay(view, reign, postgres) : null) ?? plan;
 }

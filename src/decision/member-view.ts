@@ -43,6 +43,8 @@ export interface MemberView extends Omit<HeldData, "memberId"> {
   readonly isBeingStarted?: boolean;
   /** The primary accepts this standby's connection again and again, but sends it nothing. Absent: no. */
   readonly isRefusedWal?: boolean;
+  /** It has had no lasting stream for a while, whatever the cause. Absent: it has. */
+  readonly isStarved?: boolean;
   /** For how long commits have been waiting for this standby to connect. Absent: they do not. */
   readonly awaitedMs?: number;
   /** Meanwhile: for how long its replay has not moved. */

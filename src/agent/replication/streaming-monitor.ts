@@ -46,8 +46,12 @@ export class StreamingMonitor {
    * it should have: if several timelines began within one segment, a server may lack the file of a timeline that it was never on.
    */
   isRefused(nowMs: number): boolean {
-    const sinceMs = this.#hungrySinceMs;
-    return sinceMs !== null && this.#refusals >= REFUSALS && nowMs - sinceMs >= REFUSED_MS;
+    return this.#refusals >= REFUSALS && this.isStarved(nowMs);
+  }
+
+  /** Whether the standby has had no lasting stream for longer than any connection takes. */
+  isStarved(nowMs: number): boolean {
+    return this.#hungrySinceMs !== null && nowMs - this.#hungrySinceMs >= REFUSED_MS;
   }
 
   /** Whether the next look must include the standby's own WAL. True at most once a second. */

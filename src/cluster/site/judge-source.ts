@@ -55,7 +55,7 @@ function* objections(cluster: Cluster, { user, slot }: Source, primary: SourcePr
 function* notices(cluster: Cluster, { user, slot }: Source, { catalog, logsHints }: SourceFacts) {
   const copiesAnew = "a member that is ahead after a failover of the source copies all data again";
   if (catalog === null)
-    yield `${user} gets into neither the database postgres nor template1 of the source, so ${copiesAnew}, and the roles there were not checked. Let it in by pg_hba.conf, or make sure that these roles exist: ${CREATE_REPLICATOR} ${CREATE_SUPERUSER}`;
+    yield `${user} gets into neither the database postgres nor template1 of the source, so ${copiesAnew}, WAL that the source has removed is not noticed by itself, and the roles there were not checked. Let it in by pg_hba.conf, or make sure that these roles exist: ${CREATE_REPLICATOR} ${CREATE_SUPERUSER}`;
   if (catalog?.mayRewind === false)
     yield `${user} may not run pg_rewind on the source, so ${copiesAnew}. Run there, in the database postgres: ${grantsFor(user)}`;
   if (!logsHints)

@@ -1,8 +1,10 @@
 /** What the leader of a cluster does that follows a primary elsewhere. */
+
 import { formatLsn } from "../../base/lsn.ts";
 import { doubtOfMember } from "../../cluster/failover/known-data.ts";
 import { compareWal, epochOfTimeline } from "../../cluster/failover/timelines.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
+import type { StandbyStatus } from "../../cluster/observation.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
 import { followedReign } from "../../cluster/site/followed-reign.ts";
 import {
@@ -26,7 +28,7 @@ import {
 import { standbyOf } from "../replication/choose-upstream.ts";
 import { decideOffer } from "./decide-handover.ts";
 import { decideSitePromotion } from "./decide-site-promotion.ts";
-import { isHeadToMove, streamingHead } from "./follow-source.ts";
+import { isHeadToMove, seenSource, streamingHead } from "./follow-source.ts";
 
 export function decideFollowing(view: ClusterView, following: Following): ClusterDecision {
   if (following.ending !== null) return decideSitePromotion(view, following, following.ending);
@@ -104,11 +106,13 @@ function decideHead(view: ClusterView, following: Following): ClusterDecision | 
   const isCut = isRunning && streamingHead(view) === null && lookOf(view, following, head)?.primary === null;
   if (isRunning && !isCut && !isHeadToMove(view)) return null;
   const reaches = (member: Member) => lookOf(view, following, member)?.primary != null;
+  const isHeadAtWork = head !== undefined && !isRunning && isAtWork(view, head);
   const [best] = able
     .flatMap((member) => {
       const standby = member.data === "ready" ? heardStandby(view, member.id) : null;
       const promises = view.observations.get(member.id)?.status.promises;
       if (standby === null || promises === undefined || (isCut && !reaches(member))) return [];
+      if (isHeadAtWork && needsRepair(view, member, standby)) return [];
       const { timeline, receivedLsn: lsn } = standby;
       return [{ member, position: { epoch: epochOfTimeline(promises, timeline), timeline, lsn } }];
     })
@@ -117,6 +121,19 @@ function decideHead(view: ClusterView, following: Following): ClusterDecision | 
   return next === undefined
     ? null
     : propose({ kind: "move-head", epoch: following.epoch, memberId: next.id }, "head-moved");
+}
+
+/** Its server is being copied, rewound or started. */
+function isAtWork(view: ClusterView, { id }: Member): boolean {
+  const status = view.observations.get(id)?.status;
+  if (status === undefined || status.startProblem !== undefined) return false;
+  return status.work !== null || ["stopped", "starting"].includes(status.postgres.kind);
+}
+
+/** As the head it would stop too, and fetch or copy from afar what the present one is just bringing. */
+function needsRepair(view: ClusterView, { id }: Member, { receivedLsn }: StandbyStatus): boolean {
+  const lacksWal = receivedLsn < (seenSource(view)?.walFromLsn ?? 0);
+  return lacksWal || view.observations.get(id)?.status.reason === "waiting-for-primary";
 }
 
 /** Whether this member receives the source's present timeline. */

@@ -1,7 +1,7 @@
 /** What differs for a member of a cluster that follows a primary elsewhere. All else it does like every standby. */
 
 import type { MemberId, TimelineId } from "../../base/ids.ts";
-import type { Lsn } from "../../base/lsn.ts";
+import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import { shouldRun } from "../../cluster/member.ts";
 import type { Observation, StandbyStatus } from "../../cluster/observation.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
@@ -30,13 +30,35 @@ export function asFollower(view: MemberView): MemberView {
   if (state.following == null) return view;
   // An upstream that is behind this member refuses it too, and only has to catch up.
   const ownLsn = postgres.kind === "standby" ? postgres.receivedLsn : 0;
-  const isRefusedWal = view.isRefusedWal === true && (feederOf(view)?.lsn ?? 0) > ownLsn;
+  const isRefusedWal =
+    view.isRefusedWal === true && (feederOf(view)?.lsn ?? 0) > ownLsn && !isHeadOfStranger(view);
   return {
     ...view,
     state: { ...state, reign: followedReign(state, state.following) },
     primary: null,
     isRefusedWal,
   };
+}
+
+/** Such a source may have been set back, and written other WAL since. Then this site has commits that a new copy would destroy. */
+function isHeadOfStranger({ state: { following }, selfId }: MemberView): boolean {
+  return following?.headId === selfId && following.source !== null;
+}
+
+/** Says what is known, and the ways out, where the head reaches such a source and still gets nothing that it can replay. */
+export function withWhyStarved(view: MemberView, plan: Plan): Plan {
+  const { postgres } = view;
+  if (view.isStarved !== true || plan.reason !== "connecting" || !isHeadOfStranger(view)) return plan;
+  const source = seenSource(view);
+  if (source === null || postgres.kind !== "standby" || source.lsn <= postgres.replayedLsn) return plan;
+  if (postgres.isReplayingOwnWal === true || postgres.isHeldUp === true || postgres.isPaused === true)
+    return plan;
+  const guess =
+    source.walFromLsn === null
+      ? "It may have removed that WAL, which the login cannot see: let it into the database postgres, and grant it pg_ls_waldir()"
+      : "It still has that position, so it may have been set back, and have written other WAL since";
+  const detail = `the source answers, and gives no WAL that follows ${formatLsn(postgres.replayedLsn)}. ${guess}. PostgreSQL's log here has the cause. 'guacamole site set --anew' copies the source again`;
+  return { ...plan, detail };
 }
 
 /** A former primary has stopped by now. Its standbys, too, take no more WAL of an epoch that has ended. Null: there is nothing to do. */

@@ -1,13 +1,13 @@
 /** Asks all hosts of a source at once which of them accepts writes, and on which timeline. */
 import type { TimelineId } from "../../base/ids.ts";
-import { type Lsn, parseLsn } from "../../base/lsn.ts";
+import { type Lsn, type Position, parseLsn } from "../../base/lsn.ts";
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
 import { MARKS_MAX, type SourceHost, type SourcePrimary } from "../../cluster/site/following.ts";
 import { SOURCE_LOOK_MS_MAX, type SourceLook } from "../../cluster/site/source-facts.ts";
 import type { ReplicationConnection } from "../conninfo.ts";
 import { parseTimelineHistory } from "../wal/timeline-history.ts";
 import { MARK_BYTES, markIn } from "../wal/timeline-mark.ts";
-import { parseWalSegment, segmentName, type WalForm } from "../wal/wal-segments.ts";
+import { segmentName, type WalForm } from "../wal/wal-segments.ts";
 import { askAsStandby, askBySql, type Guest, type GuestFailure } from "./guest-psql.ts";
 
 /** Once a primary is found, the others get this long. After a failover the old one is often silent, and must not hold up the news. */
@@ -65,7 +65,10 @@ async function lookAtHost(guest: Guest): Promise<Found> {
   const text = history?.value.slice(1).join("\n") ?? "";
   const ancestors = parseTimelineHistory(text.slice(text.indexOf("|") + 1));
   const segmentBytes = Number.parseInt(segmentSize, 10) * (segmentSize.endsWith("GB") ? 2 ** 30 : 2 ** 20);
-  const wal = await askAboutWal(guest, timeline, ancestors, { segmentBytes, pageBytes: Number(pageSize) });
+  const wal = await askAboutWal(guest, { timeline, lsn: lsn.value }, ancestors, {
+    segmentBytes,
+    pageBytes: Number(pageSize),
+  });
   return {
     host: { address, state: "primary", problem: null },
     primary: { address, systemIdentifier, timeline, ancestors, lsn: lsn.value, ...wal },
@@ -91,14 +94,14 @@ function troubleOf({ why, lines, wasCancelled }: GuestFailure): Omit<SourceHost,
 /** What takes SQL, and grants. Without them nothing can be rewound, so no checkpoint is waited for. */
 async function askAboutWal(
   guest: Guest,
-  timeline: TimelineId,
+  { timeline, lsn }: Position,
   ancestors: readonly Ancestor[],
   form: WalForm,
 ): Promise<Pick<SourcePrimary, "mark" | "earlierMarks" | "walFromLsn" | "hasCheckpointed" | "lacksSlot">> {
   const beginnings = ancestors
     .map(({ endLsn }, at) => ({ timeline: ancestors[at + 1]?.timeline ?? timeline, beganAt: endLsn }))
     .slice(-MARKS_MAX - 1);
-  const asked = await askBySql(guest, walScript(beginnings, form, guest.server.outside?.slot));
+  const asked = await askBySql(guest, walScript(beginnings, lsn, form, guest.server.outside?.slot));
   const lines = asked.ok ? asked.value : asked.error.lines;
   const said = (name: string) => lines.find((line) => line.startsWith(`${name}|`))?.slice(name.length + 1);
   const marks = beginnings.flatMap(({ timeline, beganAt }) => {
@@ -107,21 +110,25 @@ async function askAboutWal(
     return mark === null ? [] : [{ timeline, mark }];
   });
   const earlierMarks = marks.filter((each) => each.timeline !== timeline);
-  const checkpointed = said("checkpoint");
+  const [checkpointed, oldest = ""] = [said("checkpoint"), said("oldest")];
   return {
     mark: marks.find((each) => each.timeline === timeline)?.mark ?? null,
     ...(earlierMarks.length === 0 ? {} : { earlierMarks }),
-    walFromLsn: parseWalSegment(said("oldest") ?? "", form.segmentBytes)?.startLsn ?? null,
+    walFromLsn: /^\d{1,16}$/.test(oldest) ? (Number(oldest) as Lsn) : null,
     hasCheckpointed: checkpointed === undefined || Number(checkpointed) === timeline,
     ...(said("slots") === "0" ? { lacksSlot: true } : {}),
   };
 }
 
 /** Privileges are asked first: a refusal would be a line in the source's log at each look. */
-function walScript(beginnings: readonly Beginning[], { segmentBytes }: WalForm, slot?: string): string {
+function walScript(
+  beginnings: readonly Beginning[],
+  lsn: Lsn,
+  { segmentBytes }: WalForm,
+  slot?: string,
+): string {
   const may = (signature: string) => `has_function_privilege('${signature}', 'execute')`;
-  const oldest = (files: string) =>
-    `SELECT 'oldest', name FROM ${files} WHERE name ~ '^[0-9A-F]{24}$' ORDER BY substr(name, 9) LIMIT 1;`;
+  const oldest = (files: string) => oldestQuery(files, beginnings, lsn, segmentBytes);
   const first = ({ timeline, beganAt: at }: Beginning) =>
     `SELECT 'first ${timeline}', encode(pg_read_binary_file('pg_wal/${segmentName(timeline, at, segmentBytes)}', ${at % segmentBytes}, ${MARK_BYTES}, true), 'hex');`;
   const slots = `SELECT 'slots', count(*) FROM pg_replication_slots
@@ -140,4 +147,25 @@ function walScript(beginnings: readonly Beginning[], { segmentBytes }: WalForm, 
     \\if :reads
       ${beginnings.map(first).join("\n")}
     \\endif`;
+}
+
+/**
+ * Where the unbroken run of files begins that ends at `lsn`. An older file may stay behind until it is archived, and the last file of a timeline
+ * is of no use: the server sends that segment from the next timeline's.
+ */
+function oldestQuery(
+  files: string,
+  beginnings: readonly Beginning[],
+  lsn: Lsn,
+  segmentBytes: number,
+): string {
+  const hex = (at: number) => `('x' || substr(name, ${at}, 8))::bit(32)::bigint`;
+  const isOfHistory = beginnings.map(
+    ({ timeline, beganAt }) =>
+      ` AND (start < ${beganAt - (beganAt % segmentBytes)} OR timeline >= ${timeline})`,
+  );
+  return `WITH named AS MATERIALIZED (SELECT name FROM ${files} WHERE name ~ '^[0-9A-F]{24}$'),
+    placed AS (SELECT ${hex(1)} AS timeline, ${hex(9)} * ${2 ** 32} + ${hex(17)} * ${segmentBytes} AS start FROM named),
+    steps AS (SELECT start, start - lag(start) OVER (ORDER BY start) AS step FROM placed WHERE start <= ${lsn}${isOfHistory.join("")})
+    SELECT 'oldest', max(start) FROM steps WHERE step IS NULL OR step > ${segmentBytes};`;
 }

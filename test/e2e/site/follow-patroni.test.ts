@@ -30,7 +30,12 @@ describeStory(
       await life.untilFollows(one, "first");
       expect(plain.sql(one, SLOT_IS_USED)).toBe("t");
       for (const member of life.cluster.members) {
-        expect(await life.sql(member, "SELECT current_setting('archive_mode'), current_setting('max_wal_senders')")).toBe("off|12");
+        expect(
+          await life.sql(
+            member,
+            "SELECT current_setting('archive_mode'), current_setting('max_wal_senders')",
+          ),
+        ).toBe("off|12");
         expect(existsSync(join(member.dataDirectory, "patroni.dynamic.json"))).toBe(false);
       }
       await life.startWritingTo(one, dirname(one.dataDirectory));
@@ -59,12 +64,17 @@ describeStory(
       await life.untilWritesGoOn();
       await life.stopPatroni(life.two);
       await life.stopPatroni(life.one);
-      expect(await life.succeed("site", "promote", "--yes")).toContain("is the checkpoint of a clean shutdown");
+      expect(await life.succeed("site", "promote", "--yes")).toContain(
+        "is the checkpoint of a clean shutdown",
+      );
       await life.untilWhole();
       await life.untilWritesGoOn();
       await life.expectNothingLost();
       const password = "SELECT rolpassword IS NULL FROM pg_authid WHERE rolname = 'guacamole_replicator'";
-      await life.until("the members' role has no password any more", async () => (await life.sql(await life.primary(), password)) === "t");
+      await life.until(
+        "the members' role has no password any more",
+        async () => (await life.sql(await life.primary(), password)) === "t",
+      );
     });
 
     part("then it fails over like any cluster", async (life) => {

@@ -1,13 +1,13 @@
 /** A cluster follows two plain servers through their failover, a long cut and a loss of WAL, and then leaves them. */
 import { expect } from "bun:test";
-import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { logsOf } from "../../../src/demo/failure-logs.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { stateDirectoryOf } from "../../support/cluster-life.ts";
 import { describeStory } from "../../support/cluster-story.ts";
 import { CompanyCa } from "../../support/identity/company-ca.ts";
-import { FollowingLife, SOURCE_PASSWORD } from "../../support/site/following-life.ts";
+import { besideOf, FollowingLife, SOURCE_PASSWORD } from "../../support/site/following-life.ts";
 
 const CLONES = "supervisor.clone.started";
 const REWINDS = "supervisor.rewind.started";
@@ -17,17 +17,11 @@ const RULES = [
   "hostssl all,replication all all scram-sha-256",
 ];
 
-const besideOf = ({ dataDirectory }: LocalMember) => dirname(dataDirectory);
 const archiveOf = ({ one }: FollowingLife) => join(besideOf(one), "archive");
 const conninfoOf = (life: FollowingLife) =>
   `${life.hosts} user=follower sslmode=verify-ca sslrootcert=${join(life.source.cluster.root, "ca", "root.crt")}`;
 const follow = (life: FollowingLife, ...more: readonly string[]) =>
   life.run("init", "--follow", conninfoOf(life), "--password-file", life.passwordFile, ...more);
-
-function setRules(life: FollowingLife, server: LocalMember, rules: readonly string[]): void {
-  writeFileSync(join(server.dataDirectory, "pg_hba.conf"), `${rules.join("\n")}\n`);
-  life.plain.sql(server, "SELECT pg_reload_conf()");
-}
 
 function makeSource(life: FollowingLife): void {
   const { plain, one, two } = life;
@@ -56,7 +50,7 @@ function makeSource(life: FollowingLife): void {
     `ALTER SYSTEM SET archive_command = 'cp %p ${archiveOf(life)}/%f'`,
     `CREATE ROLE follower LOGIN REPLICATION PASSWORD '${SOURCE_PASSWORD}'`,
   );
-  setRules(life, one, RULES);
+  life.setRules(one, RULES);
   plain.copy(one, two);
   plain.start(two);
 }
@@ -158,19 +152,11 @@ describeStory(
       const { plain, two } = life;
       await life.succeed("config", "set", `restore_command=cp ${archiveOf(life)}/%f %p`);
       plain.sql(two, "ALTER SYSTEM SET wal_keep_size = 0");
-      setRules(life, two, ["host all,replication follower all reject", ...RULES]);
-      await life.until("the head is cut off", async () => {
-        plain.sql(two, "SELECT pg_terminate_backend(pid) FROM pg_stat_replication");
-        return (await life.now()).site?.problem?.includes("pg_hba.conf") === true;
-      });
-      const needed = plain.sql(two, "SELECT pg_walfile_name(pg_current_wal_lsn())");
-      await life.until("the source has removed what is needed", async () => {
-        plain.sql(two, "INSERT INTO notes VALUES ('filler')", "SELECT pg_switch_wal()", "CHECKPOINT");
-        return !existsSync(join(two.dataDirectory, "pg_wal", needed));
-      });
-      setRules(life, two, RULES);
+      await life.cutOff(two);
+      await life.untilWalIsRemoved(two);
+      life.setRules(two, RULES);
       await life.untilFollows(two, "after the cut");
-      expect(life.countMemberEvents(await life.head(), "fetching-wal")).toBeGreaterThan(0);
+      expect(life.counts("supervisor.wal.fetched").filter((count) => count > 0)).toHaveLength(1);
       expect(life.counts(CLONES)).toEqual([1, 1, 1]);
     });
 
@@ -217,6 +203,29 @@ describeStory(
       },
     );
 
+    part("the same if it has written other WAL beyond this site's during a cut", async (life) => {
+      const { plain, two } = life;
+      const snapshot = join(besideOf(two), "snapshot");
+      plain.stop(two);
+      plain.shell(`cp -a ${two.dataDirectory} ${snapshot}`, "", 0);
+      plain.start(two);
+      plain.sql(two, "INSERT INTO notes SELECT 'filler' FROM generate_series(1, 1000)");
+      await life.untilFollows(two, "before the cut");
+      plain.stop(two);
+      rmSync(two.dataDirectory, { recursive: true });
+      renameSync(snapshot, two.dataDirectory);
+      writeFileSync(join(two.dataDirectory, "pg_hba.conf"), `${RULES.slice(0, 2).join("\n")}\n`);
+      plain.start(two);
+      plain.sql(two, "INSERT INTO notes SELECT 'another filler' FROM generate_series(1, 10000)");
+      life.setRules(two, RULES);
+      await life.seen("it says what it sees", ({ site }) => site?.problem?.includes("set back") === true);
+      for (const member of life.cluster.members)
+        expect(await life.hasNote(member, "before the cut")).toBe(true);
+      expect(life.counts(CLONES)).toEqual([2, 2, 2]);
+      await life.succeed("site", "set", "--anew", "--yes");
+      await life.untilFollows(two, "anew again");
+    });
+
     part("it leaves a source that was stopped cleanly, and loses nothing", async (life) => {
       const { plain, two } = life;
       await life.startWritingTo(two, besideOf(two));
@@ -243,7 +252,7 @@ describeStory(
       await life.cluster.start(primary);
       await life.untilWhole();
       await life.expectNothingLost();
-      expect(life.counts(CLONES)).toEqual([2, 2, 2]);
+      expect(life.counts(CLONES)).toEqual([3, 3, 3]);
     });
   },
 );

@@ -43,7 +43,7 @@ import type {
   SupervisorRequest,
   SupervisorResponse,
 } from "../../../src/supervisor/socket/protocol.ts";
-import type { Question } from "../../../src/supervisor/socket/questions.ts";
+import type { Answers, Question } from "../../../src/supervisor/socket/questions.ts";
 import { type StatePaths, statePaths } from "../../../src/supervisor/state-directory.ts";
 import { TinyDisk } from "../hosts/small-disk.ts";
 import { WAIT_MS_MAX } from "../limits.ts";
@@ -258,6 +258,13 @@ export class TestServer {
     const response = await this.#request(request);
     if (!response.ok) throw new Error(`${this.name}: ${request.kind}: ${response.code}: ${response.message}`);
     return response.look;
+  }
+
+  /** Asks a question, and expects an answer. */
+  async answer(question: Question): Promise<Answers> {
+    const response = await this.#request(question);
+    if (!response.ok) throw new Error(`${this.name}: ${question.kind}: ${response.message}`);
+    return response;
   }
 
   async forks(): Promise<readonly Fork[]> {

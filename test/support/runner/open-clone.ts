@@ -3,7 +3,6 @@
  * who cannot read a clone in root's home, or one that was made under `umask 077`. They run in an open copy of it then.
  */
 
-import { PATRONI_DIRECTORY } from "../site/patroni-programs.ts";
 import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync } from "node:fs";
 import { join, relative } from "node:path";
 import { type PostgresUser, postgresUser, succeedsAs } from "../../../src/demo/postgres-user.ts";
@@ -11,6 +10,7 @@ import { makeReachablePlace } from "../../../src/demo/reachable.ts";
 import { DEBIAN_BASE } from "../hosts/debian-base.ts";
 import { pgBouncerDirectory, SUITES } from "../pooler/pgbouncer.ts";
 import { fetchPostgres } from "../postgres/fetch-postgres.ts";
+import { PATRONI_DIRECTORY } from "../site/patroni-programs.ts";
 import { ROOT } from "../source-tree.ts";
 import { removeAfterExit } from "./janitor.ts";
 
@@ -58,7 +58,9 @@ export function openClone(): Clone {
     for (const path of LINKED) symlinkSync(join(ROOT, path), join(directory, path));
     // Out of the same cache, since an installation cannot be copied.
     for (const major of fetchedMajors()) fetchPostgres(major, join(directory, ".tools"));
-    for (const path of [...SUITES.map(pgBouncerDirectory), relative(ROOT, PATRONI_DIRECTORY)].filter((each) => existsSync(join(ROOT, each))))
+    for (const path of [...SUITES.map(pgBouncerDirectory), relative(ROOT, PATRONI_DIRECTORY)].filter((each) =>
+      existsSync(join(ROOT, each)),
+    ))
       run(["cp", "-R", join(ROOT, path), join(directory, path)]);
     run(["chmod", "-R", "go=rX", directory]);
   } catch (error) {

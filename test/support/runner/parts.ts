@@ -259,7 +259,9 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
 
   monitoring: lives("prometheus", "drivers", "notifications", "support-bundle"),
 
-  sites: lives("handover", "pooled-sites", "operated-follower"),
+  sites: lives("handover", "operated-follower", "pooled-sites"),
+
+  sources: lives("follow-plain", "follow-patroni", "follow-least"),
 
   console: lives("tickets"),
 

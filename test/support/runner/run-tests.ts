@@ -6,7 +6,6 @@
  * say yes.
  */
 
-import { fetchPatroni } from "../site/patroni-programs.ts";
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
@@ -14,6 +13,7 @@ import { makeDebianBase, whyNoDebian } from "../hosts/debian-base.ts";
 import { fetchPgBouncers } from "../pooler/pgbouncer.ts";
 import { whyNotAllMajors } from "../postgres/find-postgres.ts";
 import { allMajors } from "../postgres/postgres-majors.ts";
+import { fetchPatroni } from "../site/patroni-programs.ts";
 import { ROOT } from "../source-tree.ts";
 import { findEnclosure } from "./enclosure.ts";
 import { openClone, ownClone } from "./open-clone.ts";
@@ -21,7 +21,8 @@ import {
   type Lanes,
   LONG_PARTS,
   lanesOf,
-  needsDebian, needsPatroni,
+  needsDebian,
+  needsPatroni,
   partOfCommit,
   runsOf,
   startsServers,

@@ -14,6 +14,9 @@ import type { Run } from "../tested-binary.ts";
 export const SOURCE_PASSWORD = "of:the\\source-only";
 const LOG_LINES_SHOWN = 25;
 
+/** Has a server's data directory, its socket and its log. */
+export const besideOf = ({ dataDirectory }: LocalMember): string => dirname(dataDirectory);
+
 export class FollowingLife extends ClusterLife {
   /** Only its directories and ports are used: no guacamole runs there. */
   readonly source: ClusterLife;
@@ -75,6 +78,30 @@ export class FollowingLife extends ClusterLife {
 
   async hasNote(member: LocalMember, note: string): Promise<boolean> {
     return (await this.sql(member, `SELECT count(*) FROM notes WHERE note = '${note}'`)) === "1";
+  }
+
+  /** Replaces `pg_hba.conf` in a server's data directory. */
+  setRules(server: LocalMember, rules: readonly string[]): void {
+    writeFileSync(join(server.dataDirectory, "pg_hba.conf"), `${rules.join("\n")}\n`);
+    this.plain.sql(server, "SELECT pg_reload_conf()");
+  }
+
+  /** Only the superuser gets in, until `setRules`. */
+  async cutOff(server: LocalMember): Promise<void> {
+    this.setRules(server, ["host all postgres all trust"]);
+    await this.until("the head is cut off", async () => {
+      this.plain.sql(server, "SELECT pg_terminate_backend(pid) FROM pg_stat_replication");
+      return (await this.now()).site?.problem?.includes("pg_hba.conf") === true;
+    });
+  }
+
+  /** Writes until the server has removed its present WAL file. */
+  async untilWalIsRemoved(server: LocalMember): Promise<void> {
+    const needed = this.plain.sql(server, "SELECT pg_walfile_name(pg_current_wal_insert_lsn())");
+    await this.until(`the source has removed ${needed}`, async () => {
+      this.plain.sql(server, "INSERT INTO notes VALUES ('filler')", "SELECT pg_switch_wal()", "CHECKPOINT");
+      return !existsSync(join(server.dataDirectory, "pg_wal", needed));
+    });
   }
 
   /** How often each member's supervisor has logged an event. */

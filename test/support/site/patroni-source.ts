@@ -3,8 +3,8 @@ import { openSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
-import { postgresMajors } from "../postgres/postgres-majors.ts";
 import { freePort } from "../ports-in-turn.ts";
+import { postgresMajors } from "../postgres/postgres-majors.ts";
 import { bareEnvironment } from "../tested-binary.ts";
 import { FollowingLife } from "./following-life.ts";
 import { PATRONI_DIRECTORY, PYTHON } from "./patroni-programs.ts";
@@ -83,16 +83,29 @@ export class PatroniSource extends FollowingLife {
     await super.removeCluster();
   }
 
-  #spawn(name: string, { dataDirectory }: LocalMember, command: string[], more: Record<string, string> = {}): void {
+  #spawn(
+    name: string,
+    { dataDirectory }: LocalMember,
+    command: string[],
+    more: Record<string, string> = {},
+  ): void {
     const output = openSync(join(dirname(dataDirectory), "plain.log"), "a");
     const env = { ...bareEnvironment(), ...more };
-    this.#running.set(name, Bun.spawn(command, { ...IDENTITY, cwd: "/", env, stdout: output, stderr: output }));
+    this.#running.set(
+      name,
+      Bun.spawn(command, { ...IDENTITY, cwd: "/", env, stdout: output, stderr: output }),
+    );
   }
 
   #configuration({ name, apiPort, postgresPort, dataDirectory }: LocalMember): object {
     const beside = dirname(dataDirectory);
     const place = (port: number) => ({ listen: `127.0.0.1:${port}`, connect_address: `127.0.0.1:${port}` });
-    const parameters = { max_connections: 150, max_wal_senders: 12, archive_mode: "on", archive_command: "true" };
+    const parameters = {
+      max_connections: 150,
+      max_wal_senders: 12,
+      archive_mode: "on",
+      archive_command: "true",
+    };
     return {
       scope: "orders",
       // The same as those of the members that follow.
@@ -117,7 +130,11 @@ export class PatroniSource extends FollowingLife {
           replication: { username: "replicator", password: "known-to-patroni" },
         },
         parameters: { unix_socket_directories: beside },
-        pg_hba: ["local all all trust", "host all,replication postgres all trust", "host all,replication all all scram-sha-256"],
+        pg_hba: [
+          "local all all trust",
+          "host all,replication postgres all trust",
+          "host all,replication all all scram-sha-256",
+        ],
       },
     };
   }
