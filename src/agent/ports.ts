@@ -1,5 +1,5 @@
 /** What the loops ask of the world. `main` hands in the real thing, the simulator its model. */
-import type { Epoch } from "../base/ids.ts";
+
 import type { BackupTool } from "../cluster/backup/backup-tool.ts";
 import type { HooksStatus } from "../cluster/failover/hooks-status.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
@@ -7,7 +7,7 @@ import type { CheckQuestion, CheckResult, ProbedStatus } from "../cluster/probed
 import type { FreedReplay } from "../cluster/replication/freed-replay.ts";
 import type { ReplicationReport } from "../cluster/replication/logical-replication.ts";
 import type { SeenLogicalSlots } from "../cluster/replication/logical-slots.ts";
-import type { SubscriptionPlace } from "../cluster/replication/paused-subscriptions.ts";
+import type { RestorePause, SubscriptionPlace } from "../cluster/replication/paused-subscriptions.ts";
 import type { SeenSlots, SlotStep } from "../cluster/replication/replication-slots.ts";
 import type {
   CatalogFailure,
@@ -56,7 +56,7 @@ export interface CatalogPort {
   /** What logical replication does now; subscriptions only of databases that declare some. */
   replication(declared: Readonly<Record<string, DatabaseSpec>>): Promise<ReplicationReport>;
   /** Pauses all subscriptions, once for the restore that began this epoch. @returns those that are still paused. */
-  keepPaused(restoredIn: Epoch | null): Promise<readonly SubscriptionPlace[]>;
+  keepPaused(pause: RestorePause | null): Promise<readonly SubscriptionPlace[]>;
   close(): Promise<void>;
 }
 

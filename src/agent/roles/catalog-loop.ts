@@ -207,7 +207,7 @@ export class CatalogLoop {
     const { reign, restorePause } = consensus.state;
     const epoch = reign?.epoch;
     if (this.#paused?.epoch === epoch && this.#paused?.marked.length === 0) return;
-    this.#paused = { epoch, marked: await catalog.keepPaused(restorePause?.epoch ?? null) };
+    this.#paused = { epoch, marked: await catalog.keepPaused(restorePause ?? null) };
   }
 
   /** @returns milliseconds until the next look. */

@@ -43,7 +43,7 @@ export async function followSite(
   const introduce = (isTrial: boolean) =>
     introduction(ports, { address, caPem, token: token.value, isTrial });
   const trial = await awaitLogin(ports, headId, await introduce(true));
-  const primary = await requireFollowable(ports, readSnapshot(ports), headId, trial);
+  const { primary } = await requireFollowable(ports, readSnapshot(ports), headId, trial);
   await requireNew(ports, token.value);
   const { site: other, report: theirs, secret } = await introduce(false);
   onChange();

@@ -16,6 +16,7 @@ import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, invalidField, outcomeProblem } from "../http/problem.ts";
 import { hasSeal, sealOf } from "../http/seal.ts";
+import { describeDatabaseTroubles } from "../status/describe-fitness.ts";
 
 export interface PromotionPlan {
   /** The epoch that would end, or the term of the offer that would be taken back. */
@@ -37,7 +38,7 @@ export async function planPromotion(ports: ApiPorts, snapshot: ClusterSnapshot):
     number: offer.term,
     position: { epoch: reign.epoch, timeline: offer.history.timeline, lsn: offer.lsn },
     findings: [`This site has stopped for ${other}, and has not heard whether that has taken over.`],
-    loss: `if ${other} has taken over, both sites accept writes until they hear each other, and then every commit is lost that ${other} has acknowledged`,
+    loss: `if ${other} has taken over, both sites accept writes until they hear each other, and then every commit is lost that ${other} has acknowledged. ${ifBothPromoted(other)}`,
   };
 }
 
@@ -64,28 +65,47 @@ async function planEnd(
     hosts.length > 0 &&
     hosts.every((host) => host.state === "refused" || host.state === "standby");
   const at = formatPosition(position);
-  const last = statusOf(snapshot, following.headId)?.source?.lastFound;
-  const lackBytes =
-    (primary ?? last)?.timeline === position.timeline ? ((primary ?? last)?.lsn ?? 0) - position.lsn : 0;
+  const sightings = state.members
+    .flatMap(({ id }) => statusOf(snapshot, id)?.source?.lastFound ?? [])
+    .filter(({ atMs }) => atMs >= following.sinceMs);
+  const seen = [
+    ...sightings,
+    ...hosts.flatMap((host) => host.position ?? []),
+    ...(primary === null ? [] : [primary]),
+  ];
+  const lackBytes = Math.max(
+    0,
+    ...seen.map(({ timeline, lsn }) => (timeline === position.timeline ? lsn - position.lsn : 0)),
+  );
+  const newest = Math.max(following.history.timeline, ...seen.map(({ timeline }) => timeline));
+  const other = state.link?.other?.name;
   const findings = [
     `${member.name} has the most WAL, up to ${at}. Its last record is ${isShutdown ? "" : "not "}the checkpoint of a clean shutdown.`,
     ...(survey.ok ? hosts.map(describeHost) : [`${member.name} could not ask the source: ${survey.error}.`]),
-    ...(primary === null && last !== undefined
-      ? [`The source's primary was last seen at ${toInstant(last.atMs)}.`]
+    ...(primary === null && sightings.length > 0
+      ? [
+          `The source's primary was last seen at ${toInstant(Math.max(...sightings.map(({ atMs }) => atMs)))}.`,
+        ]
       : []),
+    ...(newest > position.timeline ? [`The source has gone on to timeline ${newest}.`] : []),
+    ...describeDatabaseTroubles(snapshot).map(({ text, hint }) => `${text} ${hint}`),
+    "Replication slots and the contents of unlogged tables have not come along.",
   ];
   const plan = { number: following.epoch, position, findings };
-  const other = state.link?.other?.name;
-  if (other === undefined && isShutdown && isStopped && following.ending === null)
-    return { ...plan, loss: null };
+  const hasAllSeen = isShutdown && isStopped && lackBytes === 0 && newest <= position.timeline;
+  if (other === undefined && hasAllSeen && following.ending === null) return { ...plan, loss: null };
   const lost = `every commit that ${other ?? "the source"} has acknowledged after ${at}, or still will${lackBytes > 0 ? ` (at least ${renderBytes(lackBytes)} of WAL)` : ""}`;
   const alive =
     other === undefined
       ? `Nothing stops the source${primary === null ? " if it comes back" : ", which accepts writes"}: keep clients away from it`
       : primary === null
-        ? `${other} stops and follows as soon as it hears this site`
+        ? `${other} stops and follows as soon as it hears this site, unless it has been unlinked. ${ifBothPromoted(other)}`
         : `${other} accepts writes now: 'guacamole site handover' there loses nothing`;
   return { ...plan, loss: `${lost}. ${alive}` };
+}
+
+function ifBothPromoted(other: string | undefined): string {
+  return `If an operator promotes ${other} too, either site may be the one that gives way`;
 }
 
 /** Of the members that may become primary, the furthest first. */
@@ -113,10 +133,10 @@ async function endsOf(ports: ApiPorts, snapshot: ClusterSnapshot) {
   return ends.flat().toSorted((one, other) => compareWal(other.position, one.position));
 }
 
-function describeHost({ address, state, problem }: SourceHost): string {
+function describeHost({ address, state, problem, position }: SourceHost): string {
   const words = {
     primary: "accepts writes",
-    standby: "is a standby",
+    standby: `is a standby${position === undefined ? "" : `, with WAL up to ${formatPosition(position)}`}`,
     refused: "has no server listening",
     silent: "does not answer",
     failed: `cannot be asked: ${problem}`,

@@ -30,12 +30,8 @@ export const sourceRoutes = [
         body.head === undefined ? firstPrimary(state, snapshot.selfId) : namedMember(state, body.head);
       if (head.kind !== "data") throw outcomeProblem({ ok: false, code: "member-unsuitable" });
       await awaitRoom(ports, head.id);
-      const { address, systemIdentifier, timeline, ancestors, mark } = await requireFollowable(
-        ports,
-        snapshot,
-        head.id,
-        source,
-      );
+      const { primary, notices } = await requireFollowable(ports, snapshot, head.id, source);
+      const { address, systemIdentifier, timeline, ancestors, mark } = primary;
       return {
         kind: "follow",
         operationId,
@@ -44,6 +40,7 @@ export const sourceRoutes = [
         address,
         history: { timeline, ancestors, mark },
         from: { source },
+        notices,
       };
     },
   }),
@@ -98,7 +95,7 @@ function sourceIn({
 /**
  * Any member may become the head, so each one that answers tries the source.
  *
- * @returns the primary, as the head finds it.
+ * @returns the primary, and what would work less well, as the head finds them.
  * @throws {ApiProblem} 409 `source-unfit`, with every reason.
  */
 export async function requireFollowable(
@@ -106,7 +103,7 @@ export async function requireFollowable(
   snapshot: ClusterSnapshot,
   headId: MemberId,
   source: Source,
-): Promise<SourcePrimary> {
+): Promise<{ readonly primary: SourcePrimary; readonly notices: readonly string[] }> {
   const asked = snapshot.state.members.filter(
     ({ id, kind }) => kind === "data" && (id === headId || !isUnreachable(snapshot, id)),
   );
@@ -125,7 +122,8 @@ export async function requireFollowable(
     );
   });
   const found = surveys.find(({ id }) => id === headId)?.survey;
-  if (flaws.length === 0 && found?.ok === true && found.value.primary !== null) return found.value.primary;
+  if (flaws.length === 0 && found?.ok === true && found.value.primary !== null)
+    return { primary: found.value.primary, notices: found.value.notices };
   const sentences = [...Map.groupBy(flaws, ({ flaw }) => flaw)].map(([flaw, all]) =>
     all.length === asked.length ? flaw : `On ${all.map(({ name }) => name).join(", ")}: ${flaw}`,
   );

@@ -51,7 +51,7 @@ function promoteCommand(ports: CliPorts) {
   const command = clientCommand("promote")
     .summary("stop following, and give this site a primary")
     .description(
-      "Gives a cluster that follows a primary of its own. If the source was stopped cleanly, and this site has its last record, nothing is lost. Otherwise it says what would be lost, and asks. Between two linked sites that both run, 'guacamole site handover' loses nothing.",
+      "Gives a cluster that follows a primary of its own. If the source was stopped cleanly, and this site has the last record that was seen of it, it goes on. Otherwise it says what would be lost, and asks. Between two linked sites that both run, 'guacamole site handover' loses nothing.",
     )
     .option(
       "--accept-loss [token]",
@@ -84,9 +84,8 @@ function promoteCommand(ports: CliPorts) {
     });
 }
 
-function renderPlan({ findings, wouldLose }: PromotionDocument): string {
-  const safe =
-    "This site has all that the source was seen to write. Keep the source stopped: nothing here keeps it from starting again.";
+function renderPlan({ findings, wouldLose, position }: PromotionDocument): string {
+  const safe = `This site has all that the source was seen to write. If it may have run again unseen, compare pg_controldata on its servers: no latest checkpoint may be at or after ${position}. Keep the source stopped: nothing here keeps it from starting again.`;
   return renderLines([...findings, wouldLose === null ? safe : `This would be lost: ${wouldLose}.`]);
 }
 

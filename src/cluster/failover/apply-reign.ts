@@ -8,7 +8,7 @@ import { withReplaced } from "../backup/histories.ts";
 import type { Command } from "../command.ts";
 import type { CohortFields } from "../history/event-fields.ts";
 import { stayAfterAll } from "../members/apply-removal.ts";
-import { declaredSubscriptions } from "../replication/paused-subscriptions.ts";
+import { beginPause } from "../replication/paused-subscriptions.ts";
 import { slotsAtAppointment } from "../replication/slots-before-loss.ts";
 import { afterFollowing, withOwnMark } from "../site/apply-following.ts";
 import { afterForcedPromotion } from "../site/apply-mirror.ts";
@@ -92,7 +92,7 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
       ? { replacedHistories: withReplaced(state, previous, command.atMs) }
       : {}),
     ...(state.acceptedLoss?.memberId === member.id && state.acceptedLoss.isRestored === true
-      ? { restorePause: { epoch, declared: declaredSubscriptions(state.spec.declared) } }
+      ? { restorePause: beginPause(state.spec.declared, epoch, command.atMs) }
       : {}),
     ...slotsAtAppointment(state, member.id, wasPlanned),
     ...afterForcedPromotion(state, command, epoch),

@@ -15,8 +15,15 @@ export interface SubscriptionPlace {
 export interface RestorePause {
   /** It began with the restored data. */
   readonly epoch: Epoch;
+  /** Tells it from a pause in an epoch of the same number, of another cluster that has had this data. */
+  readonly atMs: number;
   /** Those that were declared then, and that nobody has resumed or dropped. All others are known by a mark in the data. */
   readonly declared: readonly SubscriptionPlace[];
+}
+
+/** For data that may lack changes which its publishers count as delivered. */
+export function beginPause(declared: DeclaredSpec | undefined, epoch: Epoch, atMs: number): RestorePause {
+  return { epoch, atMs, declared: declaredSubscriptions(declared) };
 }
 
 /** The subscriptions that are to exist. */

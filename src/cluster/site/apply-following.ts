@@ -20,7 +20,7 @@ import { NO_STANDING, nextTerm, openOffer } from "./link.ts";
 
 /** Instead of `initialize`: the head copies the source, and the others copy the head. */
 export function follow(state: ClusterState, command: Command, change: ChangeOf<"follow">): Applied {
-  const { operationId, headId, systemIdentifier, address, history, from } = change;
+  const { operationId, headId, systemIdentifier, address, history, from, notices = [] } = change;
   if (state.initialization !== null) return refuse(state, "already-initialized");
   const head = memberById(state, headId);
   if (head === undefined) return refuse(state, "member-unknown");
@@ -46,7 +46,7 @@ export function follow(state: ClusterState, command: Command, change: ChangeOf<"
   });
   return accept(
     {
-      ...begun,
+      ...notices.reduce((told, notice) => logOperation(told, command, operationId, "cloning", notice), begun),
       initialization: { memberId: headId, operationId, options: { encoding: "", locale: "" } },
       systemIdentifier,
       following,

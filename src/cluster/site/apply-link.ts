@@ -1,10 +1,13 @@
 /** The link between two sites, and the handover from one to the other (`roadmap/0025-second-site.md`). */
+
 import type { TimelineId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
+import { followingEpoch } from "../failover/following-epoch.ts";
 import { epochOfTimeline } from "../failover/timelines.ts";
 import { line } from "../history/operation-lines.ts";
 import { beginOperation, closeOperation, isRunning, logOperation } from "../history/operations.ts";
+import { beginPause } from "../replication/paused-subscriptions.ts";
 import { refusesStaleReads } from "../spec/spec.ts";
 import { type ClusterState, memberName, type Reign, rulesOf } from "../state.ts";
 import { endFollowing, withoutSource } from "./apply-following.ts";
@@ -250,7 +253,12 @@ export function reclaim(
     phase: "pledging",
     line: line("promotion.begun", { loss }),
   });
-  return accept(begun, event(command, "site.reclaimed", { site: link.other?.name ?? "" }));
+  // The other site's subscriptions may have consumed changes meanwhile.
+  const restorePause = beginPause(state.spec.declared, followingEpoch(state, reign.epoch), command.atMs);
+  return accept(
+    { ...begun, restorePause },
+    event(command, "site.reclaimed", { site: link.other?.name ?? "" }),
+  );
 }
 
 /** The epoch is fenced, so the leader appoints its next primary. */

@@ -4,7 +4,7 @@ import { isSameJson } from "../../base/json-hash.ts";
 import { type Applied, accept, type ChangeOf, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { changeSpec } from "../failover/apply-policy.ts";
-import { declaredSubscriptions } from "../replication/paused-subscriptions.ts";
+import { beginPause } from "../replication/paused-subscriptions.ts";
 import { declaredLogicalSlots } from "../roles/declared.ts";
 import type { ClusterState } from "../state.ts";
 import { mirrorHashOf, mirrorOf } from "./mirror.ts";
@@ -51,9 +51,9 @@ export function afterForcedPromotion(
   epoch: Epoch,
 ): Partial<ClusterState> {
   const { declared } = state.spec;
-  if (state.link == null || state.following?.ending?.loss == null) return {};
-  const restorePause = { epoch, declared: declaredSubscriptions(declared) };
-  if (declared === undefined) return { restorePause };
+  if (state.following?.ending?.loss == null) return {};
+  const restorePause = beginPause(declared, epoch, command.atMs);
+  if (declared === undefined || state.link == null) return { restorePause };
   const generation = (state.generation + 1) as Generation;
   return {
     restorePause,

@@ -1,6 +1,6 @@
 /** A cluster that has no primary of its own, and follows one elsewhere (`roadmap/0025-second-site.md`). */
 import type { Epoch, MemberId, TimelineId } from "../../base/ids.ts";
-import type { Lsn } from "../../base/lsn.ts";
+import type { Lsn, Position } from "../../base/lsn.ts";
 import type { Ancestor, EpochPosition, TimelineEpoch } from "../failover/timelines.ts";
 
 /** How members log in to the primary elsewhere. */
@@ -95,6 +95,8 @@ export interface SourceHost {
   readonly address: string;
   readonly state: "primary" | "standby" | "refused" | "silent" | "failed";
   readonly problem: string | null;
+  /** How far a standby has WAL. */
+  readonly position?: Position;
 }
 
 /** A member's last look at the source. The head looks, and all others while it does not stream. */

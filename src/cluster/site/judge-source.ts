@@ -70,8 +70,8 @@ function* notices(cluster: Cluster, { user, slot }: Source, { catalog, logsHints
       !NOT_TO_COPY.test(name) &&
       valuesOf(cluster, name).length === 0,
   );
-  if (left.length > 0 && user !== LINK_ROLE)
-    yield `These settings of the source are not copied: ${left.join(", ")}. Set those that you need with 'guacamole config set'.`;
+  if (user !== LINK_ROLE)
+    yield `These settings of the source are not copied: ${[...left, "those that only a superuser sees, such as shared_preload_libraries"].join(", ")}. Set those that you need with 'guacamole config set'.`;
 }
 
 /** What the spec gives its members as standbys. */

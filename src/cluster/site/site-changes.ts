@@ -26,6 +26,8 @@ export type SiteChange =
       readonly systemIdentifier: string;
       readonly address: string;
       readonly history: SourceHistory;
+      /** What works less well with this source, for the operation's log. */
+      readonly notices?: readonly string[];
       readonly from:
         | { readonly source: Source }
         | {

@@ -1,7 +1,6 @@
 /** The primary's side of `pause-subscriptions.ts`. */
 import type postgres from "postgres";
-import type { Epoch } from "../../base/ids.ts";
-import type { SubscriptionPlace } from "../../cluster/replication/paused-subscriptions.ts";
+import type { RestorePause, SubscriptionPlace } from "../../cluster/replication/paused-subscriptions.ts";
 import { MARK, PAUSE } from "./pause-subscriptions.ts";
 
 /** Of subscriptions that somebody has enabled or dropped. */
@@ -18,13 +17,13 @@ const MARKED_QUERY = `
  * On a primary: the subscriptions that are still paused. Data that needed no recovery was never in `pauseInCopy`, so they are paused here,
  * once for each restore. Rejects with PostgreSQL's message.
  *
- * @param restoredIn the epoch that began with the latest restore. Null: none is known.
+ * @param pause that of the latest restore. Null: none is known.
  */
 export async function keepPaused(
   sql: postgres.Sql,
-  restoredIn: Epoch | null,
+  pause: RestorePause | null,
 ): Promise<readonly SubscriptionPlace[]> {
-  if (restoredIn !== null) await pauseOnce(sql, `guacamole_restored_${restoredIn}`);
+  if (pause !== null) await pauseOnce(sql, `guacamole_restored_${pause.epoch}_${pause.atMs}`);
   await sql.unsafe(FORGET_MARKS);
   return [...(await sql.unsafe<SubscriptionPlace[]>(MARKED_QUERY))];
 }

@@ -1,10 +1,9 @@
 import postgres from "postgres";
 import type { Clock } from "../../base/clock.ts";
-import type { Epoch } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { OLDEST_MAJOR } from "../../cluster/members/tested-majors.ts";
 import type { ReplicationReport } from "../../cluster/replication/logical-replication.ts";
-import type { SubscriptionPlace } from "../../cluster/replication/paused-subscriptions.ts";
+import type { RestorePause, SubscriptionPlace } from "../../cluster/replication/paused-subscriptions.ts";
 import type { SubscriptionSample } from "../../cluster/replication/subscriptions.ts";
 import {
   type CatalogFailure,
@@ -172,9 +171,9 @@ export class Catalog {
   }
 
   /** As `keepPaused`. */
-  keepPaused(restoredIn: Epoch | null): Promise<readonly SubscriptionPlace[]> {
+  keepPaused(pause: RestorePause | null): Promise<readonly SubscriptionPlace[]> {
     const { database } = this.#options.home();
-    return this.#in(database, SESSION, (sql) => this.#race(keepPaused(sql, restoredIn), DEADLINE_MS));
+    return this.#in(database, SESSION, (sql) => this.#race(keepPaused(sql, pause), DEADLINE_MS));
   }
 
   /** Null: it takes no connections. */

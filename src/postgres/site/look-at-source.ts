@@ -54,12 +54,13 @@ async function lookAtHost(guest: Guest): Promise<Found> {
   const asked = await askAsStandby(guest, IDENTIFY);
   if (!asked.ok) return { host: { address, ...troubleOf(asked.error) } };
   const [, isInRecovery, system = "", segmentSize = "", pageSize = ""] = asked.value;
-  if (isInRecovery !== "off") return { host: { address, state: "standby", problem: null } };
   const [systemIdentifier = "", timelineText = "", position = ""] = system.split("|");
   const timeline = Number(timelineText) as TimelineId;
   const lsn = parseLsn(position);
   if (!lsn.ok || !/^\d{1,20}$/.test(systemIdentifier) || !/^[1-9]\d{0,9}$/.test(timelineText))
     return { host: { address, state: "failed", problem: "its answer to IDENTIFY_SYSTEM cannot be read" } };
+  if (isInRecovery !== "off")
+    return { host: { address, state: "standby", problem: null, position: { timeline, lsn: lsn.value } } };
   const history = timeline === 1 ? null : await askAsStandby(guest, [`TIMELINE_HISTORY ${timeline}`]);
   if (history?.ok === false) return { host: { address, ...troubleOf(history.error) } };
   const text = history?.value.slice(1).join("\n") ?? "";

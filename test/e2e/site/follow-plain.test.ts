@@ -84,7 +84,9 @@ describeStory(
     });
 
     part("it follows and serves reads, under its own settings", async (life) => {
-      expect(await follow(life, "--slot", "second_site")).toMatchObject({ exitCode: 0 });
+      const { exitCode, stdout, stderr } = await follow(life, "--slot", "second_site");
+      expect(exitCode).toBe(0);
+      expect(stdout + stderr).toContain("are not copied");
       await life.untilFollows(life.one, "first");
       const senders =
         "SELECT count(*), min(application_name) FROM pg_stat_replication WHERE usename = 'follower'";

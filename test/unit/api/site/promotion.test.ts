@@ -4,7 +4,7 @@ import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { PromotionDocument } from "../../../../src/api/site/site-documents.ts";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
 import { EPOCH_ZERO, type Epoch } from "../../../../src/base/ids.ts";
-import type { Lsn } from "../../../../src/base/lsn.ts";
+import type { Lsn, Position } from "../../../../src/base/lsn.ts";
 import { err, ok } from "../../../../src/base/result.ts";
 import type { SourceHost } from "../../../../src/cluster/site/following.ts";
 import {
@@ -71,6 +71,28 @@ test.each([
   expect(fake.commands).toEqual([]);
   expect((await request(fake, "POST", PATH, { acceptLoss: (await planOf(fake)).token })).status).toBe(202);
   expect(fake.state?.following?.ending?.loss).toContain("after");
+});
+
+test.each([
+  ["further on this timeline", { timeline, lsn: 8_192 }],
+  ["on a later timeline", { timeline: timeline + 1, lsn: 1_024 }],
+])("nor if a standby of the source is, or its primary was seen, %s", async (_what, place) => {
+  const position = place as Position;
+  const withStandby = following([], true);
+  const hosts = [{ address: "b:5432", state: "standby" as const, problem: null, position }];
+  withStandby.hosts["survey-source"] = () => ok({ primary: null, hosts, objections: [], notices: [] });
+  expect(await codeOf(withStandby, {})).toBe("loss-not-accepted");
+
+  const seen = following(["refused"], true);
+  const source = {
+    epoch: 1 as Epoch,
+    primary: null,
+    hosts: [],
+    lookedAtMs: 9,
+    lastFound: { ...position, atMs: 5 },
+  };
+  seen.local = { ...seen.local, source };
+  expect(await codeOf(seen, {})).toBe("loss-not-accepted");
 });
 
 test("nor if the source cannot be asked", async () => {

@@ -66,6 +66,7 @@ describe("a site that has ceded", () => {
   test("outranks a site that has taken the offer once an operator reclaims it", () => {
     const reclaimed = changed(cededSite(), RECLAIM, hear({ tookAt: 2, wasOffered: true }), appointment(1));
     expect(reclaimed.reign?.epoch).toBe(epoch(2));
+    expect(reclaimed.restorePause?.epoch).toBe(epoch(2));
     expect(changed(secondSite(OFFER), TAKE, appointment(1), hear({ tookAt: 3 })).reign).toBeNull();
   });
 });
