@@ -91,7 +91,7 @@ test.each([
     lookedAtMs: 9,
     lastFound: { ...position, atMs: 5 },
   };
-  seen.local = { ...seen.local, source };
+  seen.local = { ...statusOf(M1, STANDBY), source };
   expect(await codeOf(seen, {})).toBe("loss-not-accepted");
 });
 
