@@ -58,7 +58,7 @@ export function createRouter(
       },
       {
         ...schemas,
-        ...(endpoint.answers && { response: endpoint.answers }),
+        ...(endpoint.answers && { response: copiesOf(endpoint.answers) }),
         error({ error, params, query, body }: Pick<Call, "params" | "query" | "body"> & { error: unknown }) {
           if (!(error instanceof ValidationError)) return toProblem(ports.log, error).toResponse();
           const named = error.type === "property" ? outOfRange(schemas, { params, query, body }) : null;
@@ -102,4 +102,10 @@ function outOfRange(
     }
   }
   return null;
+}
+
+/** The router closes an answer's schema at its first use, and other routes and the OpenAPI document share that schema. */
+function copiesOf<Answers extends object>(answers: Answers): Answers {
+  const copies = Object.entries(answers).map(([status, schema]) => [status, schema && { ...schema }]);
+  return Object.fromEntries(copies);
 }

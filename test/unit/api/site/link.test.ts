@@ -9,7 +9,7 @@ import { siteOf, wordOf } from "../../../../src/cluster/site/exchange.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { commandOf } from "../../../support/applied-commands.ts";
 import { after, LINK_ID, LINK_SECRET, linkedStates } from "../../../support/site/linked-states.ts";
-import { living, read, stateOf } from "../fixture.ts";
+import { living, read, request, stateOf } from "../fixture.ts";
 
 const { first, second } = linkedStates();
 const WORD = wordOf({ state: second, observations: new Map(), raft: { role: "leader", isReady: true } });
@@ -102,4 +102,10 @@ test("the link's secret and the source's password are in no audit entry, and sup
     expect(told).not.toContain(secret);
     expect(changes.flatMap(({ state }) => (state === null ? [] : secretsOf(state)))).toContain(secret);
   }
+});
+
+test("the OpenAPI document is served after an answer whose schema is part of another one", async () => {
+  const fake = living(second);
+  expect((await request(fake, "PATCH", "/v1/site/source", { anew: true })).status).toBe(200);
+  expect((await request(fake, "GET", "/openapi.json")).status).toBe(200);
 });
