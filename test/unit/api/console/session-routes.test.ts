@@ -289,7 +289,7 @@ describe("a ticket", () => {
       for (const { method, path, "x-guacamole-scope": need } of operationsOf(DOCUMENT)) {
         if (need === "none") continue;
         const route = `${method.toUpperCase()} ${path.replaceAll(/\{(\w+)\}/g, ":$1")}`;
-        if (route.startsWith("GET ") && (need === "viewer" || need === "health")) expected.push(route);
+        if (route.startsWith("GET ") && ["health", "viewer", scope].includes(need)) expected.push(route);
         fake.state = before;
         fake.commands.length = 0;
         // No member has this name, so nothing waits for one.

@@ -14,6 +14,11 @@ function kinds(fake: Fake): readonly string[] {
 test("only these writes are actions, which see to a repeated request themselves", () => {
   const all: readonly Endpoint[] = endpointsOf({ watch: {} } as Services);
   expect(all.filter(({ kind }) => kind === "action").map(({ route }) => route)).toEqual([
+    // Their answers have a secret.
+    "POST /v1/site/link",
+    "POST /v1/site/introduction",
+    // Repeating it is harmless: a report is never taken back.
+    "POST /v1/site/exchange",
     // Its answer has a secret.
     "POST /v1/members",
     // Two commands.
