@@ -53,6 +53,8 @@ export interface LocalStatus {
   readonly data?: Pick<MemberStatus, "isRestored" | "foundRestore" | "reach" | "presence">;
   /** As in `SupervisorReport`. */
   readonly startProblem?: string;
+  /** Why PostgreSQL has ended by itself, while it does not run again. Absent: it has not, or did not say. */
+  readonly lastWords?: string;
   /** Null: not known. */
   readonly postgresMajor?: number | null;
   /** As in `MemberView`. */
@@ -112,7 +114,10 @@ export async function readLocalStatus(
   if (typeof end === "string") return unknown(end, await readBySql(local, watch));
   const { postgres, reach } = end;
   const isStandby = postgres.kind === "standby" || (postgres.kind === "starting" && supervisor.work === null);
+  const isDown = postgres.kind === "stopped" || (postgres.kind === "starting" && supervisor.work === null);
+  const fatal = isDown ? supervisor.lastExit?.fatal : undefined;
   return {
+    ...(fatal === undefined ? {} : { lastWords: `PostgreSQL has ended with ${fatal}` }),
     walUntilLsn: wantsWal && isStandby ? await walUntil(local) : null,
     ...(wantsLimits && postgres.kind === "standby" && postgres.isPaused === true
       ? { neededLimits: await neededLimits(local) }

@@ -455,7 +455,9 @@ export class MemberLoop {
       status.refusal,
     );
     const held = this.#retryLater.whyHeld(keyOf(plan), this.#options.clock.nowMs());
-    const detail = this.#failure ?? held ?? plan.detail ?? access?.problem ?? status.startProblem ?? null;
+    const lastWords = plan.reason === "starting" ? status.lastWords : undefined;
+    const detail =
+      this.#failure ?? held ?? lastWords ?? plan.detail ?? access?.problem ?? status.startProblem ?? null;
     this.#sequence += 1;
     this.#status = {
       ...merge(this.#options.reports()),

@@ -47,6 +47,7 @@ export type MachineRequest =
       readonly mayRemoveFirst?: boolean;
       /** The WAL from here on is copied aside first, as for a rewind. Absent: none is. */
       readonly fork?: Position;
+      readonly forkCare?: ForkCare;
       /** The directory that the Raft log has noted for this member: the copy takes its place. Absent: none. */
       readonly formerDataId?: string;
       /** In bytes a second. Absent: as fast as it can. */
@@ -70,6 +71,7 @@ export type MachineRequest =
       readonly source: Upstream;
       readonly forkTimeline: TimelineId;
       readonly forkLsn: Lsn;
+      readonly forkCare?: ForkCare;
     }
   /**
    * Brings WAL of this reign's history, which the primary no longer has, from the archive. Then a standby that runs is stopped, and the
@@ -125,3 +127,6 @@ export type MachineRequest =
   | { readonly kind: "pledge"; readonly epoch: Epoch }
   /** The new data directory streams: what was kept aside may go. */
   | { readonly kind: "discard-aside" };
+
+/** `lasting`: later forks never push this one out. `whole`: the same, and the request is refused if its first WAL is gone. */
+export type ForkCare = "lasting" | "whole";

@@ -417,7 +417,7 @@ export interface Recovery {
 
 export interface StandbyStatus {
   readonly kind: "standby";
-  /** As of a primary. Only while it streams from outside the cluster. */
+  /** As of a primary. */
   readonly walFromLsn?: Lsn;
   readonly systemIdentifier: string;
   readonly timeline: TimelineId;

@@ -61,6 +61,7 @@ import {
   whyOtherTimeline,
   withWhyStarved,
 } from "./site/follow-source.ts";
+import { forkCare } from "./site/keep-followed-data.ts";
 import { decideForeign, decideTakeover, isTakingOver } from "./takeover/decide-existing.ts";
 
 type StartingStatus = Extract<PostgresStatus, { kind: "starting" }>;
@@ -263,7 +264,7 @@ function decideClone(view: MemberView, why: string | null): Plan {
     replace,
     ...(rateMax === undefined ? {} : { rateMax }),
     ...(replace === null || isNamedByReign(view.state, view.selfId) ? {} : { mayRemoveFirst: true }),
-    ...(fork === null ? {} : { fork }),
+    ...(fork === null ? {} : { fork, ...forkCare(view, reign) }),
     ...(formerDataId === undefined ? {} : { formerDataId }),
   };
   return planClone(view, reign, clone);
@@ -498,13 +499,12 @@ function decideFollow(view: MemberView, reign: Reign, postgres: StandbyStatus): 
       if (!isPrimaryReady(view, reign)) return wait("waiting-for-primary", REASONS.rewinding);
       const cutOff = cutOffFirst(view, reign, postgres);
       if (cutOff !== null) return cutOff;
-      const source = upstreamOf(view.state, reign.primaryId);
       const settings = followingSettings(view, reign.primaryId);
-      const fork = { forkTimeline: relation.timeline, forkLsn: relation.atLsn };
+      const fork = { forkTimeline: relation.timeline, forkLsn: relation.atLsn, ...forkCare(view, reign) };
       return act(
         "rewinding",
         { kind: "stop", mode: "fast" },
-        { kind: "rewind", ...reignOf(reign), source, ...fork },
+        { kind: "rewind", ...reignOf(reign), source: upstreamOf(view.state, reign.primaryId), ...fork },
         { kind: "configure", ...reignOf(reign), settings },
         { kind: "start", epoch: reign.epoch },
       );

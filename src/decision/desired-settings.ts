@@ -23,6 +23,7 @@ import type { MemberView } from "./member-view.ts";
 import { type DelayInForce, forkStep, lateReplay } from "./replication/decide-delayed.ts";
 import { slotsToAwait } from "./replication/slots-to-await.ts";
 import { feederId, mayFollowFeeder, seenSource } from "./site/follow-source.ts";
+import { awaitsComparison } from "./site/same-history.ts";
 
 /** A member's PostgreSQL as a standby of `upstream` (null: it receives nothing). */
 export function standbySettings(
@@ -55,7 +56,8 @@ export function standbySettings(
  */
 export function followingSettings(view: MemberView, wantedId: MemberId): ManagedSettings {
   const { following } = view.state;
-  if (following != null && !mayFollowFeeder(view, following)) return standbySettings(view, null);
+  if (following != null && (!mayFollowFeeder(view, following) || awaitsComparison(view)))
+    return standbySettings(view, null);
   const upstreamId = following == null ? wantedId : feederId(following, view.selfId);
   const delay = delayInForce(view);
   const restoreCommand = delay === null ? "" : restoreCommandOf(view.state.spec);

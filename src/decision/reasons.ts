@@ -13,6 +13,8 @@ export const REASONS = {
   "source-moved": "The source has another primary, or another timeline.",
   "source-away": "No host of the source accepts writes, or none can be reached.",
   "source-set-back": "The source has lost WAL that this site has, so it is not followed any further.",
+  "followed-data-kept":
+    "The member cannot follow the source, and keeps data that may be the only copy of some commits.",
   "head-moved": "Another member streams from the source.",
   "head-connecting": "The member that is to stream from the source does not do so yet.",
   "site-ceded": "This site has stopped for the other one, and waits for its answer: it may have taken over.",

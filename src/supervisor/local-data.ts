@@ -2,10 +2,11 @@ import { existsSync, linkSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { ClusterId, TimelineId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
-import type { Lsn, Position } from "../base/lsn.ts";
+import { formatLsn, type Lsn, type Position } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { Result } from "../base/result.ts";
 import type { FoundData, NotedData, OtherData } from "../cluster/failover/noted-data.ts";
+import type { ForkCare } from "../cluster/machine-request.ts";
 import { MAKE_ROOM } from "../cluster/takeover/make-room.ts";
 import { removeDurably, writeDurably, writeWhole } from "../disk/durable-file.ts";
 import { mountPointsUnder } from "../disk/mount-point.ts";
@@ -20,6 +21,7 @@ import { archiveFork } from "../postgres/replication/rewind.ts";
 import type { Installation } from "../postgres/versions.ts";
 import { newestHistory, readAncestors } from "../postgres/wal/timeline-history.ts";
 import { readTimelineMark } from "../postgres/wal/timeline-mark.ts";
+import { oldestWal } from "../postgres/wal/wal-held.ts";
 import { readJson } from "./json-file.ts";
 import type { Postmaster } from "./postmaster.ts";
 import type { DataDirectory, SupervisorReport } from "./socket/protocol.ts";
@@ -263,7 +265,7 @@ export class LocalData {
   }
 
   /** Copies the WAL after a fork aside, before a rewind or a clone removes it. @returns the directory. */
-  async keepFork({ timeline, lsn }: Position): Promise<string> {
+  async keepFork({ timeline, lsn }: Position, care?: ForkCare): Promise<string> {
     const { dataDirectory, forkedDirectory } = this.#paths;
     const segmentBytes = (await this.readControl())?.walSegmentBytes;
     if (segmentBytes === undefined)
@@ -275,7 +277,14 @@ export class LocalData {
       fromLsn,
       own.find((each) => each.timeline === timeline)?.endLsn ?? fromLsn,
     ) as Lsn;
-    return archiveFork({ dataDirectory, forkedDirectory, timeline, forkLsn, segmentBytes, keep: FORKS_KEPT });
+    // The restartpoint of a stop may have removed it since the member looked.
+    if (care === "whole" && forkLsn < (oldestWal(join(dataDirectory, "pg_wal"), segmentBytes) ?? 0))
+      throw new RequestRefused(
+        "unavailable",
+        `its WAL from ${formatLsn(forkLsn)} on is gone, and cannot be kept as a fork: 'guacamole site set --anew' gives up the data of all members`,
+      );
+    const keeping = { keep: FORKS_KEPT, isLasting: care !== undefined };
+    return archiveFork({ dataDirectory, forkedDirectory, timeline, forkLsn, segmentBytes, ...keeping });
   }
 
   /** While PostgreSQL runs, the control file lags behind a promotion. So the newest history file counts. */

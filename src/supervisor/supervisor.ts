@@ -6,6 +6,7 @@ import { receivesWal } from "../cluster/managed-settings.ts";
 import { USED_BY_GUACAMOLE } from "../cluster/parameters/parameter-rules.ts";
 import { isStandby, ownDirectory } from "../postgres/data-directory.ts";
 import { touchDataFile } from "../postgres/data-files.ts";
+import { fatalIn } from "../postgres/last-fatal.ts";
 import { neededLimits } from "../postgres/parameters/standby-limits.ts";
 import { Backups } from "./backup/backups.ts";
 import { Expiring } from "./backup/expiring.ts";
@@ -227,8 +228,7 @@ export class Supervisor {
     const logFiles = [paths.postgresLogFile, paths.supervisorLogFile, paths.poolerLogFile];
     this.#logs = new LogRotation(logFiles, LOG_BYTES_MAX, log);
     const { dataDirectory } = paths;
-    const isHead = () => this.#configuration.effective?.upstream?.outside !== undefined;
-    this.#walReach = new WalReach({ dataDirectory, data: this.#data, isHead, nowMs: () => clock.nowMs() });
+    this.#walReach = new WalReach({ dataDirectory, data: this.#data, nowMs: () => clock.nowMs() });
     this.#task.endLeftOverProgram();
     this.#backups.recover();
     this.#cloning.recover();
@@ -563,7 +563,7 @@ export class Supervisor {
     this.#data.forgetControl();
     const { code, signal, logTail, wasStopped, isBeforeData } = exit;
     this.#starting.forget();
-    if (!wasStopped) this.#lastExit = { code, signal, logTail };
+    this.#lastExit = wasStopped ? null : { code, signal, logTail, ...fatalIn(logTail) };
     const phase = isBeforeData ? ({ isBeforeData: true } as const) : {};
     this.#options.onEvent({ kind: "postmaster-exited", code, signal, ...phase });
     this.#options.log.info("supervisor.postmaster.exited", { code, signal, wasStopped });

@@ -1,15 +1,24 @@
 /** Looks at the source of a cluster that follows, for the member's status. The head always does, the others only while a stream is missing. */
 import type { Clock } from "../../base/clock.ts";
-import type { MemberId } from "../../base/ids.ts";
+import type { Epoch, MemberId } from "../../base/ids.ts";
+import type { Position } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { sourceOf } from "../../cluster/site/followed-reign.ts";
-import type { Following, Source, SourceStatus } from "../../cluster/site/following.ts";
+import type {
+  Comparison,
+  Following,
+  Source,
+  SourcePrimary,
+  SourceStatus,
+} from "../../cluster/site/following.ts";
+import { type Sightings, withLook } from "../../cluster/site/sightings.ts";
 import { SOURCE_LOOK_MS_MAX, type SourceLook } from "../../cluster/site/source-facts.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { outsideUpstream } from "../../decision/desired-settings.ts";
 import { streamingHead } from "../../decision/site/follow-source.ts";
+import { isHeadOfStranger, positionToCompare } from "../../decision/site/same-history.ts";
 import type { Question } from "../../supervisor/socket/questions.ts";
 import type { SupervisorPort } from "../ports.ts";
 import { type Pause, WakeableLoop } from "../wakeable-loop.ts";
@@ -44,6 +53,7 @@ export class SourceWatch {
   readonly #loop: WakeableLoop;
   #status: SourceStatus | null = null;
   #lastFound: SourceStatus["lastFound"];
+  #remembered: { readonly epoch: Epoch; readonly sightings: Sightings } | null = null;
 
   constructor(options: SourceWatchOptions) {
     this.#options = options;
@@ -103,7 +113,7 @@ export class SourceWatch {
   }
 
   async #look(state: ClusterState, { epoch }: Following, source: Source): Promise<SourceStatus> {
-    const { status, clock } = this.#options;
+    const { status, clock, selfId } = this.#options;
     // Before the look: the primary's position is then no older, so a lower one means that it was set back.
     const own = status();
     const lookedAtMs = clock.wallMs();
@@ -111,7 +121,22 @@ export class SourceWatch {
     if (primary !== null)
       this.#lastFound = { atMs: lookedAtMs, timeline: primary.timeline, lsn: primary.lsn };
     const standby = own?.postgres.kind === "standby" && own.promises.walEpoch === epoch ? own.postgres : null;
+    const end =
+      own?.postgres.kind === "standby"
+        ? { timeline: own.postgres.timeline, lsn: own.postgres.receivedLsn }
+        : null;
+    const sightings = withLook(
+      this.#remembered?.epoch === epoch ? this.#remembered.sightings : {},
+      hosts,
+      end,
+    );
+    this.#remembered = { epoch, sightings };
+    const wanted = own !== null && isHeadOfStranger({ state, selfId }) ? positionToCompare(state, own) : null;
     return {
+      ...sightings,
+      ...(wanted === null || primary === null
+        ? {}
+        : { compared: await this.#compare(state, source, primary, wanted) }),
       epoch,
       primary,
       hosts,
@@ -121,6 +146,31 @@ export class SourceWatch {
         : {}),
       ...(this.#lastFound === undefined ? {} : { lastFound: this.#lastFound }),
     };
+  }
+
+  async #compare(
+    state: ClusterState,
+    source: Source,
+    primary: SourcePrimary,
+    position: Position,
+  ): Promise<Comparison> {
+    const { address, timeline, ancestors } = primary;
+    if (primary.lsn < position.lsn) return { ...position, likeness: "other" };
+    const question = {
+      kind: "compare-with-source",
+      source: outsideUpstream(state, source, address),
+      timeline,
+      ancestors,
+      lsn: position.lsn,
+    } as const;
+    try {
+      const answer = await this.#options.supervisor.request(question, DEADLINE_MS);
+      return answer.ok
+        ? { ...position, likeness: answer.likeness ?? null }
+        : { ...position, likeness: null, problem: answer.message };
+    } catch (error) {
+      return { ...position, likeness: null, problem: messageOf(error) };
+    }
   }
 
   async #ask(state: ClusterState, source: Source): Promise<SourceLook> {
@@ -151,7 +201,7 @@ export class SourceWatch {
 
 function gistOf(status: SourceStatus | null): string {
   if (status === null) return "";
-  const { epoch, primary, hosts, receivedLsn = 0 } = status;
+  const { epoch, primary, hosts, compared, receivedLsn = 0 } = status;
   const found = primary === null ? null : { ...primary, lsn: receivedLsn > primary.lsn, walFromLsn: null };
-  return JSON.stringify([epoch, found, hosts.map(({ state }) => state)]);
+  return JSON.stringify([epoch, found, compared, hosts.map(({ state }) => state)]);
 }

@@ -4,7 +4,7 @@ import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
 const NAMED_MAX = 10;
-const WHY = "what the publisher sent between the restored moment and the restore does not come again";
+const WHY = "what the publisher sent for the commits that were given up does not come again";
 
 /** Declared or not. */
 export function pausedSubscriptions(snapshot: ClusterSnapshot): readonly SubscriptionPlace[] {
@@ -16,7 +16,7 @@ export function pausedSubscriptions(snapshot: ClusterSnapshot): readonly Subscri
 
 /** The `reason` of one of them. */
 export function whyPaused(snapshot: ClusterSnapshot, place: SubscriptionPlace): string {
-  return `Paused by a restore: ${WHY}. ${waysOut(snapshot, place)}`;
+  return `Paused by a restore or a promotion with a loss: ${WHY}. ${waysOut(snapshot, place)}`;
 }
 
 /** One warning for those that guacamole resumes, and one for those that SQL does. */
@@ -30,7 +30,7 @@ export function describePausedSubscriptions(snapshot: ClusterSnapshot): Warning[
     return {
       code: "subscriptions-paused" as const,
       about: isInState(snapshot, first) ? "declared" : "undeclared",
-      text: `A restore has paused these subscriptions: ${names.join(", ")}${more}. The reason: ${WHY}. Publishers keep WAL for them meanwhile.`,
+      text: `A restore or a promotion with a loss has paused these subscriptions: ${names.join(", ")}${more}. The reason: ${WHY}. Publishers keep WAL for them meanwhile.`,
       hint: waysOut(snapshot, first),
     };
   });

@@ -137,7 +137,10 @@ function expectation(schema: Readonly<Record<string, unknown>> | undefined, mess
       .filter((value) => typeof value === "string");
     if (constants.length > 0) return `must be one of ${constants.join(", ")}`;
     // A number in a query may also arrive as text. That is no help in a message.
-    const plain = anyOf.filter((option: { format?: unknown }) => !NUMBERS.has(option.format));
+    const options = anyOf.flatMap((option: { anyOf?: readonly object[] }) => option.anyOf ?? option);
+    const plain = (options as readonly Readonly<Record<string, unknown>>[]).filter(
+      ({ format }) => !NUMBERS.has(format),
+    );
     const shapes = plain.map(shapeOf);
     if (!shapes.includes(null)) return `must be ${shapes.join(" or ")}${description}`;
   }

@@ -56,9 +56,11 @@ function describeFollowing(snapshot: ClusterSnapshot, following: Following, wall
     heardAgoMs: look?.lastFound === undefined ? null : Math.max(0, wallMs - look.lastFound.atMs),
     problem,
     text:
-      ending === null
-        ? `This site follows ${whom}: ${how}.`
-        : `This site has stopped following ${whom}, and is getting a primary.`,
+      ending !== null
+        ? `This site has stopped following ${whom}, and is getting a primary.`
+        : halt === undefined
+          ? `This site follows ${whom}: ${how}.`
+          : `This site has stopped following ${whom}: ${halt}. 'guacamole site promote' goes on with this site's data, and 'guacamole site set --anew' replaces it by the source's.`,
   };
 }
 

@@ -2,14 +2,15 @@
 
 import { renderBytes } from "../../base/byte-size.ts";
 import type { Epoch, TimelineId } from "../../base/ids.ts";
-import { formatPosition, type Lsn } from "../../base/lsn.ts";
+import { formatPosition, type Lsn, type Position } from "../../base/lsn.ts";
 import { doubtOfMember } from "../../cluster/failover/known-data.ts";
 import { compareWal, type EpochPosition, epochOfTimeline } from "../../cluster/failover/timelines.ts";
 import { shouldRun } from "../../cluster/member.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import { SURVEY_SOURCE, WAL_END } from "../../cluster/site/calls.ts";
 import { sourceOf } from "../../cluster/site/followed-reign.ts";
-import type { Following, SourceHost } from "../../cluster/site/following.ts";
+import type { Following, HostPosition, SourceHost, SourceStatus } from "../../cluster/site/following.ts";
+import { isOffHistory } from "../../cluster/site/sightings.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
 import { toInstant } from "../http/instant.ts";
@@ -37,7 +38,10 @@ export async function planPromotion(ports: ApiPorts, snapshot: ClusterSnapshot):
   return {
     number: offer.term,
     position: { epoch: reign.epoch, timeline: offer.history.timeline, lsn: offer.lsn },
-    findings: [`This site has stopped for ${other}, and has not heard whether that has taken over.`],
+    findings: [
+      `This site has stopped for ${other}, and has not heard whether that has taken over.`,
+      SUBSCRIPTIONS,
+    ],
     loss: `if ${other} has taken over, both sites accept writes until they hear each other, and then every commit is lost that ${other} has acknowledged. ${ifBothPromoted(other)}`,
   };
 }
@@ -65,14 +69,17 @@ async function planEnd(
     hosts.length > 0 &&
     hosts.every((host) => host.state === "refused" || host.state === "standby");
   const at = formatPosition(position);
-  const sightings = state.members
-    .flatMap(({ id }) => statusOf(snapshot, id)?.source?.lastFound ?? [])
-    .filter(({ atMs }) => atMs >= following.sinceMs);
-  const seen = [
-    ...sightings,
-    ...hosts.flatMap((host) => host.position ?? []),
-    ...(primary === null ? [] : [primary]),
+  const looks = state.members.flatMap(({ id }) => statusOf(snapshot, id)?.source ?? []);
+  const ofEpoch = looks.filter(({ epoch }) => epoch === following.epoch);
+  const places = [
+    ...ofEpoch.flatMap(({ lastPositions = [] }) => lastPositions),
+    ...hosts.flatMap(({ address, position }) => (position === undefined ? [] : [{ address, ...position }])),
   ];
+  const doubts = doubtsOf(following, places, isShutdown && primary === null ? ofEpoch : [], position);
+  const sightings = looks
+    .flatMap(({ lastFound }) => lastFound ?? [])
+    .filter(({ atMs }) => atMs >= following.sinceMs);
+  const seen = [...sightings, ...places, ...(primary === null ? [] : [primary])];
   const lackBytes = Math.max(
     0,
     ...seen.map(({ timeline, lsn }) => (timeline === position.timeline ? lsn - position.lsn : 0)),
@@ -80,7 +87,7 @@ async function planEnd(
   const newest = Math.max(following.history.timeline, ...seen.map(({ timeline }) => timeline));
   const other = state.link?.other?.name;
   const findings = [
-    `${member.name} has the most WAL, up to ${at}. Its last record is ${isShutdown ? "" : "not "}the checkpoint of a clean shutdown.`,
+    `This site has WAL up to ${at}. Its last record is ${isShutdown ? "" : "not "}the checkpoint of a clean shutdown.`,
     ...(survey.ok ? hosts.map(describeHost) : [`${member.name} could not ask the source: ${survey.error}.`]),
     ...(primary === null && sightings.length > 0
       ? [
@@ -88,20 +95,49 @@ async function planEnd(
         ]
       : []),
     ...(newest > position.timeline ? [`The source has gone on to timeline ${newest}.`] : []),
+    ...doubts,
     ...describeDatabaseTroubles(snapshot).map(({ text, hint }) => `${text} ${hint}`),
     "Replication slots and the contents of unlogged tables have not come along.",
   ];
   const plan = { number: following.epoch, position, findings };
-  const hasAllSeen = isShutdown && isStopped && lackBytes === 0 && newest <= position.timeline;
+  const hasAllSeen =
+    isShutdown && isStopped && lackBytes === 0 && newest <= position.timeline && doubts.length === 0;
   if (other === undefined && hasAllSeen && following.ending === null) return { ...plan, loss: null };
-  const lost = `every commit that ${other ?? "the source"} has acknowledged after ${at}, or still will${lackBytes > 0 ? ` (at least ${renderBytes(lackBytes)} of WAL)` : ""}`;
+  const which = doubts.length === 0 ? `after ${at}` : `and that is not in this site's WAL up to ${at}`;
+  const lost = `every commit that ${other ?? "the source"} has acknowledged ${which}, or still will${lackBytes > 0 ? ` (at least ${renderBytes(lackBytes)} of WAL)` : ""}`;
   const alive =
     other === undefined
       ? `Nothing stops the source${primary === null ? " if it comes back" : ", which accepts writes"}: keep clients away from it`
       : primary === null
         ? `${other} stops and follows as soon as it hears this site, unless it has been unlinked. ${ifBothPromoted(other)}`
         : `${other} accepts writes now: 'guacamole site handover' there loses nothing`;
-  return { ...plan, loss: `${lost}. ${alive}` };
+  return { ...plan, findings: [...findings, SUBSCRIPTIONS], loss: `${lost}. ${alive}` };
+}
+
+const SUBSCRIPTIONS =
+  "If the data has enabled subscriptions, they are paused only a moment after the promotion. Until then they apply what their publishers have waiting, across the lost commits, and the publishers do not send that again. To prevent it, keep this site's hosts from the publishers first.";
+
+/** Why the source may have commits that positions on this site's timeline do not show. A sentence each. */
+function doubtsOf(
+  { halt, history }: Following,
+  places: readonly HostPosition[],
+  looksAtStopped: readonly SourceStatus[],
+  end: Position,
+): readonly string[] {
+  const strays = places
+    .filter((place) => isOffHistory(place, history))
+    .map(
+      ({ address, timeline }) =>
+        `${address} was seen with WAL of timeline ${timeline} that is not in this site's history.`,
+    );
+  const ran = looksAtStopped.flatMap(({ ranAfter }) =>
+    ranAfter?.timeline === end.timeline && ranAfter.lsn >= end.lsn
+      ? [`${ranAfter.address} was seen running after this site's last record had come.`]
+      : [],
+  );
+  return [
+    ...new Set([...(halt === undefined ? [] : [`Following has stopped: ${halt}.`]), ...strays, ...ran]),
+  ];
 }
 
 function ifBothPromoted(other: string | undefined): string {

@@ -85,7 +85,7 @@ function promoteCommand(ports: CliPorts) {
 }
 
 function renderPlan({ findings, wouldLose, position }: PromotionDocument): string {
-  const safe = `This site has all that the source was seen to write. If it may have run again unseen, compare pg_controldata on its servers: no latest checkpoint may be at or after ${position}. Keep the source stopped: nothing here keeps it from starting again.`;
+  const safe = `This site has all that the source was seen to write. If it may have run again unseen, compare pg_controldata on its servers: the state must be "shut down" (on a standby "shut down in recovery"), and no latest checkpoint may be at or after ${position}. Keep the source stopped: nothing here keeps it from starting again.`;
   return renderLines([...findings, wouldLose === null ? safe : `This would be lost: ${wouldLose}.`]);
 }
 

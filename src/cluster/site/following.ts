@@ -95,7 +95,7 @@ export interface SourceHost {
   readonly address: string;
   readonly state: "primary" | "standby" | "refused" | "silent" | "failed";
   readonly problem: string | null;
-  /** How far a standby has WAL. */
+  /** How far a standby or a primary has WAL. */
   readonly position?: Position;
 }
 
@@ -112,6 +112,26 @@ export interface SourceStatus {
   readonly receivedLsn?: Lsn;
   /** The last look that found a primary. Absent: none since the member started. */
   readonly lastFound?: { readonly atMs: number; readonly timeline: TimelineId; readonly lsn: Lsn };
+  /** Of a head that does not stream from a source that is no linked site. Absent: nothing was compared. */
+  readonly compared?: Comparison;
+  /** Where each host was when it last told that in this epoch. Absent: none has. */
+  readonly lastPositions?: readonly HostPosition[];
+  /** A host that ran as a primary, or refused the login, when this member's WAL already ended at that position. Absent: none was seen. */
+  readonly ranAfter?: HostPosition;
+}
+
+export interface HostPosition extends Position {
+  readonly address: string;
+}
+
+/** `unknown`: the source has removed that WAL, or the login may not read files. */
+export type Likeness = "same" | "other" | "unknown";
+
+/** The last bytes before this position, here and on the look's primary. */
+export interface Comparison extends Position {
+  /** Null: the source has not answered this time. */
+  readonly likeness: Likeness | null;
+  readonly problem?: string;
 }
 
 /** The known marks of a history, oldest first. */

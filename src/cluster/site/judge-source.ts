@@ -45,6 +45,8 @@ function* objections(cluster: Cluster, { user, slot }: Source, primary: SourcePr
     yield `The source has no role ${REPLICATION_ROLE} with LOGIN and REPLICATION, as which members stream from each other. It needs no password there. Run on ${address}, in the database postgres: ${CREATE_REPLICATOR}${catalog.mayRewind ? "" : ` ${grantsFor(user)}`}`;
   if (catalog?.hasSuperuser === false)
     yield `The source has no superuser postgres that may log in, as which members manage their servers. It needs no password there. Run on ${address}: ${CREATE_SUPERUSER}`;
+  for (const directory of facts.unwritable)
+    yield `${address} has a tablespace in ${directory}, which this host cannot write. Make that directory on every host of this cluster, empty and owned by PostgreSQL's user.`;
   if (facts.hasSlot === false)
     yield `${address} has no physical replication slot ${slot}. Run there: SELECT pg_create_physical_replication_slot('${slot}', true);`;
   const asking = cluster.members.filter(({ asksPassword }) => asksPassword === true).map(({ name }) => name);
@@ -58,10 +60,12 @@ function* notices(cluster: Cluster, { user, slot }: Source, { catalog, logsHints
     yield `${user} gets into neither the database postgres nor template1 of the source, so ${copiesAnew}, WAL that the source has removed is not noticed by itself, and the roles there were not checked. Let it in by pg_hba.conf, or make sure that these roles exist: ${CREATE_REPLICATOR} ${CREATE_SUPERUSER}`;
   if (catalog?.mayRewind === false)
     yield `${user} may not run pg_rewind on the source, so ${copiesAnew}. Run there, in the database postgres: ${grantsFor(user)}`;
+  if (catalog?.mayRewind !== true && user !== LINK_ROLE)
+    yield `Unless ${user} may read files on the source, this site cannot compare its WAL with the source's after a cut. A source that was set back meanwhile may then go unnoticed, and leave wrong data here.`;
   if (!logsHints)
     yield `The source has neither data checksums nor wal_log_hints, so ${copiesAnew}. Set wal_log_hints = on there.`;
   if (slot === undefined && user !== LINK_ROLE && restoreCommandOf(cluster.spec) === "")
-    yield "There is neither a slot on the source nor a restore_command here, so after a long cut all data is copied again. Name a slot, or set restore_command to read the source's archive.";
+    yield "There is neither a slot on the source nor a restore_command here, so after a long cut following stops until 'guacamole site set --anew' copies all data again. Name a slot, or set restore_command to read the source's archive.";
   const carried: readonly string[] = CARRIED_SETTINGS;
   const left = (catalog?.settings ?? []).filter(
     (name) =>

@@ -45,6 +45,8 @@ export interface SourceFacts {
   readonly major: number;
   /** This host has the programs of that major. */
   readonly hasPrograms: boolean;
+  /** The directories of its tablespaces that this host cannot write. */
+  readonly unwritable: readonly string[];
   readonly limits: Readonly<Record<StandbyLimit, number>>;
   /** It has data checksums or `wal_log_hints`. */
   readonly logsHints: boolean;
@@ -61,6 +63,8 @@ export interface SourceCatalog {
   readonly hasSuperuser: boolean;
   /** The login may call `REWIND_FUNCTIONS`. */
   readonly mayRewind: boolean;
+  /** The directories of its tablespaces, but for those within its data. */
+  readonly tablespaces: readonly string[];
   /** The names of the settings that its files change, as far as the login sees them. */
   readonly settings: readonly string[];
 }

@@ -12,6 +12,7 @@ import { delayInForce } from "../desired-settings.ts";
 import type { MemberView } from "../member-view.ts";
 import { type Plan, wait } from "../plan.ts";
 import { whyOtherTimeline } from "../site/follow-source.ts";
+import { keepFollowedData } from "../site/keep-followed-data.ts";
 import { beganWithRestored, relate } from "./lineage.ts";
 import { mayLackCommits } from "./quorum.ts";
 
@@ -29,7 +30,9 @@ export function keepData(view: MemberView, reign: Reign, need: string): Plan | n
   if (ownDoubt(view) !== null) return awaitOperator(view, reign);
   // The primary has every commit of a delayed standby, but not its older state.
   const isOlder = delayInForce(view) !== null && view.needsClone === null;
-  return isOlder ? wait("delayed-data-kept", need) : null;
+  return isOlder
+    ? wait("delayed-data-kept", need)
+    : keepFollowedData(view, reign, need, forkToKeep(view, reign));
 }
 
 /**

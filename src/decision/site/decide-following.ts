@@ -77,6 +77,11 @@ function decideSource(view: ClusterView, following: Following): ClusterDecision 
     const why = `${address} has WAL up to ${formatLsn(primary.lsn)}, and this site has received up to ${formatLsn(receivedLsn)} from it: it was set back`;
     return propose({ kind: "halt-following", epoch, why }, "source-set-back");
   }
+  for (const { primary, compared } of looks) {
+    if (primary === null || !isRecorded(primary) || compared?.likeness !== "other") continue;
+    const why = `${address} has other WAL before ${formatLsn(compared.lsn)} than this site has received: it was set back`;
+    return propose({ kind: "halt-following", epoch, why }, "source-set-back");
+  }
   return null;
 }
 

@@ -17,6 +17,7 @@ import { type ClusterState, memberById } from "../../cluster/state.ts";
 import type { MemberView, WalReach } from "../member-view.ts";
 import { act, type Plan } from "../plan.ts";
 import { standbyOf } from "../replication/choose-upstream.ts";
+import { comparisonOf, isHeadOfStranger } from "./same-history.ts";
 
 interface Seen {
   readonly state: ClusterState;
@@ -40,14 +41,12 @@ export function asFollower(view: MemberView): MemberView {
   };
 }
 
-/** Such a source may have been set back, and written other WAL since. Then this site has commits that a new copy would destroy. */
-function isHeadOfStranger({ state: { following }, selfId }: MemberView): boolean {
-  return following?.headId === selfId && following.source !== null;
-}
-
 /** Says what is known, and the ways out, where the head reaches such a source and still gets nothing that it can replay. */
 export function withWhyStarved(view: MemberView, plan: Plan): Plan {
   const { postgres } = view;
+  const problem = comparisonOf(view)?.problem;
+  if (problem !== undefined)
+    return { ...plan, detail: `it goes on once its WAL was compared with the source's: ${problem}` };
   if (view.isStarved !== true || plan.reason !== "connecting" || !isHeadOfStranger(view)) return plan;
   const source = seenSource(view);
   if (source === null || postgres.kind !== "standby" || source.lsn <= postgres.replayedLsn) return plan;

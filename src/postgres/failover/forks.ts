@@ -19,7 +19,7 @@ export async function listForks(forkedDirectory: string, binDirectory: string): 
   const forks: Fork[] = [];
   for (const { timeline, forkLsn, directory } of kept) {
     const files = readdirSync(directory).map((name) => statSync(join(directory, name)));
-    const read = await readTransactions(directory, timeline, forkLsn, binDirectory);
+    const read = await readTransactions(directory, forkLsn, binDirectory);
     forks.push({
       timeline,
       forkLsn,
@@ -44,14 +44,17 @@ const NO_RECORD = /could not find a valid record/;
 
 async function readTransactions(
   directory: string,
-  timeline: TimelineId,
   forkLsn: Lsn,
   binDirectory: string,
 ): Promise<Pick<Fork, "transactions" | "transactionCount" | "problem">> {
   const transactions: ForkTransaction[] = [];
   let transactionCount = 0;
-  let problem: string | null = null;
-  const starts = [{ timeline, lsn: forkLsn }, ...laterStarts(directory, timeline, forkLsn)];
+  const names = readdirSync(directory).filter((name) => /^[0-9A-F]{24}$/.test(name));
+  const segmentBytes = Math.max(0, ...names.map((name) => statSync(join(directory, name)).size));
+  const starts = segmentBytes === 0 ? [] : runsOf(names, segmentBytes, forkLsn);
+  let problem = starts.some(({ lsn }) => lsn === forkLsn)
+    ? null
+    : `its WAL from ${formatLsn(forkLsn)} on was removed before it could be kept, so transactions may be missing here`;
   // The first segment of a timeline begins with its parent's records.
   let readLsn = -1;
   for (const start of starts) {
@@ -62,6 +65,7 @@ async function readTransactions(
         `--path=${directory}`,
         `--timeline=${start.timeline}`,
         `--start=${formatLsn(start.lsn)}`,
+        `--end=${formatLsn(start.endLsn)}`,
       ],
       onOutputLine: (line) => {
         const transaction = parseTransaction(line);
@@ -72,21 +76,30 @@ async function readTransactions(
       },
     });
     if (dumped.ok || END_OF_WAL.test(dumped.error.stderr)) continue;
-    // A timeline may end where the fork begins.
+    // A timeline may end where the fork begins, and files that wait to be used again have no records.
     if (starts.length === 1 || !NO_RECORD.test(dumped.error.stderr)) problem ??= dumped.error.message;
   }
   return { transactions, transactionCount, problem };
 }
 
-/** From where on each timeline after the fork's own is read, oldest first. */
-function laterStarts(directory: string, timeline: TimelineId, forkLsn: Lsn): readonly Position[] {
-  const segments = readdirSync(directory)
-    .filter((name) => /^[0-9A-F]{24}$/.test(name))
-    .sort()
-    .flatMap((name) => parseWalSegment(name, statSync(join(directory, name)).size) ?? []);
-  return segments
-    .filter((segment, at) => segment.timeline > timeline && segment.timeline !== segments[at - 1]?.timeline)
-    .map((segment) => ({ timeline: segment.timeline, lsn: Math.max(forkLsn, segment.startLsn) as Lsn }));
+/** Files of one timeline without a gap. */
+interface Run extends Position {
+  readonly endLsn: Lsn;
+}
+
+/** What can be read, in the order of writing. pg_waldump waits for seconds for each file that is missing, so it is told where they end. */
+export function runsOf(names: readonly string[], segmentBytes: number, forkLsn: Lsn): readonly Run[] {
+  const runs: Run[] = [];
+  for (const name of names.toSorted()) {
+    const segment = parseWalSegment(name, segmentBytes);
+    if (segment === null) continue;
+    const { timeline, startLsn } = segment;
+    const last = runs.at(-1);
+    const before = last?.timeline === timeline && last.endLsn === startLsn ? runs.pop() : undefined;
+    const lsn = before?.lsn ?? (Math.max(forkLsn, startLsn) as Lsn);
+    runs.push({ timeline, lsn, endLsn: (startLsn + segmentBytes) as Lsn });
+  }
+  return runs;
 }
 
 const KINDS = { COMMIT: "commit", COMMIT_PREPARED: "commit", PREPARE: "prepare" } as const;

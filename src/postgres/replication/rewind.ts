@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { copyFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
@@ -77,7 +77,12 @@ export interface ForkArchive {
   readonly segmentBytes: number;
   /** How many forks are kept; the oldest go. */
   readonly keep: number;
+  /** This one is not among them: only a person removes it. */
+  readonly isLasting: boolean;
 }
+
+/** An empty file in such a fork. */
+const LASTING = "lasting";
 
 /**
  * Copies the WAL that this server wrote after the fork aside, synced, before a rewind throws it away: commits that were
@@ -101,6 +106,7 @@ export async function archiveFork(archive: ForkArchive): Promise<string> {
     await copyFile(join(walDirectory, segment.name), copy);
     syncDirectory(copy);
   }
+  if (archive.isLasting) writeFileSync(join(target, LASTING), "", { mode: 0o600 });
   syncDirectory(target);
   syncDirectory(archive.forkedDirectory);
   prune(archive.forkedDirectory, archive.keep);
@@ -110,6 +116,7 @@ export async function archiveFork(archive: ForkArchive): Promise<string> {
 function prune(forkedDirectory: string, keep: number): void {
   if (!existsSync(forkedDirectory)) return;
   const newestFirst = readdirSync(forkedDirectory)
+    .filter((name) => !existsSync(join(forkedDirectory, name, LASTING)))
     .map((name) => ({ name, atMs: statSync(join(forkedDirectory, name)).mtimeMs }))
     .sort((a, b) => b.atMs - a.atMs);
   for (const { name } of newestFirst.slice(keep)) {

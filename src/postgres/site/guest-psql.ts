@@ -34,11 +34,14 @@ export function askAsStandby(guest: Guest, commands: readonly string[]): Promise
 
 /** A script for `psql`, in the first database that lets the login in. */
 export async function askBySql(guest: Guest, script: string): Promise<Answer> {
-  const ask = (database: string) =>
-    run(guest, renderConninfo({ ...guest.server, database }), script, PSQL_SESSION);
   const [first, second] = MEMBER_DATABASES;
-  const answer = await ask(first);
-  return answer.ok ? answer : ask(second);
+  const answer = await askInDatabase(guest, first, script);
+  return answer.ok ? answer : askInDatabase(guest, second, script);
+}
+
+/** The same in this database. */
+export function askInDatabase(guest: Guest, database: string, script: string): Promise<Answer> {
+  return run(guest, renderConninfo({ ...guest.server, database }), script, PSQL_SESSION);
 }
 
 async function run(

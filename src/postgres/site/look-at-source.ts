@@ -71,7 +71,7 @@ async function lookAtHost(guest: Guest): Promise<Found> {
     pageBytes: Number(pageSize),
   });
   return {
-    host: { address, state: "primary", problem: null },
+    host: { address, state: "primary", problem: null, position: { timeline, lsn: lsn.value } },
     primary: { address, systemIdentifier, timeline, ancestors, lsn: lsn.value, ...wal },
   };
 }

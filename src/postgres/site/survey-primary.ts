@@ -12,6 +12,7 @@ const CATALOG_SCRIPT = `
   SELECT EXISTS (SELECT FROM pg_roles WHERE rolname = '${REPLICATION_ROLE}' AND rolcanlogin AND rolreplication);
   SELECT EXISTS (SELECT FROM pg_roles WHERE rolname = 'postgres' AND rolcanlogin AND rolsuper);
   SELECT ${REWIND_FUNCTIONS.map((signature) => `has_function_privilege('${signature}', 'execute')`).join(" AND ")};
+  SELECT coalesce(jsonb_agg(place), '[]') FROM pg_tablespace, pg_tablespace_location(oid) AS place WHERE place LIKE '/%';
   SELECT lower(name) FROM pg_settings WHERE source IN ('configuration file', 'command line') AND setting <> boot_val
     ORDER BY 1 LIMIT ${SETTINGS_MAX};`;
 
@@ -19,7 +20,7 @@ const CATALOG_SCRIPT = `
 export async function surveyPrimary(
   binDirectory: string,
   server: ReplicationConnection,
-): Promise<Result<Omit<SourceFacts, "hasPrograms">, string>> {
+): Promise<Result<Omit<SourceFacts, "hasPrograms" | "unwritable">, string>> {
   const guest = { binDirectory, server, signal: AbortSignal.timeout(SURVEY_MS_MAX) };
   const slot = server.outside?.slot;
   const shown = ["data_checksums", "wal_log_hints", ...STANDBY_LIMITS].map((name) => `SHOW ${name}`);
@@ -33,7 +34,7 @@ export async function surveyPrimary(
       `${server.host}:${server.port} cannot be asked: ${failed?.wasCancelled === true ? "no answer in time" : failed?.why}`,
     );
   const [version, checksums, hints, ...rest] = asked.value;
-  const [replicator, superuser, rewind, ...settings] = bySql.ok ? bySql.value : [];
+  const [replicator, superuser, rewind, tablespaces = "[]", ...settings] = bySql.ok ? bySql.value : [];
   return ok({
     major: Math.floor(Number(version) / 10_000),
     limits: Object.fromEntries(
@@ -46,6 +47,7 @@ export async function surveyPrimary(
           hasReplicator: replicator === "t",
           hasSuperuser: superuser === "t",
           mayRewind: rewind === "t",
+          tablespaces: JSON.parse(tablespaces) as readonly string[],
           settings,
         }
       : null,

@@ -173,7 +173,7 @@ export class Cloning {
       data.requireStopped();
       task.begin("clone", backup === undefined ? "waiting for a checkpoint" : `${FROM_BACKUP}${backup.name}`);
       data.markOther();
-      if (request.fork !== undefined) await data.keepFork(request.fork);
+      if (request.fork !== undefined) await data.keepFork(request.fork, request.forkCare);
       if (mustRemoveFirst) await this.#removeFirst(request, requireWanted);
       if ("backup" in run) await this.#backupCopies.copy(run);
       else requireSuccess(await runBaseBackup(run));

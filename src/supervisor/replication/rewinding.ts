@@ -62,7 +62,10 @@ export class Rewinding {
       if (control === null)
         throw new RequestRefused("unavailable", "pg_controldata cannot read the data directory");
       await data.completeWal();
-      const kept = await data.keepFork({ timeline: request.forkTimeline, lsn: request.forkLsn });
+      const kept = await data.keepFork(
+        { timeline: request.forkTimeline, lsn: request.forkLsn },
+        request.forkCare,
+      );
       data.requireStopped();
       const keptDirectory = this.#keepCommon(request, control.walSegmentBytes);
       log.info("supervisor.rewind.started", { epoch: request.epoch, kept });

@@ -14,8 +14,6 @@ import type { SupervisorReport, SupervisorRequest } from "../socket/protocol.ts"
 export interface WalReachOptions {
   readonly dataDirectory: string;
   readonly data: LocalData;
-  /** It streams from outside the cluster, so the other members depend on its WAL. */
-  readonly isHead: () => boolean;
   readonly nowMs: () => number;
 }
 
@@ -39,7 +37,7 @@ export class WalReach {
     isRunning: boolean,
   ): Promise<Pick<SupervisorReport, "walFromLsn" | "walUntilLsn" | "reach" | "wholeLsn">> {
     const isPrimary = !isStandby(this.#options.dataDirectory);
-    const walFromLsn = isRunning && (isPrimary || this.#options.isHead()) ? await this.#oldest() : null;
+    const walFromLsn = isRunning ? await this.#oldest() : null;
     const walUntilLsn = isRunning && !isPrimary && wantsWal === true ? await this.#until() : null;
     const reach = !isRunning || wantsReach === true ? await this.#end() : null;
     const wholeLsn = wholeUpTo === undefined ? null : await this.#whole(wholeUpTo);

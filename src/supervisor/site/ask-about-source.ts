@@ -1,13 +1,27 @@
+import { accessSync, constants, existsSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { SOURCE_LOOK_MS_MAX } from "../../cluster/site/source-facts.ts";
+import { formOf } from "../../postgres/control-data.ts";
+import { compareWithSource, samplesOf } from "../../postgres/site/compare-with-source.ts";
 import { lookAtSource } from "../../postgres/site/look-at-source.ts";
 import { surveyPrimary } from "../../postgres/site/survey-primary.ts";
 import type { Configuration } from "../configuration.ts";
+import type { LocalData } from "../local-data.ts";
 import type { Programs } from "../programs.ts";
 import type { Answers, Question } from "../socket/questions.ts";
 import { RequestRefused } from "../socket/refused.ts";
+import type { StatePaths } from "../state-directory.ts";
+
+interface Parts {
+  readonly configuration: Configuration;
+  readonly installation: Programs;
+  readonly data: LocalData;
+  readonly paths: StatePaths;
+}
 
 /** All hosts have the same login. @throws {RequestRefused} if the primary goes away before it has told its facts. */
 export function askAboutSource(
-  { configuration, installation }: { readonly configuration: Configuration; readonly installation: Programs },
+  { configuration, installation }: Parts,
   { hosts, wantsFacts }: Question<"look-at-source">,
 ): Promise<Answers> {
   return configuration.logins.during(hosts[0] ?? {}, async () => {
@@ -21,7 +35,39 @@ export function askAboutSource(
     if (!facts.ok) throw new RequestRefused("program-failed", facts.error);
     return {
       sourceLook,
-      sourceFacts: { ...facts.value, hasPrograms: installation.ofMajor(facts.value.major).ok },
+      sourceFacts: {
+        ...facts.value,
+        hasPrograms: installation.ofMajor(facts.value.major).ok,
+        unwritable: (facts.value.catalog?.tablespaces ?? []).filter((directory) => !mayMake(directory)),
+      },
     };
   });
+}
+
+/** A copy makes the directories that are missing. */
+function mayMake(directory: string): boolean {
+  if (!existsSync(directory)) return mayMake(dirname(directory));
+  try {
+    accessSync(directory, constants.W_OK);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** @throws {RequestRefused} if the source does not answer. */
+export async function askForLikeness(
+  { configuration, installation: { binDirectory }, data, paths }: Parts,
+  { source, lsn, ...history }: Question<"compare-with-source">,
+): Promise<Answers> {
+  const control = await data.readControl();
+  if (control === null)
+    throw new RequestRefused("unavailable", "pg_controldata cannot read the data directory");
+  const samples = samplesOf(join(paths.dataDirectory, "pg_wal"), history, lsn, formOf(control));
+  const server = configuration.connection(source, "guacamole", null);
+  const compared = await configuration.logins.during(source, () =>
+    compareWithSource({ binDirectory, server, signal: AbortSignal.timeout(SOURCE_LOOK_MS_MAX) }, samples),
+  );
+  if (!compared.ok) throw new RequestRefused("program-failed", compared.error);
+  return { likeness: compared.value };
 }

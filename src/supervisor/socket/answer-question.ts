@@ -22,7 +22,7 @@ import type { PoolerKeeper } from "../pooler/pooler-keeper.ts";
 import type { Postmaster } from "../postmaster.ts";
 import type { Programs } from "../programs.ts";
 import { moveTold, readTrace } from "../roles/local-trace.ts";
-import { askAboutSource } from "../site/ask-about-source.ts";
+import { askAboutSource, askForLikeness } from "../site/ask-about-source.ts";
 import type { StatePaths } from "../state-directory.ts";
 import type { ExistingData } from "../takeover/existing-data.ts";
 import { readHostFacts } from "../takeover/host-facts.ts";
@@ -71,6 +71,7 @@ const HANDLERS: Handlers = {
     return upstreamProblem === null ? {} : { upstreamProblem };
   },
   "look-at-source": askAboutSource,
+  "compare-with-source": askForLikeness,
   "read-last-record": async ({ paths, data }, end) => {
     const control = await data.readControl();
     if (control === null)

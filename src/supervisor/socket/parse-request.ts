@@ -5,6 +5,7 @@ import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { TimelineEpoch } from "../../cluster/failover/timelines.ts";
+import type { ForkCare } from "../../cluster/machine-request.ts";
 import type { LateReplay, LogicalSettings, ManagedSettings } from "../../cluster/managed-settings.ts";
 import { BREAK_GLASS_PREFIX, type GuardedGrant } from "../../cluster/roles/break-glass.ts";
 import type { HealthPlace, PortCertificate } from "../../cluster/status/health-notice.ts";
@@ -132,6 +133,7 @@ function parseRequest(fields: Fields): SupervisorRequest {
         replace: fields["replace"] === null ? null : text(fields["replace"], "replace"),
         ...(fields["mayRemoveFirst"] === true ? { mayRemoveFirst: true } : {}),
         ...(fields["fork"] === undefined ? {} : { fork: position(record(fields["fork"], "fork")) }),
+        ...forkCareIn(fields),
         ...(fields["formerDataId"] === undefined
           ? {}
           : { formerDataId: text(fields["formerDataId"], "formerDataId") }),
@@ -146,6 +148,7 @@ function parseRequest(fields: Fields): SupervisorRequest {
         source: upstream(fields["source"], "source"),
         forkTimeline: whole(fields["forkTimeline"], "forkTimeline") as TimelineId,
         forkLsn: whole(fields["forkLsn"], "forkLsn") as Lsn,
+        ...forkCareIn(fields),
       };
     case "fetch-wal":
       return {
@@ -359,4 +362,10 @@ function position(fields: Fields): Position {
     timeline: whole(fields["timeline"], "timeline") as TimelineId,
     lsn: whole(fields["lsn"], "lsn") as Lsn,
   };
+}
+
+function forkCareIn({ forkCare }: Fields): { readonly forkCare?: ForkCare } {
+  if (forkCare === undefined) return {};
+  if (forkCare === "lasting" || forkCare === "whole") return { forkCare };
+  throw new Error("forkCare must be 'lasting' or 'whole'");
 }

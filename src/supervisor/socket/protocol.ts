@@ -166,6 +166,8 @@ export interface SupervisorReport {
     readonly code: number | null;
     readonly signal: string | null;
     readonly logTail: string;
+    /** The line of it that says why. Absent: none does. */
+    readonly fatal?: string;
   } | null;
   readonly hasAside: boolean;
   /** The data was restored to an earlier time, and is not the cluster's yet. Absent: it was not. */

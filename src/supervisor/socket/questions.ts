@@ -21,6 +21,7 @@ import type { AccessTrial } from "../../cluster/hba/access-trial.ts";
 import type { MachineFacts } from "../../cluster/parameters/machine-facts.ts";
 import type { PooledTransaction, PoolerReport } from "../../cluster/pooler/pooler.ts";
 import type { LocalAccess } from "../../cluster/roles/local-access.ts";
+import type { Likeness } from "../../cluster/site/following.ts";
 import type { SourceFacts, SourceLook } from "../../cluster/site/source-facts.ts";
 import type { ExistingServer } from "../../cluster/takeover/existing-server.ts";
 import type { HostFacts } from "../../cluster/takeover/host.ts";
@@ -63,6 +64,8 @@ const ABOUT_HOST = {
   "try-upstream": { source: upstream },
   /** Asks servers outside the cluster which of them accepts writes: the answer has `sourceLook`, and `sourceFacts` if they are wanted. */
   "look-at-source": { hosts: upstreams, wantsFacts: flag },
+  /** Whether a server with this history has the WAL that ends here at `lsn`: the answer has `likeness`. */
+  "compare-with-source": { source: upstream, timeline: timelineId, ancestors, lsn },
   /** Whether the record that ends at this position is the checkpoint of a shutdown: the answer has `isShutdown`. */
   "read-last-record": { timeline: timelineId, lsn },
   /** The hardware: the answer has `machine`. */
@@ -202,6 +205,7 @@ export interface Answers {
   readonly sourceLook?: SourceLook;
   /** Absent: no host accepts writes. */
   readonly sourceFacts?: SourceFacts;
+  readonly likeness?: Likeness;
   readonly isShutdown?: boolean;
   readonly machine?: MachineFacts;
   readonly existing?: ExistingServer;

@@ -1,6 +1,7 @@
 /** A source that gives the least: a login that may only replicate, no TLS, no archive, and no configuration in its data, as on Debian. */
 import { expect } from "bun:test";
-import { readdirSync, renameSync } from "node:fs";
+import { randomUUID } from "node:crypto";
+import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { stateDirectoryOf } from "../../support/cluster-life.ts";
@@ -34,7 +35,7 @@ describeStory(
       start(life, two);
       await life.form();
       life.source.cluster.freezeEverything(two);
-      await life.succeed("init", "--follow", `${life.hosts} sslmode=disable`);
+      expect(await life.succeed("init", "--follow", `${life.hosts} sslmode=disable`)).toContain("unnoticed");
       await life.untilFollows(one, "first");
       life.source.cluster.thawEverything(two);
       await life.until(
@@ -58,17 +59,93 @@ describeStory(
       }
     });
 
-    part("after a long cut it says what it cannot see, and goes on once it can", async (life) => {
-      const { two } = life;
-      await life.cutOff(two);
-      await life.untilWalIsRemoved(two);
-      life.setRules(two, RULES);
-      await life.seen("it names the grant", ({ site }) => site?.problem?.includes("pg_ls_waldir()") === true);
-      expect(life.counts(CLONES)).toEqual([2, 2, 2]);
-      life.plain.sql(two, "GRANT EXECUTE ON FUNCTION pg_ls_waldir() TO guacamole_replicator");
-      life.setRules(two, [...RULES, "host postgres guacamole_replicator all trust"]);
-      await life.untilFollows(two, "after the cut");
+    part(
+      "after a long cut it says what it cannot see, and copies anew only at a person's word",
+      async (life) => {
+        const { two } = life;
+        await life.cutOff(two);
+        await life.untilWalIsRemoved(two);
+        life.setRules(two, RULES);
+        await life.seen(
+          "it names the grant",
+          ({ site }) => site?.problem?.includes("pg_ls_waldir()") === true,
+        );
+        expect(life.counts(CLONES)).toEqual([2, 2, 2]);
+        life.plain.sql(two, "GRANT EXECUTE ON FUNCTION pg_ls_waldir() TO guacamole_replicator");
+        life.setRules(two, [...RULES, "host postgres guacamole_replicator all trust"]);
+        await life.seen(
+          "it keeps its data",
+          ({ site }) => site?.problem?.includes("give this site's data up") === true,
+        );
+        expect(life.counts(CLONES)).toEqual([2, 2, 2]);
+        await life.succeed("site", "set", "--anew", "--yes");
+        await life.untilFollows(two, "after the cut");
+        expect(life.counts(CLONES)).toEqual([3, 3, 3]);
+        const forks = JSON.parse(await life.succeed("member", "forks", "m1", "--output", "json"));
+        expect(JSON.stringify(forks)).toContain("removed before it could be kept");
+        expect(JSON.stringify(forks)).toContain('"kind":"commit"');
+      },
+    );
+
+    part("data whose fork cannot be kept from its beginning waits for a person", async (life) => {
+      const { plain, one, two } = life;
+      rmSync(one.dataDirectory, { recursive: true });
+      plain.copy(two, one);
+      const needed = plain.sql(two, "SELECT pg_walfile_name(pg_current_wal_insert_lsn())");
+      plain.sql(two, "ALTER SYSTEM SET wal_keep_size = '128MB'", "SELECT pg_reload_conf()");
+      await life.succeed("config", "set", "wal_keep_size=0");
+      await life.until("the members have removed the WAL after the copy", async () => {
+        plain.sql(two, "INSERT INTO notes VALUES ('filler')", "SELECT pg_switch_wal()", "CHECKPOINT");
+        await life.untilFollows(two, `beyond ${randomUUID()}`);
+        for (const member of life.cluster.members) await life.sql(member, "CHECKPOINT");
+        return life.cluster.members.every(
+          ({ dataDirectory }) => !existsSync(join(dataDirectory, "pg_wal", needed)),
+        );
+      });
+      await life.untilFollows(two, "only here");
+      await life.source.cluster.killEverything(two);
+      start(life, one);
+      plain.sql(one, "SELECT pg_promote()");
+      await life.seen(
+        "it keeps its data",
+        ({ site }) => site?.problem?.includes("to keep as a fork") === true,
+      );
+      for (const member of life.cluster.members) expect(await life.hasNote(member, "only here")).toBe(true);
       expect(life.counts(CLONES)).toEqual([3, 3, 3]);
+      await life.succeed("site", "set", "--anew", "--yes");
+      await life.untilFollows(one, "anew");
     });
+
+    part("status names the directory that a new tablespace of the source needs here", async (life) => {
+      const { plain, one } = life;
+      const directory = join(besideOf(one), "space");
+      await life.cutOff(one);
+      mkdirSync(directory);
+      plain.sql(one, `CREATE TABLESPACE space LOCATION '${directory}'`, "DROP TABLESPACE space");
+      rmSync(directory, { recursive: true });
+      life.setRules(one, RULES);
+      await life.seen("it names it", ({ site }) => site?.problem?.includes(directory) === true);
+      mkdirSync(directory);
+      await life.untilFollows(one, "with the directory");
+    });
+
+    part(
+      "a source that was seen to run after its clean stop is not left without a question",
+      async (life) => {
+        const { plain, one } = life;
+        const plan = () => life.succeed("site", "promote", "--dry-run");
+        plain.stop(one);
+        await life.until("nothing would be lost", async () =>
+          (await plan()).includes("has all that the source"),
+        );
+        writeFileSync(join(one.dataDirectory, "pg_hba.conf"), `${RULES[0]}\n`);
+        start(life, one);
+        plain.sql(one, "INSERT INTO notes VALUES ('unseen')");
+        await life.seen("it is refused", ({ site }) => site?.problem?.includes("pg_hba.conf") === true);
+        await life.source.cluster.killEverything(one);
+        expect(await plan()).toContain("was seen running after");
+        expect((await life.run("site", "promote", "--yes")).exitCode).not.toBe(0);
+      },
+    );
   },
 );

@@ -218,14 +218,52 @@ describeStory(
       renameSync(snapshot, two.dataDirectory);
       writeFileSync(join(two.dataDirectory, "pg_hba.conf"), `${RULES.slice(0, 2).join("\n")}\n`);
       plain.start(two);
-      plain.sql(two, "INSERT INTO notes SELECT 'another filler' FROM generate_series(1, 10000)");
+      const filler = "INSERT INTO notes SELECT 'another filler' FROM generate_series(1, 1000)";
+      plain.sql(two, filler, "SELECT pg_switch_wal()", filler);
       life.setRules(two, RULES);
-      await life.seen("it says what it sees", ({ site }) => site?.problem?.includes("set back") === true);
+      await life.seen(
+        "it says what it sees",
+        ({ site }) => site?.problem?.includes("has other WAL") === true,
+      );
       for (const member of life.cluster.members)
         expect(await life.hasNote(member, "before the cut")).toBe(true);
       expect(life.counts(CLONES)).toEqual([2, 2, 2]);
       await life.succeed("site", "set", "--anew", "--yes");
       await life.untilFollows(two, "anew again");
+    });
+
+    part("the same if both of its lives have a shutdown checkpoint at the same place", async (life) => {
+      const { plain, two } = life;
+      const snapshot = join(besideOf(two), "snapshot");
+      const checkpoint = () => plain.sql(two, "SELECT checkpoint_lsn FROM pg_control_checkpoint()");
+      const shutOut = () =>
+        writeFileSync(join(two.dataDirectory, "pg_hba.conf"), `${RULES.slice(0, 2).join("\n")}\n`);
+      plain.stop(two);
+      plain.shell(`cp -a ${two.dataDirectory} ${snapshot}`, "", 0);
+      plain.start(two);
+      await life.untilFollows(two, "first life");
+      plain.stop(two);
+      shutOut();
+      plain.start(two);
+      const first = checkpoint();
+      plain.stop(two);
+      rmSync(two.dataDirectory, { recursive: true });
+      renameSync(snapshot, two.dataDirectory);
+      shutOut();
+      plain.start(two);
+      plain.sql(two, "INSERT INTO notes VALUES ('second life')");
+      plain.stop(two);
+      plain.start(two);
+      expect(checkpoint()).toBe(first);
+      plain.sql(two, "INSERT INTO notes VALUES ('later')");
+      life.setRules(two, RULES);
+      await life.seen("it has halted", ({ site }) => site?.problem?.includes("has other WAL") === true);
+      for (const member of life.cluster.members) {
+        expect(await life.hasNote(member, "first life")).toBe(true);
+        expect(await life.hasNote(member, "later")).toBe(false);
+      }
+      await life.succeed("site", "set", "--anew", "--yes");
+      await life.untilFollows(two, "in its second life");
     });
 
     part("it leaves a source that was stopped cleanly, and loses nothing", async (life) => {
@@ -254,7 +292,7 @@ describeStory(
       await life.cluster.start(primary);
       await life.untilWhole();
       await life.expectNothingLost();
-      expect(life.counts(CLONES)).toEqual([3, 3, 3]);
+      expect(life.counts(CLONES)).toEqual([4, 4, 4]);
     });
   },
 );

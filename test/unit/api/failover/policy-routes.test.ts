@@ -173,6 +173,7 @@ describe("PATCH /v1/topology", () => {
     [{ timing: { leaseMs: 600 } }, "leaseMs"],
     [{ timing: { leaseMs: 100 } }, "timing.leaseMs: must be an integer from 500 to 3600000 (How long"],
     [{ durability: { mode: "quorum", acrossZones: true } }, "all members are in one zone"],
+    [{ returnAfterMs: 0 }, "returnAfterMs: must be an integer from 1000 to "],
     [{ failover: { onCrash: "dance" } }, ""],
     [{ weather: "fine" }, ""],
   ])("refuses %j with 422, and changes nothing", async (body, word) => {

@@ -3,10 +3,11 @@ import { expect, test } from "bun:test";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { PromotionDocument } from "../../../../src/api/site/site-documents.ts";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
-import { EPOCH_ZERO, type Epoch } from "../../../../src/base/ids.ts";
+import { EPOCH_ZERO, type Epoch, type TimelineId } from "../../../../src/base/ids.ts";
 import type { Lsn, Position } from "../../../../src/base/lsn.ts";
 import { err, ok } from "../../../../src/base/result.ts";
-import type { SourceHost } from "../../../../src/cluster/site/following.ts";
+import type { Following, SourceHost } from "../../../../src/cluster/site/following.ts";
+import type { Sightings } from "../../../../src/cluster/site/sightings.ts";
 import {
   applyCommands,
   createFake,
@@ -22,7 +23,11 @@ import {
 const PATH = "/v1/site/promotion";
 const { timeline } = STANDBY;
 
-function following(hosts: readonly SourceHost["state"][], isShutdown: boolean): Fake {
+function following(
+  hosts: readonly SourceHost["state"][],
+  isShutdown: boolean,
+  extra: Partial<Following> = {},
+): Fake {
   const fake = createFake();
   const source = { hosts: ["a:5432"], user: "r", password: "secret", tls: "require" } as const;
   const history = { timeline, ancestors: [], mark: null };
@@ -39,6 +44,7 @@ function following(hosts: readonly SourceHost["state"][], isShutdown: boolean): 
       timelines: [],
       endedEpoch: EPOCH_ZERO,
       ending: null,
+      ...extra,
     },
   });
   fake.local = statusOf(M1, STANDBY);
@@ -93,6 +99,35 @@ test.each([
   };
   seen.local = { ...statusOf(M1, STANDBY), source };
   expect(await codeOf(seen, {})).toBe("loss-not-accepted");
+});
+
+test.each([
+  [
+    "ran after the last record had come",
+    { ranAfter: { address: "b", timeline, lsn: 4_096 } },
+    "b was seen running",
+  ],
+  [
+    "has WAL beyond the end of its timeline",
+    { lastPositions: [{ address: "b", timeline: timeline - 1, lsn: 2_048 }] },
+    "b was seen with WAL",
+  ],
+  ["ran before that record", { ranAfter: { address: "b", timeline, lsn: 4_000 } }, null],
+  ["has stayed behind", { lastPositions: [{ address: "b", timeline: timeline - 1, lsn: 1_024 }] }, null],
+])("a host that %s", async (_what, seen, finding) => {
+  const ancestors = [{ timeline: (timeline - 1) as TimelineId, endLsn: 1_024 as Lsn }];
+  const fake = following(["refused"], true, { history: { timeline, ancestors, mark: null } });
+  const source = { epoch: 1 as Epoch, primary: null, hosts: [], lookedAtMs: 9, ...(seen as Sightings) };
+  fake.local = { ...statusOf(M1, STANDBY), source };
+  const { wouldLose, findings } = await planOf(fake);
+  expect(wouldLose === null).toBe(finding === null);
+  if (finding !== null) expect(findings.join()).toContain(finding);
+});
+
+test("after a halt it asks, and tells of the halt and of subscriptions", async () => {
+  const fake = following(["refused"], true, { halt: "it was set back" });
+  expect(await codeOf(fake, {})).toBe("loss-not-accepted");
+  expect((await planOf(fake)).findings.join()).toMatch(/it was set back.*subscriptions/);
 });
 
 test("nor if the source cannot be asked", async () => {

@@ -1,6 +1,11 @@
 import { describe, expect, test } from "bun:test";
 import type { Change } from "../../../../src/cluster/command.ts";
-import type { SourcePrimary, SourceStatus } from "../../../../src/cluster/site/following.ts";
+import type {
+  Comparison,
+  Likeness,
+  SourcePrimary,
+  SourceStatus,
+} from "../../../../src/cluster/site/following.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
@@ -87,6 +92,15 @@ describe("the source", () => {
     const later = looking(WAITING, sourcePrimary({ lsn: lsn(500) }), { epoch: epoch(2) });
     expect(decide(halted, later)).toMatchObject({ kind: "hold", reason: "source-set-back" });
     expect(plan({ state: halted }).actions).toEqual([{ kind: "pledge", epoch: epoch(1) }]);
+  });
+
+  test("nor once it has other WAL than this site", () => {
+    const compared = (likeness: Likeness) =>
+      looking(WAITING, sourcePrimary({ lsn: lsn(500) }), {
+        compared: { timeline: timeline(2), lsn: lsn(100), likeness },
+      });
+    expect(decide(followingState(), compared("other"))).toMatchObject({ change: { kind: "halt-following" } });
+    expect(decide(followingState(), compared("same")).kind).toBe("hold");
   });
 
   test("of a site that has given way is recorded once that knows where the other's timelines begin", () => {
@@ -183,10 +197,12 @@ describe("an offer", () => {
 function plan(
   extra: Partial<MemberView> & Pick<MemberView, "state">,
   headEpoch = extra.state.following?.epoch ?? epoch(0),
+  compared: Comparison | null = { timeline: timeline(2), lsn: lsn(100), likeness: "same" },
 ) {
   const { epoch: present = epoch(0), history: recorded = HISTORY } = extra.state.following ?? {};
   const head = looking({ ...STREAMING, promises: { walEpoch: headEpoch } }, sourcePrimary(recorded), {
     epoch: present,
+    ...(compared === null ? {} : { compared }),
   });
   const observations = new Map([[id("m1"), observation("m1", head)]]);
   return decideMember(
@@ -217,6 +233,64 @@ describe("a member", () => {
     expect(plan({ ...head, takesPassword: false }).actions[0]).toHaveProperty(
       "settings.upstream.outside.name",
     );
+  });
+
+  describe("that is the head", () => {
+    const head = { state: followingState(), selfId: id("m1") };
+    const at = (end: number, likeness: Likeness | null) => ({
+      timeline: timeline(2),
+      lsn: lsn(end),
+      likeness,
+    });
+
+    test.each([
+      ["nothing was compared", null, null],
+      ["the source did not answer", at(100, null), null],
+      ["an earlier end was compared", at(90, "same"), null],
+      ["the WAL differs", at(100, "other"), null],
+      ["the WAL is the same", at(100, "same"), "s1"],
+      ["it cannot be compared", at(100, "unknown"), "s1"],
+    ])("after a break, if %s", (_what, compared, upstream) => {
+      expect(upstreamOf(plan(head, epoch(1), compared))).toBe(upstream);
+    });
+
+    test("needs no comparison for a stream from the source, or for a linked site", () => {
+      const from = (upstream: string) => standby({ walReceiver: { upstream, status: "streaming" } });
+      expect(upstreamOf(plan({ ...head, postgres: from("s1:5432") }, epoch(1), null))).toBe("s1");
+      expect(upstreamOf(plan({ ...head, postgres: from("m2:5432") }, epoch(1), null))).toBeNull();
+      expect(upstreamOf(plan({ ...head, state: secondSite() }, epoch(1), null))).toBe("s1");
+    });
+
+    test("is rewound only once the WAL before the fork was compared", () => {
+      const ahead = { ...head, state: moved(90), promises: PLEDGED };
+      expect(plan(ahead, epoch(1), null).actions).toEqual([]);
+      expect(plan(ahead, epoch(1), at(90, "same")).reason).toBe("rewinding");
+    });
+
+    test("copies only a linked site anew by itself when the WAL is gone", () => {
+      const lacking = (state: ClusterState) => {
+        const walReach = { untilLsn: lsn(100), primaryFromLsn: lsn(200), epoch: epoch(1) };
+        return plan({ ...head, state, walReach, settingsHash: "set", hashSettings: () => "set" });
+      };
+      expect(lacking(followingState())).toMatchObject({
+        actions: [],
+        detail: expect.stringContaining("--anew"),
+      });
+      expect(lacking(secondSite()).reason).toBe("recloning");
+    });
+  });
+
+  test("that lacks the beginning of its fork keeps its data, until a person gives it up", () => {
+    const from = (start: number, state = moved(90), selfId = id("m2")) =>
+      plan({ state, selfId, promises: PLEDGED, postgres: pledgedStandby(100, { walFromLsn: lsn(start) }) });
+    expect(from(90).actions[1]).toMatchObject({ kind: "rewind", forkCare: "whole" });
+    expect(from(91)).toMatchObject({ reason: "followed-data-kept", actions: [] });
+    const anew = changed(
+      moved(90),
+      { kind: "change-source", source: followingState().following?.source ?? null, isAnew: true },
+      { kind: "record-source", epoch: epoch(3), address: "s1:5432", history: history([50, 90], "three") },
+    );
+    expect(from(91, anew, id("m1")).actions).toMatchObject([{ kind: "clone", forkCare: "lasting" }]);
   });
 
   test("that is ahead of the source's successor is rewound", () => {

@@ -1,0 +1,50 @@
+/** A site that follows may have commits that its source has acknowledged and lost. They go only into a whole fork, or at a person's word. */
+import { formatLsn, type Position } from "../../base/lsn.ts";
+import type { ForkCare } from "../../cluster/machine-request.ts";
+import { memberById, memberName, type Reign } from "../../cluster/state.ts";
+import type { MemberView } from "../member-view.ts";
+import { type Plan, wait } from "../plan.ts";
+import { CLONE_REASONS } from "../replication/clone-reasons.ts";
+import { awaitsComparison, isHeadOfStranger } from "./same-history.ts";
+
+/** For the request that keeps a fork. */
+export function forkCare(view: MemberView, reign: Reign): { readonly forkCare?: ForkCare } {
+  if (view.state.following == null) return {};
+  return { forkCare: mayGo(view, reign) ? "lasting" : "whole" };
+}
+
+/** A person has said so, the copy has never streamed, or a rewind has kept the fork already. Only `site set --anew` leaves no timeline in common. */
+function mayGo({ state, selfId, needsClone, promises }: MemberView, reign: Reign): boolean {
+  const isAnew = reign.timelines.length === 0 && promises.walEpoch < reign.epoch;
+  return isAnew || needsClone !== null || memberById(state, selfId)?.data !== "ready";
+}
+
+/**
+ * What the member does instead of replacing its data. Null: the data may go.
+ *
+ * @param need why it would be replaced.
+ * @param fork from where on its WAL would be kept.
+ */
+export function keepFollowedData(
+  view: MemberView,
+  reign: Reign,
+  need: string,
+  fork: Position | null,
+): Plan | null {
+  const { state, selfId, postgres } = view;
+  if (state.following == null || mayGo(view, reign)) return null;
+  if (isHeadOfStranger(view) && need.startsWith(CLONE_REASONS.walGone))
+    return wait(
+      "followed-data-kept",
+      `${need}. That is so after a long cut, and also if the source was set back: then only this site has some commits. Set a restore_command that reads the source's archive, or give this site's data up with 'guacamole site set --anew'`,
+    );
+  if (fork === null || postgres.kind !== "standby") return null;
+  if (fork.lsn < (postgres.walFromLsn ?? 0))
+    return wait(
+      "followed-data-kept",
+      `its WAL left the source's at ${formatLsn(fork.lsn)}, and it has no WAL from there to keep as a fork, so some commits may be only in this data. Save what you need. Then 'guacamole site set --anew' gives up the data of all members, or 'guacamole member reinit ${memberName(state, selfId)}' this one's`,
+    );
+  return awaitsComparison(view)
+    ? wait("connecting", "its WAL is compared with the source's first", "soon")
+    : null;
+}

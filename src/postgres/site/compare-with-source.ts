@@ -1,0 +1,101 @@
+/**
+ * Whether a source still has the WAL that a standby has. PostgreSQL only checks that the next record names the place of the last one, and
+ * a source that was set back can pass that.
+ */
+import { createHash } from "node:crypto";
+import { closeSync, readSync } from "node:fs";
+import { join } from "node:path";
+import type { Lsn } from "../../base/lsn.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
+import type { Likeness, SourceHistory } from "../../cluster/site/following.ts";
+import { hasPageAt, openIfThere, segmentName, type WalForm } from "../wal/wal-segments.ts";
+import { askInDatabase, type Guest } from "./guest-psql.ts";
+
+/** Many records, with their checksums and times. */
+const SAMPLE_BYTES = 32_768;
+/** These do not pass by themselves. */
+const KEPT_OUT = /pg_hba\.conf|permission denied|does not exist|not currently accepting connections/;
+
+type History = Pick<SourceHistory, "timeline" | "ancestors">;
+
+/** Some bytes of WAL, and where the source has them. */
+export interface Sample {
+  readonly name: string;
+  readonly at: number;
+  readonly length: number;
+  readonly digest: string;
+}
+
+/**
+ * The last bytes that were written before `lsn`, and those of the segment before: after a switch the last one may have a single record.
+ * The newest first, and only what the directory has.
+ */
+export function samplesOf(
+  walDirectory: string,
+  history: History,
+  lsn: Lsn,
+  form: WalForm,
+): readonly Sample[] {
+  const { segmentBytes } = form;
+  const lastStart = Math.floor((lsn - 1) / segmentBytes) * segmentBytes;
+  return [lastStart, lastStart - segmentBytes].flatMap((start) => {
+    if (start < 0) return [];
+    const nameUpTo = (end: number) => {
+      const { timeline } = history.ancestors.find(({ endLsn }) => endLsn >= end) ?? history;
+      return segmentName(timeline, start as Lsn, segmentBytes);
+    };
+    const end = Math.min(lsn, start + segmentBytes);
+    const file = openIfThere(join(walDirectory, nameUpTo(end)));
+    if (file === null) return [];
+    try {
+      const written = writtenBytes(file, start, end - start, form);
+      const at = Math.max(0, written - SAMPLE_BYTES);
+      const bytes = Buffer.alloc(written - at);
+      if (written === 0 || readSync(file, bytes, 0, bytes.length, at) !== bytes.length) return [];
+      const digest = createHash("sha256").update(bytes).digest("hex");
+      // A timeline's first file begins with its parent's records, and only that one is sure to be kept.
+      return [{ name: nameUpTo(start + segmentBytes), at, length: bytes.length, digest }];
+    } finally {
+      closeSync(file);
+    }
+  });
+}
+
+/** The zeros after a switch are the same in every history. */
+function writtenBytes(file: number, startLsn: number, bytesMax: number, { pageBytes }: WalForm): number {
+  let written = 0;
+  let unwritten = Math.ceil(bytesMax / pageBytes);
+  while (written < unwritten) {
+    const middle = Math.floor((written + unwritten) / 2);
+    if (hasPageAt(file, middle * pageBytes, startLsn)) written = middle + 1;
+    else unwritten = middle;
+  }
+  return Math.min(bytesMax, written * pageBytes);
+}
+
+/** The error says why the source has not answered this time. */
+export async function compareWithSource(
+  guest: Guest,
+  samples: readonly Sample[],
+): Promise<Result<Likeness, string>> {
+  const reads = samples.map(
+    ({ name, at, length }) =>
+      `SELECT coalesce(encode(sha256(pg_read_binary_file('pg_wal/${name}', ${at}, ${length}, true)), 'hex'), 'gone');`,
+  );
+  const script = `SELECT has_function_privilege('pg_read_binary_file(text, bigint, bigint, boolean)', 'execute') AS reads \\gset
+    \\if :reads
+      ${reads.join("\n")}
+    \\endif`;
+  let problem: string | null = null;
+  for (const database of MEMBER_DATABASES) {
+    const asked = await askInDatabase(guest, database, script);
+    if (!asked.ok && !KEPT_OUT.test(asked.error.why)) problem ??= asked.error.why;
+    if (!asked.ok || asked.value.length === 0) continue;
+    const digests = asked.value;
+    if (samples.some(({ digest }, at) => digests[at] !== digest && digests[at] !== "gone"))
+      return ok("other");
+    return ok(digests[0] === "gone" ? "unknown" : "same");
+  }
+  return problem === null ? ok("unknown") : err(problem);
+}

@@ -1,0 +1,54 @@
+/** Which WAL is compared with a source's, and which is kept and read as a fork. */
+import { afterAll, expect, test } from "bun:test";
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { listForks, runsOf } from "../../../src/postgres/failover/forks.ts";
+import { archiveFork } from "../../../src/postgres/replication/rewind.ts";
+import { samplesOf } from "../../../src/postgres/site/compare-with-source.ts";
+import { segmentName } from "../../../src/postgres/wal/wal-segments.ts";
+import { history } from "../../support/site/site-situation.ts";
+import { lsn, timeline } from "../../support/situation.ts";
+
+const FORM = { segmentBytes: 1024, pageBytes: 256 };
+const dataDirectory = mkdtempSync(join(tmpdir(), "guacamole-kept-wal-"));
+const walDirectory = join(dataDirectory, "pg_wal");
+mkdirSync(walDirectory);
+afterAll(() => rmSync(dataDirectory, { recursive: true }));
+
+const nameOf = (number: number, start: number) =>
+  segmentName(timeline(number), lsn(start), FORM.segmentBytes);
+
+function writePages(start: number, count: number): void {
+  const bytes = Buffer.alloc(FORM.segmentBytes);
+  for (let at = 0; at < count * FORM.pageBytes; at += FORM.pageBytes)
+    bytes.writeBigUInt64LE(BigInt(start + at), at + 8);
+  writeFileSync(join(walDirectory, nameOf(1, start)), bytes);
+}
+
+test("the samples end with what was written, and are named as the source's newest timeline has them", () => {
+  writePages(1024, 2);
+  writePages(2048, 1);
+  const before = { name: nameOf(1, 1024), at: 0, length: 512 };
+  expect(samplesOf(walDirectory, history([]), lsn(2048), FORM)).toMatchObject([before]);
+  expect(samplesOf(walDirectory, history([2200]), lsn(2148), FORM)).toMatchObject([
+    { name: nameOf(2, 2048), at: 0, length: 100 },
+    before,
+  ]);
+});
+
+test("a fork is read only where its files are", () => {
+  const names = [nameOf(1, 1024), nameOf(1, 2048), nameOf(1, 4096), nameOf(2, 5120)];
+  expect(
+    runsOf(names, FORM.segmentBytes, lsn(1100)).map((run) => [run.timeline, run.lsn, run.endLsn].join()),
+  ).toEqual(["1,1100,3072", "1,4096,5120", "2,5120,6144"]);
+});
+
+test("later forks do not push a lasting one out, and one without its beginning says so", async () => {
+  const forkedDirectory = join(dataDirectory, "forked");
+  const place = { dataDirectory, forkedDirectory, timeline: timeline(9), segmentBytes: 1024, keep: 1 };
+  for (const at of [1, 2, 3, 4]) await archiveFork({ ...place, forkLsn: lsn(at), isLasting: at === 1 });
+  expect(readdirSync(forkedDirectory)).toHaveLength(2);
+  expect(readdirSync(forkedDirectory)).toContain("9-0_1");
+  expect((await listForks(forkedDirectory, ""))[0]?.problem).toContain("removed before it could be kept");
+});
