@@ -4,6 +4,7 @@ import type { MemberId, TimelineId } from "../../base/ids.ts";
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import { shouldRun } from "../../cluster/member.ts";
 import type { Observation, StandbyStatus } from "../../cluster/observation.ts";
+import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
 import { followedReign, SOURCE_ID } from "../../cluster/site/followed-reign.ts";
 import {
@@ -17,6 +18,7 @@ import { type ClusterState, memberById } from "../../cluster/state.ts";
 import type { MemberView, WalReach } from "../member-view.ts";
 import { act, type Plan } from "../plan.ts";
 import { standbyOf } from "../replication/choose-upstream.ts";
+import { keepWithoutWal } from "./keep-followed-data.ts";
 import { comparisonOf, isHeadOfStranger } from "./same-history.ts";
 
 interface Seen {
@@ -47,11 +49,17 @@ export function withWhyStarved(view: MemberView, plan: Plan): Plan {
   const problem = comparisonOf(view)?.problem;
   if (problem !== undefined)
     return { ...plan, detail: `it goes on once its WAL was compared with the source's: ${problem}` };
-  if (view.isStarved !== true || plan.reason !== "connecting" || !isHeadOfStranger(view)) return plan;
+  if (plan.reason !== "connecting" || !isHeadOfStranger(view)) return plan;
   const source = seenSource(view);
   if (source === null || postgres.kind !== "standby" || source.lsn <= postgres.replayedLsn) return plan;
   if (postgres.isReplayingOwnWal === true || postgres.isHeldUp === true || postgres.isPaused === true)
     return plan;
+  // Only some looks read how far its files reach, and what it says must not change between them.
+  if (postgres.receivedLsn < (source.walFromLsn ?? 0))
+    return restoreCommandOf(view.state.spec) === "" || view.isArchiveOfNoHelp === true
+      ? keepWithoutWal()
+      : plan;
+  if (view.isStarved !== true) return plan;
   const guess =
     source.walFromLsn === null
       ? "It may have removed that WAL, which the login cannot see: let it into the database postgres, and grant it pg_ls_waldir()"

@@ -33,11 +33,7 @@ export function keepFollowedData(
 ): Plan | null {
   const { state, selfId, postgres } = view;
   if (state.following == null || mayGo(view, reign)) return null;
-  if (isHeadOfStranger(view) && need.startsWith(CLONE_REASONS.walGone))
-    return wait(
-      "followed-data-kept",
-      `${need}. That is so after a long cut, and also if the source was set back: then only this site has some commits. Set a restore_command that reads the source's archive, or give this site's data up with 'guacamole site set --anew'`,
-    );
+  if (isHeadOfStranger(view) && need.startsWith(CLONE_REASONS.walGone)) return keepWithoutWal();
   if (fork === null || postgres.kind !== "standby") return null;
   if (fork.lsn < (postgres.walFromLsn ?? 0))
     return wait(
@@ -47,4 +43,12 @@ export function keepFollowedData(
   return awaitsComparison(view)
     ? wait("connecting", "its WAL is compared with the source's first", "soon")
     : null;
+}
+
+/** Of the head, if a source that is no linked site has removed the WAL that it needs. */
+export function keepWithoutWal(): Plan {
+  return wait(
+    "followed-data-kept",
+    "the source has removed WAL that this site needs. That is so after a long cut, and also if the source was set back: then only this site has some commits. Set a restore_command that reads the source's archive, or give this site's data up with 'guacamole site set --anew'",
+  );
 }

@@ -1,11 +1,11 @@
 /** Reads the archived forks of earlier rewinds (`archiveFork`): which transactions only this server had. */
-import { existsSync, readdirSync, statSync } from "node:fs";
+import { closeSync, existsSync, openSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import { formatLsn, type Lsn, type Position, parseLsn } from "../../base/lsn.ts";
 import type { Fork, ForkTransaction } from "../../cluster/failover/fork.ts";
 import { runProgram } from "../program.ts";
-import { parseWalSegment } from "../wal/wal-segments.ts";
+import { hasPageAt, parseWalSegment, segmentName } from "../wal/wal-segments.ts";
 
 const TRANSACTIONS_TOLD_MAX = 1_000;
 
@@ -31,9 +31,9 @@ export async function listForks(forkedDirectory: string, binDirectory: string): 
   return forks.sort((a, b) => b.keptAtMs - a.keptAtMs);
 }
 
-/** `2-0_3000148` is timeline 2, left at 0/3000148. Null: it is no archived fork. */
+/** `2-0_3000148` is timeline 2, left at 0/3000148. Another one of that place ends with `.2`. Null: it is no archived fork. */
 export function parseForkName(name: string): { readonly timeline: TimelineId; readonly forkLsn: Lsn } | null {
-  const match = /^([0-9]{1,10})-([0-9A-F]{1,8})_([0-9A-F]{1,8})$/.exec(name);
+  const match = /^([0-9]{1,10})-([0-9A-F]{1,8})_([0-9A-F]{1,8})(?:\.\d+)?$/.exec(name);
   const lsn = parseLsn(`${match?.[2]}/${match?.[3]}`);
   return match === null || !lsn.ok ? null : { timeline: Number(match[1]) as TimelineId, forkLsn: lsn.value };
 }
@@ -51,7 +51,14 @@ async function readTransactions(
   let transactionCount = 0;
   const names = readdirSync(directory).filter((name) => /^[0-9A-F]{24}$/.test(name));
   const segmentBytes = Math.max(0, ...names.map((name) => statSync(join(directory, name)).size));
-  const starts = segmentBytes === 0 ? [] : runsOf(names, segmentBytes, forkLsn);
+  const starts =
+    segmentBytes === 0
+      ? []
+      : runsOf(
+          names.filter((name) => isWritten(directory, name, segmentBytes)),
+          segmentBytes,
+          forkLsn,
+        );
   let problem = starts.some(({ lsn }) => lsn === forkLsn)
     ? null
     : `its WAL from ${formatLsn(forkLsn)} on was removed before it could be kept, so transactions may be missing here`;
@@ -63,9 +70,8 @@ async function readTransactions(
         join(binDirectory, "pg_waldump"),
         "--rmgr=Transaction",
         `--path=${directory}`,
-        `--timeline=${start.timeline}`,
         `--start=${formatLsn(start.lsn)}`,
-        `--end=${formatLsn(start.endLsn)}`,
+        ...[start.lsn, start.endLsn - 1].map((lsn) => segmentName(start.timeline, lsn as Lsn, segmentBytes)),
       ],
       onOutputLine: (line) => {
         const transaction = parseTransaction(line);
@@ -76,10 +82,20 @@ async function readTransactions(
       },
     });
     if (dumped.ok || END_OF_WAL.test(dumped.error.stderr)) continue;
-    // A timeline may end where the fork begins, and files that wait to be used again have no records.
+    // A timeline may end where the fork begins.
     if (starts.length === 1 || !NO_RECORD.test(dumped.error.stderr)) problem ??= dumped.error.message;
   }
   return { transactions, transactionCount, problem };
+}
+
+/** A server keeps files ready for later WAL. */
+function isWritten(directory: string, name: string, segmentBytes: number): boolean {
+  const file = openSync(join(directory, name), "r");
+  try {
+    return hasPageAt(file, 0, parseWalSegment(name, segmentBytes)?.startLsn ?? 0);
+  } finally {
+    closeSync(file);
+  }
 }
 
 /** Files of one timeline without a gap. */

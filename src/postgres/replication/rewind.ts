@@ -1,5 +1,5 @@
 import { existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { copyFile } from "node:fs/promises";
+import { copyFile, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
@@ -93,14 +93,17 @@ const LASTING = "lasting";
 export async function archiveFork(archive: ForkArchive): Promise<string> {
   const walDirectory = join(archive.dataDirectory, "pg_wal");
   const name = `${archive.timeline}-${formatLsn(archive.forkLsn).replace("/", "_")}`;
-  const target = join(archive.forkedDirectory, name);
-  mkdirSync(target, { recursive: true, mode: 0o700 });
   const segments = segmentsFrom(
     readdirSync(walDirectory),
     archive.timeline,
     archive.forkLsn,
     archive.segmentBytes,
   );
+  const files = segments.map((segment) => segment.name);
+  let target = join(archive.forkedDirectory, name);
+  for (let count = 2; await isOtherLastingFork(target, walDirectory, files); count += 1)
+    target = join(archive.forkedDirectory, `${name}.${count}`);
+  mkdirSync(target, { recursive: true, mode: 0o700 });
   for (const segment of segments) {
     const copy = join(target, segment.name);
     await copyFile(join(walDirectory, segment.name), copy);
@@ -111,6 +114,20 @@ export async function archiveFork(archive: ForkArchive): Promise<string> {
   syncDirectory(archive.forkedDirectory);
   prune(archive.forkedDirectory, archive.keep);
   return target;
+}
+
+/** A source that is set back twice may be left at the same place twice. An attempt that is repeated has the same files. */
+async function isOtherLastingFork(
+  fork: string,
+  walDirectory: string,
+  files: readonly string[],
+): Promise<boolean> {
+  if (!existsSync(join(fork, LASTING))) return false;
+  for (const file of files) {
+    if (!existsSync(join(fork, file))) return true;
+    if (!(await readFile(join(fork, file))).equals(await readFile(join(walDirectory, file)))) return true;
+  }
+  return false;
 }
 
 function prune(forkedDirectory: string, keep: number): void {

@@ -52,3 +52,21 @@ test("later forks do not push a lasting one out, and one without its beginning s
   expect(readdirSync(forkedDirectory)).toContain("9-0_1");
   expect((await listForks(forkedDirectory, ""))[0]?.problem).toContain("removed before it could be kept");
 });
+
+test("other WAL from the same place does not replace a lasting fork", async () => {
+  const forkedDirectory = join(dataDirectory, "twice");
+  const fork = {
+    dataDirectory,
+    forkedDirectory,
+    timeline: timeline(1),
+    forkLsn: lsn(1024),
+    segmentBytes: 1024,
+    keep: 1,
+    isLasting: true,
+  };
+  for (const pages of [1, 1, 2]) {
+    writePages(1024, pages);
+    await archiveFork(fork);
+  }
+  expect(readdirSync(forkedDirectory).sort()).toEqual(["1-0_400", "1-0_400.2"]);
+});
