@@ -1,7 +1,7 @@
 /** A source that gives the least: a login that may only replicate, no TLS, no archive, and no configuration in its data, as on Debian. */
 import { expect } from "bun:test";
 import { randomUUID } from "node:crypto";
-import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, existsSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { stateDirectoryOf } from "../../support/cluster-life.ts";
@@ -120,12 +120,18 @@ describeStory(
       const { plain, one } = life;
       const directory = join(besideOf(one), "space");
       await life.cutOff(one);
-      mkdirSync(directory);
-      plain.sql(one, `CREATE TABLESPACE space LOCATION '${directory}'`, "DROP TABLESPACE space");
+      plain.shell(`mkdir ${directory}`, "", 0);
+      plain.sql(one, `CREATE TABLESPACE space LOCATION '${directory}'`);
+      chmodSync(directory, 0o500);
+      life.setRules(one, RULES.slice(0, 1));
+      const refused = await life.run("site", "set", `${life.hosts} user=postgres sslmode=disable`);
+      expect(refused.stderr.replace(/\s+/g, " ")).toContain("which this host cannot write");
+      chmodSync(directory, 0o700);
+      plain.sql(one, "DROP TABLESPACE space");
       rmSync(directory, { recursive: true });
       life.setRules(one, RULES);
       await life.seen("it names it", ({ site }) => site?.problem?.includes(directory) === true);
-      mkdirSync(directory);
+      plain.shell(`mkdir ${directory}`, "", 0);
       await life.untilFollows(one, "with the directory");
     });
 
