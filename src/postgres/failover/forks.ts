@@ -59,7 +59,9 @@ async function readTransactions(
           segmentBytes,
           forkLsn,
         );
-  let problem = starts.some(({ lsn }) => lsn === forkLsn)
+  // Zero stands for all that was there.
+  const hasBeginning = forkLsn === 0 || starts.some(({ lsn }) => lsn === forkLsn);
+  let problem = hasBeginning
     ? null
     : `its WAL from ${formatLsn(forkLsn)} on was removed before it could be kept, so transactions may be missing here`;
   // The first segment of a timeline begins with its parent's records.
