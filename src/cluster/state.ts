@@ -3,7 +3,7 @@ import type { Position } from "../base/lsn.ts";
 import type { JobRecords } from "./backup/job-records.ts";
 import type { SignedOut } from "./console/signed-out.ts";
 import type { ZoneReturn } from "./failover/placement.ts";
-import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
+import type { Ancestor, EpochPosition, TimelineEpoch } from "./failover/timelines.ts";
 import type { OperationKind } from "./history/operation-kind.ts";
 import type { OperationLine } from "./history/operation-lines.ts";
 import type { AuthorityChange, CertificateAuthority } from "./identity/authority-change.ts";
@@ -314,6 +314,8 @@ export interface Reign {
    * everything that the primary had at its appointment.
    */
   readonly inheritedRules: readonly Cohort[];
+  /** Where this cluster took over from a primary elsewhere (`site/takeover-point.ts`). Absent: it has never followed one. */
+  readonly tookOverAt?: EpochPosition;
   /** The epochs that wrote the timelines in this epoch's history. */
   readonly timelines: readonly TimelineEpoch[];
   /** The epoch's timeline. Null until the promotion was seen. */
@@ -363,6 +365,8 @@ export interface Lineage {
 export interface ReplacedHistory extends Lineage {
   /** It was the cluster's until then, by the leader's wall clock. */
   readonly untilMs: number;
+  /** It was given up for the other site's history, and has taken timeline numbers up to this one. Absent: it was not. */
+  readonly givenUpTo?: TimelineId;
 }
 
 /**

@@ -12,6 +12,7 @@ import { beginPause } from "../replication/paused-subscriptions.ts";
 import { slotsAtAppointment } from "../replication/slots-before-loss.ts";
 import { afterFollowing, withOwnMark } from "../site/apply-following.ts";
 import { afterForcedPromotion } from "../site/apply-mirror.ts";
+import { takeoverAtAppointment, takeoverAtPromotion } from "../site/takeover-point.ts";
 import type { ClusterState, Cohort, Reign } from "../state.ts";
 import { memberById, memberName, newestCohort, rulesOf } from "../state.ts";
 import { endSwitchover } from "./apply-switchover.ts";
@@ -75,6 +76,7 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
         : following === null
           ? []
           : [{ standbyIds: [member.id], k: 1, isOfBefore: true }],
+    ...takeoverAtAppointment(state, change),
     timelines: change.timelines,
     lineage: null,
     fence: null,
@@ -132,8 +134,9 @@ export function recordLineage(
   if (reign.lineage !== null) return refuse(state, "stale-epoch");
   const { epoch, sinceFenceMs = null } = change;
   const told = tellPhase(withOwnMark(state, change), command, { epoch, phase: "promoted", sinceFenceMs });
+  const lineage = { timeline: change.timeline, ancestors: change.ancestors };
   return accept(
-    { ...told, reign: { ...reign, lineage: { timeline: change.timeline, ancestors: change.ancestors } } },
+    { ...told, reign: { ...reign, lineage, ...takeoverAtPromotion(reign, lineage) } },
     event(command, "primary.promoted", {
       epoch: change.epoch,
       member: memberName(state, reign.primaryId),

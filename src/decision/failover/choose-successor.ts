@@ -23,6 +23,7 @@ import {
 } from "../../cluster/failover/timelines.ts";
 import { shouldRun } from "../../cluster/member.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
+import { hasTakeoverPoint } from "../../cluster/site/takeover-point.ts";
 import {
   failoverOf,
   isLeased as isLeasedSpec,
@@ -123,7 +124,11 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
       isLeaseOver,
       inside.some((each) => hasBeginning(reign, each)),
     ) || hasSuccessorWithEnd;
-  const isDiscovered = furthest !== undefined && (isShownByStandbys || pledged.has(reign.primaryId));
+  const hasInherited = ({ position }: Candidate) => hasTakeoverPoint(reign, position);
+  const isDiscovered =
+    furthest !== undefined &&
+    ranked.some(hasInherited) &&
+    (isShownByStandbys || pledged.has(reign.primaryId));
   if (!isDiscovered) {
     // An operator accepted the loss that was shown, not what the old primary acknowledges or answers meanwhile (F6).
     const isWaitedFor = isLeased || (taken !== undefined && needsLease(view.state));
@@ -150,6 +155,7 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   const able = ranked.filter(
     (each) =>
       each.isEligible &&
+      hasInherited(each) &&
       (isPromised ? holdsEverything(each) || hasEnd(each) : relationOf(view, reign, each).kind !== "alien"),
   );
   // What a member is passed over for must cost no commits, also where none were promised.

@@ -20,6 +20,8 @@ export class Ledger {
   readonly #acknowledged = new Set<WalRecord>();
   /** Those that must not be lost, each with the number of losses that were announced before its epoch began. */
   readonly #owed = new Map<WalRecord, number>();
+  /** Those that were owed when an offer was taken. No failover may lose them, also not under `async`, unless a person accepts it. */
+  readonly #handed = new Set<WalRecord>();
   /** Those that a forced promotion may have lost. */
   readonly #forked = new Set<WalRecord>();
   readonly #kept = new Set<WalRecord>();
@@ -53,7 +55,11 @@ export class Ledger {
       // Each site's own invariants know nothing of the other's promotion.
       for (const { world } of this.#sites) world.hadCopies = true;
     }
-    if (change.kind === "take-offer") this.#checkCopies(site);
+    if (["begin-promotion", "reclaim", "accept-loss"].includes(change.kind)) this.#handed.clear();
+    if (change.kind === "take-offer") {
+      this.#checkCopies(site);
+      for (const [record, losses] of this.#owed) if (losses === this.#losses) this.#handed.add(record);
+    }
     if (change.kind !== "appoint") return;
     if (change.loss !== undefined) this.#losses += 1;
     const term = after.link?.own.tookAt ?? 1;
@@ -64,7 +70,7 @@ export class Ledger {
   #checkCopies({ hosts, state: { spec }, world }: Site): void {
     const last = [...this.#owed].findLast(([, losses]) => losses === this.#losses)?.[0];
     const copies = hosts.filter(({ postgres }) => last === undefined || postgres.wal.includes(last));
-    if (!isLeased(spec) && copies.length <= synchronousStandbysOf(spec))
+    if (copies.length <= (isLeased(spec) ? 0 : synchronousStandbysOf(spec)))
       world.broken("Y2", `the offer is taken with ${copies.length} copies of record ${last?.id}`);
   }
 
@@ -141,7 +147,7 @@ export class Ledger {
     const stored = new Set(primary.postgres.wal);
     for (const [record, losses] of this.#owed) {
       if (stored.has(record)) continue;
-      if (losses === this.#losses)
+      if (losses === this.#losses || this.#handed.has(record))
         site.world.broken("Y2", `record ${record.id} by ${record.by} is not on ${primary.name}`);
       this.#owed.delete(record);
     }

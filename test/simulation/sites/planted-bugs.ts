@@ -10,6 +10,7 @@ export const PLANTED_BUGS = [
   "take-with-one-copy",
   "take-without-the-last-record",
   "take-without-the-inherited-rule",
+  "forget-the-takeover-point",
   "take-after-refusing",
   "win-every-tie",
 ] as const;
@@ -54,9 +55,13 @@ export function misbehave(bug: PlantedBug, site: Site, other: Site): void {
       return;
     }
     case "take-without-the-inherited-rule":
-      if (reign?.reason === "site-promoted" && reign.inheritedRules.length > 0)
-        rewrite({ reign: { ...reign, inheritedRules: [] } });
+    case "forget-the-takeover-point": {
+      if (reign?.tookOverAt === undefined) return;
+      const { tookOverAt: _, ...forgetful } = reign;
+      const lacksRule = bug === "take-without-the-inherited-rule" && reign.reason === "site-promoted";
+      rewrite({ reign: lacksRule ? { ...forgetful, inheritedRules: [] } : forgetful });
       return;
+    }
     case "take-after-refusing":
       if (link.own.refused > link.own.tookAt && other.writer !== null) {
         rewrite({ link: { ...link, own: { ...link.own, refused: 0 } } });

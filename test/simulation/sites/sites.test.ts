@@ -33,6 +33,7 @@ const known: Partial<Record<PlantedBug, number>> = JSON.parse(readFileSync(FILE,
 const SEARCHED = upTo(300);
 const WEATHERS: Partial<Record<PlantedBug, Weather>> = {
   "take-without-the-inherited-rule": "lagging",
+  "forget-the-takeover-point": "lagging",
   "win-every-tie": "forced",
 };
 const weatherOf = (bug: PlantedBug) => WEATHERS[bug] ?? "troubled";
