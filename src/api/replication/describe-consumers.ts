@@ -7,7 +7,7 @@ import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-s
 import type { ConsumerDocument } from "./logical-documents.ts";
 
 export function describeConsumers(snapshot: ClusterSnapshot): ConsumerDocument[] {
-  const { reign, members, spec } = snapshot.state;
+  const { reign, following, members, spec } = snapshot.state;
   const primary = reign === null ? null : statusOf(snapshot, reign.primaryId);
   const slots = primary?.logical?.slots ?? [];
   const standbys = members.filter(({ id, kind }) => kind === "data" && id !== reign?.primaryId);
@@ -37,9 +37,12 @@ export function describeConsumers(snapshot: ClusterSnapshot): ConsumerDocument[]
       isDeclared: true,
       isActive: false,
       members: [],
-      problem: isLogical(spec)
-        ? "the primary does not have it: 'guacamole database show' says why"
-        : "wal_level is not logical: 'guacamole config set wal_level=logical --restart'",
+      problem:
+        following != null
+          ? "this site follows, and only the one that accepts writes has it"
+          : isLogical(spec)
+            ? "the primary does not have it: 'guacamole database show' says why"
+            : "wal_level is not logical: 'guacamole config set wal_level=logical --restart'",
     })),
   ];
 }

@@ -23,7 +23,9 @@ function describeFollowing(snapshot: ClusterSnapshot, following: Following, wall
   const status = isUnreachable(snapshot, headId) ? null : statusOf(snapshot, headId);
   const standby = status?.postgres.kind === "standby" ? status.postgres : null;
   const look = status?.source;
-  const isStreaming = status === null ? null : standby?.walReceiver?.status === "streaming";
+  const receiver = standby?.walReceiver;
+  const isSilent = receiver?.silentMs !== undefined;
+  const isStreaming = status === null ? null : receiver?.status === "streaming" && !isSilent;
   const found = look?.primary ?? null;
   // The look is some seconds old, so it is compared with what had arrived by then.
   const receivedLsn = found?.timeline === history.timeline ? look?.receivedLsn : undefined;
@@ -38,7 +40,7 @@ function describeFollowing(snapshot: ClusterSnapshot, following: Following, wall
           ? `${found.address} is on timeline ${found.timeline}, and this site has timeline ${history.timeline} already`
           : found !== null && found.systemIdentifier !== state.systemIdentifier
             ? `${found.address} has other data: its system identifier is ${found.systemIdentifier}`
-            : `${head} does not stream: ${status.detail ?? status.reason}`;
+            : `${head} does not stream: ${isSilent ? "the source has fallen silent" : (status.detail ?? status.reason)}`;
   const problem = halt ?? (isStreaming === true || ending !== null ? null : why);
   const whom =
     other === null
@@ -80,7 +82,7 @@ function describeWriting(snapshot: ClusterSnapshot, link: Link): SiteDocument {
     hosts: [...(link.other?.postgresAddresses ?? [])],
     source: null,
     head: null,
-    isStreaming: other === null || problem !== null ? null : lagBytes !== null,
+    isStreaming: other === null || seen === undefined ? null : lagBytes !== null,
     lagBytes,
     heardAgoMs: seen?.heardAgoMs ?? null,
     problem,

@@ -121,6 +121,7 @@ export function describeAdvice(snapshot: ClusterSnapshot): ClusterDocument["advi
 }
 
 function adviceOnConsumers(snapshot: ClusterSnapshot): ClusterDocument["advice"] {
+  if (snapshot.state.following != null) return [];
   return describeConsumers(snapshot).flatMap(({ slot, problem }) =>
     // A lost slot is a warning.
     problem === null || problem === LOST
