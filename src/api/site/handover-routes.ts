@@ -1,11 +1,12 @@
 /** A planned handover to the other site of the link. */
 import { parseMemberName } from "../../base/ids.ts";
 import { OTHER_SITE_PREFIX } from "../../cluster/hba/hba-rule.ts";
+import { isLogical } from "../../cluster/replication/logical-slots.ts";
 import { declaredLogicalSlots } from "../../cluster/roles/declared.ts";
 import { wordOf } from "../../cluster/site/exchange.ts";
 import type { Link, OtherSite } from "../../cluster/site/link.ts";
 import { mirrorHashOf } from "../../cluster/site/mirror.ts";
-import { type HandoverNeeds, troubleKey } from "../../cluster/site/readiness.ts";
+import { type HandoverNeeds, type Readiness, troubleKey } from "../../cluster/site/readiness.ts";
 import type { ClusterState, Reign } from "../../cluster/state.ts";
 import { askHook } from "../failover/switchover-routes.ts";
 import {
@@ -36,8 +37,12 @@ export const handoverRoutes = [
     summary: "Ask the other site whether it could take over now",
     answers: { 200: HandoverCheckSchema },
     async show({ ports }) {
-      const { snapshot, other, objections } = await check(ports);
-      return { site: other.name, objections: [...objections], notices: noticesOf(snapshot.state) };
+      const { snapshot, other, objections, notices } = await check(ports);
+      return {
+        site: other.name,
+        objections: [...objections],
+        notices: [...notices, ...noticesOf(snapshot.state)],
+      };
     },
   }),
   operation("POST /v1/site/handover", {
@@ -70,12 +75,11 @@ export const handoverRoutes = [
   }),
 ];
 
-interface Checked {
+interface Checked extends Readiness {
   readonly snapshot: ClusterSnapshot;
   readonly reign: Reign;
   readonly other: OtherSite;
   readonly mark: string | null;
-  readonly objections: readonly string[];
 }
 
 /** @throws {ApiProblem} 409 unless this is the writing site of a link. */
@@ -106,8 +110,15 @@ async function check(ports: ApiPorts): Promise<Checked> {
   if (link.own.offer !== null) throw outcomeProblem({ ok: false, code: "site-ceded" });
   if (switchover !== null || restart != null) throw outcomeProblem({ ok: false, code: "operation-running" });
   const needs = await needsOf(ports, snapshot, reign);
-  const objections = typeof needs === "string" ? [needs] : await askOtherSite(ports, link, other, needs);
-  return { snapshot, reign, other, objections, mark: typeof needs === "string" ? null : needs.history.mark };
+  const readiness =
+    typeof needs === "string" ? notReady(needs) : await askOtherSite(ports, link, other, needs);
+  return {
+    snapshot,
+    reign,
+    other,
+    ...readiness,
+    mark: typeof needs === "string" ? null : needs.history.mark,
+  };
 }
 
 /** A text: why this site cannot say them. */
@@ -132,7 +143,14 @@ async function needsOf(
     libraries,
     troubles: (status.databases?.troubles ?? []).map(troubleKey),
     mirrorHash: mirrorHashOf(snapshot.state),
+    isLogical: isLogical(snapshot.state.spec),
+    hasArchive: status.archive !== undefined,
+    hasSchedule: snapshot.state.spec.backups?.schedule !== undefined,
   };
+}
+
+function notReady(why: string): Readiness {
+  return { objections: [why], notices: [] };
 }
 
 /** The first member that answers speaks for its site: it has asked its leader. */
@@ -141,18 +159,21 @@ async function askOtherSite(
   link: Link,
   other: OtherSite,
   needs: HandoverNeeds,
-): Promise<readonly string[]> {
+): Promise<Readiness> {
   const word = wordOf(requireConsensus(ports));
-  if (word === null) return ["the link was removed"];
+  if (word === null) return notReady("the link was removed");
   const failures: string[] = [];
-  const first = Promise.withResolvers<readonly string[]>();
+  const first = Promise.withResolvers<Readiness>();
   const asked = other.apiAddresses.map(async (address) => {
     const answer = await exchangeWith(link, address, { ...word, needs }, ANSWER_MS);
-    if (answer.ok)
-      first.resolve((answer.value.objections ?? ["it does not say whether it is ready"]).map(plain));
-    else failures.push(`${address}: ${answer.error.why}`);
+    if (answer.ok) {
+      const { objections = ["it does not say whether it is ready"], notices = [] } = answer.value;
+      first.resolve({ objections: objections.map(plain), notices: notices.map(plain) });
+    } else failures.push(`${address}: ${answer.error.why}`);
   });
-  const none = Promise.all(asked).then(() => [`none of its members answers (${failures.sort().join("; ")})`]);
+  const none = Promise.all(asked).then(() =>
+    notReady(`none of its members answers (${failures.sort().join("; ")})`),
+  );
   return Promise.race([first.promise, none]);
 }
 

@@ -6,7 +6,7 @@ import { err, ok, type Result } from "../../base/result.ts";
 import { checkIdentMap, checkRule } from "../../cluster/hba/hba-rule.ts";
 import type { SiteAnswer, SiteFailure, SiteRequest } from "../../cluster/site/exchange.ts";
 import type { Link } from "../../cluster/site/link.ts";
-import type { HandoverNeeds } from "../../cluster/site/readiness.ts";
+import type { HandoverNeeds, Readiness } from "../../cluster/site/readiness.ts";
 import { CLUSTER_SERVER_NAME } from "../http/credential.ts";
 import { SPEC_BYTES_MAX } from "../http/spec-size.ts";
 import { describeFailure, isUntrusted, whyNoMember } from "../members/request-admission.ts";
@@ -57,13 +57,13 @@ export async function callSite<Answer>(call: SiteCall): Promise<Result<Answer, C
   }
 }
 
-/** The `Exchange` of the link's loop. With `needs` the answer has `objections`. */
+/** The `Exchange` of the link's loop. With `needs` the answer has its `Readiness`. */
 export async function exchangeWith(
   link: Link,
   address: string,
   body: SiteRequest & { readonly needs?: HandoverNeeds },
   deadlineMs: number,
-): Promise<Result<SiteAnswer & { readonly objections?: readonly string[] }, SiteFailure>> {
+): Promise<Result<SiteAnswer & Partial<Readiness>, SiteFailure>> {
   const answer = await callSite<SiteAnswer>({
     address,
     path: "/v1/site/exchange",

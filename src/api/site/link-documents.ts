@@ -133,6 +133,9 @@ const needs = t.Object({
   libraries: t.Array(line(1_000), { maxItems: 200 }),
   troubles: t.Array(t.String({ maxLength: 2_000 }), { maxItems: 100 }),
   mirrorHash: word,
+  isLogical: t.Optional(t.Boolean()),
+  hasArchive: t.Optional(t.Boolean()),
+  hasSchedule: t.Optional(t.Boolean()),
 });
 
 export const SiteRequestSchema = t.Object({
@@ -187,4 +190,5 @@ export const SiteAnswerSchema = t.Object({
   mirror: t.Optional(mirror),
   /** The answer to `needs`. */
   objections: t.Optional(t.Array(t.String({ maxLength: 1_000 }), { maxItems: 50 })),
+  notices: t.Optional(t.Array(t.String({ maxLength: 1_000 }), { maxItems: 50 })),
 });

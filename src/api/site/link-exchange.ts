@@ -6,7 +6,13 @@ import { authorOf, newsIn, type SiteRequest, siteOf, wordOf } from "../../cluste
 import { reportOf } from "../../cluster/site/followed-reign.ts";
 import type { Link, OtherSite } from "../../cluster/site/link.ts";
 import { mirrorOf } from "../../cluster/site/mirror.ts";
-import { type HandoverNeeds, type Host, objectionsToHandover } from "../../cluster/site/readiness.ts";
+import {
+  type HandoverNeeds,
+  type Host,
+  noticesOfHandover,
+  objectionsToHandover,
+  type Readiness,
+} from "../../cluster/site/readiness.ts";
 import { isUnreachable, readSnapshot, requireConsensus, statusOf } from "../http/cluster-snapshot.ts";
 import { action } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
@@ -66,10 +72,10 @@ export const linkExchangeRoutes = [
           code: "no-leader",
           detail: "This member reaches no Raft leader.",
         });
-      const objections = needs === undefined ? {} : { objections: await objectionsTo(ports, needs) };
+      const readiness = needs === undefined ? {} : await readinessFor(ports, needs);
       const { state } = consensus;
       const mirror = wantsMirror === true && state.reign !== null ? { mirror: mirrorOf(state) } : {};
-      return Response.json({ ...wordOf(consensus), ...objections, ...mirror }) as never;
+      return Response.json({ ...wordOf(consensus), ...readiness, ...mirror }) as never;
     },
   }),
 ];
@@ -89,7 +95,7 @@ async function hear(ports: ApiPorts, link: Link, word: SiteRequest): Promise<voi
     );
 }
 
-async function objectionsTo(ports: ApiPorts, needs: HandoverNeeds): Promise<readonly string[]> {
+async function readinessFor(ports: ApiPorts, needs: HandoverNeeds): Promise<Readiness> {
   const snapshot = readSnapshot(ports);
   const hosts = new Map<MemberId, Host>();
   await Promise.all(
@@ -100,5 +106,8 @@ async function objectionsTo(ports: ApiPorts, needs: HandoverNeeds): Promise<read
       hosts.set(id, { status, libraries: isAsked ? await librariesOf(ports, id) : null });
     }),
   );
-  return objectionsToHandover(snapshot.state, hosts, needs).slice(0, OBJECTIONS_MAX).map(plain);
+  return {
+    objections: objectionsToHandover(snapshot.state, hosts, needs).slice(0, OBJECTIONS_MAX).map(plain),
+    notices: noticesOfHandover(snapshot.state, hosts, needs).map(plain),
+  };
 }

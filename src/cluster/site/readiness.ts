@@ -5,6 +5,7 @@ import { type Member, shouldRun } from "../member.ts";
 import { type MemberStatus, replayObjection } from "../observation.ts";
 import { STANDBY_LIMITS } from "../parameters/parameter-rules.ts";
 import { whyNeverPrimary } from "../replication/delays.ts";
+import { isLogical } from "../replication/logical-slots.ts";
 import { isLeased, synchronousStandbysOf } from "../spec/spec.ts";
 import type { ClusterState } from "../state.ts";
 import type { DatabaseTrouble } from "../status/database-troubles.ts";
@@ -26,6 +27,16 @@ export interface HandoverNeeds {
   /** By `troubleKey`. They say nothing against a member that has them too. */
   readonly troubles: readonly string[];
   readonly mirrorHash: string;
+  /** Its spec has `wal_level = logical`. Absent, here and below: it has not. */
+  readonly isLogical?: boolean;
+  readonly hasArchive?: boolean;
+  readonly hasSchedule?: boolean;
+}
+
+/** The following site's answer. */
+export interface Readiness {
+  readonly objections: readonly string[];
+  readonly notices: readonly string[];
 }
 
 /** A member that is heard. */
@@ -85,6 +96,40 @@ export function objectionsToHandover(
     // Any of them may be appointed.
     ...able.flatMap(({ member, host }) => lacking(host, needs).map((what) => `${member.name} ${what}`)),
     ...(mirrorHashOf(state) === needs.mirrorHash ? [] : ["it does not have the latest roles and rules yet"]),
+    // A copy inherits the level, but only with it in the spec do slots outlast a failover.
+    ...(needs.isLogical === true && !isLogical(spec)
+      ? [
+          "wal_level = logical is not set there ('guacamole config set wal_level=logical --restart' on that site)",
+        ]
+      : []),
+  ];
+}
+
+/** What would work less well on this site than on the writing one, a sentence each, to be read there. */
+export function noticesOfHandover(
+  { spec }: ClusterState,
+  hosts: ReadonlyMap<MemberId, Host>,
+  needs: HandoverNeeds,
+): readonly string[] {
+  const statuses = [...hosts.values()].map(({ status }) => status);
+  const sorted = statuses
+    .flatMap(({ databases }) => databases?.troubles ?? [])
+    .filter((each) => each.kind === "version" && !needs.troubles.includes(troubleKey(each)));
+  const databases = [...new Set(sorted.map(({ database }) => database))].sort();
+  return [
+    ...(needs.hasArchive === true && statuses.every(({ archive }) => archive === undefined)
+      ? [
+          "No member of the other site reports an archive for WAL, and this site archives nothing while it follows. Set archive_mode and archive_command there.",
+        ]
+      : []),
+    ...(needs.hasSchedule === true && spec.backups?.schedule === undefined
+      ? ["The other site has no schedule of backups, and this site's rests while it follows."]
+      : []),
+    ...(databases.length === 0
+      ? []
+      : [
+          `The other site has another version of a collation than the indexes were made with, so indexes on text may give wrong results there until they are rebuilt. The databases: ${databases.join(", ")}.`,
+        ]),
   ];
 }
 

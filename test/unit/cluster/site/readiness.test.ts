@@ -6,6 +6,7 @@ import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { mirrorHashOf } from "../../../../src/cluster/site/mirror.ts";
 import {
   type HandoverNeeds,
+  noticesOfHandover,
   objectionsToHandover,
   troubleKey,
 } from "../../../../src/cluster/site/readiness.ts";
@@ -65,7 +66,28 @@ test.each<[string, Partial<HandoverNeeds>, Partial<MemberStatus>]>([
   ["m1 cannot use the database shop", {}, troubled],
   ["max_connections = 100, and the primary 200", { limits: { max_connections: 200 } }, {}],
   ["m2 lacks timescaledb in shared_preload_libraries", { libraries: ["timescaledb"] }, {}],
+  ["wal_level = logical is not set there", { isLogical: true }, {}],
   ["latest roles and rules", { mirrorHash: "other" }, {}],
 ])("it objects: %s", (said, needs, status) => {
   expect(objections(needs, status)).toContain(said);
+});
+
+function notices(needs: Partial<HandoverNeeds>, status: Partial<MemberStatus> = {}): string {
+  const hosts = new Map([[M1, { status: statusOf(M1, STANDBY, status), libraries: null }]]);
+  return noticesOfHandover(second, hosts, { ...NEEDS, ...needs }).join(" ");
+}
+
+test("it says which protection would end", () => {
+  expect(notices({})).toBe("");
+  expect(notices({ hasArchive: true })).toContain("No member of the other site reports an archive");
+  expect(notices({ hasArchive: true }, { archive: { lastWal: null, fromWal: null } as never })).toBe("");
+  expect(notices({ hasSchedule: true })).toContain("no schedule of backups");
+});
+
+test("it names another version of a collation, unless the primary has that trouble too", () => {
+  const version = { ...trouble, kind: "version", name: "" } as const;
+  const status = { databases: { troubles: [version] } };
+  expect(objections({}, status)).toBe("");
+  expect(notices({}, status)).toMatch(/another version of a collation .* shop\.$/);
+  expect(notices({ troubles: [troubleKey(version)] }, status)).toBe("");
 });
