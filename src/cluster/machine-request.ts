@@ -98,7 +98,7 @@ export type MachineRequest =
       readonly needsLease?: boolean;
     }
   /** Starts the postmaster, as a standby. Resolves once the process runs, not when it is ready. */
-  | { readonly kind: "start"; readonly epoch: Epoch }
+  | { readonly kind: "start"; readonly epoch: Epoch; readonly dropsLogicalSlots?: true }
   /**
    * Ends the primary of `epoch` cleanly and starts it again as the primary of that very reign. Refused, and left to be a
    * standby that waits to be appointed, where it did not end cleanly in `withinMs`, or its reign was pledged away meanwhile.
@@ -117,6 +117,8 @@ export type MachineRequest =
       readonly timelines: readonly TimelineEpoch[];
       /** Refused (`no-lease`) unless a lease of this epoch stands. */
       readonly needsLease: boolean;
+      /** The new timeline gets a higher number than this. Absent: the next. */
+      readonly takenTimeline?: TimelineId;
     }
   /** PostgreSQL may reign under `epoch` without a lease from now on: commits are guarded by standbys again. */
   | { readonly kind: "release-lease"; readonly epoch: Epoch }

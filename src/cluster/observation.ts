@@ -434,6 +434,8 @@ export interface StandbyStatus {
   readonly isHeldUp?: true;
   /** Somebody paused its replay (`pg_wal_replay_pause`), or PostgreSQL did (`recovery_target_action`). Absent: it replays. */
   readonly isPaused?: true;
+  /** `copies`: at least one was copied from a primary. Absent: it has none. */
+  readonly logicalSlots?: "own" | "copies";
   /** It replays WAL late. Absent: at once. */
   readonly late?: LateStatus;
   /** By its host's wall clock. Absent: not known. */

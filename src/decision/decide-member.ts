@@ -36,6 +36,7 @@ import { isRestartFirst } from "./failover/restart-first.ts";
 import type { MemberView } from "./member-view.ts";
 import { decideStoppedMember, isSettled } from "./members/decide-stopped-member.ts";
 import { decideGoingOn } from "./members/going-on.ts";
+import { decideLeaving, isReleased } from "./members/leaving-member.ts";
 import {
   decideHandOver,
   decideRestartInPlace,
@@ -62,6 +63,7 @@ import {
   withWhyStarved,
 } from "./site/follow-source.ts";
 import { forkCare } from "./site/keep-followed-data.ts";
+import { aboveGivenUp, decideOldSlots } from "./site/left-by-reign.ts";
 import { decideForeign, decideTakeover, isTakingOver } from "./takeover/decide-existing.ts";
 
 type StartingStatus = Extract<PostgresStatus, { kind: "starting" }>;
@@ -83,7 +85,12 @@ export function decideMember(given: MemberView): Plan {
     return wait("data-directory-foreign", "its system identifier is not this cluster's");
   if (ownDoubt(view)?.kind === "without-promises" && memberById(state, view.selfId)?.data === "ready")
     return wait("promises-missing", PROMISES_LEFT_BEHIND);
-  const promise = decideGoingOn(view) ?? decidePromise(view) ?? decideFollower(view) ?? decideGivingUp(view);
+  const promise =
+    decideOldSlots(view) ??
+    decideGoingOn(view) ??
+    decidePromise(view) ??
+    decideFollower(view) ??
+    decideGivingUp(view);
   if (promise !== null) return promise;
   if (isReleased(view)) return decideLeaving(view);
   const stopped = decideStoppedMember(view) ?? decideSickStandby(view);
@@ -212,18 +219,6 @@ function isAppointed({ state: { reign }, selfId, promises }: MemberView): boolea
   return (
     reign !== null && reign.primaryId === selfId && reign.fence === null && promises.walEpoch === reign.epoch
   );
-}
-
-/** This member is being removed, and no commit waits for it any more. */
-function isReleased({ state, selfId }: MemberView): boolean {
-  return memberById(state, selfId)?.isLeaving === true && !isNamedByReign(state, selfId);
-}
-
-/** Stops PostgreSQL, so that nobody reads old data from it. The data directory stays. */
-function decideLeaving({ postgres }: MemberView): Plan {
-  const isUp =
-    postgres.kind === "standby" || postgres.kind === "starting" || postgres.kind === "unresponsive";
-  return isUp ? act("leaving", { kind: "stop", mode: "fast" }) : wait("leaving");
 }
 
 /** The group was recovered without its primary, so there is no server to follow or to compare with. */
@@ -437,7 +432,12 @@ function decidePromotion(view: MemberView, reign: Reign, postgres: StandbyStatus
   if (view.promises.walEpoch === reign.epoch && reign.lineage !== null) return wait("waiting-for-primary");
   const settings = primarySettings(view);
   const isLeaseNeeded = needsLease(view.state);
-  const promote: Action = { kind: "promote", ...reignOf(reign), needsLease: isLeaseNeeded };
+  const promote: Action = {
+    kind: "promote",
+    ...reignOf(reign),
+    needsLease: isLeaseNeeded,
+    ...aboveGivenUp(view.state, reign),
+  };
   const hasLease = holdsLease(view, reign);
   if (isConfigured(view, settings)) {
     // With a lease required, the lease comes before the promotion (F6).

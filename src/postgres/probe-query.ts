@@ -70,6 +70,10 @@ export const LOOK_QUERY = `
     is_standby AND EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'walreceiver') AS has_receiver,
     CASE WHEN is_standby THEN EXISTS (SELECT FROM pg_stat_activity WHERE ${IS_HELD_UP}) ELSE false END AS is_held_up,
     CASE WHEN is_standby THEN pg_is_wal_replay_paused() ELSE false END AS is_paused,
+    CASE WHEN is_standby THEN (
+      SELECT bool_or(coalesce(to_jsonb(slot)->>'synced' = 'true', false))
+      FROM pg_replication_slots slot WHERE slot_type = 'logical' AND NOT temporary
+    ) END AS has_slot_copy,
     CASE WHEN is_standby
         AND (current_setting('recovery_min_apply_delay') <> '0' OR current_setting('recovery_target_time') <> '')
       THEN json_build_object(
@@ -254,6 +258,8 @@ export interface ProbeRow {
   readonly has_receiver: boolean;
   readonly is_held_up: boolean;
   readonly is_paused: boolean;
+  /** Null: it is no standby with a logical slot. */
+  readonly has_slot_copy?: boolean | null;
   readonly late: LateRow | null;
   /** In seconds since 1970. */
   readonly started_at: number;

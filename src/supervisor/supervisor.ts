@@ -8,6 +8,7 @@ import { isStandby, ownDirectory } from "../postgres/data-directory.ts";
 import { touchDataFile } from "../postgres/data-files.ts";
 import { fatalIn } from "../postgres/last-fatal.ts";
 import { neededLimits } from "../postgres/parameters/standby-limits.ts";
+import { removeLogicalSlots } from "../postgres/replication/remove-logical-slots.ts";
 import { Backups } from "./backup/backups.ts";
 import { Expiring } from "./backup/expiring.ts";
 import { Fetching } from "./backup/fetching.ts";
@@ -379,7 +380,7 @@ export class Supervisor {
       case "fetch-wal":
         return this.#task.enqueue(() => this.#fetching.fetch(request));
       case "start":
-        return this.#task.enqueue(() => this.#start(request.epoch, stopCount));
+        return this.#task.enqueue(() => this.#start(request, stopCount));
       case "restart-in-place":
         return this.#task.enqueue(() =>
           this.#restarting.restartInPlace(request, () => this.#access.recheck()),
@@ -489,7 +490,7 @@ export class Supervisor {
     const { running } = this.#postmaster;
     if (running === null) throw notRunning();
     this.#promotion.set(running);
-    this.#restoring.noteAdopted();
+    this.#restoring.noteAdopted(request.takenTimeline);
     this.#fencing.keep(withWal(this.#fencing.current, request));
     if (!isStandby(this.#paths.dataDirectory)) return;
     // It died during its first promotion in this epoch, and was noted as a standby since: it would not be recognized as a primary.
@@ -500,7 +501,8 @@ export class Supervisor {
     this.#options.log.info("supervisor.promote.signalled", { epoch });
   }
 
-  async #start(epoch: Epoch, stopCountWhenAsked: number): Promise<void> {
+  async #start(request: Extract<SupervisorRequest, { kind: "start" }>, stopCountWhenAsked: number) {
+    const { epoch, dropsLogicalSlots = false } = request;
     await this.#existing.beforeStart();
     await this.#watch.lookAnew();
     refuseIf(refuseStale(this.#fencing.current, epoch));
@@ -513,6 +515,7 @@ export class Supervisor {
     this.#fencing.keep(withNewest(this.#fencing.current, epoch));
     await this.#access.recheck();
     if (!this.#data.isRunning) this.#inherited.unarchived.keep();
+    if (!this.#data.isRunning && dropsLogicalSlots) removeLogicalSlots(this.#paths.dataDirectory);
     this.#configuration.apply();
     const { binDirectory, major } = this.#installation;
     const parts = { binDirectory, major, ...this.#paths, configuration: this.#configuration };

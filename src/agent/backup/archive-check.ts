@@ -18,6 +18,7 @@ import {
   type RestoreVerdict,
 } from "../../cluster/backup/checked-wal.ts";
 import { unaffectedBy } from "../../cluster/backup/faults.ts";
+import { givenUpTimeline, laterThan } from "../../cluster/backup/histories.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
@@ -161,7 +162,8 @@ export class ArchiveCheck {
       if (checked !== null && checked.count > (this.#checked?.count ?? 0)) this.#checked = checked;
     }
     const ours = (this.#backups ?? []).filter((each) => isBackupOf(consensus.state, each));
-    const backups = unaffectedBy(consensus.state, ours, ["files", "wal"]).flatMap((each) =>
+    const sound = unaffectedBy(consensus.state, ours, ["files", "wal"]);
+    const backups = laterThan(givenUpTimeline(consensus.state), sound).flatMap((each) =>
       place(each, history, segmentBytes),
     );
     const present = others.filter(({ isConnected, isPast }) => isConnected && isPast !== true);

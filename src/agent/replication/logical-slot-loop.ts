@@ -13,6 +13,7 @@ import {
   describeLogicalSlots,
   describeUncopiedSlots,
   type LogicalSlotsView,
+  planFollowerSlots,
   planLogicalSlots,
 } from "../../decision/replication/plan-logical-slots.ts";
 import type { LogicalSlotsPort } from "../ports.ts";
@@ -60,12 +61,15 @@ export class LogicalSlotLoop {
     const isWanted = wantsLogicalSlots(this.#options.consensus.state);
     const primary = this.#primary();
     const isWatched = this.#isWatched();
-    if (!isWanted && !isWatched) this.#status = null;
-    if (primary === undefined || !this.#hasWork()) return { until: () => this.#hasWork() };
+    if ((!isWanted && !isWatched) || this.#follows()) this.#status = null;
+    if (!this.#hasWork()) return { until: () => this.#hasWork() };
     try {
-      const seen = await this.#tend(isWanted, primary);
-      if (!isWanted && isWatched) this.#status = describeUncopiedSlots(seen);
-      this.#mayHaveSlots = isWanted || seen.members.length > 0;
+      if (primary === undefined) await this.#dropAll();
+      else {
+        const seen = await this.#tend(isWanted, primary);
+        if (!isWanted && isWatched) this.#status = describeUncopiedSlots(seen);
+        this.#mayHaveSlots = isWanted || seen.members.length > 0;
+      }
       this.#complaint = "";
     } catch (error) {
       // PostgreSQL ends or hangs, which the member's own look says; or a slot is in use just now.
@@ -76,12 +80,33 @@ export class LogicalSlotLoop {
     return TURN_MS;
   }
 
-  /** There a consumer can make a slot that nothing copies, and an operator must learn of it before the primary changes. */
+  /**
+   * There a consumer can make a slot that nothing copies, and an operator must learn of it before the primary changes. A cluster that has
+   * followed may have `wal_level = logical` from its source, and not in its spec.
+   */
   #isWatched(): boolean {
-    return this.#primary() === null && decodesOnDemand(this.#options.status()?.postgresMajor ?? 0);
+    const { consensus, status } = this.#options;
+    const mayDecode =
+      consensus.state.reign?.tookOverAt !== undefined || decodesOnDemand(status()?.postgresMajor ?? 0);
+    return this.#primary() === null && mayDecode;
+  }
+
+  #follows(): boolean {
+    const { following, link } = this.#options.consensus.state;
+    return following != null && link != null;
+  }
+
+  async #dropAll(): Promise<void> {
+    const { server } = this.#options;
+    const seen = await server.logicalSlots(DEADLINE_MS);
+    for (const step of planFollowerSlots(seen)) await server.changeSlot(step, DEADLINE_MS);
+    this.#mayHaveSlots = seen.members.length > 0;
   }
 
   #hasWork(): boolean {
+    const postgres = this.#options.status()?.postgres;
+    if (this.#follows())
+      return postgres?.kind === "standby" && (this.#mayHaveSlots || postgres.logicalSlots !== undefined);
     const isWanted = wantsLogicalSlots(this.#options.consensus.state);
     return (isWanted || this.#mayHaveSlots || this.#isWatched()) && this.#primary() !== undefined;
   }

@@ -4,6 +4,7 @@ import { type Static, t } from "elysia";
 import { timelineOfWal } from "../../cluster/backup/archive.ts";
 import { type Backup, isBackupOf, isLastMade, restoreSourceOf } from "../../cluster/backup/backup.ts";
 import { BACKUPS, REHEARSAL } from "../../cluster/backup/calls.ts";
+import { laterThan } from "../../cluster/backup/histories.ts";
 import type { RehearsalQuestion, RehearsalRequest } from "../../cluster/backup/rehearsal.ts";
 import { chooseBackup, expectationOf } from "../../cluster/backup/restore-plan.ts";
 import type { Member } from "../../cluster/member.ts";
@@ -184,7 +185,8 @@ async function backupFor(ports: ApiPorts, hosts: readonly Member[], wanted: stri
     .map(({ backup }) => backup)
     .filter((backup) => isBackupOf(state, backup) && backup.name === (wanted ?? backup.name))
     .sort((one, other) => one.endedAtMs - other.endedAtMs);
-  const chosen = chooseBackup(fitting, LATEST, expectationOf(state, LATEST, null).history, null);
+  const { history, givenUpTimeline } = expectationOf(state, LATEST, null);
+  const chosen = chooseBackup(laterThan(givenUpTimeline, fitting), LATEST, history, null);
   const found = seen.find(({ backup }) => backup.name === chosen?.name);
   if (found !== undefined) return found;
   const errors = answers.flatMap(({ member, answer }) => {

@@ -5,7 +5,7 @@ import { parseLsn } from "../../base/lsn.ts";
 import { type Backup, isBackupOf, restoreSourceOf } from "../../cluster/backup/backup.ts";
 import { BACKUPS, RESTORE } from "../../cluster/backup/calls.ts";
 import { soundBackups } from "../../cluster/backup/faults.ts";
-import { historyOf } from "../../cluster/backup/histories.ts";
+import { historyOf, laterThan, replacedHistoryAt } from "../../cluster/backup/histories.ts";
 import type { RestoreExpectation, RestoreRequest } from "../../cluster/backup/restore.ts";
 import { type Aim, chooseBackup, expectationOf } from "../../cluster/backup/restore-plan.ts";
 import type { Member } from "../../cluster/member.ts";
@@ -45,6 +45,14 @@ export async function planRestore(
       code: "archive-unknown",
       detail: "guacamole does not know how to get WAL from the archive. Nothing was changed.",
       hint: "Set the command, for instance: guacamole config set restore_command='cp /backup/wal/%f %p'",
+    });
+  const replaced = aim.atMs === undefined ? null : replacedHistoryAt(snapshot.state, aim.atMs);
+  if (replaced?.givenUpTo !== undefined && body.timeline === undefined)
+    throw new ApiProblem({
+      status: 409,
+      code: "history-given-up",
+      detail: `At ${toInstant(replaced.untilMs)} this site gave way to the other one. Of the time before, it has its own history, whose end it gave up then. Nothing was changed.`,
+      hint: `--timeline ${replaced.timeline} restores that history all the same. For what the other site wrote meanwhile, restore there.`,
     });
   const expected = expectationOf(snapshot.state, aim, (body.timeline ?? null) as TimelineId | null);
   const standbys = await standbysFor(ports, snapshot, body.member);
@@ -167,7 +175,8 @@ async function sourceOf(
     .filter((each) => isBackupOf(snapshot.state, each))
     .sort((one, other) => one.endedAtMs - other.endedAtMs);
   const fromWal = statusOf(snapshot, standbys[0].id)?.archive?.fromWal ?? null;
-  const among = (backups: readonly Backup[]) => chooseBackup(backups, aim, expected.history, fromWal);
+  const among = (backups: readonly Backup[]) =>
+    chooseBackup(laterThan(expected.givenUpTimeline, backups), aim, expected.history, fromWal);
   const sound =
     soundBackups(snapshot.state, all)
       .map(among)
@@ -188,7 +197,9 @@ async function sourceOf(
   const known =
     oldest === undefined
       ? `No backup of this cluster is seen by ${standbys.map((each) => each.name).join(" or ")}`
-      : `No backup of timeline ${expected.history?.timeline}'s history ended before the target; the oldest of all ended at ${toInstant(oldest.endedAtMs)}`;
+      : laterThan(expected.givenUpTimeline, all).length === 0
+        ? "No backup was made since this site took over again, and an earlier one could replay what it gave up when it gave way"
+        : `No backup of timeline ${expected.history?.timeline}'s history ended before the target; the oldest of all ended at ${toInstant(oldest.endedAtMs)}`;
   const errors = told.flatMap(({ member, error }) => (error === null ? [] : [` (${member.name}: ${error})`]));
   throw new ApiProblem({
     status: 409,

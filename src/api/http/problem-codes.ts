@@ -30,6 +30,7 @@ export const PROBLEM_MEANINGS = {
   "failover-unknown": "No change of the primary has this number, or it is no longer stored.",
   "hba-refused": "PostgreSQL refuses a rule for connections.",
   "hba-untried": "No PostgreSQL could check the rules for connections.",
+  "history-given-up": "The target of a restore is of a history that this site gave up for the other site's.",
   "hook-refused": "The hook `before-switchover` refuses the switchover.",
   "idempotency-key-used": "This Idempotency-Key was sent before, with another body.",
   "ident-map-unknown": "No entry of a map has this name or number.",

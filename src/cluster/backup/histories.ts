@@ -5,6 +5,8 @@
 import type { TimelineId } from "../../base/ids.ts";
 import type { Position } from "../../base/lsn.ts";
 import type { ClusterState, Lineage, Reign, ReplacedHistory } from "../state.ts";
+import { timelineOfWal } from "./archive.ts";
+import type { Backup } from "./backup.ts";
 
 const REPLACED_MAX = 20;
 
@@ -24,6 +26,36 @@ export function withReplaced(
   return [...replacedHistories.slice(1 - REPLACED_MAX), { ...history, untilMs }];
 }
 
+/** The list after a site has given way without a handover. */
+export function withGivenUp(state: ClusterState, ended: Reign, untilMs: number): readonly ReplacedHistory[] {
+  const history = historyOf(ended);
+  const { replacedHistories = [] } = state;
+  if (history === null) return replacedHistories;
+  const givenUp = { ...history, untilMs, givenUpTo: highestTimeline(state) };
+  return [...replacedHistories.slice(1 - REPLACED_MAX), givenUp];
+}
+
+/**
+ * Two sites that write at once number their timelines alike. So up to this number the archive of the one that gave way may have its own
+ * files under the names of the other's, and no backup of such a timeline leads to a later one. Null: it has given up nothing.
+ *
+ * @param before only what was given up before this timeline counts.
+ */
+export function givenUpTimeline(
+  { replacedHistories = [] }: Pick<ClusterState, "replacedHistories">,
+  before = Number.POSITIVE_INFINITY,
+): TimelineId | null {
+  return replacedHistories.findLast(({ givenUpTo = before }) => givenUpTo < before)?.givenUpTo ?? null;
+}
+
+/** The backups whose recovery reads no file of a timeline up to `givenUp`. */
+export function laterThan(
+  givenUp: TimelineId | null | undefined,
+  backups: readonly Backup[],
+): readonly Backup[] {
+  return backups.filter(({ startWal }) => timelineOfWal(startWal) > (givenUp ?? 0));
+}
+
 /** The history that had this moment. Null: the present one. */
 export function replacedHistoryAt(
   { replacedHistories = [] }: Pick<ClusterState, "replacedHistories">,
@@ -35,7 +67,7 @@ export function replacedHistoryAt(
 /** The highest number that a primary of this cluster has taken for its timeline, or is about to take. */
 export function highestTimeline({ reign, replacedHistories = [] }: ClusterState): TimelineId {
   const present = reign?.lineage?.timeline ?? (reign?.appointedAt?.timeline ?? 0) + 1;
-  return Math.max(present, ...replacedHistories.map(({ timeline }) => timeline)) as TimelineId;
+  return Math.max(present, ...replacedHistories.map((each) => each.givenUpTo ?? each.timeline)) as TimelineId;
 }
 
 /** Whether all WAL up to this position is part of the history. Where its ancestors are not recorded, an earlier timeline may be one. */

@@ -5,7 +5,7 @@ import type { FaultKind } from "./job-records.ts";
 import type { RestoreExpectation, RestoreRequest } from "./restore.ts";
 
 export interface RehearsalRequest
-  extends Pick<RestoreExpectation, "history" | "takenTimeline" | "systemIdentifier"> {
+  extends Pick<RestoreExpectation, "history" | "takenTimeline" | "givenUpTimeline" | "systemIdentifier"> {
   readonly operationId: string;
   readonly backup: {
     readonly name: string;

@@ -4,7 +4,7 @@ import type { Lsn } from "../../base/lsn.ts";
 import type { ClusterState, Lineage } from "../state.ts";
 import { timelineOfWal } from "./archive.ts";
 import type { Backup } from "./backup.ts";
-import { highestTimeline, historyOf, isOnHistory, replacedHistoryAt } from "./histories.ts";
+import { givenUpTimeline, highestTimeline, historyOf, isOnHistory, replacedHistoryAt } from "./histories.ts";
 import { RESTORED_LOSS, type RestoreExpectation, type RestoreTarget } from "./restore.ts";
 
 /** A target that was read. */
@@ -26,8 +26,10 @@ export function expectationOf(
   const restore = state.failovers?.find(
     (each) => named === null && each.loss === RESTORED_LOSS && each.atMs > (atMs ?? Infinity),
   );
+  const givenUp = givenUpTimeline(state, found === present ? undefined : found?.timeline);
   return {
     takenTimeline: highestTimeline(state),
+    ...(givenUp === null ? {} : { givenUpTimeline: givenUp }),
     ...(state.systemIdentifier === null ? {} : { systemIdentifier: state.systemIdentifier }),
     ...(found === null ? {} : { history: { timeline: found.timeline, ancestors: found.ancestors } }),
     ...(atMs === undefined ? {} : { atMs }),
@@ -40,7 +42,9 @@ function historyNamed(
   present: Lineage | null,
   timeline: TimelineId,
 ): Lineage {
-  for (const history of [...(present === null ? [] : [present]), ...replacedHistories]) {
+  // Of two timelines with one number, the archive has the one that this site wrote.
+  const givenUp = replacedHistories.filter(({ givenUpTo }) => givenUpTo !== undefined);
+  for (const history of [...givenUp, ...(present === null ? [] : [present]), ...replacedHistories]) {
     if (history.timeline === timeline) return history;
     const at = history.ancestors.findIndex((each) => each.timeline === timeline);
     if (at >= 0) return { timeline, ancestors: history.ancestors.slice(0, at) };

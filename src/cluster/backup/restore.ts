@@ -26,6 +26,8 @@ export interface RestoreExpectation {
   readonly history?: Lineage;
   /** The new timeline gets a higher number than this. */
   readonly takenTimeline?: TimelineId;
+  /** No backup of a timeline up to this one leads to the history (`histories.ts`). Absent: any may. */
+  readonly givenUpTimeline?: TimelineId;
   /** The target, if it is a time. */
   readonly atMs?: number;
   /** The first restore after that time: no later commit is of the target's history. Absent: there was none. */

@@ -2,6 +2,7 @@
 
 import type { TimelineId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import { withGivenUp } from "../backup/histories.ts";
 import type { Command } from "../command.ts";
 import { followingEpoch } from "../failover/following-epoch.ts";
 import { epochOfTimeline } from "../failover/timelines.ts";
@@ -100,6 +101,9 @@ function giveWay(state: ClusterState, command: Command, link: Link): Applied {
   return accept(
     {
       ...unpaused,
+      ...(isPlanned || state.reign === null
+        ? {}
+        : { replacedHistories: withGivenUp(state, state.reign, command.atMs) }),
       reign: null,
       switchover: null,
       scheduledSwitchover: null,

@@ -6,6 +6,7 @@
  */
 import { type Backup, isBackupOf, restoreSourceOf } from "../../cluster/backup/backup.ts";
 import { affectedBy } from "../../cluster/backup/faults.ts";
+import { givenUpTimeline, laterThan } from "../../cluster/backup/histories.ts";
 import { FAULT_KINDS } from "../../cluster/backup/job-records.ts";
 import { RESTORED_LOSS } from "../../cluster/backup/restore.ts";
 import { chooseBackup } from "../../cluster/backup/restore-plan.ts";
@@ -137,7 +138,12 @@ function newestFitting(state: ClusterState, lineage: Lineage, backups: readonly 
   const restores = (state.failovers ?? []).filter(({ loss }) => loss === RESTORED_LOSS);
   const since = own.filter(({ startedAtMs }) => restores.every(({ atMs }) => atMs < startedAtMs));
   if (since.length === 0) return "no backup was made since the last restore";
-  const newest = chooseBackup(since, { kind: "latest", value: "" }, lineage, null);
+  const newest = chooseBackup(
+    laterThan(givenUpTimeline(state), since),
+    { kind: "latest", value: "" },
+    lineage,
+    null,
+  );
   if (newest === null) return "no backup is on the primary's history";
   const fault = affectedBy(state, own, FAULT_KINDS).get(newest.name);
   if (fault !== undefined) return `the rehearsal of ${fault.backup} has failed`;

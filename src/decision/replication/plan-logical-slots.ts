@@ -40,6 +40,13 @@ export function planLogicalSlots({ others, seen, primary }: LogicalSlotsView): r
   ];
 }
 
+/** On a linked site that follows. Copies go with a restart (`site/left-by-reign.ts`). */
+export function planFollowerSlots({ logical, members }: SeenLogicalSlots): readonly SlotStep[] {
+  return [...logical.filter(({ isCopy }) => !isCopy), ...members]
+    .filter(({ isActive }) => !isActive)
+    .map(({ name }) => ({ kind: "drop", name }));
+}
+
 /**
  * Of a former primary: its own slots keep PostgreSQL from copying those of the present one. A slot that the present primary lacks stays:
  * its consumer can continue if this member becomes primary again.

@@ -97,7 +97,7 @@ async function valueBy(command: readonly string[]): Promise<string | null> {
 }
 
 /** Those that outlast a start. */
-function slotsIn(dataDirectory: string): readonly Slot[] {
+export function slotsIn(dataDirectory: string): readonly Slot[] {
   const directory = join(dataDirectory, "pg_replslot");
   return namesIn(directory).flatMap((name) => {
     const file = join(directory, name, "state");

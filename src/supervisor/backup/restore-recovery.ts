@@ -68,6 +68,10 @@ export async function recoverCopy(
   const wanted = how.systemIdentifier ?? own?.systemIdentifier;
   if (wanted !== undefined && wanted !== backup.systemIdentifier)
     throw new Error("it is a backup of another cluster: its system identifier differs");
+  if (backup.checkpointTimeline <= (how.givenUpTimeline ?? 0))
+    throw new Error(
+      `it is a backup of timeline ${backup.checkpointTimeline}, and its recovery could replay what this site gave up when it gave way to the other one. Choose a backup of a timeline after ${how.givenUpTimeline}`,
+    );
   const backupAtMs = await beganAtMs(binDirectory, restoreDirectory);
   const timeline = prepareTimelines(paths, how, backup);
   const { isRecovered, log } = await recoverBackup({

@@ -7,6 +7,7 @@
 
 import { existsSync, rmSync } from "node:fs";
 import { rm } from "node:fs/promises";
+import { join } from "node:path";
 import { assert } from "../../base/assert.ts";
 import type { Clock } from "../../base/clock.ts";
 import { EPOCH_ZERO, type Epoch, type TimelineId } from "../../base/ids.ts";
@@ -131,7 +132,8 @@ export class Restoring {
   recoverOther(): void {
     const { data } = this.#options;
     const { other } = data;
-    if (!data.isRunning && this.#kept?.takenTimeline !== undefined && data.contents().kind === "ours")
+    const hasWal = existsSync(join(this.#paths.dataDirectory, "pg_wal"));
+    if (!data.isRunning && data.contents().kind === "ours" && hasWal)
       releaseTimelines(this.#paths.dataDirectory, this.#newestTimeline());
     if (other?.found.isToRecover !== true) return;
     const obstacle = this.#whyNotBeside();
@@ -448,9 +450,10 @@ export class Restoring {
     this.#kept = null;
   }
 
-  /** This server is about to be promoted. With restored data it takes a number that the cluster has not used. */
-  noteAdopted(): void {
+  /** This server is about to be promoted. It takes a number above `taken`, and with restored data one that the cluster has not used. */
+  noteAdopted(taken?: TimelineId): void {
     const kept = this.#kept;
+    if (taken !== undefined) holdTimelines(this.#paths.dataDirectory, this.#newestTimeline(), taken);
     if (kept?.takenTimeline !== undefined && kept.position?.timeline === this.#newestTimeline())
       holdTimelines(this.#paths.dataDirectory, kept.position.timeline, kept.takenTimeline);
     if (kept?.phase === "in-place") this.#keep({ ...kept, phase: "adopted" });

@@ -174,6 +174,9 @@ function parseRequest(fields: Fields): SupervisorRequest {
         epoch: epoch(fields["epoch"]),
         timelines: timelines(fields["timelines"]),
         needsLease: fields["needsLease"] === true,
+        ...(fields["takenTimeline"] === undefined
+          ? {}
+          : { takenTimeline: timelineId(fields["takenTimeline"], "takenTimeline") }),
       };
     case "extend-lease":
       return {
@@ -197,6 +200,11 @@ function parseRequest(fields: Fields): SupervisorRequest {
         needsLease: fields["needsLease"] === true,
       };
     case "start":
+      return {
+        kind,
+        epoch: epoch(fields["epoch"]),
+        ...(fields["dropsLogicalSlots"] === true ? { dropsLogicalSlots: true } : {}),
+      };
     case "release-lease":
     case "pledge":
       return { kind, epoch: epoch(fields["epoch"]) };

@@ -259,7 +259,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
 
   monitoring: lives("prometheus", "drivers", "notifications", "support-bundle"),
 
-  sites: lives("handover", "operated-follower", "pooled-sites"),
+  sites: lives("handover", "operated-follower", "pooled-sites", "after-handover"),
 
   sources: lives("follow-plain", "follow-patroni", "follow-least"),
 

@@ -322,3 +322,14 @@ test("pgBackRest's list is read seldom, and at once when a backup or a tablespac
   expect((await world.after(5)).restorableNote).toContain("a tablespace was created");
   expect(world.lists).toBe(3 * NAMES.length);
 });
+
+test("after a site has given way, no backup of a timeline number that it had used counts", async () => {
+  const world = await checkedWorld();
+  const givenUp = { timeline: timeline(1), ancestors: [], untilMs: 20_000, givenUpTo: timeline(1) };
+  world.fork(3, { replacedHistories: [givenUp] });
+  world.files.add("00000002.history");
+  world.take(wal(2, 3), 25);
+  const told = await world.after(15);
+  expect(told.restorable).toBeNull();
+  expect(told.restorableNote).toContain("no backup is of the cluster's present history");
+});
