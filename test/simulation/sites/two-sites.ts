@@ -1,5 +1,6 @@
 /** Two clusters and the link between them, in one thread and from one seed. After every event all invariants are checked. */
 import type { Change } from "../../../src/cluster/command.ts";
+import { isLeased } from "../../../src/cluster/spec/spec.ts";
 import { Chance } from "../control-plane/chance.ts";
 import { endMember, type Host, losePower } from "../control-plane/host.ts";
 import { Network } from "../control-plane/network.ts";
@@ -120,7 +121,7 @@ export class TwoSites {
     const { isUp, postgres } = host;
     if (isUp) {
       postgres.replayFurther();
-      if (postgres.promotion === "none") postgres.receive(host === this.#lagging ? 0 : 1 + chance.below(6));
+      if (postgres.promotion === "none") postgres.receive(this.#lags(site, host) ? 0 : 1 + chance.below(6));
       else if (chance.is(postgres.promotion === "told" ? 0.25 : 0.8)) postgres.promoteFurther();
     }
     const dice = chance.share();
@@ -188,6 +189,13 @@ export class TwoSites {
     });
   }
 
+  /** Under a lease one copy is enough for a handover, so there all but the head lag. */
+  #lags({ hosts, state }: Site, host: Host): boolean {
+    if (this.#lagging === null || !hosts.includes(this.#lagging)) return false;
+    const firstId = state.following?.headId ?? state.reign?.primaryId;
+    return isLeased(state.spec) ? host.id !== firstId : host === this.#lagging;
+  }
+
   #leaveLaggard(site: Site, change: Change): void {
     const { world, hosts } = site;
     if (this.weather === null || this.#lagging === null || !hosts.includes(this.#lagging)) return;
@@ -196,7 +204,11 @@ export class TwoSites {
       late?.end();
       world.later(world.leader, LATE_PLEDGE_MS, () => late?.begin());
     }
-    const first = change.kind === "appoint" && change.reason === "site-promoted" ? change.memberId : null;
+    const { spec, reign } = site.state;
+    const appointed = change.kind === "appoint" && change.reason === "site-promoted" ? change.memberId : null;
+    // The inherited rule ends with the first cohort, and that waits for no standby there.
+    const isSettled = change.kind === "settle-cohort" && reign?.reason === "site-promoted";
+    const first = isLeased(spec) ? (isSettled ? reign.primaryId : null) : appointed;
     for (const host of hosts)
       if (host.id === first) world.later(host, STEP_MS_MAX, () => this.#powerOff(site, host));
   }
