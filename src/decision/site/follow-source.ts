@@ -97,12 +97,17 @@ export function isHeadToMove(seen: Pick<Seen, "state" | "observations">): boolea
   const { following } = state;
   if (following == null || memberById(state, following.headId)?.data !== "replace") return false;
   const reign = followedReign(state, following);
+  // After a new copy from such a source, the others would give up their data without a comparison.
+  const isOfStranger = following.source !== null;
   const isHeir = state.members.some((member) => {
     const observation = observations.get(member.id);
     const isAble = member.data === "ready" && shouldRun(member) && delayOf(state.spec, member.name) === null;
-    return isAble && observation !== undefined && standbyOf(observation, reign) !== null;
+    if (!isAble || observation === undefined) return false;
+    return isOfStranger
+      ? observation.status.postgres.kind === "standby"
+      : standbyOf(observation, reign) !== null;
   });
-  return isHeir && streamingHead(seen) !== null;
+  return isHeir && (isOfStranger || streamingHead(seen) !== null);
 }
 
 /** The source for the head, and the head for all others. */

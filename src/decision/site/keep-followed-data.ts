@@ -34,12 +34,26 @@ export function keepFollowedData(
   const { state, selfId, postgres } = view;
   if (state.following == null || mayGo(view, reign)) return null;
   if (isHeadOfStranger(view) && need.startsWith(CLONE_REASONS.walGone)) return keepWithoutWal();
+  // Its copy would be compared with nothing, and all others would follow it.
+  if (isHeadOfStranger(view) && need.startsWith(CLONE_REASONS.failedStarts))
+    return wait(
+      "followed-data-kept",
+      `${need}. 'guacamole member reinit ${memberName(state, selfId)}' gives its data up`,
+    );
   if (fork === null || postgres.kind !== "standby") return null;
   if (fork.lsn < (postgres.walFromLsn ?? 0))
     return wait(
       "followed-data-kept",
       `its WAL left the source's at ${formatLsn(fork.lsn)}, and it has no WAL from there to keep as a fork, so some commits may be only in this data. Save what you need. Then 'guacamole site set --anew' gives up the data of all members, or 'guacamole member reinit ${memberName(state, selfId)}' this one's`,
     );
+  // Only the head compares. It takes the source's epoch once it has.
+  const { headId, source, epoch } = state.following;
+  if (
+    source !== null &&
+    headId !== selfId &&
+    view.observations.get(headId)?.status.promises.walEpoch !== epoch
+  )
+    return wait("waiting-for-primary", "the head compares its WAL with the source's first", "soon");
   return awaitsComparison(view)
     ? wait("connecting", "its WAL is compared with the source's first", "soon")
     : null;

@@ -293,6 +293,10 @@ describe("a member", () => {
     expect(from(91, anew, id("m1")).actions).toMatchObject([{ kind: "clone", forkCare: "lasting" }]);
   });
 
+  test("is not rewound before the head has compared its WAL with the source's", () => {
+    expect(plan({ state: moved(90), promises: PLEDGED }, epoch(1)).actions).toEqual([]);
+  });
+
   test("that is ahead of the source's successor is rewound", () => {
     expect(plan({ state: moved(90), promises: PLEDGED }).actions[1]).toMatchObject({
       kind: "rewind",

@@ -1,8 +1,9 @@
 /** What operators do with a cluster that follows. m1 is its head. */
+
 import { describe, expect, test } from "bun:test";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
-import type { ServerLimits } from "../../../../src/cluster/observation.ts";
+import type { ServerLimits, StandbyStatus } from "../../../../src/cluster/observation.ts";
 import { STANDBY_LIMITS } from "../../../../src/cluster/parameters/parameter-rules.ts";
 import type { Following, SourceStatus } from "../../../../src/cluster/site/following.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
@@ -174,6 +175,17 @@ test("a head that is cloned anew copies the source only if no other member can b
     );
   expect([mayCopy(state), proposal(state, HEALTHY)?.kind]).toEqual([false, "move-head"]);
   expect(mayCopy({ ...state, members: [member("m1", { data: "replace" })] })).toBe(true);
+});
+
+test("nor while nobody streams, since the others would then give up their data", () => {
+  const state = accepted(STATE, { kind: "reinitialize-member", ...about("m1") });
+  const observations = new Map(
+    [...clusterView(state, HEALTHY).observations].map(([memberId, seen]) => {
+      const postgres = { ...seen.status.postgres, walReceiver: null } as StandbyStatus;
+      return [memberId, { ...seen, status: { ...seen.status, postgres } }];
+    }),
+  );
+  expect(mayCopyFeeder(memberView({ state, selfId: id("m1"), observations }))).toBe(false);
 });
 
 test("rules that need a primary refuse with the code `following`", () => {
