@@ -40,6 +40,8 @@ export async function perform(action: Action, postgres: LocalPostgres): Promise<
       return;
     case "drain-poolers":
       return postgres.drainPoolers?.(action);
+    case "feed-upgrade":
+      return postgres.feedUpgrade?.(action);
     case "free-replay":
       return freeReplay(postgres);
     case "end-sessions":
@@ -47,7 +49,8 @@ export async function perform(action: Action, postgres: LocalPostgres): Promise<
     case "checkpoint":
       return postgres.probe.checkpoint(action.attemptMs ?? HOUR_MS, action.attemptMs !== undefined);
     default: {
-      const ask = (what: SupervisorAction) => postgres.supervisor.request(requestOf(what), deadlineMs(what));
+      const ask = (what: SupervisorAction) =>
+        postgres.supervisor.request(requestOf(what, postgres), deadlineMs(what));
       let response = await ask(action);
       // A supervisor of an older release ends no standby for its clone.
       if (!response.ok && response.code === "running" && action.kind === "clone") {
@@ -86,10 +89,20 @@ async function freeReplay({ probe, tellReplayFreed }: LocalPostgres): Promise<vo
 
 type SupervisorAction = Exclude<
   Action,
-  { kind: "provision" | "checkpoint" | "free-replay" | "end-sessions" | "list-backups" | "drain-poolers" }
+  {
+    kind:
+      | "provision"
+      | "checkpoint"
+      | "free-replay"
+      | "end-sessions"
+      | "list-backups"
+      | "drain-poolers"
+      | "feed-upgrade";
+  }
 >;
 
-function requestOf(action: SupervisorAction): SupervisorRequest {
+function requestOf(action: SupervisorAction, { backupTool }: LocalPostgres): SupervisorRequest {
+  if (action.kind === "begin-upgrade-step" && backupTool != null) return { ...action, tool: backupTool };
   if (action.kind !== "stop") return action;
   const { kind, mode, withinMs = FAST_STOP_MS_MAX } = action;
   return { kind, mode, deadlineMs: mode === "fast" ? withinMs : 2 * SECOND_MS };
@@ -103,6 +116,7 @@ function deadlineMs(action: SupervisorAction): number {
     case "rewind":
     case "initdb":
     case "take-over":
+    case "discard-upgrade":
       return HOUR_MS;
     case "stop":
     case "restart-in-place":
@@ -114,6 +128,8 @@ function deadlineMs(action: SupervisorAction): number {
     case "pledge":
     case "release-lease":
     case "discard-aside":
+    case "begin-upgrade-step":
+    case "switch-upgrade":
       return 10 * SECOND_MS;
     default:
       return unreachable(action);

@@ -49,8 +49,8 @@ export interface LocalStatus {
   readonly takesMembers?: boolean;
   readonly takesPassword?: boolean;
   readonly takesSites?: boolean;
-  /** What the test of its data needs besides. Absent: nothing. */
-  readonly data?: Pick<MemberStatus, "isRestored" | "foundRestore" | "reach" | "presence">;
+  /** What else decisions need to know of its data. Absent: nothing. */
+  readonly data?: Pick<MemberStatus, "isRestored" | "foundRestore" | "reach" | "presence" | "upgrade">;
   /** As in `SupervisorReport`. */
   readonly startProblem?: string;
   /** Why PostgreSQL has ended by itself, while it does not run again. Absent: it has not, or did not say. */
@@ -145,6 +145,7 @@ export async function readLocalStatus(
       ...(supervisor.isRestored === true ? { isRestored: true } : {}),
       ...(supervisor.foundRestore === undefined ? {} : { foundRestore: supervisor.foundRestore }),
       ...(reach === undefined ? {} : { reach }),
+      ...(supervisor.upgrade === undefined ? {} : { upgrade: supervisor.upgrade }),
       ...(supervisor.presence === undefined ? {} : { presence: supervisor.presence }),
     },
     ...(supervisor.lacksWalRoom === true ? { lacksWalRoom: true } : {}),

@@ -17,6 +17,7 @@ import type {
 } from "../cluster/roles/catalog.ts";
 import type { DatabaseSpec, InsideQuestion } from "../cluster/roles/declared.ts";
 import type { PrimaryChange } from "../decision/failover/primary-changes.ts";
+import type { Action } from "../decision/plan.ts";
 import type { ServedRole } from "../decision/served-role.ts";
 import type {
   SupervisorEvent,
@@ -96,6 +97,8 @@ export interface LocalPostgres {
   readonly closePrimaryWal?: () => void;
   /** Absent: there are no poolers. */
   readonly drainPoolers?: (drain: Drain) => Promise<void>;
+  /** Absent: no other host can be asked. */
+  readonly feedUpgrade?: (feed: Extract<Action, { kind: "feed-upgrade" }>) => Promise<void>;
   /** Absent or null: this host's file names none. */
   readonly backupTool?: BackupTool | null;
   readonly settings: Pick<ManagedSettings, "listenAddresses" | "port" | "socketDirectory">;

@@ -36,6 +36,7 @@ import { finishOperation, progressOperation } from "./history/apply-operations.t
 import { audited } from "./history/audit.ts";
 import { advanceAuthority, replaceAuthority, steerAuthority } from "./identity/apply-authority.ts";
 import { createToken, noteTokenUse, revokeToken } from "./identity/apply-tokens.ts";
+import { advanceUpgrade, beginRollback, beginUpgrade, endWayBack } from "./major/apply-upgrade.ts";
 import {
   addMember,
   askPassword,
@@ -245,6 +246,10 @@ const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
   "refuse-offer": refuseOffer,
   reclaim,
   "mirror-site": mirrorSite,
+  "begin-upgrade": beginUpgrade,
+  "advance-upgrade": advanceUpgrade,
+  "begin-rollback": beginRollback,
+  "end-way-back": endWayBack,
   "note-request": (state) => accept(state),
   "progress-operation": progressOperation,
   "finish-operation": finishOperation,

@@ -6,6 +6,7 @@ import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
 import type { HostOperationKind } from "./history/operation-kind.ts";
 import type { AuthorityAdvance, CertificateAuthority } from "./identity/authority-change.ts";
 import type { Scope } from "./identity/identity.ts";
+import type { UpgradeChange } from "./major/upgrade-changes.ts";
 import type { CloneFrom, DataNote, Member, MemberAddresses, MemberTags, VotingChoice } from "./member.ts";
 import type { RestartStep, RestartStrategy } from "./members/restart.ts";
 import type { PendingRestart } from "./members/window.ts";
@@ -89,6 +90,7 @@ export type Change =
   | { readonly kind: "sign-out"; readonly sessionId: string; readonly endsAtMs: number }
   | { readonly kind: "sign-out-all" }
   | SiteChange
+  | UpgradeChange
   | { readonly kind: "add-member"; readonly member: Member; readonly joinTokenId: string }
   | { readonly kind: "set-member-voting"; readonly memberId: MemberId; readonly voting: VotingChoice }
   /** Only the given tags change. */
@@ -457,6 +459,8 @@ export type RefusalCode =
   | "link-unknown"
   | "site-ceded"
   | "site-mirrored"
+  | "way-back-open"
+  | "no-way-back"
   | "not-formed"
   | "name-taken"
   | "join-token-unknown"

@@ -1,4 +1,5 @@
 import type { Change } from "./command.ts";
+import { UPGRADE_CHANGES } from "./major/upgrade-changes.ts";
 import { SITE_CHANGES } from "./site/site-changes.ts";
 import type { ClusterState } from "./state.ts";
 
@@ -93,7 +94,7 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "declare", field: ["changes", "resumes"], level: 6 },
   { kind: "sign-out", level: 6 },
   { kind: "sign-out-all", level: 6 },
-  ...SITE_CHANGES.map((kind) => ({ kind, level: 6 })),
+  ...[...SITE_CHANGES, ...UPGRADE_CHANGES].map((kind) => ({ kind, level: 6 })),
 ];
 
 /** Whether every member can apply this change. Raising the level itself is for the leader, who has asked them all. */

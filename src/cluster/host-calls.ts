@@ -6,6 +6,7 @@ import * as backup from "./backup/calls.ts";
 import * as failover from "./failover/calls.ts";
 import * as hba from "./hba/calls.ts";
 import type { HostCall } from "./host-call.ts";
+import * as major from "./major/calls.ts";
 import * as members from "./members/calls.ts";
 import * as monitoring from "./monitoring/calls.ts";
 import * as parameters from "./parameters/calls.ts";
@@ -20,6 +21,7 @@ export const HOST_CALLS = [
   ...Object.values(backup),
   ...Object.values(failover),
   ...Object.values(hba),
+  ...Object.values(major),
   ...Object.values(members),
   ...Object.values(monitoring),
   ...Object.values(parameters),

@@ -10,6 +10,7 @@ import type { ReturnWait } from "./failover/placement.ts";
 import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
 import type { AuthorityStep } from "./identity/authority-change.ts";
 import type { OwnTlsInUse } from "./identity/own-tls.ts";
+import type { UpgradeReport } from "./major/major-upgrade.ts";
 import type { ReceiverStatus } from "./monitoring/receivers.ts";
 import type { StandbyLimit } from "./parameters/parameter-rules.ts";
 import type { PoolerStatus } from "./pooler/pooler.ts";
@@ -145,6 +146,8 @@ export interface MemberStatus {
   readonly source?: SourceStatus;
   /** Of the leader of a cluster that is linked to another site. */
   readonly link?: LinkStatus;
+  /** Absent: this host has no part in a major upgrade. */
+  readonly upgrade?: UpgradeReport;
   /** Absent: the host's file has no `[pooler]`. */
   readonly pooler?: PoolerStatus;
   /** The host's file has this tag. Absent: it has not, or an older release. */

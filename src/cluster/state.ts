@@ -8,6 +8,7 @@ import type { OperationKind } from "./history/operation-kind.ts";
 import type { OperationLine } from "./history/operation-lines.ts";
 import type { AuthorityChange, CertificateAuthority } from "./identity/authority-change.ts";
 import type { Scope } from "./identity/identity.ts";
+import type { MajorUpgrade, WayBack } from "./major/major-upgrade.ts";
 import type { Member } from "./member.ts";
 import type { PlannedRestart, RestartStep } from "./members/restart.ts";
 import type { WindowRecord } from "./members/window.ts";
@@ -75,6 +76,12 @@ export interface ClusterState {
   readonly following?: Following | null;
   /** To another site. Absent or null: there is none. */
   readonly link?: Link | null;
+  /** Absent or null: no major upgrade, and no rollback of one, is under way. */
+  readonly upgrade?: MajorUpgrade | null;
+  /** Absent or null: the last major upgrade cannot be rolled back. */
+  readonly wayBack?: WayBack | null;
+  /** The system identifiers from before major upgrades and rollbacks, oldest first, up to a limit. Absent: there was none. */
+  readonly formerSystems?: readonly string[];
   /** Long operations, newest last, up to a limit. */
   readonly operations: readonly Operation[];
   /**

@@ -52,6 +52,8 @@ import {
   type Suspect,
 } from "./failover/suspicion.ts";
 import { decideAuthority } from "./identity/decide-authority.ts";
+import { decidePausedUpgrade, decideUpgrade } from "./major/decide-upgrade.ts";
+import { decideWayBack } from "./major/decide-way-back.ts";
 import { decideOverdue } from "./members/decide-overdue.ts";
 import { awaitInPlace, awaitStreams, decideRestart, giveUpInPlace } from "./members/decide-restart.ts";
 import { decideStop } from "./members/decide-stop.ts";
@@ -73,6 +75,8 @@ export function decideCluster(view: ClusterView): ClusterDecision {
   if (urgent.kind === "propose") return urgent;
   return (
     decideLostSwitchover(view) ??
+    decideUpgrade(view) ??
+    decideWayBack(view) ??
     decideOverdue(view, urgent) ??
     decideSchedule(view, urgent) ??
     decideBreakGlassEnd(view) ??
@@ -119,8 +123,8 @@ function decideBreakGlassEnd({ state, observations, nowWallMs }: ClusterView): C
 function decideUrgent(view: ClusterView): ClusterDecision {
   const { reign, initialization, following } = view.state;
   if (following != null) return withLeaderMove(view, following, decideFollowing(view, following));
-  const ceding = reign?.fence ? decideCeding(view, reign) : null;
-  if (ceding !== null) return ceding;
+  const held = reign?.fence ? (decideCeding(view, reign) ?? decidePausedUpgrade(view, reign)) : null;
+  if (held !== null) return held;
   if (reign?.isAbandoned) return hold("reign-abandoned", memberName(view.state, reign.primaryId));
   if (reign?.fence) return decideAfterRecovery(view, reign) ?? decideSuccession(view, reign);
   const failover = reign === null ? null : decideEndOfReign(view, reign);
@@ -285,7 +289,7 @@ function decideSwitchover(view: ClusterView, reign: Reign, switchover: Switchove
   // The primary may never learn of the switchover.
   if (judgement.kind === "suspect" && judgement.reason === "primary-silent-but-streaming")
     return giveUp(`${memberName(view.state, reign.primaryId)} is silent`, judgement.reason);
-  if (switchover.toSite !== undefined) return hold("switchover-stopping");
+  if (switchover.targetId === reign.primaryId) return hold("switchover-stopping");
   const primary = view.observations.get(reign.primaryId)?.status.postgres;
   const isServing = primary?.kind === "primary";
   const target = heardStandby(view, switchover.targetId);
@@ -491,7 +495,9 @@ function decideOperation(
     // `decide-membership.ts` finishes removals, and a recovery is finished from the start.
     case "remove":
     case "recover":
-    // Finished by `decide-restart.ts`, `decide-stop.ts` and `decide-authority.ts`.
+    // Finished by `decide-restart.ts`, `decide-stop.ts`, `decide-authority.ts` and `decide-upgrade.ts`.
+    case "upgrade":
+    case "rollback":
     case "restart":
     case "stop":
     case "start":

@@ -8,11 +8,12 @@
 
 import { unreachable } from "../base/assert.ts";
 import { formatLsn } from "../base/lsn.ts";
+import { isAwaitedAfterUpgrade } from "../cluster/major/major-upgrade.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import { isToBeReplaced } from "../cluster/member.ts";
-import type { PostgresStatus, PrimaryStatus, StandbyStatus } from "../cluster/observation.ts";
+import type { PostgresStatus, StandbyStatus } from "../cluster/observation.ts";
 import { isNamedByReign, memberById, type Reign } from "../cluster/state.ts";
-import { desiredSynchronousStandbyNames, isWritable } from "../cluster/status/writable.ts";
+import { decidePrimary, holdsLease, isConfigured } from "./decide-primary.ts";
 import {
   delayInForce,
   followingSettings,
@@ -21,7 +22,6 @@ import {
   standbySettings,
   upstreamOf,
 } from "./desired-settings.ts";
-import { letClientsGo, settingsIfCutOff } from "./failover/cut-off.ts";
 import { awaitOperator, forkToKeep, keepData, ownDoubt } from "./failover/data-gate.ts";
 import { decideSickStandby } from "./failover/decide-sick.ts";
 import {
@@ -33,8 +33,10 @@ import {
 } from "./failover/lineage.ts";
 import { isLeasedReign, needsLease } from "./failover/quorum.ts";
 import { isRestartFirst } from "./failover/restart-first.ts";
+import { decideOtherSystem } from "./major/other-system.ts";
+import { decideUpgradeStop, withUpgradeWork } from "./major/upgrade-member.ts";
 import type { MemberView } from "./member-view.ts";
-import { decideStoppedMember, isSettled } from "./members/decide-stopped-member.ts";
+import { decideStoppedMember } from "./members/decide-stopped-member.ts";
 import { decideGoingOn } from "./members/going-on.ts";
 import { decideLeaving, isReleased } from "./members/leaving-member.ts";
 import {
@@ -70,6 +72,10 @@ type StartingStatus = Extract<PostgresStatus, { kind: "starting" }>;
 
 export function decideMember(given: MemberView): Plan {
   const view = asFollower(given);
+  return withUpgradeWork(view, decideServer(view));
+}
+
+function decideServer(view: MemberView): Plan {
   const { state, postgres } = view;
   if (postgres.kind === "witness") return wait("witness");
   if (postgres.kind === "unknown") return wait("supervisor-unreachable", postgres.detail);
@@ -78,11 +84,13 @@ export function decideMember(given: MemberView): Plan {
   if (![...state.members, ...(state.removed ?? [])].some(({ id }) => id === view.selfId))
     return wait("meeting-others", null, "soon");
   if (isTakingOver(view)) return decideTakeover(view);
+  const upgrading = decideUpgradeStop(view);
+  if (upgrading !== null) return upgrading;
   // After an interrupted rewind the data directory no longer shows its owner, but the supervisor remembers it.
   const isBroken = view.needsClone !== null;
   if (postgres.kind === "foreign" && !isBroken) return decideForeign(view, postgres, isPrimaryReady);
-  if (isOtherSystem(view))
-    return wait("data-directory-foreign", "its system identifier is not this cluster's");
+  const other = decideOtherSystem(view, decideClone);
+  if (other !== null) return other;
   if (ownDoubt(view)?.kind === "without-promises" && memberById(state, view.selfId)?.data === "ready")
     return wait("promises-missing", PROMISES_LEFT_BEHIND);
   const promise =
@@ -112,11 +120,6 @@ export function decideMember(given: MemberView): Plan {
     default:
       return unreachable(postgres);
   }
-}
-
-function isOtherSystem({ state, postgres }: MemberView): boolean {
-  if (state.systemIdentifier === null || !("systemIdentifier" in postgres)) return false;
-  return postgres.systemIdentifier !== state.systemIdentifier;
 }
 
 const PROMISES_LEFT_BEHIND =
@@ -359,7 +362,7 @@ const YIELD_MS = 500;
 function mayHinderFailover({ state, selfId, reignKnownMs, fenceKnownMs }: MemberView, reign: Reign): boolean {
   if (reign.primaryId === selfId) {
     const hasReigned = reign.lineage !== null;
-    if (isRestartFirst(state.spec, reign.fence)) return false;
+    if (isRestartFirst(state.spec, reign.fence) || isAwaitedAfterUpgrade(state, reign)) return false;
     return hasReigned && (fenceKnownMs === null || fenceKnownMs < YIELD_MS);
   }
   return reign.lineage === null && reign.appointedAt !== null && reignKnownMs < YIELD_MS;
@@ -458,11 +461,6 @@ function decidePromotion(view: MemberView, reign: Reign, postgres: StandbyStatus
     ? [configure, reload]
     : [configure, reload, { kind: "checkpoint" }];
   return act("promoting", ...prepare, ...(isLeaseNeeded && !hasLease ? [] : [promote]));
-}
-
-/** The supervisor holds a lease for this epoch. */
-function holdsLease({ lease }: MemberView, { epoch }: Reign): boolean {
-  return lease?.epoch === epoch && lease.remainingMs > 0;
 }
 
 const BEHIND: Relation = { kind: "behind" };
@@ -571,69 +569,4 @@ function isFollowing(view: MemberView, reign: Reign, settings: ManagedSettings):
 
 function followAsConfigured(reign: Reign, settings: ManagedSettings): Plan {
   return act("configuring", { kind: "configure", ...reignOf(reign), settings }, { kind: "reload" });
-}
-
-function decidePrimary(view: MemberView, postgres: PrimaryStatus): Plan {
-  const { reign } = view.state;
-  if (reign === null) return wait("waiting-for-primary");
-  const handOver = decideHandOver(view, reign);
-  if (handOver !== null) return handOver;
-  const writable = primarySettings(view);
-  const settings = settingsIfCutOff(view, writable);
-  const isInEffect = postgres.synchronous.names === desiredSynchronousStandbyNames(view.state);
-  if (!isConfigured(view, settings) || !isInEffect) return configurePrimary(view, reign, settings, postgres);
-  if (settings !== writable) return letClientsGo(view, postgres);
-  if (view.lease !== null && view.lease !== undefined && !needsLease(view.state)) {
-    return act("configuring", { kind: "release-lease", epoch: reign.epoch });
-  }
-  const restart = decideRestartInPlace(view, reign);
-  if (restart !== null) return restart;
-  if (!postgres.isProvisioned) return act("provisioning", { kind: "provision" });
-  if (postgres.checkpointTimeline !== postgres.timeline && mayCheckpoint(view, postgres)) {
-    return act("checkpointing", { kind: "checkpoint" });
-  }
-  if (view.hasAside) return act("cleaning-up", { kind: "discard-aside" });
-  // Until the synchronous standbys are settled, the epoch also depends on earlier ones, so the next look comes soon.
-  return isSettled(reign) ? wait("serving") : wait("serving", null, "soon");
-}
-
-/** How long the first checkpoint of an epoch waits for the first commits. */
-const CHECKPOINT_PATIENCE_MS = 1_000;
-
-/**
- * A checkpoint slows down the first commits of an epoch, so they come first. But only for a limited time: the
- * standbys that these commits wait for may need the checkpoint for a rewind.
- */
-function mayCheckpoint(view: MemberView, postgres: PrimaryStatus): boolean {
-  return view.reignKnownMs > CHECKPOINT_PATIENCE_MS || isWritable(view.state, view.selfId, postgres);
-}
-
-/**
- * Changes the synchronous standbys of a running primary. If there were none before, a checkpoint follows the reload:
- * the checkpointer tells all sessions to wait, and a checkpoint that ends after the reload proves that it has read
- * the setting.
- */
-function configurePrimary(
-  view: MemberView,
-  reign: Reign,
-  settings: ManagedSettings,
-  postgres: PrimaryStatus,
-): Plan {
-  const isAlone = isLeasedReign(reign) && settings.synchronousStandbyNames === null;
-  if (isAlone && !holdsLease(view, reign)) return wait("waiting-for-lease", null, "soon");
-  const configure: Action = {
-    kind: "configure",
-    ...reignOf(reign),
-    settings,
-    ...(isAlone ? { needsLease: isAlone } : {}),
-  };
-  const isFirstRule = postgres.synchronous.names === "" && settings.synchronousStandbyNames !== null;
-  const actions: readonly Action[] = isFirstRule
-    ? [configure, { kind: "reload" }, { kind: "checkpoint" }]
-    : [configure, { kind: "reload" }];
-  return act("configuring", ...actions);
-}
-
-function isConfigured(view: MemberView, settings: ManagedSettings): boolean {
-  return view.settingsHash === view.hashSettings(settings);
 }

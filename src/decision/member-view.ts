@@ -1,6 +1,7 @@
 import type { Epoch, MemberId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
 import type { HeldData } from "../cluster/failover/known-data.ts";
+import type { UpgradeReport } from "../cluster/major/major-upgrade.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import type { MemberStatus, Observation } from "../cluster/observation.ts";
 import type { BackupAttempt, SeenBackups } from "../cluster/replication/backup-clone.ts";
@@ -97,6 +98,7 @@ export interface MemberView extends Omit<HeldData, "memberId"> {
   readonly lacksLimits?: boolean;
   /** The supervisor knows other sites. Absent: it does; one of release 0.3.0 does not. */
   readonly takesSites?: boolean;
+  readonly upgrade?: UpgradeReport;
   /** Computes the hash of settings. It is passed in, because `postgres/` renders them. */
   readonly hashSettings: (settings: ManagedSettings) => string;
   /** Settings of this host: where PostgreSQL listens. */

@@ -1,5 +1,7 @@
+import type { Epoch, MemberId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
 import type { MachineRequest } from "../cluster/machine-request.ts";
+import type { UpgradedData, UpgradeStep } from "../cluster/major/major-upgrade.ts";
 import type { Reason } from "./reasons.ts";
 
 /**
@@ -27,6 +29,27 @@ export type Action =
       /** Nothing else has ended what holds up replay. */
       readonly freesReplay?: true;
     }
+  /** Has the supervisor begin its part of a major upgrade. The next looks show the result. */
+  | {
+      readonly kind: "begin-upgrade-step";
+      readonly operationId: string;
+      readonly epoch: Epoch;
+      readonly step: UpgradeStep;
+      readonly to: number;
+      /** `pg_upgrade` is to run on this host's own data. */
+      readonly isUpgrader?: true;
+      readonly isRollback?: true;
+      /** Of the new archive. */
+      readonly restoreCommand?: string;
+      readonly endLsn?: Lsn;
+      readonly made?: UpgradedData;
+    }
+  /** Brings the supervisor what its step `relink` needs from the primary's host. */
+  | { readonly kind: "feed-upgrade"; readonly operationId: string; readonly primaryId: MemberId }
+  /** Puts the upgraded data in place. `epoch` has written its first timeline. */
+  | { readonly kind: "switch-upgrade"; readonly operationId: string; readonly epoch: Epoch }
+  /** Removes all that the upgrade has made. */
+  | { readonly kind: "discard-upgrade"; readonly operationId: string }
   /** Finds out which backups this host sees, for a clone. */
   | { readonly kind: "list-backups" }
   /** Creates the roles that members need. */

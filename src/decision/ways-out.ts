@@ -17,6 +17,12 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
   "head-connecting": "It continues by itself; 'guacamole status' shows what that member waits for.",
   "site-ceded":
     "Restore the connection to the other site: the rest happens by itself. If that site is lost, or you are sure that it accepts no writes, 'guacamole site promote' goes on here.",
+  "major-upgrading": "It continues by itself. 'guacamole operation cancel' goes back to the old major.",
+  "major-relinking": "It continues by itself. 'guacamole operation cancel' goes back to the old major.",
+  "major-switching": "It continues within ten seconds.",
+  "major-undoing": "It continues within ten seconds.",
+  "major-ending":
+    "Start guacamole on the primary's host, or on its standbys' hosts. 'guacamole operation cancel' goes on with the new major.",
   "offer-awaiting-wal": "It is decided within three seconds.",
   "promotion-waiting":
     "Start the missing members. If they are lost, 'guacamole site promote' says what would be lost without them.",

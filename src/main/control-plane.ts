@@ -7,6 +7,7 @@ import { join } from "node:path";
 import type { PlanJob } from "../agent/backup/job-loop.ts";
 import { LEASE_METHOD, type LeaseGrant, parseLeaseGrant } from "../agent/failover/lease-grants.ts";
 import { LeaderLoop } from "../agent/leader-loop.ts";
+import { feedUpgrade } from "../agent/major/feed-upgrade.ts";
 import { MemberLoop, type MemberLoopOptions } from "../agent/member-loop.ts";
 import { type Drain, drainPoolers } from "../agent/pooler/drain-poolers.ts";
 import type { ApiListener } from "../api/server/listen-api.ts";
@@ -148,6 +149,7 @@ async function startLoops(
           tellReplayFreed,
           tellCloning,
           closePrimaryWal,
+          feedUpgrade: (feed: Parameters<typeof feedUpgrade>[2]) => feedUpgrade(supervisor, ask, feed),
           drainPoolers: (drain: Drain) =>
             drainPoolers({ selfId: memberId, consensus, ask, newId, clock, log }, drain),
         };

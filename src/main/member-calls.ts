@@ -141,6 +141,9 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
     return { ...end, isShutdown: requireField(isShutdown) };
   },
 
+  "read-upgraded": async (called, request, deadlineMs) =>
+    requireField((await askSupervisor(called, { ...request, kind: "read-upgraded" }, deadlineMs)).piece),
+
   "test-receivers": async ({ notifier }) => (await notifier?.test()) ?? [],
 
   "try-access": async (called, { lines }, deadlineMs) => {

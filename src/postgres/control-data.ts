@@ -24,6 +24,7 @@ export interface ControlData {
   readonly state: string;
   readonly walSegmentBytes: number;
   readonly walPageBytes: number;
+  readonly hasChecksums: boolean;
   /**
    * A standby's data files contain nothing after this position. Null: it is no standby, or a clone that waits for the end of its
    * backup, whose position is not known in advance.
@@ -103,6 +104,7 @@ export function parseControlData(text: string): Result<ControlData, string> {
     state,
     walSegmentBytes,
     walPageBytes,
+    hasChecksums: Number(fields.get("Data page checksum version")) > 0,
     consistentAt: consistentAt(fields),
     limits: {
       max_connections: Number(fields.get("max_connections setting") ?? 0),

@@ -66,12 +66,16 @@ function linkedBy(dataDirectories: readonly string[]): (place: string) => boolea
 
 /** Removes the tablespaces of a data directory, but none that `others` have too. What else lies on their disks stays. */
 export async function removeTablespaces(dataDirectory: string, others: readonly string[]): Promise<void> {
-  const kept = new Set(others.flatMap(tablespacesOf));
   const major = majorOfData(dataDirectory);
+  const kept = new Set(others.flatMap(tablespacesOf));
+  // After an upgrade two majors share a place, and each has a directory of its own there.
+  const shared = new Set(
+    others.filter((other) => (majorOfData(other) ?? major) === major).flatMap(tablespacesOf),
+  );
   for (const place of tablespacesOf(dataDirectory)) {
-    if (kept.has(place)) continue;
+    if (shared.has(place)) continue;
     for (const own of versionDirectoriesOf(place, major)) await rm(own, { recursive: true, force: true });
-    if (isCopy(place)) await rm(place, { recursive: true, force: true });
+    if (!kept.has(place) && isCopy(place)) await rm(place, { recursive: true, force: true });
   }
 }
 

@@ -113,7 +113,12 @@ export function installationOf(
 ): Result<Installation, string> {
   const named = binDirectory === null ? null : inspectInstallation(binDirectory);
   if (named !== null && (!named.ok || major === null || named.value.major === major)) return named;
-  const found = findInstallation(path, major);
+  // As from /opt/postgresql/15/bin to /opt/postgresql/18/bin.
+  const beside = named?.value.binDirectory.replace(
+    new RegExp(`(?<!\\d)${named.value.major}(?=/bin/?$)`),
+    `${major}`,
+  );
+  const found = findInstallation([beside ?? "", path].join(delimiter), major);
   return named === null || (found.ok && found.value.major === major) ? found : named;
 }
 

@@ -315,6 +315,15 @@ export class Configuration {
     return renderCommandLine(settings, this.#places());
   }
 
+  /** A configuration file for a server that `pg_upgrade` starts on other data, or with another major: it follows and awaits nobody. */
+  renderAlone(major: number, dataDirectory: string): string {
+    const settings = this.effective;
+    if (settings === null) throw new RequestRefused("unavailable", "PostgreSQL is not configured yet");
+    const { logical: _logical, late: _late, ...rest } = settings;
+    const alone = { ...rest, upstream: null, synchronousStandbyNames: null };
+    return renderPostgresqlConf(alone, { ...this.#places(), major, dataDirectory });
+  }
+
   /** Whether PostgreSQL would start with these parameters. One check at a time. @throws {RequestRefused} with PostgreSQL's message. */
   try(programs: Installation, parameters: Parameters): Promise<void> {
     const tried = this.#trying.then(() => this.#try(programs, parameters));

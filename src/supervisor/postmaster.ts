@@ -92,6 +92,8 @@ interface Held extends RunningPostmaster {
  * it. It is detached: it lives on when this process ends.
  */
 export class Postmaster {
+  /** `pg_upgrade` starts and stops a server of its own on this data. */
+  isLent = false;
   readonly #options: PostmasterOptions;
   #running: Held | null = null;
   /** Ends the watch of a postmaster that is not our child. */
@@ -130,7 +132,7 @@ export class Postmaster {
 
   /** Finds a postmaster that an earlier supervisor started, and watches it. */
   adopt(): void {
-    if (this.#running !== null) return;
+    if (this.#running !== null || this.isLent) return;
     const directory = ownDirectory(this.#options.dataDirectory);
     const file = readPidFile(this.#options.dataDirectory);
     if (file === null || directory === null) return;

@@ -30,6 +30,7 @@ import { LeaseKeeper } from "./failover/lease-keeper.ts";
 import { PromotionMark } from "./failover/promotion-mark.ts";
 import { AccessRules } from "./hba/access-rules.ts";
 import { LocalData } from "./local-data.ts";
+import { Upgrading } from "./major/upgrading.ts";
 import { PoolerKeeper } from "./pooler/pooler-keeper.ts";
 import { Postmaster, type PostmasterExit, type RunningPostmaster } from "./postmaster.ts";
 import { LogRotation } from "./process/log-rotation.ts";
@@ -97,6 +98,7 @@ export class Supervisor {
   readonly #backups: Backups;
   readonly #expiring: Expiring;
   readonly #rehearsing: Rehearsing;
+  readonly #upgrading: Upgrading;
   readonly #walReach: WalReach;
   readonly #disks: DiskWatch;
   readonly #logs: LogRotation;
@@ -200,9 +202,15 @@ export class Supervisor {
         return this.#task.work?.kind === "clone" ? "this member is being cloned" : null;
       },
     });
+    this.#upgrading = new Upgrading({
+      ...parts,
+      postmaster: this.#postmaster,
+      forgetArchive: () => this.#inherited.forget(),
+      onNews: () => options.onEvent({ kind: "upgrade-stepped" }),
+    });
     this.#watch = new DataWatch({
       ...parts,
-      isChanging: () => this.#task.work !== null,
+      isChanging: () => this.#task.work !== null || this.#upgrading.lent !== null,
       isFollowing: () => this.#isFollowing,
       hasStranger: () => this.#postmaster.strangerPid !== null,
       isRunning: () => this.#postmaster.running !== null,
@@ -224,6 +232,7 @@ export class Supervisor {
       expiring: this.#expiring,
       restoring: this.#restoring,
       rehearsing: this.#rehearsing,
+      upgrading: this.#upgrading,
     };
     this.#disks = new DiskWatch(paths, clock);
     const logFiles = [paths.postgresLogFile, paths.supervisorLogFile, paths.poolerLogFile];
@@ -231,6 +240,7 @@ export class Supervisor {
     const { dataDirectory } = paths;
     this.#walReach = new WalReach({ dataDirectory, data: this.#data, nowMs: () => clock.nowMs() });
     this.#task.endLeftOverProgram();
+    this.#upgrading.recover();
     this.#backups.recover();
     this.#cloning.recover();
     this.#rewinding.recover();
@@ -291,7 +301,12 @@ export class Supervisor {
     this.#task.stopAll();
     this.#backups.stop();
     this.#expiring.stop();
-    await Promise.all([this.#task.idle(), this.#rehearsing.close(), this.pooler.close()]);
+    await Promise.all([
+      this.#task.idle(),
+      this.#rehearsing.close(),
+      this.#upgrading.close(),
+      this.pooler.close(),
+    ]);
     await this.#disks.stop(DISKS_STOP_MS);
     await this.#logs.stop();
     this.#postmaster.release();
@@ -506,6 +521,7 @@ export class Supervisor {
     await this.#existing.beforeStart();
     await this.#watch.lookAnew();
     refuseIf(refuseStale(this.#fencing.current, epoch));
+    this.#upgrading.requireFree();
     this.#data.requireOurs("start");
     this.#data.requireTrusted("PostgreSQL is not started");
     this.#restoring.recoverOther();
@@ -578,7 +594,8 @@ export class Supervisor {
     await this.#watch.look();
     // First: all that the report says is at least as new as its stamp.
     const stampMs = this.#options.hostTime.nowMs();
-    const dataDirectory = await this.#data.inspect();
+    const { lent, report: upgrade } = this.#upgrading;
+    const dataDirectory = lent ?? (await this.#data.inspect());
     this.#configuration.tellTolerated();
     if (this.#task.work === null) this.#configuration.guard.look();
     const { problem } = this.#starting;
@@ -586,14 +603,16 @@ export class Supervisor {
     const presence = this.#watch.presence.current;
     const isRunning = this.#postmaster.running !== null;
     const wal =
-      isRunning || dataDirectory.kind === "present" ? await this.#walReach.look(asked, isRunning) : {};
+      lent === null && (isRunning || dataDirectory.kind === "present")
+        ? await this.#walReach.look(asked, isRunning)
+        : {};
     const isStandbyHere = dataDirectory.kind === "present" && isStandby(this.#paths.dataDirectory);
     const lacksWalRoom = isStandbyHere && (await this.#walReach.lacksRoom(this.#disks.status));
     const history =
       dataDirectory.kind === "present"
         ? this.#data.history(dataDirectory.timeline)
         : { ancestors: [], ancestorsOf: null };
-    const timelineMark = await this.#data.timelineMark(history);
+    const timelineMark = lent === null ? await this.#data.timelineMark(history) : null;
     return {
       ...wal,
       ...(lacksWalRoom ? { lacksWalRoom } : {}),
@@ -622,6 +641,7 @@ export class Supervisor {
       hasAside: ownDirectory(this.#paths.asideDirectory) !== null,
       ...(this.#restoring.isUnadopted ? { isRestored: true } : {}),
       ...(found === null ? {} : { foundRestore: found }),
+      ...(upgrade === null ? {} : { upgrade }),
       ...(presence === null ? {} : { presence }),
     };
   }

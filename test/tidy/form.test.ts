@@ -27,6 +27,7 @@ const SUBJECTS: readonly string[] = [
   "monitoring",
   "pooler",
   "site",
+  "major",
   "console",
 ];
 const KEBAB = /^[a-z0-9]+(?:-[a-z0-9]+)*(?:\.[a-z0-9-]+)*$/;

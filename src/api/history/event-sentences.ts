@@ -11,6 +11,12 @@ export const EVENT_SENTENCES: Sentences = {
   "cluster.feature-level": ({ level }) => `the upgrade is finished: every member uses feature level ${level}`,
   "postgres.initialize": ({ member }) => `PostgreSQL is being initialised on ${member}`,
   "postgres.initialized": ({ member }) => `initdb is done on ${member}`,
+  "postgres.upgrade-begun": ({ goal, from, to }) =>
+    `The change from PostgreSQL ${from} to ${to} ${goal === "check" ? "is checked" : goal === "rehearse" ? "is rehearsed" : "begins"}.`,
+  "postgres.major-changed": ({ from, to }) =>
+    `The cluster's data is that of PostgreSQL ${to}, instead of ${from}.`,
+  "postgres.way-back-ended": ({ member, from, why }) =>
+    `The way back to PostgreSQL ${from} on ${member} has ended: ${why}.`,
   "site.following": ({ member, source }) => `This cluster follows ${source}; ${member} copies it first.`,
   "site.source-set": ({ hosts, isAnew }) =>
     `The source is ${hosts === "" ? "the other site" : hosts}${isAnew ? ", and every member copies it anew" : ""}.`,

@@ -30,10 +30,10 @@ export function nameOfOperation({ kind }: OperationDocument): string {
 export function resultOfOperation(operation: OperationDocument): string {
   // The last line of these names the site or the member that accepts writes.
   const last = operation.log.at(-1)?.message;
-  const isOfSites =
-    ["handover", "promotion"].includes(operation.kind) ||
+  const isTold =
+    ["handover", "promotion", "upgrade", "rollback"].includes(operation.kind) ||
     (operation.kind === "initialize" && last?.includes(" follow "));
-  if (isOfSites && last !== undefined) return `${last}.`;
+  if (isTold && last !== undefined) return `${last}.`;
   const result = RESULTS.get(operation.kind);
   return result === undefined ? `The ${nameOfOperation(operation)} succeeded.` : result(operation.member);
 }

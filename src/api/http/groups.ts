@@ -4,7 +4,7 @@ export const GROUPS = {
     "The state of the cluster: its primary and standbys, problems and their reasons, and the durability of commits",
   failover: "Change the primary, see what would happen if hosts were lost, and read the history of failovers",
   members: "Add, change, restart, rebuild and remove members",
-  postgres: "PostgreSQL's parameters, and restarts for pending changes",
+  postgres: "PostgreSQL's parameters, restarts for pending changes, and the major upgrade",
   pooler: "PgBouncer on the members' hosts, which holds clients while the primary changes",
   replication:
     "Logical replication: publications for other servers, subscriptions to them, and where consumers continue after a failover",

@@ -25,6 +25,18 @@ export const LINE_SENTENCES: { readonly [Code in LineCode]: (fields: LineFields[
   "follow.begun": ({ member, source }) => `${member} copies ${source}, and any other members copy ${member}`,
   "promotion.begun": ({ loss }) =>
     `this site gets a primary${loss === null ? "" : `. Accepted loss: ${loss}`}`,
+  "upgrade.checking": ({ from, to }) => `every host checks the upgrade from PostgreSQL ${from} to ${to}`,
+  "upgrade.rehearsing": () => "the checks have passed; a copy is made and upgraded",
+  "upgrade.stopping": ({ member }) => `the checks have passed; ${member} stops`,
+  "upgrade.upgrading": ({ member }) => `pg_upgrade runs on ${member}`,
+  "upgrade.relinking": ({ tookMs }) =>
+    `pg_upgrade took ${(tookMs / 1_000).toFixed(1)} s; the standbys link their files`,
+  "upgrade.committed": ({ to }) => `the data of PostgreSQL ${to} is the cluster's from here on`,
+  "upgrade.serving": ({ to, member, pauseMs }) =>
+    `PostgreSQL ${to} accepts writes on ${member}${pauseMs === null ? "" : `, after a pause of ${(pauseMs / 1_000).toFixed(1)} s`}`,
+  "upgrade.undoing": ({ from, why }) => `going on with PostgreSQL ${from}: ${why}`,
+  "rollback.begun": ({ from, member }) =>
+    `PostgreSQL ${from} stops, for ${member} to take over with the data from before`,
   "handover.begun": ({ from, site }) => `${from} stops, for ${site} to take over`,
   "handover.ceded": ({ site }) =>
     `the primary has stopped; no member is appointed until ${site} has answered`,

@@ -187,6 +187,14 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
     message: "This site has stopped for the other one, which may have taken over.",
     hint: "'guacamole status' says what it waits for, and the way out.",
   },
+  "way-back-open": {
+    message: "A standby is kept stopped as the way back from a major upgrade.",
+    hint: "'guacamole postgres finish' ends that, and starts it.",
+  },
+  "no-way-back": {
+    message: "No standby is kept with the data from before a major upgrade.",
+    hint: "'guacamole postgres show' shows each member's major. Backups of the old major are still there.",
+  },
   "too-many-sign-outs": {
     message: "No more sign-outs from the console can be stored, so the session goes on.",
     hint: "Revoke the token behind it, or run 'guacamole console --sign-out-all'.",

@@ -93,8 +93,8 @@ export const restartRoutes = [
   steeringRoute("resume", "Resume a paused rolling restart"),
   steeringRoute(
     "cancel",
-    "Cancel a rolling restart, a switchover, a backup, a restore or a rehearsal",
-    "The member that is restarting comes back first. Members that were restarted stay so. A switchover can be cancelled until its primary begins to shut down. A backup, a rehearsal and a restore that copies or recovers are stopped by their member, which then ends the operation.",
+    "Cancel a rolling restart, a switchover, a major upgrade, a backup, a restore or a rehearsal",
+    "The member that is restarting comes back first. Members that were restarted stay so. A switchover can be cancelled until its primary begins to shut down, and a major upgrade until the new data is the cluster's. A backup, a rehearsal and a restore that copies or recovers are stopped by their member, which then ends the operation.",
   ),
 ];
 
@@ -127,8 +127,11 @@ function steering(snapshot: ClusterSnapshot, operationId: string, wish: Steering
   const isLossless = reign?.cohort.isLeased !== true && reign?.pendingCohort?.isLeased !== true;
   const isEarly =
     switchover?.operationId === operationId && reign?.fence === null && seenPrimary(snapshot) !== null;
-  return wish === "cancel" && isEarly && isLossless
-    ? { kind: "abort-switchover", operationId, reason: `${by} cancelled it` }
+  const why = `${by} cancelled it`;
+  if (wish === "cancel" && isEarly && isLossless)
+    return { kind: "abort-switchover", operationId, reason: why };
+  return wish === "cancel" && snapshot.state.upgrade?.operationId === operationId
+    ? { kind: "advance-upgrade", operationId, advance: { to: "undoing", why }, notes: [] }
     : { kind: "steer-restart", operationId, wish };
 }
 

@@ -23,6 +23,7 @@ import type { IdentityGate } from "../identity/identity-gate.ts";
 import { identityRoutes } from "../identity/identity-routes.ts";
 import { tokenRoutes } from "../identity/token-routes.ts";
 import type { TokenUse } from "../identity/token-use.ts";
+import { majorRoutes } from "../major/major-routes.ts";
 import { consensusRoutes } from "../members/consensus-routes.ts";
 import { initializeRoutes } from "../members/initialize-routes.ts";
 import { memberRoutes } from "../members/member-routes.ts";
@@ -88,6 +89,7 @@ export function endpointsOf({ tokenUse, watch, gate, tickets, observer }: Servic
     notificationRoutes,
     auditRoutes(watch.remembered),
     restartRoutes,
+    majorRoutes,
     windowRoutes,
     stopRoutes,
     poolerRoutes,

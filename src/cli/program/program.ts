@@ -13,6 +13,7 @@ import { certificatesCommand } from "../identity/certificates-commands.ts";
 import { clientCertificateCommand } from "../identity/client-certificate-commands.ts";
 import { identityProviderCommand } from "../identity/identity-commands.ts";
 import { tokenCommand } from "../identity/token-commands.ts";
+import { postgresCommand } from "../major/postgres-commands.ts";
 import { doctorCommand } from "../members/doctor-command.ts";
 import { memberCommand } from "../members/member-commands.ts";
 import { recoverCommand } from "../members/recover-commands.ts";
@@ -109,6 +110,7 @@ export function createProgram(
     .addCommand(failoverCommand(ports))
     .addCommand(siteCommand(ports))
     .addCommand(restartCommand(ports))
+    .addCommand(postgresCommand(ports))
     .addCommand(maintenanceCommand(ports))
     .addCommand(pauseCommand(ports))
     .addCommand(resumeCommand(ports))

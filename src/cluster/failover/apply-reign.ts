@@ -7,6 +7,7 @@ import { accept, event, refuse } from "../applied.ts";
 import { withReplaced } from "../backup/histories.ts";
 import type { Command } from "../command.ts";
 import type { CohortFields } from "../history/event-fields.ts";
+import { holdsAppointment } from "../major/major-upgrade.ts";
 import { stayAfterAll } from "../members/apply-removal.ts";
 import { beginPause } from "../replication/paused-subscriptions.ts";
 import { slotsAtAppointment } from "../replication/slots-before-loss.ts";
@@ -46,6 +47,7 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
     return refuse(state, "stale-epoch");
   if (previous?.fence === null || following?.ending === null) return refuse(state, "stale-epoch");
   if (link?.own.offer != null) return refuse(state, "site-ceded");
+  if (holdsAppointment(state.upgrade)) return refuse(state, "operation-running");
   if (previous === null && following === null && state.initialization?.memberId !== change.memberId) {
     return refuse(state, "member-unsuitable");
   }

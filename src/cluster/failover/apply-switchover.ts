@@ -160,9 +160,11 @@ export function abortSwitchover(
 ): Applied {
   if (state.switchover?.operationId !== change.operationId) return refuse(state, "stale-operation");
   if (state.link?.own.offer != null) return refuse(state, "site-ceded");
+  const isOfUpgrade = state.upgrade?.operationId === change.operationId;
+  if (isOfUpgrade && state.upgrade?.phase !== "stopping") return refuse(state, "stale-operation");
   const closed = closeOperation(state, command, change.operationId, "failed", change.reason);
   return accept(
-    { ...closed, switchover: null },
+    { ...closed, switchover: null, ...(isOfUpgrade ? { upgrade: null } : {}) },
     event(command, "switchover.aborted", { operation: change.operationId, reason: change.reason }),
   );
 }
@@ -174,6 +176,7 @@ export function endSwitchover(state: ClusterState, command: Command, appointedId
   const ended = { ...state, switchover: null };
   const { operationId, targetId } = switchover;
   const member = memberName(state, appointedId);
+  if (state.upgrade?.operationId === operationId) return ended;
   if (switchover.toSite !== undefined)
     return isRunning(state, operationId)
       ? closeOperation(ended, command, operationId, "failed", line("handover.not-offered", { member }))

@@ -35,7 +35,11 @@ export function finishOperation(
     operation.kind === "initialize" && change.status === "failed" && state.systemIdentifier === null;
   const isNotStopped = operation.kind === "stop" && change.status === "failed";
   const running = isNotStopped ? withoutStop(closed, operation.memberId) : closed;
-  const ended = running.restart?.operationId === change.operationId ? { ...running, restart: null } : running;
+  const ended = {
+    ...running,
+    ...(running.restart?.operationId === change.operationId ? { restart: null } : {}),
+    ...(running.upgrade?.operationId === change.operationId ? { upgrade: null } : {}),
+  };
   return accept(
     isUndone ? { ...ended, initialization: null } : ended,
     event(command, `operation.${change.status}`, {

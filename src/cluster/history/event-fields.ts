@@ -27,6 +27,9 @@ export interface EventFields {
   readonly "postgres.initialized": { systemIdentifier: string; member: string };
   readonly "site.following": { member: string; source: string };
   readonly "site.source-set": { hosts: string; isAnew: boolean };
+  readonly "postgres.upgrade-begun": { operation: string; goal: string; from: number; to: number };
+  readonly "postgres.major-changed": { operation: string; from: number; to: number };
+  readonly "postgres.way-back-ended": { member: string; from: number; why: string };
   readonly "site.source-moved": { source: string; timeline: number };
   readonly "site.halted": { why: string };
   readonly "site.head-moved": { member: string };

@@ -4,6 +4,8 @@ export type OperationKind =
   | "switchover"
   | "handover"
   | "promotion"
+  | "upgrade"
+  | "rollback"
   | "reinitialize"
   | "remove"
   | "recover"

@@ -24,6 +24,16 @@ export interface LineFields {
   readonly "switchover.other-appointed": { member: string };
   readonly "follow.begun": { member: string; source: string };
   readonly "promotion.begun": { loss: string | null };
+  readonly "upgrade.checking": { from: number; to: number };
+  readonly "upgrade.rehearsing": Record<string, never>;
+  readonly "upgrade.stopping": { member: string };
+  readonly "upgrade.upgrading": { member: string };
+  readonly "upgrade.relinking": { tookMs: number };
+  readonly "upgrade.committed": { to: number };
+  /** `pauseMs`: null where it is not known. */
+  readonly "upgrade.serving": { to: number; member: string; pauseMs: number | null };
+  readonly "upgrade.undoing": { from: number; why: string };
+  readonly "rollback.begun": { from: number; member: string };
   readonly "handover.begun": { from: string; site: string };
   readonly "handover.ceded": { site: string };
   readonly "handover.taken": { site: string };

@@ -237,7 +237,8 @@ export function markDataReady(
   );
 }
 
-function withData(member: Member, data: Member["data"], givenUpDataId?: string): Member {
+/** The member with another state of its data, and without what an operator chose for the former one. */
+export function withData(member: Member, data: Member["data"], givenUpDataId?: string): Member {
   const { givenUpDataId: _former, cloneFrom: _chosen, ...rest } = member;
   return { ...rest, data, ...(givenUpDataId === undefined ? {} : { givenUpDataId }) };
 }

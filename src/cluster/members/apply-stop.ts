@@ -75,6 +75,7 @@ export function startMember(
   if (member === undefined) return refuse(state, "member-unknown");
   if (member.isLeaving) return refuse(state, "member-leaving");
   if (member.stopped === undefined) return refuse(state, "member-not-stopped");
+  if (state.wayBack?.memberId === memberId) return refuse(state, "way-back-open");
   const begun = beginOperation(withoutOpposite(state, command, change, "stop"), command, {
     id: operationId,
     kind: "start",

@@ -97,6 +97,7 @@ export function recoverGroup(
     joinTokens: [],
     switchover: null,
     ...(alone.restart == null ? {} : { restart: null }),
+    ...(alone.upgrade == null && alone.wayBack == null ? {} : { upgrade: null, wayBack: null }),
     initialization: keepInitialization(state, survivor.id),
     reign: state.reign === null ? null : recoverReign(endangered(state, state.reign), command, change),
     epochFloor,

@@ -18,6 +18,8 @@ import { isOutranked, type Link, NO_STANDING, nextTerm, openOffer, withReport } 
 /** A cluster has one link, and only one with a primary makes it, so links form no circle. One that nobody has used is replaced. */
 export function addLink(state: ClusterState, command: Command, change: ChangeOf<"add-link">): Applied {
   if (state.link?.other != null) return refuse(state, "site-linked");
+  if (state.upgrade != null) return refuse(state, "operation-running");
+  if (state.wayBack != null) return refuse(state, "way-back-open");
   if (state.reign === null) return refuse(state, state.following == null ? "not-initialized" : "following");
   const link: Link = {
     id: change.linkId,

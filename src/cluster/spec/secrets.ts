@@ -76,6 +76,8 @@ export const STATE_PLACE: Place = fields({
   tokens: names(fields({ secretHash: SECRET })),
   joinTokens: names(fields({ secretHash: SECRET })),
   breakGlass: names(fields({ verifier: SECRET })),
+  upgrade: fields({ archive: SETTINGS_PLACE }),
+  wayBack: fields({ archive: SETTINGS_PLACE }),
   link: fields({ secret: SECRET }),
   following: fields({ source: fields({ password: SECRET }) }),
 });

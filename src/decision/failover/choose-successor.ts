@@ -261,7 +261,7 @@ function offerOf(ranked: readonly Candidate[]): LossOffer | null {
 }
 
 /** The old primary has stopped and pledged, so its supervisor refuses to promote it in this epoch. It needs no lease any more. */
-function hasPrimaryStopped(view: ClusterView, reign: Reign): boolean {
+export function hasPrimaryStopped(view: ClusterView, reign: Reign): boolean {
   const observation = view.observations.get(reign.primaryId);
   if (observation === undefined || observation.status.promises.pledgedEpoch < reign.epoch) return false;
   const { kind } = observation.status.postgres;

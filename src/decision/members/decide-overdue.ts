@@ -82,7 +82,13 @@ function whyOverdue(view: ClusterView, operation: Operation, wait: Wait): string
     // Once the primary has stopped, only the other site or an operator ends the wait.
     case "handover":
       return view.state.reign?.fence === null ? whyNoHandOver(view, operation, obstacle()) : null;
+    // `decide-upgrade.ts` has the limits of all other phases.
+    case "upgrade":
+      return view.state.upgrade?.phase === "stopping" && view.state.reign?.fence === null
+        ? whyNoHandOver(view, operation, obstacle())
+        : null;
     case "promotion":
+    case "rollback":
       return null;
     case "reinitialize":
       return mayWork

@@ -46,6 +46,9 @@ export interface PoolerDecision {
 /** A follower hears of the others twice a second. */
 const SILENT_MS_MAX = 3_000;
 
+/** As long as PgBouncer lets a client wait (`query_wait_timeout`). */
+const UPGRADE_PAUSE_MS_MAX = 120_000;
+
 /** Null: there is no primary to lead to. */
 export function decidePooler(view: PoolerView): PoolerDecision | null {
   const { reign, following } = view.state;
@@ -71,10 +74,17 @@ function decidePause(view: PoolerView, reign: Reign): Pick<PoolerDecision, "paus
   const { state, asked } = view;
   const after = (epoch: number) =>
     ({ pause: { id: `epoch ${epoch}`, ms: PAUSE_MS_MAX }, reason: "primary-changes" }) as const;
-  if (reign.fence !== null) return after(reign.epoch);
   const primary = view.observations.get(reign.primaryId)?.status;
   const serves =
     primary?.promises.walEpoch === reign.epoch && isWritable(state, reign.primaryId, primary.postgres);
+  const { upgrade } = state;
+  const isUpgrading = upgrade != null && !["checking", "rehearsing", "completing"].includes(upgrade.phase);
+  if (isUpgrading && (reign.fence !== null || (!serves && reign.epoch > upgrade.epoch)))
+    return {
+      pause: { id: `upgrade ${upgrade.operationId}`, ms: UPGRADE_PAUSE_MS_MAX },
+      reason: "primary-changes",
+    };
+  if (reign.fence !== null) return after(reign.epoch);
   const record = recordOf(state, reign.epoch);
   if (record !== undefined && !hasPhase(record, "writable") && !serves) return after(record.epoch);
   const promotion = serves

@@ -82,6 +82,12 @@ export class InheritedWal {
     this.#noted = noted;
   }
 
+  /** Call it before the data of another major takes the place of the present one. */
+  forget(): void {
+    this.unarchived.forgetAll();
+    this.note(null);
+  }
+
   /** Call it before a promotion, after the WAL receiver has ended. No archive holds up a promotion. */
   async unmark(): Promise<void> {
     const { log } = this.#options;

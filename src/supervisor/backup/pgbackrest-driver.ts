@@ -92,7 +92,14 @@ function tablespacesOf(dataDirectory: string): readonly string[] {
   return linksOf(dataDirectory).map((link) => basename(link));
 }
 
-function connectionOf({ paths, server }: BackupJob): readonly string[] {
+/** The options with which pgBackRest reaches this host's server. */
+export function connectionOf({
+  paths,
+  server,
+}: {
+  readonly paths: BackupJob["paths"];
+  readonly server: Pick<BackupJob["server"], "socketDirectory" | "port">;
+}): readonly string[] {
   return [
     `--pg1-path=${paths.dataDirectory}`,
     `--pg1-socket-path=${server.socketDirectory}`,

@@ -111,6 +111,11 @@ export class UnarchivedWal {
     if (readdirSync(place).every((name) => name === FROM_FILE)) rmSync(place, { recursive: true });
   }
 
+  /** They are of data that is being replaced by that of another major. */
+  forgetAll(): void {
+    rmSync(this.#place(), { recursive: true, force: true });
+  }
+
   /** While there is some, PostgreSQL must not use old files again: a kept one is the same file. */
   get isKept(): boolean {
     return existsSync(this.#place());

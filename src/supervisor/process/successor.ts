@@ -37,7 +37,8 @@ const POLL_MS = 1;
 const END_MS_MAX = 500;
 
 /** Why the supervisor with this report cannot be replaced now: its work would have to start again. Null: it can. */
-export function whyBusy({ work, postmaster, hasStandbySignal }: SupervisorReport): string | null {
+export function whyBusy({ work, postmaster, hasStandbySignal, upgrade }: SupervisorReport): string | null {
+  if (upgrade?.state === "working") return "it is replaced once its step of the major upgrade is done";
   if (work !== null) return `it is replaced once this is done: ${work.kind}`;
   if (postmaster?.isPromoted === true && hasStandbySignal === true)
     return "it is replaced once PostgreSQL is promoted";

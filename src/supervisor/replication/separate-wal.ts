@@ -65,8 +65,12 @@ export function removeWalWork(dataDirectory: string): void {
 /**
  * After the data directories were swapped, the new WAL directory gets the old one's path. After a crash it continues where it stopped.
  */
-export function putWalInPlace(walDirectory: string, dataDirectory: string, asideDirectory: string): void {
-  const work = walWorkDirectory(walDirectory);
+export function putWalInPlace(
+  walDirectory: string,
+  dataDirectory: string,
+  asideDirectory: string,
+  work = walWorkDirectory(walDirectory),
+): void {
   const aside = `${walDirectory}${ASIDE}`;
   if (existsSync(work)) {
     if (existsSync(walDirectory)) {

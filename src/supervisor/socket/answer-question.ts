@@ -17,6 +17,7 @@ import type { CurrentTask } from "../current-task.ts";
 import type { DataWatch } from "../failover/data-watch.ts";
 import type { AccessRules } from "../hba/access-rules.ts";
 import type { LocalData } from "../local-data.ts";
+import type { Upgrading } from "../major/upgrading.ts";
 import { machineFacts } from "../parameters/machine.ts";
 import type { PoolerKeeper } from "../pooler/pooler-keeper.ts";
 import type { Postmaster } from "../postmaster.ts";
@@ -45,6 +46,7 @@ export interface AnsweringParts {
   readonly expiring: Expiring;
   readonly restoring: Restoring;
   readonly rehearsing: Rehearsing;
+  readonly upgrading: Upgrading;
   readonly pooler: PoolerKeeper;
 }
 
@@ -162,6 +164,24 @@ const HANDLERS: Handlers = {
     return { rehearsal: rehearsing.report };
   },
   "describe-rehearsal": async ({ rehearsing }) => ({ rehearsal: rehearsing.report }),
+
+  "begin-upgrade-step": async ({ upgrading }, question) => {
+    await upgrading.begin(question);
+    return {};
+  },
+  "switch-upgrade": async ({ task, upgrading }, question) => {
+    await task.enqueue(async () => upgrading.switch(question));
+    return {};
+  },
+  "read-upgraded": async ({ upgrading }, question) => ({ piece: await upgrading.readPiece(question) }),
+  "take-piece": async ({ upgrading }, question) => {
+    const wantedPiece = await upgrading.takePiece(question);
+    return wantedPiece === null ? {} : { wantedPiece };
+  },
+  "discard-upgrade": async ({ task, upgrading }, { operationId }) => {
+    await task.enqueue(() => upgrading.discard(operationId));
+    return {};
+  },
 
   "keep-pooler": async ({ pooler }, question) => {
     pooler.keep(question);

@@ -4,6 +4,7 @@ import type { FoundRestore } from "../../cluster/backup/restore.ts";
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
 import type { OwnTls, OwnTlsInUse } from "../../cluster/identity/own-tls.ts";
 import type { MachineRequest } from "../../cluster/machine-request.ts";
+import type { UpgradeReport } from "../../cluster/major/major-upgrade.ts";
 import type {
   AccessStatus,
   ConfigDrift,
@@ -174,6 +175,8 @@ export interface SupervisorReport {
   readonly isRestored?: true;
   /** Absent: nobody has put restored data here by hand, or an operator has decided about it. */
   readonly foundRestore?: FoundRestore;
+  /** As in `MemberStatus`. */
+  readonly upgrade?: UpgradeReport;
 }
 
 export type DataDirectory =
@@ -227,6 +230,8 @@ export type SupervisorEvent =
   | { readonly kind: "postmaster-started"; readonly pid: number }
   /** A lease is over, and nothing of PostgreSQL runs that reigned under it. */
   | { readonly kind: "lease-ended"; readonly epoch: Epoch }
+  /** A step of a major upgrade has ended. */
+  | { readonly kind: "upgrade-stepped" }
   /** Of PostgreSQL's configuration. */
   | ({ readonly kind: "changed-by-hand" } & ConfigDrift)
   /** At most some times a second during clone and rewind. */

@@ -18,6 +18,8 @@ import type { RestoreReport } from "../../cluster/backup/restore.ts";
 import { keyIdsOfFile, type SealedState, stateFileName } from "../../cluster/backup/state-keys.ts";
 import type { Fork } from "../../cluster/failover/fork.ts";
 import type { AccessTrial } from "../../cluster/hba/access-trial.ts";
+import type { PiecePlace } from "../../cluster/major/calls.ts";
+import { UPGRADE_STEPS, type UpgradeStep } from "../../cluster/major/major-upgrade.ts";
 import type { MachineFacts } from "../../cluster/parameters/machine-facts.ts";
 import type { PooledTransaction, PoolerReport } from "../../cluster/pooler/pooler.ts";
 import type { LocalAccess } from "../../cluster/roles/local-access.ts";
@@ -190,6 +192,26 @@ const QUESTIONS = {
   },
   "describe-rehearsal": {},
 
+  // The first, the second and the last are as in `Action`. Looks show the result.
+  "begin-upgrade-step": {
+    operationId: text,
+    epoch,
+    step: upgradeStep,
+    to: whole,
+    isUpgrader: flag,
+    isRollback: flag,
+    restoreCommand: optional(text),
+    endLsn: optional(lsn),
+    made: optional(object({ systemIdentifier: text, bundleHash: text, tookMs: whole })),
+    tool: optional(backupTool),
+  },
+  "switch-upgrade": { operationId: text, epoch },
+  /** The answer has `piece`. */
+  "read-upgraded": { operationId: text, path: insidePath, offset: whole },
+  /** Takes a piece from the primary's host, in base64: the answer has `wantedPiece` if another one is wanted. */
+  "take-piece": { operationId: text, piece: optional(object({ path: text, offset: whole, data: text })) },
+  "discard-upgrade": { operationId: text },
+
   /** Without `settings` it counts only if those of `settingsId` are known. The answer has `pooler`. */
   "keep-pooler": { settingsId: text, settings: optional(poolerSettings), pause: nullable(poolerPause) },
   /** The answer has `pooler`. */
@@ -223,6 +245,8 @@ export interface Answers {
   readonly removal?: StepResult;
   readonly restore?: RestoreReport | null;
   readonly rehearsal?: RehearsalReport | null;
+  readonly piece?: string;
+  readonly wantedPiece?: PiecePlace;
   readonly pooler?: PoolerReport;
   readonly running?: readonly PooledTransaction[];
   /** Null: the backup is still being copied. */
@@ -277,6 +301,20 @@ function sealedState(value: unknown, name: string): SealedState {
   const state = object({ keyIds: texts, text })(value, name);
   if (keyIdsOfFile(stateFileName(state.keyIds)) === null) throw new Error(`${name} has no ids of keys`);
   return state;
+}
+
+function upgradeStep(value: unknown, name: string): UpgradeStep {
+  const step = UPGRADE_STEPS.find((each) => each === value);
+  if (step === undefined) throw new Error(`${name} must be one of ${UPGRADE_STEPS.join(", ")}`);
+  return step;
+}
+
+/** Of a relation's file in a data directory, or empty. */
+function insidePath(value: unknown, name: string): string {
+  const path = text(value, name);
+  if (!/^(?:(?:base|pg_tblspc)(?:\/\w+)+(?:\.\d+)?)?$/.test(path))
+    throw new Error(`${name}: '${path}' is no relation's file`);
+  return path;
 }
 
 function backupType(value: unknown, name: string): BackupType {

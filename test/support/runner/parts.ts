@@ -263,6 +263,8 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
 
   sources: lives("follow-plain", "follow-patroni", "follow-least"),
 
+  "major-upgrade": lives("major-upgrade"),
+
   console: lives("tickets"),
 
   // The random operator.

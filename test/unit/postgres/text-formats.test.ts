@@ -79,6 +79,7 @@ describe("pg_controldata", () => {
         state: "in archive recovery",
         walSegmentBytes: SEGMENT_BYTES,
         walPageBytes: 8192,
+        hasChecksums: false,
         consistentAt: null,
         limits: NEEDED,
       },

@@ -1,0 +1,110 @@
+/** The major upgrade of PostgreSQL, and the way back. */
+import type { WayBack } from "../../cluster/major/major-upgrade.ts";
+import { memberName } from "../../cluster/state.ts";
+import { askHook } from "../failover/switchover-routes.ts";
+import { type ClusterSnapshot, isUnreachable, requireReign, statusOf } from "../http/cluster-snapshot.ts";
+import { command, operation, read } from "../http/endpoint.ts";
+import { toInstant } from "../http/instant.ts";
+import { ApiProblem, outcomeProblem } from "../http/problem.ts";
+import { EmptyRequestSchema } from "../http/schema.ts";
+import { planUpgrade } from "./plan-upgrade.ts";
+import {
+  type MajorDocument,
+  MajorSchema,
+  RollbackRequestSchema,
+  UpgradeRequestSchema,
+} from "./upgrade-documents.ts";
+
+export const majorRoutes = [
+  read("GET /v1/postgres/major", {
+    scope: "viewer",
+    group: "postgres",
+    summary: "Show the major version of each member, a running upgrade, and the way back",
+    answers: { 200: MajorSchema },
+    show: ({ snapshot }) => describeMajor(snapshot),
+  }),
+  operation("POST /v1/postgres/major/upgrade", {
+    scope: "admin",
+    group: "postgres",
+    summary: "Upgrade PostgreSQL to another major version",
+    description:
+      "Every host checks first, while the cluster serves. Then writes pause while `pg_upgrade` runs and the standbys link their files. Until the new data is the cluster's, every failure goes back by itself. The hook `before-switchover` can refuse. Returns an operation, which can be cancelled until then.",
+    body: UpgradeRequestSchema,
+    async change({ ports, snapshot, body }, operationId) {
+      const { plan, notes } = planUpgrade(snapshot, body);
+      const primary = memberName(snapshot.state, plan.primaryId);
+      if (plan.goal === "upgrade")
+        await askHook(ports, snapshot, requireReign(snapshot, "to upgrade"), primary);
+      return { kind: "begin-upgrade", operationId, plan, notes };
+    },
+  }),
+  command("POST /v1/postgres/major/finish", {
+    scope: "admin",
+    group: "postgres",
+    summary: "End the way back to the old major before its time",
+    description: "The standby that was kept changes to the new major, and follows the primary.",
+    body: EmptyRequestSchema,
+    answers: { 200: MajorSchema },
+    change: () => ({ kind: "end-way-back", why: "an operator has ended it" }),
+    show: ({ snapshot }) => describeMajor(snapshot),
+  }),
+  operation("POST /v1/postgres/major/rollback", {
+    scope: "admin",
+    group: "postgres",
+    summary: "Go back to the old major, and lose every commit since the upgrade",
+    description:
+      "The standby that was kept becomes primary, and all others are cloned from it. Commits wait for the first clone.",
+    body: RollbackRequestSchema,
+    change({ snapshot, state, body }, operationId) {
+      const { wayBack } = state;
+      if (wayBack == null) throw outcomeProblem({ ok: false, code: "no-way-back" });
+      const kept = statusOf(snapshot, wayBack.memberId)?.postgres;
+      const hasData = kept?.kind === "stopped" && kept.systemIdentifier === wayBack.systemIdentifier;
+      if (!hasData || isUnreachable(snapshot, wayBack.memberId))
+        throw new ApiProblem({
+          status: 409,
+          code: "member-unsuitable",
+          detail: `${memberName(state, wayBack.memberId)} is not seen to have the data of PostgreSQL ${wayBack.from}. Nothing was changed.`,
+          hint: "'guacamole status' shows its state.",
+        });
+      if (body.acceptLoss !== true)
+        throw new ApiProblem({
+          status: 409,
+          code: "loss-not-accepted",
+          detail: `This would be lost: ${lossOf(wayBack)}. Nothing was changed.`,
+          hint: "'guacamole postgres rollback --accept-loss' accepts that.",
+        });
+      return { kind: "begin-rollback", operationId };
+    },
+  }),
+];
+
+function lossOf({ sinceMs, to }: WayBack): string {
+  return `every commit since ${toInstant(sinceMs)}, when PostgreSQL ${to} took over, and the positions of logical slots and subscriptions`;
+}
+
+function describeMajor(snapshot: ClusterSnapshot): MajorDocument {
+  const { state } = snapshot;
+  const { upgrade, wayBack } = state;
+  return {
+    members: state.members
+      .filter(({ kind }) => kind === "data")
+      .map(({ id, name }) => ({
+        name,
+        major: isUnreachable(snapshot, id) ? null : (statusOf(snapshot, id)?.postgresMajor ?? null),
+      })),
+    upgrade:
+      upgrade == null
+        ? null
+        : { operationId: upgrade.operationId, from: upgrade.from, to: upgrade.to, phase: upgrade.phase },
+    wayBack:
+      wayBack == null
+        ? null
+        : {
+            member: memberName(state, wayBack.memberId),
+            major: wayBack.from,
+            until: toInstant(wayBack.untilMs),
+            wouldLose: lossOf(wayBack),
+          },
+  };
+}

@@ -1,0 +1,73 @@
+import { type Static, t } from "elysia";
+import { closed, instant, memberName, ONE_LINE, orNull } from "../http/schema.ts";
+
+export const WAY_BACK_SECONDS = 600;
+
+const shell = (description: string) =>
+  t.Optional(t.String({ maxLength: 1_000, pattern: ONE_LINE, description }));
+const flag = (description: string) => t.Optional(t.Boolean({ default: false, description }));
+
+export const UpgradeRequestSchema = t.Object(
+  {
+    to: t.Integer({ minimum: 1, maximum: 99, description: "The new major version" }),
+    dryRun: flag("Only check on every host"),
+    rehearse: flag("Check, upgrade a copy, and say how long writes would pause"),
+    wayBackSeconds: t.Optional(
+      t.Integer({
+        minimum: 0,
+        maximum: 24 * 3600,
+        default: WAY_BACK_SECONDS,
+        description:
+          "For how long one standby stays stopped with the old data, if commits can do without it. 0: none does",
+      }),
+    ),
+    clone: t.Optional(
+      t.Array(memberName, {
+        maxItems: 64,
+        description:
+          "Members that take no part, and get a new copy afterwards. Needed for those that are absent, stopped or delayed",
+      }),
+    ),
+    archiveCommand: shell("`archive_command` for the new major, with an empty place. Not for pgBackRest"),
+    restoreCommand: shell("`restore_command` that reads from there"),
+    giveUpReplication: flag(
+      "From 15 or 16: go on although logical slots and the positions of subscriptions are lost",
+    ),
+    interrupt: flag("Go on if transactions outlast the poolers' pause: they fail"),
+  },
+  { ...closed, title: "UpgradeRequest", examples: [{ to: 18, dryRun: true }] },
+);
+
+export type UpgradeRequest = Static<typeof UpgradeRequestSchema>;
+
+export const RollbackRequestSchema = t.Object(
+  {
+    acceptLoss: flag("Give up every commit since the upgrade. Without it the answer says what would be lost"),
+  },
+  { ...closed, title: "RollbackRequest", examples: [{ acceptLoss: true }] },
+);
+
+export const MajorSchema = t.Object(
+  {
+    members: t.Array(
+      t.Object({
+        name: memberName,
+        major: orNull(t.Integer({ description: "Of its programs. Null: not known" })),
+      }),
+    ),
+    upgrade: orNull(
+      t.Object({ operationId: t.String(), from: t.Integer(), to: t.Integer(), phase: t.String() }),
+    ),
+    wayBack: orNull(
+      t.Object({
+        member: t.String({ description: "It stays stopped with the data from before the upgrade" }),
+        major: t.Integer(),
+        until: instant,
+        wouldLose: t.String(),
+      }),
+    ),
+  },
+  { title: "Major" },
+);
+
+export type MajorDocument = Static<typeof MajorSchema>;

@@ -1,0 +1,159 @@
+import { Command } from "@commander-js/extra-typings";
+import type { MajorDocument } from "../../api/major/upgrade-documents.ts";
+import { askAndPrint, clientCommand, openClient } from "../client/client-command.ts";
+import { finishOperation } from "../client/follow-operation.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { renderLines, withoutControls } from "../client/render-table.ts";
+import { list, seconds, wholeNumber } from "../client/typed-values.ts";
+import { withWait } from "../client/wait.ts";
+import { warnFirst, YES } from "../client/warn-first.ts";
+import { renderUnlogged } from "../failover/render-explanation.ts";
+
+/** A hook may take its time. */
+const HOOK_DEADLINE_MS = 90_000;
+
+/** `guacamole postgres` */
+export function postgresCommand(ports: CliPorts) {
+  return new Command("postgres")
+    .summary("upgrade PostgreSQL to another major version, and go back")
+    .description(
+      "Changes PostgreSQL's major version. For a minor version, install it and run 'guacamole restart'.",
+    )
+    .addCommand(showCommand(ports), { isDefault: true })
+    .addCommand(upgradeCommand(ports))
+    .addCommand(finishCommand(ports))
+    .addCommand(rollbackCommand(ports));
+}
+
+function showCommand(ports: CliPorts) {
+  return clientCommand("show")
+    .summary("show each member's major version, and the way back")
+    .description(
+      "Shows each member's major version, a running upgrade, and until when the last one can be rolled back.",
+    )
+    .addHelpText("after", "\nExample:\n  guacamole postgres show")
+    .action((options) =>
+      askAndPrint(ports, options, (client) => client.get("/v1/postgres/major"), renderMajor),
+    );
+}
+
+function renderMajor({ members, upgrade, wayBack }: MajorDocument): string {
+  const groups = [...Map.groupBy(members, ({ major }) => major)];
+  return renderLines([
+    ...groups.map(
+      ([major, all]) =>
+        `${major === null ? "Not known" : `PostgreSQL ${major}`}: ${all.map(({ name }) => name).join(", ")}`,
+    ),
+    ...(upgrade === null
+      ? []
+      : [
+          `From ${upgrade.from} to ${upgrade.to}: ${upgrade.phase} ('guacamole operation show ${upgrade.operationId}').`,
+        ]),
+    ...(wayBack === null
+      ? []
+      : [
+          `${wayBack.member} stays stopped as the way back to PostgreSQL ${wayBack.major}, until ${wayBack.until} or 'guacamole postgres finish'.`,
+          `'guacamole postgres rollback' would lose ${wayBack.wouldLose}.`,
+        ]),
+  ]);
+}
+
+function upgradeCommand(ports: CliPorts) {
+  return withWait(clientCommand("upgrade"), "the new major accepts writes, and has its statistics")
+    .summary("upgrade the cluster to another major version")
+    .description(
+      "Every host checks first, while the cluster serves. Then writes pause while pg_upgrade runs on the primary and the standbys link their own files. Until the new data is the cluster's, every failure goes back by itself. The new major must be installed on every host.",
+    )
+    .requiredOption("--to <major>", "the new major version", wholeNumber)
+    .option("--dry-run", "only check")
+    .option("--rehearse", "check, upgrade a copy, and say how long writes would pause")
+    .option(
+      "--way-back <duration>",
+      "for how long one standby keeps the old data; 0s: none does (default: 10m)",
+      seconds,
+    )
+    .option(
+      "--clone <members>",
+      "these take no part, and get a new copy afterwards: absent, stopped or delayed ones",
+      list,
+    )
+    .option(
+      "--archive-command <command>",
+      "archive_command for the new major, with an empty place (not for pgBackRest)",
+    )
+    .option("--restore-command <command>", "restore_command that reads from there")
+    .option(
+      "--give-up-replication",
+      "from 15 or 16: accept that logical slots and subscriptions need a new copy",
+    )
+    .option("--interrupt", "go on if transactions outlast the poolers' pause: they fail")
+    .option(...YES)
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole postgres upgrade --to 18 --dry-run\n  guacamole postgres upgrade --to 18 --rehearse\n  guacamole postgres upgrade --to 18",
+    )
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const { to, dryRun, rehearse, clone, archiveCommand, restoreCommand, giveUpReplication, interrupt } =
+        options;
+      const losses = renderUnlogged(await client.get("/v1/explain")).map(withoutControls);
+      await warnFirst(
+        ports,
+        dryRun === true || rehearse === true ? { yes: true } : options,
+        `This upgrades PostgreSQL to ${to}, once every host has passed its checks. All sessions end, writes and reads pause, and the primary starts anew.`,
+        losses.map((each) => ` ${each}`).join(""),
+      );
+      const body = {
+        ...{ to, dryRun, rehearse, archiveCommand, restoreCommand, giveUpReplication, interrupt },
+        wayBackSeconds: options.wayBack,
+        clone: clone === undefined ? undefined : [...clone],
+      };
+      const begun = await client.post("/v1/postgres/major/upgrade", { body, deadlineMs: HOOK_DEADLINE_MS });
+      await finishOperation(ports, client, begun, options);
+    });
+}
+
+function finishCommand(ports: CliPorts) {
+  return clientCommand("finish")
+    .summary("end the way back before its time")
+    .description(
+      "The standby that has kept the old data changes to the new major, and follows the primary. There is no rollback afterwards.",
+    )
+    .option(...YES)
+    .addHelpText("after", "\nExample:\n  guacamole postgres finish")
+    .action(async (options) => {
+      await warnFirst(ports, options, "This ends the way back to the old major.");
+      await askAndPrint(
+        ports,
+        options,
+        (client) => client.post("/v1/postgres/major/finish"),
+        () => "The way back has ended. 'guacamole status' shows when that standby streams.\n",
+      );
+    });
+}
+
+function rollbackCommand(ports: CliPorts) {
+  return withWait(clientCommand("rollback"), "the old major accepts writes")
+    .summary("go back to the old major, and lose every commit since the upgrade")
+    .description(
+      "The standby that has kept the old data becomes primary, and all others are cloned from it. Commits wait for the first clone. Without --accept-loss it only says what would be lost.",
+    )
+    .option("--accept-loss", "give up every commit since the upgrade")
+    .option(...YES)
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole postgres rollback\n  guacamole postgres rollback --accept-loss",
+    )
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const { acceptLoss } = options;
+      if (acceptLoss === true)
+        await warnFirst(ports, options, "This destroys every commit since the upgrade.");
+      await finishOperation(
+        ports,
+        client,
+        await client.post("/v1/postgres/major/rollback", { body: { acceptLoss } }),
+        options,
+      );
+    });
+}

@@ -1,0 +1,205 @@
+/** The phases of a major upgrade, and of its rollback. */
+import { unreachable } from "../../base/assert.ts";
+import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import type { Command } from "../command.ts";
+import { beginFailover, recordOf } from "../failover/failover-history.ts";
+import { isHostOperation } from "../history/operation-kind.ts";
+import { type CodedLine, line } from "../history/operation-lines.ts";
+import { beginOperation, closeOperation, logOperation } from "../history/operations.ts";
+import { withoutStop } from "../members/apply-stop.ts";
+import { type ClusterState, memberName } from "../state.ts";
+import { commitRollback, commitUpgrade } from "./commit-upgrade.ts";
+import type { MajorUpgrade, UpgradePhase } from "./major-upgrade.ts";
+import type { UpgradeAdvance } from "./upgrade-changes.ts";
+
+/** Hosts check first, and the cluster serves meanwhile. */
+export function beginUpgrade(
+  state: ClusterState,
+  command: Command,
+  { operationId, plan, notes }: ChangeOf<"begin-upgrade">,
+): Applied {
+  const { reign } = state;
+  if (reign === null) return refuse(state, state.following == null ? "not-initialized" : "following");
+  if (state.link != null) return refuse(state, "site-linked");
+  if (state.wayBack != null) return refuse(state, "way-back-open");
+  if (isOccupied(state, null)) return refuse(state, "operation-running");
+  if (reign.epoch !== plan.epoch || reign.fence !== null) return refuse(state, "stale-epoch");
+  const { goal, from, to } = plan;
+  const begun = beginOperation(state, command, {
+    id: operationId,
+    kind: "upgrade",
+    memberId: plan.primaryId,
+    phase: "checking",
+    line: line("upgrade.checking", { from, to }),
+  });
+  const upgrade: MajorUpgrade = { ...plan, operationId, phase: "checking" };
+  return accept(
+    { ...noted(begun, command, upgrade, notes), upgrade },
+    event(command, "postgres.upgrade-begun", { operation: operationId, goal, from, to }),
+  );
+}
+
+/** Another operation runs that the stop of all servers would break. Backups and rehearsals only fail, and are made again. */
+function isOccupied({ operations, upgrade, switchover }: ClusterState, ownId: string | null): boolean {
+  const isOther = ({ id, kind, status }: ClusterState["operations"][number]) =>
+    status === "running" && id !== ownId && (!isHostOperation(kind) || kind.startsWith("restore"));
+  return (upgrade?.operationId ?? ownId) !== ownId || switchover !== null || operations.some(isOther);
+}
+
+function noted(
+  state: ClusterState,
+  command: Command,
+  { operationId, phase }: MajorUpgrade,
+  lines: readonly (string | CodedLine)[],
+): ClusterState {
+  return lines.reduce((at, said) => logOperation(at, command, operationId, phase, said), state);
+}
+
+const BEFORE: Readonly<Record<UpgradeAdvance["to"], readonly UpgradePhase[]>> = {
+  rehearsing: ["checking"],
+  stopping: ["checking"],
+  upgrading: ["stopping"],
+  relinking: ["upgrading"],
+  commit: ["relinking", "ending"],
+  completing: ["starting"],
+  undoing: ["checking", "rehearsing", "stopping", "upgrading", "relinking", "ending"],
+};
+
+/** Of a commit and an undo only the first counts. */
+export function advanceUpgrade(
+  before: ClusterState,
+  command: Command,
+  { operationId, advance, notes }: ChangeOf<"advance-upgrade">,
+): Applied {
+  const { upgrade, reign } = before;
+  if (upgrade?.operationId !== operationId || reign === null || !BEFORE[advance.to].includes(upgrade.phase))
+    return refuse(before, "stale-operation");
+  const state = noted(before, command, upgrade, notes);
+  const { from, to, epoch, primaryId } = upgrade;
+  const member = memberName(state, primaryId);
+  const enter = (next: MajorUpgrade, said: CodedLine, at = state) => ({
+    ...noted(at, command, next, [said]),
+    upgrade: next,
+  });
+  switch (advance.to) {
+    case "rehearsing":
+      return accept(enter({ ...upgrade, phase: "rehearsing" }, line("upgrade.rehearsing", {})));
+    case "stopping": {
+      if (reign.epoch !== epoch || reign.fence !== null || reign.lineage === null)
+        return refuse(before, "stale-epoch");
+      if (isOccupied(state, operationId) || state.link != null)
+        return fail(state, command, upgrade, "another operation has begun meanwhile. Nothing was changed");
+      const { interrupts } = upgrade;
+      const switchover = { operationId, epoch, targetId: primaryId, ...(interrupts ? { interrupts } : {}) };
+      const stopping = enter({ ...upgrade, phase: "stopping" }, line("upgrade.stopping", { member }));
+      return accept({ ...stopping, switchover });
+    }
+    case "upgrading":
+      if (reign.fence === null) return refuse(before, "stale-epoch");
+      return accept(
+        enter(
+          { ...upgrade, phase: "upgrading", endLsn: advance.endLsn },
+          line("upgrade.upgrading", { member }),
+        ),
+      );
+    case "relinking": {
+      const { made } = advance;
+      return accept(
+        enter({ ...upgrade, phase: "relinking", made }, line("upgrade.relinking", { tookMs: made.tookMs })),
+      );
+    }
+    case "commit": {
+      const committed = (upgrade.goal === "rollback" ? commitRollback : commitUpgrade)(
+        state,
+        command,
+        upgrade,
+      );
+      if (committed === null) return refuse(before, "stale-operation");
+      return accept(
+        enter({ ...upgrade, phase: "starting" }, line("upgrade.committed", { to }), committed),
+        event(command, "postgres.major-changed", { operation: operationId, from, to }),
+      );
+    }
+    case "completing": {
+      const record = recordOf(state, reign.epoch);
+      const pauseMs = record === undefined ? null : (record.detectionMs ?? 0) + command.atMs - record.atMs;
+      const fields = { to, member: memberName(state, reign.primaryId), pauseMs };
+      return accept(enter({ ...upgrade, phase: "completing" }, line("upgrade.serving", fields)));
+    }
+    case "undoing": {
+      const { why } = advance;
+      if (upgrade.phase === "checking" || upgrade.phase === "rehearsing")
+        return fail(state, command, upgrade, `${why}. Nothing was changed`);
+      return accept(enter({ ...upgrade, phase: "undoing", why }, line("upgrade.undoing", { from, why })));
+    }
+    default:
+      return unreachable(advance);
+  }
+}
+
+function fail(state: ClusterState, command: Command, { operationId }: MajorUpgrade, detail: string): Applied {
+  return accept(
+    { ...closeOperation(state, command, operationId, "failed", detail), upgrade: null },
+    event(command, "operation.failed", { operation: operationId, kind: "upgrade", detail }),
+  );
+}
+
+/** The present epoch ends first, so that the two majors never accept writes at once. */
+export function beginRollback(
+  state: ClusterState,
+  command: Command,
+  { operationId }: ChangeOf<"begin-rollback">,
+): Applied {
+  const { wayBack, reign, upgrade: running } = state;
+  if (wayBack == null || reign === null) return refuse(state, "no-way-back");
+  if (running?.goal === "rollback") return refuse(state, "operation-running");
+  const why = line("member.otherwise", { by: command.by });
+  const ids = new Set([running?.operationId, state.switchover?.operationId, state.restart?.operationId]);
+  const freed = state.operations
+    .filter(({ id, status }) => status === "running" && ids.has(id))
+    .reduce((at, { id }) => closeOperation(at, command, id, "failed", why), state);
+  const upgrade: MajorUpgrade = {
+    operationId,
+    goal: "rollback",
+    phase: "ending",
+    from: wayBack.to,
+    to: wayBack.from,
+    epoch: reign.epoch,
+    primaryId: wayBack.memberId,
+    standbyIds: [],
+    keeps: null,
+  };
+  const begun = beginOperation({ ...freed, switchover: null, restart: null }, command, {
+    id: operationId,
+    kind: "rollback",
+    memberId: wayBack.memberId,
+    phase: "ending",
+    line: line("rollback.begun", { from: wayBack.to, member: memberName(state, wayBack.memberId) }),
+  });
+  const fence = { reason: "major-rollback", preferredId: null, fencedAtWallMs: command.atMs };
+  const fenced =
+    reign.fence !== null
+      ? begun
+      : { ...beginFailover(begun, command, reign, fence), reign: { ...reign, fence } };
+  const { goal, from, to } = upgrade;
+  return accept(
+    { ...fenced, upgrade },
+    event(command, "postgres.upgrade-begun", { operation: operationId, goal, from, to }),
+  );
+}
+
+/** The member sees that by itself, and puts the new data in place. */
+export function endWayBack(
+  state: ClusterState,
+  command: Command,
+  { why }: ChangeOf<"end-way-back">,
+): Applied {
+  const { wayBack } = state;
+  if (wayBack == null) return refuse(state, "no-way-back");
+  if (state.upgrade?.phase === "ending") return refuse(state, "operation-running");
+  const { memberId, from } = wayBack;
+  return accept(
+    { ...withoutStop(state, memberId), wayBack: null },
+    event(command, "postgres.way-back-ended", { member: memberName(state, memberId), from, why }),
+  );
+}

@@ -1,0 +1,16 @@
+import { hostCall, trusted } from "../host-call.ts";
+
+/** A place in the bundle, or in a file of the new data. */
+export interface PiecePlace {
+  /** Relative to the data directory. Empty: the bundle. */
+  readonly path: string;
+  readonly offset: number;
+}
+
+/** Reads from the data that `pg_upgrade` has made, in base64. Empty: the file ends there. */
+export const READ_UPGRADED = hostCall({
+  method: "read-upgraded",
+  deadlineMs: 10_000,
+  request: trusted<PiecePlace & { readonly operationId: string }>,
+  answer: trusted<string>,
+});

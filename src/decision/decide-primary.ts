@@ -1,0 +1,83 @@
+import type { ManagedSettings } from "../cluster/managed-settings.ts";
+import type { PrimaryStatus } from "../cluster/observation.ts";
+import type { Reign } from "../cluster/state.ts";
+import { desiredSynchronousStandbyNames, isWritable } from "../cluster/status/writable.ts";
+import { primarySettings, reignOf } from "./desired-settings.ts";
+import { letClientsGo, settingsIfCutOff } from "./failover/cut-off.ts";
+import { isLeasedReign, needsLease } from "./failover/quorum.ts";
+import type { MemberView } from "./member-view.ts";
+import { isSettled } from "./members/decide-stopped-member.ts";
+import { decideHandOver, decideRestartInPlace } from "./members/planned-stops.ts";
+import { type Action, act, type Plan, wait } from "./plan.ts";
+
+/** The next step of a member whose server runs as the appointed primary. */
+export function decidePrimary(view: MemberView, postgres: PrimaryStatus): Plan {
+  const { reign } = view.state;
+  if (reign === null) return wait("waiting-for-primary");
+  const handOver = decideHandOver(view, reign);
+  if (handOver !== null) return handOver;
+  const writable = primarySettings(view);
+  const settings = settingsIfCutOff(view, writable);
+  const isInEffect = postgres.synchronous.names === desiredSynchronousStandbyNames(view.state);
+  if (!isConfigured(view, settings) || !isInEffect) return configurePrimary(view, reign, settings, postgres);
+  if (settings !== writable) return letClientsGo(view, postgres);
+  if (view.lease !== null && view.lease !== undefined && !needsLease(view.state)) {
+    return act("configuring", { kind: "release-lease", epoch: reign.epoch });
+  }
+  const restart = decideRestartInPlace(view, reign);
+  if (restart !== null) return restart;
+  if (!postgres.isProvisioned) return act("provisioning", { kind: "provision" });
+  if (postgres.checkpointTimeline !== postgres.timeline && mayCheckpoint(view, postgres)) {
+    return act("checkpointing", { kind: "checkpoint" });
+  }
+  if (view.hasAside) return act("cleaning-up", { kind: "discard-aside" });
+  // Until the synchronous standbys are settled, the epoch also depends on earlier ones, so the next look comes soon.
+  return isSettled(reign) ? wait("serving") : wait("serving", null, "soon");
+}
+
+/** How long the first checkpoint of an epoch waits for the first commits. */
+const CHECKPOINT_PATIENCE_MS = 1_000;
+
+/**
+ * A checkpoint slows down the first commits of an epoch, so they come first. But only for a limited time: the
+ * standbys that these commits wait for may need the checkpoint for a rewind.
+ */
+function mayCheckpoint(view: MemberView, postgres: PrimaryStatus): boolean {
+  return view.reignKnownMs > CHECKPOINT_PATIENCE_MS || isWritable(view.state, view.selfId, postgres);
+}
+
+/**
+ * Changes the synchronous standbys of a running primary. If there were none before, a checkpoint follows the reload:
+ * the checkpointer tells all sessions to wait, and a checkpoint that ends after the reload proves that it has read
+ * the setting.
+ */
+function configurePrimary(
+  view: MemberView,
+  reign: Reign,
+  settings: ManagedSettings,
+  postgres: PrimaryStatus,
+): Plan {
+  const isAlone = isLeasedReign(reign) && settings.synchronousStandbyNames === null;
+  if (isAlone && !holdsLease(view, reign)) return wait("waiting-for-lease", null, "soon");
+  const configure: Action = {
+    kind: "configure",
+    ...reignOf(reign),
+    settings,
+    ...(isAlone ? { needsLease: isAlone } : {}),
+  };
+  const isFirstRule = postgres.synchronous.names === "" && settings.synchronousStandbyNames !== null;
+  const actions: readonly Action[] = isFirstRule
+    ? [configure, { kind: "reload" }, { kind: "checkpoint" }]
+    : [configure, { kind: "reload" }];
+  return act("configuring", ...actions);
+}
+
+/** Whether PostgreSQL's files have these settings. */
+export function isConfigured(view: MemberView, settings: ManagedSettings): boolean {
+  return view.settingsHash === view.hashSettings(settings);
+}
+
+/** The supervisor holds a lease for this epoch. */
+export function holdsLease({ lease }: MemberView, { epoch }: Reign): boolean {
+  return lease?.epoch === epoch && lease.remainingMs > 0;
+}

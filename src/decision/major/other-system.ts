@@ -1,0 +1,27 @@
+import { shouldRun } from "../../cluster/member.ts";
+import { memberById } from "../../cluster/state.ts";
+import type { MemberView } from "../member-view.ts";
+import { act, type Plan, wait } from "../plan.ts";
+
+/**
+ * Data with another system identifier is never touched (F7), unless an upgrade or its rollback has left it behind. Null: it has the cluster's.
+ *
+ * @param clone as in `decide-member.ts`.
+ */
+export function decideOtherSystem(
+  view: MemberView,
+  clone: (view: MemberView, why: string) => Plan,
+): Plan | null {
+  const { state, postgres, selfId } = view;
+  if (state.systemIdentifier === null || !("systemIdentifier" in postgres)) return null;
+  if (postgres.systemIdentifier === state.systemIdentifier) return null;
+  if (state.formerSystems?.includes(postgres.systemIdentifier) !== true)
+    return wait("data-directory-foreign", "its system identifier is not this cluster's");
+  // Its readers would get data that the cluster has left.
+  if (postgres.kind !== "stopped") return act("superseded", { kind: "stop", mode: "immediate" });
+  const member = memberById(state, selfId);
+  const why = "its data is of the other major";
+  if (member === undefined || member.data === "ready")
+    return wait("data-directory-foreign", `${why}: 'guacamole member reinit' makes a new copy`);
+  return shouldRun(member) ? clone(view, why) : wait("stopped-by-operator", member.stopped?.reason ?? null);
+}

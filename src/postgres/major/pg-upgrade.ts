@@ -1,0 +1,165 @@
+/** Runs `initdb` and `pg_upgrade`. Their servers have the cluster's settings, but reach nobody, archive nothing and start no workers. */
+import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { availableParallelism } from "node:os";
+import { join } from "node:path";
+import type { Result } from "../../base/result.ts";
+import type { ControlData } from "../control-data.ts";
+import { saidOf } from "../parameters/try-config.ts";
+import { type ProgramFailure, type ProgramOutput, runProgram, serverEnvironment } from "../program.ts";
+import { PSQL_SESSION } from "../session-settings.ts";
+import type { Installation } from "../versions.ts";
+import { carryOver } from "./own-entries.ts";
+
+/** A data directory, and what its server needs. */
+export interface Side {
+  readonly programs: Installation;
+  readonly dataDirectory: string;
+  /** The text of its configuration file. */
+  readonly configuration: string;
+}
+
+export interface UpgradeRun {
+  readonly old: Side;
+  readonly made: Side;
+  /** For sockets, configuration files and the logs of a failure. */
+  readonly workDirectory: string;
+  /** The old data is a copy, whose WAL nobody needs. */
+  readonly isCopy: boolean;
+  readonly signal: AbortSignal;
+  readonly onStarted: (pid: number) => void;
+}
+
+const OUTPUT = "pg_upgrade_output.d";
+const JOBS_MAX = 8;
+const TOLD_CHARACTERS = 1_500;
+
+/** On the command line, where ALTER SYSTEM does not reach. A worker would write into files that standbys believe unchanged. */
+const SEALED = {
+  archive_command: "",
+  archive_library: "",
+  external_pid_file: "upgrade.pid",
+  huge_pages: "off",
+  logging_collector: "off",
+  max_logical_replication_workers: "0",
+  max_worker_processes: "0",
+  // Beside a running server there may be no memory for a second one.
+  shared_buffers: "128MB",
+  ssl: "off",
+  synchronous_standby_names: "",
+  wal_log_hints: "on",
+} as const;
+
+/** Writes the side's configuration file. Its name is relative, because `pg_upgrade` passes options through two shells. */
+function optionsOf(run: UpgradeRun, side: "old" | "made"): readonly string[] {
+  const file = `upgrade-${side}.conf`;
+  // PostgreSQL 17.0 to 17.5 refuse any other value during an upgrade.
+  const text = `${run[side].configuration}max_slot_wal_keep_size = -1\n`;
+  writeFileSync(join(run.workDirectory, file), text, { mode: 0o600 });
+  // The cluster's own WAL stays marked for the archive, in case the upgrade is undone.
+  const archiving = side === "old" && !run.isCopy ? {} : { archive_mode: "off" };
+  const settings = { config_file: file, ...SEALED, ...archiving };
+  return Object.entries(settings).flatMap(([name, value]) => ["-c", `${name}=${value}`]);
+}
+
+/** The configuration files have parameters that may be secret. */
+export function removeConfigurations(workDirectory: string): void {
+  for (const side of ["old", "made"]) rmSync(join(workDirectory, `upgrade-${side}.conf`), { force: true });
+}
+
+function runIn(run: UpgradeRun, command: readonly string[], input?: string) {
+  const { workDirectory: directory, signal, onStarted, made } = run;
+  const environment = { ...serverEnvironment(process.env, made.dataDirectory), ...PSQL_SESSION };
+  return runProgram({
+    command,
+    directory,
+    environment,
+    signal,
+    onStarted,
+    ...(input === undefined ? {} : { input }),
+  });
+}
+
+function outputOf(result: Result<ProgramOutput, ProgramFailure>): string {
+  if (result.ok) return result.value.stdout;
+  throw new Error(result.error.message);
+}
+
+/** With the old data's checksums and size of WAL files. `pg_upgrade` sets the encoding and the locale. */
+export async function initdbLike(
+  run: UpgradeRun,
+  like: ControlData,
+  walDirectory: string | null,
+): Promise<void> {
+  const { programs, dataDirectory } = run.made;
+  const without = programs.major >= 18 ? ["--no-data-checksums"] : [];
+  const command = [
+    join(programs.binDirectory, "initdb"),
+    `--pgdata=${dataDirectory}`,
+    ...(like.hasChecksums ? ["--data-checksums"] : without),
+    `--wal-segsize=${like.walSegmentBytes / 2 ** 20}`,
+    ...(walDirectory === null ? [] : [`--waldir=${walDirectory}`]),
+    ...["--username=postgres", "--auth=reject", "--encoding=UTF8", "--locale=C", "--no-instructions"],
+  ];
+  outputOf(await runIn(run, command));
+  await carryOver(run.old.dataDirectory, dataDirectory);
+}
+
+/** Starts a single-user server, which ends any recovery, answers, and shuts down. @throws {Error} with PostgreSQL's message. */
+export async function askAlone(run: UpgradeRun, side: "old" | "made", statement: string): Promise<string> {
+  const { programs, dataDirectory } = run[side];
+  const options = [...optionsOf(run, side), "-c", "exit_on_error=on"];
+  const command = [join(programs.binDirectory, "postgres"), "--single", "-D", dataDirectory, ...options];
+  const asked = await runIn(run, [...command, "template0"], `${statement}\n`);
+  if (asked.ok) return asked.value.stdout;
+  const said = saidOf(asked.error.stderr) || asked.error.message;
+  throw new Error(`PostgreSQL ${programs.major} does not start with this configuration: ${said}`);
+}
+
+/** @param livePort only checks, against the old server that runs there. @throws {Error} with the reason, and the place of the logs. */
+export async function pgUpgrade(run: UpgradeRun, livePort: number | null): Promise<void> {
+  const { old, made, workDirectory } = run;
+  const jobs = Math.min(JOBS_MAX, availableParallelism());
+  // The caller syncs the new files, which are few beside the linked ones.
+  const how = livePort === null ? [`--jobs=${jobs}`, "--no-sync"] : ["--check", `--old-port=${livePort}`];
+  const port = livePort === 50_432 ? ["--new-port=50433"] : [];
+  const result = await runIn(run, [
+    join(made.programs.binDirectory, "pg_upgrade"),
+    ...["--link", ...how, ...port, "--username=postgres", `--socketdir=${workDirectory}`],
+    ...[`--old-bindir=${old.programs.binDirectory}`, `--new-bindir=${made.programs.binDirectory}`],
+    ...[`--old-datadir=${old.dataDirectory}`, `--new-datadir=${made.dataDirectory}`],
+    `--old-options=${optionsOf(run, "old").join(" ")}`,
+    `--new-options=${optionsOf(run, "made").join(" ")}`,
+  ]);
+  if (!result.ok)
+    throw new Error(result.error.wasCancelled ? result.error.message : whyFailed(run, result.error));
+}
+
+/** Its last words, and the first lines of the files that they name. */
+function whyFailed({ made, workDirectory }: UpgradeRun, { message }: ProgramFailure): string {
+  const [written, kept] = [join(made.dataDirectory, OUTPUT), join(workDirectory, OUTPUT)];
+  rmSync(kept, { recursive: true, force: true });
+  // Without the dumps, which have password hashes.
+  if (existsSync(written))
+    cpSync(written, kept, { recursive: true, filter: (path) => !path.endsWith("/dump") });
+  const names = existsSync(kept) ? readdirSync(kept, { recursive: true, encoding: "utf8" }) : [];
+  const details = names.flatMap((name) => {
+    if (!/\.(?:txt|log)$/.test(name) || name.endsWith("internal.log")) return [];
+    const lines = readFileSync(join(kept, name), "utf8").split("\n");
+    return name.endsWith(".txt") ? lines : lines.filter((line) => /\b(?:ERROR|FATAL|error):/.test(line));
+  });
+  const words =
+    message.split(/ ok\n/).at(-1)?.replaceAll(written, kept).replace("Failure, exiting", "") ?? "";
+  const text = [words, ...new Set(details)].join(" ").replace(/-{4,}/g, "").replace(/\s+/g, " ").trim();
+  return `pg_upgrade says: ${text.slice(0, TOLD_CHARACTERS)}`;
+}
+
+/** The extensions of which the new major has a newer version, by the script that `pg_upgrade` has left. Its scripts are removed. */
+export function takeOutdatedExtensions(workDirectory: string): readonly string[] {
+  const script = join(workDirectory, "update_extensions.sql");
+  const text = existsSync(script) ? readFileSync(script, "utf8") : "";
+  // The other one would remove the data directory's path, at which the new data is then.
+  for (const file of [script, join(workDirectory, "delete_old_cluster.sh")]) rmSync(file, { force: true });
+  return [
+    ...new Set([...text.matchAll(/^ALTER EXTENSION "(.*)" UPDATE;$/gm)].flatMap(([, name]) => name ?? [])),
+  ];
+}

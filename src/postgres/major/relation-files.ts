@@ -1,0 +1,83 @@
+/** The files of a data directory, and what shows that two servers have the same one. */
+import { lstat, open, readdir } from "node:fs/promises";
+import { join } from "node:path";
+
+const AT_ONCE = 16;
+/** PostgreSQL's default. With larger pages the mark is only coarser or finer on both sides. */
+const PAGE_BYTES = 8_192;
+const EMPTY_PAGE = Buffer.alloc(PAGE_BYTES);
+const LSN_BYTES = 8;
+
+export interface FoundFile {
+  /** Relative to the data directory. */
+  readonly path: string;
+  readonly bytes: number;
+  /** The same for all hard links of a file. */
+  readonly inode: string;
+}
+
+export interface FileTree {
+  /** Parents first. */
+  readonly directories: string[];
+  readonly files: FoundFile[];
+}
+
+/** Some at once, so that a thousand small files do not take a thousand waits for the disk. */
+export async function eachOf<Item>(
+  items: readonly Item[],
+  work: (item: Item) => Promise<void>,
+): Promise<void> {
+  const queue = items.values();
+  const lanes = Array.from({ length: AT_ONCE }, async () => {
+    for (const item of queue) await work(item);
+  });
+  // All lanes end before the failure is told: the caller removes their files.
+  for (const ended of await Promise.allSettled(lanes)) if (ended.status === "rejected") throw ended.reason;
+}
+
+/** All that is below these relative paths. Links below them are not followed. */
+export async function walk(root: string, starts: readonly string[]): Promise<FileTree> {
+  const tree: FileTree = { directories: [...starts], files: [] };
+  for (const directory of tree.directories) {
+    await eachOf(await readdir(join(root, directory), { withFileTypes: true }), async (entry) => {
+      const path = join(directory, entry.name);
+      if (entry.isDirectory()) tree.directories.push(path);
+      if (!entry.isFile()) return;
+      const { size, dev, ino } = await lstat(join(root, path), { bigint: true });
+      tree.files.push({ path, bytes: Number(size), inode: `${dev}:${ino}` });
+    });
+  }
+  return tree;
+}
+
+/** Maps of free space and visibility differ between servers that have replayed the same WAL, and may be missing. */
+export function isMap(path: string): boolean {
+  return /_(?:fsm|vm)(?:\.\d+)?$/.test(path);
+}
+
+/** The name of the fork that only an unlogged relation has. */
+export function initForkOf(path: string): string {
+  return path.replace(/(?:_(?:fsm|vm))?(?:\.\d+)?$/, "_init");
+}
+
+/**
+ * The number of pages in use, and the LSNs of the first and the last one. Empty pages at the end do not count, since PostgreSQL adds them
+ * without WAL. Null: there is no such file.
+ */
+export async function markOfRelation(file: string): Promise<string | null> {
+  const opened = await open(file, "r").catch((error: unknown) => {
+    if (error instanceof Error && "code" in error && error.code === "ENOENT") return null;
+    throw error;
+  });
+  if (opened === null) return null;
+  await using handle = opened;
+  const page = Buffer.alloc(PAGE_BYTES);
+  for (let pages = Math.floor((await handle.stat()).size / PAGE_BYTES); pages > 0; pages -= 1) {
+    await handle.read(page, 0, PAGE_BYTES, (pages - 1) * PAGE_BYTES);
+    if (page.equals(EMPTY_PAGE)) continue;
+    const last = page.toString("hex", 0, LSN_BYTES);
+    await handle.read(page, 0, LSN_BYTES, 0);
+    return `${pages} ${page.toString("hex", 0, LSN_BYTES)} ${last}`;
+  }
+  return "0";
+}

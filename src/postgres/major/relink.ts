@@ -1,0 +1,72 @@
+/** Makes a standby's new data directory from the primary's bundle, and from hard links to the standby's own files. */
+import { constants, existsSync, realpathSync } from "node:fs";
+import { link, mkdir, open, symlink } from "node:fs/promises";
+import { basename, join } from "node:path";
+import { linksOf } from "../tablespaces.ts";
+import { type FilePart, framesOf, type Manifest, readBundle, syncAll } from "./bundle.ts";
+import { carryOver } from "./own-entries.ts";
+import { eachOf, markOfRelation } from "./relation-files.ts";
+
+export interface Relink {
+  readonly oldDirectory: string;
+  /** It does not exist yet. */
+  readonly newDirectory: string;
+  /** Where its `pg_wal` leads. Null: that is a directory. */
+  readonly walDirectory: string | null;
+  readonly bundleHash: string;
+  /** A file of the primary's new data, or the bundle for an empty path. */
+  readonly read: (path: string) => AsyncIterable<Buffer>;
+  readonly signal: AbortSignal;
+}
+
+/** @returns how many files are linked, and how many differed from the primary's and are copies of those. */
+export async function relink(run: Relink): Promise<{ readonly linked: number; readonly fetched: number }> {
+  const { oldDirectory, newDirectory, signal } = run;
+  const frames = readBundle(run.read(""), run.bundleHash);
+  const manifest: Manifest = JSON.parse(String((await frames.next()).value));
+  await layOut(run, manifest);
+  const parts = framesOf(manifest).values();
+  for await (const block of frames)
+    await eachOf(parts.next().value ?? [], (part) => writePart(newDirectory, part, block));
+  if (parts.next().done !== true) throw new Error("the bundle from the primary is incomplete");
+
+  const differing: string[] = [];
+  let linked = 0;
+  await eachOf(manifest.links, async ({ path, from, mark }) => {
+    signal.throwIfAborted();
+    const own = join(oldDirectory, from);
+    if (mark === null ? existsSync(own) : (await markOfRelation(own)) === mark) {
+      await link(own, join(newDirectory, path));
+      linked += 1;
+    } else if (mark !== null) differing.push(path);
+  });
+  for (const path of differing) {
+    await using file = await open(join(newDirectory, path), "wx", 0o600);
+    for await (const piece of run.read(path)) await file.writeFile(piece);
+  }
+  await carryOver(oldDirectory, newDirectory);
+  const written = manifest.copies.map(({ path }) => path);
+  await syncAll(newDirectory, [...written, ...differing, ...manifest.directories, "pg_wal"]);
+  return { linked, fetched: differing.length };
+}
+
+async function layOut(
+  { oldDirectory, newDirectory, walDirectory }: Relink,
+  manifest: Manifest,
+): Promise<void> {
+  const make = (path: string) => mkdir(path, { recursive: true, mode: 0o700 });
+  await make(join(newDirectory, "pg_tblspc"));
+  await make(walDirectory ?? join(newDirectory, "pg_wal"));
+  if (walDirectory !== null) await symlink(walDirectory, join(newDirectory, "pg_wal"));
+  // Tablespaces keep their OIDs, and each host has them in places of its own.
+  for (const own of linksOf(oldDirectory))
+    await symlink(realpathSync(own), join(newDirectory, "pg_tblspc", basename(own)));
+  for (const directory of manifest.directories) await make(join(newDirectory, directory));
+}
+
+async function writePart(directory: string, { path, size, offset, bytes, at }: FilePart, block: Buffer) {
+  await using file = await open(join(directory, path), constants.O_WRONLY | constants.O_CREAT, 0o600);
+  if ((await file.write(block, at, bytes, offset)).bytesWritten !== bytes)
+    throw new Error(`${path} was not written in full: is the disk full?`);
+  if (offset === 0 && size > bytes) await file.truncate(size);
+}

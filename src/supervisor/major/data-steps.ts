@@ -1,0 +1,109 @@
+/** The steps that make data of the new major: of the primary's own, of a standby's own, and of a copy. */
+import { existsSync, readlinkSync } from "node:fs";
+import { mkdir } from "node:fs/promises";
+import { join } from "node:path";
+import type { UpgradedData } from "../../cluster/major/major-upgrade.ts";
+import { removeStandbySignal } from "../../postgres/data-directory.ts";
+import { describeUpgraded, writeBundle } from "../../postgres/major/bundle.ts";
+import {
+  askAlone,
+  initdbLike,
+  pgUpgrade,
+  takeOutdatedExtensions,
+  type UpgradeRun,
+} from "../../postgres/major/pg-upgrade.ts";
+import { type Relink, relink } from "../../postgres/major/relink.ts";
+import { superuserAt } from "../../postgres/major/survey-server.ts";
+import { runProgram } from "../../postgres/program.ts";
+import { linksOf, mappingOption } from "../../postgres/tablespaces.ts";
+import { whyNoRoomBeside } from "../replication/clone-room.ts";
+import {
+  controlOf,
+  newPrograms,
+  requireEnded,
+  runOf,
+  type StepResult,
+  serverOf,
+  type UpgradeJob,
+} from "./upgrade-job.ts";
+import { presentWalOf, rehearsedIn, removeNewData, upgradePlaces, upgradeWalOf } from "./upgrade-places.ts";
+
+/** On the primary's host. */
+export async function upgrade(job: UpgradeJob): Promise<StepResult> {
+  const run = runOf(job);
+  await requireEnded(job);
+  if (!existsSync(run.made.dataDirectory))
+    throw new Error(`${run.made.dataDirectory} has gone since the checks`);
+  return upgradeAndBundle(job, run);
+}
+
+async function upgradeAndBundle({ paths, clock }: UpgradeJob, run: UpgradeRun): Promise<StepResult> {
+  const { programs, dataDirectory } = run.made;
+  const fromMs = clock.nowMs();
+  await pgUpgrade(run, null);
+  const outdated = takeOutdatedExtensions(run.workDirectory);
+  const control = await controlOf(programs, dataDirectory);
+  if (control.state !== "shut down") throw new Error(`pg_upgrade has left data that is '${control.state}'`);
+  const { manifest, synced } = await describeUpgraded(run.old.dataDirectory, dataDirectory, control);
+  const [bundleHash] = await Promise.all([
+    writeBundle(upgradePlaces(paths).bundleFile, dataDirectory, manifest),
+    synced,
+  ]);
+  const { systemIdentifier } = control;
+  const made: UpgradedData = { systemIdentifier, bundleHash, tookMs: Math.round(clock.nowMs() - fromMs) };
+  const note = `PostgreSQL ${programs.major} has newer versions of the extensions ${outdated.join(", ")}: ALTER EXTENSION … UPDATE in each database that has them`;
+  return { made, notes: outdated.length === 0 ? [] : [note] };
+}
+
+/** On a standby's host. */
+export async function relinkOwn(job: UpgradeJob, read: Relink["read"]): Promise<StepResult> {
+  const { paths, request, signal } = job;
+  const { made } = request;
+  if (made === undefined) throw new Error("the primary's new data is not named");
+  await requireEnded(job);
+  const { newDirectory } = upgradePlaces(paths);
+  const wal = presentWalOf(paths);
+  const { linked, fetched } = await relink({
+    oldDirectory: paths.dataDirectory,
+    newDirectory,
+    walDirectory: wal && upgradeWalOf(wal),
+    bundleHash: made.bundleHash,
+    read,
+    signal,
+  });
+  const { systemIdentifier } = await controlOf(newPrograms(job), newDirectory);
+  const copied = fetched === 0 ? "" : `, and copied ${fetched} that differed from the primary's`;
+  return { made: { ...made, systemIdentifier }, notes: [`has linked ${linked} files of its own${copied}`] };
+}
+
+/** Upgrades a base backup of this host's server, and removes it. */
+export async function rehearse(job: UpgradeJob): Promise<StepResult> {
+  const { paths, installation, signal } = job;
+  const places = upgradePlaces(paths);
+  const server = serverOf(job);
+  const lack = await whyNoRoomBeside(paths.dataDirectory);
+  if (lack !== null) throw new Error(lack);
+  const [copy, made] = rehearsedIn(places);
+  const run = runOf(job, [copy, made]);
+  await mkdir(places.rehearsalDirectory, { mode: 0o700 });
+  const mappings = linksOf(paths.dataDirectory).map((link, at) =>
+    mappingOption(readlinkSync(link), join(places.rehearsalDirectory, `tablespace-${at}`)),
+  );
+  const copied = await runProgram({
+    command: [
+      join(server.binDirectory, "pg_basebackup"),
+      ...[`--pgdata=${copy}`, ...mappings, "--checkpoint=fast", "--no-password", "--no-manifest"],
+    ],
+    environment: { ...superuserAt(server), PGOPTIONS: "" },
+    directory: run.workDirectory,
+    onStarted: run.onStarted,
+    signal,
+  });
+  if (!copied.ok) throw new Error(copied.error.message);
+  removeStandbySignal(copy);
+  await askAlone(run, "old", "SELECT");
+  await initdbLike(run, await controlOf(installation, copy), null);
+  const result = await upgradeAndBundle(job, run);
+  await removeNewData(paths, null);
+  return result;
+}

@@ -1,0 +1,84 @@
+import type { Clock } from "../../base/clock.ts";
+import { formatLsn } from "../../base/lsn.ts";
+import type { UpgradeReport } from "../../cluster/major/major-upgrade.ts";
+import { type ControlData, readControlData } from "../../postgres/control-data.ts";
+import type { UpgradeRun } from "../../postgres/major/pg-upgrade.ts";
+import type { LocalServer } from "../../postgres/major/survey-server.ts";
+import type { Installation } from "../../postgres/versions.ts";
+import type { Configuration } from "../configuration.ts";
+import type { LocalData } from "../local-data.ts";
+import { noteProgram } from "../process/left-program.ts";
+import type { Programs } from "../programs.ts";
+import type { Question } from "../socket/questions.ts";
+import type { StatePaths } from "../state-directory.ts";
+import { upgradePlaces } from "./upgrade-places.ts";
+
+/** What each step of an upgrade works with. A step throws an error for people. */
+export interface UpgradeJob {
+  readonly request: Question<"begin-upgrade-step">;
+  readonly paths: StatePaths;
+  readonly installation: Programs;
+  readonly configuration: Configuration;
+  readonly data: LocalData;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+}
+
+export type StepResult = Pick<UpgradeReport, "facts" | "made" | "notes">;
+
+/** Those of the new major. */
+export function newPrograms({ installation, request: { to } }: UpgradeJob): Installation {
+  const found = installation.ofMajor(to);
+  if (found.ok) return found.value;
+  throw new Error(
+    `PostgreSQL ${to} is not installed. It is looked for in /usr/lib/postgresql, /usr/pgsql-*, beside postgres.bin-dir and in guacamole's PATH`,
+  );
+}
+
+/** For the member's own data, or for a copy. */
+export function runOf(job: UpgradeJob, copy?: readonly [old: string, made: string]): UpgradeRun {
+  const { paths, installation, configuration, signal } = job;
+  const { newDirectory, programFile } = upgradePlaces(paths);
+  const side = (programs: Installation, dataDirectory: string) => ({
+    programs,
+    dataDirectory,
+    configuration: configuration.renderAlone(programs.major, dataDirectory),
+  });
+  return {
+    old: side(installation, copy?.[0] ?? paths.dataDirectory),
+    made: side(newPrograms(job), copy?.[1] ?? newDirectory),
+    workDirectory: paths.stateDirectory,
+    isCopy: copy !== undefined,
+    signal,
+    onStarted: (pid) => noteProgram(programFile, pid),
+  };
+}
+
+/** The member's running server. */
+export function serverOf({ configuration, installation, data, signal }: UpgradeJob): LocalServer {
+  const settings = configuration.effective;
+  if (settings === null || !data.isRunning) throw new Error("PostgreSQL does not run");
+  const { socketDirectory, port } = settings;
+  return { binDirectory: installation.binDirectory, socketDirectory, port, signal };
+}
+
+/** Read now, not from memory. */
+export async function controlOf({ binDirectory }: Installation, dataDirectory: string): Promise<ControlData> {
+  const control = await readControlData(binDirectory, dataDirectory);
+  if (!control.ok) throw new Error(control.error);
+  return control.value;
+}
+
+/** The data is stopped at the old primary's shutdown checkpoint. Two servers with that checkpoint have replayed the same WAL. */
+export async function requireEnded({ request, paths, installation, data }: UpgradeJob): Promise<ControlData> {
+  data.requireStopped();
+  data.requireTrusted("it is not upgraded");
+  data.refuseOther("it is not upgraded");
+  const control = await controlOf(installation, paths.dataDirectory);
+  const { state, checkpointLsn } = control;
+  if (!state.startsWith("shut down") || checkpointLsn !== request.endLsn)
+    throw new Error(
+      `its data is '${state}' at the checkpoint ${formatLsn(checkpointLsn)}, which is not the primary's last one`,
+    );
+  return control;
+}

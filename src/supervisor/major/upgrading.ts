@@ -1,0 +1,306 @@
+/**
+ * This host's part in a major upgrade: one step at a time, with a record on the disk. The new data is made beside the old, and shares its
+ * files. So from the step `upgrade` or `relink` on no server starts here, until the member says which of the two is the cluster's.
+ */
+import { randomUUID } from "node:crypto";
+import { existsSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { unreachable } from "../../base/assert.ts";
+import type { Epoch, TimelineId } from "../../base/ids.ts";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type { PiecePlace } from "../../cluster/major/calls.ts";
+import { holdsData, type UpgradeReport } from "../../cluster/major/major-upgrade.ts";
+import { removeDurably, renameDurably, writeDurably } from "../../disk/durable-file.ts";
+import { markDataDirectory } from "../../postgres/data-directory.ts";
+import { removeConfigurations } from "../../postgres/major/pg-upgrade.ts";
+import { type FencingStore, withNewData, withPledge, withWal } from "../failover/fencing-state.ts";
+import { readJson } from "../json-file.ts";
+import type { Postmaster } from "../postmaster.ts";
+import { endLeftProgram } from "../process/left-program.ts";
+import { logsOf, putLogsBack } from "../replication/own-logs.ts";
+import { putWalInPlace } from "../replication/separate-wal.ts";
+import type { DataDirectory } from "../socket/protocol.ts";
+import type { Question } from "../socket/questions.ts";
+import { RequestRefused } from "../socket/refused.ts";
+import { check } from "./check-step.ts";
+import { complete } from "./complete-step.ts";
+import { rehearse, relinkOwn, upgrade } from "./data-steps.ts";
+import { PieceExchange } from "./piece-exchange.ts";
+import type { StepResult, UpgradeJob } from "./upgrade-job.ts";
+import {
+  endServersIn,
+  killServersIn,
+  presentWalOf,
+  rehearsedIn,
+  removeNewData,
+  setControlAside,
+  type UpgradePlaces,
+  upgradePlaces,
+  upgradeWalOf,
+} from "./upgrade-places.ts";
+
+export interface UpgradingOptions extends Omit<UpgradeJob, "request" | "signal"> {
+  readonly fencing: FencingStore;
+  readonly postmaster: Postmaster;
+  /** What is known of the archive, and the WAL that is kept for it, are the old major's. */
+  readonly forgetArchive: () => void;
+  /** A step has ended. */
+  readonly onNews: () => void;
+  readonly log: Log;
+}
+
+interface Kept {
+  readonly report: UpgradeReport;
+  readonly to: number;
+  /** The directories are changing places. */
+  readonly switching?: {
+    readonly epoch: Epoch;
+    readonly dataId: string;
+    readonly walDirectory: string | null;
+  };
+}
+
+/** Heartbeats share the connection between members. */
+const PIECE_BYTES = 512 * 1024;
+
+export class Upgrading {
+  readonly #options: UpgradingOptions;
+  readonly #places: UpgradePlaces;
+  readonly #pieces = new PieceExchange();
+  #kept: Kept | null = null;
+  #cancel = new AbortController();
+  /** It never rejects. */
+  #work: Promise<void> = Promise.resolve();
+  #lent: DataDirectory | null = null;
+
+  constructor(options: UpgradingOptions) {
+    this.#options = options;
+    this.#places = upgradePlaces(options.paths);
+  }
+
+  get report(): UpgradeReport | null {
+    return this.#kept?.report ?? null;
+  }
+
+  /** While `pg_upgrade` works on the data: what that was before. */
+  get lent(): DataDirectory | null {
+    return this.#lent;
+  }
+
+  /** Call it before a server is looked for. @throws {Error} if the record is damaged: the old data may not be started then. */
+  recover(): void {
+    const { recordFile, programFile } = this.#places;
+    const read = readJson(recordFile);
+    if (!read.ok)
+      throw new Error(`${read.error}. It says which data is this member's during a major upgrade`);
+    const kept = read.value as Kept | null;
+    this.#kept = kept;
+    if (kept?.switching !== undefined) this.#putInPlace(kept.switching);
+    if (kept?.report.state !== "working") return;
+    endLeftProgram(programFile, this.#options.log);
+    // A killed process holds its files for a moment, and must not be taken for this member's server.
+    while (killServersIn(this.#workedOn(kept.report))) Bun.sleepSync(1);
+    if (kept.report.step === "upgrade") setControlAside(this.#options.paths.dataDirectory, false);
+    // Statistics are simply made again.
+    if (kept.report.step === "complete") this.#forget();
+    else
+      this.#keep({
+        ...kept,
+        report: { ...kept.report, state: "failed", problem: "its supervisor was ended" },
+      });
+  }
+
+  /** @throws {RequestRefused} while the old data must stay as it is. */
+  requireFree(): void {
+    if (holdsData(this.report))
+      throw new RequestRefused(
+        "unavailable",
+        "a major upgrade holds the data, until the cluster has decided",
+      );
+  }
+
+  /** Returns at once. A step that was begun is not begun again. */
+  async begin(request: Question<"begin-upgrade-step">): Promise<void> {
+    const { operationId, epoch, step, to } = request;
+    const { data, fencing, postmaster } = this.#options;
+    const before = await data.inspect();
+    const { report } = this;
+    if (report?.operationId === operationId && report.step === step) return;
+    this.requireFree();
+    if (report?.state === "working")
+      throw new RequestRefused("unavailable", `the step '${report.step}' still runs`);
+    const begun: UpgradeReport = { operationId, epoch, step, state: "working" };
+    if (holdsData(begun)) {
+      data.requireStopped();
+      if (fencing.current.pledgedEpoch < epoch || fencing.current.newestEpoch > epoch)
+        throw new RequestRefused("stale-epoch", `epoch ${epoch} is not the one that has ended here`);
+    }
+    this.#keep({ report: begun, to });
+    if (step === "upgrade") {
+      this.#lent = before;
+      postmaster.isLent = true;
+    }
+    this.#cancel = new AbortController();
+    const job = { ...this.#options, request, signal: this.#cancel.signal };
+    this.#work = this.#work.then(() => this.#carryOut(job, begun));
+  }
+
+  async #carryOut(job: UpgradeJob, begun: UpgradeReport): Promise<void> {
+    const { log, clock, paths, postmaster, data, onNews } = this.#options;
+    const { step } = begun;
+    log.info("supervisor.upgrade.begun", { step, to: job.request.to });
+    let result: UpgradeReport;
+    try {
+      result = { ...begun, state: "done", ...(await this.#step(job)) };
+    } catch (error) {
+      result = { ...begun, state: "failed", problem: messageOf(error) };
+    }
+    try {
+      if (result.state === "failed") await endServersIn(this.#workedOn(begun), clock);
+      if (step === "upgrade") setControlAside(paths.dataDirectory, false);
+      removeConfigurations(paths.stateDirectory);
+      if (this.report === begun) this.#keep({ report: result, to: job.request.to });
+    } catch (error) {
+      // As on a full disk. The record there still says that it works, which the next supervisor takes for a failure too.
+      result = { ...begun, state: "failed", problem: result.problem ?? messageOf(error) };
+      if (this.report === begun) this.#kept = { report: result, to: job.request.to };
+    }
+    this.#lent = null;
+    postmaster.isLent = false;
+    data.forgetControl();
+    log.info("supervisor.upgrade.ended", { step, state: result.state, problem: result.problem ?? null });
+    onNews();
+  }
+
+  async #step(job: UpgradeJob): Promise<StepResult> {
+    const { step } = job.request;
+    switch (step) {
+      case "check":
+        await removeNewData(job.paths, null);
+        return check(job);
+      case "rehearse":
+        return rehearse(job);
+      case "upgrade":
+        return upgrade(job);
+      case "relink":
+        return relinkOwn(job, (path) => this.#pieces.read(path, job.signal));
+      case "complete":
+        return complete(job);
+      default:
+        return unreachable(step);
+    }
+  }
+
+  /** The data directories in which this step starts servers. */
+  #workedOn({ step }: UpgradeReport): readonly string[] {
+    const own = step === "upgrade" ? [this.#options.paths.dataDirectory] : [];
+    return [...own, this.#places.newDirectory, ...rehearsedIn(this.#places)];
+  }
+
+  /** On a standby's host. @returns the next piece that it wants. */
+  takePiece({ operationId, piece }: Question<"take-piece">): Promise<PiecePlace | null> {
+    const isWorking = () => this.report?.operationId === operationId && this.report.state === "working";
+    if (piece !== undefined && isWorking()) this.#pieces.give(piece);
+    return this.#pieces.next(isWorking, this.#options.clock);
+  }
+
+  /** On the primary's host. @returns base64. */
+  async readPiece({ operationId, path, offset }: Question<"read-upgraded">): Promise<string> {
+    const { report } = this;
+    if (report?.operationId !== operationId || report.step !== "upgrade" || report.state !== "done")
+      throw new RequestRefused("unavailable", "this host has no data of that upgrade");
+    const file = path === "" ? this.#places.bundleFile : join(this.#places.newDirectory, path);
+    return Buffer.from(
+      await Bun.file(file)
+        .slice(offset, offset + PIECE_BYTES)
+        .arrayBuffer(),
+    ).toString("base64");
+  }
+
+  /** The old data stays the member's. Only a server that waits for it waits for the removal. */
+  async discard(operationId: string): Promise<void> {
+    const kept = this.#kept;
+    if (kept?.report.operationId !== operationId || kept.switching !== undefined) return;
+    const { paths, log } = this.#options;
+    this.#cancel.abort(new Error("it was cancelled"));
+    if (holdsData(kept.report)) {
+      await this.#work;
+      if (this.#kept?.report.operationId !== operationId) return;
+      await removeNewData(paths, kept.to);
+      return this.#forget();
+    }
+    this.#kept = null;
+    this.#work = this.#work
+      .then(() => removeNewData(paths, null))
+      .then(() => (this.#kept === null ? this.#forget() : undefined))
+      .catch((error: unknown) => log.warn("supervisor.upgrade.not-removed", { problem: messageOf(error) }));
+  }
+
+  /** The new data is the cluster's, and begins in this epoch. */
+  switch({ operationId, epoch }: Question<"switch-upgrade">): void {
+    const { data, paths } = this.#options;
+    const kept = this.#kept;
+    if (kept?.report.operationId !== operationId) return;
+    let { switching } = kept;
+    if (switching === undefined) {
+      const { newDirectory } = this.#places;
+      if (!holdsData(kept.report) || kept.report.state !== "done" || !existsSync(newDirectory))
+        throw new RequestRefused(
+          "unavailable",
+          `the upgraded data in ${newDirectory} is not there, or not complete`,
+        );
+      data.requireStopped();
+      markDataDirectory(newDirectory, data.requireOurs("replace"));
+      switching = { epoch, dataId: randomUUID(), walDirectory: presentWalOf(paths) };
+      this.#keep({ ...kept, switching });
+    }
+    this.#putInPlace(switching);
+  }
+
+  /** After a crash it continues where it stopped. */
+  #putInPlace({ epoch, dataId, walDirectory }: NonNullable<Kept["switching"]>): void {
+    const { paths, data, fencing, installation, forgetArchive, log } = this.#options;
+    const { dataDirectory, asideDirectory } = paths;
+    const { newDirectory, bundleFile } = this.#places;
+    if (existsSync(newDirectory)) {
+      if (existsSync(dataDirectory)) {
+        forgetArchive();
+        // Its files are about to be written by another major.
+        setControlAside(dataDirectory, true);
+        renameDurably(dataDirectory, asideDirectory);
+      }
+      renameDurably(newDirectory, dataDirectory);
+    }
+    if (walDirectory !== null)
+      putWalInPlace(walDirectory, dataDirectory, asideDirectory, upgradeWalOf(walDirectory));
+    putLogsBack(logsOf(asideDirectory), dataDirectory, log);
+    installation.follow(dataDirectory);
+    const begun = withPledge(
+      withWal(fencing.current, { epoch, timelines: [{ timeline: 1 as TimelineId, epoch }] }),
+      epoch,
+    );
+    fencing.keep(begun.dataId === dataId ? begun : withNewData(begun, dataId));
+    data.forgetControl();
+    data.trust();
+    rmSync(bundleFile, { force: true });
+    this.#forget();
+    log.info("supervisor.upgrade.in-place", { major: installation.major });
+  }
+
+  /** Ends the present step. */
+  async close(): Promise<void> {
+    this.#cancel.abort(new Error("its supervisor was ended"));
+    await this.#work;
+  }
+
+  #keep(kept: Kept): void {
+    writeDurably(this.#places.recordFile, `${JSON.stringify(kept)}\n`);
+    this.#kept = kept;
+  }
+
+  #forget(): void {
+    removeDurably(this.#places.recordFile);
+    this.#kept = null;
+  }
+}

@@ -1,0 +1,124 @@
+/** A whole cluster changes its major under a writer, and back. */
+import { expect } from "bun:test";
+import { appendFileSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { describeStory } from "../../support/cluster-story.ts";
+import { NEWEST, UpgradedLife } from "../../support/major/upgraded-life.ts";
+
+const leftOvers = ({ cluster }: UpgradedLife) =>
+  cluster.members.flatMap(({ dataDirectory }) =>
+    readdirSync(dirname(dataDirectory)).filter((name) => /upgrade|aside/.test(name)),
+  );
+
+const IDENTITY = [
+  ["certificates", "ca"],
+  ["token", "list"],
+  ["spec", "export"],
+];
+const identityOf = (life: UpgradedLife) => Promise.all(IDENTITY.map((command) => life.command(...command)));
+
+for (const from of [15, 17]) {
+  let contents = "";
+  describeStory(
+    `from PostgreSQL ${from} to the newest`,
+    () => new UpgradedLife(from),
+    (part) => {
+      part("what pg_upgrade or the new major refuses is found while the cluster serves", async (life) => {
+        await life.bringUp();
+        await life.fill();
+        await life.startWriting();
+        const primary = await life.primary();
+        const { reign } = await life.now();
+        expect((await life.ask(primary, "postgres", "upgrade", "--to", `${from}`)).stderr).toContain(
+          "is not newer",
+        );
+
+        await life.sql(primary, "CREATE TABLE odd (operator regproc)");
+        const odd = await life.upgrade();
+        expect(odd.exitCode).not.toBe(0);
+        expect(odd.stderr).toContain("public.odd.operator");
+        await life.sql(primary, "DROP TABLE odd");
+
+        if (from === 15) {
+          const [standby = primary] = await life.standbys();
+          const file = join(standby.dataDirectory, "postgresql.conf");
+          const before = readFileSync(file);
+          appendFileSync(file, "vacuum_defer_cleanup_age = 0\n");
+          expect((await life.upgrade("--dry-run")).stderr).toMatch(
+            new RegExp(`on ${standby.name}: .*vacuum_defer_cleanup_age`),
+          );
+          writeFileSync(file, before);
+        }
+        const rehearsed = await life.upgrade("--rehearse");
+        expect(rehearsed).toMatchObject({
+          exitCode: 0,
+          stdout: expect.stringContaining("Expect writes to pause"),
+        });
+        expect((await life.now()).reign?.epoch).toBe(reign?.epoch);
+        await life.until("nothing is left", async () => leftOvers(life).length === 0);
+        contents = await life.contentsOf(primary);
+        expect(contents.split("\n")).toHaveLength(4);
+      });
+
+      part("it is upgraded without a clone, and keeps all but the major", async (life) => {
+        const [primary, clones, identity] = [await life.primary(), life.clones, await identityOf(life)];
+        const { exitCode, stdout, stderr } = await life.upgrade();
+        process.stdout.write(stderr + stdout);
+        expect(exitCode).toBe(0);
+        expect(stderr).toContain("empties these unlogged tables");
+        expect(stderr).not.toContain("that differed");
+        expect(await life.primary()).toBe(primary);
+        await life.untilWritesGoOn();
+        await life.expectNothingLost();
+        expect(await life.sql(primary, "SELECT count(*) FROM pg_stats WHERE tablename = 'orders'")).toBe("3");
+        expect(await life.sql(primary, "SELECT convert_from(lo_get(4711), 'UTF8')")).toBe("a large object");
+        const { wayBack } = await life.major();
+        expect(wayBack?.major).toBe(from);
+        expect((await life.ask(primary, "member", "start", wayBack?.member ?? "")).stderr).toContain(
+          "postgres finish",
+        );
+        process.stdout.write(await life.command("status"));
+        if (from === 17) return;
+        await life.command("postgres", "finish");
+        await life.expectWhole(NEWEST.major, contents);
+        expect(life.clones).toEqual(clones);
+        expect(await identityOf(life)).toEqual(identity);
+        await life.until("the old data is gone", async () => leftOvers(life).length === 0);
+      });
+
+      if (from === 17)
+        part("a rollback loses what was written since, and the upgrade can be done again", async (life) => {
+          const primary = await life.primary();
+          await life.sql(primary, "INSERT INTO empty VALUES (1)");
+          expect((await life.ask(primary, "postgres", "rollback")).stderr).toContain(
+            "This would be lost: every commit since",
+          );
+          await life.ledger.stop();
+          process.stdout.write(await life.command("postgres", "rollback", "--accept-loss"));
+          await life.untilWhole();
+          await life.sql(await life.primary(), "DROP TABLE ledger", "ledger");
+          await life.writeTo(
+            life.cluster.members.map(({ name, host, postgresPort: port }) => ({
+              name,
+              host: host.address,
+              port,
+            })),
+          );
+          await life.expectWhole(from, contents);
+          await life.until("the newer data is gone", async () => leftOvers(life).length === 0);
+          const clones = life.clones;
+          expect(await life.upgrade("--way-back", "0s")).toMatchObject({ exitCode: 0 });
+          await life.expectWhole(NEWEST.major, contents);
+          expect(life.clones).toEqual(clones);
+        });
+
+      part("then it fails over like any cluster", async (life) => {
+        const primary = await life.primary();
+        await life.cluster.killEverything(primary);
+        await life.successorOf(primary);
+        await life.cluster.start(primary);
+        await life.expectWhole(NEWEST.major, contents);
+      });
+    },
+  );
+}
