@@ -250,7 +250,8 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   "manual-upgrades": onHosts(
     MANUAL,
     "upgrades-and-maintenance",
-    "major-version",
+    "major-by-hand",
+    "major-upgrade",
     "upgrade-guacamole",
     "copy-data",
     "second-site",
