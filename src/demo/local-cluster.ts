@@ -313,9 +313,9 @@ export class LocalCluster {
       .filter(({ pid, argv }) => {
         const isOfData = argv.slice(1).some((argument) => argument.includes(data));
         const isOurs = argv.includes("supervise") || argv[0]?.startsWith(this.binDirectory) === true;
-        return (
-          (isOfData && isOurs) || [data, poolerDirectoryOf(member)].includes(workingDirectory(pid) ?? "")
-        );
+        // Programs of another major work in the state directory, and their servers beside the data.
+        const place = workingDirectory(pid) ?? "";
+        return (isOfData && isOurs) || place === data || place.startsWith(`${data}.`);
       })
       .map(({ pid }) => pid);
   }

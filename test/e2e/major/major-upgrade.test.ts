@@ -1,14 +1,9 @@
 /** A whole cluster changes its major under a writer, and back. */
 import { expect } from "bun:test";
-import { appendFileSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { describeStory } from "../../support/cluster-story.ts";
 import { NEWEST, UpgradedLife } from "../../support/major/upgraded-life.ts";
-
-const leftOvers = ({ cluster }: UpgradedLife) =>
-  cluster.members.flatMap(({ dataDirectory }) =>
-    readdirSync(dirname(dataDirectory)).filter((name) => /upgrade|aside/.test(name)),
-  );
 
 const IDENTITY = [
   ["certificates", "ca"],
@@ -55,7 +50,7 @@ for (const from of [15, 17]) {
           stdout: expect.stringContaining("Expect writes to pause"),
         });
         expect((await life.now()).reign?.epoch).toBe(reign?.epoch);
-        await life.until("nothing is left", async () => leftOvers(life).length === 0);
+        await life.until("nothing is left", async () => life.leftOvers.length === 0);
         contents = await life.contentsOf(primary);
         expect(contents.split("\n")).toHaveLength(4);
       });
@@ -83,7 +78,7 @@ for (const from of [15, 17]) {
         await life.expectWhole(NEWEST.major, contents);
         expect(life.clones).toEqual(clones);
         expect(await identityOf(life)).toEqual(identity);
-        await life.until("the old data is gone", async () => leftOvers(life).length === 0);
+        await life.until("the old data is gone", async () => life.leftOvers.length === 0);
       });
 
       if (from === 17)
@@ -105,7 +100,7 @@ for (const from of [15, 17]) {
             })),
           );
           await life.expectWhole(from, contents);
-          await life.until("the newer data is gone", async () => leftOvers(life).length === 0);
+          await life.until("the newer data is gone", async () => life.leftOvers.length === 0);
           const clones = life.clones;
           expect(await life.upgrade("--way-back", "0s")).toMatchObject({ exitCode: 0 });
           await life.expectWhole(NEWEST.major, contents);

@@ -1,11 +1,13 @@
 /** A cluster on an older major, on a machine that has the newest one too. */
+
 import { expect } from "bun:test";
-import { chownSync, mkdirSync, statSync } from "node:fs";
-import { delimiter, join } from "node:path";
+import { chownSync, mkdirSync, readdirSync } from "node:fs";
+import { delimiter, dirname, join } from "node:path";
 import type { OperationDocument } from "../../../src/api/http/operation-document.ts";
 import type { MajorDocument } from "../../../src/api/major/upgrade-documents.ts";
 import { defined } from "../../../src/base/assert.ts";
-import type { LocalMember } from "../../../src/demo/local-cluster.ts";
+import { doAllStream, type LocalMember, type MemberHost } from "../../../src/demo/local-cluster.ts";
+import { postgresUser } from "../../../src/demo/postgres-user.ts";
 import { ClusterLife, makeCluster } from "../cluster-life.ts";
 import { allMajors } from "../postgres/postgres-majors.ts";
 import { bareEnvironment, type Run } from "../tested-binary.ts";
@@ -37,19 +39,16 @@ const SAMPLE = [
 export class UpgradedLife extends ClusterLife {
   readonly from: number;
 
-  constructor(from: number, size = 3) {
+  /** @param hosts as for `makeCluster`. */
+  constructor(from: number, size = 3, hosts?: readonly MemberHost[]) {
     // Where members look for other majors.
-    if (!process.env["PATH"]?.split(delimiter).includes(NEWEST.binDirectory))
-      process.env["PATH"] = [process.env["PATH"], NEWEST.binDirectory].join(delimiter);
-    super(
-      makeCluster(
-        size,
-        defined(
-          allMajors().find(({ major }) => major === from),
-          `PostgreSQL ${from} is installed`,
-        ),
-      ),
-    );
+    const places = [
+      ...(process.env["PATH"] ?? "").split(delimiter),
+      ...allMajors().map(({ binDirectory }) => binDirectory),
+    ];
+    process.env["PATH"] = [...new Set(places)].join(delimiter);
+    const installation = allMajors().find(({ major }) => major === from);
+    super(makeCluster(size, defined(installation, `PostgreSQL ${from} is installed`), hosts));
     this.from = from;
   }
 
@@ -63,7 +62,7 @@ export class UpgradedLife extends ClusterLife {
   /** An empty directory that PostgreSQL's user owns. */
   makeDirectory(name: string): string {
     const path = join(this.cluster.root, name);
-    const { uid, gid } = statSync(defined(this.cluster.members[0], "a member").dataDirectory);
+    const { uid, gid } = postgresUser();
     mkdirSync(path, { mode: 0o700 });
     chownSync(path, uid, gid);
     return path;
@@ -105,18 +104,30 @@ export class UpgradedLife extends ClusterLife {
     return this.sql(member, CONTENTS, database);
   }
 
+  /** What an upgrade has left beside the members' data. */
+  get leftOvers(): readonly string[] {
+    return this.cluster.members.flatMap(({ dataDirectory }) =>
+      readdirSync(dirname(dataDirectory)).filter((name) => /upgrade|aside/.test(name)),
+    );
+  }
+
   /** How often each member was cloned. */
   get clones(): readonly number[] {
     return this.cluster.members.map((member) => this.countEvents(member, "supervisor.clone.started"));
   }
 
   /** All members run this major, have these tables, and pass `pg_amcheck`. Every acknowledged row is there. */
-  async expectWhole(major: number, contents: string): Promise<void> {
-    await this.untilWhole();
+  async expectWhole(major: number, contents: string, members = this.cluster.members): Promise<void> {
+    await this.seen("all stream", (seen) =>
+      doAllStream({
+        ...seen,
+        members: seen.members.filter(({ name }) => members.some((each) => each.name === name)),
+      }),
+    );
     await this.untilWritesGoOn();
     await this.expectNothingLost();
     const acknowledged = this.ledger.acknowledged.length;
-    for (const member of this.cluster.members) {
+    for (const member of members) {
       expect(await this.sql(member, "SELECT current_setting('server_version_num')::int / 10000")).toBe(
         `${major}`,
       );

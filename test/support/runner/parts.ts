@@ -264,7 +264,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
 
   sources: lives("follow-plain", "follow-patroni", "follow-least"),
 
-  "major-upgrade": lives("major-upgrade"),
+  "major-upgrade": lives("major-upgrade", "upgrade-crashes", "upgrade-layouts"),
 
   console: lives("tickets"),
 

@@ -1,0 +1,125 @@
+/** One kill at each step of a major upgrade. Before the commit the old major goes on, and after it the new one. */
+import { expect } from "bun:test";
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import type { LocalMember } from "../../../src/demo/local-cluster.ts";
+import { stateDirectoryOf } from "../../support/cluster-life.ts";
+import { describeStory } from "../../support/cluster-story.ts";
+import { WAIT_MS_MAX } from "../../support/limits.ts";
+import { UpgradedLife } from "../../support/major/upgraded-life.ts";
+
+const POLL_MS = 2;
+let contents = "";
+
+/** Some steps last only for milliseconds. */
+async function at(what: string, isThere: () => boolean): Promise<void> {
+  for (let waitedMs = 0; !isThere(); waitedMs += POLL_MS) {
+    if (waitedMs > WAIT_MS_MAX) throw new Error(`never seen: ${what}`);
+    await Bun.sleep(POLL_MS);
+  }
+}
+
+/** As the supervisor has it on its disk, such as `relink working`. */
+function stepOf(member: LocalMember): string {
+  const file = join(stateDirectoryOf(member), "upgrade.json");
+  const { report } = existsSync(file) ? JSON.parse(readFileSync(file, "utf8")) : { report: {} };
+  return `${report.step} ${report.state}`;
+}
+
+const untilStep = (member: LocalMember, step: string) =>
+  at(`${member.name}: ${step}`, () => stepOf(member) === step);
+
+async function begin(life: UpgradedLife, to: number, ...options: readonly string[]) {
+  const [primary, [standby = primary, last = primary]] = [await life.primary(), await life.standbys()];
+  return { primary, standby, last, id: await life.beginUpgrade("--to", `${to}`, ...options) };
+}
+
+function killSupervisor(life: UpgradedLife, member: LocalMember): void {
+  process.kill(life.cluster.supervisorPid(member) ?? Number.NaN, "SIGKILL");
+}
+
+async function expectEnd(life: UpgradedLife, id: string, status: string, said: string, major: number) {
+  const ended = await life.ended(id);
+  expect([ended.status, ended.log.at(-1)?.message]).toEqual([status, expect.stringContaining(said)]);
+  for (const member of life.cluster.members) if (member.process === null) await life.cluster.start(member);
+  await life.expectWhole(major, contents);
+  await life.until("nothing is left", async () => life.leftOvers.length === 0);
+  expect(life.clones).toEqual([0, 1, 1]);
+}
+
+describeStory(
+  "a major upgrade with crashes",
+  () => new UpgradedLife(15),
+  (part) => {
+    part("a supervisor dies during the checks", async (life) => {
+      await life.bringUp();
+      await life.fill();
+      await life.startWriting();
+      contents = await life.contentsOf(await life.primary());
+      const { id, standby } = await begin(life, 16);
+      await untilStep(standby, "check working");
+      killSupervisor(life, standby);
+      await expectEnd(life, id, "failed", "Nothing was changed", 15);
+    });
+
+    part("the primary's host dies while it stops", async (life) => {
+      const { id, primary } = await begin(life, 16);
+      await at("it hands over", () => life.countMemberEvents(primary, "handing-over") > 0);
+      await life.cluster.killEverything(primary);
+      await expectEnd(life, id, "failed", "It was undone, and PostgreSQL 15 accepts writes", 15);
+    });
+
+    part("the primary's supervisor dies, and leaves pg_upgrade's server running", async (life) => {
+      const { id, primary } = await begin(life, 16);
+      await untilStep(primary, "upgrade working");
+      await at("the old server runs", () => existsSync(join(primary.dataDirectory, "postmaster.pid")));
+      killSupervisor(life, primary);
+      await expectEnd(life, id, "failed", `PostgreSQL 15 accepts writes on ${primary.name}`, 15);
+    });
+
+    part("the primary's host dies while pg_upgrade links", async (life) => {
+      const { id, primary } = await begin(life, 16);
+      await at("the old data is disabled", () =>
+        existsSync(join(primary.dataDirectory, "global", "pg_control.old")),
+      );
+      await life.cluster.killEverything(primary);
+      await expectEnd(life, id, "failed", `${primary.name} does not answer`, 15);
+    });
+
+    part("a standby's host dies while it relinks", async (life) => {
+      const { id, standby } = await begin(life, 16);
+      await untilStep(standby, "relink working");
+      await life.cluster.killEverything(standby);
+      await expectEnd(life, id, "failed", `${standby.name} does not answer`, 15);
+    });
+
+    part("the leader's process dies during pg_upgrade, and the next leader goes on", async (life) => {
+      const { raft } = await life.now();
+      const leader = life.cluster.member(raft.leader ?? "");
+      const { id, primary } = await begin(life, 16, "--way-back", "0s");
+      await untilStep(primary, "upgrade working");
+      await life.cluster.killMemberProcess(leader);
+      await life.cluster.start(leader);
+      await expectEnd(life, id, "succeeded", "PostgreSQL 16 accepts writes", 16);
+    });
+
+    part(
+      "the primary's host dies right after the commit, and the way back ends for the commits",
+      async (life) => {
+        const { id, primary, standby } = await begin(life, 17);
+        await at("the data changes places", () => existsSync(`${primary.dataDirectory}.aside`));
+        await life.cluster.killEverything(primary);
+        await expectEnd(life, id, "succeeded", `PostgreSQL 17 accepts writes on ${standby.name}`, 17);
+        expect((await life.major()).wayBack).toBeNull();
+      },
+    );
+
+    part("all hosts die while the statistics are made", async (life) => {
+      const { id, primary } = await begin(life, 18, "--way-back", "0s");
+      await untilStep(primary, "complete working");
+      await Promise.all(life.cluster.members.map((member) => life.cluster.killEverything(member)));
+      await Promise.all(life.cluster.members.map((member) => life.cluster.start(member)));
+      await expectEnd(life, id, "succeeded", "Its statistics are complete", 18);
+    });
+  },
+);

@@ -1,0 +1,95 @@
+/** A major upgrade of a cluster with a tablespace, a separate WAL directory, a witness, a damaged standby and an absent one. */
+import { expect } from "bun:test";
+import { appendFileSync, readdirSync, readlinkSync, renameSync, symlinkSync, truncateSync } from "node:fs";
+import { join } from "node:path";
+import { describeStory } from "../../support/cluster-story.ts";
+import { MountNamespace } from "../../support/hosts/mount-namespace.ts";
+import { NEWEST, UpgradedLife } from "../../support/major/upgraded-life.ts";
+
+/** Each member sees a disk of its own under the same path. */
+function withDisks(): UpgradedLife {
+  const hosts = [0, 1, 2, 3].map(() => ({ address: "127.0.0.1", enter: [] as string[] }));
+  const life = new UpgradedLife(16, hosts.length, hosts);
+  const disk = life.makeDirectory("disk");
+  for (const [at, { name }] of life.cluster.members.entries()) {
+    const script = 'mount --bind "$1" "$2" && shift 2 && exec "$@"';
+    hosts[at]?.enter.push(
+      "unshare",
+      "--mount",
+      "sh",
+      "-c",
+      script,
+      "sh",
+      life.makeDirectory(`disk-${name}`),
+      disk,
+    );
+  }
+  appendFileSync(life.cluster.member("m4").configPath, "\n[tags]\nwitness = true\n");
+  return life;
+}
+
+const membersOf = ({ cluster }: UpgradedLife) => ["m1", "m2", "m3"].map((name) => cluster.member(name));
+let contents = "";
+
+describeStory(
+  "a major upgrade of an uncommon cluster",
+  withDisks,
+  (part) => {
+    part("a member that is absent has to be named", async (life) => {
+      const { cluster } = life;
+      await life.form();
+      await cluster.initialize();
+      await life.fill(
+        `CREATE TABLESPACE other LOCATION '${join(cluster.root, "disk")}'`,
+        "ALTER TABLE orders SET TABLESPACE other",
+        'CREATE DATABASE "odd=name \'" TABLESPACE other',
+        "CHECKPOINT",
+      );
+      await life.startWriting();
+      contents = await life.contentsOf(cluster.member("m1"));
+      const m2 = cluster.member("m2");
+      const file = await life.sql(cluster.member("m1"), "SELECT pg_relation_filepath('parts_1')");
+      await life.expectWhole(16, contents, membersOf(life));
+      await life.command("member", "stop", "m2");
+      truncateSync(join(m2.dataDirectory, file), 8_192);
+      const wal = join(life.makeDirectory("wal-disk"), "wal");
+      renameSync(join(m2.dataDirectory, "pg_wal"), wal);
+      symlinkSync(wal, join(m2.dataDirectory, "pg_wal"));
+      await life.command("member", "start", "m2");
+      await cluster.killEverything(cluster.member("m3"));
+      await life.until("it is refused", async () =>
+        (await life.upgrade("--dry-run")).stderr.includes("m3 does not answer: --clone m3"),
+      );
+      expect((await life.upgrade("--clone", "m2,m3")).stderr).toContain("commits need 1 standby");
+    });
+
+    part("the standby copies the file that differs, and all keep their places", async (life) => {
+      const [m1, m2] = [life.cluster.member("m1"), life.cluster.member("m2")];
+      expect(await life.upgrade("--clone", "m3", "--rehearse")).toMatchObject({ exitCode: 0 });
+      const { exitCode, stderr } = await life.upgrade("--clone", "m3");
+      expect({ exitCode, stderr }).toEqual({
+        exitCode: 0,
+        stderr: expect.stringContaining("and copied 1 that differed"),
+      });
+      expect(stderr).toContain("there will be no way back");
+      await life.expectWhole(NEWEST.major, contents, [m1, m2]);
+      expect(life.clones).toEqual([0, 1, 1, 0]);
+      await life.until("the old data is gone", async () => life.leftOvers.length === 0);
+      const { root } = life.cluster;
+      expect(readlinkSync(join(m2.dataDirectory, "pg_wal"))).toBe(join(root, "wal-disk", "wal"));
+      expect(readdirSync(join(root, "wal-disk"))).toEqual(["wal"]);
+      for (const name of ["m1", "m2"])
+        expect(readdirSync(join(root, `disk-${name}`))).toEqual([
+          expect.stringMatching(`^PG_${NEWEST.major}_`),
+        ]);
+    });
+
+    part("the absent member comes back with the old major, and is cloned", async (life) => {
+      await life.cluster.start(life.cluster.member("m3"));
+      await life.expectWhole(NEWEST.major, contents, membersOf(life));
+      expect(life.clones).toEqual([0, 1, 2, 0]);
+      await life.until("its old data is gone", async () => life.leftOvers.length === 0);
+    });
+  },
+  MountNamespace.refusal(),
+);

@@ -1,0 +1,90 @@
+/** What is refused before any host checks, and who keeps the way back. */
+import { expect, test } from "bun:test";
+import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
+import { DEFAULT_TAGS } from "../../../../src/cluster/member.ts";
+import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import type { ClusterState } from "../../../../src/cluster/state.ts";
+import {
+  type Fake,
+  living,
+  M1,
+  M2,
+  M3,
+  memberOf,
+  observed,
+  PRIMARY,
+  read,
+  request,
+  STANDBY,
+  statusOf,
+} from "../fixture.ts";
+
+const PATH = "/v1/postgres/major/upgrade";
+
+function on16(over: Partial<ClusterState> = {}): Fake {
+  const fake = living({ featureLevel: 6, ...over });
+  const standbys = PRIMARY.standbys.map((each) => ({ ...each, name: `guacamole:${each.name}` }));
+  const synchronous = { ...PRIMARY.synchronous, names: 'ANY 1 ("guacamole:m2", "guacamole:m3")' };
+  fake.local = statusOf(M1, { ...PRIMARY, standbys, synchronous }, { postgresMajor: 16 });
+  fake.observations = new Map([M2, M3].map((id) => [id, observed(statusOf(id, STANDBY))]));
+  return fake;
+}
+
+const refusalOf = async (fake: Fake, body: object, path = PATH) => {
+  const { detail } = await read<ProblemDocument>(await request(fake, "POST", path, body));
+  expect(fake.state?.upgrade).toBeUndefined();
+  return detail;
+};
+
+const members = (m3: Parameters<typeof memberOf>[2]) => [
+  memberOf(M1, "m1"),
+  memberOf(M2, "m2"),
+  memberOf(M3, "m3", m3),
+];
+
+test("a standby that commits can do without, and that may become primary, keeps the way back", async () => {
+  const keptBy = async (fake: Fake, body: object = {}) => {
+    expect((await request(fake, "POST", PATH, { to: 18, ...body })).status).toBe(202);
+    return fake.state?.upgrade?.keeps?.memberId;
+  };
+  expect(await keptBy(on16())).toBe(M3);
+  expect(await keptBy(on16({ members: members({ tags: { ...DEFAULT_TAGS, isNoFailover: true } }) }))).toBe(
+    M2,
+  );
+  expect(await keptBy(on16(), { wayBackSeconds: 0 })).toBeUndefined();
+  expect(await keptBy(on16(), { clone: ["m3"] })).toBeUndefined();
+});
+
+test.each([
+  [{ to: 16 }, "16 is not newer"],
+  [{ to: 99 }, "not with 99"],
+  [{ to: 18, clone: ["m1"] }, "names the primary"],
+  [{ to: 18, clone: ["m2", "m3"] }, "commits need 1 standby"],
+  [{ to: 18, dryRun: true, rehearse: true }, "cannot be given with dryRun"],
+  [{ to: 18, restoreCommand: "cp" }, "archiveCommand"],
+])("%j is refused", async (body, said) => {
+  expect(await refusalOf(on16(), body)).toContain(said);
+});
+
+test("a stopped or delayed member has to be named", async () => {
+  expect(
+    await refusalOf(on16({ members: members({ stopped: { by: "ann", atMs: 0 } }) }), { to: 18 }),
+  ).toContain("--clone m3");
+  const spec = { ...DEFAULT_SPEC, replication: { delays: { m3: { ms: 60_000 } } } };
+  expect(await refusalOf(on16({ spec }), { to: 18 })).toContain("m3 is delayed");
+});
+
+test("the new archive needs both commands, and another place", async () => {
+  const cluster = { archive_command: "cp %p /old/%f", restore_command: "cp /old/%f %p" };
+  const fake = on16({ spec: { ...DEFAULT_SPEC, postgres: { parameters: { cluster } } } });
+  const archiveCommand = "cp %p /new/%f";
+  expect(await refusalOf(fake, { to: 18, archiveCommand })).toContain("reads the old major's archive");
+  expect(
+    await refusalOf(fake, { to: 18, archiveCommand, restoreCommand: cluster.restore_command }),
+  ).toContain("another place");
+});
+
+test("without a way back there is nothing to finish or to roll back", async () => {
+  for (const path of ["/v1/postgres/major/finish", "/v1/postgres/major/rollback"])
+    expect(await refusalOf(on16(), {}, path)).toContain("No standby is kept");
+});

@@ -1,0 +1,87 @@
+/** A standby's new directory, from a bundle and its own files. */
+import { afterAll, expect, test } from "bun:test";
+import {
+  existsSync,
+  linkSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import type { ControlData } from "../../../src/postgres/control-data.ts";
+import { describeUpgraded, writeBundle } from "../../../src/postgres/major/bundle.ts";
+import { relink } from "../../../src/postgres/major/relink.ts";
+
+const root = mkdtempSync(join(tmpdir(), "guacamole-bundle-"));
+afterAll(() => rmSync(root, { recursive: true }));
+
+const pages = (...fills: readonly number[]) => Buffer.concat(fills.map((fill) => Buffer.alloc(8_192, fill)));
+const SEGMENT = "pg_wal/000000010000000000000001";
+const CONTROL = { timeline: 1, checkpointLsn: 2 ** 20 + 40, walSegmentBytes: 2 ** 20, walPageBytes: 8_192 };
+/** Larger than a frame, and not a multiple of it. */
+const CATALOG = Buffer.from(crypto.getRandomValues(new Uint8Array(5 * 2 ** 20 + 1)));
+
+function lay(name: string, files: Readonly<Record<string, Buffer | string>>): string {
+  for (const [path, contents] of Object.entries(files)) {
+    mkdirSync(dirname(join(root, name, path)), { recursive: true });
+    writeFileSync(join(root, name, path), contents);
+  }
+  return join(root, name);
+}
+
+const TABLES = {
+  "base/5/100": pages(1, 2, 0, 0),
+  "base/5/100_fsm": pages(3),
+  "base/5/101": pages(4, 5),
+  "base/5/102": pages(6),
+};
+const old = lay("old", { PG_VERSION: "15", ...TABLES });
+const made = lay("made", {
+  PG_VERSION: "18",
+  "base/5/1259": CATALOG,
+  "base/5/1260": "",
+  "base/5/102_init": "",
+  "pg_replslot/feed/state": "the primary's own",
+  [SEGMENT]: Buffer.alloc(2 ** 20, 7),
+});
+for (const path of Object.keys(TABLES)) linkSync(join(old, path), join(made, path));
+const standby = lay("standby", {
+  PG_VERSION: "15",
+  "base/5/100": pages(1, 2),
+  "base/5/101": pages(4, 9),
+  "conf.d/own.conf": "work_mem = 8MB",
+  "postmaster.opts": "",
+});
+const { manifest, synced } = await describeUpgraded(old, made, CONTROL as ControlData);
+await synced;
+const bundle = join(root, "bundle");
+const bundleHash = await writeBundle(bundle, made, manifest);
+
+function relinkTo(name: string, hash = bundleHash) {
+  async function* read(path: string) {
+    const all = readFileSync(path === "" ? bundle : join(made, path));
+    for (let at = 0; at < all.length; at += 100_000) yield all.subarray(at, at + 100_000);
+  }
+  const places = { oldDirectory: standby, newDirectory: join(root, name), walDirectory: null };
+  return relink({ ...places, bundleHash: hash, read, signal: new AbortController().signal });
+}
+
+test("equal files are linked, others are the primary's, and a server's own are left out", async () => {
+  expect(await relinkTo("new")).toEqual({ linked: 1, fetched: 1 });
+  const there = (path: string) => join(root, "new", path);
+  expect(statSync(there("base/5/100")).ino).toBe(statSync(join(standby, "base/5/100")).ino);
+  for (const path of ["PG_VERSION", "base/5/101", "base/5/1259", "base/5/1260", "base/5/102_init"])
+    expect(readFileSync(there(path)).equals(readFileSync(join(made, path)))).toBe(true);
+  expect(readFileSync(there(SEGMENT)).equals(Buffer.alloc(2 ** 20).fill(7, 0, 2 * 8_192))).toBe(true);
+  expect(readFileSync(there("conf.d/own.conf"), "utf8")).toBe("work_mem = 8MB");
+  const absent = ["base/5/100_fsm", "base/5/102", "pg_replslot/feed", "postmaster.opts"];
+  expect(absent.filter((path) => existsSync(there(path)))).toEqual([]);
+});
+
+test("a bundle with another checksum is refused", async () => {
+  await expect(relinkTo("refused", "0".repeat(64))).rejects.toThrow("another checksum");
+});
