@@ -282,14 +282,15 @@ function describeStopped(snapshot: ClusterSnapshot): Warning[] {
     if (stopped === null) return [];
     const { by, at, reason, isHostAway } = stopped;
     const what = isHostAway ? `The host of ${name} is out of service` : `PostgreSQL on ${name} is stopped`;
-    const command = isHostAway ? "maintenance off" : "member start";
+    const isKept = snapshot.state.wayBack?.memberId === member.id;
+    const command = isKept ? "postgres finish" : `${isHostAway ? "maintenance off" : "member start"} ${name}`;
     return [
       {
         code: "member-stopped",
         member: name,
         reporters: [],
         text: `${what}, by ${by} since ${at}${reason === null ? "" : `: ${reason}`}.`,
-        hint: `'guacamole ${command} ${name}' brings it back.`,
+        hint: `'guacamole ${command}' brings it back.`,
       },
     ];
   });

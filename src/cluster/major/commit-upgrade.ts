@@ -6,7 +6,7 @@ import type { Generation, MemberId, TimelineId } from "../../base/ids.ts";
 import type { Command } from "../command.ts";
 import { followingEpoch } from "../failover/following-epoch.ts";
 import { withTimeline } from "../failover/timelines.ts";
-import { type Member, withoutNote } from "../member.ts";
+import { type StoppedMember, withoutNote } from "../member.ts";
 import { withData } from "../members/apply-members.ts";
 import { withoutStop } from "../members/apply-stop.ts";
 import { changedLayers, type ParameterChanges } from "../parameters/parameters.ts";
@@ -54,14 +54,22 @@ export function commitUpgrade(
     pauses: from < KEEPS_REPLICATION_FROM,
   });
   const members = next.members.map((member) =>
-    member.id === wayBack?.memberId ? { ...member, stopped: keptStop(command, wayBack) } : member,
+    member.id === wayBack?.memberId ? { ...member, stopped: keptStop(state, upgrade, wayBack) } : member,
   );
   return { ...next, members, wayBack };
 }
 
 /** All else treats the member as one that an operator has stopped. */
-function keptStop({ by, atMs }: Command, { from }: WayBack): NonNullable<Member["stopped"]> {
-  return { by, atMs, reason: `it keeps the way back to PostgreSQL ${from}: 'guacamole postgres show'` };
+function keptStop(
+  { operations }: ClusterState,
+  { operationId }: MajorUpgrade,
+  wayBack: WayBack,
+): StoppedMember {
+  return {
+    by: operations.find(({ id }) => id === operationId)?.by ?? "leader",
+    atMs: wayBack.sinceMs,
+    reason: `it keeps the way back to PostgreSQL ${wayBack.from}`,
+  };
 }
 
 /** Null: the way back has ended. */
