@@ -10,29 +10,9 @@ import {
   through,
   untilPooled,
 } from "../../support/pooler/pooled-life.ts";
-import { NodeLoad, startPgbench } from "../../support/pooler/pooled-load.ts";
-import { PGBENCH_BOOKS } from "../../support/postgres/pgbench.ts";
+import { NodeLoad, unnoticed } from "../../support/pooler/pooled-load.ts";
 
 const SWITCHOVERS = Number(process.env["SWITCHOVERS"] ?? 50);
-
-/** With writers and readers on every pooler. */
-async function unnoticed(life: ClusterLife, change: (load: NodeLoad) => Promise<void>): Promise<void> {
-  await life.untilWhole();
-  await untilPooled(life);
-  const stopPgbench = await startPgbench(life, life.cluster.member("m2"));
-  const load = await NodeLoad.start(life, life.cluster.members);
-  await change(load);
-  await load.untilRowsArrive();
-  const [pgbench, seen] = [await stopPgbench(), await load.stop()];
-  expect(pgbench).toEqual({ hasRun: true, errors: "" });
-  expect(seen).toMatchObject({ errors: [], lost: [], connects: load.clientCount });
-  expect(seen.reads).toBeGreaterThan(0);
-  const [count, ...sums] = (await life.sql(await life.primary(), PGBENCH_BOOKS, APP.database)).split("|");
-  expect(Number(count)).toBeGreaterThan(0);
-  expect(new Set(sums).size).toBe(1);
-  if (process.env["SHOW"] === "1")
-    process.stdout.write(`longest wait: ${Math.round(seen.longestWaitMs)} ms\n`);
-}
 
 const pids = (life: ClusterLife) => life.cluster.members.map((member) => life.cluster.postmasterPid(member));
 

@@ -1,9 +1,11 @@
 /** node-postgres and pgbench, through poolers. Neither hides an error: the first counts them, and the second ends at one. */
+import { expect } from "bun:test";
 import { join } from "node:path";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import type { ClusterLife } from "../cluster-life.ts";
+import { PGBENCH_BOOKS } from "../postgres/pgbench.ts";
 import { bareEnvironment } from "../tested-binary.ts";
-import { APP, conninfoOf, through } from "./pooled-life.ts";
+import { APP, conninfoOf, through, untilPooled } from "./pooled-life.ts";
 
 export interface Seen {
   readonly connects: number;
@@ -95,4 +97,23 @@ export async function startPgbench(
     child.kill();
     return { hasRun, errors: await child.stderr.text() };
   };
+}
+
+/** With writers and readers on every pooler. */
+export async function unnoticed(life: ClusterLife, change: (load: NodeLoad) => Promise<void>): Promise<void> {
+  await life.untilWhole();
+  await untilPooled(life);
+  const stopPgbench = await startPgbench(life, life.cluster.member("m2"));
+  const load = await NodeLoad.start(life, life.cluster.members);
+  await change(load);
+  await load.untilRowsArrive();
+  const [pgbench, seen] = [await stopPgbench(), await load.stop()];
+  expect(pgbench).toEqual({ hasRun: true, errors: "" });
+  expect(seen).toMatchObject({ errors: [], lost: [], connects: load.clientCount });
+  expect(seen.reads).toBeGreaterThan(0);
+  const [count, ...sums] = (await life.sql(await life.primary(), PGBENCH_BOOKS, APP.database)).split("|");
+  expect(Number(count)).toBeGreaterThan(0);
+  expect(new Set(sums).size).toBe(1);
+  if (process.env["SHOW"] === "1")
+    process.stdout.write(`longest wait: ${Math.round(seen.longestWaitMs)} ms\n`);
 }
