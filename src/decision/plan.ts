@@ -39,7 +39,8 @@ export type Action =
       /** `pg_upgrade` is to run on this host's own data. */
       readonly isUpgrader?: true;
       readonly isRollback?: true;
-      /** Of the new archive. */
+      /** These two are of the new archive. */
+      readonly archiveCommand?: string;
       readonly restoreCommand?: string;
       readonly endLsn?: Lsn;
       readonly made?: UpgradedData;
@@ -49,7 +50,7 @@ export type Action =
   /** Puts the upgraded data in place. `epoch` has written its first timeline. */
   | { readonly kind: "switch-upgrade"; readonly operationId: string; readonly epoch: Epoch }
   /** Removes all that the upgrade has made. */
-  | { readonly kind: "discard-upgrade"; readonly operationId: string }
+  | { readonly kind: "discard-upgrade"; readonly operationId: string; readonly isRollback?: true }
   /** Finds out which backups this host sees, for a clone. */
   | { readonly kind: "list-backups" }
   /** Creates the roles that members need. */

@@ -49,6 +49,8 @@ export interface StatePaths {
   readonly localAccessDirectory: string;
   /** How far the archive has all WAL. */
   readonly archiveFile: string;
+  /** The system identifier of the data that this is known of. */
+  readonly archiveSystemFile: string;
   /** What the data was when it was looked at last. */
   readonly notedDataFile: string;
   /** When a server was seen to run here. */
@@ -144,6 +146,7 @@ export function statePaths(namedDirectory: string): StatePaths {
     breakGlassFile: inside("break-glass.json"),
     localAccessDirectory: inside("local-access"),
     archiveFile: inside("archive.json"),
+    archiveSystemFile: inside("archive-system.json"),
     notedDataFile: inside("noted-data.json"),
     presenceFile: inside("presence.json"),
     promotionFile: inside("promotion.json"),

@@ -386,6 +386,7 @@ export class Supervisor {
         return this.#task.enqueue(async () => {
           // Without room beside the old data, a clone removes that first.
           await this.#rehearsing.stop("it has given way: this member is being cloned");
+          await this.#inherited.followData();
           await this.#configuration.logins.during(request.source, () => this.#cloning.clone(request));
         });
       case "rewind":
@@ -530,6 +531,7 @@ export class Supervisor {
     this.#configuration.requireCertificates();
     this.#fencing.keep(withNewest(this.#fencing.current, epoch));
     await this.#access.recheck();
+    await this.#inherited.followData();
     if (!this.#data.isRunning) this.#inherited.unarchived.keep();
     if (!this.#data.isRunning && dropsLogicalSlots) removeLogicalSlots(this.#paths.dataDirectory);
     this.#configuration.apply();

@@ -61,8 +61,10 @@ const CONFLICTS_TOLD = 5;
 export class ArchiveLoop {
   readonly #options: ArchiveLoopOptions;
   readonly #loop: WakeableLoop;
-  readonly #foreign: ForeignTimelineWatch;
   readonly #check: ArchiveCheck;
+  #foreign: ForeignTimelineWatch;
+  /** The identifier of the data whose archive all below is about. Null: no server was seen yet. */
+  #system: string | null = null;
   /** Null: nothing is archived. */
   #segmentBytes: number | null = null;
   #tablespaceMark = "";
@@ -91,12 +93,7 @@ export class ArchiveLoop {
   constructor(options: ArchiveLoopOptions) {
     this.#options = options;
     this.#loop = new WakeableLoop(options.clock, () => this.#turn());
-    this.#foreign = new ForeignTimelineWatch({
-      ...options,
-      ask: async (wal, restoreCommand) =>
-        (await this.#ask({ kind: "ask-archive", wal, restoreCommand })).archived ?? "absent",
-      countAsArchived: (wal) => this.#ask({ kind: "mark-wal", wal, as: "archived" }),
-    });
+    this.#foreign = this.#watchForeign();
     this.#check = new ArchiveCheck({
       ...options,
       ask: (request) => this.#ask(request),
@@ -107,6 +104,7 @@ export class ArchiveLoop {
 
   /** Null: there is no archive, or nothing is known yet. */
   get status(): ArchiveStatus | null {
+    if (this.#isLeft(this.#system)) return null;
     const check = this.#check.status;
     return this.#status === null || check === null ? this.#status : { ...this.#status, check };
   }
@@ -126,6 +124,9 @@ export class ArchiveLoop {
     const { postgres, instance } = status() ?? {};
     const isOtherServer = () => status()?.postgres.kind !== postgres?.kind || status()?.instance !== instance;
     if (postgres?.kind !== "primary" && postgres?.kind !== "standby") return { until: isOtherServer };
+    if (this.#isLeft(postgres.systemIdentifier)) return TURN_MS;
+    if (postgres.systemIdentifier !== (this.#system ?? postgres.systemIdentifier)) this.#beginAnew();
+    this.#system = postgres.systemIdentifier;
     // Only a start as another than before leaves some behind.
     this.#hasUnarchived ||= postgres.kind !== this.#kind;
     this.#kind = postgres.kind;
@@ -135,8 +136,10 @@ export class ArchiveLoop {
       this.#segmentBytes = archiver?.segmentBytes ?? null;
       this.#tablespaceMark = archiver?.tablespaceMark ?? "";
       if (this.#segmentBytes !== before) this.#check.wake();
-      if (archiver === null) await this.#forget();
-      else if (postgres.kind === "primary") await this.#lookAsPrimary(archiver, postgres.timeline);
+      if (archiver === null) {
+        this.#forget();
+        await this.#tell(null);
+      } else if (postgres.kind === "primary") await this.#lookAsPrimary(archiver, postgres.timeline);
       else await this.#lookAsStandby(archiver);
       this.#complaint = null;
       // Only a start changes `archive_mode`.
@@ -150,20 +153,53 @@ export class ArchiveLoop {
     return TURN_MS;
   }
 
-  async #forget(): Promise<void> {
+  /** An upgrade or its rollback has replaced that data. */
+  #isLeft(system: string | null): boolean {
+    return system !== null && this.#options.consensus.state.formerSystems?.includes(system) === true;
+  }
+
+  /** What members say of the archive of the present data. One that is silent may have spoken of another major's last. */
+  #reports(): readonly MemberStatus[] {
+    const { state, observations } = this.#options.consensus;
+    const isPresent = ({ postgres }: MemberStatus) =>
+      state.formerSystems === undefined ||
+      ("systemIdentifier" in postgres && postgres.systemIdentifier === state.systemIdentifier);
+    return [...observations.values()].map(({ status }) => status).filter(isPresent);
+  }
+
+  #watchForeign(): ForeignTimelineWatch {
+    return new ForeignTimelineWatch({
+      ...this.#options,
+      ask: async (wal, restoreCommand) =>
+        (await this.#ask({ kind: "ask-archive", wal, restoreCommand })).archived ?? "absent",
+      countAsArchived: (wal) => this.#ask({ kind: "mark-wal", wal, as: "archived" }),
+    });
+  }
+
+  /** Another major has its own archive, in which the same names mean other files. */
+  #beginAnew(): void {
+    this.#forget();
+    this.#foreign = this.#watchForeign();
+    this.#told = null;
+    this.#settledTimeline = null;
+    this.#triedAtMs.clear();
+    this.#hasConflict = false;
+    this.#filled = null;
+  }
+
+  #forget(): void {
     this.#status = null;
     this.#lastWal = undefined;
     this.#fromWal = null;
     this.#completeAt = null;
     this.#firstTaken = null;
     this.#trials.clear();
-    await this.#tell(null);
   }
 
   async #lookAsStandby(archiver: ArchiverReport): Promise<void> {
     const { consensus } = this.#options;
     const { reign } = consensus.state;
-    const primary = reign === null ? undefined : consensus.observations.get(reign.primaryId)?.status;
+    const primary = this.#reports().find(({ memberId }) => memberId === reign?.primaryId);
     const archive = primary?.postgres.kind === "primary" ? primary.archive : undefined;
     this.#trials.clear();
     this.#firstTaken = null;
@@ -222,10 +258,8 @@ export class ArchiveLoop {
   async #noteFilled(): Promise<void> {
     const before = this.#fromWal;
     if (before === null) return;
-    const filled = [...this.#options.consensus.observations.values()].find(
-      ({ status }) => status.archive?.filledBefore === before,
-    );
-    const { fromWal = null } = filled?.status.archive ?? {};
+    const filled = this.#reports().find(({ archive }) => archive?.filledBefore === before);
+    const { fromWal = null } = filled?.archive ?? {};
     if (fromWal === null) return;
     this.#fromWal = fromWal;
     await this.#tell({ lastWal: this.#lastWal ?? null, fromWal, filledBefore: before });
@@ -269,9 +303,7 @@ export class ArchiveLoop {
 
   /** Of a primary whose member has just started. */
   #knownByOthers(): string | null {
-    const known = [...this.#options.consensus.observations.values()].map(
-      ({ status }) => status.archive?.lastWal ?? "",
-    );
+    const known = this.#reports().map(({ archive }) => archive?.lastWal ?? "");
     return known.sort().at(-1) || null;
   }
 

@@ -1,4 +1,4 @@
-/** On the leader: begins backups and rehearsals when they are due. It sleeps while the spec has no schedule. */
+/** On the leader: begins backups and rehearsals when they are due. It sleeps while the spec has no schedule, and no backup is owed. */
 import type { Clock } from "../../base/clock.ts";
 import type { MemberId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
@@ -78,7 +78,8 @@ export class JobLoop {
     const { raft, state } = this.#options.consensus;
     const { backups } = state.spec;
     const isScheduled = backups !== undefined && JOBS.some((job) => schedulesOf(backups, job).length > 0);
-    return isScheduled && state.following == null && raft.role === "leader" && raft.isReady;
+    const isWanted = isScheduled || state.jobs?.backup?.isOwed === true;
+    return isWanted && state.following == null && raft.role === "leader" && raft.isReady;
   }
 
   #turn(): Pause {
@@ -124,7 +125,7 @@ export class JobLoop {
     const planned = await planJob(job, {
       ...(run.type === undefined ? {} : { type: run.type }),
       ...(failedOn === undefined ? {} : { avoid: failedOn }),
-      prefersPrimary: run.cause === "gap",
+      prefersPrimary: run.cause === "gap" || run.cause === "major",
     });
     const operationId = newId();
     const memberId = planned.ok ? planned.value.memberId : selfId;

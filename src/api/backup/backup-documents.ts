@@ -31,6 +31,12 @@ export const BackupSchema = t.Object(
         description: "The ids of the keys that open the cluster state in it. Empty: it has none",
       }),
     ),
+    isOfOtherMajor: t.Optional(
+      t.Boolean({
+        description:
+          "Of data that an upgrade or its rollback has replaced. Restores and the retention pass over it",
+      }),
+    ),
     seenBy: t.Array(t.String(), { description: "The members whose hosts have it" }),
     path: t.String({ description: "Its directory there, or pgBackRest's stanza" }),
   },

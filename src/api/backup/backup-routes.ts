@@ -87,6 +87,9 @@ async function describeBackups(ports: ApiPorts): Promise<BackupsDocument> {
       isVerified: backup.isVerified,
       failedRehearsal: faults.get(backup.name)?.operationId ?? null,
       stateKeys: [...(backup.stateKeys ?? [])],
+      ...(snapshot.state.formerSystems?.includes(backup.systemIdentifier ?? "")
+        ? { isOfOtherMajor: true }
+        : {}),
       seenBy,
       path: backup.command === undefined ? `${directory}/${backup.name}` : directory,
     })),

@@ -43,7 +43,7 @@ export function describeJobTroubles(state: ClusterState, nowWallMs: number): War
 /** Without a schedule, a failed backup is news only to the person who asked for it. A failed rehearsal is about all backups. */
 function describeFailure({ spec, jobs }: ClusterState, job: Job): Warning[] {
   const record = jobs?.[job] ?? {};
-  const isScheduled = schedulesOf(spec.backups, job).length > 0;
+  const isScheduled = schedulesOf(spec.backups, job).length > 0 || record.isOwed === true;
   if (record.failed === undefined || (job === "backup" && !isScheduled)) return [];
   const { endedAtMs, line, operationId } = record.failed;
   const retryMs = isScheduled ? retryAtMs(job, record) : Infinity;

@@ -9,6 +9,7 @@ import { namesOf, type Parameters } from "../../cluster/parameters/parameters.ts
 import { delayOf, whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import { isLeased, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
+import { checksOf } from "../backup/describe-restorable.ts";
 import {
   type ClusterSnapshot,
   isUnreachable,
@@ -73,6 +74,7 @@ export function planUpgrade(
     keeps: kept === undefined ? null : { memberId: kept.id, forMs: 1_000 * wayBackSeconds },
     ...(archive === null ? {} : { archive }),
     ...(request.giveUpReplication === true ? { givesUpReplication: true } : {}),
+    ...(checksOf(snapshot).some(({ backupCount }) => (backupCount ?? 0) > 0) ? { hasBackups: true } : {}),
     ...(request.interrupt === true ? { interrupts: true } : {}),
   };
   const wayBack =

@@ -1,10 +1,25 @@
-/** Subscriptions that a restore has paused: why, and the ways out. */
+/** Subscriptions that a restore, or a change of the major, has paused: why, and the ways out. */
 import { isAmong, type SubscriptionPlace } from "../../cluster/replication/paused-subscriptions.ts";
 import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
 const NAMED_MAX = 10;
-const WHY = "what the publisher sent for the commits that were given up does not come again";
+const CAUSES = {
+  restore: {
+    what: "restore or a promotion with a loss",
+    why: "what the publisher sent for the commits that were given up does not come again",
+  },
+  "major-rollback": {
+    what: "rollback",
+    why: "what the publisher sent to the newer major does not come again",
+  },
+  "major-upgrade": {
+    what: "major upgrade",
+    why: "pg_upgrade has kept neither their positions nor their lists of tables",
+  },
+} as const;
+
+const causeOf = ({ state }: ClusterSnapshot) => CAUSES[state.restorePause?.reason ?? "restore"];
 
 /** Declared or not. */
 export function pausedSubscriptions(snapshot: ClusterSnapshot): readonly SubscriptionPlace[] {
@@ -16,11 +31,13 @@ export function pausedSubscriptions(snapshot: ClusterSnapshot): readonly Subscri
 
 /** The `reason` of one of them. */
 export function whyPaused(snapshot: ClusterSnapshot, place: SubscriptionPlace): string {
-  return `Paused by a restore or a promotion with a loss: ${WHY}. ${waysOut(snapshot, place)}`;
+  const { what, why } = causeOf(snapshot);
+  return `Paused by a ${what}: ${why}. ${waysOut(snapshot, place)}`;
 }
 
 /** One warning for those that guacamole resumes, and one for those that SQL does. */
 export function describePausedSubscriptions(snapshot: ClusterSnapshot): Warning[] {
+  const { what, why } = causeOf(snapshot);
   const groups = Map.groupBy(pausedSubscriptions(snapshot), (place) => isInState(snapshot, place));
   return [...groups.values()].flatMap((places) => {
     const [first] = places;
@@ -30,7 +47,7 @@ export function describePausedSubscriptions(snapshot: ClusterSnapshot): Warning[
     return {
       code: "subscriptions-paused" as const,
       about: isInState(snapshot, first) ? "declared" : "undeclared",
-      text: `A restore or a promotion with a loss has paused these subscriptions: ${names.join(", ")}${more}. The reason: ${WHY}. Publishers keep WAL for them meanwhile.`,
+      text: `A ${what} has paused these subscriptions: ${names.join(", ")}${more}. The reason: ${why}. Publishers keep WAL for them meanwhile.`,
       hint: waysOut(snapshot, first),
     };
   });
@@ -42,7 +59,15 @@ function isInState({ state }: ClusterSnapshot, place: SubscriptionPlace): boolea
 
 function waysOut(snapshot: ClusterSnapshot, place: SubscriptionPlace): string {
   const { database, name } = place;
-  return isInState(snapshot, place)
-    ? `For a new copy: 'guacamole subscription drop ${database} ${name}', wait until it is gone, empty its tables, and set it again. To go on without these changes: 'guacamole subscription resume ${database} ${name}'.`
-    : `For a new copy: drop it, empty its tables, and create it again. To go on without these changes, in ${database}: ALTER SUBSCRIPTION "${name.replaceAll('"', '""')}" ENABLE.`;
+  const [anew, goOn] = isInState(snapshot, place)
+    ? [
+        `For a new copy: 'guacamole subscription drop ${database} ${name}', wait until it is gone, empty its tables, and set it again.`,
+        `To go on without these changes: 'guacamole subscription resume ${database} ${name}'.`,
+      ]
+    : [
+        "For a new copy: drop it, empty its tables, and create it again.",
+        `To go on without these changes, in ${database}: ALTER SUBSCRIPTION "${name.replaceAll('"', '""')}" ENABLE.`,
+      ];
+  // Without its list of tables it would throw away all that it receives.
+  return snapshot.state.restorePause?.reason === "major-upgrade" ? anew : `${anew} ${goOn}`;
 }

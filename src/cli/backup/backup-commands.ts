@@ -18,6 +18,8 @@ import { rehearseCommand } from "./rehearsal-commands.ts";
 const POLL_MS = 500;
 /** The primary may have to write a checkpoint first. */
 const BEGIN_DEADLINE_MS = 70_000;
+const OTHER_MAJOR =
+  "Backups of another major cannot be restored into this cluster, and the retention leaves them. Remove them and their WAL when you do not need them.";
 
 /** `guacamole backup` */
 export function backupCommand(ports: CliPorts) {
@@ -103,9 +105,19 @@ function listCommand(ports: CliPorts) {
 
 function renderBackups({ backups, running, problems, ...known }: BackupsDocument): string {
   const rows = backups.map(
-    ({ name, type = "full", endedAt, bytes, isVerified, failedRehearsal, stateKeys = [], path }) => [
+    ({
       name,
-      type,
+      type = "full",
+      endedAt,
+      bytes,
+      isVerified,
+      failedRehearsal,
+      stateKeys = [],
+      path,
+      isOfOtherMajor,
+    }) => [
+      name,
+      isOfOtherMajor === true ? `${type}, other major` : type,
       endedAt,
       renderBytes(bytes),
       failedRehearsal == null ? (isVerified ? "yes" : "no") : "rehearsal failed",
@@ -115,6 +127,7 @@ function renderBackups({ backups, running, problems, ...known }: BackupsDocument
   );
   const notes = [
     renderRestorable(known),
+    ...(backups.some(({ isOfOtherMajor }) => isOfOtherMajor) ? [OTHER_MAJOR] : []),
     ...running.map(({ member, name }) => `${member} is making ${name}.`),
     ...problems.map(({ member, problem }) => `${member}: ${problem}`),
   ];

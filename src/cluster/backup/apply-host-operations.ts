@@ -59,6 +59,7 @@ const CAUSES: Readonly<Record<Cause, readonly string[]>> = {
   rehearsal: ["after a failed rehearsal"],
   restore: ["after a restore"],
   promotion: ["after the promotion of this site"],
+  major: ["after a change of the major"],
   gap: ["after a gap in the archive"],
   tablespace: ["after a new tablespace"],
 };

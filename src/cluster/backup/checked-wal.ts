@@ -74,7 +74,9 @@ export interface CheckStatus {
   readonly verdict: RestoreVerdict | null;
 }
 
-/** Tells one `restore_command` of one cluster from another without showing it: it may hold keys. */
-export function commandMarkOf({ clusterId, spec }: ClusterState): string {
-  return hashJson(`${clusterId} ${restoreCommandOf(spec)}`);
+/** Tells one `restore_command` of one cluster from another without showing it: it may hold keys. pgBackRest's is the same for each major. */
+export function commandMarkOf({ clusterId, spec, systemIdentifier, formerSystems }: ClusterState): string {
+  // Until the first change of the major, members of earlier releases must come to the same mark.
+  const system = formerSystems === undefined ? "" : ` ${systemIdentifier}`;
+  return hashJson(`${clusterId} ${restoreCommandOf(spec)}${system}`);
 }

@@ -25,6 +25,8 @@ export interface JobRecord {
   readonly failed?: JobResult;
   /** A restore, a recovery or the promotion of a site has come since the last backup began. The list has the operations that began before it, and do not count. */
   readonly outdatedBut?: readonly string[];
+  /** The major has changed, and the data had backups: one is made even without a schedule. It goes with `outdatedBut`. */
+  readonly isOwed?: true;
   /** Of rehearsals, oldest first. */
   readonly faults?: readonly Fault[];
   /** The end of the newest backup that has passed a rehearsal. */
@@ -32,7 +34,15 @@ export interface JobRecord {
 }
 
 /** Why a run is due. `first`: there is no backup. `gap`, `tablespace`, `rehearsal`: the newest backup cannot be recovered to the present. */
-export type Cause = "schedule" | "first" | "restore" | "promotion" | "gap" | "tablespace" | "rehearsal";
+export type Cause =
+  | "schedule"
+  | "first"
+  | "restore"
+  | "promotion"
+  | "major"
+  | "gap"
+  | "tablespace"
+  | "rehearsal";
 
 /** A run as the leader proposes it. */
 export interface DueRun {

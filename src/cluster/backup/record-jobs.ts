@@ -23,7 +23,8 @@ export function withJobsRecorded(before: ClusterState | null, command: Command, 
       present,
     );
     const scheduled = withSince(ended, before, state, job, command.atMs);
-    const record = job === "backup" ? withOutdated(scheduled, before, state) : scheduled;
+    const outdated = job === "backup" ? withOutdated(scheduled, before, state) : scheduled;
+    const record = isOtherMajor(before, state) ? withoutSuccess(outdated, command.atMs) : outdated;
     return record === present ? at : withJobRecord(at, job, record);
   }, state);
   return recorded === state ? applied : { ...applied, state: recorded };
@@ -45,14 +46,14 @@ function withResult(state: ClusterState, record: JobRecord, operation: Operation
   if (line === undefined || finishedAtMs === null || isCalledOff(operation)) return record;
   const member = memberName(state, memberId);
   const result = { operationId, member, startedAtMs, endedAtMs: finishedAtMs, line };
-  const { failed, outdatedBut, turn, ...rest } = record;
+  const { failed, outdatedBut, isOwed, turn, ...rest } = record;
   if (status === "succeeded")
     return {
       ...rest,
       ...(turn === undefined ? {} : { turn }),
       // That an older backup has passed says nothing of the one that has failed.
       ...(failed !== undefined && record.faults?.some(isOpen) === true ? { failed } : {}),
-      ...(outdatedBut?.includes(operationId) === true ? { outdatedBut } : {}),
+      ...(outdatedBut?.includes(operationId) === true ? { outdatedBut, ...(isOwed && { isOwed }) } : {}),
       succeeded: result,
     };
   const failure = { atMs: finishedAtMs, member };
@@ -95,10 +96,24 @@ function isPromoted(before: ClusterState, after: ClusterState): boolean {
   return before.following != null && after.reign !== null;
 }
 
+function isOtherMajor(before: ClusterState, after: ClusterState): boolean {
+  return before.formerSystems !== after.formerSystems && before.systemIdentifier !== after.systemIdentifier;
+}
+
+/** What was backed up or rehearsed is not the cluster's data any more. The schedule counts from now. */
+function withoutSuccess(record: JobRecord, atMs: number): JobRecord {
+  const { succeeded, ...rest } = record;
+  if (succeeded === undefined) return record;
+  return rest.sinceMs === undefined ? rest : { ...rest, sinceMs: atMs };
+}
+
 function withOutdated(record: JobRecord, before: ClusterState, after: ClusterState): JobRecord {
   const isReplaced =
     before.replacedHistories !== after.replacedHistories || before.epochFloor !== after.epochFloor;
-  if (!(isReplaced || isPromoted(before, after)) || after.spec.backups?.schedule === undefined) return record;
+  const isScheduled = after.spec.backups?.schedule !== undefined;
+  const hadBackups = (record.succeeded ?? record.isOwed ?? before.upgrade?.hasBackups) !== undefined;
+  const isOwed = isOtherMajor(before, after) && (isScheduled || hadBackups);
+  if (!isOwed && !(isScheduled && (isReplaced || isPromoted(before, after)))) return record;
   const last = record.turn === undefined ? [] : [record.turn.operationId];
-  return { ...record, outdatedBut: [...last, ...running(after, "backup")] };
+  return { ...record, outdatedBut: [...last, ...running(after, "backup")], ...(isOwed && { isOwed }) };
 }

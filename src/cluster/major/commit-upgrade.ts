@@ -26,7 +26,7 @@ export function commitUpgrade(
   command: Command,
   upgrade: MajorUpgrade,
 ): ClusterState | null {
-  const { reign, systemIdentifier } = state;
+  const { reign, systemIdentifier, replacedHistories } = state;
   const { made, keeps, from, to, archive = {} } = upgrade;
   if (reign?.lineage == null || made === undefined || systemIdentifier === null) return null;
   const epoch = followingEpoch(state, reign.epoch);
@@ -41,6 +41,7 @@ export function commitUpgrade(
     systemIdentifier,
     lineage: reign.lineage,
     timelines: withTimeline({ timelines: reign.timelines, walEpoch: reign.epoch }, reign.lineage.timeline),
+    ...(replacedHistories && { replacedHistories }),
     archive: Object.fromEntries(Object.keys(archive).map((name) => [name, present[name] ?? null])),
   };
   const next = withSystem(state, command, upgrade, {
@@ -88,7 +89,8 @@ export function commitRollback(
     cohort: { standbyIds: [], k: isLeased(spec) ? 0 : Math.min(synchronousStandbysOf(spec), others.length) },
     pauses: true,
   });
-  return { ...next, wayBack: null };
+  const { replacedHistories } = wayBack;
+  return { ...next, ...(replacedHistories && { replacedHistories }), wayBack: null };
 }
 
 interface System extends Pick<Reign, "cohort" | "lineage" | "timelines"> {
@@ -151,7 +153,7 @@ function withSystem(
     // The marks of declared slots are not in the new data, so a missing slot would be made again without a word.
     slotsBeforeLoss: declaredLogicalSlots(declared).map(({ name }) => name),
     ...(system.pauses
-      ? { restorePause: beginPause(declared, followingEpoch(state, epoch), command.atMs) }
+      ? { restorePause: { ...beginPause(declared, followingEpoch(state, epoch), command.atMs), reason } }
       : {}),
   };
 }

@@ -3,7 +3,7 @@ import type { Epoch, MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import type { TimelineEpoch } from "../failover/timelines.ts";
 import type { ParameterChanges, Parameters } from "../parameters/parameters.ts";
-import type { ClusterState, Lineage, Reign } from "../state.ts";
+import type { ClusterState, Lineage, Reign, ReplacedHistory } from "../state.ts";
 
 /** How far the operation goes. */
 export type UpgradeGoal = "check" | "rehearse" | "upgrade" | "rollback";
@@ -39,6 +39,8 @@ export interface UpgradePlan {
   readonly archive?: Parameters;
   /** Logical slots and subscriptions that `pg_upgrade` does not keep may be lost. Absent: they are a reason to refuse. */
   readonly givesUpReplication?: true;
+  /** A host sees backups, whoever has made them. */
+  readonly hasBackups?: true;
   /** As in `Switchover`. */
   readonly interrupts?: true;
 }
@@ -74,6 +76,8 @@ export interface WayBack {
   readonly systemIdentifier: string;
   readonly lineage: Lineage;
   readonly timelines: readonly TimelineEpoch[];
+  /** As in the cluster state. */
+  readonly replacedHistories?: readonly ReplacedHistory[];
   /** The commands of its archive. Null: one was not set. */
   readonly archive: ParameterChanges;
 }

@@ -17,6 +17,8 @@ export interface RestorePause {
   readonly epoch: Epoch;
   /** Tells it from a pause in an epoch of the same number, of another cluster that has had this data. */
   readonly atMs: number;
+  /** Absent: a restore. */
+  readonly reason?: "major-upgrade" | "major-rollback";
   /** Those that were declared then, and that nobody has resumed or dropped. All others are known by a mark in the data. */
   readonly declared: readonly SubscriptionPlace[];
 }

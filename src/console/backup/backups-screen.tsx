@@ -129,7 +129,7 @@ function List({ backups: { backups, running, problems } }: { readonly backups: B
         empty="No host that has answered has a backup."
         columns={[
           ["Backup", ({ name, path }) => <span title={path}>{name}</span>],
-          ["Type", ({ type = "full" }) => type],
+          ["Type", ({ type = "full", isOfOtherMajor }) => (isOfOtherMajor ? `${type}, other major` : type)],
           ["Ended", ({ endedAt }) => <Moment at={endedAt} />],
           ["Size", ({ bytes }) => renderBytes(bytes)],
           [

@@ -30,7 +30,9 @@ export type JobDecision =
   | { readonly kind: "begin"; readonly run: DueRun }
   /** `not-due` has the time at which that ends, unless something happens before. */
   | { readonly kind: "hold"; readonly reason: "not-due"; readonly untilMs: number }
-  | { readonly kind: "hold"; readonly reason: "running" | "no-primary" | "restoring" | "backup-first" };
+  | { readonly kind: "hold"; readonly reason: Hindrance };
+
+type Hindrance = "running" | "no-primary" | "restoring" | "upgrading" | "backup-first";
 
 /** A time in the state that is further ahead comes from a wrong clock, and must not keep backups off until then. */
 const AHEAD_MS_MAX = 3_600_000;
@@ -41,12 +43,10 @@ export function decideJob(view: JobView, job: Job): JobDecision {
   const { state, nowWallMs } = view;
   const schedules = schedulesOf(state.spec.backups, job);
   const record = state.jobs?.[job] ?? {};
-  const due = schedules.length === 0 ? null : dueOf(view, job, schedules);
+  const isWanted = schedules.length > 0 || record.isOwed === true;
+  const due = !isWanted ? null : dueOf(view, job, schedules);
   if (due === null) {
-    const untilMs = Math.min(
-      nextOf(schedules, nowWallMs),
-      schedules.length === 0 ? Infinity : retryAtMs(job, record),
-    );
+    const untilMs = Math.min(nextOf(schedules, nowWallMs), isWanted ? retryAtMs(job, record) : Infinity);
     return { kind: "hold", reason: "not-due", untilMs };
   }
   const reason = whyNotNow(view, job);
@@ -110,8 +110,10 @@ function causeBesideSchedule(
   record: JobRecord,
 ): Pick<Due, "cause" | "gap" | "tablespaceMark" | "rehearsalId"> | null {
   const { turn, outdatedBut } = record;
-  if (outdatedBut !== undefined && (turn === undefined || outdatedBut.includes(turn.operationId)))
+  if (outdatedBut !== undefined && (turn === undefined || outdatedBut.includes(turn.operationId))) {
+    if (record.isOwed === true) return { cause: "major" };
     return { cause: view.state.reign?.reason === "site-promoted" ? "promotion" : "restore" };
+  }
   if (turn === undefined && !hasBackup(view)) return { cause: "first" };
   const gap = view.lastingGap;
   if (gap !== null && gap !== turn?.gap) return { cause: "gap", gap };
@@ -147,13 +149,15 @@ export function gapOf({ state, statuses }: Pick<JobView, "state" | "statuses">):
   return missing?.isGap === true ? missing.wal : null;
 }
 
-function whyNotNow(view: JobView, job: Job): "running" | "no-primary" | "restoring" | "backup-first" | null {
+function whyNotNow(view: JobView, job: Job): Hindrance | null {
   const { state, statuses } = view;
   const { reign, operations } = state;
   const runs = (kind: string) => operations.filter((each) => each.kind === kind && each.status === "running");
   if (runs(job).length > 0) return "running";
   if (runs("restore-adopt").length > 0 || (job === "rehearsal" && runs("restore").length > 0))
     return "restoring";
+  // It stops every server, and pgBackRest takes the other major only at its end.
+  if (state.upgrade?.goal === "upgrade" || state.upgrade?.goal === "rollback") return "upgrading";
   // A change of the primary would break the run, and after a restore the standbys still have the old data.
   const primary = statuses.find(({ memberId }) => memberId === reign?.primaryId);
   const isSettled = reign?.fence === null && reign.lineage !== null && state.switchover === null;
@@ -167,6 +171,7 @@ function whyNotNow(view: JobView, job: Job): "running" | "no-primary" | "restori
   );
   const { succeeded, failed } = state.jobs?.backup ?? {};
   const isSameTime = runs("backup").length > 0 && ((failed ?? succeeded)?.endedAtMs ?? 0) < dueMs;
-  const isFirstAwaited = !hasBackup(view) && state.spec.backups?.schedule !== undefined;
+  const isComing = state.spec.backups?.schedule !== undefined || state.jobs?.backup?.isOwed === true;
+  const isFirstAwaited = !hasBackup(view) && isComing;
   return isSameTime || isFirstAwaited ? "backup-first" : null;
 }

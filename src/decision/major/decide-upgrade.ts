@@ -158,7 +158,8 @@ function decideChecked(view: ClusterView, upgrade: MajorUpgrade): ClusterDecisio
   const objections = objectionsTo(upgrade, facts);
   if (objections.length > 0) return undo(upgrade, objections.join(". Also, "));
   const lost = notKept(upgrade, facts);
-  const notes = lost === null ? [] : [lost];
+  const said = ids.flatMap((id) => doneBy(view, upgrade, id, "check")?.notes ?? []);
+  const notes = [...(lost === null ? [] : [lost]), ...new Set(said)];
   if (goal !== "check")
     return advance(upgrade, { to: goal === "rehearse" ? "rehearsing" : "stopping" }, notes);
   const names = ids.map((id) => memberName(view.state, id)).join(", ");

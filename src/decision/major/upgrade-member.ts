@@ -54,6 +54,8 @@ function decideHeldData({ state, selfId }: MemberView, report: UpgradeReport): P
     const epoch = epochOfTimeline({ timelines: reign.timelines, walEpoch: reign.epoch }, 1 as TimelineId);
     return act("major-switching", { kind: "switch-upgrade", operationId, epoch });
   }
+  if (made !== undefined && state.formerSystems?.includes(made.systemIdentifier) === true)
+    return act("major-undoing", { kind: "discard-upgrade", operationId, isRollback: true });
   const own = upgrade?.operationId === operationId ? upgrade : null;
   if (own?.phase === "undoing" || (reign?.epoch ?? 0) > report.epoch)
     return act("major-undoing", { kind: "discard-upgrade", operationId });
@@ -86,7 +88,8 @@ function stepBesideServer({ selfId, postgres }: MemberView, upgrade: MajorUpgrad
 
 function begin({ selfId }: MemberView, upgrade: MajorUpgrade, step: UpgradeStep): Action {
   const { operationId, epoch, to, goal, endLsn, made, archive } = upgrade;
-  const restoreCommand = step === "check" ? archive?.["restore_command"] : undefined;
+  const { archive_command: archiveCommand, restore_command: restoreCommand } =
+    (step === "check" && archive) || {};
   return {
     kind: "begin-upgrade-step",
     operationId,
@@ -95,6 +98,7 @@ function begin({ selfId }: MemberView, upgrade: MajorUpgrade, step: UpgradeStep)
     to,
     ...(goal === "upgrade" && selfId === upgrade.primaryId ? { isUpgrader: true } : {}),
     ...(goal === "rollback" ? { isRollback: true } : {}),
+    ...(archiveCommand === undefined ? {} : { archiveCommand }),
     ...(restoreCommand === undefined ? {} : { restoreCommand }),
     ...(endLsn === undefined ? {} : { endLsn }),
     ...(made === undefined ? {} : { made }),

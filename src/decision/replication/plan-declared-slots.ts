@@ -56,7 +56,7 @@ function nextOf(
   if (!isMarked && observed.subscribedSlots.some((each) => each.slot === slot && each.isOwn))
     return "has the name of a subscription's slot: choose another";
   if (present === undefined && (isMarked || isBeforeLoss))
-    return `was lost, by a change of the primary, a restore or SQL. Its consumer misses changes: ${anew}`;
+    return `was lost, by a change of the primary or of the major, a restore or SQL. Its consumer misses changes: ${anew}`;
   if (present === undefined || (present.confirmedLsn === null && !present.isLost))
     return { kind: "create-logical-slot", inside, slot, plugin };
   if (!isMarked) return { kind: "mark-logical-slot", inside, slot };

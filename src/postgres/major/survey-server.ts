@@ -16,12 +16,15 @@ export interface Survey {
   readonly extensions: readonly string[];
   /** Of the catalogs, which are made anew. */
   readonly catalogBytes: number;
+  /** The file that this server has archived last. Null: none. */
+  readonly lastArchived: string | null;
 }
 
 const NAMED_MAX = 20;
 
 const SERVER_QUERY = `SELECT json_build_object(
   'databases', (SELECT json_agg(datname) FROM pg_database WHERE datallowconn AND datconnlimit <> -2),
+  'lastArchived', (SELECT last_archived_wal FROM pg_stat_archiver),
   'slots', (SELECT coalesce(json_agg(slot), '[]') FROM (
     SELECT slot_name AS name, active AS "isActive",
       CASE WHEN pg_is_in_recovery() THEN 0 ELSE coalesce(pg_current_wal_lsn() - confirmed_flush_lsn, 0) END AS "lagBytes"
@@ -47,11 +50,9 @@ export function superuserAt({ socketDirectory, port }: LocalServer): Readonly<Re
 
 /** @throws {Error} with the message of `psql`. */
 export async function surveyServer(server: LocalServer): Promise<Survey> {
-  const { databases, ...facts } = await ask<UpgradeFacts & { databases: string[] }>(
-    server,
-    "template1",
-    SERVER_QUERY,
-  );
+  const { databases, lastArchived, ...facts } = await ask<
+    UpgradeFacts & Pick<Survey, "lastArchived"> & { databases: string[] }
+  >(server, "template1", SERVER_QUERY);
   const extensions = new Set<string>();
   let catalogBytes = 0;
   for (const database of databases) {
@@ -59,7 +60,7 @@ export async function surveyServer(server: LocalServer): Promise<Survey> {
     for (const name of found.extensions) extensions.add(name);
     catalogBytes += found.bytes;
   }
-  return { facts, extensions: [...extensions].sort(), catalogBytes };
+  return { facts, extensions: [...extensions].sort(), catalogBytes, lastArchived };
 }
 
 /** In the environment a database's name is never read as a connection string. */

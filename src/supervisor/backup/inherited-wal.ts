@@ -14,7 +14,7 @@ import {
   timelineOfWal,
   WAL_FILE,
 } from "../../cluster/backup/archive.ts";
-import { writeWhole } from "../../disk/durable-file.ts";
+import { writeDurably, writeWhole } from "../../disk/durable-file.ts";
 import {
   type ArchivedHistory,
   firstAfterGap,
@@ -86,6 +86,22 @@ export class InheritedWal {
   forget(): void {
     this.unarchived.forgetAll();
     this.note(null);
+  }
+
+  /** Call it before a clone and before a start: a clone may bring data of another major, whose archive must get none of the kept WAL. */
+  async followData(): Promise<void> {
+    const { data, paths, log } = this.#options;
+    try {
+      const present = (await data.readControl())?.systemIdentifier;
+      const read = readJson(paths.archiveSystemFile);
+      const known = read.ok ? read.value : null;
+      if (present === undefined || present === known) return;
+      if (known !== null) this.forget();
+      writeDurably(paths.archiveSystemFile, `${JSON.stringify(present)}\n`);
+    } catch (error) {
+      // No start waits for it.
+      log.warn("supervisor.wal.inherited-unseen", { message: String(error) });
+    }
   }
 
   /** Call it before a promotion, after the WAL receiver has ended. No archive holds up a promotion. */

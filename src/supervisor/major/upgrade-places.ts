@@ -1,9 +1,9 @@
 /** Where an upgrade keeps its data on this host, and how that is taken away again. */
-import { existsSync, rmSync } from "node:fs";
+import { existsSync, readdirSync, rmSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
-import { renameDurably } from "../../disk/durable-file.ts";
+import { renameDurably, syncDirectory } from "../../disk/durable-file.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
 import { removeConfigurations } from "../../postgres/major/pg-upgrade.ts";
 import { allPostgresIn, directoryId, signalOwn } from "../../postgres/own-processes.ts";
@@ -70,6 +70,16 @@ export function setControlAside(dataDirectory: string, isAside: boolean): void {
   const file = join(dataDirectory, "global", "pg_control");
   const [from, to] = isAside ? [file, `${file}.old`] : [`${file}.old`, file];
   if (existsSync(from) && (isAside || !existsSync(to))) renameDurably(from, to);
+}
+
+/**
+ * Of stopped data that a rollback goes back to. Consumers have got further under the newer major: with these slots they would keep the commits
+ * that are lost, and pass over the next ones without a word.
+ */
+export function removeSlots(dataDirectory: string): void {
+  const slots = join(dataDirectory, "pg_replslot");
+  for (const name of readdirSync(slots)) rmSync(join(slots, name), { recursive: true });
+  syncDirectory(slots);
 }
 
 /** @param linkedMajor its parts of the tablespaces go, too. Null: the upgrade has made none. */

@@ -34,6 +34,7 @@ import {
   presentWalOf,
   rehearsedIn,
   removeNewData,
+  removeSlots,
   setControlAside,
   type UpgradePlaces,
   upgradePlaces,
@@ -219,7 +220,7 @@ export class Upgrading {
   }
 
   /** The old data stays the member's. Only a server that waits for it waits for the removal. */
-  async discard(operationId: string): Promise<void> {
+  async discard({ operationId, isRollback }: Question<"discard-upgrade">): Promise<void> {
     const kept = this.#kept;
     if (kept?.report.operationId !== operationId || kept.switching !== undefined) return;
     const { paths, log } = this.#options;
@@ -227,6 +228,7 @@ export class Upgrading {
     if (holdsData(kept.report)) {
       await this.#work;
       if (this.#kept?.report.operationId !== operationId) return;
+      if (isRollback === true) removeSlots(paths.dataDirectory);
       await removeNewData(paths, kept.to);
       return this.#forget();
     }

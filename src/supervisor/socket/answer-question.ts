@@ -178,8 +178,8 @@ const HANDLERS: Handlers = {
     const wantedPiece = await upgrading.takePiece(question);
     return wantedPiece === null ? {} : { wantedPiece };
   },
-  "discard-upgrade": async ({ task, upgrading }, { operationId }) => {
-    await task.enqueue(() => upgrading.discard(operationId));
+  "discard-upgrade": async ({ task, upgrading }, question) => {
+    await task.enqueue(() => upgrading.discard(question));
     return {};
   },
 

@@ -200,6 +200,7 @@ const QUESTIONS = {
     to: whole,
     isUpgrader: flag,
     isRollback: flag,
+    archiveCommand: optional(text),
     restoreCommand: optional(text),
     endLsn: optional(lsn),
     made: optional(object({ systemIdentifier: text, bundleHash: text, tookMs: whole })),
@@ -210,7 +211,7 @@ const QUESTIONS = {
   "read-upgraded": { operationId: text, path: insidePath, offset: whole },
   /** Takes a piece from the primary's host, in base64: the answer has `wantedPiece` if another one is wanted. */
   "take-piece": { operationId: text, piece: optional(object({ path: text, offset: whole, data: text })) },
-  "discard-upgrade": { operationId: text },
+  "discard-upgrade": { operationId: text, isRollback: flag },
 
   /** Without `settings` it counts only if those of `settingsId` are known. The answer has `pooler`. */
   "keep-pooler": { settingsId: text, settings: optional(poolerSettings), pause: nullable(poolerPause) },

@@ -53,22 +53,7 @@ export const PGBACKREST: BackupTool = {
   refusal: PROGRAM === null || DEBIANS === undefined ? "pgbackrest or Debian's PostgreSQL is missing" : null,
   makeCluster(hosts) {
     const cluster = makeCluster(3, DEBIANS, hosts);
-    const { root } = cluster;
-    const places = ["repo1-path", "log-path", "lock-path", "spool-path"].map(
-      (key) => `${key}=${makeOwned(join(root, `pgbackrest-${key}`))}`,
-    );
-    const lines = [
-      "[global]",
-      ...places,
-      "start-fast=y",
-      "compress-type=lz4",
-      "[orders]",
-      "pg1-user=postgres",
-      "",
-    ];
-    writeFileSync(join(root, "pgbackrest.conf"), lines.join("\n"));
-    const section = `[backup]\ntool = "pgbackrest"\nstanza = "orders"\nconfig-file = "${root}/pgbackrest.conf"\n`;
-    for (const { configPath } of cluster.members) appendFileSync(configPath, `\n${section}`);
+    addPgBackRest(cluster);
     return cluster;
   },
   async setUp(life) {
@@ -81,6 +66,30 @@ export const PGBACKREST: BackupTool = {
     await life.command("backup", "create");
   },
 };
+
+const otherPrograms = new WeakMap<LocalCluster, string>();
+
+/** Makes it the tool of each host. @param program absent: the one in `PATH`. */
+export function addPgBackRest(cluster: LocalCluster, program?: string): void {
+  const { root } = cluster;
+  const places = ["repo1-path", "log-path", "lock-path", "spool-path"].map(
+    (key) => `${key}=${makeOwned(join(root, `pgbackrest-${key}`))}`,
+  );
+  const lines = [
+    "[global]",
+    ...places,
+    "start-fast=y",
+    "compress-type=lz4",
+    "[orders]",
+    "pg1-user=postgres",
+    "",
+  ];
+  writeFileSync(join(root, "pgbackrest.conf"), lines.join("\n"));
+  const section = `[backup]\ntool = "pgbackrest"\nstanza = "orders"\nconfig-file = "${root}/pgbackrest.conf"\n`;
+  const other = program === undefined ? "" : `program = "${program}"\n`;
+  if (program !== undefined) otherPrograms.set(cluster, program);
+  for (const { configPath } of cluster.members) appendFileSync(configPath, `\n${section}${other}`);
+}
 
 async function archiveBy(life: ClusterLife, archiveCommand: string, restoreCommand: string): Promise<void> {
   const commands = [`archive_command=${archiveCommand}`, `restore_command=${restoreCommand}`];
@@ -96,7 +105,7 @@ export function makeOwned(directory: string): string {
 }
 
 export const commandOf = ({ cluster }: ClusterLife) =>
-  `${PROGRAM} --config=${join(cluster.root, "pgbackrest.conf")} --stanza=orders`;
+  `${otherPrograms.get(cluster) ?? PROGRAM} --config=${join(cluster.root, "pgbackrest.conf")} --stanza=orders`;
 
 /** As its system user, for this member. It must succeed. */
 export function pgbackrest(life: ClusterLife, member: LocalMember, ...args: readonly string[]): void {

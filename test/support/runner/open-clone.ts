@@ -7,6 +7,7 @@ import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync } from "node:fs
 import { join, relative } from "node:path";
 import { type PostgresUser, postgresUser, succeedsAs } from "../../../src/demo/postgres-user.ts";
 import { makeReachablePlace } from "../../../src/demo/reachable.ts";
+import { LATER_PGBACKREST_DIRECTORY } from "../backup/later-pgbackrest.ts";
 import { DEBIAN_BASE } from "../hosts/debian-base.ts";
 import { pgBouncerDirectory, SUITES } from "../pooler/pgbouncer.ts";
 import { fetchPostgres } from "../postgres/fetch-postgres.ts";
@@ -58,9 +59,11 @@ export function openClone(): Clone {
     for (const path of LINKED) symlinkSync(join(ROOT, path), join(directory, path));
     // Out of the same cache, since an installation cannot be copied.
     for (const major of fetchedMajors()) fetchPostgres(major, join(directory, ".tools"));
-    for (const path of [...SUITES.map(pgBouncerDirectory), relative(ROOT, PATRONI_DIRECTORY)].filter((each) =>
-      existsSync(join(ROOT, each)),
-    ))
+    for (const path of [
+      ...SUITES.map(pgBouncerDirectory),
+      LATER_PGBACKREST_DIRECTORY,
+      relative(ROOT, PATRONI_DIRECTORY),
+    ].filter((each) => existsSync(join(ROOT, each))))
       run(["cp", "-R", join(ROOT, path), join(directory, path)]);
     run(["chmod", "-R", "go=rX", directory]);
   } catch (error) {

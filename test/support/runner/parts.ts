@@ -266,6 +266,8 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
 
   "major-upgrade": lives("major-upgrade", "upgrade-crashes", "upgrade-layouts"),
 
+  "around-upgrades": lives("upgraded-backups", "upgraded-replication", "pooled-upgrade"),
+
   console: lives("tickets"),
 
   // The random operator.

@@ -9,6 +9,7 @@
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
+import { fetchLaterPgBackRest } from "../backup/later-pgbackrest.ts";
 import { makeDebianBase, whyNoDebian } from "../hosts/debian-base.ts";
 import { fetchPgBouncers } from "../pooler/pgbouncer.ts";
 import { whyNotAllMajors } from "../postgres/find-postgres.ts";
@@ -99,6 +100,7 @@ async function main(args: string[]): Promise<number> {
   if ("refusal" in found)
     say(`what they start is not enclosed, and outlives a runner that is killed: ${found.refusal}`);
   if (all.flat(2).some(startsServers)) prepare(fetchPgBouncers);
+  if (all.flat(2).some(startsServers)) prepare(fetchLaterPgBackRest);
   if (all.flat(2).some(needsPatroni)) prepare(fetchPatroni);
   const clone = all.flat(2).some(startsServers) ? openClone() : ownClone;
   if (process.env["RECORD"] === "1" && clone !== ownClone)

@@ -1,0 +1,102 @@
+/** Whether this host can archive the new major's WAL, apart from the old one's. */
+import { randomBytes } from "node:crypto";
+import { mkdir, rm, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import type { UpgradeFacts } from "../../cluster/major/major-upgrade.ts";
+import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
+import { logOptions } from "../../postgres/backup/pgbackrest.ts";
+import { runArchiveCommand } from "../../postgres/backup/run-archive-command.ts";
+import { runProgram } from "../../postgres/program.ts";
+import type { UpgradeJob } from "./upgrade-job.ts";
+import { upgradePlaces } from "./upgrade-places.ts";
+
+/** The first file that the new major archives. */
+const FIRST_HISTORY = "00000002.history";
+
+/**
+ * Call it when the empty new data is there.
+ *
+ * @param lastArchived a file that the present archive has. Null: none is known.
+ * @returns what an operator must know, a sentence each.
+ */
+export async function checkArchive(
+  job: UpgradeJob,
+  { archive }: UpgradeFacts,
+  lastArchived: string | null,
+): Promise<readonly string[]> {
+  const { tool, archiveCommand, restoreCommand, to } = job.request;
+  if (tool?.kind === "pgbackrest") await requireKnownMajor(job, tool.program);
+  if (archive === "none") return [];
+  // Its stanza takes the new major's files only after the upgrade.
+  if (archiveCommand === undefined || archiveCommand.includes("pgbackrest"))
+    return archive !== "pgbackrest" || tool?.kind === "pgbackrest"
+      ? []
+      : [
+          `guacamole.toml does not name pgBackRest under [backup], so no WAL of PostgreSQL ${to} is archived until you run 'pgbackrest stanza-upgrade'`,
+        ];
+  if (restoreCommand !== undefined)
+    for (const wal of [FIRST_HISTORY, lastArchived])
+      if (wal !== null && (await isReturned(job, restoreCommand, wal)))
+        throw new Error(`the new archive has ${wal} already. Name an empty place`);
+  await requireArchiving(job, archiveCommand);
+  const walDirectory = tool?.kind === "pg_basebackup" ? tool.walDirectory : null;
+  return [
+    "each host has put a small test file into the new archive",
+    ...(walDirectory === null
+      ? []
+      : [
+          `wal-dir under [backup] of guacamole.toml names ${walDirectory}. When the way back has ended, name the new archive there: until then the retention removes nothing`,
+        ]),
+  ];
+}
+
+async function isReturned({ paths, signal }: UpgradeJob, restoreCommand: string, wal: string) {
+  const [{ dataDirectory }, path] = [paths, `pg_wal/xlogtemp.${process.pid}`];
+  const fetched = join(dataDirectory, path);
+  try {
+    const isThere = await fetchFromArchive({ dataDirectory, restoreCommand, wal, path, signal });
+    return isThere && (await Bun.file(fetched).exists());
+  } finally {
+    await rm(fetched, { force: true });
+  }
+}
+
+/** The file is named as the note of a backup, which every archive takes, on a timeline that no recovery asks for. */
+async function requireArchiving(job: UpgradeJob, archiveCommand: string): Promise<void> {
+  const { dataDirectory, postgresLogFile: logFile } = job.paths;
+  const { restoreCommand } = job.request;
+  const wal = `${"0".repeat(24)}.${randomBytes(4).toString("hex").toUpperCase()}.backup`;
+  const file = join(dataDirectory, "pg_wal", wal);
+  try {
+    await writeFile(file, "guacamole has tried this archive before a major upgrade.\n", { mode: 0o600 });
+    const failure = await runArchiveCommand({ dataDirectory, archiveCommand, wal, logFile });
+    if (failure !== null) throw new Error(`the new ${failure}`);
+  } finally {
+    await rm(file, { force: true });
+  }
+  if (restoreCommand !== undefined && !(await isReturned(job, restoreCommand, wal)))
+    throw new Error(
+      `the new restore_command does not return ${wal}, which the new archive_command has taken`,
+    );
+}
+
+/** pgBackRest makes a stanza for the new data, in a repository that goes with that data. No file of the host's is read. */
+async function requireKnownMajor({ paths, request, signal }: UpgradeJob, program: string): Promise<void> {
+  const { newDirectory } = upgradePlaces(paths);
+  const place = join(newDirectory, "pgbackrest-trial");
+  await mkdir(place, { mode: 0o700 });
+  const tried = await runProgram({
+    command: [
+      ...[program, "--no-config", "--stanza=trial", "--no-online", `--pg1-path=${newDirectory}`],
+      ...[`--repo1-path=${place}`, `--lock-path=${place}`, "--log-level-file=off", ...logOptions("off")],
+      "stanza-create",
+    ],
+    environment: { PATH: process.env["PATH"] ?? "" },
+    signal,
+  });
+  await rm(place, { recursive: true, force: true });
+  if (tried.ok) return;
+  throw new Error(
+    `pgBackRest cannot read data of PostgreSQL ${request.to}, and would archive no WAL. Install a newer one (${tried.error.message.replace(/\s+/g, " ")})`,
+  );
+}

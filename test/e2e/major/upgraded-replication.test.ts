@@ -1,0 +1,189 @@
+/** Logical slots and subscriptions go on through a major upgrade, or stand still and are named. */
+import { expect } from "bun:test";
+import { join } from "node:path";
+import { describeStory, LOGIN } from "../../support/cluster-story.ts";
+import { NEWEST, UpgradedLife } from "../../support/major/upgraded-life.ts";
+import { ChangeReader, LoneServer } from "../../support/replication/logical-consumers.ts";
+
+const SLOTS =
+  "SELECT string_agg(slot_name, ',' ORDER BY slot_name) FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary";
+const NEWS = "SELECT string_agg(id::text, ',' ORDER BY id) FROM news";
+
+/** A cluster with a declared slot, and with a subscription to another server. */
+class ReplicatedLife extends UpgradedLife {
+  readonly other = new LoneServer(NEWEST.binDirectory, join(this.cluster.root, "other"));
+  reader: ChangeReader | null = null;
+
+  /** As an application names all members. */
+  get place(): string {
+    const hosts = this.cluster.members.map(({ host }) => host.address).join(",");
+    const ports = this.cluster.members.map(({ postgresPort }) => postgresPort).join(",");
+    const { username, password, database } = LOGIN;
+    return `host=${hosts} port=${ports} user=${username} password=${password} dbname=${database} target_session_attrs=read-write connect_timeout=2`;
+  }
+
+  async replicate(): Promise<void> {
+    await this.bringUp();
+    await this.command("config", "set", "wal_level=logical", "--restart");
+    await this.untilWhole();
+    await this.startWriting();
+    await this.onPrimary("ALTER ROLE ledger REPLICATION; CREATE TABLE news (id int)");
+    await this.command("slot", "add", "changes", "--database", LOGIN.database, "--plugin", "test_decoding");
+    this.other.sql("CREATE TABLE news (id int); CREATE PUBLICATION news FOR TABLE news");
+    const from = [
+      "--from",
+      `127.0.0.1:${this.other.port}/postgres`,
+      "--user",
+      "postgres",
+      "--tls",
+      "disable",
+    ];
+    await this.command("subscription", "set", "postgres", "news", ...from, "--publication", "news");
+    await this.publish(1, "1");
+  }
+
+  async onPrimary(text: string, database?: string): Promise<string> {
+    return this.sql(await this.primary(), text, database);
+  }
+
+  /** The table has no key, so a row that comes twice shows. */
+  async publish(id: number, wanted: string): Promise<void> {
+    this.other.sql(`INSERT INTO news VALUES (${id})`);
+    await this.until(
+      `the cluster has the news ${wanted}`,
+      async () => (await this.onPrimary(NEWS)) === wanted,
+    );
+  }
+
+  /** @param by what has paused the subscription. */
+  async expectGivenUp(by: string): Promise<void> {
+    await this.seen("status names the slot and the subscription", ({ warnings }) => {
+      const text = warnings.map((each) => each.text).join("\n");
+      return (
+        text.includes("logical slot changes was lost") &&
+        text.includes(`${by} has paused these subscriptions: news`)
+      );
+    });
+    expect(await this.onPrimary(SLOTS)).toBe("");
+    expect(await this.onPrimary("SELECT subenabled FROM pg_subscription")).toBe("f");
+  }
+
+  protected override async removeCluster(): Promise<void> {
+    await this.reader?.stop();
+    this.other.stop();
+    await super.removeCluster();
+  }
+}
+
+describeStory(
+  "logical replication across an upgrade from PostgreSQL 17",
+  () => new ReplicatedLife(17),
+  (part) => {
+    /** The highest row when the reader's slot was there. */
+    let before = 0;
+
+    part("a slot that nobody reads is refused", async (life) => {
+      await life.replicate();
+      before = Number(await life.onPrimary("SELECT max(row) FROM ledger", LOGIN.database));
+      expect((await life.upgrade()).stderr).toContain("no consumer reads the logical slot changes");
+    });
+
+    part("consumers and subscriptions miss and repeat nothing", async (life) => {
+      const reader = new ChangeReader(
+        NEWEST.binDirectory,
+        join(life.cluster.root, "changes"),
+        "changes",
+        life.place,
+      );
+      life.reader = reader;
+      await life.command("publication", "set", LOGIN.database, "everything", "--all-tables");
+      life.other.sql("CREATE TABLE ledger (row bigint, written_at timestamptz NOT NULL)");
+      life.other.sql(
+        `CREATE SUBSCRIPTION orders CONNECTION '${life.place}' PUBLICATION everything WITH (failover = true)`,
+      );
+      await life.until(
+        "the table is copied",
+        async () => life.other.sql("SELECT srsubstate FROM pg_subscription_rel") === "r",
+      );
+
+      const id = await life.beginUpgrade();
+      await life.until(
+        "the primary has stopped",
+        async () => (await life.major()).upgrade?.phase !== "checking",
+      );
+      life.other.sql("INSERT INTO news VALUES (2)");
+      expect(await life.ended(id)).toMatchObject({ status: "succeeded" });
+      await life.untilWritesGoOn();
+      await life.publish(3, "1,2,3");
+
+      await life.ledger.stop();
+      const query = "SELECT row FROM ledger ORDER BY row";
+      const rows = await life.onPrimary(query, LOGIN.database);
+      await life.until(
+        "the subscriber has everything",
+        async () => life.other.sql(query).length >= rows.length,
+      );
+      expect(life.other.sql(query)).toBe(rows);
+      const told = rows
+        .split("\n")
+        .map(Number)
+        .filter((row) => row > before);
+      const read = () => reader.rows.filter((row) => row > before).sort((one, other) => one - other);
+      await life.until("the reader has everything", async () => read().at(-1) === told.at(-1));
+      expect(read()).toEqual(told);
+    });
+
+    part("the declared slot has its mark again, and the running standby its copies", async (life) => {
+      const marks = "SELECT count(*) FROM pg_replication_origin WHERE starts_with(roname, 'guacamole_slot_')";
+      await life.until("it is marked", async () => (await life.onPrimary(marks)) === "1");
+      const { wayBack } = await life.major();
+      for (const standby of (await life.standbys()).filter(({ name }) => name !== wayBack?.member))
+        await life.until(
+          "it has copies",
+          async () => (await life.sql(standby, `${SLOTS} AND synced`)) === "changes,orders",
+        );
+      await life.seen(
+        "nothing is said against them",
+        ({ warnings }) => !warnings.some(({ text }) => /news|changes|orders/.test(text)),
+      );
+    });
+
+    part("after a rollback none goes on", async (life) => {
+      await life.command("postgres", "rollback", "--accept-loss");
+      await life.untilWhole();
+      await life.expectGivenUp("rollback");
+    });
+  },
+);
+
+describeStory(
+  "logical replication across an upgrade from PostgreSQL 15",
+  () => new ReplicatedLife(15, 2),
+  (part) => {
+    part("it is refused, and names what would be lost", async (life) => {
+      await life.replicate();
+      expect((await life.upgrade()).stderr).toMatch(
+        /slots changes, nor .* subscriptions news.*--give-up-replication/,
+      );
+    });
+
+    part("given up, nothing goes on by itself, and a new copy works", async (life) => {
+      expect(await life.upgrade("--give-up-replication")).toMatchObject({ exitCode: 0 });
+      life.other.sql("INSERT INTO news VALUES (2)");
+      await life.expectGivenUp("major upgrade");
+      await life.command("subscription", "drop", "postgres", "news");
+      await life.until("it is gone", async () => (await life.onPrimary("TABLE pg_subscription")) === "");
+      await life.onPrimary("TRUNCATE news");
+      const from = [
+        "--from",
+        `127.0.0.1:${life.other.port}/postgres`,
+        "--user",
+        "postgres",
+        "--tls",
+        "disable",
+      ];
+      await life.command("subscription", "set", "postgres", "news", ...from, "--publication", "news");
+      await life.publish(3, "1,2,3");
+    });
+  },
+);
