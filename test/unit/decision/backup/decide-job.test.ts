@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { describeJobTroubles } from "../../../../src/api/backup/describe-jobs.ts";
 import { lastDue, whyNoSchedule } from "../../../../src/base/schedule.ts";
 import type { BackupsSpec } from "../../../../src/cluster/backup/backups-spec.ts";
-import type { CheckStatus } from "../../../../src/cluster/backup/checked-wal.ts";
+import { type CheckStatus, commandMarkOf } from "../../../../src/cluster/backup/checked-wal.ts";
 import type { Job, Rehearsed } from "../../../../src/cluster/backup/job-records.ts";
 import { withJobsRecorded } from "../../../../src/cluster/backup/record-jobs.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
@@ -89,9 +89,22 @@ class Story {
   }
 
   restore(): this {
-    const replacedHistories = [{ timeline: timeline(1), ancestors: [], untilMs: this.nowMs }];
+    return this.#become({
+      replacedHistories: [{ timeline: timeline(1), ancestors: [], untilMs: this.nowMs }],
+    });
+  }
+
+  changeMajor(): this {
+    const { formerSystems = [], systemIdentifier } = this.state;
+    return this.#become({
+      formerSystems: [...formerSystems, `${systemIdentifier}`],
+      systemIdentifier: `${systemIdentifier}1`,
+    });
+  }
+
+  #become(changes: Partial<ClusterState>): this {
     const applied = {
-      state: { ...this.state, replacedHistories },
+      state: { ...this.state, ...changes },
       outcome: { ok: true },
       events: [],
     } as const;
@@ -120,6 +133,28 @@ test("the first backup begins at once, unless a member sees one", () => {
     "schedule full",
     "not-due",
   ]);
+});
+
+test("a backup follows a change of the major without a schedule, until one has succeeded", () => {
+  const story = backedUp();
+  story.set({});
+  expect(story.changeMajor().state.jobs?.backup?.succeeded).toBeUndefined();
+  expect([story.turn(), story.end("failed").turn(), story.warnings]).toEqual([
+    "major full",
+    "not-due",
+    ["backup-failed"],
+  ]);
+  expect([story.turn(HOUR), story.end().turn(DAY), story.warnings]).toEqual(["major full 2", "not-due", []]);
+});
+
+test("none follows it in a cluster that had none", () => {
+  expect(new Story({}).changeMajor().turn()).toBe("not-due");
+});
+
+test("what was checked of one major's archive says nothing of the next, under the same command", () => {
+  const story = new Story();
+  const marks = [story.state, story.changeMajor().state, story.changeMajor().state].map(commandMarkOf);
+  expect(new Set(marks).size).toBe(3);
 });
 
 test("a time that passes during a backup gets its own afterwards", () => {
