@@ -112,12 +112,14 @@ export function installationOf(
   major: number | null,
 ): Result<Installation, string> {
   const named = binDirectory === null ? null : inspectInstallation(binDirectory);
-  if (named !== null && (!named.ok || major === null || named.value.major === major)) return named;
-  // As from /opt/postgresql/15/bin to /opt/postgresql/18/bin.
-  const beside = named?.value.binDirectory.replace(
-    new RegExp(`(?<!\\d)${named.value.major}(?=/bin/?$)`),
-    `${major}`,
-  );
+  // After a major upgrade the setting may still name /opt/postgresql/15/bin, which may be gone, for data of 18.
+  const beside =
+    major === null ? binDirectory : (binDirectory?.replace(/\d+(?=\/bin\/?$)/, `${major}`) ?? null);
+  if (
+    named !== null &&
+    (named.ok ? (major ?? named.value.major) === named.value.major : beside === binDirectory)
+  )
+    return named;
   const found = findInstallation([beside ?? "", path].join(delimiter), major);
   return named === null || (found.ok && found.value.major === major) ? found : named;
 }

@@ -3,7 +3,7 @@
  * files. So from the step `upgrade` or `relink` on no server starts here, until the member says which of the two is the cluster's.
  */
 import { randomUUID } from "node:crypto";
-import { existsSync, rmSync } from "node:fs";
+import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { unreachable } from "../../base/assert.ts";
 import type { Epoch, TimelineId } from "../../base/ids.ts";
@@ -54,6 +54,8 @@ export interface UpgradingOptions extends Omit<UpgradeJob, "request" | "signal">
 interface Kept {
   readonly report: UpgradeReport;
   readonly to: number;
+  /** The old data's control file when the step ended. Any server that is started there changes it. */
+  readonly controlHash?: string;
   /** The directories are changing places. */
   readonly switching?: {
     readonly epoch: Epoch;
@@ -94,7 +96,9 @@ export class Upgrading {
     const { recordFile, programFile } = this.#places;
     const read = readJson(recordFile);
     if (!read.ok)
-      throw new Error(`${read.error}. It says which data is this member's during a major upgrade`);
+      throw new Error(
+        `${read.error}. It says which data is this member's during a major upgrade. Move it and the data directory away, and let the member be cloned again`,
+      );
     const kept = read.value as Kept | null;
     this.#kept = kept;
     if (kept?.switching !== undefined) this.#putInPlace(kept.switching);
@@ -161,7 +165,8 @@ export class Upgrading {
       if (result.state === "failed") await endServersIn(this.#workedOn(begun), clock);
       if (step === "upgrade") setControlAside(paths.dataDirectory, false);
       removeConfigurations(paths.stateDirectory);
-      if (this.report === begun) this.#keep({ report: result, to: job.request.to });
+      const linked = holdsData(begun) ? { controlHash: this.#controlHash() } : {};
+      if (this.report === begun) this.#keep({ report: result, to: job.request.to, ...linked });
     } catch (error) {
       // As on a full disk. The record there still says that it works, which the next supervisor takes for a failure too.
       result = { ...begun, state: "failed", problem: result.problem ?? messageOf(error) };
@@ -240,19 +245,22 @@ export class Upgrading {
   }
 
   /** The new data is the cluster's, and begins in this epoch. */
-  switch({ operationId, epoch }: Question<"switch-upgrade">): void {
-    const { data, paths } = this.#options;
+  async switch({ operationId, epoch }: Question<"switch-upgrade">): Promise<void> {
+    const { data, paths, log } = this.#options;
     const kept = this.#kept;
     if (kept?.report.operationId !== operationId) return;
     let { switching } = kept;
     if (switching === undefined) {
       const { newDirectory } = this.#places;
-      if (!holdsData(kept.report) || kept.report.state !== "done" || !existsSync(newDirectory))
-        throw new RequestRefused(
-          "unavailable",
-          `the upgraded data in ${newDirectory} is not there, or not complete`,
-        );
       data.requireStopped();
+      const isSound =
+        kept.report.state === "done" && existsSync(newDirectory) && kept.controlHash === this.#controlHash();
+      if (!isSound) {
+        const why = `${newDirectory} is gone, or a server was started on the old data, whose files it shares`;
+        log.error("supervisor.upgrade.given-up", { why });
+        await this.discard(operationId);
+        throw new RequestRefused("unavailable", why);
+      }
       markDataDirectory(newDirectory, data.requireOurs("replace"));
       switching = { epoch, dataId: randomUUID(), walDirectory: presentWalOf(paths) };
       this.#keep({ ...kept, switching });
@@ -294,6 +302,13 @@ export class Upgrading {
   async close(): Promise<void> {
     this.#cancel.abort(new Error("its supervisor was ended"));
     await this.#work;
+  }
+
+  #controlHash(): string {
+    return Bun.SHA256.hash(
+      readFileSync(join(this.#options.paths.dataDirectory, "global", "pg_control")),
+      "hex",
+    );
   }
 
   #keep(kept: Kept): void {

@@ -170,7 +170,7 @@ const HANDLERS: Handlers = {
     return {};
   },
   "switch-upgrade": async ({ task, upgrading }, question) => {
-    await task.enqueue(async () => upgrading.switch(question));
+    await task.enqueue(() => upgrading.switch(question));
     return {};
   },
   "read-upgraded": async ({ upgrading }, question) => ({ piece: await upgrading.readPiece(question) }),

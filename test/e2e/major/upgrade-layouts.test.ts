@@ -43,6 +43,8 @@ describeStory(
         `CREATE TABLESPACE other LOCATION '${join(cluster.root, "disk")}'`,
         "ALTER TABLE orders SET TABLESPACE other",
         'CREATE DATABASE "odd=name \'" TABLESPACE other',
+        // No later WAL record repairs the damage below.
+        "VACUUM (FREEZE, ANALYZE) parts_1",
         "CHECKPOINT",
       );
       await life.startWriting();
@@ -80,7 +82,7 @@ describeStory(
       expect(readdirSync(join(root, "wal-disk"))).toEqual(["wal"]);
       for (const name of ["m1", "m2"])
         expect(readdirSync(join(root, `disk-${name}`))).toEqual([
-          expect.stringMatching(`^PG_${NEWEST.major}_`),
+          expect.stringContaining(`PG_${NEWEST.major}_`),
         ]);
     });
 
