@@ -47,6 +47,9 @@ export function doubtOf(cluster: Cluster, data: HeldData): Doubt | null {
   const seenAtMs = note?.seenAtMs ?? 0;
   if (data.presence?.gaps.some(([fromMs, toMs]) => fromMs < seenAtMs && seenAtMs < toMs) === true)
     return { kind: "other", why: "its volume is an earlier copy of the one that this member had" };
+  // Around a major upgrade a host has the other major's data, whose positions say nothing about this one's.
+  if ("systemIdentifier" in postgres && postgres.systemIdentifier !== cluster.state.systemIdentifier)
+    return null;
   const exact = positionOf(postgres);
   const end = exact ?? data.reach;
   // A position that grows is outdated when it arrives. It counts only once the member has pledged.
