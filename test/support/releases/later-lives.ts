@@ -2,6 +2,7 @@
 import type { ClusterId, LogIndex } from "../../../src/base/ids.ts";
 import type { ChangeOf } from "../../../src/cluster/applied.ts";
 import type { Change } from "../../../src/cluster/command.ts";
+import type { UpgradeAdvance } from "../../../src/cluster/major/upgrade-changes.ts";
 import { DEFAULT_POOLER } from "../../../src/cluster/pooler/pooler-spec.ts";
 import { NO_STANDING, type SiteReport } from "../../../src/cluster/site/link.ts";
 import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
@@ -49,6 +50,7 @@ export function livesOfLevel6(): Readonly<Record<string, Life>> {
     following: followingLife(),
     "first-site": firstSiteLife(),
     "second-site": secondSiteLife(),
+    major: majorLife(),
   };
 }
 
@@ -130,6 +132,65 @@ function secondSiteLife(): Life {
     { kind: "record-lineage", epoch: epoch(2), timeline: timeline(2), ancestors: [], mark: "first record" },
     heard({ tookAt: 4 }),
   );
+}
+
+/** A rehearsal, and three upgrades: one is undone, one rolled back, and one stays. */
+function majorLife(): Life {
+  const advanced = (operationId: string, ...all: readonly UpgradeAdvance[]): readonly Change[] =>
+    all.map((advance) => ({ kind: "advance-upgrade", operationId, advance, notes: [] }));
+  const ended = (operationId: string): Change => ({
+    kind: "finish-operation",
+    operationId,
+    status: "failed",
+    message: "it is over",
+  });
+  const begun = (operationId: string, number: number, goal: "rehearse" | "upgrade"): Change => {
+    const members = {
+      primaryId: id(1),
+      standbyIds: [id(2), id(3)],
+      keeps: { memberId: id(3), forMs: 60_000 },
+    };
+    const plan = {
+      goal,
+      from: 17,
+      to: 18,
+      epoch: epoch(number),
+      ...members,
+      archive: { archive_command: "true" },
+    };
+    return { kind: "begin-upgrade", operationId, plan, notes: ["m3 is the way back"] };
+  };
+  const relinked = (operationId: string, number: number): readonly Change[] => [
+    begun(operationId, number, "upgrade"),
+    ...advanced(operationId, { to: "stopping" }),
+    fenced(number, "switchover", 1),
+    ...advanced(
+      operationId,
+      { to: "upgrading", endLsn: position(number, 4_096).lsn },
+      {
+        to: "relinking",
+        made: { systemIdentifier: `740000000000000000${number}`, bundleHash: "00", tookMs: 900 },
+      },
+    ),
+  ];
+  const goesOn = (number: number) => [appointed(1, number, [2]), promoted(number + 1)];
+  return threeMembers()
+    .leader(promoted(1), { kind: "raise-feature-level", level: 6 })
+    .leader({ kind: "finish-operation", operationId: "op-init", status: "succeeded", message: "it serves" })
+    .ann(begun("op-try", 1, "rehearse"))
+    .leader(...advanced("op-try", { to: "rehearsing" }), ended("op-try"), ...relinked("op-undone", 1))
+    .ann(...advanced("op-undone", { to: "undoing", why: "ann cancelled it" }))
+    .leader(
+      ...goesOn(1),
+      ended("op-undone"),
+      ...relinked("op-first", 2),
+      ...advanced("op-first", { to: "commit" }),
+    )
+    .leader(...goesOn(3), ...advanced("op-first", { to: "completing" }))
+    .ann({ kind: "begin-rollback", operationId: "op-back" })
+    .leader(...advanced("op-back", { to: "commit" }), ...goesOn(5), ended("op-back"))
+    .leader(...relinked("op-second", 6), ...advanced("op-second", { to: "commit" }))
+    .ann({ kind: "end-way-back", why: "an operator has ended it" });
 }
 
 function scheduleLife(): Life {
