@@ -23,5 +23,6 @@ export function decideOtherSystem(
   const why = "its data is of the other major";
   if (member === undefined || member.data === "ready")
     return wait("data-directory-foreign", `${why}: 'guacamole member reinit' makes a new copy`);
-  return shouldRun(member) ? clone(view, why) : wait("stopped-by-operator", member.stopped?.reason ?? null);
+  if (!shouldRun(member)) return wait("stopped-by-operator", member.stopped?.reason ?? null);
+  return state.reign?.fence === null ? clone(view, why) : wait("waiting-for-primary", why);
 }
