@@ -161,7 +161,9 @@ export function abortSwitchover(
   if (state.switchover?.operationId !== change.operationId) return refuse(state, "stale-operation");
   if (state.link?.own.offer != null) return refuse(state, "site-ceded");
   const isOfUpgrade = state.upgrade?.operationId === change.operationId;
-  if (isOfUpgrade && state.upgrade?.phase !== "stopping") return refuse(state, "stale-operation");
+  // Files may be linked by then. An upgrade that was cancelled before the fence has none, and its primary may never stop.
+  const mayBeLinked = state.upgrade?.phase !== "stopping" && state.reign?.fence != null;
+  if (isOfUpgrade && mayBeLinked) return refuse(state, "stale-operation");
   const closed = closeOperation(state, command, change.operationId, "failed", change.reason);
   return accept(
     { ...closed, switchover: null, ...(isOfUpgrade ? { upgrade: null } : {}) },

@@ -84,7 +84,7 @@ function whyOverdue(view: ClusterView, operation: Operation, wait: Wait): string
       return view.state.reign?.fence === null ? whyNoHandOver(view, operation, obstacle()) : null;
     // `decide-upgrade.ts` has the limits of all other phases.
     case "upgrade":
-      return view.state.upgrade?.phase === "stopping" && view.state.reign?.fence === null
+      return view.state.switchover?.operationId === operation.id && view.state.reign?.fence === null
         ? whyNoHandOver(view, operation, obstacle())
         : null;
     case "promotion":

@@ -107,6 +107,12 @@ describe("an undo", () => {
     ]);
   });
 
+  test("before the fence ends with the stop that does not come", () => {
+    const abort: Change = { kind: "abort-switchover", operationId: "op-up", reason: "m1 is silent" };
+    expect(changed(stopping, advance(UNDOING), abort)).toMatchObject({ upgrade: null, switchover: null });
+    expect(refusalOf(changed(relinking, advance(UNDOING)), abort)).toBe("stale-operation");
+  });
+
   test("lets the old major have a primary again", () => {
     const state = changed(relinking, advance(UNDOING), appointment(1));
     expect(state).toMatchObject({
