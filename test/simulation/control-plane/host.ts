@@ -8,6 +8,7 @@ import type { HostCertificates } from "./model-certificates.ts";
 import type { ModelPooler } from "./model-pooler.ts";
 import type { ModelPostgres } from "./model-postgres.ts";
 import type { ModelSupervisor } from "./model-supervisor.ts";
+import type { ModelUpgrading } from "./model-upgrading.ts";
 
 export interface Host {
   readonly name: string;
@@ -16,6 +17,8 @@ export interface Host {
   readonly supervisor: ModelSupervisor;
   /** Absent: the history is not about poolers. */
   pooler?: ModelPooler;
+  /** Absent: the history is not about a major upgrade. */
+  upgrading?: ModelUpgrading;
   certificates: HostCertificates;
   /** Where others reach it now, without a port. */
   address: string;

@@ -16,6 +16,7 @@ import type { Epoch, MemberId } from "../../../src/base/ids.ts";
 import type { Log, LogFields } from "../../../src/base/log.ts";
 import { err, ok, type Result } from "../../../src/base/result.ts";
 import type { Leading } from "../../../src/cluster/observation.ts";
+import { memberById } from "../../../src/cluster/state.ts";
 import { ObservationBoard } from "../../../src/consensus/status/observation-board.ts";
 import { explain } from "../../../src/main/failover/explain.ts";
 import { reportAddresses, reportFor } from "../../../src/main/members/report-addresses.ts";
@@ -82,14 +83,18 @@ export class MemberProcess {
       version: "model",
       consensus: this.consensus,
       leading: () => this.#leader.decision,
-      local: {
-        supervisor: this.#supervisor,
-        probe: new ModelProbePort(world, invariants, host, this),
-        settings: { listenAddresses: "*", port: 5432, socketDirectory: "/tmp" },
-        backupTool: { kind: "pg_basebackup", directory: "/backups", walDirectory: null },
-        hashSettings: (settings) => JSON.stringify(settings),
-        ...(pooling !== null && { drainPoolers: (drain) => pooling.drain(drain) }),
-      },
+      local:
+        memberById(world.latest, host.id)?.kind === "witness"
+          ? null
+          : {
+              supervisor: this.#supervisor,
+              probe: new ModelProbePort(world, invariants, host, this),
+              settings: { listenAddresses: "*", port: 5432, socketDirectory: "/tmp" },
+              backupTool: { kind: "pg_basebackup", directory: "/backups", walDirectory: null },
+              hashSettings: (settings) => JSON.stringify(settings),
+              ...(pooling !== null && { drainPoolers: (drain) => pooling.drain(drain) }),
+              feedUpgrade: async (feed) => host.upgrading?.feed(this, feed),
+            },
       hooks: null,
       reports: () => [
         {
@@ -224,6 +229,10 @@ export class MemberProcess {
   /** The postmaster ended, by whoever's hand. */
   hearOfAnEnd(): void {
     this.#supervisor.tell({ kind: "postmaster-exited", code: null, signal: "SIGKILL" });
+  }
+
+  hearOfAStep(): void {
+    this.#supervisor.tell({ kind: "upgrade-stepped" });
   }
 
   /** The newest epoch whose primary this member wanted to stop for a switchover. */

@@ -122,8 +122,8 @@ export class ModelSupervisorPort implements SupervisorPort {
   }
 
   #answer(asked: SupervisorRequest, respond: (response: SupervisorResponse | null) => void): void {
-    const { supervisor, pooler } = this.#host;
-    if (pooler?.answer(asked, respond) === true) return;
+    const { supervisor, pooler, upgrading } = this.#host;
+    if (pooler?.answer(asked, respond) === true || upgrading?.answer(asked, respond) === true) return;
     if (asked.kind === "look") {
       respond({ ok: true, look: { ...this.#look(asked.isStarting), ...this.#wal(asked) } });
       return;
@@ -198,7 +198,9 @@ export class ModelSupervisorPort implements SupervisorPort {
   #look(isStarting?: true): SupervisorReport {
     this.#sabotage.beforeALook(this.#invariants, this.#process);
     const look = this.#host.supervisor.look(isStarting);
-    return this.#world.theme === "sites" ? { ...look, knowsSites: true } : look;
+    return this.#world.theme === "sites"
+      ? { ...look, knowsSites: true }
+      : (this.#host.upgrading?.added(look) ?? look);
   }
 }
 

@@ -21,6 +21,8 @@ export interface WalRecord {
   readonly server: number;
   /** Its client ended the wait for standbys: it is there, and nobody was ever told that it is safe. */
   readonly isCancelled?: true;
+  /** The checkpoint that a primary ended with. */
+  readonly isShutdown?: true;
 }
 
 /** As a checksum of a record with its time in it: the same for the same record only. */
@@ -126,6 +128,8 @@ export class ModelPostgres {
   isDiskStuck = false;
   /** It ended as a primary, and its last record is the checkpoint that it ended with. */
   isFinal = false;
+  /** It ended as a standby, by a fast stop. */
+  isShutDownInRecovery = false;
   /** Its data belongs to no history: where that came from. Only a clone mends it, and nothing may count on it before. */
   corruption: string | null = null;
   /**
@@ -209,6 +213,7 @@ export class ModelPostgres {
   start(settings: ManagedSettings): boolean {
     if (this.kind !== "stopped" || this.isDiskStuck) return false;
     this.kind = "standby";
+    this.isShutDownInRecovery = false;
     this.server += 1;
     this.hasStandbySignal = true;
     this.effective = settings;
@@ -259,9 +264,11 @@ export class ModelPostgres {
 
   /** A fast stop: a primary ends with a checkpoint, and lets connected standbys have it. */
   stop(): void {
-    const isClean = this.kind === "primary" && !this.isFrozen && !this.isDiskStuck;
+    const canWrite = !this.isFrozen && !this.isDiskStuck;
+    const isClean = this.kind === "primary" && canWrite;
+    if (this.kind === "standby") this.isShutDownInRecovery = canWrite;
     if (isClean) {
-      this.#append({ id: -1, by: `${this.name}'s end`, server: this.server });
+      this.#append({ id: -1, by: `${this.name}'s end`, server: this.server, isShutdown: true });
       for (const standby of [...this.#senders.keys()]) {
         if (standby.isReceivingFrom(this)) standby.receiveAll();
       }
@@ -601,8 +608,9 @@ export class ModelPostgres {
     });
   }
 
-  /** As PostgreSQL decides: by timeline numbers and fork points alone. */
+  /** As PostgreSQL decides: by the system identifier, timeline numbers and fork points alone. */
   #canFollow(upstream: ModelPostgres): boolean {
+    if (this.system !== upstream.system) return false;
     if (this.wal.length > upstream.wal.length || this.wal.length < upstream.walFrom) return false;
     return this.wal.length <= upstream.endOf(this.timeline);
   }

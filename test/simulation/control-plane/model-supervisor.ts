@@ -123,6 +123,8 @@ export class ModelSupervisor {
   /** The next rewind breaks off in the middle. */
   breaksRewind = false;
   isDiskFull = false;
+  /** Its process has ended, and with it all that it ran. */
+  onEnd = () => {};
   /** Ways in which it is broken on purpose. */
   readonly faults = {
     ignoresLeases: false,
@@ -174,6 +176,7 @@ export class ModelSupervisor {
     this.isRunning = false;
     this.#resuming = null;
     this.#breakOff("ended-with-it");
+    this.onEnd();
   }
 
   /** Half of a clone is removed; half of a rewind can only be mended by a clone. */
@@ -204,6 +207,7 @@ export class ModelSupervisor {
     this.#resuming = null;
     this.isRunning = true;
     this.#breakOff("ended-with-it");
+    this.onEnd();
   }
 
   /** Sabotage: what was promised does not survive, and what was followed is followed again. */

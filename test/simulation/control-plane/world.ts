@@ -23,6 +23,7 @@ import { ModelPooler } from "./model-pooler.ts";
 import { ModelPostgres, type ModelWorld } from "./model-postgres.ts";
 import { TOOL } from "./model-slots.ts";
 import { type ChangeRequest, ModelSupervisor } from "./model-supervisor.ts";
+import { ModelUpgrading } from "./model-upgrading.ts";
 import { Network } from "./network.ts";
 import type { Sabotage } from "./sabotage.ts";
 
@@ -52,6 +53,7 @@ const REPLAY_PACE = 6;
  * `consumers`: somebody receives all changes by logical replication. `cascades`: some members follow another one instead of the primary, or replay late. `losses`: some hosts never come back, and somebody does what the
  * leader prints. `recoveries`: the cluster is recovered on one host, and the others join again. `volumes`: data volumes come late, or from a
  * snapshot. `backups`: members are cloned from backups. `poolers`: each host has one, with clients. `sites`: it is one of two (`test/simulation/sites`).
+ * `major`: it changes to another major of PostgreSQL (`test/simulation/major`).
  */
 export type Theme =
   | "all"
@@ -77,6 +79,7 @@ export type Theme =
   | "backups"
   | "poolers"
   | "sites"
+  | "major"
   | "losses";
 
 /** Whom members follow instead of the primary. */
@@ -286,6 +289,7 @@ export class World {
       wallOffsetMs: 0,
     };
     if (this.theme === "poolers") host.pooler = new ModelPooler(this, host);
+    if (this.theme === "major") host.upgrading = new ModelUpgrading(this, host);
     this.hosts = [...this.hosts, host];
     return host;
   }

@@ -28,6 +28,7 @@ const GENERAL = "F1 to F10: |same seed";
 /** About half of the work. */
 const HALF_OF_HISTORIES = "F1 to F10: |with a theme";
 const SITE_HISTORIES = "test/simulation/sites/sites.test.ts";
+const MAJOR_HISTORIES = "test/simulation/major/major.test.ts";
 const RAFT_BUGS = "test/simulation/raft/known-bugs.test.ts";
 const FAULTS = "test/faults/faults.test.ts";
 /** On hosts that are made before, because tests have no network. */
@@ -128,7 +129,7 @@ export const TEST: Lanes = [
     ),
     { path: RAFT_BUGS, environment: { SEEDS: "20" } },
     { path: HISTORIES, environment: { CLUSTER_SEEDS: "16" } },
-    ...paths("test/simulation/control-plane/sabotages.test.ts", SITE_HISTORIES),
+    ...paths("test/simulation/control-plane/sabotages.test.ts", SITE_HISTORIES, MAJOR_HISTORIES),
     { path: FAULTS, only: ONE_OF_EACH_KIND },
     ...HEAVY_UNITS,
     ...units("api", "main", "peer"),
@@ -153,6 +154,9 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   ]),
   "site-histories": ["troubles|lagging|troubled", "forced"].map((only) => [
     { path: SITE_HISTORIES, only, environment: { SITE_SEEDS: "150" } },
+  ]),
+  "major-histories": ["hold: (quorum|async) ", allBut("hold: (quorum|async) ")].map((only) => [
+    { path: MAJOR_HISTORIES, only, environment: { MAJOR_SEEDS: "2" } },
   ]),
   raft: [
     [{ path: RAFT_BUGS, environment: { SEEDS: "500" } }],

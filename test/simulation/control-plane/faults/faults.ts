@@ -85,6 +85,7 @@ const MORE: Partial<Readonly<Record<Theme, Shares>>> = {
   cascades: { cascades: 20 },
   poolers: { poolers: 15, operations: 30, stops: 5, elections: 10, killedSupervisors: 10 },
   sites: { replacements: 0, authorities: 0, operations: 8 },
+  major: { replacements: 0, authorities: 0, operations: 4 },
   losses: { authorities: 0, operations: 30 },
   cohorts: { replacements: 40, operations: 40, freezes: 60, elections: 40, cuts: 40 },
 };
