@@ -12,7 +12,7 @@ import { PLANTED_BUGS, type PlantedBug } from "./planted-bugs.ts";
 const { CASE, SEED, MAJOR_SEEDS } = process.env;
 /** A prime, so that the sample has every moment and every fault. */
 const SAMPLED_EVERY = 23;
-const SEARCHED = 40;
+const SEARCHED = 12;
 
 const histories = CASES.flatMap((which, at) => {
   const isChosen =

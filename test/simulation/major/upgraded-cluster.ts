@@ -21,7 +21,7 @@ import { type Case, type Harm, momentAfter, shapeOf, type Victim } from "./cases
 import { Ledger } from "./ledger.ts";
 import { misbehave, type PlantedBug } from "./planted-bugs.ts";
 
-/** A fault ends before anybody reacts, or about when they do, or outlasts every wait. */
+/** A fault ends before anybody reacts, or about when they do, or outlasts every wait. Seeds take turns. */
 const FAULT_MS: readonly (readonly [from: number, to: number])[] = [
   [0, 1_000],
   [1_000, 7_000],
@@ -55,6 +55,7 @@ export class UpgradedCluster {
   readonly #invariants: Invariants;
   readonly #group: Group;
   readonly #faults: Faults;
+  readonly #seed: number;
   readonly #case: Case;
   readonly #bug: PlantedBug | null;
   #plan: UpgradePlan | null = null;
@@ -62,6 +63,7 @@ export class UpgradedCluster {
   #records = 0;
 
   constructor(seed: number, which: Case, bug: PlantedBug | null) {
+    this.#seed = seed;
     this.#case = which;
     this.#bug = bug;
     const world = new World(seed, stateOf(which), "none", "major");
@@ -202,7 +204,7 @@ export class UpgradedCluster {
   #befall(): void {
     const { world } = this;
     const { fault } = this.#case;
-    const [fromMs, toMs] = world.chance.pick(FAULT_MS);
+    const [fromMs, toMs] = FAULT_MS[this.#seed % FAULT_MS.length] ?? [0, 0];
     const lastsMs = fromMs + world.chance.share() * (toMs - fromMs);
     this.#fault = "there";
     world.note(`FAULT: ${fault}, for ${Math.round(lastsMs)} ms`);

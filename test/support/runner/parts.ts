@@ -156,7 +156,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     { path: SITE_HISTORIES, only, environment: { SITE_SEEDS: "150" } },
   ]),
   "major-histories": ["hold: (quorum|async) ", allBut("hold: (quorum|async) ")].map((only) => [
-    { path: MAJOR_HISTORIES, only, environment: { MAJOR_SEEDS: "2" } },
+    { path: MAJOR_HISTORIES, only, environment: { MAJOR_SEEDS: "3" } },
   ]),
   raft: [
     [{ path: RAFT_BUGS, environment: { SEEDS: "500" } }],
