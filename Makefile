@@ -133,7 +133,7 @@ picture: build ## Take the README's picture of the console anew, on a real clust
 	@$(BUN) test/support/postgres/find-postgres.ts >/dev/null
 	@$(RUN_ENCLOSED) test/support/console/take-picture.ts
 
-bench: build ## Consensus beside etcd, and a host at rest beside Patroni: ratios of one run (as root; ARGS=--help)
+bench: build ## Consensus beside etcd, a host at rest beside Patroni, a major upgrade beside pg_upgrade: ratios of one run (as root; ARGS=--help)
 	@TESTED_POSTGRES_BIN_DIR="$$($(BUN) test/support/postgres/find-postgres.ts)" $(RUN_ENCLOSED) test/bench/bench.ts $(ARGS)
 
 bench-failover: build ## Gaps after each failure: us, Patroni with etcd, pg_auto_failover, bare PostgreSQL (as root; ARGS=--help)

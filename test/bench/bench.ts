@@ -1,6 +1,6 @@
 /**
- * `make bench`: our consensus beside etcd, and what a healthy cluster costs while it is idle. What is compared is measured
- * in turn, in one run, on one machine: look at the ratios first. Failovers are `bench-failover.ts`'s.
+ * `make bench`: our consensus beside etcd, what a healthy cluster costs while it is idle, and the pause of a major upgrade. What is
+ * compared is measured in turn, in one run, on one machine: look at the ratios first. Failovers are `bench-failover.ts`'s.
  */
 import { randomInt } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -19,10 +19,11 @@ import { type ConsensusReport, markdown } from "./consensus/report.ts";
 import { GuacamoleServers } from "./failover/rivals/guacamole.ts";
 import { PatroniServers } from "./failover/rivals/patroni.ts";
 import { type IdleCluster, idleTable, measureIdle } from "./idle-bench.ts";
+import { type MajorReport, majorTable, measureMajor } from "./major/major-bench.ts";
 import { say, testedPostgres, wholeNumber } from "./program.ts";
 import { minuteOf, publishTables, versionOf } from "./publish.ts";
 
-type Part = ConsensusPart | "idle";
+type Part = ConsensusPart | "idle" | "major";
 
 const ROOT = resolve(import.meta.dir, "../..");
 const PICTURE = join(import.meta.dir, "consensus/latency-over-load.svg");
@@ -34,11 +35,12 @@ const HELP = `make bench ARGS="[what …] [options]"
   consensus              ours beside etcd and beside the bare disk
 ${DURATIONS.map(([part, quick, full]) => `    ${part.padEnd(20)} ${quick}; --full: ${full}`).join("\n")}
   idle                   memory and processor time of a host at rest, beside Patroni with etcd (as root): 2 min
+  major                  the pause of a major upgrade, beside a bare pg_upgrade --link: 2 min; --full: 6 min
 
-Without a name: everything, quickly (about 5 min; --full: about 15 min).
+Without a name: everything, quickly (about 7 min; --full: about 21 min).
 
   --full                 more rounds, more kills, longer loads
-  --rounds N             of each load
+  --rounds N             of each load, and of each upgrade
   --kills N              of each group's leader
   --hour                 'steady' lasts an hour
   --json FILE            everything that was measured, as JSON
@@ -92,6 +94,7 @@ async function main(parts: ReadonlySet<Part>): Promise<void> {
   try {
     if (consensusParts.size > 0) results["consensus"] = await runConsensus(consensusParts);
     if (parts.has("idle")) results["idle"] = await runIdle();
+    if (parts.has("major")) results["major"] = await runMajor();
   } finally {
     if (flags.json !== undefined) writeFileSync(flags.json, `${JSON.stringify(results, null, 2)}\n`);
   }
@@ -154,6 +157,21 @@ async function runIdle(): Promise<readonly IdleCluster[]> {
   return idle;
 }
 
+async function runMajor(): Promise<MajorReport> {
+  const rounds = wholeNumber("--rounds", flags.rounds ?? (flags.full ? "3" : "1"));
+  const report = await measureMajor(rounds, cleanUps);
+  const facts = [
+    versionOf(BINARY),
+    `PostgreSQL ${report.from} to ${report.to}, ${place()}`,
+    `measured ${minuteOf(Date.now())} UTC`,
+    rounds === 1 ? "one round" : `medians of ${rounds} rounds`,
+  ];
+  const tables = `${majorTable(report)}\n\n${facts.join("; ")}.`;
+  process.stdout.write(`\n${tables}\n`);
+  if (flags.publish) publishTables("major upgrade", tables);
+  return report;
+}
+
 function publish(report: ConsensusReport): void {
   writeFileSync(PICTURE, drawLatencyOverLoad(report));
   writeFileSync(MEASURED, `${JSON.stringify(report, null, 2)}\n`);
@@ -165,7 +183,7 @@ function publish(report: ConsensusReport): void {
 }
 
 function chosenParts(names: readonly string[]): ReadonlySet<Part> {
-  const all: readonly Part[] = [...CONSENSUS_PARTS, "idle"];
+  const all: readonly Part[] = [...CONSENSUS_PARTS, "idle", "major"];
   const groups: Readonly<Record<string, readonly Part[]>> = {
     consensus: CONSENSUS_PARTS,
   };

@@ -118,7 +118,7 @@ export async function askAlone(run: UpgradeRun, side: "old" | "made", statement:
 /** @param livePort only checks, against the old server that runs there. @throws {Error} with the reason, and the place of the logs. */
 export async function pgUpgrade(run: UpgradeRun, livePort: number | null): Promise<void> {
   const { old, made, workDirectory } = run;
-  const jobs = Math.min(JOBS_MAX, availableParallelism());
+  const jobs = pgUpgradeJobs();
   // The caller syncs the new files, which are few beside the linked ones.
   const how = livePort === null ? [`--jobs=${jobs}`, "--no-sync"] : ["--check", `--old-port=${livePort}`];
   const port = livePort === 50_432 ? ["--new-port=50433"] : [];
@@ -132,6 +132,11 @@ export async function pgUpgrade(run: UpgradeRun, livePort: number | null): Promi
   ]);
   if (!result.ok)
     throw new Error(result.error.wasCancelled ? result.error.message : whyFailed(run, result.error));
+}
+
+/** For `--jobs`. */
+export function pgUpgradeJobs(): number {
+  return Math.min(JOBS_MAX, availableParallelism());
 }
 
 /** Its last words, and the first lines of the files that they name. */
