@@ -53,6 +53,7 @@ export interface Site {
   readonly directory: string;
   readonly shared: string;
   readonly binDirectory: string;
+  readonly newestBinDirectory: string;
 }
 
 export class Host {
@@ -245,7 +246,8 @@ export class Host {
   }
 
   get #environment(): Record<string, string> {
-    const PATH = `/usr/local/bin:${this.#site.binDirectory}:/usr/sbin:/usr/bin:/sbin:/bin`;
+    const { binDirectory, newestBinDirectory } = this.#site;
+    const PATH = `/usr/local/bin:${binDirectory}:${newestBinDirectory}:/usr/sbin:/usr/bin:/sbin:/bin`;
     return { PATH, HOME: DISKS.data, LC_ALL: "C.UTF-8" };
   }
 

@@ -12,7 +12,7 @@ import { reachableBinDirectory, reachablePgBouncer } from "../../src/demo/reacha
 import { NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
 import { freezeRefusal } from "../support/hosts/small-disk.ts";
 import { pgBouncerProgram } from "../support/pooler/pgbouncer.ts";
-import { postgresMajors } from "../support/postgres/postgres-majors.ts";
+import { allMajors, postgresMajors } from "../support/postgres/postgres-majors.ts";
 import { releasedBinary } from "../support/releases/released-binary.ts";
 import { LATEST_RELEASE } from "../support/releases/releases.ts";
 import { isEnclosed } from "../support/runner/enclosure.ts";
@@ -43,7 +43,10 @@ export class World {
   readonly shape: Shape;
   readonly directory: string;
   readonly shared: string;
-  readonly binDirectory: string;
+  /** Of the major that the cluster runs. */
+  binDirectory: string;
+  /** Hosts have that major too, for an upgrade. */
+  readonly newestBinDirectory: string;
   /** Null: the cluster has no poolers. */
   readonly pgbouncer: string | null;
   readonly network = new NamespaceNetwork(NAMES.length);
@@ -85,6 +88,10 @@ export class World {
     for (const each of ["base", "wal", "repository"]) mkdirSync(join(this.shared, each));
     runHere("chown", "-R", "postgres:", this.shared);
     this.binDirectory = reachableBinDirectory(postgresUser(), installed.binDirectory, this.directory);
+    const newest = allMajors().at(-1) ?? installed;
+    const place = join(this.directory, "newest");
+    mkdirSync(place);
+    this.newestBinDirectory = reachableBinDirectory(postgresUser(), newest.binDirectory, place);
     this.pgbouncer = hasPoolers(shape)
       ? reachablePgBouncer(postgresUser(), pgBouncerProgram(), this.directory)
       : null;
