@@ -51,7 +51,8 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
         archive_command='test ! -f /backup/wal/%f && cp %p /backup/wal/%f' --restart &&
       guacamole switchover m1 &&
       guacamole database set orders &&
-      guacamole slot add barman`,
+      guacamole slot add barman &&
+      guacamole backup create`,
     );
     await story.startLedger();
     await story.sql(m1, "CREATE TABLESPACE space LOCATION '/srv/space'");
@@ -109,7 +110,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
 
     const [inodes, ca] = [await tableInodes(story), await m1.succeed("guacamole", "certificates", "ca")];
     await page.run("upgrade", m1, GIVING_UP);
-    await page.run("afterwards", m1);
+    expect(await page.run("afterwards", m1)).toContain("other major");
     expect(await expectSound(story)).toBe(m1);
     await untilEachSays(story, `${MAJOR}, current_setting('work_mem')`, "18|64MB");
     await untilEachSays(story, "SELECT sum(id) FROM kept", "500500", IN_LEDGER);
@@ -126,7 +127,10 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
 
   part("WAL goes to the new archive, there is a backup, and the old data is gone", async (story) => {
     await untilArchivedIn(story, "/backup/wal-18");
-    expect(await succeed(story.host("m1"), "cat /backup/base/*/PG_VERSION")).toBe("18\n");
+    await story.until("a backup of the new major is listed", async () =>
+      /\bfull {2}/.test(await story.host("m1").succeed("guacamole", "backup", "list")),
+    );
+    expect(await succeed(story.host("m1"), "cat /backup/base/*/PG_VERSION")).toEndWith("18\n");
     const look = `ls -d ${story.dataDirectory}.{aside,upgrade*} /srv/space/PG_15_* 2>/dev/null`;
     for (const host of story.hosts)
       await story.until(
