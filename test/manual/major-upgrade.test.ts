@@ -44,7 +44,16 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     const { m1 } = threeOf(story);
     token = await story.startCluster({ keys: '[postgres]\nbackup-dir = "/backup/base"' });
     for (const host of story.hosts)
-      await host.succeed("install", "-d", "-o", "postgres", "/srv/space", "/backup/wal", "/backup/base");
+      await host.succeed(
+        "install",
+        "-d",
+        "-o",
+        "postgres",
+        "/srv/space",
+        "/srv/late",
+        "/backup/wal",
+        "/backup/base",
+      );
     await succeed(
       m1,
       `guacamole config set work_mem=64MB wal_level=logical archive_mode=on restore_command='cp /backup/wal/%f %p' \\
@@ -72,6 +81,11 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
       "--archive-command",
     );
     expect(await page.run("dry-run", m1)).toContain("passed the checks");
+    // Its WAL would lead a standby's copy into that standby's own tablespace.
+    await story.sql(m1, "CREATE TABLESPACE late LOCATION '/srv/late'");
+    await untilEachSays(story, "SELECT count(*) FROM pg_tablespace WHERE spcname = 'late'", "1");
+    expect(await page.run("rehearse", m1, { exitCode: 5 })).toContain("Run CHECKPOINT on the primary");
+    await story.sql(m1, "CHECKPOINT");
     expect(await page.run("rehearse", m1)).toContain("Expect writes to pause");
     expect((await story.now()).reign?.epoch).toBe(reign?.epoch);
     await untilEachSays(story, MAJOR, "15");

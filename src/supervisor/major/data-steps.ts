@@ -2,6 +2,7 @@
 import { existsSync, readlinkSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
+import { messageOf } from "../../base/message-of.ts";
 import type { UpgradedData } from "../../cluster/major/major-upgrade.ts";
 import { removeStandbySignal } from "../../postgres/data-directory.ts";
 import { describeUpgraded, writeBundle } from "../../postgres/major/bundle.ts";
@@ -26,7 +27,14 @@ import {
   serverOf,
   type UpgradeJob,
 } from "./upgrade-job.ts";
-import { presentWalOf, rehearsedIn, removeNewData, upgradePlaces, upgradeWalOf } from "./upgrade-places.ts";
+import {
+  presentWalOf,
+  rehearsedIn,
+  removeNewData,
+  sealTablespaces,
+  upgradePlaces,
+  upgradeWalOf,
+} from "./upgrade-places.ts";
 
 /** On the primary's host. */
 export async function upgrade(job: UpgradeJob): Promise<StepResult> {
@@ -101,9 +109,24 @@ export async function rehearse(job: UpgradeJob): Promise<StepResult> {
   });
   if (!copied.ok) throw new Error(copied.error.message);
   removeStandbySignal(copy);
-  await askAlone(run, "old", "SELECT");
+  await recoverCopy(run);
   await initdbLike(run, await controlOf(installation, copy), null);
   const result = await upgradeAndBundle(job, run);
   await removeNewData(paths, null);
   return result;
+}
+
+/** WAL names a new tablespace by its path, which is the running server's. Without a link to it, recovery ends before it writes there. */
+async function recoverCopy(run: UpgradeRun): Promise<void> {
+  sealTablespaces(run.old.dataDirectory, true);
+  try {
+    await askAlone(run, "old", "SELECT");
+  } catch (error) {
+    if (!messageOf(error).includes("pg_tblspc/")) throw error;
+    throw new Error(
+      "a tablespace was created since the last checkpoint, so the copy cannot be recovered beside the data. Run CHECKPOINT on the primary, and rehearse again",
+      { cause: error },
+    );
+  }
+  sealTablespaces(run.old.dataDirectory, false);
 }

@@ -1,5 +1,5 @@
 /** Where an upgrade keeps its data on this host, and how that is taken away again. */
-import { existsSync, readdirSync, rmSync } from "node:fs";
+import { chmodSync, existsSync, readdirSync, rmSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
@@ -82,9 +82,16 @@ export function removeSlots(dataDirectory: string): void {
   syncDirectory(slots);
 }
 
+/** While it is sealed, no link to a tablespace can be made in that data directory, or removed. */
+export function sealTablespaces(dataDirectory: string, isSealed: boolean): void {
+  const links = join(dataDirectory, "pg_tblspc");
+  if (existsSync(links)) chmodSync(links, isSealed ? 0o500 : 0o700);
+}
+
 /** @param linkedMajor its parts of the tablespaces go, too. Null: the upgrade has made none. */
 export async function removeNewData(paths: StatePaths, linkedMajor: number | null): Promise<void> {
   const { newDirectory, rehearsalDirectory, bundleFile } = upgradePlaces(paths);
+  sealTablespaces(rehearsedIn(upgradePlaces(paths))[0], false);
   const isOther = linkedMajor !== null && majorOfData(paths.dataDirectory) !== linkedMajor;
   const tablespaces = isOther ? tablespacesOf(paths.dataDirectory) : [];
   const wal = separateWalOf(paths.dataDirectory);
