@@ -200,11 +200,16 @@ async function sourceOf(
       : laterThan(expected.givenUpTimeline, all).length === 0
         ? "No backup was made since this site took over again, and an earlier one could replay what it gave up when it gave way"
         : `No backup of timeline ${expected.history?.timeline}'s history ended before the target; the oldest of all ended at ${toInstant(oldest.endedAtMs)}`;
+  const isFormer = ({ systemIdentifier = "" }: Backup) =>
+    snapshot.state.formerSystems?.includes(systemIdentifier);
+  const others = told.some(({ report }) => report?.backups.some(isFormer))
+    ? ". Those of another major can be restored only into a new cluster"
+    : "";
   const errors = told.flatMap(({ member, error }) => (error === null ? [] : [` (${member.name}: ${error})`]));
   throw new ApiProblem({
     status: 409,
     code: "backup-unknown",
-    detail: `${known}${errors.join("")}. Nothing was changed.`,
+    detail: `${known}${errors.join("")}${others}. Nothing was changed.`,
     hint: "'guacamole backup list' shows guacamole's backups. --from names any other directory, and --command has a backup tool bring one.",
   });
 }

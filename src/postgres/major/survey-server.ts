@@ -18,6 +18,8 @@ export interface Survey {
   readonly catalogBytes: number;
   /** The file that this server has archived last. Null: none. */
   readonly lastArchived: string | null;
+  /** Those that receive from another database of this server. */
+  readonly ownSubscriptions: readonly string[];
 }
 
 const NAMED_MAX = 20;
@@ -30,6 +32,8 @@ const SERVER_QUERY = `SELECT json_build_object(
       CASE WHEN pg_is_in_recovery() THEN 0 ELSE coalesce(pg_current_wal_lsn() - confirmed_flush_lsn, 0) END AS "lagBytes"
     FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary ORDER BY 2, 3 DESC LIMIT ${NAMED_MAX}) slot),
   'subscriptions', to_json(ARRAY(SELECT subname FROM pg_subscription ORDER BY 1 LIMIT ${NAMED_MAX})),
+  'ownSubscriptions', to_json(ARRAY(SELECT subname FROM pg_subscription
+    WHERE subenabled AND subconninfo ~ '^host=''?/' AND subslotname IN (SELECT slot_name FROM pg_replication_slots) ORDER BY 1 LIMIT ${NAMED_MAX})),
   'archive', (SELECT CASE
     WHEN current_setting('archive_mode') = 'off' THEN 'none'
     WHEN current_setting('archive_library') <> '' THEN 'fixed'
@@ -50,8 +54,8 @@ export function superuserAt({ socketDirectory, port }: LocalServer): Readonly<Re
 
 /** @throws {Error} with the message of `psql`. */
 export async function surveyServer(server: LocalServer): Promise<Survey> {
-  const { databases, lastArchived, ...facts } = await ask<
-    UpgradeFacts & Pick<Survey, "lastArchived"> & { databases: string[] }
+  const { databases, lastArchived, ownSubscriptions, ...facts } = await ask<
+    UpgradeFacts & Pick<Survey, "lastArchived" | "ownSubscriptions"> & { databases: string[] }
   >(server, "template1", SERVER_QUERY);
   const extensions = new Set<string>();
   let catalogBytes = 0;
@@ -60,7 +64,7 @@ export async function surveyServer(server: LocalServer): Promise<Survey> {
     for (const name of found.extensions) extensions.add(name);
     catalogBytes += found.bytes;
   }
-  return { facts, extensions: [...extensions].sort(), catalogBytes, lastArchived };
+  return { facts, extensions: [...extensions].sort(), catalogBytes, lastArchived, ownSubscriptions };
 }
 
 /** In the environment a database's name is never read as a connection string. */

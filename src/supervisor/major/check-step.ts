@@ -2,6 +2,7 @@
 import { existsSync } from "node:fs";
 import { statfs } from "node:fs/promises";
 import { renderBytes } from "../../base/byte-size.ts";
+import { KEEPS_REPLICATION_FROM } from "../../cluster/major/major-upgrade.ts";
 import { askAlone, initdbLike, pgUpgrade, type UpgradeRun } from "../../postgres/major/pg-upgrade.ts";
 import { surveyServer } from "../../postgres/major/survey-server.ts";
 import { tablespacesOf, versionDirectoriesOf } from "../../postgres/tablespaces.ts";
@@ -20,7 +21,7 @@ export async function check(job: UpgradeJob): Promise<StepResult> {
   const server = serverOf(job);
   data.requireRenamable();
   requireFreePlaces(job);
-  const { facts, extensions, catalogBytes, lastArchived } = await surveyServer(server);
+  const { facts, extensions, catalogBytes, lastArchived, ownSubscriptions } = await surveyServer(server);
   await requireRoom(paths.dataDirectory, CATALOG_COPIES * catalogBytes + SPARE_BYTES);
   const wal = presentWalOf(paths);
   await initdbLike(run, await controlOf(installation, paths.dataDirectory), wal && upgradeWalOf(wal));
@@ -28,7 +29,9 @@ export async function check(job: UpgradeJob): Promise<StepResult> {
   await requireExtensions(run, extensions);
   await pgUpgrade(run, server.port);
   if (request.isUpgrader !== true) await removeNewData(paths, null);
-  return { facts, notes };
+  const own = `the subscriptions ${ownSubscriptions.join(", ")} end with the server that they receive from. Stop the writers of their source databases first: if a change is left over, the upgrade is undone`;
+  const isAtRisk = ownSubscriptions.length > 0 && installation.major >= KEEPS_REPLICATION_FROM;
+  return { facts, notes: isAtRisk ? [...notes, own] : notes };
 }
 
 function requireFreePlaces({ paths: { asideDirectory, dataDirectory }, request }: UpgradeJob): void {

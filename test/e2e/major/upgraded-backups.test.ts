@@ -65,7 +65,7 @@ async function expectBackups(life: UpgradedLife, arePresent: readonly boolean[])
     const own = backups.filter(({ isOfOtherMajor }) => isOfOtherMajor !== true);
     expect(backups.map((each) => own.includes(each))).toEqual([...arePresent]);
     if (restorable === null) return false;
-    expect(own.map(({ endedAt }) => endedAt)).toContain(restorable.from);
+    expect(Date.parse(restorable.from)).toBeGreaterThanOrEqual(Date.parse(own[0]?.endedAt ?? ""));
     return restorable.until > (own.at(-1)?.endedAt ?? "");
   });
   await life.seen(

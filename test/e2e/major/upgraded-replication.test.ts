@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { describeStory, LOGIN } from "../../support/cluster-story.ts";
 import { NEWEST, UpgradedLife } from "../../support/major/upgraded-life.ts";
 import { ChangeReader, LoneServer } from "../../support/replication/logical-consumers.ts";
+import { bareEnvironment } from "../../support/tested-binary.ts";
 
 const SLOTS =
   "SELECT string_agg(slot_name, ',' ORDER BY slot_name) FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary";
@@ -42,6 +43,28 @@ class ReplicatedLife extends UpgradedLife {
     await this.publish(1, "1");
   }
 
+  /** From a database in which nobody writes. */
+  async subscribeToItself(): Promise<void> {
+    await this.onPrimary("CREATE DATABASE source");
+    await this.onPrimary(
+      "CREATE TABLE inside AS SELECT 1 AS id; CREATE PUBLICATION inside FOR TABLE inside",
+      "source",
+    );
+    await this.onPrimary("CREATE TABLE inside (id int)");
+    await this.command(
+      "subscription",
+      "set",
+      "postgres",
+      "own",
+      "--from",
+      "source",
+      "--publication",
+      "inside",
+    );
+    const isReady = "SELECT srsubstate FROM pg_subscription_rel WHERE srrelid = 'inside'::regclass";
+    await this.until("its table is copied", async () => (await this.onPrimary(isReady)) === "r");
+  }
+
   async onPrimary(text: string, database?: string): Promise<string> {
     return this.sql(await this.primary(), text, database);
   }
@@ -57,15 +80,18 @@ class ReplicatedLife extends UpgradedLife {
 
   /** @param by what has paused the subscription. */
   async expectGivenUp(by: string): Promise<void> {
-    await this.seen("status names the slot and the subscription", ({ warnings }) => {
-      const text = warnings.map((each) => each.text).join("\n");
+    await this.seen("status names the slot and the subscription", ({ warnings, advice = [] }) => {
+      const text = [...warnings, ...advice].map((each) => each.text).join("\n");
       return (
-        text.includes("logical slot changes was lost") &&
+        text.includes("slot changes: the primary does not have it") &&
         text.includes(`${by} has paused these subscriptions: news`)
       );
     });
+    await this.until("the slot counts as lost", async () =>
+      (await this.command("database", "show", LOGIN.database)).includes("logical slot changes was lost"),
+    );
     expect(await this.onPrimary(SLOTS)).toBe("");
-    expect(await this.onPrimary("SELECT subenabled FROM pg_subscription")).toBe("f");
+    expect(await this.onPrimary("SELECT bool_or(subenabled) FROM pg_subscription")).toBe("f");
   }
 
   protected override async removeCluster(): Promise<void> {
@@ -88,6 +114,41 @@ describeStory(
       expect((await life.upgrade()).stderr).toContain("no consumer reads the logical slot changes");
     });
 
+    part("so is a consumer that is behind", async (life) => {
+      const place = `${life.place} options=-cwal_sender_timeout=0`;
+      await life.onPrimary(
+        "SELECT pg_create_logical_replication_slot('slow', 'test_decoding')",
+        LOGIN.database,
+      );
+      const slow = Bun.spawn(
+        [
+          join(NEWEST.binDirectory, "pg_recvlogical"),
+          "-d",
+          place,
+          "-S",
+          "slow",
+          "-f",
+          "/dev/null",
+          "--start",
+          "-n",
+        ],
+        { env: bareEnvironment(), stderr: "ignore" },
+      );
+      try {
+        const isRead = "SELECT active FROM pg_replication_slots WHERE slot_name = 'slow'";
+        await life.until("it is read", async () => (await life.onPrimary(isRead)) === "t");
+        slow.kill("SIGSTOP");
+        await life.onPrimary("SELECT pg_logical_emit_message(true, 'test', repeat('x', 17 << 20))");
+        expect((await life.upgrade()).stderr).toMatch(/the consumer of the logical slot slow is .* behind/);
+      } finally {
+        slow.kill("SIGKILL");
+      }
+      await life.until(
+        "it is dropped",
+        async () => (await life.onPrimary("SELECT pg_drop_replication_slot('slow')", LOGIN.database)) === "",
+      );
+    });
+
     part("consumers and subscriptions miss and repeat nothing", async (life) => {
       const reader = new ChangeReader(
         NEWEST.binDirectory,
@@ -106,13 +167,22 @@ describeStory(
         async () => life.other.sql("SELECT srsubstate FROM pg_subscription_rel") === "r",
       );
 
+      await life.subscribeToItself();
+
       const id = await life.beginUpgrade();
       await life.until(
         "the primary has stopped",
         async () => (await life.major()).upgrade?.phase !== "checking",
       );
       life.other.sql("INSERT INTO news VALUES (2)");
-      expect(await life.ended(id)).toMatchObject({ status: "succeeded" });
+      const ended = await life.ended(id);
+      expect(ended).toMatchObject({ status: "succeeded" });
+      expect(JSON.stringify(ended)).toContain("the subscriptions own end with the server");
+      await life.onPrimary("INSERT INTO inside VALUES (2)", "source");
+      await life.until(
+        "its own subscription goes on",
+        async () => (await life.onPrimary("TABLE inside")) === "1\n2",
+      );
       await life.untilWritesGoOn();
       await life.publish(3, "1,2,3");
 
@@ -140,11 +210,11 @@ describeStory(
       for (const standby of (await life.standbys()).filter(({ name }) => name !== wayBack?.member))
         await life.until(
           "it has copies",
-          async () => (await life.sql(standby, `${SLOTS} AND synced`)) === "changes,orders",
+          async () => (await life.sql(standby, `${SLOTS} AND synced`)) === "changes,orders,own",
         );
       await life.seen(
         "nothing is said against them",
-        ({ warnings }) => !warnings.some(({ text }) => /news|changes|orders/.test(text)),
+        ({ warnings }) => !warnings.some(({ text }) => /news|changes|orders|\bown\b/.test(text)),
       );
     });
 
