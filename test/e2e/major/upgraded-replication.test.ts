@@ -25,7 +25,8 @@ class ReplicatedLife extends UpgradedLife {
 
   async replicate(): Promise<void> {
     await this.bringUp();
-    await this.command("config", "set", "wal_level=logical", "--restart");
+    await this.command("config", "set", "wal_level=logical");
+    await this.command("restart", "--allow-stall");
     await this.untilWhole();
     await this.startWriting();
     await this.onPrimary("ALTER ROLE ledger REPLICATION; CREATE TABLE news (id int)");
@@ -168,6 +169,8 @@ describeStory(
       );
 
       await life.subscribeToItself();
+      const isNear = "SELECT max(pg_current_wal_lsn() - confirmed_flush_lsn) < 1e6 FROM pg_replication_slots";
+      await life.until("all consumers have caught up", async () => (await life.onPrimary(isNear)) === "t");
 
       const id = await life.beginUpgrade();
       await life.until(
