@@ -301,12 +301,8 @@ export class Supervisor {
     this.#task.stopAll();
     this.#backups.stop();
     this.#expiring.stop();
-    await Promise.all([
-      this.#task.idle(),
-      this.#rehearsing.close(),
-      this.#upgrading.close(),
-      this.pooler.close(),
-    ]);
+    const closed = [this.#rehearsing, this.#upgrading, this.pooler].map((each) => each.close());
+    await Promise.all([this.#task.idle(), ...closed]);
     await this.#disks.stop(DISKS_STOP_MS);
     await this.#logs.stop();
     this.#postmaster.release();
@@ -531,8 +527,7 @@ export class Supervisor {
     this.#configuration.requireCertificates();
     this.#fencing.keep(withNewest(this.#fencing.current, epoch));
     await this.#access.recheck();
-    await this.#inherited.followData();
-    if (!this.#data.isRunning) this.#inherited.unarchived.keep();
+    if (!this.#data.isRunning) await this.#inherited.beforeStart();
     if (!this.#data.isRunning && dropsLogicalSlots) removeLogicalSlots(this.#paths.dataDirectory);
     this.#configuration.apply();
     const { binDirectory, major } = this.#installation;

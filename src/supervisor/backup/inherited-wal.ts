@@ -88,7 +88,13 @@ export class InheritedWal {
     this.note(null);
   }
 
-  /** Call it before a clone and before a start: a clone may bring data of another major, whose archive must get none of the kept WAL. */
+  /** PostgreSQL starts as a standby, and removes WAL that it has not archived. */
+  async beforeStart(): Promise<void> {
+    await this.followData();
+    this.unarchived.keep();
+  }
+
+  /** Call it before a clone, too: that may bring data of another major, whose archive must get none of the kept WAL. */
   async followData(): Promise<void> {
     const { data, paths, log } = this.#options;
     try {
