@@ -258,7 +258,7 @@ export class Upgrading {
       if (!isSound) {
         const why = `${newDirectory} is gone, or a server was started on the old data, whose files it shares`;
         log.error("supervisor.upgrade.given-up", { why });
-        await this.discard(operationId);
+        await this.discard({ kind: "discard-upgrade", operationId });
         throw new RequestRefused("unavailable", why);
       }
       markDataDirectory(newDirectory, data.requireOurs("replace"));
