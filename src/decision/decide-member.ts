@@ -8,7 +8,6 @@
 
 import { unreachable } from "../base/assert.ts";
 import { formatLsn } from "../base/lsn.ts";
-import { isAwaitedAfterUpgrade } from "../cluster/major/major-upgrade.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import { isToBeReplaced } from "../cluster/member.ts";
 import type { PostgresStatus, StandbyStatus } from "../cluster/observation.ts";
@@ -33,6 +32,7 @@ import {
 } from "./failover/lineage.ts";
 import { isLeasedReign, needsLease } from "./failover/quorum.ts";
 import { isRestartFirst } from "./failover/restart-first.ts";
+import { isAwaitedAfterUpgrade } from "./major/awaited-primary.ts";
 import { decideOtherSystem } from "./major/other-system.ts";
 import { decideUpgradeStop, withUpgradeWork } from "./major/upgrade-member.ts";
 import type { MemberView } from "./member-view.ts";

@@ -1,9 +1,8 @@
 /** The change of a cluster to another major version of PostgreSQL (`roadmap/0026-major-upgrade.md`). */
-import type { Epoch, MemberId } from "../../base/ids.ts";
+import type { Epoch, MemberId, TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
-import type { TimelineEpoch } from "../failover/timelines.ts";
+import type { Ancestor, TimelineEpoch } from "../failover/timelines.ts";
 import type { ParameterChanges, Parameters } from "../parameters/parameters.ts";
-import type { ClusterState, Lineage, Reign, ReplacedHistory } from "../state.ts";
 
 /** How far the operation goes. */
 export type UpgradeGoal = "check" | "rehearse" | "upgrade" | "rollback";
@@ -64,6 +63,12 @@ export interface UpgradedData {
   readonly tookMs: number;
 }
 
+/** As `Lineage`. */
+interface History {
+  readonly timeline: TimelineId;
+  readonly ancestors: readonly Ancestor[];
+}
+
 /** A standby that stays stopped with the data from before the upgrade. */
 export interface WayBack {
   readonly memberId: MemberId;
@@ -74,10 +79,10 @@ export interface WayBack {
   readonly untilMs: number;
   /** Of its data. */
   readonly systemIdentifier: string;
-  readonly lineage: Lineage;
+  readonly lineage: History;
   readonly timelines: readonly TimelineEpoch[];
   /** As in the cluster state. */
-  readonly replacedHistories?: readonly ReplacedHistory[];
+  readonly replacedHistories?: readonly (History & { readonly untilMs: number })[];
   /** The commands of its archive. Null: one was not set. */
   readonly archive: ParameterChanges;
 }
@@ -116,17 +121,6 @@ export const KEEPS_REPLICATION_FROM = 17;
 /** No member is appointed in these phases. */
 export function holdsAppointment(upgrade: MajorUpgrade | null | undefined): boolean {
   return upgrade != null && ["stopping", "upgrading", "relinking", "ending"].includes(upgrade.phase);
-}
-
-/**
- * The fenced epoch's primary is to go on. After the commit only it has the logical slots. After an undo it has what `pg_upgrade` wrote after the
- * standbys' last record, and would have to be rewound.
- */
-export function isAwaitedAfterUpgrade({ upgrade }: Pick<ClusterState, "upgrade">, reign: Reign): boolean {
-  if (upgrade == null || reign.fence === null) return false;
-  return upgrade.phase === "undoing"
-    ? reign.epoch === upgrade.epoch
-    : upgrade.phase === "starting" && reign.appointedAt === null;
 }
 
 /** The new data shares files with the old, so no server may start on either until the cluster has chosen one. */

@@ -1,11 +1,11 @@
 /** The leader's part in a major upgrade (`roadmap/0026-major-upgrade.md`). */
+
 import { unreachable } from "../../base/assert.ts";
 import { formatDuration } from "../../base/duration.ts";
 import type { MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { notKept, objectionsTo } from "../../cluster/major/judge-checks.ts";
 import {
-  isAwaitedAfterUpgrade,
   type MajorUpgrade,
   rehearserOf,
   type UpgradeReport,
@@ -21,6 +21,7 @@ import { areEnoughPledged, needsLease } from "../failover/quorum.ts";
 import { memberSays } from "../members/decide-overdue.ts";
 import { waitedMs } from "../members/waits-seen.ts";
 import { isReceivingWal } from "../replication/receives-wal.ts";
+import { isAwaitedAfterUpgrade } from "./awaited-primary.ts";
 
 /** A member that restarts is back sooner, and its supervisor works on meanwhile. */
 const SILENT_MS_MAX = 5_000;

@@ -1,7 +1,9 @@
 /** Makes a standby's new data directory from the primary's bundle, and from hard links to the standby's own files. */
+
 import { constants, existsSync, realpathSync } from "node:fs";
 import { link, mkdir, open, symlink } from "node:fs/promises";
 import { basename, join } from "node:path";
+import { parseJson } from "../../base/nesting.ts";
 import { linksOf } from "../tablespaces.ts";
 import { type FilePart, framesOf, type Manifest, readBundle, syncAll } from "./bundle.ts";
 import { carryOver } from "./own-entries.ts";
@@ -23,7 +25,7 @@ export interface Relink {
 export async function relink(run: Relink): Promise<{ readonly linked: number; readonly fetched: number }> {
   const { oldDirectory, newDirectory, signal } = run;
   const frames = readBundle(run.read(""), run.bundleHash);
-  const manifest: Manifest = JSON.parse(String((await frames.next()).value));
+  const manifest = parseJson(String((await frames.next()).value)) as Manifest;
   await layOut(run, manifest);
   const parts = framesOf(manifest).values();
   for await (const block of frames)

@@ -1,5 +1,7 @@
 /** What a running server has that matters for an upgrade. */
+
 import { join } from "node:path";
+import { parseJson } from "../../base/nesting.ts";
 import type { UpgradeFacts } from "../../cluster/major/major-upgrade.ts";
 import { runProgram } from "../program.ts";
 import { PSQL_SESSION } from "../session-settings.ts";
@@ -75,5 +77,5 @@ async function ask<Answer>(server: LocalServer, database: string, query: string)
     signal: server.signal,
   });
   if (!asked.ok) throw new Error(asked.error.message);
-  return JSON.parse(asked.value.stdout);
+  return parseJson(asked.value.stdout) as Answer;
 }

@@ -18,7 +18,7 @@ export async function complete(job: UpgradeJob): Promise<StepResult> {
     (each) => each !== null,
   );
   if (problems.length > 0) throw new Error(problems.join(". Also, "));
-  return { notes: isUpgrade ? ["Its statistics are complete"] : [] };
+  return { notes: isUpgrade ? ["vacuumdb has made its statistics"] : [] };
 }
 
 /** pgBackRest then keeps the WAL and the backups of each major apart. @returns the problem. */

@@ -123,7 +123,7 @@ describeStory(
       await untilStep(primary, "complete working");
       await Promise.all(life.cluster.members.map((member) => life.cluster.killEverything(member)));
       await Promise.all(life.cluster.members.map((member) => life.cluster.start(member)));
-      await expectEnd(life, id, "succeeded", "Its statistics are complete", 18);
+      await expectEnd(life, id, "succeeded", "vacuumdb has made its statistics", 18);
     });
   },
 );
