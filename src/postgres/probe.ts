@@ -120,14 +120,12 @@ export class Probe {
     return { database: this.#logins.database, major: this.#major };
   }
 
-  /**
-   * Looks once, in one round trip. Never rejects: what cannot be seen is said with its reason.
-   *
-   * @param instance names the server that runs.
-   */
+  /** Looks once, in one round trip, at the server that `instance` names. Never rejects: what cannot be seen is said with its reason. */
   async look(deadlineMs: number, instance = this.#instance): Promise<ProbedStatus> {
     if (instance !== this.#instance) {
-      [this.#instance, this.#lostMemory, this.#full] = [instance, null, null];
+      // It may be of another major, and would refuse sessions with settings that it does not have.
+      [this.#instance, this.#major, this.#lostMemory, this.#full] = [instance, null, null, null];
+      this.#dropLooking();
       this.#logins.noteNewServer();
     }
     const untilMs = this.#options.clock.nowMs() + deadlineMs;

@@ -346,7 +346,9 @@ export class Catalog {
     try {
       return await this.#race(work(sql), DEADLINE_MS);
     } catch (error) {
-      if (!(error instanceof postgres.PostgresError) && this.#sql === sql) {
+      // A login that is refused may have the settings of another major.
+      const isUsable = error instanceof postgres.PostgresError && error.severity !== "FATAL";
+      if (!isUsable && this.#sql === sql) {
         this.#sql = null;
         sql.end({ timeout: 0 }).catch(() => undefined);
       }
