@@ -49,6 +49,7 @@ import { startCommand } from "./start-command.ts";
 import { Starting } from "./starting.ts";
 import type { StateLock, StatePaths } from "./state-directory.ts";
 import { DiskWatch } from "./status/disk-watch.ts";
+import { reportData } from "./status/report-data.ts";
 import { reportPostmaster } from "./status/report-postmaster.ts";
 import type { KnownAlone } from "./status/view-alone.ts";
 import type { SupervisorOptions } from "./supervisor-options.ts";
@@ -592,32 +593,20 @@ export class Supervisor {
     // First: all that the report says is at least as new as its stamp.
     const stampMs = this.#options.hostTime.nowMs();
     const { lent, report: upgrade } = this.#upgrading;
-    const dataDirectory = lent ?? (await this.#data.inspect());
+    const parts = { path: this.#paths.dataDirectory, data: this.#data, walReach: this.#walReach, lent };
+    const isRunning = () => this.#postmaster.running !== null;
+    const data = await reportData({ ...parts, isRunning, disks: this.#disks.status }, asked);
     this.#configuration.tellTolerated();
     if (this.#task.work === null) this.#configuration.guard.look();
     const { problem } = this.#starting;
     const { found } = this.#restoring;
     const presence = this.#watch.presence.current;
-    const isRunning = this.#postmaster.running !== null;
-    const wal =
-      lent === null && (isRunning || dataDirectory.kind === "present")
-        ? await this.#walReach.look(asked, isRunning)
-        : {};
-    const isStandbyHere = dataDirectory.kind === "present" && isStandby(this.#paths.dataDirectory);
-    const lacksWalRoom = isStandbyHere && (await this.#walReach.lacksRoom(this.#disks.status));
-    const history =
-      dataDirectory.kind === "present"
-        ? this.#data.history(dataDirectory.timeline)
-        : { ancestors: [], ancestorsOf: null };
-    const timelineMark = lent === null ? await this.#data.timelineMark(history) : null;
     return {
-      ...wal,
-      ...(lacksWalRoom ? { lacksWalRoom } : {}),
+      ...data,
       supervisor: { pid: process.pid, release: this.#options.release },
       clonesFromBackups: true,
       knowsSites: true,
       postgresVersion: this.#installation.version,
-      dataDirectory,
       postmaster: reportPostmaster(this.#postmaster, this.#promotion, this.#configuration.effective, asked),
       hasStandbySignal: isStandby(this.#paths.dataDirectory),
       stampMs,
@@ -632,8 +621,6 @@ export class Supervisor {
       ...this.#configuration.tls,
       access: this.#access.status,
       breakGlass: this.#breakGlass.statuses,
-      ...history,
-      ...(timelineMark === null ? {} : { timelineMark }),
       lastExit: this.#lastExit,
       hasAside: ownDirectory(this.#paths.asideDirectory) !== null,
       ...(this.#restoring.isUnadopted ? { isRestored: true } : {}),

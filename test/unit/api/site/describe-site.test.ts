@@ -41,7 +41,10 @@ test("a head whose source has fallen silent does not stream", () => {
 });
 
 test("a site that follows gives no advice about a declared slot, and says where it is", () => {
-  const declared = { roles: {}, databases: { sales: { logicalSlots: { cdc: { plugin: "pgoutput" } } } } } as never;
+  const declared = {
+    roles: {},
+    databases: { sales: { logicalSlots: { cdc: { plugin: "pgoutput" } } } },
+  } as never;
   const snapshot = snapshotOf({ ...second, spec: { ...second.spec, declared } }, statusOf(M1, STANDBY));
   expect(describeConsumers(snapshot).map(({ problem }) => problem)).toEqual([
     "this site follows, and only the one that accepts writes has it",

@@ -1,0 +1,34 @@
+import type { DiskStatus } from "../../cluster/observation.ts";
+import { isStandby } from "../../postgres/data-directory.ts";
+import type { LocalData } from "../local-data.ts";
+import type { Look, WalReach } from "../replication/wal-reach.ts";
+import type { DataDirectory } from "../socket/protocol.ts";
+
+export interface DataParts {
+  readonly path: string;
+  readonly data: LocalData;
+  readonly walReach: WalReach;
+  readonly disks: readonly DiskStatus[];
+  readonly isRunning: () => boolean;
+  /** As in `Upgrading`: the files cannot be read meanwhile. */
+  readonly lent: DataDirectory | null;
+}
+
+/** The part of a look that is about the data directory and its WAL. */
+export async function reportData(parts: DataParts, asked: Look) {
+  const { path, data, walReach, disks, lent } = parts;
+  const dataDirectory = lent ?? (await data.inspect());
+  const isPresent = dataDirectory.kind === "present";
+  const isRunning = parts.isRunning();
+  const wal = lent === null && (isRunning || isPresent) ? await walReach.look(asked, isRunning) : {};
+  const lacksWalRoom = isPresent && isStandby(path) && (await walReach.lacksRoom(disks));
+  const history = isPresent ? data.history(dataDirectory.timeline) : { ancestors: [], ancestorsOf: null };
+  const timelineMark = lent === null ? await data.timelineMark(history) : null;
+  return {
+    dataDirectory,
+    ...wal,
+    ...(lacksWalRoom ? ({ lacksWalRoom } as const) : {}),
+    ...history,
+    ...(timelineMark === null ? {} : { timelineMark }),
+  };
+}
