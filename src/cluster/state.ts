@@ -82,6 +82,8 @@ export interface ClusterState {
   readonly wayBack?: WayBack | null;
   /** The system identifiers from before major upgrades and rollbacks, oldest first, up to a limit. Absent: there was none. */
   readonly formerSystems?: readonly string[];
+  /** Hashes of the `archive_command` of each, where that was replaced. Absent: none was. */
+  readonly formerArchives?: readonly string[];
   /** Long operations, newest last, up to a limit. */
   readonly operations: readonly Operation[];
   /**

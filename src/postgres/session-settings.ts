@@ -79,11 +79,19 @@ export function plainSession(major: number | null): Readonly<Record<string, stri
 }
 
 /** The settings of `plainSession` as the environment of `psql`. */
-export const PSQL_SESSION: Readonly<Record<string, string>> = {
-  PGOPTIONS: Object.entries(UNHARMED)
-    .map(([name, value]) => `-c ${name}=${value.replaceAll(" ", "\\ ")}`)
-    .join(" "),
-};
+export const PSQL_SESSION = environmentOf(UNHARMED);
+
+/** As above for the superuser, at a server whose major is known. No event trigger fires. */
+export function programSession(major: number): Readonly<Record<string, string>> {
+  return environmentOf({ ...UNHARMED, ...(major >= TIMED_MAJOR ? SINCE_17 : {}) });
+}
+
+function environmentOf(settings: Readonly<Record<string, string>>): Readonly<Record<string, string>> {
+  const options = Object.entries(settings).map(
+    ([name, value]) => `-c ${name}=${value.replaceAll(" ", "\\ ")}`,
+  );
+  return { PGOPTIONS: options.join(" ") };
+}
 
 /**
  * Two statements to send before a query, in the same message, to a server that may be somebody else's. It may be too old to have `jit`,

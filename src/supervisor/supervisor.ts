@@ -206,7 +206,7 @@ export class Supervisor {
     this.#upgrading = new Upgrading({
       ...parts,
       postmaster: this.#postmaster,
-      forgetArchive: () => this.#inherited.forget(),
+      inherited: this.#inherited,
       onNews: () => options.onEvent({ kind: "upgrade-stepped" }),
     });
     this.#watch = new DataWatch({

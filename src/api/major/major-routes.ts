@@ -1,10 +1,15 @@
 /** The major upgrade of PostgreSQL, and the way back. */
+
 import type { WayBack } from "../../cluster/major/major-upgrade.ts";
-import { memberName } from "../../cluster/state.ts";
+import { TRY_PARAMETERS } from "../../cluster/parameters/calls.ts";
+import { parametersOf } from "../../cluster/parameters/parameters.ts";
+import { trialOf } from "../../cluster/parameters/server-settings.ts";
+import { type ClusterState, memberName } from "../../cluster/state.ts";
 import { askHook } from "../failover/switchover-routes.ts";
 import { type ClusterSnapshot, isUnreachable, requireReign, statusOf } from "../http/cluster-snapshot.ts";
 import { command, operation, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
+import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, outcomeProblem } from "../http/problem.ts";
 import { EmptyRequestSchema } from "../http/schema.ts";
 import { planUpgrade } from "./plan-upgrade.ts";
@@ -55,18 +60,22 @@ export const majorRoutes = [
     description:
       "The standby that was kept becomes primary, and all others are cloned from it. Commits wait for the first clone.",
     body: RollbackRequestSchema,
-    change({ snapshot, state, body }, operationId) {
+    async change({ ports, snapshot, state, body }, operationId) {
       const { wayBack } = state;
       if (wayBack == null) throw outcomeProblem({ ok: false, code: "no-way-back" });
       const kept = statusOf(snapshot, wayBack.memberId)?.postgres;
-      const hasData = kept?.kind === "stopped" && kept.systemIdentifier === wayBack.systemIdentifier;
+      const hasData =
+        kept?.kind === "stopped" &&
+        kept.systemIdentifier === wayBack.systemIdentifier &&
+        kept.checkpointLsn === wayBack.endLsn;
       if (!hasData || isUnreachable(snapshot, wayBack.memberId))
         throw new ApiProblem({
           status: 409,
           code: "member-unsuitable",
-          detail: `${memberName(state, wayBack.memberId)} is not seen to have the data of PostgreSQL ${wayBack.from}. Nothing was changed.`,
+          detail: `${memberName(state, wayBack.memberId)} is not seen to have the data with which PostgreSQL ${wayBack.from} ended. Nothing was changed.`,
           hint: "'guacamole status' shows its state.",
         });
+      await requireParametersFit(ports, state, wayBack);
       if (body.acceptLoss !== true)
         throw new ApiProblem({
           status: 409,
@@ -78,6 +87,28 @@ export const majorRoutes = [
     },
   }),
 ];
+
+/** Others may have been set for the new major. @throws {ApiProblem} 409 */
+async function requireParametersFit(ports: ApiPorts, state: ClusterState, wayBack: WayBack): Promise<void> {
+  const { memberId, from: major } = wayBack;
+  const parameters = parametersOf(state.spec.postgres?.parameters, memberId, "primary") ?? {};
+  const trial = trialOf(await ports.ask(memberId, TRY_PARAMETERS, { parameters, major }));
+  if (trial.kind === "fits") return;
+  const server = `PostgreSQL ${major} on ${memberName(state, memberId)}`;
+  throw new ApiProblem({
+    status: 409,
+    code: "member-unsuitable",
+    ...(trial.kind === "refused"
+      ? {
+          detail: `${server} would not start with the present parameters: ${trial.why}. Nothing was changed.`,
+          hint: "'guacamole config reset NAME' takes one back.",
+        }
+      : {
+          detail: `It is not known whether ${server} starts with the present parameters: ${trial.why}. Nothing was changed.`,
+          hint: "Try again.",
+        }),
+  });
+}
 
 function lossOf({ sinceMs, to }: WayBack): string {
   return `every commit since ${toInstant(sinceMs)}, when PostgreSQL ${to} took over, and the positions of logical slots and subscriptions`;

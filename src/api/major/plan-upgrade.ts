@@ -21,6 +21,8 @@ import {
 import { ApiProblem, invalidField, outcomeProblem } from "../http/problem.ts";
 import { type UpgradeRequest, WAY_BACK_SECONDS } from "./upgrade-documents.ts";
 
+const WAITING_WAL_MAX = 8;
+
 /** @throws {ApiProblem} 409 `upgrade-refused` with every reason, or 422. */
 export function planUpgrade(
   snapshot: ClusterSnapshot,
@@ -99,6 +101,8 @@ function* aboutCluster(snapshot: ClusterSnapshot, from: number, to: number) {
   const primary = state.reign === null ? null : statusOf(snapshot, state.reign.primaryId);
   if (primary?.archiveFailure !== undefined)
     yield `the archive does not take ${primary.archiveFailure.wal}, and would never get the old major's last WAL`;
+  else if ((primary?.archive?.waiting ?? 0) > WAITING_WAL_MAX)
+    yield `${primary?.archive?.waiting} WAL files wait for the archive, and writes would pause until it has them. Wait until it has caught up`;
   if ((primary?.declared?.pausedSubscriptions ?? []).length > 0)
     yield "subscriptions are paused after a restore. Resume or drop them first";
 }
@@ -122,15 +126,23 @@ function archiveIn(
   { spec }: ClusterState,
   { archiveCommand, restoreCommand }: UpgradeRequest,
 ): Parameters | null {
-  if (archiveCommand === undefined && restoreCommand === undefined) return null;
   const { cluster = {}, ...others } = spec.postgres?.parameters ?? {};
+  if (archiveCommand === undefined && restoreCommand === undefined) {
+    // The hosts' checks see no command then.
+    if (cluster["archive_command"] && /^(off|false|no|0)$/i.test(cluster["archive_mode"] ?? ""))
+      throw invalidField(
+        "archiveCommand",
+        "is needed, unless you reset archive_command: with archive_mode on, two majors would mix",
+      );
+    return null;
+  }
   if (archiveCommand === undefined) throw invalidField("archiveCommand", "is needed with restoreCommand");
-  if (restoreCommand === undefined && cluster["restore_command"] !== undefined)
-    throw invalidField("restoreCommand", "is needed: the present one reads the old major's archive");
-  if (
-    archiveCommand === cluster["archive_command"] ||
-    (restoreCommand ?? null) === cluster["restore_command"]
-  )
+  if (restoreCommand === undefined)
+    throw invalidField(
+      "restoreCommand",
+      "is needed: with it the checks see whether the new archive is empty",
+    );
+  if (archiveCommand === cluster["archive_command"] || restoreCommand === cluster["restore_command"])
     throw invalidField("archiveCommand", "and restoreCommand must name another place than the present ones");
   if (namesOf(others).includes("archive_command"))
     throw invalidField(
@@ -139,6 +151,6 @@ function archiveIn(
     );
   return {
     archive_command: archiveCommand,
-    ...(restoreCommand === undefined ? {} : { restore_command: restoreCommand }),
+    restore_command: restoreCommand,
   };
 }

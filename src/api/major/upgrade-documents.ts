@@ -31,7 +31,7 @@ export const UpgradeRequestSchema = t.Object(
     archiveCommand: shell("`archive_command` for the new major, with an empty place. Not for pgBackRest"),
     restoreCommand: shell("`restore_command` that reads from there"),
     giveUpReplication: flag(
-      "From 15 or 16: go on although logical slots and the positions of subscriptions are lost",
+      "Go on although slots, replication origins or the positions of subscriptions are lost, which the checks name",
     ),
     interrupt: flag("Go on if transactions outlast the poolers' pause: they fail"),
   },

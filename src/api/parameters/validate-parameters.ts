@@ -1,5 +1,6 @@
 /** Checks a change of parameters with the servers that it is for, before it is proposed. */
 
+import { hashJson } from "../../base/json-hash.ts";
 import { err } from "../../base/result.ts";
 import type { Member } from "../../cluster/member.ts";
 import { READ_SETTINGS, TRY_PARAMETERS } from "../../cluster/parameters/calls.ts";
@@ -50,6 +51,7 @@ export async function validateParameters(
   refuseMasks(change);
   refuseUnlessAllowed(caller, change);
   refuseIssues(checkNames(change));
+  refuseFormerArchive(state, change);
   // A change of `drift` alone needs no PostgreSQL.
   if (state.reign === null && state.following == null && namesOf(change).length > 0)
     throw notInitialized(snapshot);
@@ -88,6 +90,20 @@ function refuseMasks(change: ParameterLayersChange): void {
     code: "invalid-request",
     detail: `${hidden[0]}: '${MASK}' stands for a hidden value, and cannot be set. Nothing was changed.`,
     hint: "Send the value itself, or leave it out.",
+  });
+}
+
+/** An old version of the spec names it. @throws {ApiProblem} 422 */
+function refuseFormerArchive({ formerArchives = [] }: ClusterState, change: ParameterLayersChange): void {
+  const isFormer = ([name, value]: readonly [string, unknown]) =>
+    name === "archive_command" && formerArchives.includes(hashJson(value));
+  if (!valuesIn(change).some(isFormer)) return;
+  throw new ApiProblem({
+    status: 422,
+    code: "parameter-refused",
+    detail:
+      "archive_command: with this command another major version of PostgreSQL has archived, and their WAL would mix. Nothing was changed.",
+    hint: "Keep the present archive_command and restore_command. If that place is empty now, write the command differently, such as with ' # emptied' at its end.",
   });
 }
 

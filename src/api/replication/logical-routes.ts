@@ -223,6 +223,13 @@ function resume({ ports, snapshot, state, params: place }: EntryCall): Promise<P
       detail: `This command resumes no subscription '${name.slice(0, 80)}' of the database '${database.slice(0, 80)}': it is not declared, or not held since a restore. Nothing was changed.`,
       hint: "'guacamole status' names those that a restore has paused, and how each is resumed. '--state running' of 'guacamole subscription set' ends any other pause.",
     });
+  if (state.restorePause?.reason === "major-upgrade")
+    throw new ApiProblem({
+      status: 409,
+      code: "not-paused",
+      detail: `The subscription '${name}' has lost its list of tables in the major upgrade, and would throw away all that it receives. Nothing was changed.`,
+      hint: `For a new copy: 'guacamole subscription drop ${database} ${name}', wait until it is gone, empty its tables, and set it again.`,
+    });
   const { since: _, ...kept } = present;
   const running = spec.isEnabled === false ? { ...spec, isEnabled: true } : spec;
   const subscriptions = { ...present.subscriptions, [name]: running };

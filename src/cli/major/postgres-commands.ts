@@ -84,7 +84,7 @@ function upgradeCommand(ports: CliPorts) {
     .option("--restore-command <command>", "restore_command that reads from there")
     .option(
       "--give-up-replication",
-      "from 15 or 16: accept that logical slots and subscriptions need a new copy",
+      "accept that slots and subscriptions which pg_upgrade does not keep need a new copy",
     )
     .option("--interrupt", "go on if transactions outlast the poolers' pause: they fail")
     .option(...YES)

@@ -62,7 +62,7 @@ export function tellAppointment(
       member: memberName(appointed, memberId),
       reason,
     })),
-    loss: change.loss ?? null,
+    loss: change.loss ?? record.loss,
     phases: [{ phase: "revoked", afterMs }],
   };
   return withRecord(appointed, told);

@@ -2,7 +2,9 @@
  * The commit point: other data becomes the cluster's. It begins with an epoch that is fenced already, and whose members all have the same
  * data. So the usual rules appoint its first primary, whichever of them are left.
  */
+
 import type { Generation, MemberId, TimelineId } from "../../base/ids.ts";
+import { hashJson } from "../../base/json-hash.ts";
 import type { Command } from "../command.ts";
 import { followingEpoch } from "../failover/following-epoch.ts";
 import { withTimeline } from "../failover/timelines.ts";
@@ -19,6 +21,7 @@ import { KEEPS_REPLICATION_FROM, type MajorUpgrade, type WayBack } from "./major
 /** `pg_upgrade` begins there again. */
 const FIRST_TIMELINE = 1 as TimelineId;
 const FORMER_SYSTEMS_MAX = 8;
+const ARCHIVE_PARAMETERS = ["archive_command", "restore_command"];
 
 /** Null: the state lacks what it needs. */
 export function commitUpgrade(
@@ -27,8 +30,9 @@ export function commitUpgrade(
   upgrade: MajorUpgrade,
 ): ClusterState | null {
   const { reign, systemIdentifier, replacedHistories } = state;
-  const { made, keeps, from, to, archive = {} } = upgrade;
-  if (reign?.lineage == null || made === undefined || systemIdentifier === null) return null;
+  const { made, endLsn, keeps, from, to, archive = {} } = upgrade;
+  if (reign?.lineage == null || made === undefined || endLsn === undefined || systemIdentifier === null)
+    return null;
   const epoch = followingEpoch(state, reign.epoch);
   const standbyIds = upgrade.standbyIds.filter((id) => id !== keeps?.memberId).toSorted();
   const present = state.spec.postgres?.parameters?.cluster ?? {};
@@ -39,10 +43,11 @@ export function commitUpgrade(
     sinceMs: command.atMs,
     untilMs: command.atMs + keeps.forMs,
     systemIdentifier,
+    endLsn,
     lineage: reign.lineage,
     timelines: withTimeline({ timelines: reign.timelines, walEpoch: reign.epoch }, reign.lineage.timeline),
     ...(replacedHistories && { replacedHistories }),
-    archive: Object.fromEntries(Object.keys(archive).map((name) => [name, present[name] ?? null])),
+    archive: Object.fromEntries(ARCHIVE_PARAMETERS.map((name) => [name, present[name] ?? null])),
   };
   const next = withSystem(state, command, upgrade, {
     systemIdentifier: made.systemIdentifier,
@@ -160,12 +165,16 @@ function withSystem(
 
 /** The new data's WAL files have names that the old archive has already. */
 function withArchive(state: ClusterState, cluster: ParameterChanges): ClusterState {
-  if (Object.keys(cluster).length === 0) return state;
-  const { spec, members, generation } = state;
+  const { spec, members, generation, formerArchives = [] } = state;
+  const present = spec.postgres?.parameters?.cluster ?? {};
+  if (Object.entries(cluster).every(([name, value]) => value === (present[name] ?? null))) return state;
   const ids = members.map(({ id }) => id);
   const parameters = changedLayers(spec.postgres?.parameters ?? {}, { cluster }, ids);
+  const left = present["archive_command"] ? [hashJson(present["archive_command"])] : [];
+  const next = hashJson(cluster["archive_command"] ?? null);
   return {
     ...state,
+    formerArchives: [...formerArchives, ...left].filter((each) => each !== next).slice(-FORMER_SYSTEMS_MAX),
     generation: (generation + 1) as Generation,
     spec: { ...spec, postgres: { ...spec.postgres, parameters } },
   };

@@ -1,13 +1,19 @@
-/** Whether what the primary has would come through an upgrade. */
+/** Whether what the servers have would come through an upgrade. */
 import { renderBytes } from "../../base/byte-size.ts";
 import { KEEPS_REPLICATION_FROM, type UpgradeFacts, type UpgradePlan } from "./major-upgrade.ts";
 
 /** A consumer gets some seconds at the primary's shutdown to confirm the rest. */
 const LAG_BYTES_MAX = 16 * 2 ** 20;
 
+/** Of the members that take part. */
+export interface Surveyed {
+  readonly primary: UpgradeFacts;
+  readonly standbys: readonly UpgradeFacts[];
+}
+
 /** Each is a clause with its way out. */
-export function objectionsTo(plan: UpgradePlan, facts: UpgradeFacts): readonly string[] {
-  return [...aboutArchive(plan, facts), ...aboutReplication(plan, facts)];
+export function objectionsTo(plan: UpgradePlan, surveyed: Surveyed): readonly string[] {
+  return [...aboutArchive(plan, surveyed.primary), ...aboutReplication(plan, surveyed)];
 }
 
 function* aboutArchive({ archive, to }: UpgradePlan, facts: UpgradeFacts) {
@@ -17,12 +23,12 @@ function* aboutArchive({ archive, to }: UpgradePlan, facts: UpgradeFacts) {
     yield `the WAL files of PostgreSQL ${to} have names that the archive has already. Make an empty place for them, and name it with --archive-command and --restore-command`;
 }
 
-function* aboutReplication(plan: UpgradePlan, { slots, subscriptions }: UpgradeFacts) {
-  const lost = notKept(plan, { slots, subscriptions });
+function* aboutReplication(plan: UpgradePlan, surveyed: Surveyed) {
+  const lost = notKept(plan, surveyed);
   if (lost !== null && plan.givesUpReplication !== true)
     yield `${lost}. Remove them first, or accept that with --give-up-replication`;
   if (plan.from < KEEPS_REPLICATION_FROM) return;
-  for (const { name, isActive, lagBytes } of slots) {
+  for (const { name, isActive, lagBytes } of surveyed.primary.slots) {
     if (!isActive)
       yield `no consumer reads the logical slot ${name}, and it must have received all changes. Start it, or drop the slot`;
     else if (lagBytes > LAG_BYTES_MAX)
@@ -31,15 +37,21 @@ function* aboutReplication(plan: UpgradePlan, { slots, subscriptions }: UpgradeF
 }
 
 /** A clause. Null: all is kept. */
-export function notKept(
-  { from }: UpgradePlan,
-  { slots, subscriptions }: Pick<UpgradeFacts, "slots" | "subscriptions">,
-): string | null {
+export function notKept({ from }: UpgradePlan, { primary, standbys }: Surveyed): string | null {
+  const all = (kind: string, names: readonly string[]) =>
+    names.length === 0 ? [] : [`${kind} ${names.join(", ")}`];
+  const namesOf = ({ slots }: UpgradeFacts) => slots.map(({ name }) => name);
   const parts = [
-    ...(slots.length === 0 ? [] : [`the logical slots ${slots.map(({ name }) => name).join(", ")}`]),
-    ...(subscriptions.length === 0 ? [] : [`the positions of the subscriptions ${subscriptions.join(", ")}`]),
+    ...(from >= KEEPS_REPLICATION_FROM
+      ? []
+      : [
+          ...all("the logical slots", namesOf(primary)),
+          ...all("the positions of the subscriptions", primary.subscriptions),
+        ]),
+    ...all("the standbys' own logical slots", standbys.flatMap(namesOf)),
+    ...new Set([primary, ...standbys].flatMap(({ positions = [] }) => positions)),
   ];
-  return from >= KEEPS_REPLICATION_FROM || parts.length === 0
+  return parts.length === 0
     ? null
     : `from PostgreSQL ${from} pg_upgrade does not keep ${parts.join(", nor ")}, so these need a new copy afterwards`;
 }

@@ -36,7 +36,7 @@ export interface UpgradePlan {
   readonly keeps: { readonly memberId: MemberId; readonly forMs: number } | null;
   /** `archive_command` and `restore_command` for the new major. Absent: they stay. */
   readonly archive?: Parameters;
-  /** Logical slots and subscriptions that `pg_upgrade` does not keep may be lost. Absent: they are a reason to refuse. */
+  /** Slots and subscriptions that `pg_upgrade` does not keep may be lost. Absent: they are a reason to refuse. */
   readonly givesUpReplication?: true;
   /** A host sees backups, whoever has made them. */
   readonly hasBackups?: true;
@@ -79,6 +79,7 @@ export interface WayBack {
   readonly untilMs: number;
   /** Of its data. */
   readonly systemIdentifier: string;
+  readonly endLsn: Lsn;
   readonly lineage: History;
   readonly timelines: readonly TimelineEpoch[];
   /** As in the cluster state. */
@@ -111,6 +112,8 @@ export interface UpgradeReport {
 export interface UpgradeFacts {
   readonly slots: readonly { readonly name: string; readonly isActive: boolean; readonly lagBytes: number }[];
   readonly subscriptions: readonly string[];
+  /** Physical slots and replication origins of other programs, each with its kind. No major keeps them. Absent: none. */
+  readonly positions?: readonly string[];
   /** `fixed`: by a library or ALTER SYSTEM, which the spec does not change. */
   readonly archive: "none" | "command" | "pgbackrest" | "fixed";
 }

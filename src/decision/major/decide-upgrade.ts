@@ -156,9 +156,11 @@ function decideChecked(view: ClusterView, upgrade: MajorUpgrade): ClusterDecisio
   if (why !== null) return undo(upgrade, why);
   const facts = doneBy(view, upgrade, primaryId, "check")?.facts;
   if (facts === undefined || ids.some((id) => doneBy(view, upgrade, id, "check") === null)) return null;
-  const objections = objectionsTo(upgrade, facts);
+  const standbys = standbyIds.flatMap((id) => doneBy(view, upgrade, id, "check")?.facts ?? []);
+  const surveyed = { primary: facts, standbys };
+  const objections = objectionsTo(upgrade, surveyed);
   if (objections.length > 0) return undo(upgrade, objections.join(". Also, "));
-  const lost = notKept(upgrade, facts);
+  const lost = notKept(upgrade, surveyed);
   const said = ids.flatMap((id) => doneBy(view, upgrade, id, "check")?.notes ?? []);
   const notes = [...(lost === null ? [] : [lost]), ...new Set(said)];
   if (goal !== "check")

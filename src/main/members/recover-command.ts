@@ -185,7 +185,8 @@ function recoveryOf(
   clusterId: ClusterId,
 ): Result<Recovery, string> {
   const { makePrimary } = request;
-  const data = lookAtSurvivor(request, before.systemIdentifier);
+  const kept = before.wayBack?.memberId === memberId ? before.wayBack : before;
+  const data = lookAtSurvivor(request, kept.systemIdentifier);
   const atMs = systemClock.wallMs();
   const promisedEpoch = data?.promises.newestEpoch ?? 0;
   const changes = recoveryChanges(before, { clusterId, memberId, makePrimary, wallMs: atMs, promisedEpoch });

@@ -27,6 +27,7 @@ export function planOf({ before, after, data, memberId, last, adoptedCount }: Re
       ? ""
       : `, including ${adoptedCount} ${adoptedCount === 1 ? "entry" : "entries"} that may not have been committed`;
   const delay = delayOf(before.spec, name);
+  const { wayBack } = before;
   const isTagged = (state: ClusterState) => memberById(state, memberId)?.tags.isNoFailover;
   return {
     memberName: name,
@@ -51,6 +52,11 @@ export function planOf({ before, after, data, memberId, last, adoptedCount }: Re
         : [
             `if it becomes primary, the commits of the last ${formatDuration(delay.ms)} or more: ${name} is a delayed standby. Recover on another host, or restore from the archive afterwards`,
           ]),
+      ...(wayBack?.memberId === memberId
+        ? [
+            `the way back to PostgreSQL ${wayBack.from}, and every commit since the upgrade: ${name} has kept the data of that moment, and changes to PostgreSQL ${wayBack.to} with it`,
+          ]
+        : []),
       ...(isTagged(before) === isTagged(after) ? [] : [`the tag no-failover of ${name}`]),
       ...(before.featureLevel === after.featureLevel
         ? []

@@ -13,7 +13,10 @@ const NAMED_MAX = 10;
 const TABLES_QUERY = `
   SELECT format('%I.%I.%I', current_database(), nspname, relname) AS name, (count(*) OVER ())::int AS count
   FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
-  WHERE relpersistence = 'u' AND relkind = 'r' ORDER BY nspname, relname LIMIT ${NAMED_MAX}`;
+  WHERE relpersistence = 'u' AND (relkind = 'r' OR relkind = 'S' AND NOT EXISTS (
+    SELECT FROM pg_depend JOIN pg_class AS owner ON owner.oid = refobjid
+    WHERE classid = 'pg_class'::regclass AND objid = pg_class.oid AND deptype IN ('a', 'i') AND owner.relpersistence = 'u'))
+  ORDER BY nspname, relname LIMIT ${NAMED_MAX}`;
 
 interface Server {
   readonly socketDirectory: string;

@@ -39,22 +39,32 @@ function treeOf(dataDirectory: string): Promise<FileTree> {
   return walk(dataDirectory, [...own, ...tablespaces]);
 }
 
-/** Compares the two directories by their inodes, and syncs the new one. */
+/** No standby's file has this mark. */
+const WRITTEN_SINCE = "written since";
+
+/**
+ * Compares the two directories by their inodes, and syncs the new one.
+ *
+ * @param endedAtNs the last write to the old control file at the shutdown that the standbys have replayed.
+ */
 export async function describeUpgraded(
   oldDirectory: string,
   newDirectory: string,
   control: ControlData,
+  endedAtNs: bigint,
 ): Promise<{ readonly manifest: Manifest; readonly synced: Promise<void> }> {
   const [old, made] = await Promise.all([treeOf(oldDirectory), treeOf(newDirectory)]);
   const origins = new Map(old.files.map(({ inode, path }) => [inode, path]));
   const paths = new Set(made.files.map(({ path }) => path));
   const own = made.files.filter(({ inode }) => !origins.has(inode));
   const links: Manifest["links"][number][] = [];
-  await eachOf(made.files, async ({ path, inode }) => {
+  await eachOf(made.files, async ({ path, inode, writtenAtNs }) => {
     const from = origins.get(inode);
     // A standby has no rows of an unlogged table.
     if (from === undefined || paths.has(initForkOf(path))) return;
-    links.push({ path, from, mark: isMap(path) ? null : await markOfRelation(join(newDirectory, path)) });
+    if (writtenAtNs > endedAtNs) links.push({ path, from, mark: WRITTEN_SINCE });
+    else
+      links.push({ path, from, mark: isMap(path) ? null : await markOfRelation(join(newDirectory, path)) });
   });
   const copies = own
     .filter(({ path }) => !NOT_COPIED.test(path))

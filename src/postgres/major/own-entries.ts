@@ -1,33 +1,45 @@
-/** Which entries of a data directory an upgrade replaces, and which it takes along. */
-import { readdirSync } from "node:fs";
-import { cp, mkdir } from "node:fs/promises";
+/**
+ * Which entries of a data directory an upgrade replaces, and which it takes along: the configuration, logs, and all else that people have
+ * put there. Those are moved when the data changes places, so their last state counts, and their size does not.
+ */
+import { readdirSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
+import { syncDirectory } from "../../disk/durable-file.ts";
 import { MARKER } from "../data-directory.ts";
 
 const OF_POSTGRES =
   /^(?:PG_VERSION|base|global|pg_(?:commit_ts|dynshmem|logical|multixact|notify|replslot|serial|snapshots|stat|stat_tmp|subtrans|tblspc|twophase|wal|xact))$/;
 const OF_ONE_RUN =
-  /^(?:postmaster\.|backup_|tablespace_map|(?:standby|recovery)\.signal$|promote$|current_logfiles$|pg_upgrade_output\.d$|lost\+found$)/;
-/** Its files are moved when the data changes places. */
-const LOGS = "log";
+  /^(?:(?:postmaster\.(?:pid|opts)|backup_(?:label|manifest)|tablespace_map)(?:\.old)?|(?:standby|recovery)\.signal|promote|current_logfiles|pg_upgrade_output\.d)$/;
 
 /** Whether it is PostgreSQL's data, which `pg_upgrade` makes anew. */
 export function isPostgresOwn(name: string): boolean {
   return OF_POSTGRES.test(name);
 }
 
-/** Copies the configuration, and all else that people have put into the directory, such as included files and certificates. */
-export async function carryOver(oldDirectory: string, newDirectory: string): Promise<void> {
-  for (const entry of readdirSync(oldDirectory, { withFileTypes: true })) {
-    const { name } = entry;
-    if (isPostgresOwn(name) || OF_ONE_RUN.test(name) || name === MARKER) continue;
-    const [from, to] = [join(oldDirectory, name), join(newDirectory, name)];
-    if (name === LOGS && entry.isDirectory()) await mkdir(to, { recursive: true, mode: 0o700 });
-    else await cp(from, to, { recursive: true, verbatimSymlinks: true, filter: isStill });
+function takenAlong(dataDirectory: string): readonly string[] {
+  return readdirSync(dataDirectory).filter(
+    (name) => !isPostgresOwn(name) && !OF_ONE_RUN.test(name) && name !== MARKER,
+  );
+}
+
+/** By symbolic links, for the servers that `pg_upgrade` starts on the new data. */
+export function lendEntries(oldDirectory: string, newDirectory: string): void {
+  for (const name of takenAlong(oldDirectory)) {
+    rmSync(join(newDirectory, name), { force: true });
+    symlinkSync(join(oldDirectory, name), join(newDirectory, name));
   }
 }
 
-/** The disk test's file comes and goes. */
-function isStill(path: string): boolean {
-  return !path.includes("/pgsql_tmp.guacamole-");
+/** Before the directories change places: then each of those links would lead to itself. */
+export function removeLent(newDirectory: string): void {
+  for (const entry of readdirSync(newDirectory, { withFileTypes: true }))
+    if (entry.isSymbolicLink() && !isPostgresOwn(entry.name)) rmSync(join(newDirectory, entry.name));
+  syncDirectory(newDirectory);
+}
+
+/** It can be repeated after a crash. */
+export function moveEntries(oldDirectory: string, newDirectory: string): void {
+  for (const name of takenAlong(oldDirectory)) renameSync(join(oldDirectory, name), join(newDirectory, name));
+  for (const directory of [newDirectory, oldDirectory]) syncDirectory(directory);
 }

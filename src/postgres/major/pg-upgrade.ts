@@ -1,4 +1,5 @@
 /** Runs `initdb` and `pg_upgrade`. Their servers have the cluster's settings, but reach nobody, archive nothing and start no workers. */
+
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
@@ -6,9 +7,10 @@ import type { Result } from "../../base/result.ts";
 import type { ControlData } from "../control-data.ts";
 import { saidOf } from "../parameters/try-config.ts";
 import { type ProgramFailure, type ProgramOutput, runProgram, serverEnvironment } from "../program.ts";
-import { PSQL_SESSION } from "../session-settings.ts";
+import { programSession } from "../session-settings.ts";
 import type { Installation } from "../versions.ts";
-import { carryOver } from "./own-entries.ts";
+import { lendEntries } from "./own-entries.ts";
+import { modesOf } from "./relation-files.ts";
 
 /** A data directory, and what its server needs. */
 export interface Side {
@@ -57,7 +59,9 @@ function optionsOf(run: UpgradeRun, side: "old" | "made"): readonly string[] {
   writeFileSync(join(run.workDirectory, file), text, { mode: 0o600 });
   // The cluster's own WAL stays marked for the archive, in case the upgrade is undone.
   const archiving = side === "old" && !run.isCopy ? {} : { archive_mode: "off" };
-  const settings = { config_file: file, ...SEALED, ...archiving };
+  // A login trigger would write, in each session of `pg_upgrade`.
+  const triggers = run[side].programs.major >= 17 ? { event_triggers: "off" } : {};
+  const settings = { config_file: file, ...SEALED, ...archiving, ...triggers };
   return Object.entries(settings).flatMap(([name, value]) => ["-c", `${name}=${value}`]);
 }
 
@@ -68,7 +72,10 @@ export function removeConfigurations(workDirectory: string): void {
 
 function runIn(run: UpgradeRun, command: readonly string[], input?: string) {
   const { workDirectory: directory, signal, onStarted, made } = run;
-  const environment = { ...serverEnvironment(process.env, made.dataDirectory), ...PSQL_SESSION };
+  const environment = {
+    ...serverEnvironment(process.env, made.dataDirectory),
+    ...programSession(run.old.programs.major),
+  };
   return runProgram({
     command,
     directory,
@@ -97,11 +104,12 @@ export async function initdbLike(
     `--pgdata=${dataDirectory}`,
     ...(like.hasChecksums ? ["--data-checksums"] : without),
     `--wal-segsize=${like.walSegmentBytes / 2 ** 20}`,
+    ...(modesOf(run.old.dataDirectory).file === 0o600 ? [] : ["--allow-group-access"]),
     ...(walDirectory === null ? [] : [`--waldir=${walDirectory}`]),
     ...["--username=postgres", "--auth=reject", "--encoding=UTF8", "--locale=C", "--no-instructions"],
   ];
   outputOf(await runIn(run, command));
-  await carryOver(run.old.dataDirectory, dataDirectory);
+  lendEntries(run.old.dataDirectory, dataDirectory);
 }
 
 /** Starts a single-user server, which ends any recovery, answers, and shuts down. @throws {Error} with PostgreSQL's message. */

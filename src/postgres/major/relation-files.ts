@@ -1,4 +1,5 @@
 /** The files of a data directory, and what shows that two servers have the same one. */
+import { statSync } from "node:fs";
 import { lstat, open, readdir } from "node:fs/promises";
 import { join } from "node:path";
 
@@ -14,6 +15,7 @@ export interface FoundFile {
   readonly bytes: number;
   /** The same for all hard links of a file. */
   readonly inode: string;
+  readonly writtenAtNs: bigint;
 }
 
 export interface FileTree {
@@ -43,11 +45,17 @@ export async function walk(root: string, starts: readonly string[]): Promise<Fil
       const path = join(directory, entry.name);
       if (entry.isDirectory()) tree.directories.push(path);
       if (!entry.isFile()) return;
-      const { size, dev, ino } = await lstat(join(root, path), { bigint: true });
-      tree.files.push({ path, bytes: Number(size), inode: `${dev}:${ino}` });
+      const { size, dev, ino, mtimeNs: writtenAtNs } = await lstat(join(root, path), { bigint: true });
+      tree.files.push({ path, bytes: Number(size), inode: `${dev}:${ino}`, writtenAtNs });
     });
   }
   return tree;
+}
+
+/** Of new entries: as PostgreSQL does, the group may read them if it may enter the data directory. */
+export function modesOf(dataDirectory: string): { readonly directory: number; readonly file: number } {
+  const isForGroup = (statSync(dataDirectory).mode & 0o050) === 0o050;
+  return isForGroup ? { directory: 0o750, file: 0o640 } : { directory: 0o700, file: 0o600 };
 }
 
 /** Maps of free space and visibility differ between servers that have replayed the same WAL, and may be missing. */

@@ -6,8 +6,7 @@ import { basename, join } from "node:path";
 import { parseJson } from "../../base/nesting.ts";
 import { linksOf } from "../tablespaces.ts";
 import { type FilePart, framesOf, type Manifest, readBundle, syncAll } from "./bundle.ts";
-import { carryOver } from "./own-entries.ts";
-import { eachOf, markOfRelation } from "./relation-files.ts";
+import { eachOf, markOfRelation, modesOf } from "./relation-files.ts";
 
 export interface Relink {
   readonly oldDirectory: string;
@@ -26,10 +25,11 @@ export async function relink(run: Relink): Promise<{ readonly linked: number; re
   const { oldDirectory, newDirectory, signal } = run;
   const frames = readBundle(run.read(""), run.bundleHash);
   const manifest = parseJson(String((await frames.next()).value)) as Manifest;
+  const { file: mode } = modesOf(oldDirectory);
   await layOut(run, manifest);
   const parts = framesOf(manifest).values();
   for await (const block of frames)
-    await eachOf(parts.next().value ?? [], (part) => writePart(newDirectory, part, block));
+    await eachOf(parts.next().value ?? [], (part) => writePart(newDirectory, mode, part, block));
   if (parts.next().done !== true) throw new Error("the bundle from the primary is incomplete");
 
   const differing: string[] = [];
@@ -43,10 +43,9 @@ export async function relink(run: Relink): Promise<{ readonly linked: number; re
     } else if (mark !== null) differing.push(path);
   });
   for (const path of differing) {
-    await using file = await open(join(newDirectory, path), "wx", 0o600);
+    await using file = await open(join(newDirectory, path), "wx", mode);
     for await (const piece of run.read(path)) await file.writeFile(piece);
   }
-  await carryOver(oldDirectory, newDirectory);
   const written = manifest.copies.map(({ path }) => path);
   await syncAll(newDirectory, [...written, ...differing, ...manifest.directories, "pg_wal"]);
   return { linked, fetched: differing.length };
@@ -56,7 +55,7 @@ async function layOut(
   { oldDirectory, newDirectory, walDirectory }: Relink,
   manifest: Manifest,
 ): Promise<void> {
-  const make = (path: string) => mkdir(path, { recursive: true, mode: 0o700 });
+  const make = (path: string) => mkdir(path, { recursive: true, mode: modesOf(oldDirectory).directory });
   await make(join(newDirectory, "pg_tblspc"));
   await make(walDirectory ?? join(newDirectory, "pg_wal"));
   if (walDirectory !== null) await symlink(walDirectory, join(newDirectory, "pg_wal"));
@@ -66,8 +65,13 @@ async function layOut(
   for (const directory of manifest.directories) await make(join(newDirectory, directory));
 }
 
-async function writePart(directory: string, { path, size, offset, bytes, at }: FilePart, block: Buffer) {
-  await using file = await open(join(directory, path), constants.O_WRONLY | constants.O_CREAT, 0o600);
+async function writePart(
+  directory: string,
+  mode: number,
+  { path, size, offset, bytes, at }: FilePart,
+  block: Buffer,
+) {
+  await using file = await open(join(directory, path), constants.O_WRONLY | constants.O_CREAT, mode);
   if ((await file.write(block, at, bytes, offset)).bytesWritten !== bytes)
     throw new Error(`${path} was not written in full: is the disk full?`);
   if (offset === 0 && size > bytes) await file.truncate(size);

@@ -3,11 +3,13 @@
 import { join } from "node:path";
 import { parseJson } from "../../base/nesting.ts";
 import type { UpgradeFacts } from "../../cluster/major/major-upgrade.ts";
+import { MEMBER_SLOT_PREFIX } from "../../cluster/replication/logical-slots.ts";
 import { runProgram } from "../program.ts";
-import { PSQL_SESSION } from "../session-settings.ts";
+import { programSession } from "../session-settings.ts";
 
 export interface LocalServer {
   readonly binDirectory: string;
+  readonly major: number;
   readonly socketDirectory: string;
   readonly port: number;
   readonly signal: AbortSignal;
@@ -26,13 +28,28 @@ export interface Survey {
 
 const NAMED_MAX = 20;
 
+/** An `archive_command` that does nothing but call pgBackRest. JavaScript and PostgreSQL read it alike. */
+export const PGBACKREST_ALONE = "^\\s*(\\S*/)?pgbackrest\\s[^;&|`$]*archive-push[^;&|`$]*$";
+
+/** `vacuumdb` and autovacuum pass over partitioned tables. */
+const ANALYZE_PARTITIONED = `SELECT format('ANALYZE %s', c.oid::regclass) FROM pg_class AS c
+  WHERE relkind = 'p' AND NOT relispartition AND NOT EXISTS (SELECT FROM pg_statistic WHERE starelid = c.oid) \\gexec`;
+
+const DATABASES = "SELECT json_agg(datname) FROM pg_database WHERE datallowconn AND datconnlimit <> -2";
+
 const SERVER_QUERY = `SELECT json_build_object(
-  'databases', (SELECT json_agg(datname) FROM pg_database WHERE datallowconn AND datconnlimit <> -2),
+  'databases', (${DATABASES}),
   'lastArchived', (SELECT last_archived_wal FROM pg_stat_archiver),
   'slots', (SELECT coalesce(json_agg(slot), '[]') FROM (
     SELECT slot_name AS name, active AS "isActive",
       CASE WHEN pg_is_in_recovery() THEN 0 ELSE coalesce(pg_current_wal_lsn() - confirmed_flush_lsn, 0) END AS "lagBytes"
-    FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary ORDER BY 2, 3 DESC LIMIT ${NAMED_MAX}) slot),
+    FROM pg_replication_slots AS each WHERE slot_type = 'logical' AND NOT temporary
+      AND NOT (pg_is_in_recovery() AND to_jsonb(each) @> '{"synced": true}') ORDER BY 2, 3 DESC LIMIT ${NAMED_MAX}) slot),
+  'positions', to_json(ARRAY(
+    SELECT 'the physical slot ' || slot_name FROM pg_replication_slots
+      WHERE slot_type = 'physical' AND NOT temporary AND NOT starts_with(slot_name, '${MEMBER_SLOT_PREFIX}')
+    UNION SELECT 'the replication origin ' || roname FROM pg_replication_origin WHERE roname !~ '^(guacamole|pg_\\d)'
+    ORDER BY 1 LIMIT ${NAMED_MAX})),
   'subscriptions', to_json(ARRAY(SELECT subname FROM pg_subscription ORDER BY 1 LIMIT ${NAMED_MAX})),
   'ownSubscriptions', to_json(ARRAY(SELECT subname FROM pg_subscription
     WHERE subenabled AND subconninfo ~ '^host=''?/' AND subslotname IN (SELECT slot_name FROM pg_replication_slots) ORDER BY 1 LIMIT ${NAMED_MAX})),
@@ -40,7 +57,7 @@ const SERVER_QUERY = `SELECT json_build_object(
     WHEN current_setting('archive_mode') = 'off' THEN 'none'
     WHEN current_setting('archive_library') <> '' THEN 'fixed'
     WHEN setting ~ '^\\s*(\\S*/)?(true|:)?\\s*$' THEN 'none'
-    WHEN setting ~ 'pgbackrest.*archive-push' THEN 'pgbackrest'
+    WHEN setting ~ '${PGBACKREST_ALONE}' THEN 'pgbackrest'
     WHEN sourcefile LIKE '%postgresql.auto.conf' THEN 'fixed'
     ELSE 'command' END FROM pg_settings WHERE name = 'archive_command'))::jsonb`;
 
@@ -50,8 +67,8 @@ const DATABASE_QUERY = `SELECT json_build_object(
     WHERE relnamespace = 'pg_catalog'::regnamespace AND relkind = 'r' AND relname <> 'pg_largeobject'))::jsonb`;
 
 /** The environment with which PostgreSQL's programs reach the server as its superuser. */
-export function superuserAt({ socketDirectory, port }: LocalServer): Readonly<Record<string, string>> {
-  return { ...PSQL_SESSION, PGHOST: socketDirectory, PGPORT: String(port), PGUSER: "postgres" };
+export function superuserAt({ major, socketDirectory, port }: LocalServer): Readonly<Record<string, string>> {
+  return { ...programSession(major), PGHOST: socketDirectory, PGPORT: String(port), PGUSER: "postgres" };
 }
 
 /** @throws {Error} with the message of `psql`. */
@@ -69,13 +86,24 @@ export async function surveyServer(server: LocalServer): Promise<Survey> {
   return { facts, extensions: [...extensions].sort(), catalogBytes, lastArchived, ownSubscriptions };
 }
 
-/** In the environment a database's name is never read as a connection string. */
+/** In each database, those that have no statistics. @throws {Error} with the message of `psql`. */
+export async function analyzePartitioned(server: LocalServer): Promise<void> {
+  for (const database of await ask<string[]>(server, "template1", `SELECT (${DATABASES})::jsonb`))
+    await runPsql(server, database, ANALYZE_PARTITIONED);
+}
+
 async function ask<Answer>(server: LocalServer, database: string, query: string): Promise<Answer> {
+  return parseJson(await runPsql(server, database, query)) as Answer;
+}
+
+/** In the environment a database's name is never read as a connection string. */
+async function runPsql(server: LocalServer, database: string, input: string): Promise<string> {
   const asked = await runProgram({
-    command: [join(server.binDirectory, "psql"), "-XAtqw", "--command", query],
+    command: [join(server.binDirectory, "psql"), "-XAtqw", "-v", "ON_ERROR_STOP=1"],
+    input,
     environment: { ...superuserAt(server), PGDATABASE: database },
     signal: server.signal,
   });
   if (!asked.ok) throw new Error(asked.error.message);
-  return parseJson(asked.value.stdout) as Answer;
+  return asked.value.stdout;
 }

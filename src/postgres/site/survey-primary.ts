@@ -1,3 +1,4 @@
+import { parseJson } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
 import { STANDBY_LIMITS } from "../../cluster/parameters/parameter-rules.ts";
@@ -47,7 +48,7 @@ export async function surveyPrimary(
           hasReplicator: replicator === "t",
           hasSuperuser: superuser === "t",
           mayRewind: rewind === "t",
-          tablespaces: JSON.parse(tablespaces) as readonly string[],
+          tablespaces: parseJson(tablespaces) as readonly string[],
           settings,
         }
       : null,

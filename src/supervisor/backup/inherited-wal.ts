@@ -85,6 +85,8 @@ export class InheritedWal {
   /** Call it before the data of another major takes the place of the present one. */
   forget(): void {
     this.unarchived.forgetAll();
+    // No start may fall back to parameters that name the former archive.
+    rmSync(this.#options.paths.startedFile, { force: true });
     this.note(null);
   }
 

@@ -1,4 +1,5 @@
 /** Whether this host can archive the new major's WAL, apart from the old one's. */
+
 import { randomBytes } from "node:crypto";
 import { mkdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -6,6 +7,7 @@ import type { UpgradeFacts } from "../../cluster/major/major-upgrade.ts";
 import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
 import { logOptions } from "../../postgres/backup/pgbackrest.ts";
 import { runArchiveCommand } from "../../postgres/backup/run-archive-command.ts";
+import { PGBACKREST_ALONE } from "../../postgres/major/survey-server.ts";
 import { runProgram } from "../../postgres/program.ts";
 import type { UpgradeJob } from "./upgrade-job.ts";
 import { upgradePlaces } from "./upgrade-places.ts";
@@ -28,17 +30,20 @@ export async function checkArchive(
   if (tool?.kind === "pgbackrest") await requireKnownMajor(job, tool.program);
   if (archive === "none") return [];
   // Its stanza takes the new major's files only after the upgrade.
-  if (archiveCommand === undefined || archiveCommand.includes("pgbackrest"))
-    return archive !== "pgbackrest" || tool?.kind === "pgbackrest"
+  if (
+    archiveCommand === undefined ||
+    restoreCommand === undefined ||
+    new RegExp(PGBACKREST_ALONE).test(archiveCommand)
+  )
+    return (archive !== "pgbackrest" && archiveCommand === undefined) || tool?.kind === "pgbackrest"
       ? []
       : [
           `guacamole.toml does not name pgBackRest under [backup], so no WAL of PostgreSQL ${to} is archived until you run 'pgbackrest stanza-upgrade'`,
         ];
-  if (restoreCommand !== undefined)
-    for (const wal of [FIRST_HISTORY, lastArchived])
-      if (wal !== null && (await isReturned(job, restoreCommand, wal)))
-        throw new Error(`the new archive has ${wal} already. Name an empty place`);
-  await requireArchiving(job, archiveCommand);
+  for (const wal of [FIRST_HISTORY, lastArchived])
+    if (wal !== null && (await isReturned(job, restoreCommand, wal)))
+      throw new Error(`the new archive has ${wal} already. Name an empty place`);
+  await requireArchiving(job, archiveCommand, restoreCommand);
   const walDirectory = tool?.kind === "pg_basebackup" ? tool.walDirectory : null;
   return [
     "each host has put a small test file into the new archive",
@@ -62,9 +67,12 @@ async function isReturned({ paths, signal }: UpgradeJob, restoreCommand: string,
 }
 
 /** The file is named as the note of a backup, which every archive takes, on a timeline that no recovery asks for. */
-async function requireArchiving(job: UpgradeJob, archiveCommand: string): Promise<void> {
+async function requireArchiving(
+  job: UpgradeJob,
+  archiveCommand: string,
+  restoreCommand: string,
+): Promise<void> {
   const { dataDirectory, postgresLogFile: logFile } = job.paths;
-  const { restoreCommand } = job.request;
   const wal = `${"0".repeat(24)}.${randomBytes(4).toString("hex").toUpperCase()}.backup`;
   const file = join(dataDirectory, "pg_wal", wal);
   try {
@@ -74,7 +82,7 @@ async function requireArchiving(job: UpgradeJob, archiveCommand: string): Promis
   } finally {
     await rm(file, { force: true });
   }
-  if (restoreCommand !== undefined && !(await isReturned(job, restoreCommand, wal)))
+  if (!(await isReturned(job, restoreCommand, wal)))
     throw new Error(
       `the new restore_command does not return ${wal}, which the new archive_command has taken`,
     );

@@ -7,7 +7,14 @@ import { askAlone, initdbLike, pgUpgrade, type UpgradeRun } from "../../postgres
 import { surveyServer } from "../../postgres/major/survey-server.ts";
 import { tablespacesOf, versionDirectoriesOf } from "../../postgres/tablespaces.ts";
 import { checkArchive } from "./check-archive.ts";
-import { controlOf, runOf, type StepResult, serverOf, type UpgradeJob } from "./upgrade-job.ts";
+import {
+  controlOf,
+  requireLinksOutside,
+  runOf,
+  type StepResult,
+  serverOf,
+  type UpgradeJob,
+} from "./upgrade-job.ts";
 import { presentWalOf, removeNewData, upgradeWalOf } from "./upgrade-places.ts";
 
 /** New catalogs, their dump, and the WAL that makes them. */
@@ -20,6 +27,7 @@ export async function check(job: UpgradeJob): Promise<StepResult> {
   const run = runOf(job);
   const server = serverOf(job);
   data.requireRenamable();
+  requireLinksOutside(paths.dataDirectory);
   requireFreePlaces(job);
   const { facts, extensions, catalogBytes, lastArchived, ownSubscriptions } = await surveyServer(server);
   await requireRoom(paths.dataDirectory, CATALOG_COPIES * catalogBytes + SPARE_BYTES);

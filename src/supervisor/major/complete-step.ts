@@ -1,8 +1,10 @@
 /** What is left to do on the first primary of another major. */
+
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
+import { messageOf } from "../../base/message-of.ts";
 import { logOptions, pgbackrestCommand, shellCommand } from "../../postgres/backup/pgbackrest.ts";
-import { superuserAt } from "../../postgres/major/survey-server.ts";
+import { analyzePartitioned, superuserAt } from "../../postgres/major/survey-server.ts";
 import { runProgram, serverEnvironment } from "../../postgres/program.ts";
 import { connectionOf } from "../backup/pgbackrest-driver.ts";
 import { type StepResult, serverOf, type UpgradeJob } from "./upgrade-job.ts";
@@ -18,7 +20,7 @@ export async function complete(job: UpgradeJob): Promise<StepResult> {
     (each) => each !== null,
   );
   if (problems.length > 0) throw new Error(problems.join(". Also, "));
-  return { notes: isUpgrade ? ["vacuumdb has made its statistics"] : [] };
+  return { notes: isUpgrade ? ["Its tables are analyzed"] : [] };
 }
 
 /** pgBackRest then keeps the WAL and the backups of each major apart. @returns the problem. */
@@ -39,11 +41,16 @@ async function analyze(job: UpgradeJob): Promise<string | null> {
   const server = serverOf(job);
   const command = [
     join(server.binDirectory, "vacuumdb"),
+    ...[`--host=${server.socketDirectory}`, `--port=${server.port}`, "--username=postgres"],
     ...["--all", "--analyze-in-stages", `--jobs=${Math.min(JOBS_MAX, availableParallelism())}`],
     ...(job.installation.major >= KEEPS_STATISTICS_FROM ? ["--missing-stats-only"] : []),
   ];
   const done = await runProgram({ command, environment: superuserAt(server), signal: job.signal });
-  return done.ok
-    ? null
-    : `statistics are missing until this works: ${shellCommand(command)} (${done.error.message})`;
+  if (!done.ok)
+    return `statistics are missing until this works: ${shellCommand(command)} (${done.error.message})`;
+  return analyzePartitioned(server).then(
+    () => null,
+    (error: unknown) =>
+      `partitioned tables have no statistics until you run ANALYZE for them (${messageOf(error)})`,
+  );
 }

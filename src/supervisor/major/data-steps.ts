@@ -1,5 +1,6 @@
 /** The steps that make data of the new major: of the primary's own, of a standby's own, and of a copy. */
-import { existsSync, readlinkSync } from "node:fs";
+
+import { existsSync, readlinkSync, statSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
@@ -18,6 +19,7 @@ import { superuserAt } from "../../postgres/major/survey-server.ts";
 import { runProgram } from "../../postgres/program.ts";
 import { linksOf, mappingOption } from "../../postgres/tablespaces.ts";
 import { whyNoRoomBeside } from "../replication/clone-room.ts";
+import { archiveRest } from "./archive-rest.ts";
 import {
   controlOf,
   newPrograms,
@@ -42,17 +44,20 @@ export async function upgrade(job: UpgradeJob): Promise<StepResult> {
   await requireEnded(job);
   if (!existsSync(run.made.dataDirectory))
     throw new Error(`${run.made.dataDirectory} has gone since the checks`);
-  return upgradeAndBundle(job, run);
+  const doubts = await archiveRest(job);
+  const { notes = [], ...result } = await upgradeAndBundle(job, run);
+  return { ...result, notes: [...doubts, ...notes] };
 }
 
 async function upgradeAndBundle({ paths, clock }: UpgradeJob, run: UpgradeRun): Promise<StepResult> {
   const { programs, dataDirectory } = run.made;
   const fromMs = clock.nowMs();
+  const { mtimeNs } = statSync(join(run.old.dataDirectory, "global", "pg_control"), { bigint: true });
   await pgUpgrade(run, null);
   const outdated = takeOutdatedExtensions(run.workDirectory);
   const control = await controlOf(programs, dataDirectory);
   if (control.state !== "shut down") throw new Error(`pg_upgrade has left data that is '${control.state}'`);
-  const { manifest, synced } = await describeUpgraded(run.old.dataDirectory, dataDirectory, control);
+  const { manifest, synced } = await describeUpgraded(run.old.dataDirectory, dataDirectory, control, mtimeNs);
   const [bundleHash] = await Promise.all([
     writeBundle(upgradePlaces(paths).bundleFile, dataDirectory, manifest),
     synced,

@@ -1,10 +1,14 @@
+import { lstatSync, realpathSync, rmSync } from "node:fs";
+import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import { formatLsn } from "../../base/lsn.ts";
 import type { UpgradeReport } from "../../cluster/major/major-upgrade.ts";
 import { type ControlData, readControlData } from "../../postgres/control-data.ts";
 import type { UpgradeRun } from "../../postgres/major/pg-upgrade.ts";
 import type { LocalServer } from "../../postgres/major/survey-server.ts";
+import { isWithin, tablespacesOf } from "../../postgres/tablespaces.ts";
 import type { Installation } from "../../postgres/versions.ts";
+import type { InheritedWal } from "../backup/inherited-wal.ts";
 import type { Configuration } from "../configuration.ts";
 import type { LocalData } from "../local-data.ts";
 import { noteProgram } from "../process/left-program.ts";
@@ -20,6 +24,7 @@ export interface UpgradeJob {
   readonly installation: Programs;
   readonly configuration: Configuration;
   readonly data: LocalData;
+  readonly inherited: InheritedWal;
   readonly clock: Clock;
   readonly signal: AbortSignal;
 }
@@ -59,7 +64,8 @@ export function serverOf({ configuration, installation, data, signal }: UpgradeJ
   const settings = configuration.effective;
   if (settings === null || !data.isRunning) throw new Error("PostgreSQL does not run");
   const { socketDirectory, port } = settings;
-  return { binDirectory: installation.binDirectory, socketDirectory, port, signal };
+  const { binDirectory, major } = installation;
+  return { binDirectory, major, socketDirectory, port, signal };
 }
 
 /** Read now, not from memory. */
@@ -69,16 +75,33 @@ export async function controlOf({ binDirectory }: Installation, dataDirectory: s
   return control.value;
 }
 
+/** The old directory is renamed and removed in the end, with all that the new one would have in there. */
+export function requireLinksOutside(dataDirectory: string): void {
+  const wal = join(dataDirectory, "pg_wal");
+  const places = [
+    ...tablespacesOf(dataDirectory),
+    ...(lstatSync(wal).isSymbolicLink() ? [realpathSync(wal)] : []),
+  ];
+  const inside = places.find((place) => isWithin(place, dataDirectory));
+  if (inside !== undefined)
+    throw new Error(
+      `${inside} is a tablespace or the WAL directory, and lies inside the data directory. Move it out first`,
+    );
+}
+
 /** The data is stopped at the old primary's shutdown checkpoint. Two servers with that checkpoint have replayed the same WAL. */
 export async function requireEnded({ request, paths, installation, data }: UpgradeJob): Promise<ControlData> {
   data.requireStopped();
   data.requireTrusted("it is not upgraded");
   data.refuseOther("it is not upgraded");
+  requireLinksOutside(paths.dataDirectory);
   const control = await controlOf(installation, paths.dataDirectory);
   const { state, checkpointLsn } = control;
   if (!state.startsWith("shut down") || checkpointLsn !== request.endLsn)
     throw new Error(
       `its data is '${state}' at the checkpoint ${formatLsn(checkpointLsn)}, which is not the primary's last one`,
     );
+  // A server that was killed after that checkpoint leaves it, and `pg_upgrade` would then try a start without our socket directory.
+  rmSync(join(paths.dataDirectory, "postmaster.pid"), { force: true });
   return control;
 }

@@ -2,6 +2,7 @@
  * This host's part in a major upgrade: one step at a time, with a record on the disk. The new data is made beside the old, and shares its
  * files. So from the step `upgrade` or `relink` on no server starts here, until the member says which of the two is the cluster's.
  */
+
 import { randomUUID } from "node:crypto";
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -13,12 +14,12 @@ import type { PiecePlace } from "../../cluster/major/calls.ts";
 import { holdsData, type UpgradeReport } from "../../cluster/major/major-upgrade.ts";
 import { removeDurably, renameDurably, writeDurably } from "../../disk/durable-file.ts";
 import { markDataDirectory } from "../../postgres/data-directory.ts";
+import { moveEntries, removeLent } from "../../postgres/major/own-entries.ts";
 import { removeConfigurations } from "../../postgres/major/pg-upgrade.ts";
 import { type FencingStore, withNewData, withPledge, withWal } from "../failover/fencing-state.ts";
 import { readJson } from "../json-file.ts";
 import type { Postmaster } from "../postmaster.ts";
 import { endLeftProgram } from "../process/left-program.ts";
-import { logsOf, putLogsBack } from "../replication/own-logs.ts";
 import { putWalInPlace } from "../replication/separate-wal.ts";
 import type { DataDirectory } from "../socket/protocol.ts";
 import type { Question } from "../socket/questions.ts";
@@ -44,8 +45,6 @@ import {
 export interface UpgradingOptions extends Omit<UpgradeJob, "request" | "signal"> {
   readonly fencing: FencingStore;
   readonly postmaster: Postmaster;
-  /** What is known of the archive, and the WAL that is kept for it, are the old major's. */
-  readonly forgetArchive: () => void;
   /** A step has ended. */
   readonly onNews: () => void;
   readonly log: Log;
@@ -261,6 +260,7 @@ export class Upgrading {
         await this.discard({ kind: "discard-upgrade", operationId });
         throw new RequestRefused("unavailable", why);
       }
+      removeLent(newDirectory);
       markDataDirectory(newDirectory, data.requireOurs("replace"));
       switching = { epoch, dataId: randomUUID(), walDirectory: presentWalOf(paths) };
       this.#keep({ ...kept, switching });
@@ -270,12 +270,12 @@ export class Upgrading {
 
   /** After a crash it continues where it stopped. */
   #putInPlace({ epoch, dataId, walDirectory }: NonNullable<Kept["switching"]>): void {
-    const { paths, data, fencing, installation, forgetArchive, log } = this.#options;
+    const { paths, data, fencing, installation, inherited, log } = this.#options;
     const { dataDirectory, asideDirectory } = paths;
     const { newDirectory, bundleFile } = this.#places;
     if (existsSync(newDirectory)) {
       if (existsSync(dataDirectory)) {
-        forgetArchive();
+        inherited.forget();
         // Its files are about to be written by another major.
         setControlAside(dataDirectory, true);
         renameDurably(dataDirectory, asideDirectory);
@@ -284,7 +284,7 @@ export class Upgrading {
     }
     if (walDirectory !== null)
       putWalInPlace(walDirectory, dataDirectory, asideDirectory, upgradeWalOf(walDirectory));
-    putLogsBack(logsOf(asideDirectory), dataDirectory, log);
+    if (existsSync(asideDirectory)) moveEntries(asideDirectory, dataDirectory);
     installation.follow(dataDirectory);
     const begun = withPledge(
       withWal(fencing.current, { epoch, timelines: [{ timeline: 1 as TimelineId, epoch }] }),

@@ -12,6 +12,11 @@ const IDENTITY = [
 ];
 const identityOf = (life: UpgradedLife) => Promise.all(IDENTITY.map((command) => life.command(...command)));
 
+/** It would write in the sessions of pg_upgrade too, which have no address. */
+const LOGIN_TRIGGER = `CREATE TABLE public.logins (at timestamptz); CREATE FUNCTION public.note_login() RETURNS event_trigger SECURITY DEFINER LANGUAGE plpgsql
+  AS $$ BEGIN IF NOT pg_is_in_recovery() AND inet_client_addr() IS NULL THEN INSERT INTO public.logins VALUES (now()); END IF; END $$;
+  CREATE EVENT TRIGGER note_login ON login EXECUTE FUNCTION public.note_login()`;
+
 for (const from of [15, 17]) {
   let contents = "";
   describeStory(
@@ -34,7 +39,13 @@ for (const from of [15, 17]) {
         expect(odd.stderr).toContain("public.odd.operator");
         await life.sql(primary, "DROP TABLE odd");
 
-        if (from === 15) {
+        await life.sql(primary, "SELECT pg_create_physical_replication_slot('barman')");
+        expect((await life.upgrade("--dry-run")).stderr).toContain("does not keep the physical slot barman");
+        await life.sql(primary, "SELECT pg_drop_replication_slot('barman')");
+        await life.sql(primary, "CREATE UNLOGGED SEQUENCE numbers");
+
+        if (from === 17) expect(await life.sql(primary, LOGIN_TRIGGER, "ledger")).toBe("");
+        else {
           const [standby = primary] = await life.standbys();
           const file = join(standby.dataDirectory, "postgresql.conf");
           const before = readFileSync(file);
@@ -57,25 +68,28 @@ for (const from of [15, 17]) {
 
       part("it is upgraded without a clone, and keeps all but the major", async (life) => {
         const [primary, clones, identity] = [await life.primary(), life.clones, await identityOf(life)];
-        const { exitCode, stdout, stderr } = await life.upgrade();
-        process.stdout.write(stderr + stdout);
+        const { exitCode, stderr } = await life.upgrade();
         expect(exitCode).toBe(0);
-        expect(stderr).toContain("empties these unlogged tables");
+        expect(stderr).toContain("unlogged tables: postgres.public.numbers, postgres.public.scratch");
         expect(stderr).not.toContain("that differed");
         expect(await life.primary()).toBe(primary);
         await life.untilWritesGoOn();
         await life.expectNothingLost();
-        expect(await life.sql(primary, "SELECT count(*) FROM pg_stats WHERE tablename = 'orders'")).toBe("3");
+        expect(
+          await life.sql(primary, "SELECT count(*) FROM pg_stats WHERE tablename IN ('orders', 'parts')"),
+        ).toBe("5");
         expect(await life.sql(primary, "SELECT convert_from(lo_get(4711), 'UTF8')")).toBe("a large object");
         const { wayBack } = await life.major();
         expect(wayBack?.major).toBe(from);
         expect((await life.ask(primary, "member", "start", wayBack?.member ?? "")).stderr).toContain(
           "postgres finish",
         );
-        process.stdout.write(await life.command("status"));
         if (from === 17) return;
+        const kept = life.cluster.member(wayBack?.member ?? "");
+        appendFileSync(join(kept.dataDirectory, "postgresql.conf"), "maintenance_work_mem = 99MB\n");
         await life.command("postgres", "finish");
         await life.expectWhole(NEWEST.major, contents);
+        expect(await life.sql(kept, "SHOW maintenance_work_mem")).toBe("99MB");
         expect(life.clones).toEqual(clones);
         expect(await identityOf(life)).toEqual(identity);
         await life.until("the old data is gone", async () => life.leftOvers.length === 0);
@@ -85,11 +99,17 @@ for (const from of [15, 17]) {
         part("a rollback loses what was written since, and the upgrade can be done again", async (life) => {
           const primary = await life.primary();
           await life.sql(primary, "INSERT INTO empty VALUES (1)");
+          await life.command("config", "set", "io_workers=2");
+          expect((await life.ask(primary, "postgres", "rollback", "--accept-loss")).stderr).toContain(
+            "io_workers",
+          );
+          await life.command("config", "reset", "io_workers");
           expect((await life.ask(primary, "postgres", "rollback")).stderr).toContain(
             "This would be lost: every commit since",
           );
           await life.ledger.stop();
-          process.stdout.write(await life.command("postgres", "rollback", "--accept-loss"));
+          await life.command("postgres", "rollback", "--accept-loss");
+          expect(await life.command("history", "--output", "json")).toContain("all commits on PostgreSQL");
           await life.untilWhole();
           await life.sql(await life.primary(), "DROP TABLE ledger", "ledger");
           await life.writeTo(
@@ -101,6 +121,10 @@ for (const from of [15, 17]) {
           );
           await life.expectWhole(from, contents);
           await life.until("the newer data is gone", async () => life.leftOvers.length === 0);
+          await life.seen(
+            "no warning is left",
+            ({ warnings }) => !warnings.some(({ text }) => text.includes("cannot log in")),
+          );
           const clones = life.clones;
           expect(await life.upgrade("--way-back", "0s")).toMatchObject({ exitCode: 0 });
           await life.expectWhole(NEWEST.major, contents);

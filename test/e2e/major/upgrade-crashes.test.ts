@@ -1,6 +1,6 @@
 /** One kill at each step of a major upgrade. Before the commit the old major goes on, and after it the new one. */
 import { expect } from "bun:test";
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { stateDirectoryOf } from "../../support/cluster-life.ts";
@@ -123,7 +123,27 @@ describeStory(
       await untilStep(primary, "complete working");
       await Promise.all(life.cluster.members.map((member) => life.cluster.killEverything(member)));
       await Promise.all(life.cluster.members.map((member) => life.cluster.start(member)));
-      await expectEnd(life, id, "succeeded", "vacuumdb has made its statistics", 18);
+      await expectEnd(life, id, "succeeded", "Its tables are analyzed", 18);
+    });
+  },
+);
+
+describeStory(
+  "a major upgrade whose kept standby is damaged",
+  () => new UpgradedLife(15, 2),
+  (part) => {
+    part("it is cloned when the way back ends", async (life) => {
+      await life.bringUp();
+      await life.command("topology", "set", "--durability", "async", "--yes");
+      await life.fill();
+      const before = await life.contentsOf(await life.primary());
+      await life.command("postgres", "upgrade", "--to", "16");
+      const kept = life.cluster.member((await life.major()).wayBack?.member ?? "");
+      rmSync(`${kept.dataDirectory}.upgrade`, { recursive: true });
+      await life.command("postgres", "finish");
+      await life.untilWhole();
+      expect(await life.contentsOf(kept)).toBe(before);
+      expect(life.clones).toEqual([0, 2]);
     });
   },
 );

@@ -130,6 +130,10 @@ describeStory(
 
     part("a backup follows the upgrade without a schedule", async (life) => {
       const place = makeOwned(`${archiveOf(life)}-new`);
+      const old = `test ! -f ${archiveOf(life)}/%f && cp %p ${archiveOf(life)}/%f`;
+      // Slower than a planned stop waits.
+      const slow = `test -f ${place}/00000002.history || sleep 4; ${old}`;
+      await life.command("config", "set", `archive_command=${slow}`);
       const lastWal = await life.sql(
         await life.primary(),
         "SELECT pg_walfile_name(pg_logical_emit_message(true, 'test', ''))",
@@ -140,6 +144,9 @@ describeStory(
         stderr: expect.stringContaining("wal-dir under [backup]"),
       });
       expect(readdirSync(archiveOf(life))).toContain(lastWal);
+      expect((await life.ask(life.anyMember, "config", "set", `archive_command=${slow}`)).stderr).toContain(
+        "their WAL would mix",
+      );
       await expectBackups(life, [false, true]);
       expect(await life.command("backup", "list")).toContain("full, other major");
       expect(readdirSync(place)).toContain((await life.now()).archive?.lastWal ?? "");

@@ -1,10 +1,12 @@
 /** A standby's new directory, from a bundle and its own files. */
+
 import { afterAll, expect, test } from "bun:test";
 import {
   existsSync,
   linkSync,
   mkdirSync,
   mkdtempSync,
+  readdirSync,
   readFileSync,
   rmSync,
   statSync,
@@ -14,6 +16,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import type { ControlData } from "../../../src/postgres/control-data.ts";
 import { describeUpgraded, writeBundle } from "../../../src/postgres/major/bundle.ts";
+import { lendEntries, moveEntries, removeLent } from "../../../src/postgres/major/own-entries.ts";
 import { relink } from "../../../src/postgres/major/relink.ts";
 
 const root = mkdtempSync(join(tmpdir(), "guacamole-bundle-"));
@@ -56,7 +59,7 @@ const standby = lay("standby", {
   "conf.d/own.conf": "work_mem = 8MB",
   "postmaster.opts": "",
 });
-const { manifest, synced } = await describeUpgraded(old, made, CONTROL as ControlData);
+const { manifest, synced } = await describeUpgraded(old, made, CONTROL as ControlData, 2n ** 62n);
 await synced;
 const bundle = join(root, "bundle");
 const bundleHash = await writeBundle(bundle, made, manifest);
@@ -77,11 +80,41 @@ test("equal files are linked, others are the primary's, and a server's own are l
   for (const path of ["PG_VERSION", "base/5/101", "base/5/1259", "base/5/1260", "base/5/102_init"])
     expect(readFileSync(there(path)).equals(readFileSync(join(made, path)))).toBe(true);
   expect(readFileSync(there(SEGMENT)).equals(Buffer.alloc(2 ** 20).fill(7, 0, 2 * 8_192))).toBe(true);
-  expect(readFileSync(there("conf.d/own.conf"), "utf8")).toBe("work_mem = 8MB");
   const absent = ["base/5/100_fsm", "base/5/102", "pg_replslot/feed", "postmaster.opts"];
   expect(absent.filter((path) => existsSync(there(path)))).toEqual([]);
 });
 
 test("a bundle with another checksum is refused", async () => {
   await expect(relinkTo("refused", "0".repeat(64))).rejects.toThrow("another checksum");
+});
+
+test("a file that was written after the shutdown is no standby's to link", async () => {
+  const later = await describeUpgraded(old, made, CONTROL as ControlData, 0n);
+  await later.synced;
+  expect(new Set(later.manifest.links.map(({ mark }) => mark))).toEqual(new Set(["written since"]));
+});
+
+test("people's own entries are lent, and then moved as they are at last", () => {
+  const from = lay("from", {
+    PG_VERSION: "15",
+    "postgresql.conf": "before",
+    gone: "",
+    "log/audit.log": "",
+    "postmaster.pid": "",
+  });
+  const to = lay("to", { PG_VERSION: "18", "postgresql.conf": "of initdb" });
+  lendEntries(from, to);
+  expect(readFileSync(join(to, "postgresql.conf"), "utf8")).toBe("before");
+  lay("from", { "postgresql.conf": "at last", "backup_key.pem": "" });
+  rmSync(join(from, "gone"));
+  removeLent(to);
+  for (const _time of [1, 2]) moveEntries(from, to);
+  expect(readdirSync(to, { recursive: true }).sort()).toEqual([
+    "PG_VERSION",
+    "backup_key.pem",
+    "log",
+    "log/audit.log",
+    "postgresql.conf",
+  ]);
+  expect(readFileSync(join(to, "postgresql.conf"), "utf8")).toBe("at last");
 });

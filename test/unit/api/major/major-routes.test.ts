@@ -78,7 +78,7 @@ test("the new archive needs both commands, and another place", async () => {
   const cluster = { archive_command: "cp %p /old/%f", restore_command: "cp /old/%f %p" };
   const fake = on16({ spec: { ...DEFAULT_SPEC, postgres: { parameters: { cluster } } } });
   const archiveCommand = "cp %p /new/%f";
-  expect(await refusalOf(fake, { to: 18, archiveCommand })).toContain("reads the old major's archive");
+  expect(await refusalOf(fake, { to: 18, archiveCommand })).toContain("whether the new archive is empty");
   expect(
     await refusalOf(fake, { to: 18, archiveCommand, restoreCommand: cluster.restore_command }),
   ).toContain("another place");
